@@ -2,20 +2,19 @@
 
 public import Inet
 
-/// A device of DPDK, to be opened as a port.
+/// A DPDK device to open as a port.
 public struct DPDKPort: Sendable, Equatable {
   /// A PCI address with its domain, or the name of a virtual device such as `net_vhost0`.
   public let name: String
-  /// The name with the driver's arguments, as DPDK reads them.
+  /// The name and driver arguments in DPDK's devargs syntax.
   public let devargs: String
-  /// Whether it is a back end of vhost-user.
+  /// Whether the device is a vhost-user back end.
   public let isVhost: Bool
-  /// The socket that such a one listens at; nil if it connects.
+  /// The vhost-user socket path in server mode. Nil in client mode.
   public var listeningPath: String?
-  /// The address at which the NIC of an underlay is to receive; nil: its own.
+  /// The MAC address to assign to an underlay NIC. Nil keeps its own.
   public var mac: MACAddress?
 
-  /// Describes a device.
   public init(name: String, devargs: String, isVhost: Bool) {
     self.name = name
     self.devargs = devargs
@@ -23,17 +22,16 @@ public struct DPDKPort: Sendable, Equatable {
   }
 }
 
-/// How DPDK is started, which happens once, when the first port needs it.
+/// Options for initialising DPDK, which happens once, for the first DPDK port.
 public struct DPDKOptions: Sendable, Equatable {
-  /// Whether its memory is of huge pages; nil: for NICs, if enough are free.
+  /// If nil, huge pages are used when there is a NIC and enough are free.
   public var usesHugePages: Bool?
-  /// How much that is, in MiB; nil: what the devices need.
+  /// The size of DPDK's memory. If nil, it is derived from the devices.
   public var memoryMebibytes: Int?
   /// Whether NICs may read and write the workers' chunks.
   public var allowsZeroCopy: Bool = true
-  /// The devices that are known to come; without a NIC among them, none can be opened later.
+  /// The devices expected to be opened. Unless this includes a NIC, none can be added later.
   public var deviceNames: [String] = []
 
-  /// The usual ones.
   public init() {}
 }

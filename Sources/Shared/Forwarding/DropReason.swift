@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Why a frame ended in a worker.
-///
-/// Each reason is one counter and one sentence.
+/// Why a worker dropped a frame. Each reason has a counter and a description.
 public enum DropReason: UInt8, CaseIterable, Sendable, BitwiseCopyable {
   /// Shorter than an Ethernet header.
   case frameTooShort
@@ -10,91 +8,87 @@ public enum DropReason: UInt8, CaseIterable, Sendable, BitwiseCopyable {
   case sourceNotStation
   /// The destination is behind the port the frame came from.
   case samePort
-  /// It came from an endpoint and its destination is behind an endpoint: they reach each other.
+  /// Source and destination are both behind static VTEPs, which reach each other directly.
   case splitHorizon
-  /// A flood that nobody else is there to receive.
+  /// A flooded frame has no recipients.
   case nobodyToFloodTo
-  /// The outer packet is not the UDP that the underlay program lets through.
+  /// The outer packet is not UDP over IP.
   case outerNotUDP
-  /// The outer headers claim more bytes than there are, or lengths that contradict each other.
+  /// The outer packet is truncated or has inconsistent lengths.
   case outerMalformed
-  /// The outer IPv4 header's checksum is wrong, or, where a NIC of DPDK checks it, that of UDP.
+  /// The outer IPv4 checksum is wrong, or a DPDK NIC reported a bad UDP checksum.
   case outerChecksumWrong
-  /// The outer packet is a fragment.
   case outerFragment
   /// The VXLAN header lacks the I flag (RFC 7348, section 5).
   case networkFlagMissing
-  /// The frame inside is shorter than an Ethernet header.
+  /// The inner frame is shorter than an Ethernet header.
   case innerTooShort
-  /// Nobody configured sends from this address with this network identifier, or to the mesh's port
-  /// no neighbour does.
+  /// No static VTEP matches the source address and VNI, or the sender is not a mesh neighbour.
   case endpointUnknown
-  /// The short number of sender or receiver belongs to no peer of the mesh, or we have none.
+  /// The source or destination peer is unknown, or this host has no short ID.
   case peerUnknown
-  /// A frame of our own came back over the mesh, or one that we relay would go back at once.
+  /// A local frame returned over the mesh, or a relayed frame would go back to its previous hop.
   case meshLoop
-  /// A datagram of sleeve is too short, or ends within a record.
+  /// A sleeve datagram is too short or ends inside a record.
   case sleeveMalformed
-  /// A sealed packet does not open: it was changed on the way, or sealed with another key, or not
-  /// sealed at all.
+  /// Authentication failed: the packet was modified, used another key or was not encrypted.
   case notAuthentic
-  /// A sealed packet was opened before, or is too old to tell.
+  /// An encrypted packet is a duplicate or is older than the replay window.
   case replayed
-  /// VXLAN in clear from a neighbour whose frames have to be sealed.
+  /// Unencrypted VXLAN arrived from a neighbour that must encrypt.
   case notSealed
-  /// An ESP packet whose SPI belongs to no neighbour, or with nothing in it that makes sense.
+  /// An ESP packet has an unknown SPI or a malformed payload.
   case securityUnknown
-  /// There is no key yet for what is sent to a neighbour, or it has no numbers left.
+  /// The neighbour has no transmit key yet, or the key's sequence numbers are exhausted.
   case keyMissing
-  /// A frame between the ends of an overlay that is not from the neighbour itself for us.
+  /// A heartbeat or probe did not come directly from a neighbour to this host.
   case specialMisplaced
   /// The ring of reports to the control plane is full.
   case controlRingFull
-  /// The pieces of a long frame are not as the kernel gives them, or no chunk is left for one.
+  /// A multi-buffer frame is inconsistent, or no chunk was free for it.
   case piecesMissing
   /// The endpoint's next hop has no known MAC address yet.
   case nextHopUnresolved
-  /// With the outer headers the frame is longer than the underlay carries.
+  /// The encapsulated frame exceeds the underlay MTU.
   case tooLongForUnderlay
-  /// The frame is longer than the port it goes to carries.
+  /// The frame exceeds the egress port's MTU.
   case tooLongForPort
-  /// The port the frame goes to is being removed.
+  /// The egress port is being removed.
   case portGone
   /// The TX ring is full: the receiving side does not keep up.
   case transmitRingFull
-  /// No free frame for a copy of a frame that is flooded, or that another worker handed over.
+  /// No chunk was free for a copy, such as for flooding or a handoff.
   case noFrameForCopy
-  /// The ring to the worker that serves the port it goes to is full.
+  /// The handoff ring to the egress port's worker is full.
   case handOverRingFull
-  /// The port it came from loses frames on purpose.
+  /// Fault injection on the ingress port dropped the frame.
   case faultInjected
-  /// It is for the link itself, as spanning tree and LLDP are.
+  /// A link-local control frame, such as STP or LLDP.
   case linkLocal
-  /// A frame within a VLAN has a tag of its own, which might lead it into another one.
+  /// A frame inside a VLAN has a second tag, which could allow VLAN hopping.
   case nestedTag
-  /// An isolated container sent it with another MAC address than its own.
+  /// An isolated container used a MAC address that is not its own.
   case macSpoofed
-  /// An isolated container sent IPv4, ARP or IPv6 for an address that it was not given.
+  /// An isolated container used an IP address that is not its own.
   case addressSpoofed
-  /// An isolated container sent a protocol that the configuration does not pass.
+  /// An isolated container used an EtherType that is not allowed.
   case etherTypeRefused
-  /// It goes to an isolated container that shares no subnet with its sender.
+  /// The destination is isolated and shares no subnet with the source.
   case otherSubnet
-  /// A rule of its sender's or its receiver's port refuses its connection.
+  /// A policy on the source or destination port denies the connection.
   case policyRefused
-  /// It opens a connection for which the table, or its share of it, has no room.
+  /// A new connection exceeds the conntrack table's capacity or its quota.
   case connectionTableFull
-  /// It goes to a service's address, and no replica is behind that port.
+  /// The destination is a service with no replica for that port.
   case noReplica
-  /// A client of memif described a buffer that is not in its memory, or a frame that is too long.
+  /// A memif client supplied an out-of-bounds buffer or an oversized frame.
   case descriptorInvalid
-  /// The port it goes to has no client, guest or link.
+  /// The egress port has no client, guest or carrier.
   case linkDown
-  /// A router marked the outer packet for congestion, and the inner one does not take such marks
-  /// (RFC 6040, section 4.2).
+  /// The outer packet has a CE mark but the inner one is not ECN-capable (RFC 6040, section 4.2).
   case congestionWithoutECN
 
-  /// What happened, for a person.
+  /// A human-readable explanation.
   public var sentence: String {
     switch self {
     case .frameTooShort: "shorter than an Ethernet header"

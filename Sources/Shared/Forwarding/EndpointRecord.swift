@@ -4,59 +4,57 @@ public import Inet
 internal import Tables
 public import Wire
 
-/// How frames travel to one endpoint of the overlay, configured or a peer of the mesh, or over one
-/// link to a neighbour; 128 bytes in the snapshot, of which VXLAN needs the first cache line.
+/// How to reach a static VTEP, a mesh peer or a neighbour over a specific link.
+///
+/// Occupies 128 bytes in the snapshot. The VXLAN fast path reads only the first cache line.
 public struct EndpointRecord: BitwiseCopyable, Sendable {
-  /// Outer headers, complete but for the lengths and the source port; sleeve uses the 42 bytes of
-  /// them up to UDP, and the mesh's own port is the source port there.
+  /// The outer headers without lengths and source port. Sleeve uses the first 42 bytes, with the
+  /// mesh port as the source port.
   public var template: VXLANTemplate
-  /// Longest inner frame, in bytes with its Ethernet header, that goes as VXLAN over IPv4 in clear
-  /// and in one piece; 0 if none does, because the endpoint is reached otherwise or not at all.
+  /// The longest inner frame for the fast path, including its Ethernet header. 0 unless the
+  /// endpoint is reachable by unencrypted VXLAN over IPv4.
   public var innerLengthMax: UInt32
   /// The underlay port to send through.
   public var port: PortIndex
   /// Whether the next hop is known, so that the template is complete.
   public var isResolved: Bool
-  /// How frames travel.
   public var overlay: Overlay
 
-  // The second line, for sleeve and for whatever is rare.
+  // The second cache line, for sleeve and slow paths.
 
-  /// The peer's name (`PeerName.bits`); 0 of a configured endpoint.
+  /// The peer's `PeerName.bits`, or 0 for a static VTEP.
   public var name: UInt64 = 0
-  /// The same as `innerLengthMax`, whatever the overlay: longest inner frame that goes in one piece
-  /// which the underlay may not fragment.
+  /// The longest inner frame that needs no underlay fragmentation, for any overlay.
   public var frameLengthMax: UInt32 = 0
-  /// Longest UDP payload of sleeve that the underlay carries in one piece.
+  /// The longest sleeve UDP payload that needs no fragmentation.
   public var datagramLengthMax: UInt32 = 0
-  /// Where the key is for what is sent to the next hop (`FrameKeys`); `noKey` if nothing is sealed.
+  /// The `FrameKeys` index of the transmit key, or `noKey` if unencrypted.
   public var sealing: UInt16 = EndpointRecord.noKey
-  /// The kernel's sockets, for datagrams that the underlay may fragment.
+  /// The UDP socket port used for fragmentable datagrams.
   public var fragmentPort = PortIndex(0)
-  /// The peer's short number, or `PeerEntry.nobody`.
+  /// The peer's short ID, or `PeerEntry.nobody`.
   public var shortID: UInt16 = PeerEntry.nobody
-  /// Whether longer datagrams may be sent for the underlay to fragment; proven by a test.
+  /// Whether a probe has shown that fragmented datagrams reach the next hop.
   public var mayFragment = false
-  /// Of a link: whether what comes over it is taken, also as long as nothing can be sent.
+  /// For links: whether packets are accepted, even while the link is unresolved.
   public var isReceiving = false
-  /// Of a link: where the key is for what comes over it; `noKey` if it comes in clear.
+  /// For links: the index of the receive key, or `noKey` if unencrypted.
   public var opening: UInt16 = EndpointRecord.noKey
-  /// Of a link: where the key before that one is, as long as packets sealed with it may come.
+  /// For links: the index of the previous receive key, while its packets may still be in flight.
   public var previousReceiveKey: UInt16 = EndpointRecord.noKey
-  /// Whether the peer is the next hop, and takes sealed frames with an unfinished checksum.
+  /// Whether the peer is the next hop and accepts encrypted frames with partial checksums.
   public var finishesChecksums: Bool = false
   private var reserved0: UInt8 = 0
   private var reserved1: UInt16 = 0
-  /// The addresses of the template, if that is of IPv6.
+  /// The outer addresses, if the template is IPv6.
   public var ipv6 = IPv6AddressPair(source: .unspecified, destination: .unspecified)
 
-  /// Where its packets go.
+  /// The outer destination address.
   @inlinable
   public var destination: UnderlayAddress {
     template.isIPv6 ? UnderlayAddress(ipv6.destination) : UnderlayAddress(template.destination)
   }
 
-  /// Stands for no key.
   public static var noKey: UInt16 { .max }
 
   /// An endpoint whose next hop is known.
@@ -69,7 +67,6 @@ public struct EndpointRecord: BitwiseCopyable, Sendable {
     frameLengthMax = innerLengthMax
   }
 
-  /// An endpoint that cannot be reached at present.
   public static func unresolved(port: PortIndex) -> EndpointRecord {
     let template = VXLANTemplate(
       sourceMAC: .zero, destinationMAC: .zero, source: IPv4Address(bits: 0),
@@ -82,46 +79,45 @@ public struct EndpointRecord: BitwiseCopyable, Sendable {
 
 /// Keys of the snapshot's tables; none is ever 0.
 public enum SnapshotKey {
-  /// The MAC table's key of an address.
+  /// The MAC table key for an address.
   @inlinable
   @inline(__always)
   public static func station(_ mac: MACAddress) -> UInt64 { mac.bits | 1 << 48 }
 
-  /// The source table's key of a peer of the mesh; its value is the peer's endpoint.
+  /// The source table key that maps a peer's name to its endpoint.
   @inlinable
   @inline(__always)
   public static func peer(_ name: PeerName) -> UInt64 { 1 << 61 | name.bits }
 
-  /// The source table's key of a link to a neighbour; its value is the link's endpoint, which is
-  /// there from the moment on that the overlay may be tried.
+  /// The source table key that maps a neighbour and overlay to the link's endpoint. Present as soon
+  /// as the overlay may be probed.
   @inlinable
   @inline(__always)
   public static func link(_ name: PeerName, _ overlay: Overlay) -> UInt64 {
     1 << 61 | (UInt64(overlay.rawValue) &+ 1) << 48 | name.bits
   }
 
-  /// The source table's key of a link by VXLAN, by the SPI of what comes over it in ESP; its value
-  /// is the link's endpoint.
+  /// The source table key that maps an inbound ESP SPI to the link's endpoint.
   @inlinable
   @inline(__always)
   public static func security(_ identifier: UInt32) -> UInt64 { 1 << 60 | UInt64(identifier) }
 
-  /// The source table's key of a neighbour in the mesh, who sends from `address`; its value is 1 if
-  /// its frames have to be sealed, otherwise 0.
+  /// The source table key for a neighbour's address. The value is 1 if the neighbour must encrypt,
+  /// otherwise 0.
   @inlinable
   @inline(__always)
   public static func neighbour(_ address: IPv4Address) -> UInt64 {
     1 << 62 | UInt64(address.bits)
   }
 
-  /// The source table's key of an endpoint: who sends from `address` with `network`.
+  /// The source table key that maps an outer source address and VNI to a static VTEP.
   @inlinable
   @inline(__always)
   public static func source(_ address: IPv4Address, _ network: VirtualNetwork) -> UInt64 {
     1 << 63 | UInt64(network.bits) << 32 | UInt64(address.bits)
   }
 
-  /// The key of a neighbour of either family, in a source table with this seed.
+  /// The neighbour key for an IPv4 or IPv6 address. `seed` is the source table's.
   @inlinable
   @inline(__always)
   public static func neighbour(_ address: UnderlayAddress, seed: UInt64) -> UInt64 {
@@ -129,7 +125,7 @@ public enum SnapshotKey {
     return 1 << 62 | shortened(address.mapped, 0, seed: seed)
   }
 
-  /// The key of an endpoint of either family, in a source table with this seed.
+  /// The static VTEP key for an IPv4 or IPv6 address. `seed` is the source table's.
   @inlinable
   @inline(__always)
   public static func source(
@@ -139,7 +135,7 @@ public enum SnapshotKey {
     return 1 << 63 | shortened(address.mapped, network.bits, seed: seed)
   }
 
-  /// Bit 59 and a hash below it; without the seed nobody can choose an address with another's.
+  /// A 59-bit seeded hash with bit 59 set. The secret seed prevents chosen collisions.
   @usableFromInline
   static func shortened(_ address: IPv6Address, _ network: UInt32, seed: UInt64) -> UInt64 {
     func mixed(_ word: UInt64) -> UInt64 {
@@ -149,31 +145,30 @@ public enum SnapshotKey {
   }
 }
 
-/// What the snapshot stores under a short number: its peer, and whom the peer's floods go on to.
+/// The snapshot's entry for a short ID: the peer's endpoint and the neighbours to relay its floods
+/// to.
 public struct PeerEntry: BitwiseCopyable, Sendable, Equatable {
-  /// The number of the peer's endpoint, or `nobody`.
+  /// The peer's endpoint index, or `nobody`.
   public var endpoint: UInt16
-  /// Neighbours that floods from the peer are passed on to.
+  /// The number of neighbours to which the peer's floods are relayed.
   public var relayCount: UInt16
-  /// Where the list of them begins in the snapshot's `relays`.
+  /// The index of the first of those neighbours in the snapshot's `relays`.
   public var firstRelay: UInt32
 
-  /// Stands for a number that nobody has; no endpoint and no short number.
+  /// The sentinel for a missing endpoint or short ID.
   @inlinable public static var nobody: UInt16 { .max }
 
-  /// The entry of a number that nobody has.
   public static var empty: PeerEntry {
     PeerEntry(endpoint: nobody, relayCount: 0, firstRelay: 0)
   }
 
-  /// Pairs an endpoint's number with its list.
   public init(endpoint: UInt16, relayCount: UInt16, firstRelay: UInt32) {
     self.endpoint = endpoint
     self.relayCount = relayCount
     self.firstRelay = firstRelay
   }
 
-  /// The list's places in `relays`, as far as there are `count` of them.
+  /// Returns the entry's index range in `relays`, clamped to `count`.
   @inlinable
   public func relayPlaces(of count: Int) -> Range<Int> {
     let first = min(Int(firstRelay), count)
@@ -181,10 +176,10 @@ public struct PeerEntry: BitwiseCopyable, Sendable, Equatable {
   }
 }
 
-/// How frames travel to another peer of the mesh.
+/// The encapsulation used between mesh peers.
 public enum Overlay: UInt8, BitwiseCopyable, Sendable, Hashable {
-  /// VXLAN with short numbers in its identifier; "fastdp" on Weave Net's wire.
+  /// VXLAN with two short IDs in the VNI. Weave Net calls this "fastdp".
   case vxlan
-  /// Weave Net's datagrams of records, plain or sealed.
+  /// Weave Net's UDP encapsulation with several frames per datagram, optionally encrypted.
   case sleeve
 }

@@ -2,46 +2,41 @@
 
 public import Inet
 
-/// The data plane refused something; the text says what to do.
+/// A data plane error with a user-facing message.
 public struct EngineFailure: Error, Equatable, CustomStringConvertible {
-  /// One sentence: what failed and what is accepted.
   public let description: String
   /// Whether a program may have been attached before it failed, which resets some NICs.
   public let mayFollowAttach: Bool
 
-  /// Keeps a sentence.
   public init(_ description: String, mayFollowAttach: Bool = false) {
     self.description = description
     self.mayFollowAttach = mayFollowAttach
   }
 }
 
-/// What the data plane knows of an open port.
+/// The state and counters of an open port.
 public struct PortStatus: Sendable, Equatable {
-  /// How its frames come to us.
   public var mode: PortMode
-  /// Why so, in a sentence.
+  /// A human-readable explanation of the mode.
   public var reason: String
-  /// The kernel's number of the program; 0 if it has none.
+  /// The kernel's ID of the XDP program, or 0.
   public var programIdentifier: UInt32
   /// Whether the driver reads and writes frames in place.
   public var zeroCopy: Bool
-  /// Its receive queues, all of them bound.
+  /// The number of RX queues.
   public var queueCount: Int
-  /// The queues that its interface could send by when it was opened; nil if it has no interface.
+  /// The interface's TX queue count when the port was opened. Nil without an interface.
   public var transmitQueueCount: Int?
   /// Summed over queues, in the order of `PortCounter`.
   public var counters: [UInt64]
-  /// What the kernel lost.
   public var kernelDrops: KernelDrops
-  /// What is done to its frames on purpose; nil if nothing.
+  /// Nil unless fault injection is enabled.
   public var faults: FaultSettings?
-  /// False while nobody is at its other end, as before a client of memif has connected.
+  /// False while the port has no carrier, for example before a memif client connects.
   public var isLinkUp: Bool = true
-  /// The address that a NIC which the kernel does not see receives at.
+  /// The MAC address of a kernel-bypass NIC.
   public var mac: MACAddress?
 
-  /// Describes a port.
   public init(
     mode: PortMode, reason: String, programIdentifier: UInt32, zeroCopy: Bool, queueCount: Int,
     counters: [UInt64] = PortCounter.allCases.map { _ in 0 },
@@ -57,38 +52,35 @@ public struct PortStatus: Sendable, Equatable {
     self.faults = faults
   }
 
-  /// The queues of its interface when it was opened; nil if it has none.
+  /// The interface's queue counts when the port was opened. Nil without an interface.
   public var queues: QueueCounts? {
     transmitQueueCount.map { QueueCounts(receive: queueCount, transmit: $0) }
   }
 }
 
-/// What the kernel lost of a port's frames: the counters of its sockets (`XDP_STATISTICS`), of its
-/// program and of its interface.
+/// A port's drops outside the workers, from its sockets (`XDP_STATISTICS`), XDP program and
+/// interface.
 public struct KernelDrops: Equatable, Sendable {
-  /// Frames dropped for other reasons than a full ring.
+  /// RX drops for reasons other than a full ring.
   public var receiveDropped: UInt64 = 0
-  /// Frames dropped because RX was full.
   public var receiveRingFull: UInt64 = 0
-  /// Times the fill ring had no chunk; with a copying driver each is a lost frame.
+  /// How often the fill ring was empty. In copy mode each occurrence is a drop.
   public var fillRingEmpty: UInt64 = 0
-  /// What the kernel calls invalid descriptors of RX.
+  /// The kernel's `rx_invalid_descs`.
   ///
-  /// Entries of the fill ring that point outside the UMEM were measured not to count here but, as
-  /// if there were none, in `fillRingEmpty` and `receiveDropped`.
+  /// In tests, out-of-bounds fill ring entries were counted in `fillRingEmpty` and `receiveDropped`
+  /// instead.
   public var receiveInvalid: UInt64 = 0
-  /// Descriptors on the TX ring that pointed outside the UMEM; of UDP sockets the datagrams that
-  /// the kernel would not send.
+  /// Out-of-bounds TX descriptors or, for UDP sockets, datagrams that the kernel rejected.
   public var transmitInvalid: UInt64 = 0
-  /// Frames that the interface dropped after it was given them.
+  /// Frames that the interface dropped on transmit.
   public var transmitDropped: UInt64 = 0
-  /// Frames that the program of a station's port dropped because no socket was there.
+  /// Frames dropped by an access port's program for lack of a socket, or by a zero-copy NIC for
+  /// lack of buffers.
   public var missed: UInt64 = 0
 
-  /// All zeros.
   public init() {}
 
-  /// Adds what was lost elsewhere.
   public mutating func add(_ other: KernelDrops) {
     receiveDropped += other.receiveDropped
     receiveRingFull += other.receiveRingFull
@@ -100,30 +92,28 @@ public struct KernelDrops: Equatable, Sendable {
   }
 }
 
-/// What a worker does while no frames come.
+/// How a worker waits for traffic.
 public enum IdleMode: String, Sendable, CaseIterable, Codable {
-  /// Spin for a moment, then sleep until the kernel has a frame.
+  /// Spin briefly, then sleep until a frame arrives.
   case adaptive
-  /// Never sleep: a core at full load for the shortest delay.
+  /// Never sleep. Uses a full core for the lowest latency.
   case spin
 }
 
-/// What the data plane knows of a worker.
+/// The state and counters of a worker.
 public struct WorkerStatus: Sendable, Equatable {
-  /// The core it is pinned to.
   public var core: Int
   /// In the order of `WorkerCounter`, then drops.
   public var counters: [UInt64]
-  /// Chunks of its memory.
+  /// The number of chunks in the worker's pool.
   public var frameCount: Int
-  /// Whether it never sleeps.
+  /// Whether the idle mode is `spin`.
   public var isSpinning: Bool
-  /// Whether it sleeps until something arrives.
+  /// Whether the worker is currently asleep.
   public var isSleeping: Bool
-  /// The clock that `busyTicks` is counted with, now.
+  /// The current value of the clock used for `busyTicks`.
   public var ticks: UInt64
 
-  /// Describes a worker.
   public init(
     core: Int, counters: [UInt64], frameCount: Int, isSpinning: Bool, isSleeping: Bool,
     ticks: UInt64

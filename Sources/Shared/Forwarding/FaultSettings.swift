@@ -1,28 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// How bad a port is made on purpose: what happens to frames right after they came from it.
+/// Fault injection rates for frames received on a port, similar to netem.
 ///
-/// For tests on kernels without such a device of their own, and for people who want to see what
-/// their network does on a bad day. Each kind is decided for each frame by itself, so that a frame
-/// may be truncated, corrupted, duplicated and late at once; a lost one is only lost.
+/// Faults are drawn independently, so a frame that is not dropped can be truncated, corrupted,
+/// duplicated and delayed at once.
 public struct FaultSettings: BitwiseCopyable, Sendable, Hashable {
-  /// Where the generator starts; the same frames in the same order meet the same faults.
+  /// The random seed. The same seed and traffic produce the same faults.
   public var seed: UInt64
-  /// Frames in a million that are dropped, as `DropReason.faultInjected`.
+  /// Frames per million dropped as `DropReason.faultInjected`.
   public var loss: UInt32
-  /// Frames in a million that arrive twice; the copy counts as `copied`.
+  /// Frames per million that are duplicated. The duplicate counts as `copied`.
   public var duplication: UInt32
-  /// Frames in a million that are overtaken by one to eight later ones.
+  /// Frames per million delayed behind one to eight later frames.
   public var reordering: UInt32
-  /// Frames in a million of which one to three bytes are changed.
+  /// Frames per million with one to three bytes corrupted.
   public var corruption: UInt32
-  /// Frames in a million that lose a part of their end.
+  /// Frames per million that are truncated.
   public var truncation: UInt32
 
-  /// What a rate counts in; a rate of this much is every frame.
+  /// The rate that means every frame.
   @inlinable public static var scale: UInt32 { 1_000_000 }
 
-  /// Rates in a million; what is not given does not happen.
   public init(
     seed: UInt64, loss: UInt32 = 0, duplication: UInt32 = 0, reordering: UInt32 = 0,
     corruption: UInt32 = 0, truncation: UInt32 = 0
@@ -35,12 +33,10 @@ public struct FaultSettings: BitwiseCopyable, Sendable, Hashable {
     self.truncation = truncation
   }
 
-  /// Whether nothing happens to any frame.
+  /// Whether all rates are zero.
   public var isNone: Bool { loss | duplication | reordering | corruption | truncation == 0 }
 
-  /// The same rates with a seed for one queue of one port.
-  ///
-  /// Ports and queues with one seed in the configuration would else lose the same of their frames.
+  /// Returns the settings with a per-queue seed, so that queues do not fail in the same pattern.
   public func derived(for port: PortIndex, queue: UInt32) -> FaultSettings {
     var derived = self
     let place = UInt64(port.number) << 32 | UInt64(queue)

@@ -1,68 +1,59 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What the data plane holds and may hold, added up from its options and the ports that are open.
+/// The data plane's estimated memory use and remaining capacity.
 public struct MemoryBudget: Sendable, Equatable {
-  /// Where the chunks of the worker with the most queues can be.
+  /// The chunk (packet buffer) budget of the worker with the most queues.
   public struct Frames: Sendable, Equatable {
-    /// Chunks of each worker.
     public var perWorker = 0
-    /// On fill rings while nothing happens.
+    /// Chunks on fill rings when idle.
     public var onFillRings = 0
-    /// In the hands of a breath at most.
+    /// The maximum number of chunks in the current batch.
     public var inBatch = 0
-    /// Left for fill rings that grow, for what is sent, and for copies.
+    /// Chunks available for fill ring growth, transmission and copies.
     public var left = 0
   }
 
   /// The kernel's memory for the ports, in bytes.
   public struct Kernel: Sendable, Equatable {
-    /// Queues that are bound.
     public var queueCount = 0
-    /// For all ports, about.
+    /// The estimated total for all ports.
     public var bytes = 0
-    /// For each queue.
     public var bytesPerQueue = 0
-    /// For one more port with all its queues.
+    /// The cost of one more port with its queues.
     public var bytesOfNextPort = 0
-    /// What all ports together should fit into.
+    /// The limit for all ports together.
     public var limit = 0
-    /// Ports that still fit, into `limit` and into the workers' tables and chunks.
+    /// How many more ports fit within `limit` and the workers' slots and chunks.
     public var portsLeft = 0
   }
 
-  /// What this process maps or allocates, in bytes.
+  /// The data plane's process memory, in bytes.
   ///
-  /// All but the tables of ports is mapped and takes memory only where it was used.
+  /// Except for the port tables, pages are committed only when used.
   public struct Process: Sendable, Equatable {
-    /// Frames: chunks of 4 KiB, of all workers.
+    /// The packet buffers of all workers.
     public var chunkBytes = 0
-    /// Rings of sockets: the kernel's pages, which this process sees as well.
+    /// AF_XDP rings, which are kernel pages mapped into this process.
     public var ringBytes = 0
-    /// Counters of workers and of their queues.
     public var counterBytes = 0
-    /// Tables of ports, by slot and by port.
+    /// The workers' port tables.
     public var tableBytes = 0
-    /// Rings by which workers hand frames to each other.
+    /// The handoff rings between workers.
     public var handOverBytes = 0
-    /// Snapshots and seen marks.
+    /// Snapshots and MAC ageing marks.
     public var snapshotBytes = 0
 
-    /// Nothing.
     public init() {}
 
-    /// When all of it was used.
+    /// The total if all pages are committed.
     public var bytes: Int {
       chunkBytes + ringBytes + counterBytes + tableBytes + handOverBytes + snapshotBytes
     }
   }
 
-  /// Where a worker's chunks can be.
   public var frames = Frames()
-  /// What the kernel keeps.
   public var kernel = Kernel()
-  /// What this process has.
   public var process = Process()
 
-  /// Nothing.
   public init() {}
 }

@@ -2,18 +2,16 @@
 
 public import Inet
 
-/// A worker's report that a station was seen somewhere the snapshot does not say it is.
+/// A worker's report of a new or moved MAC address.
 ///
-/// Hints may be lost when their ring is full; the station's next frame brings another.
+/// Events are dropped if the ring is full; the address's next frame raises another.
 public struct MACLearnEvent: BitwiseCopyable, Sendable, Equatable {
-  /// The station's MAC address, as `MACAddress.bits`.
+  /// The address as `MACAddress.bits`.
   public let mac: UInt64
-  /// Where it was seen.
   public let location: Location
-  /// Not used; keeps the record at 16 bytes.
+  /// Pads the record to 16 bytes.
   private let reserved: UInt32
 
-  /// Reports `mac` at `location`.
   @inlinable
   public init(mac: UInt64, location: Location) {
     self.init(mac: mac, location: location, reserved: 0)
@@ -27,43 +25,36 @@ public struct MACLearnEvent: BitwiseCopyable, Sendable, Equatable {
   }
 }
 
-/// A frame from a neighbour that is for the control plane, as a worker reports it: what the two
-/// ends of an overlay say to each other in place of a container's frame.
+/// A worker's report of a heartbeat or probe received directly from a neighbour.
 ///
-/// It was between the neighbour itself and us, and opened if the link is sealed. Reports may be
-/// lost when their ring is full, as datagrams may.
+/// On an encrypted link the frame has been authenticated. Reports are dropped if the ring is full.
 public struct ControlFrame: BitwiseCopyable, Sendable, Equatable {
-  /// What it says.
   public enum Kind: UInt8, BitwiseCopyable, Sendable {
-    /// The path works.
+    /// Shows that the link works.
     case heartbeat
-    /// The underlay carries fragments.
+    /// Shows that the underlay delivers fragments.
     case fragmentationTest
-    /// A fragmentation test with something else than zeros in it.
+    /// A fragmentation probe whose payload is not all zero.
     case damagedFragmentationTest
-    /// The underlay carries frames of this length.
+    /// A path MTU probe.
     case lengthTest
   }
 
-  /// Who sent it (`PeerName.bits`).
+  /// The sender's `PeerName.bits`.
   public let name: UInt64
-  /// The connection that a heartbeat is of; 0 of others.
+  /// A heartbeat's mesh connection ID, otherwise 0.
   public let connectionUID: UInt64
   /// The outer source address.
   public let sourceAddress: UnderlayAddress
-  /// Bytes of the frame.
   public let frameLength: UInt32
   /// The outer source port.
   public let sourcePort: UInt16
-  /// Bytes that a heartbeat of VXLAN says it has; 0 of others.
+  /// The length field of a VXLAN heartbeat, otherwise 0.
   public let announcedLength: UInt16
-  /// What it says.
   public let kind: Kind
-  /// Which overlay it came by.
   public let overlay: Overlay
   private let reserved: UInt16
 
-  /// Describes a frame.
   public init(
     name: PeerName, overlay: Overlay, kind: Kind, source: UnderlaySocketAddress, frameLength: Int,
     announcedLength: UInt16 = 0, connectionUID: UInt64 = 0
@@ -80,25 +71,23 @@ public struct ControlFrame: BitwiseCopyable, Sendable, Equatable {
   }
 }
 
-/// A frame that the control plane wants sent over a link to a neighbour.
+/// A request from the control plane to send a heartbeat or probe to a neighbour.
 ///
-/// Its Ethernet header is all zero, and the rest is zero but for what a heartbeat says.
+/// Apart from the heartbeat fields the frame is all zero, including its Ethernet header.
 public struct ControlFrameRequest: BitwiseCopyable, Sendable, Equatable {
-  /// To whom (`PeerName.bits`).
+  /// The neighbour's `PeerName.bits`.
   public let name: UInt64
-  /// The connection that a heartbeat is of; 0 of others.
+  /// A heartbeat's mesh connection ID, otherwise 0.
   public let connectionUID: UInt64
-  /// Bytes of the frame with its Ethernet header, 14 to 65,535.
+  /// 14 to 65,535 bytes, including the Ethernet header.
   public let frameLength: UInt32
-  /// By which overlay.
   public let overlay: Overlay
-  /// Whether it is a heartbeat; otherwise all bytes are zero.
+  /// False for a probe.
   public let isHeartbeat: Bool
   /// Whether the underlay may fragment it.
   public let isFragmentable: Bool
   private let reserved: UInt8
 
-  /// Describes a frame to be sent.
   public init(
     name: PeerName, overlay: Overlay, frameLength: Int, connectionUID: UInt64? = nil,
     isFragmentable: Bool = false
@@ -113,43 +102,38 @@ public struct ControlFrameRequest: BitwiseCopyable, Sendable, Equatable {
   }
 }
 
-/// What is asked of a worker; carried out at the start of a breath, in order.
+/// A command from the engine to a worker. Commands execute in order at the start of an iteration.
 public struct WorkerCommand: BitwiseCopyable, Sendable, Equatable {
-  /// What to do.
   public enum Kind: UInt16, BitwiseCopyable, Sendable {
-    /// The slot was filled with a port's queue: serve it from now on.
+    /// Start polling the queue in `slot`.
     case startQueue
-    /// Neither receive from nor send to the queue any more.
+    /// Stop receiving and transmitting on the queue.
     case stopQueue
-    /// The queue's socket is closed: take back every frame the kernel had.
+    /// Free the chunks that the closed queue still held.
     case reclaimQueue
-    /// The worker has no queue at the port: another one, number `slot`, carries what goes there;
-    /// or nobody does, as the port's link is down.
+    /// Hand frames for `port` to the worker with index `slot`, or drop them if its link is down.
     case startHandingOver
-    /// Nobody carries the port's frames for this worker any more.
+    /// Stop handing off frames for `port`.
     case stopHandingOver
-    /// The slot's fault settings were written: put them into force.
+    /// Apply the slot's staged fault settings.
     case setFaults
-    /// The port table has a punt path: read it from now on.
+    /// Start reading the punt sockets.
     case startPuntPath
-    /// A trace was ordered: record the frames it asks for.
+    /// Start the staged trace request.
     case startTrace
-    /// Record none any more.
     case stopTrace
-    /// Flows or a capture were ordered, or ended: record what is wanted now.
+    /// Apply the staged flow monitoring and capture settings.
     case watch
-    /// Leave the loop.
+    /// Exit the worker's loop.
     case stop
   }
 
-  /// What to do.
   public let kind: Kind
-  /// The slot of the worker's port table it is about; 0 if it is about none.
+  /// The affected port table slot, or 0 if unused.
   public let slot: UInt16
-  /// The port it is about, where that is not known by the slot.
+  /// The affected port, for handoff commands.
   public let port: PortIndex
 
-  /// Asks for `kind`, about `slot` or `port`.
   public init(_ kind: Kind, slot: UInt16 = 0, port: PortIndex = PortIndex(0)) {
     self.kind = kind
     self.slot = slot

@@ -2,61 +2,57 @@
 
 public import Inet
 
-/// How an XDP program is to be attached to an interface.
+/// The requested XDP attach mode.
 public enum XDPMode: String, CaseIterable, Sendable {
-  /// Native where the driver offers it, else generic; test frames decide where there can be some.
+  /// Native if supported, otherwise generic. Verified by a self-test where possible.
   case automatic
-  /// In the driver, or not at all.
+  /// In the driver. Fails if unsupported.
   case native
   /// In the network stack; slower, works with every driver.
   case generic
 }
 
-/// How a port's frames come to us.
+/// The I/O mechanism that an open port uses.
 public enum PortMode: String, Sendable {
-  /// Through a program in the driver.
+  /// AF_XDP with native XDP.
   case native
-  /// Through a program in the kernel's common receive path.
+  /// AF_XDP with generic XDP.
   case generic
-  /// Through the kernel's UDP sockets, without a program.
+  /// Kernel UDP sockets.
   case sockets
-  /// Through a program of tc and packet sockets, as GSO packets where there are some.
+  /// A tc program and AF_PACKET sockets, with GSO.
   case segments
-  /// Through memory that a client shares with us.
+  /// Memory shared with a memif client.
   case memif
-  /// Through a driver of DPDK.
   case dpdk
 }
 
-/// What decides in which mode a port's program runs, unless the configuration does.
+/// How a port's XDP mode is selected if the configuration leaves it open.
 public enum PortModeSource: Sendable {
-  /// Native, and generic if the driver refuses; nothing is tested.
+  /// Try native mode and fall back to generic, without a self-test.
   case driver
-  /// The mode of the program that is there, or as `driver`: nothing may be tested, since others'
-  /// frames may be under way.
+  /// Keep the mode of the attached program, or act like `driver`. No self-test runs, because there
+  /// may be live traffic.
   case present
-  /// Test frames decide, which are told from others by a cookie: a mode that does not carry them is
-  /// not used.
+  /// Select a working mode with test frames, which `cookie` identifies.
   case tested(any TestFrameSending, cookie: UInt64)
 }
 
-/// The far end of a station's pair, from which test frames are sent to the end that is a port.
+/// Sends self-test frames to a port from its veth peer.
 ///
-/// The engine lets go of it, and of what it holds open, when the port is opened or was refused.
+/// The engine releases the sender once opening the port has succeeded or failed.
 public protocol TestFrameSending: Sendable {
-  /// The sending end's own hardware address.
+  /// The MAC address of the sending end.
   var source: MACAddress { get }
-  /// The hardware address of the port's end.
+  /// The MAC address of the port's end.
   var destination: MACAddress { get }
-  /// The longest frame the pair takes, in bytes with the Ethernet header.
+  /// The veth pair's maximum frame length, including the Ethernet header.
   var frameLengthMax: Int { get }
 
-  /// Brings both ends up where they are down.
+  /// Brings both ends of the veth pair up if necessary.
   func begin() throws
 
-  /// Sends frames of `length` bytes each, which lie one after the other in `frames`.
-  ///
-  /// Gives how many were sent.
+  /// Sends concatenated frames of `length` bytes each. Returns the number sent.
   func send(_ frames: [UInt8], length: Int) throws -> Int
 
   /// Undoes what `begin` did.

@@ -3,31 +3,29 @@
 internal import CIntrinsics
 public import Tables
 
-/// The memory both sides of a snapshot look at.
+/// The memory shared by the snapshot writer and its readers.
 ///
-/// The first page holds the publication word (the number of the root page) and, a cache line apart,
-/// one word for each worker: the generation it has reached, or 0 while it sleeps. The pages behind
-/// are the arena's. A second mapping holds one seen mark for each table entry; it is apart because
-/// workers write it and the snapshot never changes.
+/// The first page holds the publication word (the root page's index) and, on separate cache lines,
+/// each worker's current generation, or 0 while it sleeps. The remaining pages form the arena. A
+/// second mapping holds one ageing mark per MAC table entry, because workers write these and
+/// snapshots are immutable.
 ///
-/// Proof of safety: both mappings live as long as this object; workers' numbers and entries are
-/// checked where they enter.
+/// Proof of safety: both mappings live as long as this object. Worker and entry indices are checked
+/// where they are passed in.
 @safe
 public final class SnapshotMemory: @unchecked Sendable {
-  /// Pages of the snapshot.
   public let pages: MappedMemory
   private let marks: MappedMemory
-  /// Entries that can be marked as seen.
+  /// The number of MAC table entries that have an ageing mark.
   public let entryCountMax: Int
-  /// What roots point to outside of `pages`, with the first generation that does so no more.
+  /// External memory that snapshots refer to, each with the first generation that no longer does.
   ///
-  /// The writer's alone; it is here because workers may outlive that.
+  /// Only the writer accesses this. It is stored here because workers may outlive the writer.
   var annexes: [(memory: WordMemory, end: UInt64)] = []
 
-  /// Workers that can read the snapshots in one memory.
   public static var workerCountMax: Int { 63 }
 
-  /// Maps room for `pageCount` pages and `entryCountMax` seen marks; untouched pages cost nothing.
+  /// Maps `pageCount` pages and `entryCountMax` ageing marks. Pages are committed on first use.
   public init(pageCount: Int, entryCountMax: Int) throws(MemoryError) {
     pages = try MappedMemory(length: pageCount * MappedMemory.pageLength, name: "weft-snapshot")
     marks = try MappedMemory(length: entryCountMax, name: "weft-seen")
@@ -47,7 +45,7 @@ public final class SnapshotMemory: @unchecked Sendable {
     unsafe marks.base.assumingMemoryBound(to: UInt8.self)
   }
 
-  /// Takes an entry's seen mark away and says whether it was there.
+  /// Returns whether a MAC table entry was seen since the last call, and clears its mark.
   public func takeMark(entry: UInt32) -> Bool {
     precondition(Int(entry) < entryCountMax, "an entry with a mark")
     let mark = unsafe seenMarks + Int(entry)
@@ -56,15 +54,15 @@ public final class SnapshotMemory: @unchecked Sendable {
     return true
   }
 
-  /// Whether a worker sleeps, or has ended.
+  /// Returns whether a worker is asleep or has exited.
   public func isOffline(worker: Int) -> Bool {
     unsafe cintrinsics_load_relaxed_64(reached(worker: worker)) == 0
   }
 
-  /// The oldest generation a worker that is awake may still read; nil if all of them sleep.
+  /// Returns the oldest generation that an online worker may be reading, or nil if all are offline.
   ///
-  /// The fence makes a worker that went online before our publication visible, or makes it see the
-  /// publication; `SnapshotReader.goOnline()` has the other half.
+  /// The fence pairs with `SnapshotReader.goOnline()`: either this call sees the worker or the
+  /// worker sees the new snapshot.
   func oldestReached() -> UInt64? {
     cintrinsics_fence_full()
     var oldest: UInt64?

@@ -3,14 +3,13 @@
 public import CIntrinsics
 public import Tables
 
-/// A worker's view of the published snapshots.
+/// A worker's RCU-style access to published snapshots.
 ///
-/// Between `goOnline()` and `goOffline()` the worker calls `refresh()` once a breath; each call
-/// declares that nothing older than what it returns is used any more. Before it may sleep it goes
-/// offline, so that a sleeper never holds reclamation back.
+/// While online, the worker calls `refresh()` once per iteration, which releases all older
+/// snapshots. It goes offline before sleeping so that it never delays reclamation.
 ///
-/// Proof of safety: `memory` is held; the publication word always names a complete root page, and
-/// the pages under a root are not reused while this worker's word is at or below its generation.
+/// Proof of safety: `memory` is retained. The publication word always refers to a complete root
+/// page, whose pages are not reused while this worker's word is at or below its generation.
 @safe
 public struct SnapshotReader: ~Copyable {
   private let memory: SnapshotMemory
@@ -22,11 +21,8 @@ public struct SnapshotReader: ~Copyable {
   /// Workers set these bytes, the control plane clears them.
   @usableFromInline let marks: UnsafeMutablePointer<UInt8>
 
-  /// The view of worker number `worker`, of which there is one at a time.
-  ///
-  /// Starts offline.
-  ///
-  /// A snapshot must have been published before.
+  /// Creates an offline reader. Each worker index may have only one, and a snapshot must already be
+  /// published.
   public init(memory: SnapshotMemory, worker: Int) {
     self.memory = memory
     unsafe base = UnsafeRawPointer(memory.pages.base)
@@ -36,24 +32,23 @@ public struct SnapshotReader: ~Copyable {
     unsafe cintrinsics_store_release_64(memory.reached(worker: worker), 0)
   }
 
-  /// From here on this worker reads snapshots.
+  /// Registers this worker as a reader.
   ///
-  /// 1 is older than anything reclaimable, so nothing is reused until the first `refresh()`.
+  /// Generation 1 blocks all reclamation until the first `refresh()`.
   @inlinable
   public func goOnline() {
     unsafe cintrinsics_store_release_64(reached, 1)
     cintrinsics_fence_full()
   }
 
-  /// This worker reads no snapshot until it goes online again.
+  /// Releases all snapshots until the next `goOnline()`.
   @inlinable
   public func goOffline() {
     unsafe cintrinsics_store_release_64(reached, 0)
   }
 
-  /// The newest snapshot; older ones are given up.
-  ///
-  /// One acquire load, one release store.
+  /// Returns the newest snapshot and releases older ones, with one acquire load and one release
+  /// store.
   @inlinable
   public func refresh() -> ForwardingSnapshot {
     let page = unsafe cintrinsics_load_acquire_64(publication)
@@ -65,9 +60,8 @@ public struct SnapshotReader: ~Copyable {
     return unsafe ForwardingSnapshot(base: base, root: root, witness: witness)
   }
 
-  /// Notes that the station with this entry sent a frame.
-  ///
-  /// Writes only if the mark is not there, so that workers do not take the line from each other.
+  /// Marks a MAC table entry as recently seen. Writes only on a change, to avoid cache line
+  /// bouncing.
   @inlinable
   public func mark(entry: UInt32) {
     let mark = unsafe marks + Int(entry)

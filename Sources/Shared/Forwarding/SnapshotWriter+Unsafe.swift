@@ -4,13 +4,13 @@ internal import CIntrinsics
 public import Inet
 public import Tables
 
-/// The control plane's side: changes the next snapshot and publishes it.
+/// Builds and publishes snapshots for the control plane. There is one writer per memory.
 ///
-/// Every change copies the few pages it touches. Changes return false when the arena is full, with
-/// nothing changed; what was published stays as it is. One writer exists for a memory.
+/// Changes copy the pages that they touch, and return false if the arena is full. Published
+/// snapshots are never modified.
 ///
-/// Proof of safety: only pages private to the pending generation are written, and only the
-/// publication word afterwards; `PageArena` keeps the two apart.
+/// Proof of safety: only pages private to the pending generation are written, followed by the
+/// publication word. `PageArena` separates them from published pages.
 @safe
 public struct SnapshotWriter: ~Copyable {
   private let memory: SnapshotMemory
@@ -24,7 +24,7 @@ public struct SnapshotWriter: ~Copyable {
   private let isolation = Isolation()
   private var root: PageIndex
 
-  /// What is written of the mesh, apart: the compiler now and then moves the writer as a whole.
+  /// Mesh state, boxed because the compiler sometimes copies the whole writer.
   private final class Mesh {
     var peers = PagedArrayWriter<PeerEntry>()
     var relays = PagedArrayWriter<UInt16>()
@@ -35,7 +35,7 @@ public struct SnapshotWriter: ~Copyable {
     var otherPorts: UInt64 = 0
   }
 
-  /// What is written of isolated and filtered ports, apart as well.
+  /// Isolation and filter state, boxed to keep the writer small.
   private final class Isolation {
     var guards: PagedArrayWriter<PortIsolation> = PagedArrayWriter()
     var patterns: PagedArrayWriter<BitPattern> = PagedArrayWriter()
@@ -43,9 +43,7 @@ public struct SnapshotWriter: ~Copyable {
     var filter: FilterTables?
   }
 
-  /// Makes an empty snapshot in `memory` and publishes it as generation 1.
-  ///
-  /// - `seed`: makes the tables' hashes unpredictable from outside.
+  /// Publishes an empty snapshot as generation 1. `seed` is the secret hash seed.
   public init(memory: SnapshotMemory, seed: UInt64) throws(MemoryError) {
     var arena = PageArena(memory: memory.pages)
     guard let root = arena.allocate(),
@@ -56,7 +54,8 @@ public struct SnapshotWriter: ~Copyable {
     writeRoot(root)
   }
 
-  // Apart from what throws: Swift 6.2 would then destroy the properties' first values twice.
+  // Separate from the throwing initialiser, in which Swift 6.2 would destroy the default values
+  // twice.
   private init(
     memory: SnapshotMemory, arena: consuming PageArena, root: PageIndex,
     stations: consuming PagedTableWriter, sources: consuming PagedTableWriter
@@ -68,37 +67,36 @@ public struct SnapshotWriter: ~Copyable {
     self.sources = sources
   }
 
-  /// The generation that readers get now.
+  /// The currently published generation.
   public var generation: UInt64 { arena.pending - 1 }
 
-  /// Pages free for further changes.
   public var freePageCount: Int { arena.freeCount }
 
-  /// Pages that wait for workers to pass a later breath.
+  /// The number of replaced pages that are not yet reclaimed.
   public var retiredPageCount: Int { arena.retiredCount }
 
   /// The oldest generation that a worker may still read.
   public var oldestRead: UInt64 { memory.oldestReached() ?? generation }
 
-  /// Stations in the table.
+  /// The number of MAC table entries.
   public var stationCount: Int { Int(stations.header.count) }
 
-  /// Stores or moves a station.
+  /// Inserts or updates a MAC table entry.
   public mutating func setStation(_ mac: MACAddress, _ station: MACTableEntry) -> Bool {
     stations.store(station.value, for: SnapshotKey.station(mac), arena: &arena)
   }
 
-  /// Forgets a station; false if it was not there.
+  /// Removes a MAC table entry. Returns false if it does not exist.
   public mutating func removeStation(_ mac: MACAddress) -> Bool {
     stations.remove(SnapshotKey.station(mac), arena: &arena)
   }
 
-  /// Where a station is in the snapshot being written.
+  /// Looks up a MAC address in the pending snapshot.
   public func station(_ mac: MACAddress) -> MACTableEntry? {
     stations.value(for: SnapshotKey.station(mac), in: arena).map { MACTableEntry(value: $0) }
   }
 
-  /// Says which endpoint sends from `address` with `network`.
+  /// Maps an outer source address and VNI to an endpoint.
   public mutating func setSource(
     _ address: UnderlayAddress, _ network: VirtualNetwork, endpoint: EndpointIndex
   ) -> Bool {
@@ -107,23 +105,23 @@ public struct SnapshotWriter: ~Copyable {
       arena: &arena)
   }
 
-  /// Forgets who sends from `address` with `network`; false if nobody did.
+  /// Removes a `setSource` mapping. Returns false if it does not exist.
   public mutating func removeSource(_ address: UnderlayAddress, _ network: VirtualNetwork) -> Bool {
     sources.remove(SnapshotKey.source(address, network, seed: sources.header.seed), arena: &arena)
   }
 
-  /// Stores how an endpoint is reached; indices are given out in order from 0.
+  /// Stores an endpoint record. New indices must be consecutive, starting at 0.
   public mutating func setEndpoint(_ record: EndpointRecord, at index: EndpointIndex) -> Bool {
     endpoints.store(record, at: Int(index.number), arena: &arena)
   }
 
-  /// Replaces the lists that say whom a flood goes to.
+  /// Replaces the flood lists.
   public mutating func setFlood(ports: [PortIndex], endpoints: [EndpointIndex]) -> Bool {
     SnapshotWriter.replace(&floodPorts, with: ports.map(\.number), arena: &arena)
       && SnapshotWriter.replace(&floodEndpoints, with: endpoints.map(\.number), arena: &arena)
   }
 
-  /// Replaces all that is said of isolated ports.
+  /// Replaces all isolation settings.
   public mutating func setGuards(
     _ entries: [PortIsolation], patterns all: [BitPattern], terms: IsolationParameters
   ) -> Bool {
@@ -134,7 +132,7 @@ public struct SnapshotWriter: ~Copyable {
     return arePatternsDone && areGuardsDone
   }
 
-  /// Replaces filters and frontends: the words of `FilterTables`, and of a `ConntrackTable`.
+  /// Sets the memory of the `FilterTables` and `ConntrackTable`, or disables filtering with nil.
   public mutating func setFilter(_ new: (image: WordMemory, connections: WordMemory)?) {
     let pending = arena.pending
     memory.annexes = memory.annexes.map { ($0.memory, min($0.end, pending)) }
@@ -146,38 +144,35 @@ public struct SnapshotWriter: ~Copyable {
 
   // MARK: Mesh
 
-  /// Numbers that the lists of `setPeers(_:relays:)` may have in all.
+  /// The maximum length of `relays` in `setPeers(_:relays:)`.
   public static var relayCountMax: Int { PagedArrayWriter<UInt16>.capacity }
 
-  /// Says that `address` is a neighbour in the mesh, from where its packets may come: sealed only,
-  /// or in clear.
+  /// Accepts mesh packets from `address`, only in ESP if `isEncrypted`.
   public mutating func setNeighbour(_ address: UnderlayAddress, isEncrypted: Bool = false) -> Bool {
     sources.store(
       isEncrypted ? 1 : 0, for: SnapshotKey.neighbour(address, seed: sources.header.seed),
       arena: &arena)
   }
 
-  /// Says which endpoint is the one of a peer or of a link; `key` is `SnapshotKey.peer`,
-  /// `.link` or `.security`.
+  /// Maps a `SnapshotKey.peer`, `.link` or `.security` key to an endpoint.
   public mutating func setNamed(_ key: UInt64, endpoint: EndpointIndex) -> Bool {
     sources.store(UInt64(endpoint.number), for: key, arena: &arena)
   }
 
-  /// Forgets a peer's or a link's endpoint; false if there was none.
+  /// Removes a `setNamed` mapping. Returns false if it does not exist.
   public mutating func removeNamed(_ key: UInt64) -> Bool {
     sources.remove(key, arena: &arena)
   }
 
-  /// Forgets a neighbour; false if it was none.
+  /// Returns false if `address` is not a neighbour.
   public mutating func removeNeighbour(_ address: UnderlayAddress) -> Bool {
     sources.remove(SnapshotKey.neighbour(address, seed: sources.header.seed), arena: &arena)
   }
 
-  /// Replaces what is known of peers: entries by short number, and the lists that they name.
-  ///
-  /// Only pages on which something differs are copied.
+  /// Replaces the peer table, indexed by short ID, and its relay lists. Copies only changed pages.
   public mutating func setPeers(_ entries: [PeerEntry], relays numbers: [UInt16]) -> Bool {
-    // Copies, as the compiler takes them and `arena` for one thing under the thread sanitizer.
+    // Work on copies: under the thread sanitizer the compiler treats these and `arena` as one
+    // access.
     var (relays, peers) = (mesh.relays, mesh.peers)
     let isRelaysDone = SnapshotWriter.replace(&relays, with: numbers, arena: &arena)
     let isDone = isRelaysDone && SnapshotWriter.replace(&peers, with: entries, arena: &arena)
@@ -185,7 +180,7 @@ public struct SnapshotWriter: ~Copyable {
     return isDone
   }
 
-  /// Says at which UDP port the mesh's packets arrive, 0 for none, and our own short number.
+  /// Sets this host's mesh identity and UDP ports. Port 0 means no mesh.
   public mutating func setMesh(
     port: UInt16, shortID: ShortID?, sleevePort: UInt16 = 0, name: PeerName = PeerName(bits: 0),
     otherPorts: [UInt16] = []
@@ -199,9 +194,9 @@ public struct SnapshotWriter: ~Copyable {
 
   // MARK: Publication
 
-  /// Makes every change since the last call visible at once.
+  /// Atomically publishes all pending changes.
   ///
-  /// False, with the changes still pending, if there is no page for the root.
+  /// Returns false, keeping them pending, if no page is free for the root.
   public mutating func publish() -> Bool {
     guard let next = arena.allocate() else { return false }
     arena.retire(root)
@@ -210,7 +205,7 @@ public struct SnapshotWriter: ~Copyable {
     return true
   }
 
-  /// Takes back the pages that no worker can see any more.
+  /// Frees the pages that no worker can still read.
   public mutating func reclaim() {
     let oldest = oldestRead
     arena.reclaim(observed: oldest)
@@ -228,7 +223,7 @@ public struct SnapshotWriter: ~Copyable {
     return true
   }
 
-  /// Field by field, as each header would else be copied twice.
+  /// Writes and publishes the root. Assigns field by field to avoid copying each header twice.
   private mutating func writeRoot(_ page: PageIndex) {
     let root = unsafe arena.pointer(page).assumingMemoryBound(to: SnapshotRoot.self)
     unsafe root.pointee.generation = arena.pending
@@ -244,7 +239,7 @@ public struct SnapshotWriter: ~Copyable {
     unsafe root.pointee.sleevePort = mesh.sleevePort
     unsafe root.pointee.name = mesh.name
     unsafe root.pointee.otherMeshPorts = mesh.otherPorts
-    // A new page is all zero, which says that nothing is isolated.
+    // A new page is zeroed, which means no isolation.
     if isolation.guards.count > 0 {
       unsafe root.pointee.guards = isolation.guards.header
       unsafe root.pointee.patterns = isolation.patterns.header

@@ -2,121 +2,112 @@
 
 public import Inet
 
-/// Which frames a trace is about; what is nil is not looked at.
+/// Selects the frames to trace. Nil fields match everything.
 public struct TraceFilter: BitwiseCopyable, Sendable, Equatable {
-  /// The port a frame comes in at.
+  /// The ingress port.
   public var port: PortIndex?
-  /// A station that a frame comes from or goes to; of frames in VXLAN, those inside.
+  /// Matches the source or destination MAC address of the inner frame.
   public var mac: MACAddress?
 
-  /// Names what is looked at; nothing means every frame.
   public init(port: PortIndex? = nil, mac: MACAddress? = nil) {
     self.port = port
     self.mac = mac
   }
 }
 
-/// The steps of a frame's way, in order; each of them may end it.
+/// The pipeline stages in order, for reporting where a frame was dropped.
 public enum TraceStage: UInt8, CaseIterable, BitwiseCopyable, Sendable {
-  /// Take outer headers off.
+  /// Decapsulation and decryption.
   case open
-  /// Read both addresses.
+  /// Parsing the Ethernet header.
   case parse
-  /// Compare where the sender is with where the snapshot says it is.
+  /// MAC learning.
   case learn
-  /// Find the receiver.
+  /// The destination lookup.
   case lookUp
-  /// Put outer headers in front.
   case encapsulate
-  /// Put it on TX rings, or give it up.
+  /// Transmission.
   case end
 }
 
-/// What one frame met on its way through a worker.
+/// The path of one traced frame through a worker.
 ///
-/// Fixed in size, 192 bytes, so that workers can report it through a ring: the words first, then
-/// what fits bytes, then the frame's beginning. A field that belongs to a stage the frame did not
-/// reach has its first value.
+/// Fixed at 192 bytes, with fields ordered by size, so that it can pass through a ring. Fields of
+/// stages that the frame did not reach keep their defaults.
 public struct TraceRecord: BitwiseCopyable, Sendable {
-  /// What the snapshot knew of the sender.
+  /// The result of looking up the source MAC address.
   public enum LearnResult: UInt8, BitwiseCopyable, Sendable {
-    /// The frame did not get there.
+    /// The frame did not reach this stage.
     case notAsked
-    /// It is where the frame came from.
+    /// The address is known at the frame's origin.
     case inPlace
-    /// Nothing; the control plane gets a hint.
+    /// The address is new and raises a learning event.
     case unknown
-    /// It is somewhere else, at `home`; the control plane gets a hint.
+    /// The address has moved from `home` and raises a learning event.
     case elsewhere
   }
 
-  /// What the look-up found.
+  /// The result of looking up the destination MAC address.
   public enum LookupResult: UInt8, BitwiseCopyable, Sendable {
-    /// The frame did not get there.
+    /// The frame did not reach this stage.
     case notAsked
-    /// A station, at `destination`.
+    /// Known unicast, forwarded to `destination`.
     case station
-    /// The destination is a group: the frame is flooded.
+    /// Broadcast or multicast, flooded.
     case group
-    /// Nothing: the frame is flooded.
+    /// Unknown unicast, flooded.
     case unknown
-    /// The frame is for another peer, at `destination`, to whom it is relayed.
+    /// Relayed to the peer at `destination`.
     case relay
   }
 
-  /// Bytes of the frame a record has room for.
+  /// The capacity of `bytes`.
   public static var byteCountMax: Int { 128 }
 
-  /// When the worker drew the frame, by the clock of `WorkerCounter.busyTicks`.
+  /// The receive time, on the clock of `WorkerCounter.busyTicks`.
   public var ticks: UInt64 = 0
   /// Bytes of the frame as received, outer headers included.
   public var receivedLength: UInt32 = 0
-  /// Where the frame that stations see begins, in bytes from the start of what was received.
+  /// The offset of the inner frame in the received packet.
   public var innerOffset: UInt32 = 0
-  /// Its length.
   public var innerLength: UInt32 = 0
-  /// Bytes of the frame as it leaves, outer headers included; of a flood, without them.
+  /// The transmitted length. Includes outer headers unless the frame was flooded.
   public var sentLength: UInt32 = 0
-  /// Where the sender is, by the way the frame came.
+  /// The port or endpoint that the frame came from.
   public var origin = Location(bits: 0)
-  /// Where the snapshot says the sender is, if `learnResult` is `elsewhere`.
+  /// The source's location in the MAC table, if `learnResult` is `elsewhere`.
   public var home = Location(bits: 0)
-  /// Where the receiver is, if `finding` is `station` or `relay`.
+  /// Valid if `finding` is `station` or `relay`.
   public var destination = Location(bits: 0)
-  /// Receivers: 1, or of a flood as many as there are.
+  /// The number of recipients, which is 1 unless the frame was flooded.
   public var receiverCount: UInt32 = 0
-  /// Frames that went on TX rings.
+  /// The number of copies transmitted.
   public var sentCount: UInt32 = 0
-  /// The replica that it was sent to instead of a frontend; 0.0.0.0 if it was not.
+  /// The service replica chosen by load balancing, or 0.0.0.0.
   public var replica = IPv4Address(bits: 0)
-  /// The number of the rule that refused it; 0 if none did.
+  /// The ID of the denying policy rule, or 0.
   public var rule: UInt16 = 0
-  /// The worker.
   public var worker: UInt16 = 0
-  /// The port the frame came in at.
+  /// The ingress port.
   public var port = PortIndex(0)
-  /// The port it leaves by; not of a flood.
+  /// The egress port. Not set for flooded frames.
   public var exit = PortIndex(0)
-  /// Whether it came in with outer headers.
+  /// Whether the frame was received from the underlay.
   public var isUnderlay = false
-  /// What the snapshot knew of the sender.
   public var learnResult = LearnResult.notAsked
-  /// What the look-up found.
   public var finding = LookupResult.notAsked
-  /// Whether outer headers were put in front of it, or were to be.
+  /// Whether the frame was destined for a remote endpoint.
   public var isForEndpoint = false
-  /// Why it, or the first of its copies that was lost, ended; nil if all were sent.
+  /// Why the frame, or one of its copies, was dropped. Nil if all were sent.
   public var drop: DropReason?
-  /// Which step ended it, if `drop` is there.
+  /// Valid only if `drop` is set.
   public var dropStage = TraceStage.open
-  /// How many of `bytes` are the frame's.
+  /// The number of valid bytes in `bytes`.
   public var byteCount: UInt8 = 0
   /// The frame's beginning as received.
   public var bytes = [128 of UInt8](repeating: 0)
 
-  /// A record of nothing.
   public init() {}
 
-  /// Whether it goes to everybody.
   public var isFlood: Bool { finding == .group || finding == .unknown }
 }

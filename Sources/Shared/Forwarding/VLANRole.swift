@@ -3,48 +3,47 @@
 public import Inet
 public import Tables
 
-/// Whether a port belongs to a VLAN.
+/// A port's VLAN membership.
 ///
-/// It is fixed when the port is opened, so no snapshot that comes late lets a frame of a VLAN onto
-/// the overlay.
+/// Fixed when the port is opened, so that a stale snapshot cannot leak VLAN frames onto the
+/// overlay.
 public enum VLANRole: BitwiseCopyable, Sendable, Equatable {
-  /// It belongs to the overlay.
+  /// The port belongs to the overlay.
   case outside
   /// A container on a VLAN.
   case member
-  /// A VLAN's way to the wire; in snapshots this port stands for the VLAN.
+  /// The VLAN's port on its parent interface. Its index also identifies the VLAN in snapshots.
   case uplink
 }
 
 extension PortIndex {
-  /// The ports that uplinks may have; their low bytes differ.
+  /// The port indices reserved for VLAN uplinks. Their low bytes are unique.
   public static var uplinks: Range<UInt16> { 2048..<2112 }
 }
 
 /// Keys of the source table that describe VLANs; all their values are ports.
 extension SnapshotKey {
-  /// Of a container's uplink.
+  /// The key for a member port's uplink.
   @inlinable
   public static func uplink(of member: PortIndex) -> UInt64 { 8 << 56 | UInt64(member.number) }
 
-  /// Of the container that has an address on a VLAN.
+  /// The key for the member port with this MAC address.
   @inlinable
   public static func member(_ mac: MACAddress, of uplink: PortIndex) -> UInt64 {
     9 << 56 | UInt64(uplink.number & 255) << 48 | mac.bits
   }
 
-  /// Of the containers of a VLAN, from place 0 on.
+  /// The key for the nth member of a VLAN, counting from 0.
   @inlinable
   public static func member(at place: UInt16, of uplink: PortIndex) -> UInt64 {
     10 << 56 | UInt64(uplink.number & 255) << 48 | UInt64(place)
   }
 
-  /// Whether a key is one of these.
   public static func isOfVLAN(_ key: UInt64) -> Bool { key >> 59 == 1 }
 }
 
 extension ForwardingSnapshot {
-  /// The port under a key of a VLAN; nil if there is none.
+  /// Looks up a VLAN key in the source table.
   @inlinable
   public func port(under key: UInt64) -> PortIndex? {
     let value = sources.value(for: key)

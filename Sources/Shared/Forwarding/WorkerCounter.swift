@@ -1,50 +1,46 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What a worker counts, in the order of its counter block; `DropReason`s follow.
+/// A worker's counters in block order, followed by one per `DropReason`.
 ///
-/// At rest, and in every consistent look at the block:
-/// `received + generated + copied + takenOver = sent + punted + Σ dropped + merged + held +
-/// handedOver`.
+/// Every consistent read satisfies `received + generated + copied + takenOver = sent + punted + Σ
+/// dropped + merged + held + handedOver`.
 public enum WorkerCounter: Int, CaseIterable, Sendable {
   /// Frames taken from RX rings.
   case received
-  /// Frames the worker made on behalf of the control plane.
+  /// Frames created by the worker: control frames and ICMP errors.
   case generated
-  /// Copies made for floods and by faults, those that failed for want of a frame included.
+  /// Copies made for flooding, fragmenting, unpacking or faults, including failed attempts.
   case copied
   /// Frames appended to TX rings.
   case sent
   /// Frames handed to the control plane.
   case punted
-  /// Frames that became part of another frame.
+  /// Frames appended to another frame's sleeve datagram.
   case merged
-  /// Frames the worker keeps for a later breath, because a fault makes them late.
+  /// Frames currently delayed by fault injection.
   case held
-  /// Frames taken over from another worker, which has no queue at the port they go to.
+  /// Frames received from another worker's handoff ring.
   case takenOver
-  /// Frames handed over to the worker that serves the port they go to.
+  /// Frames handed off to the worker that owns the egress queue.
   case handedOver
-  /// Turns of the loop.
+  /// Loop iterations.
   case breaths
-  /// Turns that found nothing to do.
+  /// Loop iterations without work.
   case idleBreaths
-  /// Times the worker went to sleep.
   case sleeps
-  /// Learned addresses reported to the control plane.
+  /// MAC learning events sent to the control plane.
   case hints
-  /// Learned addresses that found the hint ring full; the next frame repairs it.
+  /// MAC learning events lost to a full ring. The next frame repeats them.
   case hintsLost
-  /// Time-stamp counter ticks spent in breaths that found something to do.
+  /// Timestamp counter ticks spent in iterations with work.
   case busyTicks
-  /// Free frames, as of the last breath that did something.
+  /// Free chunks after the last iteration with work.
   case framesFree
   /// Wakeup system calls for TX.
   case wakeups
 
-  /// Counters in a worker's block.
   public static var blockCount: Int { allCases.count + DropReason.allCases.count }
 
-  /// The counter of a drop reason.
   @inlinable
   public static func index(of reason: DropReason) -> Int {
     dropBase &+ Int(reason.rawValue)
@@ -53,30 +49,24 @@ public enum WorkerCounter: Int, CaseIterable, Sendable {
   @usableFromInline static let dropBase = 17
 }
 
-/// What a port counts in one worker's block for it.
+/// The counters of one port queue.
 public enum PortCounter: Int, CaseIterable, Sendable {
-  /// Frames taken from the port's RX ring.
   case receivedFrames
-  /// Their bytes.
   case receivedBytes
-  /// Frames appended to the port's TX ring.
   case sentFrames
-  /// Their bytes.
   case sentBytes
-  /// Those of them that the interface dropped.
+  /// Sent frames that the interface then dropped.
   case droppedFrames
 }
 
-/// One consistent look at a worker's frames, for status and for the accounting identity.
+/// A consistent copy of a worker's frame counters, whose inputs and outputs must balance.
 public struct FrameAccounting: Equatable, Sendable {
-  /// Frames by where they came from and went to.
   public var received, generated, copied, sent, punted, merged, held: UInt64
-  /// Frames between workers.
+  /// Frames handed off between workers.
   public var takenOver, handedOver: UInt64
   /// Drops in the order of `DropReason.allCases`.
   public var dropped: [UInt64]
 
-  /// Reads the account from a counter block's values.
   public init(values: [UInt64]) {
     precondition(values.count == WorkerCounter.blockCount, "a worker's block")
     func value(_ counter: WorkerCounter) -> UInt64 { values[counter.rawValue] }
@@ -92,10 +82,10 @@ public struct FrameAccounting: Equatable, Sendable {
     dropped = DropReason.allCases.map { values[WorkerCounter.index(of: $0)] }
   }
 
-  /// Everything that came into being.
+  /// All frames that entered the worker or were created by it.
   public var sources: UInt64 { received + generated + copied + takenOver }
 
-  /// Everything that has an end.
+  /// All frames that were consumed or are held.
   public var ends: UInt64 {
     sent + punted + merged + held + handedOver + dropped.reduce(0, +)
   }
@@ -103,10 +93,8 @@ public struct FrameAccounting: Equatable, Sendable {
   /// Whether every frame is accounted for.
   public var isBalanced: Bool { sources == ends }
 
-  /// Drops for one reason.
   public func dropped(_ reason: DropReason) -> UInt64 { dropped[Int(reason.rawValue)] }
 
-  /// Sums two workers' accounts.
   public static func + (left: FrameAccounting, right: FrameAccounting) -> FrameAccounting {
     var sum = left
     sum.received += right.received

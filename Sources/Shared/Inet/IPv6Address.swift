@@ -2,19 +2,17 @@
 
 /// An IPv6 address (RFC 4291).
 public struct IPv6Address: Hashable, Sendable, BitwiseCopyable {
-  /// The first eight bytes as a number; the first is the most significant.
+  /// The first eight bytes, read as a big-endian number.
   public let high: UInt64
-  /// The last eight bytes, likewise.
   public let low: UInt64
 
-  /// Makes an address of its two halves.
   @inlinable
   public init(high: UInt64, low: UInt64) {
     self.high = high
     self.low = low
   }
 
-  /// Reads 16 bytes in the order of the wire; nil for any other count.
+  /// Returns nil unless there are exactly 16 bytes, in network byte order.
   public init?(bytes: some Collection<UInt8>) {
     guard bytes.count == 16 else { return nil }
     self.init(
@@ -22,25 +20,21 @@ public struct IPv6Address: Hashable, Sendable, BitwiseCopyable {
       low: bytes.dropFirst(8).reduce(0) { $0 << 8 | UInt64($1) })
   }
 
-  /// `::`.
   @inlinable
   public static var unspecified: IPv6Address { IPv6Address(high: 0, low: 0) }
 
-  /// `::1`.
   @inlinable
   public static var loopback: IPv6Address { IPv6Address(high: 0, low: 1) }
 
-  /// The 16 bytes in the order of the wire.
+  /// In network byte order.
   public var bytes: [UInt8] {
     (0..<16).map { UInt8(truncatingIfNeeded: ($0 < 8 ? high : low) >> (56 - $0 % 8 * 8)) }
   }
 
-  /// Makes an address of its number.
   public init(number: UInt128) {
     self.init(high: UInt64(number >> 64), low: UInt64(truncatingIfNeeded: number))
   }
 
-  /// The address as a number.
   public var number: UInt128 { UInt128(high) << 64 | UInt128(low) }
 
   /// ff00::/8.
@@ -51,8 +45,7 @@ public struct IPv6Address: Hashable, Sendable, BitwiseCopyable {
   @inlinable
   public var isLinkLocal: Bool { high >> 54 == 0x3FA }
 
-  /// Whether one host may have this address beyond its link: not multicast, link-local, or of
-  /// ::/8, which has the loopback address and those that stand for IPv4.
+  /// False for multicast, link-local and ::/8, which includes loopback and IPv4-mapped addresses.
   public var isUnicast: Bool { high >> 56 != 0 && !isMulticast && !isLinkLocal }
 }
 
@@ -72,7 +65,7 @@ extension IPv6Address: LosslessStringConvertible, Codable, Comparable {
     return text(groups[..<longest.lowerBound]) + "::" + text(groups[longest.upperBound...])
   }
 
-  /// Reads the forms of RFC 4291, section 2.2, also with a dotted end; anything else is nil.
+  /// Parses the forms of RFC 4291, section 2.2, including a dotted-decimal suffix.
   public init?(_ description: String) {
     guard description.utf8.count <= 45 else { return nil }
     var fields: [Substring] = description.split(separator: ":", omittingEmptySubsequences: false)
@@ -109,17 +102,14 @@ extension IPv6Address: LosslessStringConvertible, Codable, Comparable {
       high: groups[..<4].reduce(0) { $0 << 16 | $1 }, low: groups[4...].reduce(0) { $0 << 16 | $1 })
   }
 
-  /// Orders addresses as numbers.
   public static func < (left: IPv6Address, right: IPv6Address) -> Bool {
     (left.high, left.low) < (right.high, right.low)
   }
 
-  /// Decodes the textual form.
   public init(from decoder: any Decoder) throws {
     self = try decodeText(decoder, accepted: "an IPv6 address like 2001:db8::1")
   }
 
-  /// Encodes the textual form.
   public func encode(to encoder: any Encoder) throws {
     try encodeText(self, encoder)
   }

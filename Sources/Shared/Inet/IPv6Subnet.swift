@@ -1,14 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A subnet of IPv6 with a prefix of at most 64 bits, as in `fd00:1::/64` (RFC 4291, section 2.3).
+/// An IPv6 subnet with a prefix of at most 64 bits, such as `fd00:1::/64` (RFC 4291, section 2.3).
 public struct IPv6Subnet: Hashable, Sendable, BitwiseCopyable {
-  /// The first half of its address.
+  /// The high 64 bits of the address.
   public let bits: UInt64
-  /// Ones in the prefix.
   public let mask: UInt64
 
-  /// Reads up to four groups, `::/` and a length; nil for anything else, and if bits are set behind
-  /// the prefix.
+  /// Parses up to four groups followed by `::/` and a length. Returns nil if host bits are set.
   public init?(_ text: String) {
     let parts = text.split(separator: "/", omittingEmptySubsequences: false)
     guard parts.count == 2, parts[0].hasSuffix("::"), let length = decimal(parts[1], atMost: 64)

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What conntrack has in the place of a protocol's number for IPv6, to tell it from IPv4.
+/// Pseudo-protocol numbers that distinguish IPv6 from IPv4 in conntrack keys.
 ///
-/// IANA has assigned none of 240 to 247, and IPv4 that names one belongs to no connection.
+/// IANA has not assigned 240 to 247. IPv4 packets that use them are not tracked.
 public enum IPv6Transport {
   /// RFC 9293.
   @inlinable public static var tcp: UInt8 { 240 }
@@ -12,18 +12,18 @@ public enum IPv6Transport {
   @inlinable public static var sctp: UInt8 { 242 }
   /// RFC 4443.
   @inlinable public static var icmp: UInt8 { 243 }
-  /// Any other protocol; both "ports" are its number.
+  /// Any other protocol. Both port fields hold its number.
   @inlinable public static var other: UInt8 { 244 }
-  /// Later fragments; the "ports" are their packet's identification.
+  /// Non-first fragments. The port fields hold the fragment identification.
   @inlinable public static var fragments: UInt8 { 245 }
-  /// No connection, but an address outside of the cluster's prefix.
+  /// An alias entry for an address outside the cluster prefix.
   @inlinable public static var alias: UInt8 { 246 }
 
-  /// Whether a number is one of these.
+  /// Returns whether `transport` is an IPv6 pseudo-protocol.
   @inlinable
   public static func includes(_ transport: UInt8) -> Bool { transport & 0xF8 == 0xF0 }
 
-  /// The one for a protocol's number.
+  /// Converts an IP protocol number to its pseudo-protocol.
   @inlinable
   public static func of(_ number: UInt8) -> UInt8 {
     switch number {
@@ -35,7 +35,8 @@ public enum IPv6Transport {
     }
   }
 
-  /// The number of the protocol that one of the first four stands for; any other as it is.
+  /// Converts `tcp`, `udp`, `sctp` and `icmp` to IP protocol numbers. Returns other values
+  /// unchanged.
   @inlinable
   public static func number(of transport: UInt8) -> UInt8 {
     switch transport {

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Addresses and names as values: `MACAddress`, `IPv4Address`, `IPv4Prefix`, `SocketAddress`,
-// `VirtualNetwork`, `VLAN`, and of the mesh `PeerName` and `ShortID`. Hosts have addresses of
-// either family: `UnderlayAddress`, `UnderlayPrefix`, `UnderlaySocketAddress`.
+// Value types for addresses and identifiers: `MACAddress`, `IPv4Address`, `IPv4Prefix`,
+// `SocketAddress`, `VirtualNetwork`, `VLAN`, and the mesh's `PeerName` and `ShortID`.
+// `UnderlayAddress`, `UnderlayPrefix` and `UnderlaySocketAddress` hold either IPv4 or IPv6.
 //
-// Everything here is a plain number with a textual form. The numbers are in host order with the
-// first octet on the wire as the most significant one, so that they compare and print as people
-// read them; `Wire` converts where bytes are read and written.
+// Values are stored as integers in host byte order, with the first octet most significant, so they
+// sort naturally. `Wire` converts to and from network byte order.

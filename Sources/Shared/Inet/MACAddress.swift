@@ -11,20 +11,18 @@ public struct MACAddress: Hashable, Sendable, BitwiseCopyable {
     self.bits = bits & 0xFFFF_FFFF_FFFF
   }
 
-  /// ff:ff:ff:ff:ff:ff.
   @inlinable
   public static var broadcast: MACAddress { MACAddress(bits: 0xFFFF_FFFF_FFFF) }
 
-  /// 00:00:00:00:00:00, which no station may have.
+  /// The all-zero address, which is not a valid source.
   @inlinable
   public static var zero: MACAddress { MACAddress(bits: 0) }
 
-  /// Whether the group bit is set: multicast, and broadcast as one case of it (IEEE 802-2014,
-  /// section 8.2.2).
+  /// Whether the group bit is set, which includes broadcast (IEEE 802-2014, section 8.2.2).
   @inlinable
   public var isMulticast: Bool { bits & 0x0100_0000_0000 != 0 }
 
-  /// Whether one station may have this address as its own.
+  /// Whether this is a valid, nonzero unicast address.
   @inlinable
   public var isStation: Bool { !isMulticast && bits != 0 }
 }
@@ -38,7 +36,7 @@ extension MACAddress: LosslessStringConvertible, Codable {
     }.joined(separator: ":")
   }
 
-  /// Reads six octets of exactly two hexadecimal digits, joined by colons; anything else is nil.
+  /// Parses six colon-separated octets of exactly two hexadecimal digits.
   public init?(_ description: String) {
     let octets = description.split(separator: ":", omittingEmptySubsequences: false)
     guard octets.count == 6 else { return nil }
@@ -52,18 +50,16 @@ extension MACAddress: LosslessStringConvertible, Codable {
     self.init(bits: bits)
   }
 
-  /// Decodes the textual form.
   public init(from decoder: any Decoder) throws {
     self = try decodeText(decoder, accepted: "six octets like 02:00:00:00:00:0a")
   }
 
-  /// Encodes the textual form.
   public func encode(to encoder: any Encoder) throws {
     try encodeText(self, encoder)
   }
 }
 
-/// Decodes a value from its textual form; `accepted` says what a right one looks like.
+/// Decodes a value from a string. `accepted` describes the format in the error message.
 func decodeText<Value: LosslessStringConvertible>(
   _ decoder: any Decoder, accepted: String
 ) throws -> Value {

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What a peer of the mesh is called: a number below 2⁴⁸, written like a MAC address.
+/// The 48-bit identifier of a mesh peer, written like a MAC address.
 ///
-/// Peers are ordered by their number; every peer computes routes from that order, so it is part of
-/// the protocol. 0 stands for "unknown" and no peer has it.
+/// The numeric order is part of the protocol, because all peers compute routes from it. 0 is
+/// reserved for "unknown".
 public struct PeerName: Hashable, Sendable, BitwiseCopyable, Comparable {
   /// The name as a number below 2⁴⁸; the first octet on the wire is the most significant.
   public let bits: UInt64
@@ -18,18 +18,17 @@ public struct PeerName: Hashable, Sendable, BitwiseCopyable, Comparable {
   @inlinable
   public static var unknown: PeerName { PeerName(bits: 0) }
 
-  /// The six octets as they travel, the most significant first.
+  /// In network byte order.
   public var octets: [UInt8] {
     (0..<6).map { UInt8(truncatingIfNeeded: bits >> UInt64(40 - 8 * $0)) }
   }
 
-  /// Reads six octets, the most significant first; any other count is nil.
+  /// Returns nil unless there are exactly six octets, in network byte order.
   public init?(octets: some Collection<UInt8>) {
     guard octets.count == 6 else { return nil }
     self.init(bits: octets.reduce(0) { $0 << 8 | UInt64($1) })
   }
 
-  /// Orders names as numbers.
   public static func < (left: PeerName, right: PeerName) -> Bool { left.bits < right.bits }
 }
 
@@ -37,9 +36,8 @@ extension PeerName: LosslessStringConvertible, Codable {
   /// Six octets in lower-case hexadecimal, joined by colons.
   public var description: String { MACAddress(bits: bits).description }
 
-  /// Reads octets of one or two hexadecimal digits joined by colons; anything else is nil.
-  ///
-  /// There are six of them, or at most four with one `::` in place of the octets that are zero.
+  /// Parses six colon-separated octets of one or two hexadecimal digits, or up to four with `::`
+  /// for the omitted zeros.
   public init?(_ description: String) {
     let parts = description.split(separator: ":", omittingEmptySubsequences: false)
     if let range = description.firstRange(of: "::") {
@@ -54,7 +52,7 @@ extension PeerName: LosslessStringConvertible, Codable {
     }
   }
 
-  /// The octets of text without an elision; empty for empty text, nil for anything wrong.
+  /// Parses colon-separated octets without `::`. An empty string yields an empty array.
   private static func octets(in text: Substring) -> [UInt8]? {
     if text.isEmpty { return [] }
     var octets: [UInt8] = []
@@ -71,12 +69,10 @@ extension PeerName: LosslessStringConvertible, Codable {
     48...57 ~= byte || 65...70 ~= byte || 97...102 ~= byte
   }
 
-  /// Decodes the textual form.
   public init(from decoder: any Decoder) throws {
     self = try decodeText(decoder, accepted: "a peer name like 02:00:00:00:00:0a")
   }
 
-  /// Encodes the textual form.
   public func encode(to encoder: any Encoder) throws {
     try encodeText(self, encoder)
   }

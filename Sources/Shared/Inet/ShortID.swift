@@ -1,17 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A peer's short number, 12 bits, of which two fit a VXLAN network identifier.
+/// A 12-bit peer ID. A source and a destination ID together form a VXLAN VNI.
 ///
-/// Peers draw theirs at random; of those with the same one only the peer with the lowest name owns
-/// it, and the others draw again.
+/// Peers choose theirs at random. On a collision the peer with the lowest name keeps it and the
+/// others choose again.
 public struct ShortID: Hashable, Sendable, BitwiseCopyable, Comparable {
   /// The number, from 0 to 4095.
   public let number: UInt16
 
-  /// How many there are.
   public static let count = 4096
 
-  /// Wraps a number; nil above 4095.
+  /// Returns nil outside 0 to 4095.
   @inlinable
   public init?(_ number: some BinaryInteger) {
     guard let number = UInt16(exactly: number), number < 4096 else { return nil }
@@ -24,23 +23,21 @@ public struct ShortID: Hashable, Sendable, BitwiseCopyable, Comparable {
     number = UInt16(truncatingIfNeeded: bits & 0xFFF)
   }
 
-  /// Orders by number.
   public static func < (left: ShortID, right: ShortID) -> Bool { left.number < right.number }
 }
 
 extension VirtualNetwork {
-  /// The network identifier of frames from `source` for `destination`: destination in the high 12
-  /// bits.
+  /// Builds a mesh VNI, with the destination in the high 12 bits.
   @inlinable
   public init(from source: ShortID, to destination: ShortID) {
     self.init(bits: UInt32(destination.number) << 12 | UInt32(source.number))
   }
 
-  /// The short number of the peer where the frame came in.
+  /// The short ID of the peer that originated the frame.
   @inlinable
   public var source: ShortID { ShortID(truncating: bits) }
 
-  /// The short number of the peer that the frame is for.
+  /// The short ID of the destination peer.
   @inlinable
   public var destination: ShortID { ShortID(truncating: bits >> 12) }
 }

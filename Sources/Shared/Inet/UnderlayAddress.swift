@@ -1,26 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// An address of a host in the network between hosts, of IPv4 or IPv6.
+/// A host's IPv4 or IPv6 address on the physical network. Not used for containers.
 ///
-/// One of IPv4 is kept as IPv6 maps it (RFC 4291, section 2.5.5.2), and is written and read in
-/// dotted decimal. Containers' addresses are of other types.
+/// IPv4 is stored in IPv4-mapped form (RFC 4291, section 2.5.5.2) but printed and parsed as dotted
+/// decimal.
 public struct UnderlayAddress: Hashable, Sendable, BitwiseCopyable {
-  /// As a socket of both families has it.
+  /// The IPv6 or IPv4-mapped form, as used by dual-stack sockets.
   public let mapped: IPv6Address
 
-  /// Takes one of IPv6, or one of IPv4 in its mapped form.
+  /// An IPv4-mapped address is treated as IPv4.
   @inlinable
   @inline(__always)
   public init(_ address: IPv6Address) { mapped = address }
 
-  /// Takes one of IPv4.
   @inlinable
   @inline(__always)
   public init(_ address: IPv4Address) {
     mapped = IPv6Address(high: 0, low: 0xFFFF << 32 | UInt64(address.bits))
   }
 
-  /// Reads 4 or 16 bytes in the order of the wire; nil for any other count.
+  /// Returns nil unless there are 4 or 16 bytes, in network byte order.
   public init?(bytes: some Collection<UInt8>) {
     if let address: IPv6Address = IPv6Address(bytes: bytes) {
       self.init(address)
@@ -30,38 +29,38 @@ public struct UnderlayAddress: Hashable, Sendable, BitwiseCopyable {
     }
   }
 
-  /// 0.0.0.0, which stands for all addresses of both families, or for one that is not known.
+  /// 0.0.0.0: the wildcard for both families, or an unknown address.
   @inlinable
   public static var any: UnderlayAddress { UnderlayAddress(IPv4Address(bits: 0)) }
 
   /// Whether it is 0.0.0.0 or `::`.
   public var isAny: Bool { self == .any || mapped == .unspecified }
 
-  /// Whether it is of IPv6.
   @inlinable
   public var isIPv6: Bool {
     @inline(__always) get { mapped.high != 0 || mapped.low >> 32 != 0xFFFF }
   }
 
-  /// Nil if it is of IPv6.
   @inlinable
   public var ipv4: IPv4Address? {
     @inline(__always) get { isIPv6 ? nil : IPv4Address(bits: digest) }
   }
 
-  /// Whether one host may have it beyond its own link; a link-local one of IPv6 needs a zone.
+  /// Whether this is a usable unicast address. Excludes IPv6 link-local addresses, which need a
+  /// zone.
   public var isUnicast: Bool { ipv4?.isUnicast ?? mapped.isUnicast }
 
   /// 127.0.0.0/8 or `::1`.
   public var isLoopback: Bool { ipv4.map { $0.bits >> 24 == 127 } ?? (mapped == .loopback) }
 
-  /// Its 4 or 16 bytes in the order of the wire.
+  /// The 4 or 16 bytes in network byte order.
   public var bytes: [UInt8] { Array(mapped.bytes.suffix(isIPv6 ? 16 : 4)) }
 
-  /// The bits of one of IPv4, and a hash of one of IPv6, as `digest_of` in `bpf/parsing.h`.
+  /// The IPv4 address itself or a 32-bit hash of the IPv6 address, matching `digest_of` in
+  /// `bpf/parsing.h`.
   ///
-  /// It tells a host's own addresses from others. It proves nothing of a sender, who could choose
-  /// an address with the same.
+  /// Suitable for recognising local addresses, but not senders, who could choose a colliding
+  /// address.
   @inlinable
   public var digest: UInt32 {
     @inline(__always) get {
@@ -71,7 +70,7 @@ public struct UnderlayAddress: Hashable, Sendable, BitwiseCopyable {
     }
   }
 
-  /// Bytes by which its header of IP is longer than IPv4's: 0 or 20.
+  /// The IP header length in excess of IPv4's: 0 or 20 bytes.
   public var extraHeaderLength: Int { isIPv6 ? 20 : 0 }
 }
 
@@ -79,7 +78,7 @@ extension UnderlayAddress: LosslessStringConvertible, Codable, Comparable {
   /// Dotted decimal, or the form of RFC 5952.
   public var description: String { ipv4?.description ?? mapped.description }
 
-  /// Reads what `IPv4Address` or `IPv6Address` reads.
+  /// Parses an IPv4 or IPv6 address.
   public init?(_ description: String) {
     if let address: IPv4Address = IPv4Address(description) {
       self.init(address)
@@ -89,17 +88,14 @@ extension UnderlayAddress: LosslessStringConvertible, Codable, Comparable {
     }
   }
 
-  /// Orders addresses as numbers, in their mapped form.
   public static func < (left: UnderlayAddress, right: UnderlayAddress) -> Bool {
     left.mapped < right.mapped
   }
 
-  /// Decodes the textual form.
   public init(from decoder: any Decoder) throws {
     self = try decodeText(decoder, accepted: "an address like 192.0.2.1 or 2001:db8::1")
   }
 
-  /// Encodes the textual form.
   public func encode(to encoder: any Encoder) throws {
     try encodeText(self, encoder)
   }

@@ -1,33 +1,29 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// An address of the underlay with the length of its subnet's prefix; the host bits may be set.
+/// An underlay address with a prefix length. Host bits may be set.
 public struct UnderlayPrefix: Hashable, Sendable, BitwiseCopyable {
-  /// The address as given.
   public let address: UnderlayAddress
-  /// Bits of the network part: up to 32 of IPv4, and 128 of IPv6.
+  /// The prefix length, up to 32 for IPv4 and 128 for IPv6.
   public let length: UInt8
 
-  /// Pairs an address with a prefix length, or with the longest of its family if that is less.
   public init(_ address: UnderlayAddress, clamping length: UInt8) {
     self.address = address
     self.length = min(length, address.isIPv6 ? 128 : 32)
   }
 
-  /// Takes one of IPv4.
   public init(_ prefix: IPv4Prefix) {
     self.init(UnderlayAddress(prefix.address), clamping: prefix.length)
   }
 
-  /// Nil if it is of IPv6.
   public var ipv4: IPv4Prefix? { address.ipv4.map { IPv4Prefix($0, clamping: length) } }
 
-  /// Whether the subnet has no other address.
+  /// Whether this is a /32 or /128 host prefix.
   public var isSingle: Bool { mapped.length == 128 }
 
-  /// The subnet's own address, host bits cleared.
+  /// The address with its host bits cleared.
   public var network: UnderlayAddress { UnderlayAddress(mapped.network) }
 
-  /// Whether `other` is in the subnet; one of the other family never is.
+  /// Always false for an address of the other family.
   public func contains(_ other: UnderlayAddress) -> Bool {
     other.isIPv6 == address.isIPv6 && mapped.contains(other.mapped)
   }
@@ -38,10 +34,9 @@ public struct UnderlayPrefix: Hashable, Sendable, BitwiseCopyable {
 }
 
 extension UnderlayPrefix: LosslessStringConvertible, Codable {
-  /// `address/length`.
   public var description: String { "\(address)/\(length)" }
 
-  /// Reads what `IPv4Prefix` or `IPv6Prefix` reads, but for IPv4 in its mapped form.
+  /// Parses IPv4 or IPv6 CIDR notation, rejecting IPv4-mapped addresses.
   public init?(_ description: String) {
     if let prefix: IPv4Prefix = IPv4Prefix(description) {
       self.init(prefix)
@@ -52,12 +47,10 @@ extension UnderlayPrefix: LosslessStringConvertible, Codable {
     self.init(UnderlayAddress(prefix.address), clamping: prefix.length)
   }
 
-  /// Decodes `address/length`.
   public init(from decoder: any Decoder) throws {
     self = try decodeText(decoder, accepted: "a prefix like 192.0.2.0/24 or 2001:db8::/64")
   }
 
-  /// Encodes `address/length`.
   public func encode(to encoder: any Encoder) throws {
     try encodeText(self, encoder)
   }

@@ -2,19 +2,18 @@
 
 internal import CCiphers
 
-/// How packets between two peers are sealed.
+/// The authenticated cipher used between two peers.
 public enum CipherSuite: UInt8, CaseIterable, Sendable, BitwiseCopyable {
-  /// XSalsa20 and Poly1305, as NaCl's secretbox: what Weave Net has.
+  /// NaCl's XSalsa20-Poly1305, as used by Weave Net.
   case secretbox
   /// AES-256 in Galois/Counter mode (NIST SP 800-38D).
   case aes256gcm
   /// ChaCha20 and Poly1305 (RFC 8439).
   case chacha20poly1305
 
-  /// What configuration, status and the mesh's features call it.
+  /// The name used in the configuration, status and mesh handshake.
   public var name: String { String(describing: self) }
 
-  /// Finds a suite by its name.
   public init?(name: some StringProtocol) {
     guard let suite = CipherSuite.allCases.first(where: { $0.name == name }) else { return nil }
     self = suite
@@ -22,11 +21,11 @@ public enum CipherSuite: UInt8, CaseIterable, Sendable, BitwiseCopyable {
 }
 
 extension CipherSuite {
-  /// Whether this machine can seal with it: `aes256gcm` takes a processor with AES and a library
-  /// without a `libraryProblem`, the others are never missing.
+  /// Whether this machine supports the suite. Only `aes256gcm` can be missing: it needs hardware
+  /// AES and no `libraryProblem`.
   public var isAvailable: Bool { self != .aes256gcm || cciphers_has_aes() }
 
-  /// Why the libipsec-mb that was loaded is not used; nil unless it is refused.
+  /// Why the loaded libipsec-mb was rejected, if it was.
   public static var libraryProblem: String? {
     let version: UInt32 = cciphers_refused_version()
     guard version != 0 else { return nil }
@@ -34,7 +33,7 @@ extension CipherSuite {
       + " Weft knows only the memory layout of releases \(CCIPHERS_KNOWN_RELEASES)"
   }
 
-  /// Those that are available here, the best first.
+  /// The supported suites in order of preference.
   public static var available: [CipherSuite] {
     [.aes256gcm, .chacha20poly1305, .secretbox].filter(\.isAvailable)
   }

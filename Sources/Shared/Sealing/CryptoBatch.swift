@@ -1,42 +1,38 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Packets that are sealed, or opened, together.
+/// Packets to encrypt or decrypt in one call.
 public struct CryptoBatch: ~Copyable {
-  /// Packets at most.
   public static var capacity: Int { 64 }
 
-  /// What came of a packet.
+  /// The result of encrypting or decrypting a packet.
   public enum Outcome: UInt8, BitwiseCopyable, Sendable {
-    /// Nothing yet.
     case pending
-    /// It is sealed, or opened and new; it is where it was.
+    /// Encrypted in place, or decrypted in place and not a replay.
     case done
-    /// It was changed on the way, or sealed with another key; its text is not to be used.
+    /// Authentication failed. The payload must not be used.
     case notAuthentic
-    /// It was opened before, or is too old to tell.
+    /// A duplicate, or older than the replay window.
     case replayed
-    /// It is too short for what surrounds the text.
+    /// Too short for the header and tag, or out of bounds.
     case malformed
-    /// No key of the ones it names is there, or the one it names is not of those.
+    /// No matching key is installed.
     case keyMissing
-    /// The key has no numbers left.
+    /// The key's sequence numbers are used up.
     case exhausted
   }
 
-  /// One packet.
   public struct Packet: BitwiseCopyable, Sendable {
-    /// Where it begins in the memory.
+    /// The byte offset in the memory passed with the batch.
     public var offset: UInt32
-    /// Its bytes, all that is around the text among them.
+    /// The length including header and tag.
     public var length: UInt32
-    /// The key's place in `FrameKeys`.
+    /// The key's index in `FrameKeys`.
     public var key: UInt16
-    /// When opening: the place of the key before that one; `FrameKeys.none` if there is none.
+    /// For decryption: the previous key's index, or `FrameKeys.none`.
     public var formerKey: UInt16 = FrameKeys.none
-    /// When sealing for sleeve: whether the underlay may fragment it.
+    /// For sleeve encryption: whether the underlay may fragment the packet.
     public var isFragmentable = false
 
-    /// Describes a packet.
     @inlinable
     public init(offset: UInt32, length: UInt32, key: UInt16) {
       self.offset = offset
@@ -45,17 +41,15 @@ public struct CryptoBatch: ~Copyable {
     }
   }
 
-  /// How many there are.
   @inlinable public var count: Int { usedCount }
   @usableFromInline var usedCount: Int = 0
-  /// Read directly in loops: an accessor would be handed a copy of all of them.
+  /// Accessed directly in loops, because an accessor would copy the array.
   @usableFromInline var packets = [64 of Packet](repeating: Packet(offset: 0, length: 0, key: .max))
   @usableFromInline var outcomes = [64 of Outcome](repeating: .pending)
 
-  /// An empty batch.
   public init() {}
 
-  /// Adds a packet; there must be room.
+  /// The batch must not be full.
   @inlinable
   @inline(__always)
   public mutating func append(_ packet: Packet) {
@@ -64,11 +58,9 @@ public struct CryptoBatch: ~Copyable {
     usedCount &+= 1
   }
 
-  /// The packet in a row.
   @inline(__always)
   public subscript(row: Int) -> Packet { packets[row] }
 
-  /// What came of the packet in a row.
   @inlinable
   @inline(__always)
   public func outcome(of row: Int) -> Outcome { outcomes[row] }
@@ -76,14 +68,13 @@ public struct CryptoBatch: ~Copyable {
   @inline(__always)
   mutating func record(_ outcome: Outcome, of row: Int) { outcomes[row] = outcome }
 
-  /// Forgets all packets.
   @inline(__always)
   public mutating func removeAll() { usedCount = 0 }
 }
 
-/// Packets that are sealed or opened one by one, because they lie in memory of their own.
+/// Single-packet variants, for packets in separate buffers.
 extension FrameKeys {
-  /// Seals one packet where it is.
+  /// Encrypts one packet in place.
   @_lifetime(packet: copy packet)
   public func seal(
     _ packet: inout MutableSpan<UInt8>, key: UInt16, isFragmentable: Bool = false
@@ -97,7 +88,7 @@ extension FrameKeys {
     return batch.outcome(of: 0)
   }
 
-  /// Opens one packet where it is.
+  /// Authenticates and decrypts one packet in place.
   @_lifetime(packet: copy packet)
   public func open(
     _ packet: inout MutableSpan<UInt8>, key: UInt16, formerKey: UInt16 = FrameKeys.none

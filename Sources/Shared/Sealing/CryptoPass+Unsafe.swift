@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Packets of a batch in memory, to be sealed or opened key by key.
+/// Encrypts or decrypts one batch, grouping its packets by key.
 ///
-/// Why this is sound: the caller lends memory and scratch for the time of a call. Only packets that
-/// lie within the memory, and are as long as their key's layout demands, get to `PacketCipher`.
+/// Why this is sound: the caller keeps the memory and scratch valid during the call. `PacketCipher`
+/// receives only packets that are in bounds and long enough for their key's layout.
 @unsafe
 struct CryptoPass {
   private let table: KeyTable
@@ -22,18 +22,17 @@ struct CryptoPass {
     unsafe Int(packet.offset) + Int(packet.length) <= memory.count
   }
 
-  /// The first byte of a packet that is within the memory and has some.
+  /// The packet must be non-empty and in bounds.
   @inline(__always)
   private func address(of packet: CryptoBatch.Packet) -> UnsafeMutableRawPointer {
     unsafe memory.baseAddress.unsafelyUnwrapped + Int(packet.offset)
   }
 
-  // MARK: Sealing
+  // MARK: Encryption
 
-  /// Seals all packets that nothing came of yet.
+  /// Encrypts all pending packets.
   ///
-  /// Inlined, since the compiler makes one of two functions that differ in what they call, and
-  /// calls through a pointer.
+  /// Inlined, because the compiler would otherwise merge this with `open` and add an indirect call.
   @inline(__always)
   func seal(_ batch: inout CryptoBatch) {
     var rows = PacketGrouper()
@@ -58,7 +57,7 @@ struct CryptoPass {
     let attributes = slot.attributes
     let isFragmentable = group.mark & 1 != 0
     let cipher = unsafe PacketCipher(slot, attributes, scratch)
-    // A key that is gone since the look at its place has no numbers left.
+    // Treat a key that was removed in the meantime as exhausted.
     let limit = attributes.seals ? attributes.numberLimit : 0
     var number = slot.takeNumbers(group.count, isFragmentable: isFragmentable, limit: limit)
     var encryptedCount: UInt64 = 0
@@ -78,12 +77,11 @@ struct CryptoPass {
     slot.recordEncrypted(encryptedCount)
   }
 
-  // MARK: Opening
+  // MARK: Decryption
 
-  /// Opens all packets that nothing came of yet.
+  /// Decrypts all pending packets.
   ///
-  /// Inlined, since the compiler makes one of two functions that differ in what they call, and
-  /// calls through a pointer.
+  /// Inlined, because the compiler would otherwise merge this with `seal` and add an indirect call.
   @inline(__always)
   func open(_ batch: inout CryptoBatch) {
     var rows = PacketGrouper()
@@ -110,7 +108,7 @@ struct CryptoPass {
     let cipher = unsafe PacketCipher(slot, attributes, scratch)
     var tally = DecryptionCounts(newest: slot.newest)
     while let row = group.next() {
-      // It may be gone since the look at its place.
+      // The key may have been removed in the meantime.
       guard attributes.opens else {
         batch.record(.keyMissing, of: row)
         continue
@@ -124,12 +122,12 @@ struct CryptoPass {
     if attributes.opens { slot.record(tally) }
   }
 
-  // MARK: Which key
+  // MARK: Key selection
 
-  /// The place of the key that a packet says it is sealed with; `FrameKeys.none` if that is none
-  /// of the two it may be sealed with.
+  /// Selects the current or previous key by the packet's key identifier, or returns
+  /// `FrameKeys.none`.
   ///
-  /// Nothing in a packet says that it is sealed by secretbox, which is taken if no identifier fits.
+  /// Secretbox packets have no identifier, so a secretbox key is the fallback.
   @inline(__always)
   private func place(of packet: CryptoBatch.Packet) -> UInt16 {
     let current = unsafe table.attributes(at: packet.key)
@@ -141,13 +139,13 @@ struct CryptoPass {
     return FrameKeys.none
   }
 
-  /// Whether there is a key that opens, and the packet is long enough for its layout.
+  /// Returns whether `key` is a receive key and the packet is long enough for its layout.
   @inline(__always)
   private func isPossible(_ key: KeyAttributes, for packet: CryptoBatch.Packet) -> Bool {
     key.opens && Int(packet.length) >= key.overhead
   }
 
-  /// Whether the packet has the identifier of a key.
+  /// Returns whether the packet carries the key's identifier.
   @inline(__always)
   private func isNamed(_ key: KeyAttributes, by packet: CryptoBatch.Packet) -> Bool {
     guard unsafe isPossible(key, for: packet), !key.isSecretbox else { return false }

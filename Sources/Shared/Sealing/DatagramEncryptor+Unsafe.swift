@@ -1,19 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Seals datagrams of sleeve one after the other, each from where its text lies into where it is
-/// sent from, with numbers in a row that were taken for it.
+/// Encrypts sleeve datagrams out of place, using a reserved range of sequence numbers.
 ///
-/// Why this is sound: it is used up before its key can be removed, as within a breath, and cannot
-/// be copied, so that no number is used twice. Lengths are checked before each datagram.
+/// Why this is sound: a value lives only within one worker iteration, during which its key cannot
+/// be removed. It is noncopyable, so no sequence number is reused. Lengths are checked for each
+/// datagram.
 public struct DatagramEncryptor: ~Copyable {
   fileprivate let slot: KeySlot
   fileprivate let attributes: KeyAttributes
   fileprivate var number: UInt64
-  /// The first number that is not ours.
+  /// The exclusive end of the reserved range.
   fileprivate let end: UInt64
 
-  /// Makes a datagram, which has the sender's name, of `text`; false, with nothing written, if no
-  /// number is left or the datagram is not `FrameKey.Layout.sleeveTextOffset` bytes longer.
+  /// Encrypts `text` into a datagram that already holds the sender's name.
+  ///
+  /// Returns false, writing nothing, if no sequence number is left or the datagram is not exactly
+  /// `FrameKey.Layout.sleeveTextOffset` bytes longer than `text`.
   @_lifetime(datagram: copy datagram)
   public mutating func seal(_ text: Span<UInt8>, into datagram: inout MutableSpan<UInt8>) -> Bool {
     let count: Int = datagram.count
@@ -37,8 +39,8 @@ public struct DatagramEncryptor: ~Copyable {
 }
 
 extension FrameKeys {
-  /// A sealer for up to `count` datagrams that the underlay may not fragment; nil if the key is not
-  /// there, or is none for sealing sleeve.
+  /// Reserves sequence numbers for up to `count` DF datagrams. Returns nil unless `key` is a sleeve
+  /// transmit key.
   public func sealer(for count: Int, key: UInt16) -> DatagramEncryptor? {
     guard let slot = slot(at: key), count > 0 else { return nil }
     let attributes: KeyAttributes = slot.attributes

@@ -5,21 +5,17 @@ internal import Glibc
 internal import Synchronization
 internal import Tables
 
-/// Keys, counters and replay windows of all links, shared by all workers without locks.
+/// The keys, counters and replay windows of all links, shared by the workers without locks.
 ///
-/// One thread adds and removes keys; any thread seals and opens, several of them at the same time
-/// with one key. No number is given out twice, and nothing is opened twice
-/// (`SharedReplayWindow` says how late a packet may be).
+/// One thread adds and removes keys. Any number of threads may use a key concurrently. No sequence
+/// number is issued or accepted twice; see `SharedReplayWindow` for the reordering limit.
 ///
-/// Why this is sound: `table` is made of `memory`, which lives as long as this object. Words that
-/// several threads write are touched by atomic accesses only. A key is written before `add`
-/// publishes the slot and after `remove` withdrew it, when by its contract nobody comes across it.
-/// Spans stay valid during a call.
+/// Why this is sound: `table` points into `memory`, which lives as long as this object. Shared
+/// words are accessed only atomically. Key bytes are written only before `add` publishes a slot and
+/// after `remove` withdraws it, when by contract no worker uses it. Spans stay valid during a call.
 @safe
 public final class FrameKeys: @unchecked Sendable {
-  /// Keys at a time.
   public static let capacity = 4096
-  /// Stands for no key.
   public static let none: UInt16 = .max
 
   private let memory: MappedMemory?
@@ -27,7 +23,6 @@ public final class FrameKeys: @unchecked Sendable {
   private let places = Mutex(FreeSlots())
   private let hasAES: Bool
 
-  /// Which slots are free: never used, or returned.
   private struct FreeSlots {
     var neverUsed = 0
     var returned: [UInt16] = []
@@ -40,13 +35,13 @@ public final class FrameKeys: @unchecked Sendable {
     }
   }
 
-  /// Maps the table; without memory from the kernel there is room for no key.
+  /// Maps the table. If that fails, no key can be added.
   ///
-  /// Pages that no key has used take no memory. Those with keys are in no core dump, and not
-  /// swapped out as long as the process may lock them.
+  /// Pages are committed on first use. Keys are excluded from core dumps and, if permitted, locked
+  /// in memory.
   public convenience init() { self.init(hasAES: cciphers_has_aes()) }
 
-  /// Maps the table; without `hasAES` as on a processor that has none.
+  /// Passing false simulates a CPU without AES.
   init(hasAES: Bool) {
     self.hasAES = hasAES
     memory = try? MappedMemory(length: KeyTable.length, name: "frame-keys")
@@ -64,21 +59,20 @@ public final class FrameKeys: @unchecked Sendable {
 
   // MARK: For the control plane
 
-  /// Adds a key; nil if there are too many.
-  ///
-  /// It is nil as well for a key of `aes256gcm` where that is not available.
+  /// Installs a key and returns its index. Returns nil if the table is full or the suite is
+  /// unavailable.
   public func add(_ key: FrameKey) -> UInt16? {
     let first: UInt64 = key.layout == .esp ? 1 : 0
     return add(key, firstNumbers: InitialSequenceNumbers(unfragmentable: first, fragmentable: 0))
   }
 
-  /// The numbers that a key begins with; ESP's is the first of them.
+  /// ESP uses only `unfragmentable`.
   struct InitialSequenceNumbers {
     var unfragmentable: UInt64 = 0
     var fragmentable: UInt64 = 0
   }
 
-  /// Adds a key whose first numbers are others.
+  /// Installs a key with custom initial sequence numbers.
   func add(_ key: FrameKey, firstNumbers: InitialSequenceNumbers) -> UInt16? {
     guard let table, hasAES || key.suite != .aes256gcm,
       let place = places.withLock({ $0.take() })
@@ -87,29 +81,27 @@ public final class FrameKeys: @unchecked Sendable {
     return place
   }
 
-  /// Removes a key and zeroes it; to be called when no worker can come across it any more.
+  /// Removes and zeroes a key. No worker may still be able to use it.
   public func remove(_ place: UInt16) {
     guard let slot = slot(at: place), slot.attributes.isInUse else { return }
     slot.clear()
     places.withLock { $0.returned.append(place) }
   }
 
-  /// What was done with the key at a place; zeros if there is none.
+  /// Returns a key's counters, or zeros for an unused index.
   public func counts(of place: UInt16) -> KeyCounts { slot(at: place)?.counts ?? KeyCounts() }
 
-  /// A place in the table, in use or not; nil if there is none of this number.
+  /// Returns nil if the index is out of range. The slot may be unused.
   func slot(at place: UInt16) -> KeySlot? {
     place < FrameKeys.capacity ? table?.slot(at: place) : nil
   }
 
   // MARK: For the workers
 
-  /// Seals the packets of a batch where they are in `memory`: writes number and tag, of ESP the SPI
-  /// and the IV as well, and encrypts the text.
+  /// Encrypts the batch's pending packets in place and writes their sequence numbers and tags, plus
+  /// SPI and IV for ESP.
   ///
-  /// Packets of a batch that have the same key are sealed together, with numbers in a row in their
-  /// order. Whatever is not sealed stays as it was. Packets that something came of already are left
-  /// alone.
+  /// Packets with the same key are numbered in batch order. Packets that fail are left unmodified.
   @_lifetime(memory: copy memory)
   public func seal(_ batch: inout CryptoBatch, in memory: inout MutableSpan<UInt8>) {
     guard let table else { return refuse(&batch) }
@@ -120,11 +112,10 @@ public final class FrameKeys: @unchecked Sendable {
     }
   }
 
-  /// Opens the packets of a batch where they are in `memory`, each once.
+  /// Authenticates, replay-checks and decrypts the batch's pending packets in place.
   ///
-  /// Of `key` and `formerKey` each packet says by which it is opened: by its identifier, or if that
-  /// is of neither, the one of secretbox. The text of one that does not open is not to be used.
-  /// Packets that something came of already are left alone.
+  /// A packet's key identifier selects `key` or `formerKey`, with a secretbox key as the fallback.
+  /// The payload of a failed packet must not be used.
   @_lifetime(memory: copy memory)
   public func open(_ batch: inout CryptoBatch, in memory: inout MutableSpan<UInt8>) {
     guard let table else { return refuse(&batch) }
@@ -143,12 +134,9 @@ public final class FrameKeys: @unchecked Sendable {
 }
 
 extension FrameKeys: CustomStringConvertible, CustomDebugStringConvertible, CustomReflectable {
-  /// That there are some.
   public var description: String { "FrameKeys(hidden)" }
 
-  /// That there are some.
   public var debugDescription: String { description }
 
-  /// A mirror without children.
   public var customMirror: Mirror { Mirror(self, children: []) }
 }

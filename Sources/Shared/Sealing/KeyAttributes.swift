@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// All that there is to know of a key but its secrets, in one word; zero is no key.
+/// A key's non-secret properties, packed into one word. Zero means no key.
 struct KeyAttributes: BitwiseCopyable, Equatable {
   let bits: UInt64
 
-  /// No key.
   static let none = KeyAttributes(bits: 0)
 
   private static let useBit: UInt64 = 1
@@ -29,14 +28,14 @@ struct KeyAttributes: BitwiseCopyable, Equatable {
   @inline(__always)
   var isInUse: Bool { bits & KeyAttributes.useBit != 0 }
 
-  /// Whether there is a key, for what we send.
+  /// Whether this is an installed transmit key.
   @inline(__always)
   var seals: Bool {
     let both = KeyAttributes.useBit | KeyAttributes.sealingBit
     return bits & both == both
   }
 
-  /// Whether there is a key, for what the other end sends.
+  /// Whether this is an installed receive key.
   @inline(__always)
   var opens: Bool { isInUse && bits & KeyAttributes.sealingBit == 0 }
 
@@ -55,63 +54,60 @@ struct KeyAttributes: BitwiseCopyable, Equatable {
   @inline(__always)
   var isSecretbox: Bool { bits >> KeyAttributes.suiteShift & 3 == 0 }
 
-  /// ESP's SPI, or what bits 56 to 62 of the numbers of sleeve's datagrams are.
+  /// The ESP SPI, or bits 56 to 62 of the sleeve sequence field.
   @inline(__always)
   var identifier: UInt32 { UInt32(truncatingIfNeeded: bits >> KeyAttributes.identifierShift) }
 
-  /// Bytes of a packet around its text.
+  /// The combined length of header and tag.
   @inline(__always)
   var overhead: Int { isESP ? PacketLayout.espOverhead : PacketLayout.sleeveOverhead }
 
-  /// The first number that is not given out.
+  /// The exclusive upper bound on sequence numbers.
   @inline(__always)
   var numberLimit: UInt64 {
     isESP || isSecretbox ? SharedReplayWindow.numberLimit : PacketLayout.countLimit
   }
 }
 
-/// Where the parts of sealed packets are.
+/// Field offsets and sizes of encrypted packets.
 enum PacketLayout {
-  /// Bytes of the name that a datagram of sleeve begins with.
+  /// The length of the sender name that starts a sleeve datagram.
   static let nameLength = 6
-  /// Where its number is.
+  /// The offset of the sleeve sequence field.
   static let numberOffset = 6
-  /// Where its tag is.
+  /// The offset of the sleeve authentication tag.
   static let tagOffset = 14
-  /// Bytes before its text.
+  /// The offset of the sleeve ciphertext.
   static let sleeveOverhead = 30
-  /// Set in its number if the underlay must not fragment it.
+  /// Set in the sleeve sequence field of DF datagrams.
   static let unfragmentableBit: UInt64 = 1 << 63
-  /// Where the identifier begins in its number; not with secretbox.
+  /// The position of the key identifier in the sleeve sequence field. Unused by secretbox.
   static let identifierShift: UInt64 = 56
-  /// Bits of the identifier.
   static let identifierMask: UInt64 = 0x7F
-  /// Bits of the count in its number; not with secretbox.
+  /// The counter bits of the sleeve sequence field. Unused by secretbox.
   static let countMask: UInt64 = 1 << 56 - 1
-  /// The first count that is not given out, so far from the end that threads that ask for more
-  /// never get there.
+  /// The counter's exclusive limit, with enough margin that concurrent reservations cannot
+  /// overflow.
   static let countLimit: UInt64 = 1 << 56 - 1 << 32
 
-  /// Where the low half of ESP's number is.
+  /// The offset of the low 32 bits of the ESP sequence number.
   static let lowHalfOffset = 4
-  /// Where ESP's IV is.
+  /// The offset of the ESP IV.
   static let vectorOffset = 8
-  /// Where ESP's text is.
+  /// The offset of the ESP ciphertext.
   static let espTextOffset = 16
-  /// Bytes before ESP's text and, the tag, behind it.
+  /// The combined length of the ESP header, IV and tag.
   static let espOverhead = 32
 
-  /// Bytes of a tag.
   static let tagLength = 16
 }
 
-/// The 64 bits of a number of ESP of which the packet has the lower half.
+/// Reconstructs a 64-bit ESP sequence number from the low 32 bits on the wire.
 enum ExtendedSequenceNumber {
-  /// How far behind the newest number one may be and still be taken for late, not for one that
-  /// comes 2^32 later.
+  /// RFC 4303's W: how far behind the newest a number is still read as late rather than as wrapped.
   ///
-  /// It is the W of RFC 4303, and much more than what the window remembers, so that what is too old
-  /// is told from what was changed. Ahead of the newest there are still three times as many.
+  /// Much larger than the replay window, so that old packets count as replayed instead of failing
+  /// authentication. Three times as many numbers remain ahead.
   private static let reach: UInt32 = 1 << 30
 
   /// Derives the higher half from the newest number that was accepted (RFC 4303, appendix A2.2).
@@ -123,29 +119,27 @@ enum ExtendedSequenceNumber {
     if newestLow >= reach - 1 {
       return (low >= bottom ? newestHigh : newestHigh &+ 1) << 32 | UInt64(low)
     }
-    // What is late goes back over the border, but there is nothing before the first half.
+    // A late packet may precede the last wrap, unless there has been none.
     let isBefore = low >= bottom && newestHigh > 0
     return (isBefore ? newestHigh &- 1 : newestHigh) << 32 | UInt64(low)
   }
 }
 
-/// What was done with a key.
+/// The usage counters of a key.
 public struct KeyCounts: Sendable, Equatable {
-  /// Packets that were sealed.
+  /// Packets encrypted.
   public var sealed: UInt64 = 0
-  /// Packets that were opened.
+  /// Packets decrypted successfully.
   public var opened: UInt64 = 0
-  /// Packets that were changed on the way, or sealed with another key.
+  /// Packets that failed authentication.
   public var notAuthentic: UInt64 = 0
-  /// Packets that were opened before, or were too old to tell.
+  /// Packets that were duplicates or older than the replay window.
   public var replayed: UInt64 = 0
-  /// The highest number that was given out, or accepted, so far.
+  /// The highest sequence number issued or accepted.
   public var newestNumber: UInt64 = 0
 
-  /// Nothing was done.
   public init() {}
 
-  /// Adds what was done with another key.
   public mutating func add(_ other: KeyCounts) {
     sealed &+= other.sealed
     opened &+= other.opened

@@ -6,15 +6,14 @@ internal import CSodium
 internal import Glibc
 internal import Tables
 
-/// The memory of `FrameKeys`: the records of all keys, then their windows.
+/// The memory of `FrameKeys`: all key records, followed by all replay windows.
 ///
-/// Why this is sound: whoever makes a table hands in `length` bytes that stay mapped as long as it
-/// is used; slots are made only of places below `FrameKeys.capacity`.
+/// Why this is sound: the creator provides `length` bytes that stay mapped while the table is used.
+/// Slots are created only for indices below `FrameKeys.capacity`.
 @safe
 struct KeyTable: BitwiseCopyable {
-  /// Bytes of all records, whole pages of them.
+  /// A multiple of the page size.
   static var recordsLength: Int { FrameKeys.capacity * KeySlot.recordLength }
-  /// Bytes of the table.
   static var length: Int { recordsLength + FrameKeys.capacity * KeySlot.windowsLength }
 
   private let base: UnsafeMutableRawPointer
@@ -22,7 +21,7 @@ struct KeyTable: BitwiseCopyable {
   @unsafe
   init(at base: UnsafeMutableRawPointer) { unsafe self.base = base }
 
-  /// A place in the table, in use or not; there must be one of this number.
+  /// The index must be in range. The slot may be unused.
   @inline(__always)
   func slot(at place: UInt16) -> KeySlot {
     precondition(place < FrameKeys.capacity, "there is no such place")
@@ -30,28 +29,26 @@ struct KeyTable: BitwiseCopyable {
     return unsafe KeySlot(record: base + Int(place) * KeySlot.recordLength, windows: windows)
   }
 
-  /// What key is at a place, which may be any number.
+  /// Returns `.none` for an unused or out-of-range index.
   @inline(__always)
   func attributes(at place: UInt16) -> KeyAttributes {
     place < FrameKeys.capacity ? slot(at: place).attributes : .none
   }
 }
 
-/// A key's place in the table of `FrameKeys`: a record with the key and its counters, and the
-/// replay windows, which lie behind the records of all keys.
+/// One entry of a `KeyTable`: a record with the key and its counters, and its replay windows.
 ///
-/// Of secretbox the key is the subkey of its direction, of AES-256-GCM the expanded key. A slot
-/// that is not in use is all zeros. What all workers write has a cache line of its own.
+/// The record holds the direction's subkey for secretbox and the expanded key for AES-256-GCM. An
+/// unused slot is all zero. The counters have their own cache line.
 ///
-/// Why this is sound: `KeyTable` makes slots only of numbers within the table, and the table has
-/// `recordLength` bytes for the record and `windowsLength` for the windows of each. Offsets below
-/// stay within these, and words are at multiples of their size. A library whose expanded key needs
-/// more than `CCIPHERS_KEY_ROOM` is not used.
+/// Why this is sound: `KeyTable` creates only in-range slots, each with `recordLength` and
+/// `windowsLength` bytes. All offsets stay within these and are naturally aligned. A library whose
+/// expanded key exceeds `CCIPHERS_KEY_ROOM` is rejected.
 @safe
 struct KeySlot: BitwiseCopyable {
-  /// Whole cache lines.
+  /// A multiple of the cache line size.
   static var recordLength: Int { wordsOffset + 64 }
-  /// One window for each kind of datagram; ESP has one kind.
+  /// One window each for DF and fragmentable datagrams. ESP uses only the first.
   static let windowsLength = 2 * SharedReplayWindow.length
 
   private static let saltOffset = 8
@@ -76,7 +73,7 @@ struct KeySlot: BitwiseCopyable {
 
   // MARK: Key
 
-  /// 32 bytes, of AES-256-GCM the expanded key.
+  /// The 32-byte key, or the expanded key for AES-256-GCM.
   @unsafe
   @inline(__always)
   var key: UnsafePointer<UInt8> {
@@ -87,16 +84,16 @@ struct KeySlot: BitwiseCopyable {
   @inline(__always)
   var salt: UInt32 { unsafe record.load(fromByteOffset: KeySlot.saltOffset, as: UInt32.self) }
 
-  /// Whether a byte of the secrets is not zero.
+  /// Whether any key or salt byte is nonzero.
   var hasSecrets: Bool {
     (KeySlot.saltOffset..<KeySlot.keyOffset + KeySlot.keyLength).contains {
       unsafe record.load(fromByteOffset: $0, as: UInt8.self) != 0
     }
   }
 
-  // MARK: Life
+  // MARK: Lifecycle
 
-  /// What key there is; if there is one, it can be read.
+  /// Loaded with acquire ordering, so the key is readable if the slot is in use.
   @inline(__always)
   var attributes: KeyAttributes {
     let word = unsafe record.assumingMemoryBound(to: UInt64.self)
@@ -108,7 +105,7 @@ struct KeySlot: BitwiseCopyable {
     unsafe cintrinsics_store_release_64(word, attributes.bits)
   }
 
-  /// Fills the slot in and lets everybody see it.
+  /// Stores a key and publishes the slot.
   func fill(_ key: FrameKey, _ firstNumbers: FrameKeys.InitialSequenceNumbers) {
     // Where the limit on locked memory forbids it, the key may be swapped out.
     unsafe mlock(record, KeySlot.recordLength)
@@ -128,14 +125,14 @@ struct KeySlot: BitwiseCopyable {
     publish(KeyAttributes(key))
   }
 
-  /// Withdraws the key and zeroes everything of it.
+  /// Unpublishes the key and zeroes the slot.
   func clear() {
     let hasWindows = attributes.opens
     publish(.none)
     cintrinsics_fence_full()
     unsafe sodium_memzero(record, KeySlot.recordLength)
     guard hasWindows else { return }
-    // The kernel takes the pages of the windows back; what is mapped there then is zero.
+    // MADV_REMOVE frees the pages, which then read as zero.
     if KeySlot.windowsAreWholePages(of: MappedMemory.kernelPageLength),
       unsafe madvise(windows, KeySlot.windowsLength, MADV_REMOVE) == 0
     {
@@ -144,45 +141,43 @@ struct KeySlot: BitwiseCopyable {
     unsafe windows.initializeMemory(as: UInt8.self, repeating: 0, count: KeySlot.windowsLength)
   }
 
-  /// Whether a key's windows share no page of this length with another key's.
+  /// Returns whether each key's replay windows occupy whole pages.
   ///
-  /// Only then may they be given back: the kernel rounds up, and the neighbours would forget which
-  /// numbers they have accepted.
+  /// Only then may they be freed: the kernel rounds up, which would erase an adjacent key's replay
+  /// state.
   static func windowsAreWholePages(of pageLength: Int) -> Bool {
     windowsLength % pageLength == 0 && KeyTable.recordsLength % pageLength == 0
   }
 
-  // MARK: Numbers
+  // MARK: Sequence numbers
 
-  /// Takes numbers in a row and returns the first.
-  ///
-  /// Those from `limit` on are not to be used.
+  /// Reserves consecutive sequence numbers and returns the first. Numbers from `limit` on must not
+  /// be used.
   @inline(__always)
   func takeNumbers(_ count: Int, isFragmentable: Bool, limit: UInt64) -> UInt64 {
     let counter = unsafe word(isFragmentable ? .fragmentable : .unfragmentable)
-    // A counter at its end stays near it, however often it is asked.
+    // Do not advance an exhausted counter, so that it never wraps.
     guard unsafe cintrinsics_load_relaxed_64(counter) < limit else { return limit }
     return unsafe cintrinsics_fetch_add_relaxed_64(counter, UInt64(count))
   }
 
-  /// Whether a number is new; from now on it is not.
+  /// Records a sequence number in the replay window. Returns false for a replay.
   @inline(__always)
   func accept(_ number: UInt64, isFragmentable: Bool) -> Bool {
     let offset = isFragmentable ? SharedReplayWindow.length : 0
     return unsafe SharedReplayWindow(at: windows + offset).accept(number)
   }
 
-  /// The highest number that was accepted.
+  /// The highest accepted sequence number.
   @inline(__always)
   var newest: UInt64 { unsafe cintrinsics_load_relaxed_64(word(.newest)) }
 
   // MARK: Counts
 
-  /// Counts packets that were sealed.
   @inline(__always)
   func recordEncrypted(_ count: UInt64) { add(count, to: .sealed) }
 
-  /// Counts packets that were opened or not, and the newest number that was accepted.
+  /// Adds decryption results to the counters and raises `newest`.
   @inline(__always)
   func record(_ tally: DecryptionCounts) {
     add(tally.opened, to: .opened)
@@ -203,7 +198,7 @@ struct KeySlot: BitwiseCopyable {
     unsafe cintrinsics_add_relaxed_64(self.word(word), count)
   }
 
-  /// What was done with the key; zeros if there is none.
+  /// All zero for an unused slot.
   var counts: KeyCounts {
     let attributes = attributes
     var counts = KeyCounts()
@@ -229,12 +224,12 @@ struct KeySlot: BitwiseCopyable {
   }
 }
 
-/// What came of packets that had one key.
+/// The decryption results for a group of packets with one key.
 struct DecryptionCounts: BitwiseCopyable {
   var opened: UInt64 = 0
   var notAuthentic: UInt64 = 0
   var replayed: UInt64 = 0
-  /// The highest number that was accepted, before these packets and with them.
+  /// The highest accepted sequence number, including earlier packets.
   var newest: UInt64
 
   @inline(__always)

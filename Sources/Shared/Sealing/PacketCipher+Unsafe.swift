@@ -2,15 +2,14 @@
 
 internal import CCiphers
 
-/// Seals or opens packets with one key, where they are.
+/// Encrypts or decrypts packets in place with one key.
 ///
-/// Nonces of AES-256-GCM and ChaCha20-Poly1305 are the key's salt and 8 bytes of the packet: the
-/// number of a datagram, ESP's IV. Authenticated besides the text are the sender's name, or ESP's
-/// SPI and number.
+/// For AES-256-GCM and ChaCha20-Poly1305, the nonce is the key's salt plus the sleeve sequence
+/// field or the ESP IV. The associated data is the sender's name, or the SPI and sequence number.
 ///
-/// Why this is sound: the caller lends the scratch, and of each packet `count` bytes, at least the
-/// overhead of the key's layout; all offsets are within that, and all lengths derived from it. The
-/// slot's key has the length that its suite reads.
+/// Why this is sound: the caller provides the scratch and `count` bytes per packet, at least the
+/// layout's overhead. All offsets lie within that overhead, and all lengths derive from `count`.
+/// The slot's key has the length that its suite requires.
 @unsafe
 struct PacketCipher {
   private let slot: KeySlot
@@ -25,9 +24,9 @@ struct PacketCipher {
     unsafe scratch.nonce.storeBytes(of: slot.salt, as: UInt32.self)
   }
 
-  // MARK: Sealing
+  // MARK: Encryption
 
-  /// Writes the number and what else the layout has before the text, encrypts it, writes the tag.
+  /// Writes the header fields, encrypts the payload and writes the tag.
   @inline(__always)
   func seal(_ packet: UnsafeMutableRawPointer, count: Int, number: UInt64, isFragmentable: Bool) {
     if unsafe attributes.isESP {
@@ -37,7 +36,7 @@ struct PacketCipher {
     }
   }
 
-  /// Seals a datagram of sleeve, with a key of that layout, whose text is elsewhere: at `source`.
+  /// Encrypts from `source` into a sleeve datagram. Requires a sleeve key.
   @inline(__always)
   func seal(
     from source: UnsafeRawPointer, into packet: UnsafeMutableRawPointer, count: Int, number: UInt64
@@ -54,7 +53,7 @@ struct PacketCipher {
       source.assumingMemoryBound(to: UInt8.self), parts.text, parts.length, parts.tag)
   }
 
-  /// Writes a datagram's number with the key's identifier; returns all 64 bits.
+  /// Writes and returns the sleeve sequence field: counter, key identifier and DF bit.
   @inline(__always)
   private func write(
     _ number: UInt64, isFragmentable: Bool, into packet: UnsafeMutableRawPointer
@@ -106,10 +105,10 @@ struct PacketCipher {
     }
   }
 
-  // MARK: Opening
+  // MARK: Decryption
 
-  /// Decrypts the text if the tag is right and the number new; `newest` is the newest number that
-  /// was accepted, with this packet's in the end.
+  /// Authenticates, replay-checks and decrypts a packet. Updates `newest`, the highest accepted
+  /// sequence number.
   @inline(__always)
   func open(
     _ packet: UnsafeMutableRawPointer, count: Int, newest: inout UInt64
@@ -143,7 +142,7 @@ struct PacketCipher {
         fromByteOffset: PacketLayout.lowHalfOffset, as: UInt32.self))
     let number = ExtendedSequenceNumber.full(low: low, newest: newest)
     guard unsafe open(espParts(packet, count: count, number)) else { return .notAuthentic }
-    // Numbers begin with 1 (RFC 4303, 2.2).
+    // Sequence numbers start at 1 (RFC 4303, 2.2).
     return unsafe number > 0 && accept(number, false, &newest) ? .done : .replayed
   }
 
@@ -166,7 +165,7 @@ struct PacketCipher {
     return true
   }
 
-  // MARK: What the ciphers are given
+  // MARK: AEAD inputs
 
   private typealias Bytes = UnsafeMutablePointer<UInt8>
 
@@ -199,7 +198,7 @@ struct PacketCipher {
     let bytes = unsafe packet.assumingMemoryBound(to: UInt8.self)
     let vector = unsafe packet.loadUnaligned(
       fromByteOffset: PacketLayout.vectorOffset, as: UInt64.self)
-    // The SPI, and the number with the half that is not sent (RFC 4106, 5).
+    // The associated data is the SPI and the full 64-bit sequence number (RFC 4106, 5).
     let associated = unsafe scratch.associated
     unsafe associated.storeBytes(of: attributes.identifier.bigEndian, as: UInt32.self)
     unsafe associated.storeBytes(of: number.bigEndian, toByteOffset: 4, as: UInt64.self)
@@ -210,7 +209,7 @@ struct PacketCipher {
       tag: bytes + (count - PacketLayout.tagLength))
   }
 
-  /// The salt, which is there already, and 8 bytes as they are sent.
+  /// Appends eight bytes in wire order to the salt already in the scratch.
   @inline(__always)
   private func nonce(_ vector: UInt64) -> Bytes {
     unsafe scratch.nonce.storeBytes(of: vector, toByteOffset: 4, as: UInt64.self)

@@ -1,21 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Rows of a batch that wait for their turn, each with what it has in common with others.
+/// Groups the rows of a batch by a mark, such as their key index.
 struct PacketGrouper {
-  /// Rows of a group at most, so that few numbers are lost with a thread that is put aside.
+  /// Kept small, so that a preempted thread delays few sequence numbers.
   static let groupCapacity = 32
 
   private var waiting: UInt64 = 0
   private var marks = [64 of UInt32](repeating: 0)
 
-  /// A row that waits.
   @inline(__always)
   mutating func append(_ row: Int, mark: UInt32) {
     marks[row] = mark
     waiting |= 1 << UInt64(truncatingIfNeeded: row)
   }
 
-  /// Takes the first row and those behind it with its mark; nil if none waits.
+  /// Removes the first pending row and later rows with the same mark. Returns nil if none is
+  /// pending.
   @inline(__always)
   mutating func takeGroup() -> Group? {
     guard waiting != 0 else { return nil }
@@ -36,13 +36,12 @@ struct PacketGrouper {
   /// Rows with the same mark.
   struct Group: BitwiseCopyable {
     let mark: UInt32
-    /// How many were in it when it was taken.
+    /// The initial number of rows. `next()` does not change it.
     fileprivate(set) var count = 0
     fileprivate var rows: UInt64 = 0
 
     fileprivate init(mark: UInt32) { self.mark = mark }
 
-    /// Takes the next row out.
     @inline(__always)
     mutating func next() -> Int? {
       guard rows != 0 else { return nil }

@@ -2,14 +2,13 @@
 
 internal import CSodium
 
-/// Memory for a batch: a run of Salsa20's stream, a nonce, and what is authenticated besides the
-/// text.
+/// Per-batch stack memory for a run of Salsa20 keystream, the nonce and the associated data.
 ///
-/// Why this is sound: `withScratch` lends `length` bytes for the time of a call, and the parts lie
-/// within.
+/// Why this is sound: `withScratch` provides `length` bytes for the duration of the call, and all
+/// three regions lie within them.
 @unsafe
 struct PacketScratch {
-  /// Bytes of the stream that are made at once.
+  /// The number of keystream bytes generated at once.
   static let runLength = 512
   private static let nonceOffset = runLength
   private static let associatedOffset = nonceOffset + 16
@@ -17,21 +16,21 @@ struct PacketScratch {
 
   private let base: UnsafeMutableRawPointer
 
-  /// `runLength` bytes.
+  /// The keystream buffer of `runLength` bytes.
   @inline(__always)
   var run: UnsafeMutablePointer<UInt8> { unsafe base.assumingMemoryBound(to: UInt8.self) }
 
-  /// 16 bytes, 12 of them used.
+  /// The 12-byte AEAD nonce, in a 16-byte region.
   @inline(__always)
   var nonce: UnsafeMutableRawPointer { unsafe base + PacketScratch.nonceOffset }
 
-  /// 16 bytes, 12 of them used.
+  /// The 12 bytes of ESP associated data, in a 16-byte region.
   @inline(__always)
   var associated: UnsafeMutableRawPointer { unsafe base + PacketScratch.associatedOffset }
 
-  /// Lends zeros; they are zero again behind the user, who leaves keys and text in them.
+  /// Calls `body` with zeroed memory and wipes it afterwards, since it holds keys and plaintext.
   ///
-  /// Swift takes memory with an alignment above 16 from the heap.
+  /// An alignment above 16 would make Swift allocate on the heap.
   @inline(__always)
   static func withScratch(_ body: (PacketScratch) -> Void) {
     unsafe withUnsafeTemporaryAllocation(byteCount: length, alignment: 16) { memory in

@@ -2,21 +2,18 @@
 
 internal import Glibc
 
-/// Passwords of files, whose bytes are read straight into memory for secrets and never anywhere
-/// else.
+/// Reads password files directly into protected memory, without intermediate copies.
 ///
-/// Why this is sound: `read` writes at most `room` bytes to memory that `SecretBytes` has made of
-/// this size and lends for the time of the call. Only bytes below what was read are looked at.
+/// Why this is sound: `read` writes at most `room` bytes into a `SecretBytes` of that size, which
+/// is valid during the call. Only bytes that were read are inspected.
 extension Password {
-  /// Why a file gives no password.
+  /// Why a password file could not be used.
   public enum FileProblem: Error, Equatable, Sendable {
-    /// There is no such file.
     case missing
-    /// This process may not read it.
+    /// Permission was denied.
     case forbidden
-    /// It cannot be read for another reason.
     case unreadable
-    /// It has no bytes or too many; of very many not all are counted.
+    /// The password is empty or too long. The count is capped for large files.
     case length(Int)
 
     fileprivate init(errorNumber: Int32) {
@@ -29,12 +26,12 @@ extension Password {
     }
   }
 
-  /// Reads a file of 1 to `lengthMax` bytes; one line break at its end does not belong to it.
+  /// Reads a password of 1 to `lengthMax` bytes, stripping one trailing line break.
   public convenience init(file path: String, lengthMax: Int) throws(FileProblem) {
     let descriptor = unsafe open(path, O_RDONLY | O_CLOEXEC)
     guard descriptor >= 0 else { throw FileProblem(errorNumber: errno) }
     defer { close(descriptor) }
-    // A line break, and a byte that shows that there are too many.
+    // Space for CRLF and one more byte to detect an oversized file.
     let room = lengthMax + 3
     var outcome = FileOutcome(count: 0, errorNumber: 0)
     let contents = unsafe SecretBytes(count: room) { memory in

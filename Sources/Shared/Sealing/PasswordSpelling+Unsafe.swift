@@ -1,35 +1,32 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What nobody sees of a password, but makes another one of it.
+/// Detects invisible characters that make two passwords differ.
 ///
-/// An editor or `echo` ends a file with a line break, programs of Windows begin it with a byte
-/// order mark, and whoever makes a secret of that file for the environment has both in it.
+/// Editors and `echo` append a newline, and Windows tools prepend a byte order mark. Both end up in
+/// environment secrets created from such a file.
 ///
-/// Why this is sound: `withBytes` lends as many bytes as `count` says, and only those below it are
-/// looked at. Copies go to memory that `SecretBytes` has made of the length that is written.
+/// Why this is sound: `withBytes` provides `count` bytes, and only those are read. Copies go into a
+/// `SecretBytes` of exactly the written length.
 extension Password {
-  /// What a password has that nobody sees.
+  /// The kinds of invisible characters in a password.
   public struct InvisibleCharacters: OptionSet, Sendable {
-    /// One bit for each.
     public let rawValue: UInt8
 
-    /// Those of these bits.
     public init(rawValue: UInt8) { self.rawValue = rawValue }
 
-    /// It begins with a byte order mark.
+    /// A leading UTF-8 byte order mark.
     public static let byteOrderMark = InvisibleCharacters(rawValue: 1)
-    /// It ends in line breaks.
+    /// Trailing line breaks.
     public static let lineBreak = InvisibleCharacters(rawValue: 2)
-    /// The text between them begins or ends with a blank.
+    /// A leading or trailing space or tab.
     public static let blank = InvisibleCharacters(rawValue: 4)
-    /// The text has characters that are no plain blank and cannot be seen.
+    /// Control characters, or invisible Unicode characters.
     public static let other = InvisibleCharacters(rawValue: 8)
   }
 
   private static let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]
   private static let lineBreaks: [[UInt8]] = [[], [10], [13, 10]]
 
-  /// What this one has that nobody sees.
   public var invisibles: InvisibleCharacters {
     unsafe secret.withBytes { memory in
       let bytes = unsafe UnsafeBufferPointer(start: memory, count: secret.count)
@@ -46,8 +43,7 @@ extension Password {
     }
   }
 
-  /// The same text as others may have it: with and without a byte order mark at its beginning, with
-  /// and without a line break at its end.
+  /// The variants of this password with and without a byte order mark and a trailing line break.
   public var otherSpellings: [Password] {
     let text = unsafe secret.withBytes { memory in
       unsafe Password.text(in: UnsafeBufferPointer(start: memory, count: secret.count))
@@ -58,7 +54,7 @@ extension Password {
     }.filter { $0 != self }
   }
 
-  /// What is left without a byte order mark at the beginning and line breaks at the end.
+  /// Returns the range without the byte order mark and trailing line breaks.
   @unsafe
   private static func text(in bytes: UnsafeBufferPointer<UInt8>) -> Range<Int> {
     let start = unsafe bytes.starts(with: byteOrderMark) ? byteOrderMark.count : 0
@@ -67,7 +63,7 @@ extension Password {
     return start..<end
   }
 
-  /// Whether a control character begins there, or one of UTF-8 that is a space or nothing at all.
+  /// Returns whether a control character, Unicode space or zero-width character starts at `index`.
   @unsafe
   private static func isInvisible(
     _ bytes: UnsafeBufferPointer<UInt8>, _ index: Int, _ end: Int
@@ -89,7 +85,7 @@ extension Password {
 }
 
 extension SecretBytes {
-  /// A copy of some of the bytes between others that are no secret.
+  /// Returns a copy of `range` between a non-secret prefix and suffix.
   fileprivate func part(
     _ range: Range<Int>, after head: [UInt8], before tail: [UInt8]
   ) -> SecretBytes {

@@ -2,25 +2,24 @@
 
 internal import CSodium
 
-/// NaCl's secretbox: XSalsa20 and Poly1305, the tag before the text.
+/// NaCl's secretbox (XSalsa20-Poly1305), with the tag before the ciphertext.
 ///
-/// Why this is sound: the library reads as many bytes as the span of the text or box has, 24 of the
-/// nonce and 32 of the key, and writes as many as the array has room for; all of that is checked or
-/// allocated right before the call. Spans and `SecretBytes` stay valid during it.
+/// Why this is sound: libsodium reads the input span, a 24-byte nonce and a 32-byte key, and writes
+/// within the output array. These sizes are checked or allocated right before each call, during
+/// which the spans and `SecretBytes` stay valid.
 public enum SecretBox {
-  /// How much longer a sealed message is.
+  /// The length of the authentication tag.
   public static let overhead = 16
-  /// Bytes of a nonce.
   public static let nonceLength = 24
 
-  /// Seals a message; `nonce` has 24 bytes and is never used twice with a key.
+  /// Encrypts a message. The 24-byte `nonce` must never be reused with the same key.
   public static func seal(_ text: [UInt8], nonce: [UInt8], key: SessionKey) -> [UInt8] {
     var box: [UInt8] = []
     seal(text.span, nonce: nonce, key: key, appendingTo: &box)
     return box
   }
 
-  /// Seals a message to the end of `output`, which is not copied if nobody else holds it.
+  /// Encrypts a message and appends it to `output`.
   public static func seal(
     _ text: Span<UInt8>, nonce: [UInt8], key: SessionKey, appendingTo output: inout [UInt8]
   ) {
@@ -37,12 +36,12 @@ public enum SecretBox {
     }
   }
 
-  /// Opens a message; nil if it is not authentic.
+  /// Decrypts a message. Returns nil if authentication fails.
   public static func open(_ box: [UInt8], nonce: [UInt8], key: SessionKey) -> [UInt8]? {
     open(box.span, nonce: nonce, key: key)
   }
 
-  /// Opens a message where it lies; nil if it is not authentic.
+  /// Decrypts a message. Returns nil if authentication fails.
   public static func open(
     _ box: Span<UInt8>, nonce: [UInt8], key: SessionKey
   ) -> [UInt8]? {

@@ -2,20 +2,19 @@
 
 internal import CSodium
 
-/// A datagram of sleeve in memory, to be sealed or opened where it is by secretbox.
+/// Encrypts or decrypts a sleeve datagram in place with secretbox.
 ///
-/// XSalsa20 is two steps: HSalsa20 makes a subkey of the key and the first 16 bytes of the nonce,
-/// which in sleeve say only who sends, and Salsa20 does the rest, with the number as it is sent for
-/// a nonce. Its stream of bytes begins with the 32 of the key for Poly1305; those behind it hide
-/// the text.
+/// XSalsa20 derives a subkey with HSalsa20 from the first 16 nonce bytes, which in sleeve encode
+/// only the direction. Only Salsa20 therefore runs per packet, with the sequence field as its
+/// nonce. The first 32 keystream bytes are the Poly1305 key, and the rest encrypt the payload.
 ///
-/// libsodium makes eight blocks of the stream in the time of one, but only where it is asked for
-/// 512 bytes at once (four, for 256). Its own secretbox asks for one block and then for the rest.
-/// Here the stream is asked for in such runs, by way of the scratch where the text ends before.
+/// libsodium computes eight blocks in the time of one, but only for 512-byte requests (four for
+/// 256). Its own secretbox requests a single block first. This code always requests such runs, and
+/// uses the scratch for partial ones.
 ///
-/// Why this is sound: the caller hands in `count` bytes, at least 30, and lends them, the key's 32
-/// and the scratch for the time of the call. All lengths are derived from `count`; what is copied
-/// into the scratch is never longer than its run.
+/// Why this is sound: the caller provides `count` bytes (at least 30), the 32-byte key and the
+/// scratch for the duration of the call. All lengths derive from `count`, and no copy into the
+/// scratch exceeds one run.
 @unsafe
 struct SecretBoxPacket {
   private let bytes: UnsafeMutablePointer<UInt8>
@@ -34,9 +33,9 @@ struct SecretBoxPacket {
     unsafe run = scratch.run
   }
 
-  /// Bytes of a block of the stream.
+  /// The Salsa20 block size.
   private static let blockLength = 64
-  /// Bytes of Poly1305's key, at the start of the stream.
+  /// The length of the Poly1305 key at the start of the keystream.
   private static let macKeyLength = 32
 
   /// The last 8 bytes of the nonce.
@@ -47,13 +46,13 @@ struct SecretBoxPacket {
   @inline(__always)
   private var text: UnsafeMutablePointer<UInt8> { unsafe bytes + PacketLayout.sleeveOverhead }
 
-  /// Bytes of the text in the first run.
+  /// The number of payload bytes covered by the first keystream run.
   @inline(__always)
   private var headCount: Int {
     unsafe min(textCount, PacketScratch.runLength - SecretBoxPacket.macKeyLength)
   }
 
-  /// Encrypts the text and writes the tag; the number is in its place.
+  /// Encrypts the payload and writes the tag. The sequence field must be set.
   @inline(__always)
   func seal() {
     unsafe cryptTail()
@@ -62,14 +61,14 @@ struct SecretBoxPacket {
     unsafe _ = crypto_onetimeauth(tag, text, UInt64(textCount), run)
   }
 
-  /// Whether the tag is right; the text is as it was, and `decrypt` has to be next.
+  /// Verifies the tag without modifying the payload.
   @inline(__always)
   func isAuthentic() -> Bool {
     unsafe loadHead()
     return unsafe crypto_onetimeauth_verify(tag, text, UInt64(textCount), run) == 0
   }
 
-  /// Decrypts the text behind `isAuthentic`.
+  /// Decrypts the payload. Must directly follow `isAuthentic`.
   @inline(__always)
   func decrypt() {
     unsafe storeHead()
@@ -78,7 +77,8 @@ struct SecretBoxPacket {
 
   // MARK: The first run
 
-  /// Makes the key for Poly1305, and behind it the head of the text, encrypted or decrypted.
+  /// Computes the first run in the scratch: the Poly1305 key and the transformed start of the
+  /// payload.
   @inline(__always)
   private func loadHead() {
     let macKeyLength = unsafe SecretBoxPacket.macKeyLength
@@ -87,15 +87,15 @@ struct SecretBoxPacket {
     unsafe crypt(run, count: macKeyLength + headCount, block: 0)
   }
 
-  /// Puts the head in its place.
+  /// Copies the transformed start of the payload back into the packet.
   @inline(__always)
   private func storeHead() {
     unsafe text.update(from: run + SecretBoxPacket.macKeyLength, count: headCount)
   }
 
-  // MARK: What is behind it
+  // MARK: Later runs
 
-  /// Encrypts or decrypts the text behind the head: whole runs where they are, the rest in the
+  /// Transforms the rest of the payload: whole runs in place, and the remainder through the
   /// scratch.
   @inline(__always)
   private func cryptTail() {
@@ -115,7 +115,7 @@ struct SecretBoxPacket {
     unsafe rest.update(from: run, count: restCount)
   }
 
-  /// Adds the stream from a block on to `count` bytes, and to those up to the next half run.
+  /// XORs the keystream from `block` into `count` bytes, rounded up to half a run.
   @inline(__always)
   private func crypt(_ bytes: UnsafeMutablePointer<UInt8>, count: Int, block: Int) {
     let half = unsafe PacketScratch.runLength / 2

@@ -2,24 +2,21 @@
 
 internal import CSodium
 
-/// Bytes that are nowhere else and are zeroed in the end.
+/// Protected memory for a secret, zeroed on release.
 ///
-/// They lie in memory from `sodium_malloc`: not in a core dump, between pages that nobody may
-/// touch, and not swapped out as long as the process may lock memory. Where the kernel gives no
-/// such memory they lie in the heap.
+/// `sodium_malloc` excludes it from core dumps, surrounds it with guard pages and locks it if
+/// permitted. If that allocation fails, the heap is used.
 ///
-/// Why this is sound: `memory` is allocated by the initialiser and freed by `deinit` and nowhere
-/// else, so it is there as long as a reference is held; `withBytes` holds one while it lends the
-/// bytes. They are written before the initialiser returns and never after it, except for `wipe`,
-/// which only `deinit` and a test call, so that threads may read them at the same time.
+/// Why this is sound: only the initialiser allocates `memory` and only `deinit` frees it, and
+/// `withBytes` holds a reference. After initialisation the bytes are immutable, except for `wipe`,
+/// which only `deinit` and a test call, so concurrent reads are safe.
 @safe
 final class SecretBytes: @unchecked Sendable, Equatable {
   private let memory: UnsafeMutablePointer<UInt8>
-  /// How many there are.
   let count: Int
   private let isGuarded: Bool
 
-  /// Zeros, to be filled before anybody else knows of them.
+  /// Allocates zeroed bytes, which must be filled before the object is shared.
   private init(count: Int, isGuarded: Bool) {
     precondition(SecretBytes.isLibraryReady, "libsodium finds no random numbers on this machine")
     self.count = count
@@ -33,19 +30,18 @@ final class SecretBytes: @unchecked Sendable, Equatable {
     wipe()
   }
 
-  /// Copies `bytes`; without `isGuarded` into the heap.
+  /// Copies `bytes`. Uses the ordinary heap if `isGuarded` is false.
   convenience init(_ bytes: [UInt8], isGuarded: Bool = true) {
     self.init(count: bytes.count, isGuarded: isGuarded)
     for (index, byte) in bytes.enumerated() { unsafe memory[index] = byte }
   }
 
-  /// Draws bytes.
   convenience init(count: Int, random: inout some RandomNumberGenerator) {
     self.init(count: count, isGuarded: true)
     for index in 0..<count { unsafe memory[index] = random.next() }
   }
 
-  /// Has `fill` write `count` bytes.
+  /// Calls `fill` to write the `count` bytes.
   @unsafe
   convenience init(count: Int, fill: (UnsafeMutablePointer<UInt8>) -> Void) {
     self.init(count: count, isGuarded: true)
@@ -61,21 +57,20 @@ final class SecretBytes: @unchecked Sendable, Equatable {
     }
   }
 
-  /// Whether the library found its random numbers; it picks the fastest code for this machine too.
+  /// Whether `sodium_init` succeeded. It sets up the random source and selects the fastest code.
   private static let isLibraryReady = sodium_init() >= 0
 
-  /// Zeroes the bytes, in a way that the compiler does not leave out.
+  /// Zeroes the bytes in a way that the compiler cannot optimise away.
   func wipe() {
     unsafe sodium_memzero(memory, count)
   }
 
-  /// Lends the bytes, `count` of them.
   @unsafe
   func withBytes<Result>(_ body: (UnsafePointer<UInt8>) -> Result) -> Result {
     withExtendedLifetime(self) { unsafe body(memory) }
   }
 
-  /// Compares without stopping at the first difference.
+  /// Compares in constant time.
   static func == (left: SecretBytes, right: SecretBytes) -> Bool {
     guard left.count == right.count else { return false }
     return unsafe left.withBytes { mine in
@@ -87,28 +82,26 @@ final class SecretBytes: @unchecked Sendable, Equatable {
 }
 
 extension SecretBytes: CustomStringConvertible, CustomReflectable {
-  /// That there are some.
   var description: String { "SecretBytes(hidden)" }
 
-  /// A mirror without children.
   var customMirror: Mirror { Mirror(self, children: []) }
 }
 
-/// Curve25519 and SHA-256 as `KeyPair` and `SessionKey` need them.
+/// Curve25519 and SHA-256 operations for `KeyPair` and `SessionKey`.
 ///
-/// Why this is sound: every call of the library is given memory of exactly the lengths that it
-/// reads and writes, checked before; `SecretBytes` lends both sides for the time of the call.
+/// Why this is sound: every libsodium call gets buffers of exactly the required lengths, which are
+/// checked beforehand and stay valid during the call.
 extension SecretBytes {
-  /// The public key that belongs to these 32 bytes.
+  /// Returns the public key for this private key.
   func curvePoint() -> [UInt8] {
     var point = [UInt8](repeating: 0, count: KeyPair.keyLength)
     unsafe withBytes { scalar in unsafe _ = crypto_scalarmult_base(&point, scalar) }
     return point
   }
 
-  /// NaCl's precomputed key for these 32 bytes and the other end's point.
+  /// Returns NaCl's precomputed shared key for this private key and a remote public key.
   ///
-  /// Returns nil if the point has not 32 bytes or leads to zero, whatever the bytes are.
+  /// Returns nil if `point` is not 32 bytes or is a low-order point.
   func shared(with point: [UInt8]) -> SecretBytes? {
     guard point.count == KeyPair.keyLength else { return nil }
     let shared = SecretBytes(count: SessionKey.length, isGuarded: true)
@@ -118,7 +111,7 @@ extension SecretBytes {
     return status == 0 ? shared : nil
   }
 
-  /// SHA-256 of these bytes and then the other ones.
+  /// Returns the SHA-256 digest of these bytes followed by `tail`.
   func digest(followedBy tail: SecretBytes) -> SecretBytes {
     let digest = SecretBytes(count: SessionKey.length, isGuarded: true)
     var state = crypto_hash_sha256_state()

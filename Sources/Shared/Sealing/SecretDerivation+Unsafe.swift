@@ -2,13 +2,13 @@
 
 internal import CSodium
 
-/// Keys made of other keys.
+/// Key derivation.
 ///
-/// Why this is sound: every call of the library is given memory of exactly the lengths that it
-/// reads and writes; `SecretBytes` lends its bytes for the time of the call.
+/// Why this is sound: every libsodium call gets buffers of exactly the required lengths, and
+/// `SecretBytes` keeps them valid during the call.
 extension SecretBytes {
-  /// The subkey of XSalsa20 for what one end of a connection seals in sleeve: HSalsa20 of the key
-  /// and the first 16 bytes of the nonce, which say only who sends.
+  /// Returns the XSalsa20 subkey for one sleeve direction: HSalsa20 of the key and the first 16
+  /// nonce bytes, which encode only the direction.
   func subkey(isSenderOutbound: Bool) -> SecretBytes {
     precondition(count == SessionKey.length, "a session's key has 32 bytes")
     var nonce = [UInt8](repeating: 0, count: 16)
@@ -20,7 +20,7 @@ extension SecretBytes {
     }
   }
 
-  /// A key of 32 bytes and 4 more, by HKDF-SHA256 (RFC 5869).
+  /// Derives a 32-byte key and a 4-byte salt with HKDF-SHA256 (RFC 5869).
   func derived(salt: [UInt8], info: [UInt8]) -> (key: SecretBytes, salt: SecretBytes) {
     let pseudorandom = SecretBytes.authenticator(of: self, by: salt)
     let first = pseudorandom.authenticator(of: info + [1])
@@ -49,12 +49,12 @@ extension SecretBytes {
     }
   }
 
-  /// A copy of the bytes of something that may be known.
+  /// Copies the bytes out of protected memory. Only for values that may be public.
   func disclosed() -> [UInt8] {
     unsafe withBytes { bytes in unsafe Array(UnsafeBufferPointer(start: bytes, count: count)) }
   }
 
-  /// HMAC-SHA256 of these bytes and then others.
+  /// HMAC-SHA256 of these bytes followed by `tail`.
   private func authenticated(by key: SecretBytes, before tail: [UInt8]) -> SecretBytes {
     unsafe key.withBytes { bytes in
       unsafe hmac(bytes, key.count) { state in
@@ -66,7 +66,7 @@ extension SecretBytes {
     }
   }
 
-  /// HMAC-SHA256 of secret bytes with a key that is none.
+  /// HMAC-SHA256 of secret bytes with a non-secret key.
   private static func authenticator(of text: SecretBytes, by key: [UInt8]) -> SecretBytes {
     unsafe text.hmac(key, key.count) { state in
       unsafe text.withBytes { bytes in
@@ -90,7 +90,6 @@ extension SecretBytes {
     return result
   }
 
-  /// A copy of the first bytes.
   func prefix(_ length: Int) -> SecretBytes {
     unsafe withBytes { bytes in
       unsafe SecretBytes(count: length) { output in
@@ -102,7 +101,6 @@ extension SecretBytes {
 
 /// SHA-256 (FIPS 180-4).
 public enum SHA256 {
-  /// The digest of a message, 32 bytes.
   public static func digest(of message: [UInt8]) -> [UInt8] {
     var digest = [UInt8](repeating: 0, count: 32)
     _ = unsafe crypto_hash_sha256(&digest, message, UInt64(message.count))

@@ -1,23 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The key of one connection, 32 bytes.
+/// The 32-byte key of one mesh connection.
 ///
-/// Both ends derive it from the password, their own private key and the other's public key, so
-/// that neither a recording nor the password alone opens what was said.
+/// It combines a Curve25519 exchange with the password, so the password alone cannot decrypt
+/// recorded traffic.
 public final class SessionKey: Sendable, Equatable {
-  /// Bytes of a key.
   public static let length = 32
 
   let secret: SecretBytes
 
-  /// SHA-256 of NaCl's precomputed key followed by the password; nil if `remotePublicKey` is one
-  /// that leads to no secret, or has not 32 bytes.
+  /// Computes SHA-256 of NaCl's precomputed key followed by the password. Returns nil if
+  /// `remotePublicKey` is invalid.
   public init?(_ pair: KeyPair, remotePublicKey: [UInt8], password: Password) {
     guard let shared = pair.privateKey.shared(with: remotePublicKey) else { return nil }
     secret = shared.digest(followedBy: password.secret)
   }
 
-  /// The keys that several passwords lead to, in their order; nil for the same reasons.
+  /// Derives one key per password, in order. Returns nil if `remotePublicKey` is invalid.
   public static func all(
     _ pair: KeyPair, remotePublicKey: [UInt8], passwords: [Password]
   ) -> [SessionKey]? {
@@ -25,20 +24,19 @@ public final class SessionKey: Sendable, Equatable {
     return passwords.map { SessionKey(shared.digest(followedBy: $0.secret)) }
   }
 
-  /// Wraps 32 bytes.
+  /// Returns nil unless there are exactly 32 bytes.
   public init?(bytes: [UInt8]) {
     guard bytes.count == SessionKey.length else { return nil }
     secret = SecretBytes(bytes)
   }
 
-  /// HMAC-SHA256 of a message with this key, 32 bytes; it may be sent, and shows who has the key.
+  /// Returns the HMAC-SHA256 of a message, which can be sent to prove possession of the key.
   public func authenticator(of message: [UInt8]) -> [UInt8] {
     secret.authenticator(of: message).disclosed()
   }
 
-  /// Another key, which only those derive who have this one and the password.
-  ///
-  /// It is HMAC-SHA256 with this key of "weft password", the nonce and the password.
+  /// Derives a key that also depends on `password`: the HMAC-SHA256 of "weft password", the nonce
+  /// and the password.
   public func mixed(with password: Password, nonce: [UInt8]) -> SessionKey {
     let message = Array("weft password".utf8) + nonce
     return SessionKey(secret.authenticator(of: message, followedBy: password.secret))
@@ -46,29 +44,24 @@ public final class SessionKey: Sendable, Equatable {
 
   private init(_ secret: SecretBytes) { self.secret = secret }
 
-  /// Whether two keys have the same bytes, in a time that tells nothing about them.
+  /// Compares in constant time.
   public static func == (left: SessionKey, right: SessionKey) -> Bool {
     left.secret == right.secret
   }
 }
 
 extension SessionKey: CustomStringConvertible, CustomDebugStringConvertible, CustomReflectable {
-  /// That there is one.
   public var description: String { "SessionKey(hidden)" }
 
-  /// That there is one.
   public var debugDescription: String { description }
 
-  /// A mirror without children.
   public var customMirror: Mirror { Mirror(self, children: []) }
 }
 
 /// A Curve25519 key pair.
 public final class KeyPair: Sendable {
-  /// Bytes of a public key, and of a private one.
   public static let keyLength = 32
 
-  /// The public key, 32 bytes.
   public let publicKey: [UInt8]
   let privateKey: SecretBytes
 
@@ -78,7 +71,7 @@ public final class KeyPair: Sendable {
     self.init(privateKey: SecretBytes(privateKey))
   }
 
-  /// Draws a pair; `random` is one whose numbers nobody can guess, as the system's.
+  /// Generates a key pair. `random` must be cryptographically secure.
   public convenience init(random: inout some RandomNumberGenerator) {
     self.init(privateKey: SecretBytes(count: KeyPair.keyLength, random: &random))
   }
@@ -90,12 +83,9 @@ public final class KeyPair: Sendable {
 }
 
 extension KeyPair: CustomStringConvertible, CustomDebugStringConvertible, CustomReflectable {
-  /// That there is one.
   public var description: String { "KeyPair(hidden)" }
 
-  /// That there is one.
   public var debugDescription: String { description }
 
-  /// A mirror without children.
   public var customMirror: Mirror { Mirror(self, children: []) }
 }

@@ -2,27 +2,24 @@
 
 internal import CIntrinsics
 
-/// Remembers which numbers were accepted, for several threads at once and without a lock.
+/// A lock-free anti-replay window shared by several threads.
 ///
-/// Numbers go round: 16 in a row share a word, 1024 words are a round of 16,384 numbers. A word
-/// has one bit for each of its 16 numbers and, above these, the round that they are of, plus one,
-/// so that zero is a word that nobody touched. A number of a later round takes the word over; one
-/// of an earlier round is refused, since what was seen of it is forgotten. A word changes in one
-/// step and its round never falls, so that **no number is accepted twice**, whatever the order in
-/// which threads come.
+/// Each of the 1024 words covers 16 consecutive sequence numbers, so a round is 16,384 numbers. A
+/// word holds a 16-bit bitmap and, above it, its round plus one (zero means unused). A later round
+/// replaces the word and an earlier one is rejected. Updates are atomic and rounds never decrease,
+/// so **no number is accepted twice** under any interleaving.
 ///
-/// A number that follows the newest one by however much is accepted and moves only its own word. A
-/// number that is not more than 16,368 behind the newest one is never too old. Weave remembers
-/// 2^20 numbers in 256 KiB a connection; what is late by this much is of no use to TCP, and only
-/// reordering within the window has to pass.
+/// Any jump ahead is accepted and changes only one word. A number at most 16,368 behind the newest
+/// is never too old. Weave tracks 2^20 numbers in 256 KiB per connection, but packets that late are
+/// useless to TCP.
 ///
-/// Why this is sound: whoever makes a window hands in `length` bytes of zeros, aligned to a word;
-/// `word` is below `wordCount`. All accesses are atomic.
+/// Why this is sound: the creator provides `length` zeroed, word-aligned bytes. Indices are below
+/// `wordCount`, and all accesses are atomic.
 @safe
 struct SharedReplayWindow: BitwiseCopyable {
-  /// Bytes of a window.
+  /// The size in bytes.
   static let length = wordCount * 8
-  /// The first number that is refused, for sealing as well: its round would not fit.
+  /// The first sequence number whose round would overflow a word. Senders stop there too.
   static let numberLimit: UInt64 = (1 << 48 - 1) << 14
 
   private static let wordCount = 1024
@@ -35,7 +32,7 @@ struct SharedReplayWindow: BitwiseCopyable {
     unsafe words = memory.assumingMemoryBound(to: UInt64.self)
   }
 
-  /// Whether the number is new and not too old; to one thread only it is.
+  /// Records a sequence number. Returns true to exactly one caller if it is new and not too old.
   @inline(__always)
   func accept(_ number: UInt64) -> Bool {
     guard number < SharedReplayWindow.numberLimit else { return false }

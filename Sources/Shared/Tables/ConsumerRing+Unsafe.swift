@@ -2,33 +2,32 @@
 
 public import CIntrinsics
 
-/// The half of a ring that another side fills and we consume: RX, completion, hints, commands.
+/// The consumer end of a single-producer, single-consumer ring, such as an AF_XDP RX ring.
 ///
-/// The mirror image of `ProducerRing`: the producer cursor is theirs, the consumer cursor ours, and
-/// entries are ours from the look that saw them until `release()`.
+/// The counterpart of `ProducerRing`. The consumer owns an entry from when it sees it until
+/// `release()`.
 ///
-/// Proof of safety: as for `ProducerRing`; we are the only consumer.
+/// Proof of safety: as for `ProducerRing`; this value is the only consumer.
 @safe
 public struct ConsumerRing<Entry: BitwiseCopyable>: ~Copyable {
   @usableFromInline let entries: UnsafeMutablePointer<Entry>
-  /// Only the other side writes this word.
+  /// Written only by the producer.
   @usableFromInline let publishedProducer: UnsafeMutablePointer<UInt32>
-  /// Only we write this word.
+  /// Written only by the consumer.
   @usableFromInline let publishedConsumer: UnsafeMutablePointer<UInt32>
   @usableFromInline let mask: UInt32
 
   /// Entries taken so far; runs ahead of `publishedConsumer` until `release()`.
   @usableFromInline var consumer: UInt32
-  /// What `release()` last published; kept here because the other side can write the shared word.
+  /// The last published cursor, kept locally because the other side could overwrite the shared
+  /// word.
   @usableFromInline var released: UInt32
-  /// The other side's cursor as last seen; it can only be behind the truth, and it is never before
-  /// `consumer` nor more than a ring after `released`.
+  /// The cached producer cursor. Never before `consumer` or more than `capacity` after `released`.
   @usableFromInline var producerSeen: UInt32
 
-  /// Takes over the consumer's half of a ring in shared memory, at the cursors found there.
+  /// Attaches to a shared ring at its current cursors.
   ///
-  /// - `entries`: `capacity` entries; stays mapped as long as the ring is used.
-  /// - `capacity`: a power of two.
+  /// `capacity` must be a power of two, and the memory must stay mapped while the ring is used.
   @unsafe
   public init(
     entries: UnsafeMutablePointer<Entry>, capacity: UInt32,
@@ -41,24 +40,22 @@ public struct ConsumerRing<Entry: BitwiseCopyable>: ~Copyable {
     mask = capacity - 1
     self.consumer = unsafe cintrinsics_load_relaxed_32(consumer)
     released = self.consumer
-    // As `refreshedReadyCount`, which Swift 6.2 does not let an initialiser call.
+    // Duplicates `refreshedReadyCount`, which Swift 6.2 does not allow an initialiser to call.
     let claimed = unsafe cintrinsics_load_acquire_32(producer) &- self.consumer
     producerSeen = self.consumer &+ min(claimed, capacity)
   }
 
-  /// How many entries fit.
   @inlinable
   public var capacity: UInt32 { mask &+ 1 }
 
-  /// Entries ready as last seen.
+  /// The number of ready entries according to the cached cursor.
   @inlinable
   public var readyCountSeen: UInt32 { producerSeen &- consumer }
 
-  /// Looks at the other side's cursor and returns how many entries are ready now.
+  /// Reloads the producer cursor and returns the number of ready entries.
   ///
-  /// A cursor that claims more than a whole ring is a broken other side; it counts as a full ring,
-  /// and one that went back as an empty one, so that no entry is read twice between two calls of
-  /// `release()`.
+  /// An invalid cursor is clamped to a full or empty ring, so no entry is read twice between calls
+  /// to `release()`.
   @inlinable
   public mutating func refreshedReadyCount() -> UInt32 {
     let claimed = unsafe cintrinsics_load_acquire_32(publishedProducer) &- released
@@ -66,9 +63,7 @@ public struct ConsumerRing<Entry: BitwiseCopyable>: ~Copyable {
     return readyCountSeen
   }
 
-  /// Takes the next entry, or returns nil if none is ready.
-  ///
-  /// The slot stays ours until `release()`.
+  /// Consumes the next entry, if any. Its slot is not reused until `release()`.
   @inlinable
   public mutating func next() -> Entry? {
     if readyCountSeen == 0 {
@@ -79,7 +74,7 @@ public struct ConsumerRing<Entry: BitwiseCopyable>: ~Copyable {
     return entry
   }
 
-  /// Entries ready, at most `wanted`; looks at the other side's cursor if it saw fewer.
+  /// Returns the number of ready entries up to `wanted`, reloading the producer cursor if needed.
   @inlinable
   @inline(__always)
   public mutating func ready(upTo wanted: UInt32) -> UInt32 {
@@ -87,16 +82,14 @@ public struct ConsumerRing<Entry: BitwiseCopyable>: ~Copyable {
     return min(readyCountSeen, wanted)
   }
 
-  /// The entries that come next, of which as many are ours as `ready(upTo:)` said.
-  ///
-  /// Whoever holds a ring keeps its memory mapped, so this is to be used while the ring is, and
-  /// before the next `advance(by:)`.
+  /// A view of the next `ready(upTo:)` entries. Valid until `advance(by:)` and while the ring
+  /// lives.
   @inlinable
   public var upcoming: RingEntries<Entry> {
     @inline(__always) get { unsafe RingEntries(entries: entries, mask: mask, first: consumer) }
   }
 
-  /// Counts the next `count` entries, which were read through `upcoming`, as taken.
+  /// Consumes `count` entries that were read through `upcoming`.
   @inlinable
   @inline(__always)
   public mutating func advance(by count: UInt32) {
@@ -104,7 +97,7 @@ public struct ConsumerRing<Entry: BitwiseCopyable>: ~Copyable {
     consumer &+= count
   }
 
-  /// Gives the slots of every entry taken since the last call back to the other side.
+  /// Returns the slots of all consumed entries to the producer.
   @inlinable
   public mutating func release() {
     released = consumer

@@ -3,24 +3,20 @@
 internal import CLinux
 internal import Glibc
 
-/// Zeroed memory behind an anonymous file, mapped shared.
+/// A zeroed, shared memfd mapping whose pages are committed on first use.
 ///
-/// It is a file so that another process can be handed the same bytes later, and it is a class so
-/// that everybody who keeps pointers into it can keep it mapped: **a pointer taken from `base` is
-/// valid as long as a reference to this object is held**, which is what every user's own proof
-/// rests on. Pages are not touched before use, so a large mapping costs nothing until written.
+/// The descriptor allows passing the memory to another process. **A pointer derived from `base` is
+/// valid as long as this object is retained**, which the safety proofs of its users rely on.
 @safe
 public final class MappedMemory: @unchecked Sendable {
   /// First byte; aligned to a page.
   public let base: UnsafeMutableRawPointer
   /// Length in bytes, a multiple of `pageLength`.
   public let length: Int
-  /// The anonymous file; open as long as this object lives.
+  /// The memfd, open for the lifetime of this object.
   public let fileDescriptor: CInt
 
   /// Maps `length` bytes, rounded up to whole pages.
-  ///
-  /// - Throws: `MemoryError` naming the call the kernel refused.
   public init(length: Int, name: String) throws(MemoryError) {
     guard length > 0, length <= Int.max - MappedMemory.pageLength else {
       throw MemoryError(call: "mapping \(length) bytes", number: EINVAL)
@@ -43,13 +39,14 @@ public final class MappedMemory: @unchecked Sendable {
     fileDescriptor = descriptor
   }
 
-  /// Bytes of a page of this module, which is also the smallest page of every supported machine.
+  /// This module's page size, which is the smallest on any supported machine.
   public static let pageLength = 4096
 
-  /// Bytes of a page of this kernel, by which it maps and frees: on arm64 4, 16 or 64 KiB.
+  /// The kernel's page size: 4, 16 or 64 KiB on arm64.
   public static var kernelPageLength: Int { Int(getpagesize()) }
 
-  /// Maps the file, in a test build behind room for the stamps of its pages; nil with `errno`.
+  /// Maps the file, preceded in test builds by space for page stamps. Returns nil and sets `errno`
+  /// on failure.
   @unsafe
   private static func map(_ descriptor: CInt, length: Int) -> UnsafeMutableRawPointer? {
     let lead = PageGenerations.leadLength(for: length)
@@ -67,7 +64,7 @@ public final class MappedMemory: @unchecked Sendable {
     return unsafe address == MAP_FAILED ? nil : address
   }
 
-  /// A copy of `count` bytes from `offset` on, which must be there.
+  /// Returns a copy of a range, which must be in bounds.
   public func copy(from offset: Int, count: Int) -> [UInt8] {
     precondition(offset >= 0 && count >= 0 && count <= length - offset, "bytes of the memory")
     return unsafe Array(UnsafeRawBufferPointer(start: base + offset, count: count))
@@ -80,20 +77,18 @@ public final class MappedMemory: @unchecked Sendable {
   }
 }
 
-/// The kernel refused memory.
+/// A failure to allocate or map memory.
 public struct MemoryError: Error, Equatable, CustomStringConvertible {
   /// The system call that failed.
   public let call: String
-  /// Its `errno`.
+  /// The `errno`.
   public let number: CInt
 
-  /// Records a refusal.
   public init(call: String, number: CInt) {
     self.call = call
     self.number = number
   }
 
-  /// What failed and why, and what to do where that is known.
   public var description: String {
     unsafe "\(call) for shared memory failed: \(String(cString: strerror(number)))" + advice
   }

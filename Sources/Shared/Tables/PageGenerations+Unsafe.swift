@@ -3,19 +3,18 @@
 internal import CIntrinsics
 internal import Glibc
 
-// A test build (`WEFT_STAMPS=1`) keeps a word for every page of a `MappedMemory`, in front of page
-// 0: the generation that the page was born in, or all ones while nobody may read it.
-// `PageGenerations` writes the words for `PageArena`, and `PageAccessChecker` looks at them for
-// whoever reads a snapshot. In every other build both are empty, and nothing is left of them in the
-// machine code.
+// Use-after-free detection for snapshot pages. A test build (`WEFT_STAMPS=1`) stores one stamp per
+// page in front of each `MappedMemory`: the generation that allocated the page, or all ones if it
+// is free. `PageGenerations` writes the stamps and `PageAccessChecker` verifies them. In other
+// builds both compile to nothing.
 
-/// The stamps of an arena's pages, as their one writer sees them; nothing in an ordinary build.
+/// Writes the stamps of an arena's pages. Does nothing in normal builds.
 ///
-/// Proof of safety: in a test build `MappedMemory` maps a word for each of its pages in front of
-/// `base`; pages are those of an arena over that memory, which is held.
+/// Proof of safety: in test builds `MappedMemory` maps one word per page before `base`. The pages
+/// belong to an arena over that memory, which is retained.
 @safe
 public struct PageGenerations: Sendable {
-  /// Whether this build keeps stamps.
+  /// Whether this build records page stamps to detect use after free.
   @inlinable
   public static var areKept: Bool {
     #if WEFT_STAMPS
@@ -25,20 +24,20 @@ public struct PageGenerations: Sendable {
     #endif
   }
 
-  /// How often a reader came upon a page that it may not read; always 0 without stamps.
+  /// Returns how often a reader accessed a freed or reused page. Always 0 in normal builds.
   public static func violationCount(in memory: MappedMemory) -> Int {
     guard areKept else { return 0 }
     return Int(unsafe cintrinsics_load_relaxed_64(word(of: 0, base: memory.base)))
   }
 
-  /// Bytes to be mapped in front of `length` bytes of pages.
+  /// Returns the size of the stamp area for a mapping of `length` bytes.
   static func leadLength(for length: Int) -> Int {
     guard areKept else { return 0 }
     let bytes = length / MappedMemory.pageLength * 8
     return (bytes + MappedMemory.kernelPageLength - 1) & ~(MappedMemory.kernelPageLength - 1)
   }
 
-  /// The word of a page; that of page 0, which is nobody's, counts violations.
+  /// Returns a page's stamp. The word for page 0 counts violations.
   @unsafe
   static func word(of page: UInt32, base: UnsafeRawPointer) -> UnsafeMutablePointer<UInt64> {
     unsafe UnsafeMutableRawPointer(mutating: base - 8 * (Int(page) + 1))
@@ -49,7 +48,7 @@ public struct PageGenerations: Sendable {
 
   init(memory: MappedMemory) { self.memory = memory }
 
-  /// The page was handed out; whoever reads generations before this one may not see it.
+  /// Stamps a newly allocated page, which readers of earlier generations must not access.
   func markBorn(_ page: PageIndex, in generation: UInt64) {
     guard PageGenerations.areKept else { return }
     unsafe cintrinsics_store_release_64(
@@ -57,9 +56,9 @@ public struct PageGenerations: Sendable {
     cintrinsics_fence_release()
   }
 
-  /// Nobody may read the page; what is in it is overwritten with what cannot be mistaken.
+  /// Stamps a page as free and poisons it.
   ///
-  /// The stamp comes first, so that whoever read the new content also finds the new stamp.
+  /// The stamp is written first, so a reader that sees the poison also sees the stamp.
   func markFree(_ page: PageIndex) {
     guard PageGenerations.areKept else { return }
     unsafe cintrinsics_store_release_64(
@@ -70,15 +69,13 @@ public struct PageGenerations: Sendable {
   }
 }
 
-/// What a reader of one snapshot may read, held against the stamps of the pages it comes upon;
-/// nothing in an ordinary build.
+/// Verifies that a snapshot reader accesses only live pages. Does nothing in normal builds.
 ///
-/// A page is asked about after it was read and before anything in it is followed: if it was given
-/// to somebody else meanwhile, its stamp says so by then. What is wrong is counted in the memory
-/// and does not trap, so that a test can see it.
+/// A page is checked after it is read and before its contents are followed, so any reuse shows in
+/// its stamp. Violations are counted instead of trapping, so that tests can observe them.
 ///
-/// Proof of safety: `base` is that of a `MappedMemory` that the reader's owner holds, and pages are
-/// numbers out of pages that this witness was asked about before, so that they are the arena's.
+/// Proof of safety: `base` belongs to a `MappedMemory` that the reader's owner retains. Page
+/// indices come from pages that were already checked, so they lie in the arena.
 @safe
 public struct PageAccessChecker: BitwiseCopyable {
   #if WEFT_STAMPS
@@ -87,7 +84,7 @@ public struct PageAccessChecker: BitwiseCopyable {
   @usableFromInline let generation: UInt64
   #endif
 
-  /// Looks at nothing: for readers of tables that no root page leads to.
+  /// A disabled checker, for tables outside a snapshot.
   @inlinable
   public init() {
     #if WEFT_STAMPS
@@ -97,7 +94,7 @@ public struct PageAccessChecker: BitwiseCopyable {
     #endif
   }
 
-  /// Watches the reader of the snapshot whose root page is `root`, published as `generation`.
+  /// Checks reads of the snapshot with this root page and generation.
   @unsafe
   @inlinable
   public init(base: UnsafeRawPointer, root: UInt32, generation: UInt64) {
@@ -109,7 +106,7 @@ public struct PageAccessChecker: BitwiseCopyable {
     #endif
   }
 
-  /// Whether the root page was still what it should be when something in it had been read.
+  /// Call after reading the root page. Returns whether it was still valid.
   @inlinable
   @inline(__always)
   public func sawRoot() -> Bool {
@@ -120,7 +117,7 @@ public struct PageAccessChecker: BitwiseCopyable {
     #endif
   }
 
-  /// Whether a page was still what it should be when something in it had been read.
+  /// Call after reading a page. Returns whether it was still valid.
   @inlinable
   @inline(__always)
   public func saw(_ page: UInt32) -> Bool {

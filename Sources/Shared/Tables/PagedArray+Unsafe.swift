@@ -1,13 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What leads to a paged array; lies inside a published page.
+/// The length and page list of a paged array, stored in a published page.
 public struct PagedArrayHeader: BitwiseCopyable, Sendable {
-  /// Elements in the array.
   public var count: UInt32
-  /// Page numbers of its pieces, the first ones in use.
+  /// Page indices in element order. Unused entries are 0.
   public var pages: [128 of UInt32]
 
-  /// The empty array.
   @inlinable
   public init() {
     count = 0
@@ -24,7 +22,7 @@ public struct PagedArrayReader<Element: BitwiseCopyable>: BitwiseCopyable {
   @usableFromInline let header: UnsafePointer<PagedArrayHeader>
   @usableFromInline let witness: PageAccessChecker
 
-  /// Reads the array behind `header`, whose pages are counted from `base`.
+  /// `base` is the address of the arena's page 0.
   @unsafe
   @inlinable
   public init(
@@ -36,14 +34,12 @@ public struct PagedArrayReader<Element: BitwiseCopyable>: BitwiseCopyable {
     self.witness = witness
   }
 
-  /// Elements in the array.
   @inlinable
   public var count: Int {
     let count = Int(unsafe header.pointee.count)
     return witness.sawRoot() ? count : 0
   }
 
-  /// The element at `index`, which is below `count`.
   @inlinable
   public subscript(index: Int) -> Element {
     let count = Int(unsafe header.pointee.count)
@@ -51,7 +47,7 @@ public struct PagedArrayReader<Element: BitwiseCopyable>: BitwiseCopyable {
     let pages = unsafe UnsafeRawPointer(header) + 4
     precondition(index >= 0 && (index < count || !witness.sawRoot()), "an index of the array")
     let named = unsafe pages.load(fromByteOffset: index / perPage &* 4, as: UInt32.self)
-    // Page 0 is there whatever became of the root.
+    // Page 0 is always safe to read, even if the root was freed.
     let page = witness.sawRoot() ? named : 0
     let offset = Int(page) &* 4096 &+ index % perPage &* MemoryLayout<Element>.stride
     let element = unsafe (base + offset).assumingMemoryBound(to: Element.self).pointee
@@ -60,28 +56,25 @@ public struct PagedArrayReader<Element: BitwiseCopyable>: BitwiseCopyable {
   }
 }
 
-/// Changes a paged array for readers that keep reading the old one.
+/// Modifies a paged array by copy-on-write, so that readers keep seeing the old version.
 ///
 /// Proof of safety: as for `PagedTableWriter`.
 @safe
 public struct PagedArrayWriter<Element: BitwiseCopyable>: Sendable {
-  /// Leads to the array as it is now.
+  /// The header to publish for the current contents.
   public private(set) var header = PagedArrayHeader()
 
-  /// An empty array; needs no page.
   public init() {}
 
   private static var perPage: Int { MappedMemory.pageLength / MemoryLayout<Element>.stride }
 
-  /// Elements at most.
   public static var capacity: Int { perPage * 128 }
 
-  /// Elements in the array.
   public var count: Int { Int(header.count) }
 
-  /// Stores `element` at `index`, which is at most `count` (then the array grows by one).
+  /// Replaces the element at `index`, or appends if `index == count`.
   ///
-  /// False, having changed nothing, if the array or the arena is full.
+  /// Returns false, changing nothing, if the array or the arena is full.
   public mutating func store(_ element: Element, at index: Int, arena: inout PageArena) -> Bool {
     precondition(index >= 0 && index <= count, "an index of the array, or the one behind it")
     guard index < PagedArrayWriter.capacity else { return false }
@@ -95,7 +88,6 @@ public struct PagedArrayWriter<Element: BitwiseCopyable>: Sendable {
     return true
   }
 
-  /// The element at `index`, which is below `count`.
   public func element(at index: Int, in arena: borrowing PageArena) -> Element {
     precondition(index >= 0 && index < count, "an index of the array")
     let page = PageIndex(header.pages[index / PagedArrayWriter.perPage])
@@ -103,7 +95,7 @@ public struct PagedArrayWriter<Element: BitwiseCopyable>: Sendable {
     return unsafe elements[index % PagedArrayWriter.perPage]
   }
 
-  /// Takes the last element off; its page is given up when it was the only one on it.
+  /// Removes the last element and retires its page if that becomes empty.
   public mutating func removeLast(arena: inout PageArena) {
     precondition(count > 0, "an element to remove")
     header.count -= 1

@@ -2,24 +2,24 @@
 
 public import CIntrinsics
 
-/// Looks keys up in a published `PagedTable`.
+/// Looks up keys in a published paged hash table.
 ///
-/// A look-up is split in two, so that a batch can compute and prefetch every home first and probe
-/// afterwards, when the cache lines have arrived: `home(of:)`, then `probe(from:for:)`.
+/// Lookups have two steps, so that a batch can prefetch with `home(of:)` before calling
+/// `probe(from:for:)`.
 ///
-/// Proof of safety: the header and every page it leads to belong to a published generation that the
-/// holder has not left; all numbers in it were written by `PagedTableWriter`, so they lie in the
-/// arena. In a test build the witness holds that against the pages' stamps.
+/// Proof of safety: the header and all its pages belong to a published generation that the reader
+/// still holds. `PagedTableWriter` wrote all page indices, so they lie in the arena. Test builds
+/// verify this with `PageAccessChecker`.
 @safe
 public struct PagedTableReader: BitwiseCopyable {
   @usableFromInline let base: UnsafeRawPointer
   @usableFromInline let header: UnsafePointer<PagedTableHeader>
-  /// Copies of the header's, which need not be loaded again for each key.
+  /// Cached from the header to avoid a load per key.
   public let seed: UInt64
   @usableFromInline let leafMask: UInt32
   @usableFromInline let witness: PageAccessChecker
 
-  /// Reads the table behind `header`, whose pages are counted from `base`.
+  /// `base` is the address of the arena's page 0.
   @unsafe
   @inlinable
   public init(
@@ -34,21 +34,20 @@ public struct PagedTableReader: BitwiseCopyable {
     self.witness = witness
   }
 
-  /// The value of a key that is not there.
+  /// The value returned for an absent key.
   @inlinable
   public static var missing: UInt64 { .max }
 
-  /// Keys in the table.
   @inlinable
   public var count: Int { Int(unsafe header.pointee.count) }
 
-  /// Where probing for `key` starts, as an offset from `base`; its cache line is asked for.
+  /// Prefetches the slot where probing for `key` starts and returns its offset from `base`.
   @inlinable
   @inline(__always)
   public func home(of key: UInt64) -> UInt64 {
     let hash = PagedTableHeader.hash(key, seed: seed)
     let leaf = UInt32(truncatingIfNeeded: hash >> 8) & leafMask
-    // The directories' numbers lie behind the seed and the two counts.
+    // `directories` follows the seed and the two 32-bit fields.
     let directories = unsafe UnsafeRawPointer(header) + 16
     let directory = unsafe directories.load(
       fromByteOffset: Int(leaf >> 10) &* 4, as: UInt32.self)
@@ -61,7 +60,8 @@ public struct PagedTableReader: BitwiseCopyable {
     return home
   }
 
-  /// The value of `key`, which is not 0, probing from its home, or `missing`.
+  /// Completes a lookup started by `home(of:)`. Returns the value or `missing`. `key` must be
+  /// nonzero.
   @inlinable
   @inline(__always)
   public func probe(from home: UInt64, for key: UInt64) -> UInt64 {
@@ -69,14 +69,14 @@ public struct PagedTableReader: BitwiseCopyable {
     return witness.saw(UInt32(truncatingIfNeeded: home >> 12)) ? value : PagedTableReader.missing
   }
 
-  /// The value of `key`, which is not 0, or `missing`.
+  /// Returns the value or `missing`. `key` must be nonzero.
   @inlinable
   public func value(for key: UInt64) -> UInt64 { probe(from: home(of: key), for: key) }
 
-  /// Four slots at a time, which are one cache line; one is nearly always enough.
+  /// Searches the home cache line's four slots, which nearly always suffices.
   ///
-  /// Where the key would be among them is computed rather than branched on, so that the branches
-  /// left nearly always go the same way (`pktbench table` shows the gain).
+  /// The matching slot is computed without branches, so the remaining ones are predictable (see
+  /// `pktbench table`).
   @inlinable
   @inline(__always)
   func search(from home: UInt64, for key: UInt64) -> UInt64 {
@@ -89,9 +89,8 @@ public struct PagedTableReader: BitwiseCopyable {
     return searchOn(from: home, for: key)
   }
 
-  /// Looks at one slot after the other, where the first four are taken by others.
-  ///
-  /// A function of its own, so that the one above needs few registers where it is inlined.
+  /// Probes linearly when the home line is full. Not inlined, to reduce register pressure in
+  /// `search`.
   @inlinable
   @inline(never)
   func searchOn(from home: UInt64, for key: UInt64) -> UInt64 {

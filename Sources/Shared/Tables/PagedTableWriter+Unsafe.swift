@@ -1,21 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Changes a paged hash table, one page copy a level, for readers that keep reading the old one.
+/// Modifies a paged hash table by copy-on-write, copying one page per level.
 ///
-/// The writer owns `header`; the caller stores it in a page and publishes that page. Changes return
-/// false, having changed nothing a reader or a later call could trip over, when the arena has no
-/// pages left or a leaf has no slot: the caller counts that and goes on.
+/// The caller publishes `header`. Changes return false and leave the table consistent if the arena
+/// or a leaf is full.
 ///
-/// Proof of safety: pages are reached through `PageArena.pointer`, which checks their number, and
-/// slots by numbers below 256; pages are written only after `writable` made them private.
+/// Proof of safety: `PageArena.pointer` checks page indices, slot indices are below 256, and pages
+/// are written only after `writable` has made them private.
 @safe
 public struct PagedTableWriter: Sendable {
-  /// Leads to the table as it is now.
+  /// The header to publish for the current contents.
   public private(set) var header: PagedTableHeader
 
-  /// Makes an empty table of one leaf.
-  ///
-  /// Nil if the arena has no two pages left.
+  /// Creates an empty table. Returns nil unless two pages are free.
   public init?(seed: UInt64, arena: inout PageArena) {
     header = PagedTableHeader(seed: seed)
     guard arena.freeCount >= 2, let made = PagedTableWriter.build(leaves: 1, arena: &arena) else {
@@ -24,7 +21,6 @@ public struct PagedTableWriter: Sendable {
     header.directories[0] = made[0]
   }
 
-  /// The value of `key`, or nil.
   public func value(for key: UInt64, in arena: borrowing PageArena) -> UInt64? {
     let leaf = leafIndex(of: key)
     let page = leafPage(leaf, in: arena)
@@ -32,7 +28,7 @@ public struct PagedTableWriter: Sendable {
     return unsafe slots(page, arena)[slot].value
   }
 
-  /// Stores `value` under `key`, which is not 0; replaces what was there.
+  /// Inserts or replaces a value. `key` must be nonzero.
   public mutating func store(_ value: UInt64, for key: UInt64, arena: inout PageArena) -> Bool {
     precondition(key != 0 && value != PagedTableReader.missing, "0 and all ones have a meaning")
     let isFull = Int(header.count) >= leafCount * PagedTableHeader.slotsPerLeaf / 2
@@ -49,9 +45,7 @@ public struct PagedTableWriter: Sendable {
     return true
   }
 
-  /// Takes `key` out.
-  ///
-  /// False if it was not there, or the arena has no page for the change.
+  /// Returns false if the key is absent or the arena is full.
   public mutating func remove(_ key: UInt64, arena: inout PageArena) -> Bool {
     let leaf = leafIndex(of: key)
     guard find(key, in: leafPage(leaf, in: arena), arena: arena) != nil,
@@ -77,7 +71,7 @@ public struct PagedTableWriter: Sendable {
     return PageIndex(unsafe numbers[leaf % PagedTableHeader.leavesPerDirectory])
   }
 
-  /// Makes a leaf and the directory that leads to it private to the pending generation.
+  /// Copies a leaf and its directory unless they already belong to the pending generation.
   private mutating func writableLeaf(_ leaf: Int, arena: inout PageArena) -> PageIndex? {
     guard arena.freeCount >= 2 else { return nil }
     let old = leafPage(leaf, in: arena)
@@ -112,10 +106,10 @@ public struct PagedTableWriter: Sendable {
     return nil
   }
 
-  /// Puts a key that is not there into the first free slot from its home.
+  /// Inserts a new key at the first free slot from its home.
   ///
-  /// One slot always stays empty, so that every probe ends: false unless there is another free one.
-  /// Leaves are half full at most but for bad luck, so both are found after a few slots.
+  /// Returns false rather than fill the last slot, so that probes always terminate. Leaves are
+  /// normally at most half full, so both searches are short.
   private func insert(
     _ key: UInt64, _ value: UInt64, into page: PageIndex, arena: borrowing PageArena
   ) -> Bool {
@@ -137,8 +131,7 @@ public struct PagedTableWriter: Sendable {
     return nil
   }
 
-  /// Empties a slot and moves later keys of its run back, so that no probe stops short of them
-  /// (Knuth 6.4, algorithm R).
+  /// Deletes a slot by shifting later keys back (Knuth 6.4, algorithm R).
   private func closeGap(at slot: Int, in page: PageIndex, arena: borrowing PageArena) {
     let slots = unsafe slots(page, arena)
     var gap = slot
@@ -148,7 +141,7 @@ public struct PagedTableWriter: Sendable {
       let key = unsafe slots[next].key
       if key == 0 { break }
       let home = homeSlot(of: key)
-      // The key may move into the gap unless its home lies behind the gap, cyclically.
+      // The key may move into the gap unless its home lies cyclically after the gap.
       if (next - home) & 255 >= (next - gap) & 255 {
         unsafe slots[gap] = slots[next]
         gap = next
@@ -159,7 +152,7 @@ public struct PagedTableWriter: Sendable {
 
   // MARK: Growth
 
-  /// Moves every key into twice the leaves.
+  /// Doubles the number of leaves and rehashes all keys.
   private mutating func grow(arena: inout PageArena) -> Bool {
     let old = header
     let oldLeafCount = leafCount
@@ -199,7 +192,7 @@ public struct PagedTableWriter: Sendable {
     for index in 0..<directoryCount { arena.retire(PageIndex(header.directories[index])) }
   }
 
-  /// Empty leaves and the directories that lead to them; returns the directories' page numbers.
+  /// Allocates empty leaves and their directories. Returns the directories' page indices.
   private static func build(leaves: Int, arena: inout PageArena) -> [UInt32]? {
     var directories: [UInt32] = []
     for leaf in 0..<leaves {

@@ -2,40 +2,35 @@
 
 public import CIntrinsics
 
-/// The half of a ring that we fill and another side consumes: fill, TX, hints, commands.
+/// The producer end of a single-producer, single-consumer ring, such as an AF_XDP TX ring.
 ///
-/// The other side owns the consumer cursor and may advance it at any moment; we own the producer
-/// cursor. Both live in memory shared with it, so every look at theirs is an acquire and every
-/// publication of ours is a release. In between we work on private copies, because one atomic per
-/// entry would cost more than forwarding a frame.
+/// The shared consumer cursor is read with acquire ordering, and the producer cursor is published
+/// with release ordering. Both are cached, because one atomic per entry would cost more than
+/// forwarding a frame.
 ///
-/// Cursors count entries ever produced or consumed. They wrap at 2³² and are never reduced modulo
-/// the capacity; only an index into the entries is. Full is therefore "a whole ring apart" and
-/// empty is "equal", and no slot is spent on telling the two from each other.
+/// Cursors are free-running 32-bit counters, masked only for indexing. The ring is empty when they
+/// are equal and full when they differ by the capacity, so no slot is wasted.
 ///
-/// Proof of safety: whoever makes a ring keeps its memory mapped as long as the ring is used, and
-/// is its only producer; indices are masked, so no access leaves the entries.
+/// Proof of safety: the creator keeps the memory mapped while the ring is used and is its only
+/// producer. Indices are masked, so all accesses are in bounds.
 @safe
 public struct ProducerRing<Entry: BitwiseCopyable>: ~Copyable {
   @usableFromInline let entries: UnsafeMutablePointer<Entry>
-  /// Only we write this word.
+  /// Written only by the producer.
   @usableFromInline let publishedProducer: UnsafeMutablePointer<UInt32>
-  /// Only the other side writes this word.
+  /// Written only by the consumer.
   @usableFromInline let publishedConsumer: UnsafeMutablePointer<UInt32>
   @usableFromInline let mask: UInt32
 
   /// Entries appended so far; runs ahead of `publishedProducer` until `publish()`.
   @usableFromInline var producer: UInt32
-  /// The other side's cursor as last seen, stale by design: the worst it does is make the ring
-  /// look fuller than it is.
-  ///
-  /// It is never more than a ring before `producer`, nor after it.
+  /// The cached consumer cursor, within `capacity` before `producer`. A stale value only makes the
+  /// ring look fuller.
   @usableFromInline var consumerSeen: UInt32
 
-  /// Takes over the producer's half of a ring in shared memory, at the cursors found there.
+  /// Attaches to a shared ring at its current cursors.
   ///
-  /// - `entries`: `capacity` entries; stays mapped as long as the ring is used.
-  /// - `capacity`: a power of two.
+  /// `capacity` must be a power of two, and the memory must stay mapped while the ring is used.
   @unsafe
   public init(
     entries: UnsafeMutablePointer<Entry>, capacity: UInt32,
@@ -47,27 +42,24 @@ public struct ProducerRing<Entry: BitwiseCopyable>: ~Copyable {
     unsafe publishedConsumer = consumer
     mask = capacity - 1
     self.producer = unsafe cintrinsics_load_relaxed_32(producer)
-    // As `refreshedFreeCount`, which Swift 6.2 does not let an initialiser call.
+    // Duplicates `refreshedFreeCount`, which Swift 6.2 does not allow an initialiser to call.
     let outstanding = unsafe self.producer &- cintrinsics_load_acquire_32(consumer)
     consumerSeen = self.producer &- min(outstanding, capacity)
   }
 
-  /// How many entries fit.
   @inlinable
   public var capacity: UInt32 { mask &+ 1 }
 
-  /// Free slots, at least; a fresh look may find more.
+  /// A lower bound on the free slots, from the cached cursor.
   @inlinable
   public var freeCountSeen: UInt32 { capacity &- (producer &- consumerSeen) }
 
-  /// Entries the other side has not consumed yet, at most; a fresh look may find fewer.
+  /// An upper bound on the unconsumed entries, from the cached cursor.
   @inlinable
   public var outstandingCountSeen: UInt32 { producer &- consumerSeen }
 
-  /// Looks at the other side's cursor and returns the free slots there are now.
-  ///
-  /// A cursor that claims to be ahead of ours, or more than a whole ring behind it, is a broken
-  /// other side; the ring then counts as full.
+  /// Reloads the consumer cursor and returns the number of free slots. An invalid cursor counts as
+  /// a full ring.
   @inlinable
   public mutating func refreshedFreeCount() -> UInt32 {
     let outstanding = unsafe producer &- cintrinsics_load_acquire_32(publishedConsumer)
@@ -75,7 +67,7 @@ public struct ProducerRing<Entry: BitwiseCopyable>: ~Copyable {
     return freeCountSeen
   }
 
-  /// Entries the other side has not consumed yet, those not published included.
+  /// Returns the number of unconsumed entries, including unpublished ones.
   @inlinable
   public mutating func outstandingCount() -> UInt32 { capacity &- refreshedFreeCount() }
 
@@ -92,7 +84,7 @@ public struct ProducerRing<Entry: BitwiseCopyable>: ~Copyable {
     return true
   }
 
-  /// Free slots for at most `wanted` entries; looks at the other side's cursor if it saw fewer.
+  /// Returns the number of free slots up to `wanted`, reloading the consumer cursor if needed.
   @inlinable
   @inline(__always)
   public mutating func room(for wanted: UInt32) -> UInt32 {
@@ -100,16 +92,13 @@ public struct ProducerRing<Entry: BitwiseCopyable>: ~Copyable {
     return min(freeCountSeen, wanted)
   }
 
-  /// The slots that come next, of which as many are ours as `room(for:)` said.
-  ///
-  /// Whoever holds a ring keeps its memory mapped, so this is to be used while the ring is, and
-  /// before the next `advance(by:)`.
+  /// A view of the next `room(for:)` slots. Valid until `advance(by:)` and while the ring lives.
   @inlinable
   public var upcoming: RingEntries<Entry> {
     @inline(__always) get { unsafe RingEntries(entries: entries, mask: mask, first: producer) }
   }
 
-  /// Counts the next `count` slots, which were written through `upcoming`, as appended.
+  /// Appends `count` entries that were written through `upcoming`.
   @inlinable
   @inline(__always)
   public mutating func advance(by count: UInt32) {
@@ -117,7 +106,7 @@ public struct ProducerRing<Entry: BitwiseCopyable>: ~Copyable {
     producer &+= count
   }
 
-  /// Hands every entry appended since the last call to the other side.
+  /// Makes all appended entries visible to the consumer.
   @inlinable
   public mutating func publish() {
     unsafe cintrinsics_store_release_32(publishedProducer, producer)

@@ -1,17 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A ring in memory of our own, between two threads of this process.
+/// The memory of a ring between two threads of this process. The cursors have separate cache lines
+/// to avoid false sharing.
 ///
-/// The two cursors stand in cache lines of their own, so that the sides do not slow each other.
-/// `producerHalf` and `consumerHalf` may each be taken once at a time; the object must outlive
-/// them.
-///
-/// Proof of safety: the memory is mapped as long as this object lives, and the doc comment makes
-/// its holder keep it so and take each half once.
+/// Proof of safety: the memory stays mapped for this object's lifetime. The caller must retain the
+/// object while a half is in use, and may use only one `producerHalf` and one `consumerHalf` at a
+/// time.
 @safe
 public final class RingMemory<Entry: BitwiseCopyable>: Sendable {
   private let memory: MappedMemory
-  /// How many entries fit; a power of two.
+  /// A power of two.
   public let capacity: UInt32
 
   /// Maps a ring of `capacity` entries, a power of two.
@@ -22,13 +20,11 @@ public final class RingMemory<Entry: BitwiseCopyable>: Sendable {
     self.capacity = capacity
   }
 
-  /// The side that appends.
   public func producerHalf() -> ProducerRing<Entry> {
     unsafe ProducerRing(
       entries: entries, capacity: capacity, producer: producer, consumer: consumer)
   }
 
-  /// The side that takes.
   public func consumerHalf() -> ConsumerRing<Entry> {
     unsafe ConsumerRing(
       entries: entries, capacity: capacity, producer: producer, consumer: consumer)
@@ -46,13 +42,12 @@ public final class RingMemory<Entry: BitwiseCopyable>: Sendable {
   }
 }
 
-/// A ring's entries from one place on, to get at several without moving a cursor for each.
+/// A view of consecutive ring entries, for batch access without updating a cursor per entry.
 ///
-/// A cursor that is stored and loaded again for each entry costs a trip to the store buffer, more
-/// than all else that is done with the entry; this is a value that stays in registers
-/// (`pipeline.stage.receive` and `pipeline.stage.send` of `pktbench`).
+/// The view stays in registers, whereas storing and reloading the cursor would dominate the
+/// per-entry cost (`pipeline.stage.receive` and `pipeline.stage.send` in `pktbench`).
 ///
-/// Proof of safety: as for `ProducerRing`, which whoever took it holds on to; places are masked.
+/// Proof of safety: as for `ProducerRing`; the caller keeps the ring alive, and indices are masked.
 @safe
 public struct RingEntries<Entry: BitwiseCopyable>: BitwiseCopyable {
   @usableFromInline let entries: UnsafeMutablePointer<Entry>
@@ -68,7 +63,7 @@ public struct RingEntries<Entry: BitwiseCopyable>: BitwiseCopyable {
     self.first = first
   }
 
-  /// The entry `place` places on, which the side that uses it must own.
+  /// The entry at an offset from the cursor. The caller must own it.
   @inlinable
   public subscript(place: Int) -> Entry {
     @inline(__always) get { unsafe entries[index(place)] }

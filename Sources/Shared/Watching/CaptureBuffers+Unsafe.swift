@@ -5,40 +5,39 @@ public import Forwarding
 internal import Glibc
 public import Tables
 
-/// A frame that was captured, without its bytes.
+/// The metadata of a captured frame.
 public struct CapturedFrame: BitwiseCopyable, Sendable {
   /// In nanoseconds of CLOCK_MONOTONIC.
   public let time: UInt64
-  /// Its bytes, also those that were not captured.
+  /// The original length, before truncation to the snap length.
   public let length: Int
-  /// Where it came in, or left.
+  /// The port or endpoint at which the frame was captured.
   public let location: Location
-  /// Which of the two.
+  /// True for egress, false for ingress.
   public let isLeaving: Bool
-  /// Nil if it went on.
+  /// Nil if the frame was forwarded.
   public let drop: DropCause?
 }
 
-/// One capture: which frames it wants, and a ring for each worker and the kernel.
+/// A packet capture's filter settings and its rings, one per worker and one for the kernel.
 ///
-/// Proof of safety: terms and rings are closed once, with this object. A ring has one writer, and
-/// `take` is for one thread at a time. A record's bytes are read only before it is skipped, and are
-/// as many as its writer has made room for.
+/// Proof of safety: the settings and rings are closed once, with this object. Each ring has one
+/// writer, and calls to `take` must be serialised. A record is read only before it is skipped, and
+/// only for the length that its writer reserved.
 public final class CaptureBuffers: Sendable {
-  /// Instructions of a filter at most.
+  /// The maximum number of filter instructions.
   public static var programLengthMax: Int { Int(CWATCH_PROGRAM_LENGTH) }
-  /// Locations that one capture can be about.
+  /// The maximum number of ports and endpoints that a capture can select.
   public static var locationCountMax: Int { Int(CWATCH_PLACE_COUNT) }
 
-  /// That of the `cwatch_terms`.
+  /// The address of the `cwatch_terms`.
   let terms: UInt
-  /// Those of a `cwatch_ring` for each worker, and then for the kernel.
+  /// The addresses of the `cwatch_ring`s: the workers', then the kernel's.
   let rings: [UInt]
 
-  /// Makes rings of `ringLength` bytes, a power of two, for a capture of all locations.
+  /// Creates a capture of all locations, with rings of `ringLength` bytes (a power of two).
   ///
-  /// `program` has each instruction of classic BPF in one word, as `struct sock_filter` lies in
-  /// memory with its first byte lowest.
+  /// `program` is classic BPF, with one little-endian `struct sock_filter` per word.
   public init(
     program: [UInt64], snapLength: Int, workerCount: Int, isForKernel: Bool, ringLength: Int
   ) throws(MemoryError) {
@@ -66,29 +65,29 @@ public final class CaptureBuffers: Sendable {
     unsafe cwatch_terms_close(OpaquePointer(bitPattern: terms))
   }
 
-  /// Has it be about what comes in and leaves at these locations, or with nil at none that there
-  /// is; the kernel follows with the next `storeTerms`.
+  /// Restricts the capture to these locations; nil elements match nothing. Call `storeTerms` to
+  /// update the kernel.
   public func choose(_ locations: [Location?]) {
     let places: [UInt32] = locations.map { $0?.bits ?? .max &- 1 }
     unsafe cwatch_terms_place(OpaquePointer(bitPattern: terms), places, places.count)
   }
 
-  /// Writes the terms into the kernel's map of them; returns 0 or a negative `errno`.
+  /// Writes the capture settings to a BPF map. Returns 0 or a negative `errno`.
   public func storeTerms(in map: CInt) -> CInt {
     unsafe cwatch_terms_store(OpaquePointer(bitPattern: terms), map)
   }
 
-  /// That of the kernel's ring; negative if it has none.
+  /// The descriptor of the kernel's ring, or a negative value if there is none.
   public var descriptor: CInt {
     rings.last.map { unsafe cwatch_ring_descriptor(OpaquePointer(bitPattern: $0)) } ?? -1
   }
 
-  /// Frames that found a worker's ring full.
+  /// Frames lost because a worker's ring was full.
   public var lostCount: UInt64 {
     rings.reduce(0) { unsafe $0 + cwatch_ring_lost(OpaquePointer(bitPattern: $1)) }
   }
 
-  /// Takes the frames from before a time, the oldest first, for as long as `body` returns true.
+  /// Drains frames captured before `end` in time order, until `body` returns false.
   public func take(before end: UInt64, _ body: (CapturedFrame, [UInt8]) -> Bool) {
     while true {
       var (oldest, time): (UInt, UInt64) = (0, end)

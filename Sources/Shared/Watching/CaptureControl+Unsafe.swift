@@ -4,29 +4,26 @@ public import CWatch
 public import Forwarding
 internal import Synchronization
 
-/// Where one worker is told what to record.
+/// Passes flow monitoring and capture settings to one worker.
 ///
-/// Its owner posts a `MonitorTargets` and tells the worker by command, which then reads its `Slot`.
+/// The engine posts a `MonitorTargets` and sends a command, and the worker then reads its `Slot`.
 ///
-/// Proof of safety: the slot lives as long as this object, which whoever holds the worker holds.
-/// Each watch that the worker may have read is kept until `forgetEarlier`, which the owner calls
-/// once the worker has carried the command out. So its handles lead to memory that is there.
+/// Proof of safety: the slot lives as long as this object, which the worker's owner retains. Posted
+/// targets are retained until `forgetEarlier`, which is called only after the worker has executed
+/// the command, so its handles never dangle.
 public final class CaptureControl: Sendable {
-  /// The worker's end.
+  /// The worker's unowned view of the posted settings.
   public struct Slot: BitwiseCopyable, Sendable {
     fileprivate let address: UInt
 
-    /// What was posted last.
     public var handles: MonitorHandles {
       unsafe UnsafePointer<MonitorHandles>(bitPattern: address)?.pointee ?? MonitorHandles()
     }
   }
 
-  /// The worker's end.
   public let slot: Slot
   private let kept: Mutex<[MonitorTargets]> = Mutex([])
 
-  /// A desk at which nothing is wanted.
   public init() {
     let place = UnsafeMutablePointer<MonitorHandles>.allocate(capacity: 1)
     unsafe place.initialize(to: MonitorHandles())
@@ -35,7 +32,7 @@ public final class CaptureControl: Sendable {
 
   deinit { unsafe UnsafeMutablePointer<MonitorHandles>(bitPattern: slot.address)?.deallocate() }
 
-  /// Says what the worker of a number is to record after its next command.
+  /// Stages the settings that the worker applies on its next `watch` command.
   public func post(_ watch: MonitorTargets, for worker: Int) {
     kept.withLock { $0.append(watch) }
     var handles = MonitorHandles()
@@ -46,25 +43,23 @@ public final class CaptureControl: Sendable {
     unsafe UnsafeMutablePointer<MonitorHandles>(bitPattern: slot.address)?.pointee = handles
   }
 
-  /// The worker has read what was posted last.
+  /// Releases older settings. Call after the worker has applied the latest.
   public func forgetEarlier() { kept.withLock { $0 = Array($0.suffix(1)) } }
 }
 
-/// A `MonitorTargets` as one worker uses it, without references.
+/// One worker's unowned pointers into a `MonitorTargets`.
 public struct MonitorHandles: BitwiseCopyable, Sendable {
   fileprivate var table: UInt = 0
   fileprivate var terms: UInt = 0
   fileprivate var ring: UInt = 0
 
-  /// Of nothing.
   public init() {}
 
-  /// Whether connections are counted.
+  /// Whether flow monitoring is enabled.
   public var hasFlows: Bool { table != 0 }
-  /// Whether frames are captured.
   public var hasCapture: Bool { terms != 0 && ring != 0 }
 
-  /// Fills in what a frame's headers say; false if it is of no connection of IPv4.
+  /// Extracts the flow fields from a frame's headers. Returns false if it belongs to no flow.
   public static func parseFlow(_ head: Span<UInt8>, _ seen: inout cwatch_sighting) -> Bool {
     unsafe head.withUnsafeBufferPointer { unsafe cwatch_sight($0.baseAddress, $0.count, &seen) }
   }
@@ -74,14 +69,14 @@ public struct MonitorHandles: BitwiseCopyable, Sendable {
     if hasFlows { unsafe cwatch_table_note(OpaquePointer(bitPattern: table), &seen) }
   }
 
-  /// Whether frames are captured that come in at a location, or leave there.
+  /// Returns whether the capture includes this location and direction.
   public func wants(_ location: Location, isLeaving: Bool) -> Bool {
     guard hasCapture else { return false }
     return unsafe cwatch_terms_want(OpaquePointer(bitPattern: terms), location.bits, isLeaving)
   }
 
-  /// Begins the record of a frame of `length` bytes that begins with `head`; it is empty unless the
-  /// filter takes the frame and the ring has room.
+  /// Reserves a capture record for a frame that starts with `head`. The result is empty if the
+  /// filter rejects the frame or the ring is full.
   public func add(
     _ head: Span<UInt8>, length: UInt32, at location: Location, isLeaving: Bool, countMax: UInt32
   ) -> PendingCaptureRecord {
@@ -98,25 +93,23 @@ public struct MonitorHandles: BitwiseCopyable, Sendable {
     return PendingCaptureRecord(address: UInt(bitPattern: record))
   }
 
-  /// Hands all pending records over; none of them is used afterwards.
+  /// Publishes all pending records, which must not be used afterwards.
   public func publish() {
     if hasCapture { unsafe cwatch_ring_publish(OpaquePointer(bitPattern: ring)) }
   }
 }
 
-/// The record of a captured frame until it is published, or no record.
+/// A reserved but unpublished capture record, or an empty placeholder.
 public struct PendingCaptureRecord: BitwiseCopyable, Sendable {
   fileprivate var address: UInt = 0
 
-  /// No record.
   public init() {}
 
   fileprivate init(address: UInt) { self.address = address }
 
-  /// Whether it is no record.
   public var isEmpty: Bool { address == 0 }
 
-  /// The room for the frame's bytes.
+  /// Returns the buffer for the captured bytes.
   @_lifetime(&self)
   public mutating func bytes() -> MutableSpan<UInt8> {
     let count: UInt32 =
@@ -128,7 +121,7 @@ public struct PendingCaptureRecord: BitwiseCopyable, Sendable {
     return unsafe _overrideLifetime(span, mutating: &self)
   }
 
-  /// Says why the frame did not go on.
+  /// Marks the frame as dropped.
   public func record(_ drop: DropCause) {
     unsafe UnsafeMutablePointer<cwatch_record>(bitPattern: address)?.pointee.drop = drop.word
   }

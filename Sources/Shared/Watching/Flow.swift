@@ -6,12 +6,10 @@ public import Inet
 
 /// Why a frame was dropped.
 public struct DropCause: BitwiseCopyable, Sendable, Hashable {
-  /// Its counter.
   public let reason: DropReason
-  /// The number of the rule that refused it; 0 if none did.
+  /// The ID of the denying policy rule, or 0.
   public let rule: UInt16
 
-  /// Pairs them.
   public init(_ reason: DropReason, rule: UInt16 = 0) {
     self.reason = reason
     self.rule = rule
@@ -25,61 +23,59 @@ public struct DropCause: BitwiseCopyable, Sendable, Hashable {
     self.init(reason, rule: UInt16(truncatingIfNeeded: word >> 8))
   }
 
-  /// As `cwatch_records.h` has it.
+  /// The encoding defined in `cwatch_records.h`.
   public var word: UInt32 { UInt32(rule) << 8 | (UInt32(reason.rawValue) &+ 1) }
 }
 
 /// A connection as it was read from the `FlowTable`.
 public struct Flow: BitwiseCopyable, Sendable {
-  /// One of its ends.
   public struct Endpoint: BitwiseCopyable, Sendable {
-    /// As between the two containers; for an echo the port is its identifier.
+    /// The address after service translation. For ICMP echo, the port is the identifier.
     public let address: SocketAddress
-    /// Nil for IPv4; else `address` has its last 32 bits.
+    /// The full address of an IPv6 flow, of which `address` holds the low 32 bits.
     public let ipv6: IPv6Address?
-    /// Nil if no frame came from it, and none went to it alone.
+    /// Nil until a frame was sent by this end or unicast to it.
     public let location: Location?
-    /// What it has sent, with what was dropped.
+    /// Frames sent by this end, including dropped ones.
     public let frames: UInt64
-    /// The bytes of those frames, without outer headers.
+    /// Bytes sent by this end, excluding outer headers.
     public let bytes: UInt64
-    /// What became of the last one; nil if it went on.
+    /// Why this end's last frame was dropped, or nil if it was forwarded.
     public let drop: DropCause?
   }
 
-  /// How far it has come.
   public enum ConnectionState: BitwiseCopyable, Sendable {
-    /// Nothing has come back.
+    /// The server has sent nothing.
     case unanswered
-    /// The server has reset it before it was established.
+    /// The connection was reset before it was established.
     case rejected
     /// The server has answered.
     case open
     /// Both ends have sent a FIN.
     case closed
-    /// One has reset it later.
+    /// The connection was reset after it was established.
     case reset
   }
 
-  /// Who opened it.
+  /// The end that opened the connection.
   public let client: Endpoint
-  /// Who was asked; the replica, if it went to a service.
+  /// The accepting end. For a service, the selected replica.
   public let server: Endpoint
-  /// What the client had asked for, if that is not the server.
+  /// The service address that the client used, if it was translated.
   public let service: SocketAddress?
-  /// As `Endpoint.ipv6`.
+  /// The full IPv6 address of `service`.
   public let ipv6Service: IPv6Address?
-  /// The protocol's number.
+  /// The IP protocol number.
   public let transport: UInt8
   /// When its first frame was seen, in nanoseconds of CLOCK_MONOTONIC.
   public let started: UInt64
-  /// When a sweep last found new frames, by the same clock.
+  /// When a sweep last found new frames, in nanoseconds of CLOCK_MONOTONIC.
   public let active: UInt64
   /// Frames of both ends that were dropped.
   public let droppedCount: UInt64
-  /// Its place in the table, which no other flow has until it has ended.
+  /// The table index, unique until the flow ends.
   public let slot: UInt32
-  /// Whether this is the last that is seen of it.
+  /// Whether this is the flow's final report.
   public let hasEnded: Bool
   private let marks: UInt32
 
@@ -114,16 +110,15 @@ public struct Flow: BitwiseCopyable, Sendable {
 
   private func has(_ bits: Int) -> Bool { Int(marks) & bits == bits }
 
-  /// False for a connection of TCP that began before it was seen; its client is then a guess.
+  /// False for a TCP connection picked up mid-stream, whose client is then a guess.
   public var isSeenFromStart: Bool { has(CWATCH_OPENED) }
-  /// Whether a worker has had a frame of it.
+  /// Whether a worker has processed any of the flow's frames.
   public var isByWorker: Bool { has(CWATCH_BY_WORKER) }
-  /// Whether the kernel has carried one.
+  /// Whether the kernel fast path has forwarded any of the flow's frames.
   public var isByKernel: Bool { has(CWATCH_BY_KERNEL) }
-  /// What keeps its frames from passing now; nil if nothing does.
+  /// Why the flow's frames are currently dropped, if they are.
   public var drop: DropCause? { client.drop ?? server.drop }
 
-  /// How far it has come.
   public var progress: ConnectionState {
     if has(3 * CWATCH_FINISHED) { return .closed }
     if has(CWATCH_RESET) {

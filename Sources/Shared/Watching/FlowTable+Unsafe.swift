@@ -4,17 +4,17 @@ internal import CWatch
 internal import Glibc
 public import Tables
 
-/// The connections that workers and the kernel have seen lately; `cwatch_flows.h` has the layout.
+/// Statistics of recent flows, updated by workers and BPF programs. See `cwatch_flows.h` for the
+/// layout.
 ///
-/// Proof of safety: the table is closed once, with this object, and all that several threads write
-/// in it they write atomically. A visitor's context lives for the call.
+/// Proof of safety: the table is closed once, with this object. All concurrent writes are atomic. A
+/// callback's context outlives the call.
 public final class FlowTable: Sendable {
-  /// That of the `cwatch_table`.
+  /// The address of the `cwatch_table`.
   let address: UInt
 
-  /// Makes an empty one, in which the kernel can count if it `isForKernel`.
-  ///
-  /// `seed` keeps others from choosing connections that crowd one place.
+  /// Creates an empty table, shared with BPF programs if `isForKernel`. `seed` prevents hash
+  /// flooding.
   public init(isForKernel: Bool, seed: UInt64) throws(MemoryError) {
     address = unsafe UInt(bitPattern: cwatch_table_open(isForKernel, seed))
     guard address != 0 else { throw MemoryError(call: "creating the flow table", number: errno) }
@@ -25,15 +25,15 @@ public final class FlowTable: Sendable {
   /// The clock of flows and captured frames: nanoseconds of CLOCK_MONOTONIC.
   public static var now: UInt64 { cwatch_time() }
 
-  /// That of its map of BPF; negative if it has none.
+  /// The BPF map's descriptor, or a negative value if there is none.
   public var descriptor: CInt { unsafe cwatch_table_descriptor(OpaquePointer(bitPattern: address)) }
 
-  /// Connections of TCP, and frames of other protocols, that found no room.
+  /// TCP connections, and frames of other protocols, that went unrecorded for lack of space.
   public var lostCount: UInt64 { unsafe cwatch_table_lost(OpaquePointer(bitPattern: address)) }
 
-  /// The flows that have ended, which leave the table, and those of which there is news.
+  /// Returns changed and ended flows, and removes the ended ones.
   ///
-  /// From one thread at a time. If it `isLast` all flows end; nobody may be counting any more.
+  /// Calls must be serialised. `isLast` ends all flows and requires that all writers have stopped.
   public func sweep(at now: UInt64, isLast: Bool = false) -> [Flow] {
     var found: [Flow] = []
     unsafe withUnsafeMutablePointer(to: &found) { context in
@@ -42,7 +42,7 @@ public final class FlowTable: Sendable {
     return found
   }
 
-  /// All flows that have not left it.
+  /// All flows currently in the table.
   public var flows: [Flow] {
     var found: [Flow] = []
     unsafe withUnsafeMutablePointer(to: &found) { context in

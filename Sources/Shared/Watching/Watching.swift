@@ -1,20 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// What the planes share while somebody watches connections or captures frames
+// The state shared by both planes for flow monitoring and packet capture
 // (docs/how-to/observing.md).
 //
-// A `MonitorTargets` says what is wanted: a `FlowTable`, in which workers and the kernel count each
-// `Flow`, and `CaptureBuffers`, through which they hand over each `CapturedFrame`. A worker gets it
-// at its `CaptureControl`, as `MonitorHandles`. Nothing of this exists while nobody watches.
+// `MonitorTargets` holds a `FlowTable`, in which workers and the kernel count each `Flow`, and
+// `CaptureBuffers`, which deliver each `CapturedFrame`. A worker receives them as `MonitorHandles`
+// through its `CaptureControl`. Tables and buffers exist only while in use.
 
-/// What the data plane is to record.
+/// The destinations for flow statistics and captured frames.
 public struct MonitorTargets: Sendable {
-  /// Where connections are counted; nil: nowhere.
+  /// Nil disables flow monitoring.
   public var flows: FlowTable?
-  /// Where frames are copied to; nil: nowhere.
+  /// Nil disables packet capture.
   public var capture: CaptureBuffers?
 
-  /// Names both.
   public init(flows: FlowTable? = nil, capture: CaptureBuffers? = nil) {
     self.flows = flows
     self.capture = capture

@@ -21,32 +21,27 @@ enum ARPLayout {
   @usableFromInline static let lengths: UInt16 = 0x0604
 }
 
-/// What an ARP packet wants.
+/// The ARP opcode.
 public struct ARPOperation: RawRepresentable, Hashable, Sendable, BitwiseCopyable {
-  /// The number on the wire.
   public let rawValue: UInt16
 
-  /// Takes any number.
   @inlinable
   @inline(__always)
   public init(rawValue: UInt16) {
     self.rawValue = rawValue
   }
 
-  /// Asks who has the target address.
   @inlinable public static var request: ARPOperation { ARPOperation(rawValue: 1) }
-  /// Says that the sender has its address.
   @inlinable public static var reply: ARPOperation { ARPOperation(rawValue: 2) }
 }
 
-/// Looks at an ARP packet, which follows an Ethernet header of type `arp`.
+/// A read-only view of an ARP packet.
 public struct ARPHeader: ~Escapable {
   @usableFromInline let bytes: Span<UInt8>
 
-  /// Bytes of the packet.
   public static let length = 28
 
-  /// Takes at least 28 bytes that are about Ethernet and IPv4 addresses; any operation will do.
+  /// Returns nil unless `bytes` holds a complete Ethernet/IPv4 ARP packet. Accepts any opcode.
   @inlinable
   @inline(__always)
   @_lifetime(copy bytes)
@@ -58,27 +53,24 @@ public struct ARPHeader: ~Escapable {
     self.bytes = bytes
   }
 
-  /// What the packet wants.
   @inlinable public var operation: ARPOperation {
     @inline(__always) get { ARPOperation(rawValue: bytes.loadUInt16(at: ARPLayout.operation)) }
   }
 
-  /// The sender's MAC address.
   @inlinable public var senderMAC: MACAddress {
     @inline(__always) get { bytes.loadMACAddress(at: ARPLayout.senderMAC) }
   }
 
-  /// The sender's IPv4 address; 0.0.0.0 in a probe (RFC 5227).
+  /// 0.0.0.0 in a probe (RFC 5227).
   @inlinable public var senderAddress: IPv4Address {
     @inline(__always) get { bytes.loadIPv4Address(at: ARPLayout.senderAddress) }
   }
 
-  /// The target's MAC address; without meaning in a request.
+  /// Unused in a request.
   @inlinable public var targetMAC: MACAddress {
     @inline(__always) get { bytes.loadMACAddress(at: ARPLayout.targetMAC) }
   }
 
-  /// The target's IPv4 address.
   @inlinable public var targetAddress: IPv4Address {
     @inline(__always) get { bytes.loadIPv4Address(at: ARPLayout.targetAddress) }
   }
@@ -86,21 +78,16 @@ public struct ARPHeader: ~Escapable {
 
 /// An ARP packet as a value.
 public struct ARPPacket: Hashable, Sendable, BitwiseCopyable {
-  /// What the packet wants.
   public var operation: ARPOperation
-  /// The sender's MAC address.
   public var senderMAC: MACAddress
-  /// The sender's IPv4 address.
   public var senderAddress: IPv4Address
-  /// The target's MAC address.
   public var targetMAC: MACAddress
-  /// The target's IPv4 address.
   public var targetAddress: IPv4Address
 
   /// Bytes of an Ethernet frame with an ARP packet, without padding to Ethernet's minimum.
   public static let frameLength = 42
 
-  /// A request; `targetMAC`, which nobody reads in one, is zero.
+  /// Creates a request with a zero `targetMAC`.
   @inlinable
   public init(request targetAddress: IPv4Address, from mac: MACAddress, address: IPv4Address) {
     operation = .request
@@ -110,7 +97,7 @@ public struct ARPPacket: Hashable, Sendable, BitwiseCopyable {
     self.targetAddress = targetAddress
   }
 
-  /// A reply to `request` that says: `address`, which was asked for, is at `mac`.
+  /// Creates a reply stating that the requested address is at `mac`.
   @inlinable
   public init(replyTo request: ARPPacket, from mac: MACAddress) {
     operation = .reply
@@ -120,7 +107,6 @@ public struct ARPPacket: Hashable, Sendable, BitwiseCopyable {
     targetAddress = request.senderAddress
   }
 
-  /// Copies the fields out of a packet.
   @inlinable
   public init(_ header: borrowing ARPHeader) {
     operation = header.operation
@@ -130,7 +116,7 @@ public struct ARPPacket: Hashable, Sendable, BitwiseCopyable {
     targetAddress = header.targetAddress
   }
 
-  /// Writes 28 bytes at `offset`, which must be there.
+  /// Writes 28 bytes at `offset`.
   @inlinable
   @_lifetime(bytes: copy bytes)
   public func encode(into bytes: inout MutableSpan<UInt8>, at offset: Int = 0) {
@@ -145,11 +131,8 @@ public struct ARPPacket: Hashable, Sendable, BitwiseCopyable {
     bytes.store(targetAddress, at: offset &+ ARPLayout.targetAddress)
   }
 
-  /// Writes a whole frame of 42 bytes that tells everybody where `address` is now.
-  ///
-  /// It is the announcement of RFC 5227 section 3, which RFC 5944 section 4.6 calls gratuitous: a
-  /// broadcast request with the address as both sender and target. `frame` must have 42 bytes or
-  /// more; the rest is left alone.
+  /// Writes a 42-byte gratuitous ARP frame: a broadcast request with `address` as both sender and
+  /// target (RFC 5227, section 3; RFC 5944, section 4.6).
   @inlinable
   @_lifetime(frame: copy frame)
   public static func gratuitous(
@@ -163,7 +146,6 @@ public struct ARPPacket: Hashable, Sendable, BitwiseCopyable {
 }
 
 extension ARPOperation: CustomStringConvertible {
-  /// The operation's name, or its number.
   public var description: String {
     switch self {
     case .request: "request"
@@ -174,7 +156,6 @@ extension ARPOperation: CustomStringConvertible {
 }
 
 extension ARPPacket: CustomStringConvertible {
-  /// The operation with both parties.
   public var description: String {
     "ARP \(operation): \(senderAddress) at \(senderMAC), for \(targetAddress) at \(targetMAC)"
   }

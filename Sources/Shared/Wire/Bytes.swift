@@ -2,17 +2,13 @@
 
 public import Inet
 
-// Loads are written with checked subscripts and shifts. In optimised code for x86-64, once a
-// length has been compared, every check with a constant offset is gone, and a load of 16, 32 or 64
-// bits is one move and one byte swap (48 bits are one of 32 and one of 16). Where the same function
-// also reads a part of those bytes by itself, or overlaps two loads, the bytes are loaded one by
-// one and put together: still without checks, but prefer disjoint loads in code that runs per
-// frame.
+// Loads use checked subscripts and shifts. On x86-64, once the length is known, the optimiser
+// removes checks at constant offsets and emits one move and byte swap per load (two for 48 bits).
+// Overlapping loads in one function degrade to single bytes, so keep loads disjoint on the hot
+// path.
 //
-// Stores cannot be written the same way. The compiler joins single-byte stores into a wide one only
-// when nothing else is stored near them; two fields in a row were eight single-byte stores. They go
-// through `MutableRawSpan` instead, which checks its bounds, counts as safe, and becomes one byte
-// swap and one move per store, again without a check after the length was compared.
+// Adjacent bytewise stores are not merged in the same way, so stores use `MutableRawSpan`. It is
+// also bounds-checked and compiles to one byte swap and move.
 
 extension Span where Element == UInt8 {
   /// The big-endian 16-bit number that starts at `offset`.
@@ -44,14 +40,12 @@ extension Span where Element == UInt8 {
     UInt64(loadUInt32(at: offset)) << 32 | UInt64(loadUInt32(at: offset &+ 4))
   }
 
-  /// The MAC address that starts at `offset`.
   @inlinable
   @inline(__always)
   public func loadMACAddress(at offset: Int) -> MACAddress {
     MACAddress(bits: loadUInt48(at: offset))
   }
 
-  /// The IPv4 address that starts at `offset`.
   @inlinable
   @inline(__always)
   public func loadIPv4Address(at offset: Int) -> IPv4Address {
@@ -60,7 +54,6 @@ extension Span where Element == UInt8 {
 }
 
 extension MutableSpan where Element == UInt8 {
-  /// Stores one byte.
   @inlinable
   @inline(__always)
   @_lifetime(self: copy self)
@@ -101,7 +94,6 @@ extension MutableSpan where Element == UInt8 {
     storeAsIs(value.bigEndian, at: offset)
   }
 
-  /// Stores a MAC address.
   @inlinable
   @inline(__always)
   @_lifetime(self: copy self)
@@ -109,7 +101,6 @@ extension MutableSpan where Element == UInt8 {
     storeUInt48(value.bits, at: offset)
   }
 
-  /// Stores an IPv4 address.
   @inlinable
   @inline(__always)
   @_lifetime(self: copy self)
@@ -117,7 +108,7 @@ extension MutableSpan where Element == UInt8 {
     store(value.bits, at: offset)
   }
 
-  /// Stores a number with its bytes in the order they have in memory.
+  /// Stores a number without byte swapping.
   @inlinable
   @inline(__always)
   @_lifetime(self: copy self)

@@ -1,31 +1,29 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Frames in a row that can be one GSO packet, which the kernel would cut into the same ones.
+/// Consecutive frames that can be coalesced into one GSO packet (GRO).
 ///
-/// They are of one flow, with equal headers and equally many bytes of data; the last may have
-/// fewer. Checksums of TCP and UDP are not looked at: whoever joins has to, as nobody can later.
+/// They share a flow, headers and payload size, though the last may be shorter. The caller must
+/// verify TCP and UDP checksums, which are lost by coalescing.
 public struct CoalescedSegments: BitwiseCopyable, Sendable {
-  /// The headers of each.
   public let layout: SegmentLayout
-  /// Bytes of data in each but the last.
+  /// The payload length of every segment but the last.
   public let size: Int
-  /// Frames so far.
   public private(set) var count: Int = 1
-  /// Bytes of data in all of them.
+  /// The total payload length.
   public private(set) var dataLength: Int
-  /// FIN and PSH of the last one; nothing follows either, unless `passesPush`.
+  /// The FIN and PSH flags seen. FIN ends the run, as does PSH unless `passesPush`.
   private var lastFlags: UInt8 = 0
   private let passesPush: Bool
 
-  /// Frames at most: what Linux takes of UDP (UDP_MAX_SEGMENTS).
+  /// Linux's UDP_MAX_SEGMENTS.
   public static var countMax: Int { 64 }
-  /// Bytes of data below which joining gains too little.
+  /// The size below which coalescing is not worthwhile.
   public static var sizeMin: Int { 256 }
   private static var endFlags: UInt8 { TCPLayout.finish | TCPLayout.push }
 
-  /// Begins with a frame; nil if none can follow it.
+  /// Starts a run, or returns nil if the frame cannot be coalesced.
   ///
-  /// With `passesPush` frames may follow one with PSH, which moves to the last of them.
+  /// With `passesPush`, PSH does not end the run and moves to its last segment.
   public init?(_ first: Span<UInt8>, passesPush: Bool = false) {
     guard first.count > Self.sizeMin, first[0] & 1 == 0, let layout = SegmentLayout(plain: first)
     else { return nil }
@@ -41,7 +39,7 @@ public struct CoalescedSegments: BitwiseCopyable, Sendable {
     dataLength = size
   }
 
-  /// The run with one more frame; nil if that does not go on with it.
+  /// Returns the run extended by `next`, or nil if that frame does not continue it.
   public func continued(by next: Span<UInt8>, after first: Span<UInt8>) -> CoalescedSegments? {
     if let usual = layout.usual(in: min(next.count, first.count)) {
       return continued(by: next, after: first, usual)
@@ -75,14 +73,14 @@ public struct CoalescedSegments: BitwiseCopyable, Sendable {
     return run
   }
 
-  /// Makes the first frame's headers those of the whole run, with an unfinished checksum.
+  /// Rewrites the first frame's headers for the whole run, leaving a partial checksum.
   @_lifetime(bytes: copy bytes)
   public func join(_ bytes: inout MutableSpan<UInt8>) {
     layout.resize(&bytes, dataLength: dataLength)
     if !layout.isUDP { bytes[layout.transport &+ TCPLayout.flags] |= lastFlags }
   }
 
-  /// Whether all up to the ports is the same, but for what each packet has of its own.
+  /// Compares the headers up to the ports, ignoring per-packet fields.
   @inline(__always)
   private func hasSameFlow(_ next: Span<UInt8>, _ first: Span<UInt8>, isIPv6: Bool) -> Bool {
     guard !isIPv6 else {

@@ -2,22 +2,21 @@
 
 public import Inet
 
-/// VXLAN in ESP's transport mode (RFC 4303, section 3.1.1): what is around the inner frame.
+/// The layout of VXLAN in ESP transport mode (RFC 4303, section 3.1.1).
 ///
-///     Ethernet 14 | IPv4 20 | SPI 4, number 4, IV 8 | UDP 8 | VXLAN 8 | frame | trailer | tag 16
+///     Ethernet 14 | IPv4 20 | SPI 4, sequence 4, IV 8 | UDP 8 | VXLAN 8 | frame | trailer | tag 16
 ///
-/// What is between the IV and the tag is encrypted, and its length is a multiple of 4.
+/// The bytes between the IV and the tag are encrypted and padded to a multiple of 4.
 public enum ESPEncapsulation {
   /// Bytes before the inner frame.
   public static let length = 66
   /// Bytes before ESP's own header: Ethernet and IPv4.
   public static let outerLength = 34
-  /// Bytes of the tag, behind the trailer.
   public static let tagLength = 16
-  /// Bytes of the longest inner frame: what one IPv4 packet can hold.
+  /// The longest inner frame that fits one IPv4 packet.
   public static let innerLengthMax = 65_462
 
-  /// Bytes of ESP's trailer behind an inner frame: padding, its length and the next header.
+  /// Returns the length of the ESP trailer: padding, pad length and next header.
   @inlinable
   @inline(__always)
   public static func trailerLength(innerLength: Int) -> Int { 2 &+ ((2 &- innerLength) & 3) }
@@ -29,10 +28,7 @@ public enum ESPEncapsulation {
     length &+ innerLength &+ trailerLength(innerLength: innerLength) &+ tagLength
   }
 
-  /// Writes the trailer behind an inner frame: the bytes 1, 2, … as padding, how many they are, and
-  /// that the text begins with UDP.
-  ///
-  /// `trailer` is exactly those bytes.
+  /// Fills `trailer` with the padding bytes 1, 2, …, the pad length, and UDP as the next header.
   @inlinable
   @_lifetime(trailer: copy trailer)
   public static func writeTrailer(into trailer: inout MutableSpan<UInt8>) {
@@ -45,15 +41,13 @@ public enum ESPEncapsulation {
 }
 
 extension VXLANTemplate {
-  /// Writes the 66 bytes before one inner frame that travels in ESP; ESP's own header, the last 16
-  /// of the first 50, is left to whoever seals the packet.
+  /// Writes the headers for VXLAN in ESP. The ESP header itself (bytes 34 to 49) is written during
+  /// encryption.
   ///
-  /// - Parameters:
-  ///   - header: Exactly the 66 bytes.
-  ///   - innerLength: Bytes of the inner frame, at most `ESPEncapsulation.innerLengthMax`.
-  ///   - sourcePort: The UDP source port, from `outerSourcePort(_:)`.
-  ///   - source: The peer of the mesh where the frame entered it, if that is another than the one
-  ///     in the template's network identifier.
+  /// - `header`: exactly 66 bytes.
+  /// - `innerLength`: at most `ESPEncapsulation.innerLengthMax`.
+  /// - `sourcePort`: the result of `outerSourcePort(_:)`.
+  /// - `source`: the originating peer, if it differs from the one in the template's VNI.
   @inlinable
   @_lifetime(header: copy header)
   public func writeESP(

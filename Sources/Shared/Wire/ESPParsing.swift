@@ -2,42 +2,37 @@
 
 public import Inet
 
-/// Offsets and lengths in an ESP packet (RFC 4303, section 2) that is sealed as RFC 4106 says.
+/// Offsets and lengths in an ESP packet (RFC 4303, section 2) with AES-GCM framing (RFC 4106).
 @usableFromInline
 enum ESPLayout {
-  /// SPI 4, low half of the number 4, IV 8.
+  /// SPI 4, sequence number 4, IV 8.
   @usableFromInline static let textOffset = 16
-  /// Pad length and next header, behind the padding.
+  /// The pad length and next header fields.
   @usableFromInline static let trailerLength = 2
   @usableFromInline static let tagLength = 16
-  /// What surrounds the text.
+  /// Header, IV and tag.
   @usableFromInline static let lengthMin = 32
 }
 
-/// An ESP packet in a whole IP packet, and where it is in the frame.
+/// The addresses, SPI and position of an ESP packet within a frame.
 public struct ParsedESP: Hashable, Sendable, BitwiseCopyable {
-  /// Who sent it.
   public let source: UnderlayAddress
-  /// The underlay address that it was sent to.
   public let destination: UnderlayAddress
-  /// The SPI: which key it is sealed with.
+  /// The SPI.
   public let identifier: UInt32
-  /// Where the SPI is: 34, up to 74 with IPv4 options, and 54 over IPv6.
+  /// The offset of the SPI: 34, up to 74 with IPv4 options, or 54 for IPv6.
   public let offset: Int
-  /// Bytes from there to the end of the IP packet, at least 32; padding behind it is not counted.
+  /// The length from the SPI to the end of the IP packet, at least 32. Excludes Ethernet padding.
   public let length: Int
 
-  /// Opens a frame of `frameLength` bytes, at least 40, by its leading words.
-  ///
-  /// The quick way for IPv4 without options and nothing wrong; nil says only that `parseESP` has to
-  /// be asked.
+  /// Fast path for valid ESP over IPv4 without options. If it returns nil, fall back to `parseESP`.
   @inlinable
   @inline(__always)
   public init?(_ words: HeaderWords, frameLength: Int) {
     guard words.isPlainIPv4, words.isWhole, words.protocolNumber == IPProtocol.esp else {
       return nil
     }
-    // As in `ParsedVXLAN`.
+    // Verify the IPv4 header checksum; see `ParsedVXLAN`.
     let ends = (words.type >> 48) &+ (words.ports & 0xFFFF)
     let sum = InternetChecksum.add(InternetChecksum.add(words.middle, words.addresses), ends)
     guard sum % 0xFFFF == 0 else { return nil }
@@ -72,20 +67,17 @@ public struct ParsedESP: Hashable, Sendable, BitwiseCopyable {
   }
 }
 
-/// What came of a frame that may be an ESP packet.
 public enum ESPParseResult: Hashable, Sendable, BitwiseCopyable {
-  /// It is one, and well formed.
   case opened(ParsedESP)
-  /// It is one, but shorter than what surrounds the text.
+  /// ESP that is too short for its header and tag.
   case tooShort
-  /// It is something else: no whole IPv4 packet with a right header, or one of another protocol.
+  /// Not ESP in a valid, unfragmented IPv4 packet.
   case other
 }
 
-/// Checks a frame field by field up to the ESP packet in it.
+/// Validates the Ethernet and IPv4 headers and reads the SPI.
 ///
-/// After `opened`, the packet is within `frame`, whatever the bytes are. Nothing in it is looked at
-/// but the SPI.
+/// An `opened` packet is guaranteed to lie within `frame`.
 public func parseESP(_ frame: Span<UInt8>) -> ESPParseResult {
   guard let ethernet = EthernetHeader(frame), ethernet.etherType == .ipv4 else { return .other }
   let packet = frame.extracting(droppingFirst: EthernetLayout.length)
@@ -99,15 +91,11 @@ public func parseESP(_ frame: Span<UInt8>) -> ESPParseResult {
 }
 
 extension ParsedVXLAN {
-  /// Takes what was sealed in an ESP packet: a UDP datagram with VXLAN, padding that counts from 1,
-  /// its length, and UDP's number (RFC 4303, section 2.4); nil if it is anything else.
+  /// Parses a decrypted ESP packet, from SPI to tag, as UDP and VXLAN followed by the standard
+  /// trailer (RFC 4303, section 2.4).
   ///
-  /// The datagram has to fill the text: what Linux calls TFC padding is not taken.
-  ///
-  /// - Parameters:
-  ///   - packet: The ESP packet from its SPI on, whose text is in the clear; the tag is behind it.
-  ///   - source: The underlay address of the sender.
-  ///   - destination: The underlay address that it was sent to.
+  /// Returns nil for anything else, including TFC padding. `source` and `destination` are the outer
+  /// addresses.
   public init?(packet: Span<UInt8>, source: UnderlayAddress, destination: UnderlayAddress) {
     guard packet.count >= ESPLayout.lengthMin &+ ESPLayout.trailerLength else { return nil }
     let text = packet.extracting(first: packet.count &- ESPLayout.tagLength)

@@ -11,12 +11,10 @@ enum EthernetLayout {
   @usableFromInline static let length = 14
 }
 
-/// What an Ethernet frame carries; values below 0x0600 are lengths of IEEE 802.3 frames.
+/// The protocol of an Ethernet payload. Values below 0x0600 are IEEE 802.3 lengths.
 public struct EtherType: RawRepresentable, Hashable, Sendable, BitwiseCopyable {
-  /// The number on the wire.
   public let rawValue: UInt16
 
-  /// Takes any number.
   @inlinable
   @inline(__always)
   public init(rawValue: UInt16) {
@@ -33,14 +31,14 @@ public struct EtherType: RawRepresentable, Hashable, Sendable, BitwiseCopyable {
   @inlinable public static var ipv6: EtherType { EtherType(rawValue: 0x86DD) }
 }
 
-/// Looks at the header of an Ethernet frame.
+/// A read-only view of an Ethernet header.
 public struct EthernetHeader: ~Escapable {
   @usableFromInline let bytes: Span<UInt8>
 
   /// Bytes of the header, without any tag.
   public static let length = 14
 
-  /// Takes a frame of at least 14 bytes.
+  /// Returns nil if there are fewer than 14 bytes.
   @inlinable
   @inline(__always)
   @_lifetime(copy bytes)
@@ -49,17 +47,14 @@ public struct EthernetHeader: ~Escapable {
     self.bytes = bytes
   }
 
-  /// The station or group that the frame is for.
   @inlinable public var destination: MACAddress {
     @inline(__always) get { bytes.loadMACAddress(at: EthernetLayout.destination) }
   }
 
-  /// The station that sent the frame.
   @inlinable public var source: MACAddress {
     @inline(__always) get { bytes.loadMACAddress(at: EthernetLayout.source) }
   }
 
-  /// What follows the header.
   @inlinable public var etherType: EtherType {
     @inline(__always) get { EtherType(rawValue: bytes.loadUInt16(at: EthernetLayout.etherType)) }
   }
@@ -67,14 +62,10 @@ public struct EthernetHeader: ~Escapable {
 
 /// The header of an Ethernet frame as a value.
 public struct EthernetFields: Hashable, Sendable, BitwiseCopyable {
-  /// The station or group that the frame is for.
   public var destination: MACAddress
-  /// The station that sent the frame.
   public var source: MACAddress
-  /// What follows the header.
   public var etherType: EtherType
 
-  /// Names every field.
   @inlinable
   public init(destination: MACAddress, source: MACAddress, etherType: EtherType) {
     self.destination = destination
@@ -82,14 +73,13 @@ public struct EthernetFields: Hashable, Sendable, BitwiseCopyable {
     self.etherType = etherType
   }
 
-  /// Copies the fields out of a frame.
   @inlinable
   public init(_ header: borrowing EthernetHeader) {
     self.init(
       destination: header.destination, source: header.source, etherType: header.etherType)
   }
 
-  /// Writes 14 bytes at `offset`, which must be there.
+  /// Writes 14 bytes at `offset`.
   @inlinable
   @_lifetime(bytes: copy bytes)
   public func encode(into bytes: inout MutableSpan<UInt8>, at offset: Int = 0) {
@@ -103,7 +93,6 @@ public struct EthernetFields: Hashable, Sendable, BitwiseCopyable {
 }
 
 extension EtherType: CustomStringConvertible {
-  /// The protocol's name, or the number in hexadecimal.
   public var description: String {
     switch self {
     case .ipv4: "IPv4"
@@ -116,6 +105,5 @@ extension EtherType: CustomStringConvertible {
 }
 
 extension EthernetFields: CustomStringConvertible {
-  /// Source, destination and type.
   public var description: String { "\(source) > \(destination), \(etherType)" }
 }

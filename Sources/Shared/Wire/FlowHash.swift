@@ -13,7 +13,7 @@ enum FlowLayout {
   @usableFromInline static let portsLength = 4
 }
 
-/// Odd numbers without pattern: 64 bits each of the fractions of √2, √3, √5 and √7.
+/// Odd constants taken from the fractional parts of √2, √3, √5 and √7.
 @usableFromInline
 enum FlowHashConstants {
   @usableFromInline static let frame: UInt64 = 0x6A09_E667_F3BC_C909
@@ -22,15 +22,14 @@ enum FlowHashConstants {
   @usableFromInline static let transport: UInt64 = 0xA54F_F53A_5F1D_36F1
 }
 
-/// A number for the flow that an inner frame belongs to; frames of one flow have the same.
+/// Returns a hash of an inner frame's flow, or 0 if it has no Ethernet header.
 ///
-/// It covers both MAC addresses and the EtherType; of IPv4 and IPv6 also the addresses and the
-/// protocol, and both ports if it is an unfragmented TCP or UDP packet. A fragment counts without
-/// ports, also the first, which has them: all fragments of a packet take one path. A frame that is
-/// not even an Ethernet header is 0.
+/// Covers the MAC addresses, the EtherType, the IP addresses and protocol, and the ports of
+/// unfragmented TCP and UDP. Even first fragments omit the ports, so that all fragments take one
+/// path.
 ///
-/// It spreads flows over paths and is not meant to resist somebody who wants collisions: those only
-/// bring his own flows onto one path. Two multiplications mix all of it.
+/// The hash is for ECMP and is not collision-resistant, since collisions affect only the sender's
+/// own flows.
 public func flowHash(_ innerFrame: Span<UInt8>) -> UInt32 {
   guard let ethernet = EthernetHeader(innerFrame) else { return 0 }
   var flow = FlowHashInput(
@@ -45,9 +44,8 @@ public func flowHash(_ innerFrame: Span<UInt8>) -> UInt32 {
   return flow.hash
 }
 
-/// `flowHash` of a frame that begins with `words`, or nil if those do not tell: what is quick to
-/// tell is a whole TCP or UDP packet in IPv4 without options (`Wire.flowHash.words` in
-/// `Benchmarks/`).
+/// Fast path of `flowHash` for unfragmented TCP or UDP over IPv4 without options. Returns nil for
+/// other frames.
 @inlinable
 @inline(__always)
 public func flowHash(_ words: HeaderWords) -> UInt32? {
@@ -68,12 +66,12 @@ public func outerSourcePort(_ hash: UInt32) -> UInt16 {
   0xC000 | UInt16(truncatingIfNeeded: hash >> 18)
 }
 
-/// What a flow's hash is made of; addresses and ports have their bytes in the order of memory.
+/// The fields of the flow hash. Addresses and ports are loaded little-endian.
 @usableFromInline
 struct FlowHashInput {
-  /// The destination's six bytes and the source's first two.
+  /// The destination MAC and the first two bytes of the source MAC.
   @usableFromInline let stations: UInt64
-  /// The source's last four bytes.
+  /// The last four bytes of the source MAC.
   @usableFromInline let source: UInt32
   @usableFromInline let etherType: EtherType
   @usableFromInline var addresses: UInt64
@@ -97,7 +95,7 @@ struct FlowHashInput {
   @inlinable var hash: UInt32 {
     @inline(__always) get {
       let kind = UInt64(etherType.rawValue) << 8 | UInt64(protocolNumber)
-      // Spread before it meets the others, so that a change here does not undo one there.
+      // Multiply first, so that differences here cannot cancel differences in other fields.
       let rest = (UInt64(ports) | UInt64(source) << 32) &* FlowHashConstants.transport
       let mixed = mix(
         stations ^ rest ^ FlowHashConstants.frame,
@@ -130,7 +128,6 @@ struct FlowHashInput {
     addPorts(packet.extracting(droppingFirst: FlowLayout.ipv6Length))
   }
 
-  /// Takes the ports, if the protocol has any and they are there.
   private mutating func addPorts(_ payload: Span<UInt8>) {
     guard hasPorts(protocolNumber), payload.count >= FlowLayout.portsLength else { return }
     ports = payload.loadUInt32(at: 0).byteSwapped

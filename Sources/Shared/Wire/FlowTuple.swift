@@ -2,38 +2,37 @@
 
 public import Inet
 
-/// Who sends a packet to whom, as far as connections are told apart by it.
+/// A packet's 5-tuple and the other header fields that connection tracking needs.
 ///
-/// Of IPv6 it has an `IPv6Transport`, and the 32 bits that conntrack has for each address.
+/// For IPv6 the protocol is an `IPv6Transport` and the addresses are conntrack's 32-bit forms.
 public struct FlowTuple: BitwiseCopyable, Sendable {
-  /// Where its header begins in the frame.
+  /// The offset of the IP header in the frame.
   public let start: Int
-  /// Where what follows that begins.
+  /// The offset of the transport header.
   public let payload: Int
-  /// The protocol's number.
+  /// The IPv4 protocol number, or an `IPv6Transport` value.
   public let transport: UInt8
-  /// The packet's number, which its fragments share.
+  /// The fragment identification.
   public let identification: UInt32
-  /// Whether fragments follow.
+  /// The more-fragments flag.
   public let hasMore: Bool
-  /// Whether it is a fragment, and not the first.
+  /// Whether this is a non-first fragment.
   public let isLater: Bool
-  /// The sender; its port is 0 if the packet has none.
-  ///
-  /// Who asks for an echo has the identifier as its port, and who answers the complement.
+  /// The port is 0 if the packet has none. For ICMP echo, the requester's port is the identifier
+  /// and the responder's is its complement.
   public private(set) var source: SocketAddress
-  /// The receiver, likewise.
+  /// See `source` for the port.
   public private(set) var destination: SocketAddress
-  /// Those of TCP; of all else those of an ACK.
+  /// ACK for non-TCP packets.
   public private(set) var tcpFlags: UInt8 = 16
-  /// Whether it asks for a connection of TCP, or for an echo.
+  /// Whether this is a TCP SYN without ACK, or an echo request.
   public private(set) var isOpening: Bool = false
-  /// Whether it is an error of ICMP, which quotes a packet behind 8 bytes (RFC 792).
+  /// Whether this is an ICMP error, which quotes a packet after its 8-byte header (RFC 792).
   public private(set) var isError: Bool = false
 
-  /// Reads the packet at `start`; nil if its headers are not all there.
+  /// Parses the IPv4 packet at `start`. Returns nil if its headers are truncated.
   ///
-  /// One that `isQuoted` needs only 8 bytes behind that of IPv4.
+  /// A packet quoted in an ICMP error needs only 8 bytes of transport header.
   public init?(_ frame: Span<UInt8>, at start: Int, isQuoted: Bool = false) {
     guard start &+ 20 <= frame.count, frame[start] >> 4 == 4, frame[start] & 15 >= 5 else {
       return nil
@@ -52,7 +51,7 @@ public struct FlowTuple: BitwiseCopyable, Sendable {
       if IPv6Transport.includes(transport) { return nil }
       return
     }
-    // By the packet's own length: padding must not pass for a header (RFC 1858, section 3).
+    // Use the IP length, so that padding cannot be mistaken for a header (RFC 1858, section 3).
     let end = min(frame.count, start &+ Int(frame.loadUInt16(at: start &+ 2)))
     guard payload &+ (isTCP && !isQuoted ? 20 : 8) <= end else { return nil }
     var ports = (frame.loadUInt16(at: payload), frame.loadUInt16(at: payload &+ 2))
@@ -67,7 +66,7 @@ public struct FlowTuple: BitwiseCopyable, Sendable {
     destination = SocketAddress(destination.address, port: ports.1)
   }
 
-  /// The same for the packet of IPv6 at `start`; nil also if it names further destinations.
+  /// Parses the IPv6 packet at `start`. Returns nil if it is truncated or source-routed.
   public init?(
     _ packet: IPv6HeaderChain, in frame: Span<UInt8>, at start: Int,
     as addresses: (source: IPv4Address, destination: IPv4Address), isQuoted: Bool = false
@@ -93,16 +92,15 @@ public struct FlowTuple: BitwiseCopyable, Sendable {
     destination = SocketAddress(addresses.destination, port: ports.1)
   }
 
-  /// Whether it is IPv6.
   public var isIPv6: Bool { IPv6Transport.includes(transport) }
 
-  /// Whether it is TCP.
   public var isTCP: Bool { transport == IPProtocol.tcp || transport == IPv6Transport.tcp }
 
-  /// Whether it is ICMP, of either version.
+  /// Whether this is ICMP or ICMPv6.
   public var isICMP: Bool { transport == IPProtocol.icmp || transport == IPv6Transport.icmp }
 
-  /// Gives a packet of IPv6 other ends, as `rewrite` does; returns what the addresses add to a sum.
+  /// Applies NAT to an IPv6 packet and updates its checksum. Returns the checksum delta of the
+  /// addresses.
   @_lifetime(frame: copy frame)
   @discardableResult
   public func rewrite(
@@ -127,9 +125,9 @@ public struct FlowTuple: BitwiseCopyable, Sendable {
     return addresses
   }
 
-  /// Gives a packet of IPv4 other ends, and mends its checksums (RFC 3022, section 4.2).
+  /// Applies NAT to an IPv4 packet and updates its checksums (RFC 3022, section 4.2).
   ///
-  /// Only TCP and UDP get other ports. `error` is the packet that quotes this one, if one does.
+  /// Only TCP and UDP ports are rewritten. `error` is the enclosing ICMP error of a quoted packet.
   @_lifetime(frame: copy frame)
   public func rewrite(
     _ frame: inout MutableSpan<UInt8>, source new: SocketAddress, destination other: SocketAddress,
@@ -145,14 +143,14 @@ public struct FlowTuple: BitwiseCopyable, Sendable {
     guard transport == IPProtocol.udp else {
       return Self.repair(&frame, at: payload &+ 16, by: addresses &+ ports)
     }
-    // For UDP 0 means that there is none (RFC 768).
+    // A UDP checksum of 0 means none (RFC 768).
     let place = payload &+ 6
     guard frame.span.loadUInt16(at: place) != 0 else { return }
     Self.repair(&frame, at: place, by: addresses &+ ports)
     if frame.span.loadUInt16(at: place) == 0 { frame.store(UInt16.max, at: place) }
   }
 
-  /// Returns what that adds to a sum over it.
+  /// Stores `value` and returns the checksum delta.
   @_lifetime(frame: copy frame)
   private static func replace(
     _ frame: inout MutableSpan<UInt8>, at place: Int, _ value: UInt32

@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The first 40 bytes of a frame in five words, the first byte of each the lowest.
+/// The first 40 bytes of a frame as five little-endian words: Ethernet, IPv4 without options, and
+/// ports.
 ///
-/// Enough for every field of Ethernet, IPv4 without options and ports. Whoever holds the memory
-/// loads them, each with one instruction: out of a span's checked subscripts the compiler makes
-/// single bytes as soon as only parts of a word are asked for.
+/// The caller loads each word with one instruction. Through a span, the compiler would emit
+/// bytewise loads whenever only part of a word is used.
 public struct HeaderWords: BitwiseCopyable, Sendable, Hashable {
-  /// Bytes that have to be there.
   public static let length = 40
 
   /// Ethernet's destination and the first two bytes of the source.
@@ -32,24 +31,23 @@ public struct HeaderWords: BitwiseCopyable, Sendable, Hashable {
     ports = fifth
   }
 
-  /// Reads them out of a frame, unless it is shorter.
+  /// Returns nil if the frame is shorter than 40 bytes.
   public init?(_ frame: Span<UInt8>) {
     guard frame.count >= HeaderWords.length else { return nil }
     func word(_ offset: Int) -> UInt64 { frame.loadUInt64(at: offset).byteSwapped }
     self.init(word(0), word(8), word(16), word(24), word(32))
   }
 
-  /// Whether this is Ethernet with IPv4 of version 4 and a header of 20 bytes.
+  /// Whether this is untagged IPv4 without options.
   @inlinable var isPlainIPv4: Bool {
     @inline(__always) get { (type >> 32) & 0xFF_FFFF == 0x45_0008 }
   }
 
-  /// Whether an IPv4 packet is whole: neither more fragments nor an offset.
+  /// Whether the IPv4 packet is unfragmented.
   @inlinable var isWhole: Bool {
     @inline(__always) get { (middle >> 32) & 0xFF3F == 0 }
   }
 
-  /// What an IPv4 packet carries.
   @inlinable var protocolNumber: UInt8 {
     @inline(__always) get { UInt8(truncatingIfNeeded: middle >> 56) }
   }

@@ -24,7 +24,7 @@ enum IPv4Layout {
   @usableFromInline static let offsetMask: UInt16 = 0x1FFF
 }
 
-/// Numbers of the protocols above IP that this code tells apart (RFC 5237).
+/// IP protocol numbers (RFC 5237).
 public enum IPProtocol {
   /// ICMP (RFC 792).
   public static let icmp: UInt8 = 1
@@ -36,17 +36,16 @@ public enum IPProtocol {
   public static let esp: UInt8 = 50
 }
 
-/// Looks at the header of an IPv4 packet.
+/// A read-only view of an IPv4 header.
 public struct IPv4Header: ~Escapable {
   @usableFromInline let bytes: Span<UInt8>
 
   /// Bytes of a header without options.
   public static let minimumLength = 20
 
-  /// Takes a packet of version 4 whose header and total length are consistent and all there.
+  /// Returns nil unless the version is 4 and the lengths are consistent and in bounds.
   ///
-  /// The checksum is not looked at; ask `isChecksumCorrect`. Bytes after the packet are allowed:
-  /// they are the padding of a short Ethernet frame.
+  /// Trailing Ethernet padding is allowed. The checksum is not verified; see `isChecksumCorrect`.
   @inlinable
   @inline(__always)
   @_lifetime(copy bytes)
@@ -71,12 +70,10 @@ public struct IPv4Header: ~Escapable {
     @inline(__always) get { bytes[IPv4Layout.dscpAndECN] }
   }
 
-  /// Bytes of header and payload.
   @inlinable public var totalLength: Int {
     @inline(__always) get { Int(bytes.loadUInt16(at: IPv4Layout.totalLength)) }
   }
 
-  /// What the fragments of one packet have in common.
   @inlinable public var identification: UInt16 {
     @inline(__always) get { bytes.loadUInt16(at: IPv4Layout.identification) }
   }
@@ -85,54 +82,47 @@ public struct IPv4Header: ~Escapable {
     @inline(__always) get { bytes.loadUInt16(at: IPv4Layout.flagsAndOffset) }
   }
 
-  /// Whether routers must drop the packet when it is too large for a link.
   @inlinable public var dontFragment: Bool {
     @inline(__always) get { flagsAndOffset & IPv4Layout.dontFragment != 0 }
   }
 
-  /// Whether this is a fragment and not the last.
   @inlinable public var moreFragments: Bool {
     @inline(__always) get { flagsAndOffset & IPv4Layout.moreFragments != 0 }
   }
 
-  /// Where this fragment's payload belongs in the packet's, in bytes; a multiple of 8.
+  /// In bytes; a multiple of 8.
   @inlinable public var fragmentOffset: Int {
     @inline(__always) get { Int(flagsAndOffset & IPv4Layout.offsetMask) &* 8 }
   }
 
-  /// Whether this is a part of a packet: the first, the last or one between.
+  /// Whether this is any fragment, including the first.
   @inlinable public var isFragment: Bool {
     @inline(__always) get {
       flagsAndOffset & (IPv4Layout.moreFragments | IPv4Layout.offsetMask) != 0
     }
   }
 
-  /// Hops that the packet may still take.
   @inlinable public var timeToLive: UInt8 {
     @inline(__always) get { bytes[IPv4Layout.timeToLive] }
   }
 
-  /// What the payload is; see `IPProtocol`.
+  /// See `IPProtocol`.
   @inlinable public var protocolNumber: UInt8 {
     @inline(__always) get { bytes[IPv4Layout.protocolNumber] }
   }
 
-  /// The checksum field.
   @inlinable public var headerChecksum: UInt16 {
     @inline(__always) get { bytes.loadUInt16(at: IPv4Layout.headerChecksum) }
   }
 
-  /// The sender.
   @inlinable public var source: IPv4Address {
     @inline(__always) get { bytes.loadIPv4Address(at: IPv4Layout.source) }
   }
 
-  /// The receiver.
   @inlinable public var destination: IPv4Address {
     @inline(__always) get { bytes.loadIPv4Address(at: IPv4Layout.destination) }
   }
 
-  /// Whether the header, options included, adds up.
   @inlinable public var isChecksumCorrect: Bool {
     @inline(__always) get { InternetChecksum.fold(sum) == 0xFFFF }
   }
@@ -154,29 +144,22 @@ public struct IPv4Header: ~Escapable {
 
 /// The header of an IPv4 packet as a value; options and the reserved flag are not part of it.
 public struct IPv4Fields: Hashable, Sendable, BitwiseCopyable {
-  /// The sender.
   public var source: IPv4Address
-  /// The receiver.
   public var destination: IPv4Address
-  /// What the payload is; see `IPProtocol`.
+  /// See `IPProtocol`.
   public var protocolNumber: UInt8
   /// Bytes after the header, at most 65,515.
   public var payloadLength: Int
 
   /// The class of service: DSCP in the upper six bits, ECN in the lower two.
   public var dscpAndECN: UInt8 = 0
-  /// What the fragments of one packet have in common.
   public var identification: UInt16 = 0
-  /// Whether routers must drop the packet when it is too large for a link.
   public var dontFragment = false
-  /// Whether this is a fragment and not the last.
   public var moreFragments = false
-  /// Where this fragment's payload belongs in the packet's, in bytes; a multiple of 8 below 65,536.
+  /// In bytes; a multiple of 8 below 65,536.
   public var fragmentOffset = 0
-  /// Hops that the packet may still take.
   public var timeToLive: UInt8 = 64
 
-  /// A whole packet with default class and time to live; other fields can be set afterwards.
   @inlinable
   public init(
     source: IPv4Address, destination: IPv4Address, protocolNumber: UInt8, payloadLength: Int
@@ -187,7 +170,6 @@ public struct IPv4Fields: Hashable, Sendable, BitwiseCopyable {
     self.payloadLength = payloadLength
   }
 
-  /// Copies the fields out of a packet.
   @inlinable
   public init(_ header: borrowing IPv4Header) {
     self.init(
@@ -202,7 +184,7 @@ public struct IPv4Fields: Hashable, Sendable, BitwiseCopyable {
     timeToLive = header.timeToLive
   }
 
-  /// Writes 20 bytes with their checksum at `offset`, which must be there.
+  /// Writes the 20-byte header, including its checksum, at `offset`.
   @inlinable
   @_lifetime(bytes: copy bytes)
   public func encode(into bytes: inout MutableSpan<UInt8>, at offset: Int = 0) {
@@ -237,7 +219,6 @@ public struct IPv4Fields: Hashable, Sendable, BitwiseCopyable {
 }
 
 extension IPv4Fields: CustomStringConvertible {
-  /// Addresses, protocol number and payload, and the place of a fragment.
   public var description: String {
     let whole = "\(source) > \(destination), protocol \(protocolNumber), \(payloadLength) bytes"
     guard moreFragments || fragmentOffset > 0 else { return whole }

@@ -1,33 +1,32 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// How the IPv4 packet of a frame is cut into fragments (RFC 791, section 3.2).
+/// A plan for fragmenting a frame's IPv4 packet (RFC 791, section 3.2).
 ///
-/// Every piece is a frame of its own: headers, which `writeHeader` makes, and a range of the
-/// packet's payload. All options go into all pieces, as Weave Net does it. What was a fragment
-/// before is cut again: the pieces keep its place, and the last one whether more follow.
+/// Each fragment consists of headers from `writeHeader` and a range of the payload. As in Weave
+/// Net, all options are copied into every fragment. Refragmenting preserves the original offset and
+/// MF flag.
 public struct IPv4Fragmentation: Sendable {
-  /// Pieces; one if all of the packet fits without what padded it.
+  /// The number of fragments. 1 if the packet fits once Ethernet padding is removed.
   public let count: Int
-  /// Bytes before the payload of every piece: Ethernet's and IPv4's headers.
+  /// The length of each fragment's Ethernet and IPv4 headers.
   public let headerLength: Int
 
   /// The frame's own headers, with a tag and options at most 78 bytes.
   private let header: [78 of UInt8]
-  /// Where IPv4's header begins.
+  /// The offset of the IPv4 header.
   private let offset: Int
   private let flagsAndOffset: UInt16
   private let payloadLength: Int
-  /// Bytes of payload in every piece but the last.
+  /// The payload length of every fragment but the last.
   private let stride: Int
 
-  /// Plans how to cut a frame of `frameLength` bytes, of which `frame` are the first.
+  /// Plans the fragments of a frame of `frameLength` bytes that starts with `frame`.
   ///
-  /// - `mtu` counts what fits behind an Ethernet header without tag.
-  /// - `identification` is for a packet that has none: with don't-fragment, which is taken off,
-  ///   that field means nothing (RFC 6864, section 4.1), and is 0 in all that Linux sends.
+  /// - `mtu` excludes the untagged Ethernet header.
+  /// - `identification` is used when DF is cleared, because a DF packet's own is meaningless (RFC
+  ///   6864, section 4.1) and Linux sends 0.
   ///
-  /// Nil if there is no IPv4 packet, or it is damaged or must not be fragmented, or not even 8
-  /// bytes of payload fit.
+  /// Returns nil unless the packet is valid, fragmentable IPv4 and at least 8 payload bytes fit.
   public init?(
     _ frame: Span<UInt8>, frameLength: Int? = nil, mtu: Int, identification: UInt16 = 0
   ) {
@@ -42,14 +41,14 @@ public struct IPv4Fragmentation: Sendable {
     guard isWhole || stride > 0 else { return nil }
     flagsAndOffset = isWhole ? flags : flags & ~IPv4Layout.dontFragment
     let place = Int(flags & IPv4Layout.offsetMask) &* 8
-    // What would end behind the longest packet, or in the middle of eight bytes, fits no other.
+    // Reject fragments that could not be reassembled: past 64 KiB, or not a multiple of 8 bytes.
     guard place &+ packet.length <= 0xFFFF,
       flags & IPv4Layout.moreFragments == 0 || payloadLength & 7 == 0
     else { return nil }
     count = isWhole ? 1 : (payloadLength &+ stride &- 1) / stride
     var header = [78 of UInt8](repeating: 0)
     for index in 0..<min(headerLength, header.count) { header[index] = frame[index] }
-    // What is a fragment already belongs to others by its own.
+    // An existing fragment must keep its identification.
     if !isWhole, flags & ~IPv4Layout.reserved == IPv4Layout.dontFragment {
       let place = offset &+ IPv4Layout.identification
       header[place] = UInt8(truncatingIfNeeded: identification >> 8)
@@ -58,7 +57,7 @@ public struct IPv4Fragmentation: Sendable {
     self.header = header
   }
 
-  /// Where the payload of a piece is in the frame.
+  /// Returns the range of a fragment's payload in the original frame.
   public func payload(of piece: Int) -> Range<Int> {
     precondition(0..<count ~= piece, "a piece of the packet")
     guard count > 1 else { return headerLength..<(headerLength &+ payloadLength) }
@@ -66,10 +65,10 @@ public struct IPv4Fragmentation: Sendable {
     return (headerLength &+ start)..<(headerLength &+ min(start &+ stride, payloadLength))
   }
 
-  /// Bytes of a piece, as a frame.
+  /// Returns a fragment's frame length.
   public func length(of piece: Int) -> Int { headerLength &+ payload(of: piece).count }
 
-  /// Writes the `headerLength` bytes before a piece's payload to the start of `bytes`.
+  /// Writes a fragment's `headerLength` bytes of headers.
   @_lifetime(bytes: copy bytes)
   public func writeHeader(of piece: Int, into bytes: inout MutableSpan<UInt8>) {
     precondition(bytes.count >= headerLength, "a fragment's headers have room")

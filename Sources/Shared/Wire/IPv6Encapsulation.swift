@@ -2,39 +2,36 @@
 
 public import Inet
 
-/// The addresses of outer packets of IPv6 (RFC 8200), which write such packets' headers together
-/// with a `VXLANTemplate` that was made for them.
+/// The outer addresses of an IPv6 tunnel (RFC 8200). Writes outer headers together with a matching
+/// `VXLANTemplate`.
 ///
-/// Each header is 20 bytes longer than its counterpart of IPv4, has no extension, and has the flow
-/// label 0 unless it says otherwise.
+/// The headers are 20 bytes longer than for IPv4, with no extension headers and normally a flow
+/// label of 0.
 public struct IPv6AddressPair: BitwiseCopyable, Sendable, Hashable {
-  /// Our address.
   public let source: IPv6Address
-  /// The peer's.
   public let destination: IPv6Address
 
-  /// Bytes by which IPv6's header is longer than IPv4's.
+  /// The IPv6 header length minus the IPv4 header length.
   @inlinable public static var extraLength: Int { 20 }
-  /// Bytes of Ethernet and IPv6; UDP or ESP begins there.
+  /// The combined length of the Ethernet and IPv6 headers.
   @inlinable public static var headerLength: Int { 54 }
-  /// Where in a frame the addresses begin, and with them all that UDP's checksum covers.
+  /// The frame offset of the source address, where the bytes covered by the UDP checksum start.
   @inlinable public static var addressesOffset: Int { 22 }
-  /// Where in a frame UDP's checksum is.
+  /// The frame offset of the UDP checksum.
   @inlinable public static var checksumOffset: Int { 60 }
-  /// The flow label that has the port of UDP sockets let the kernel fragment a datagram, as IPv6
-  /// has no flag for that; it is never sent.
+  /// An internal flow label that tells the UDP socket driver to allow fragmentation, since IPv6 has
+  /// no DF bit. Never sent.
   @inlinable public static var fragmentableLabel: UInt16 { 1 }
 
-  /// Pairs two addresses.
   @inlinable
   public init(source: IPv6Address, destination: IPv6Address) {
     self.source = source
     self.destination = destination
   }
 
-  /// Writes the 70 bytes before an inner frame of VXLAN, with UDP's checksum.
+  /// Writes the 70 bytes of VXLAN outer headers, including the UDP checksum.
   ///
-  /// `innerSum` is `InternetChecksum.sum` of that frame.
+  /// `innerSum` is the `InternetChecksum.sum` of the inner frame.
   @inlinable
   @inline(__always)
   @_lifetime(header: copy header)
@@ -52,9 +49,8 @@ public struct IPv6AddressPair: BitwiseCopyable, Sendable, Hashable {
     header.store(checksum == 0 ? UInt16.max : checksum, at: Self.checksumOffset)
   }
 
-  /// As `VXLANTemplate.writeESP`, for 86 bytes.
-  ///
-  /// The datagram in it has no checksum: the tag stands for that.
+  /// The 86-byte IPv6 variant of `VXLANTemplate.writeESP`. The UDP checksum is 0, because the ESP
+  /// tag protects the datagram.
   @_lifetime(header: copy header)
   public func writeESP(
     _ template: VXLANTemplate, into header: inout MutableSpan<UInt8>, innerLength: Int,
@@ -74,9 +70,8 @@ public struct IPv6AddressPair: BitwiseCopyable, Sendable, Hashable {
     header.store(relayed.bits << 8, at: 78 &+ VXLANLayout.network)
   }
 
-  /// As `VXLANTemplate.writeSleeve`, for 62 bytes.
-  ///
-  /// UDP's checksum is left 0, to be put in when the payload is final.
+  /// The 62-byte IPv6 variant of `VXLANTemplate.writeSleeve`. The UDP checksum must be filled in
+  /// once the payload is final.
   @_lifetime(header: copy header)
   public func writeSleeve(
     _ template: VXLANTemplate, into header: inout MutableSpan<UInt8>, payloadLength: Int,
@@ -90,7 +85,7 @@ public struct IPv6AddressPair: BitwiseCopyable, Sendable, Hashable {
       .encode(into: &header, at: Self.headerLength)
   }
 
-  /// Writes Ethernet and IPv6 before a datagram that a socket has received.
+  /// Synthesises Ethernet and IPv6 headers for a datagram received from a socket.
   @_lifetime(header: copy header)
   public func writeReceived(
     into header: inout MutableSpan<UInt8>, datagramLength: UInt16, trafficClass: UInt8
@@ -100,7 +95,7 @@ public struct IPv6AddressPair: BitwiseCopyable, Sendable, Hashable {
     writeRest(into: &header, payloadLength: datagramLength, nextHeader: IPProtocol.udp)
   }
 
-  /// Writes Ethernet and IPv6.
+  /// Writes the Ethernet and IPv6 headers.
   @inlinable
   @inline(__always)
   @_lifetime(header: copy header)
@@ -126,7 +121,7 @@ public struct IPv6AddressPair: BitwiseCopyable, Sendable, Hashable {
     header.store(destination.low, at: 46)
   }
 
-  /// Writes the 16 bytes of UDP, without a checksum, and VXLAN.
+  /// Writes the UDP and VXLAN headers, without a checksum.
   @inlinable
   @inline(__always)
   @_lifetime(header: copy header)

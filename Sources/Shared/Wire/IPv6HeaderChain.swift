@@ -2,32 +2,30 @@
 
 public import Inet
 
-/// A packet of IPv6, read through its extension headers (RFC 8200, section 4).
+/// An IPv6 header parsed together with its extension headers (RFC 8200, section 4).
 public struct IPv6HeaderChain: BitwiseCopyable, Sendable {
-  /// Its sender.
   public let source: IPv6Address
-  /// Its receiver.
   public let destination: IPv6Address
-  /// The number of the protocol behind them; of a later fragment what its header says.
+  /// The upper-layer protocol. For a non-first fragment, the fragment header's next header.
   public private(set) var transport: UInt8
-  /// Where that begins in the frame.
+  /// The frame offset of the upper-layer header.
   public private(set) var payload: Int
-  /// Where the packet ends, by its own length or with the bytes that are there.
+  /// The frame offset of the packet's end, capped at the available bytes.
   public let end: Int
-  /// The number that its fragments share; nil without a header for them.
+  /// Nil without a fragment header.
   public private(set) var identification: UInt32?
-  /// Whether fragments follow.
+  /// The more-fragments flag.
   public private(set) var hasMore: Bool = false
-  /// Whether it is a fragment, and not the first.
+  /// Whether this is a non-first fragment.
   public private(set) var isLater: Bool = false
-  /// Whether a routing header says that `destination` is not the last one.
+  /// Whether a routing header has segments left, so that `destination` is not final.
   public private(set) var isRouted: Bool = false
 
-  /// Extension headers at most; RFC 8200, section 4.1 has a use for 7.
+  /// The maximum number of extension headers. RFC 8200, section 4.1 needs at most 7.
   private static var headerCountMax: Int { 8 }
 
-  /// Reads the packet at `start`; nil unless all its extension headers are there, which a first
-  /// fragment has to have, too (RFC 7112), and for a fragment within a fragment.
+  /// Parses the packet at `start`. Returns nil for nested fragments or an incomplete header chain,
+  /// even in a first fragment (RFC 7112).
   public init?(_ frame: Span<UInt8>, at start: Int) {
     guard start &+ IPv6Layout.length <= frame.count, frame[start] >> 4 == 6 else { return nil }
     source = Self.address(in: frame, at: start &+ IPv6Layout.source)
@@ -55,13 +53,12 @@ public struct IPv6HeaderChain: BitwiseCopyable, Sendable {
     return nil
   }
 
-  /// The address that starts at `offset`.
   @inline(__always)
   static func address(in frame: Span<UInt8>, at offset: Int) -> IPv6Address {
     IPv6Address(high: frame.loadUInt64(at: offset), low: frame.loadUInt64(at: offset &+ 8))
   }
 
-  /// The type of its message of ICMPv6; nil if it shows none.
+  /// Returns the ICMPv6 type, or nil if there is no ICMPv6 header.
   public func messageType(in frame: Span<UInt8>) -> UInt8? {
     transport == 58 && !isLater && payload < end ? frame[payload] : nil
   }

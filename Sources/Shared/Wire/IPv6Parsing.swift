@@ -2,27 +2,25 @@
 
 public import Inet
 
-/// The header of an outer packet of IPv6 whose payload is all there (RFC 8200, section 3).
+/// The outer IPv6 header of an untruncated packet (RFC 8200, section 3).
 ///
-/// Extension headers are not followed: packets with some are the kernel's, which hands their
-/// datagrams to the UDP sockets. UDP's checksum is not looked at, as over IPv4, and may be 0 (RFC
-/// 6936): between namespaces and virtual machines it arrives unfinished.
+/// Extension headers are not parsed; the kernel delivers such packets through the UDP sockets. The
+/// UDP checksum is ignored and may be 0 (RFC 6936), because it arrives partial between namespaces
+/// and VMs.
 public struct ParsedIPv6: Hashable, Sendable, BitwiseCopyable {
-  /// Who sent it; never an address of IPv4 in its mapped form.
+  /// Never an IPv4-mapped address.
   public let source: UnderlayAddress
-  /// Where it was sent to.
   public let destination: UnderlayAddress
-  /// What follows the header.
   public let nextHeader: UInt8
-  /// DSCP and ECN.
   public let trafficClass: UInt8
-  /// Bytes behind the header; padding is not counted.
+  /// Excludes Ethernet padding.
   public let payloadLength: Int
 
   /// The number of the fragment header (RFC 8200, section 4.5).
   private static var fragmentHeader: UInt8 { 44 }
 
-  /// Reads an untagged frame of `frameLength` bytes by its first ones; nil for anything else.
+  /// Parses an untagged frame of `frameLength` bytes that starts with `head`. Returns nil unless it
+  /// is valid IPv6.
   public init?(_ head: Span<UInt8>, frameLength: Int) {
     guard head.count >= IPv6AddressPair.headerLength,
       head.loadUInt16(at: 12) == EtherType.ipv6.rawValue,
@@ -35,13 +33,13 @@ public struct ParsedIPv6: Hashable, Sendable, BitwiseCopyable {
     nextHeader = head[20]
     trafficClass = UInt8(truncatingIfNeeded: head.loadUInt16(at: 14) >> 4)
     payloadLength = Int(head.loadUInt16(at: 18))
-    // It would pass for a host of IPv4 (RFC 4942, section 2.2).
+    // An IPv4-mapped source could impersonate an IPv4 host (RFC 4942, section 2.2).
     guard source.isIPv6, payloadLength <= frameLength &- IPv6AddressPair.headerLength else {
       return nil
     }
   }
 
-  /// The whole UDP datagram in it; `head` is what it was read from.
+  /// Parses the UDP header. `head` must be the span passed to the initialiser.
   public func datagram(_ head: Span<UInt8>) -> ParsedUDP? {
     guard nextHeader == IPProtocol.udp, head.count >= 62 else { return nil }
     let length = Int(head.loadUInt16(at: 58))
@@ -52,7 +50,8 @@ public struct ParsedIPv6: Hashable, Sendable, BitwiseCopyable {
       payloadLength: length &- UDPLayout.headerLength)
   }
 
-  /// As `parseVXLAN`; `head` is what it was read from, up to the inner frame if there is one.
+  /// The IPv6 variant of `parseVXLAN`. `head` must be the span passed to the initialiser and
+  /// contain all outer headers.
   public func vxlan(_ head: Span<UInt8>) -> VXLANParseResult {
     guard nextHeader != Self.fragmentHeader else { return .rejected(.fragment) }
     guard nextHeader == IPProtocol.udp else { return .rejected(.notUDP) }
@@ -69,7 +68,7 @@ public struct ParsedIPv6: Hashable, Sendable, BitwiseCopyable {
         network: header.network, inner: 70..<(70 &+ innerLength)))
   }
 
-  /// As `parseESP`; `head` is what it was read from.
+  /// The IPv6 variant of `parseESP`. `head` must be the span passed to the initialiser.
   public func security(_ head: Span<UInt8>) -> ESPParseResult {
     guard nextHeader == IPProtocol.esp else { return .other }
     guard payloadLength >= ESPLayout.lengthMin, head.count >= 58 else { return .tooShort }

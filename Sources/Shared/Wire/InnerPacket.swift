@@ -2,7 +2,7 @@
 
 internal import Inet
 
-/// Offsets in an IPv6 header (RFC 8200, section 3) and in those that may follow it.
+/// Offsets in an IPv6 header (RFC 8200, section 3).
 enum IPv6Layout {
   static let payloadLength = 4
   static let nextHeader = 6
@@ -10,45 +10,42 @@ enum IPv6Layout {
   static let source = 8
   static let destination = 24
   static let length = 40
-  /// What every link carries in one piece (RFC 8200, section 5).
+  /// The minimum link MTU (RFC 8200, section 5).
   static let linkMTUMin = 1280
 }
 
-/// What a frame carries, as far as it matters where frames are too long for their way.
+/// Classifies a frame's IP packet for MTU handling.
 ///
-/// One VLAN tag may be in front of the packet. A packet whose lengths contradict each other or the
-/// frame's is `other`: nobody can cut it or answer it, but it may still be carried as it is.
+/// One VLAN tag is allowed. A packet with inconsistent lengths is `other`: it can be forwarded, but
+/// gets neither fragmentation nor ICMP errors.
 public struct InnerPacket: BitwiseCopyable, Sendable, Equatable {
-  /// How a packet may be made to fit.
+  /// How an oversized packet can be handled.
   public enum Kind: UInt8, BitwiseCopyable, Sendable {
-    /// IPv4 that may be cut into fragments on its way, and all that is for a group: nobody could be
-    /// told what fits (RFC 1122, section 3.2.2), though Linux sets don't-fragment there as well.
+    /// IPv4 without DF, and all IPv4 multicast and broadcast. Linux sets DF on those, but ICMP
+    /// errors are forbidden (RFC 1122, section 3.2.2).
     case fragmentable
-    /// IPv4 with don't-fragment: its sender has to be told.
+    /// Unicast IPv4 with DF, which requires an ICMP error.
     case unfragmentable
-    /// IPv6, which only its sender cuts.
+    /// IPv6, which only the sender may fragment.
     case ipv6
-    /// Anything else.
     case other
   }
 
-  /// How it may be made to fit.
   public let kind: Kind
-  /// Bytes before the packet: Ethernet's header, and a tag if there is one.
+  /// The offset of the IP header.
   public let offset: Int
-  /// Bytes of the IP header, with IPv4's options; 0 of what is not IP.
+  /// The IP header length including IPv4 options, or 0 for `other`.
   public let headerLength: Int
-  /// Bytes of the packet, without what Ethernet padded it with.
+  /// The packet length without Ethernet padding.
   public let length: Int
-  /// Whether the frame is for a group of stations.
+  /// Whether the destination MAC is multicast or broadcast.
   public let isForGroup: Bool
 
-  /// Where a packet begins in a frame without tag.
+  /// The offset of the IP header in an untagged frame.
   public static var untaggedOffset: Int { EthernetLayout.length }
 
-  /// Looks at a frame of `frameLength` bytes by its first bytes, which are `frame`.
-  ///
-  /// Not all of a long frame need be there, but the IP header does.
+  /// Classifies a frame of `frameLength` bytes. `frame` may be a prefix, but must include the IP
+  /// header.
   public init(_ frame: Span<UInt8>, frameLength: Int) {
     guard let ethernet = EthernetHeader(frame) else {
       self.init(.other, offset: 0, headerLength: 0, length: frameLength, isForGroup: false)
@@ -82,7 +79,7 @@ public struct InnerPacket: BitwiseCopyable, Sendable, Equatable {
     self.isForGroup = isForGroup
   }
 
-  /// Bytes of the packet that fit where `mtu` bytes fit behind an Ethernet header without tag.
+  /// Returns `mtu` minus the length of any VLAN tag.
   func room(at mtu: Int) -> Int { mtu &- (offset &- EthernetLayout.length) }
 
   private static func ipv4(
@@ -95,7 +92,7 @@ public struct InnerPacket: BitwiseCopyable, Sendable, Equatable {
     guard first >> 4 == 4, headerLength >= IPv4Layout.minimumLength, headerLength <= packet.count,
       headerLength <= length, length <= rest
     else { return nil }
-    // A header with an error in it must not get a right checksum, nor its sender an answer.
+    // A corrupt header must neither get a fresh checksum nor trigger an ICMP error.
     let sum = InternetChecksum.sum(packet.extracting(first: headerLength))
     guard InternetChecksum.fold(sum) == 0xFFFF else { return nil }
     let flags = packet.loadUInt16(at: IPv4Layout.flagsAndOffset)
@@ -106,7 +103,7 @@ public struct InnerPacket: BitwiseCopyable, Sendable, Equatable {
   private static func ipv6(_ packet: Span<UInt8>, _ rest: Int) -> (Kind, Int, Int)? {
     guard packet.count >= IPv6Layout.length, packet[0] >> 4 == 6 else { return nil }
     let payloadLength = Int(packet.loadUInt16(at: IPv6Layout.payloadLength))
-    // 0 may stand for more than the field can say (RFC 2675).
+    // A length of 0 may indicate a jumbogram (RFC 2675).
     guard payloadLength > 0, IPv6Layout.length &+ payloadLength <= rest else { return nil }
     return (.ipv6, IPv6Layout.length, IPv6Layout.length &+ payloadLength)
   }

@@ -6,10 +6,10 @@
 /// the 16-bit one's-complement sum of it. The field in a header holds the complement of that. A
 /// block that contains its own correct checksum has the sum 0xFFFF.
 public enum InternetChecksum {
-  /// The sum of `bytes` as big-endian 16-bit words, not folded; an odd last byte is padded with 0.
+  /// Returns the unfolded sum of `bytes` as big-endian 16-bit words, padding an odd length with 0.
   ///
-  /// Cannot overflow below 2³² bytes. A block that follows others must start at an even distance
-  /// from the first (RFC 1071, section 2).
+  /// Cannot overflow below 2³² bytes. Sums can be added only if their blocks start at even offsets
+  /// (RFC 1071, section 2).
   @inlinable
   @inline(__always)
   public static func sum(_ bytes: Span<UInt8>) -> UInt64 {
@@ -35,7 +35,7 @@ public enum InternetChecksum {
     return sum &+ (isCarrying ? 1 : 0)
   }
 
-  /// Adds carries back in until 16 bits are left; 0 comes only of 0.
+  /// Folds a sum to 16 bits. The result is 0 only if the sum is.
   @inlinable
   @inline(__always)
   public static func fold(_ sum: UInt64) -> UInt16 {
@@ -46,7 +46,7 @@ public enum InternetChecksum {
     return UInt16(truncatingIfNeeded: folded)
   }
 
-  /// The checksum after one 16-bit word of what it covers has changed (RFC 1624, equation 3).
+  /// Incrementally updates a checksum for one changed word (RFC 1624, equation 3).
   @inlinable
   @inline(__always)
   public static func updated(

@@ -2,20 +2,20 @@
 
 public import Inet
 
-/// A solicitation or advertisement of a neighbour, IPv6's ARP (RFC 4861, sections 4.3 and 4.4).
+/// An IPv6 neighbour solicitation or advertisement (RFC 4861, sections 4.3 and 4.4).
 public struct NDPMessage: BitwiseCopyable, Sendable {
-  /// Whether it asks.
+  /// False for an advertisement.
   public let isSolicitation: Bool
-  /// The address that it is about.
+  /// The address being resolved or advertised.
   public let target: IPv6Address
-  /// The hardware address that it says its sender has; nil if it names none.
+  /// The link-layer address option, if present.
   public private(set) var station: MACAddress?
 
-  /// Bytes of a frame with one that names a hardware address.
+  /// The length of a frame with a link-layer address option.
   public static var frameLength: Int { 86 }
 
-  /// Reads a packet's message; nil if it is another one, in fragments (RFC 6980), damaged, or names
-  /// two hardware addresses.
+  /// Returns nil for other messages, fragments (RFC 6980), malformed options or several link-layer
+  /// addresses.
   public init?(_ packet: IPv6HeaderChain, in frame: Span<UInt8>) {
     guard let type: UInt8 = packet.messageType(in: frame), type == 135 || type == 136,
       packet.identification == nil, packet.payload &+ 24 <= packet.end
@@ -33,10 +33,10 @@ public struct NDPMessage: BitwiseCopyable, Sendable {
     }
   }
 
-  /// Writes a frame that says where an address is, to who has asked or else to all nodes.
+  /// Writes a neighbour advertisement to `asker`, or to all nodes if nil.
   ///
-  /// It fills `frameLength` bytes; with fewer, 78, it leaves the option out, which only the answer
-  /// to a solicitation by unicast may.
+  /// If `frame` is shorter than `frameLength`, writes 78 bytes without the link-layer option, which
+  /// is valid only in reply to a unicast solicitation.
   @_lifetime(frame: copy frame)
   public static func advertise(
     _ address: IPv6Address, at station: MACAddress, to asker: (IPv6Address, MACAddress)? = nil,
@@ -52,7 +52,7 @@ public struct NDPMessage: BitwiseCopyable, Sendable {
     frame.store(address.low, at: 30)
     frame.store(receiver.high, at: 38)
     frame.store(receiver.low, at: 46)
-    // It overrides what is known, and is solicited if somebody has asked.
+    // Always set the Override flag, and the Solicited flag in replies.
     frame.store(UInt32(136) << 24, at: 54)
     frame.store(UInt32(asker == nil ? 0x20 : 0x60) << 24, at: 58)
     frame.store(address.high, at: 62)

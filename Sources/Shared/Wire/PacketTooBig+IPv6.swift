@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Numbers of IPv6's headers that say what follows them.
+/// IPv6 next header values.
 private enum IPv6NextHeader {
   static let hopByHop: UInt8 = 0
   static let routing: UInt8 = 43
@@ -20,20 +20,20 @@ private struct IPv6Halves {
     low = bytes.loadUInt64(at: offset &+ 8)
   }
 
-  /// Neither of a group, nor nobody's, nor the loopback's.
+  /// False for multicast, unspecified and loopback addresses.
   var isUnicast: Bool { high >> 56 != 0xFF && (high != 0 || low > 1) }
 }
 
-/// Writes IPv6 and ICMPv6, and of the packet what fits the least MTU and `answer`.
+/// Writes an ICMPv6 "packet too big" error, or "port unreachable" if `told` is 0. Quotes as much as
+/// fits `answer` and the minimum MTU.
 ///
-/// `told` is 0 for an error about the port. Nobody sends less than every link carries, whatever is
-/// said (RFC 8201, section 4).
+/// Senders never reduce their path MTU below that minimum (RFC 8201, section 4).
 @_lifetime(answer: copy answer)
 func writeError(
   to bytes: Span<UInt8>, _ packet: InnerPacket, mtu told: Int, _ answer: inout MutableSpan<UInt8>
 ) -> Int? {
   let headers = IPv6Layout.length &+ ICMPLayout.length
-  // Two at a time: `min` of more makes an array of them.
+  // Nested, because the variadic `min` allocates an array.
   let room = min(IPv6Layout.linkMTUMin, answer.count &- packet.offset) &- headers
   let quotedLength = min(min(packet.length, bytes.count), room)
   guard packet.length > told, quotedLength >= IPv6Layout.length, mayBeAnsweredIPv6(bytes, packet)
@@ -55,7 +55,7 @@ func writeError(
   answer.store(UInt32(told > 0 ? 0x0200_0000 : 0x0104_0000), at: message)
   answer.store(UInt32(truncatingIfNeeded: told), at: message &+ ICMPLayout.mtu)
   copy(bytes.extracting(first: quotedLength), to: &answer, at: message &+ ICMPLayout.length)
-  // Addresses and message are summed as they lie; length and protocol complete the pseudo header.
+  // Sum addresses and message in place, then add the pseudo-header's length and protocol.
   let covered = (start &+ IPv6Layout.source)..<(message &+ messageLength)
   let sum =
     InternetChecksum.sum(answer.span.extracting(covered)) &+ UInt64(messageLength)
@@ -64,7 +64,7 @@ func writeError(
   return IPv6Layout.length &+ messageLength
 }
 
-/// Whether an IPv6 packet may be answered with an error; not if that cannot be told.
+/// Returns whether an ICMPv6 error is permitted for a packet. False if in doubt.
 private func mayBeAnsweredIPv6(_ bytes: Span<UInt8>, _ packet: InnerPacket) -> Bool {
   guard IPv6Halves(bytes, at: IPv6Layout.source).isUnicast,
     IPv6Halves(bytes, at: IPv6Layout.destination).isUnicast
@@ -83,11 +83,11 @@ private func mayBeAnsweredIPv6(_ bytes: Span<UInt8>, _ packet: InnerPacket) -> B
       guard !isShort else { return false }
       length = (Int(bytes[offset &+ 1]) &+ 2) &* 4
     case IPv6NextHeader.fragment:
-      // Only the first fragment says what it is.
+      // Only the first fragment has the upper-layer header.
       guard !isShort, bytes.loadUInt16(at: offset &+ 2) >> 3 == 0 else { return false }
       length = 8
     case IPv6NextHeader.icmp:
-      // Errors are below 128; 137 is a redirect, which is none and not answered either.
+      // Never respond to errors (types below 128) or redirects (137).
       return !isShort && bytes[offset] >= 128 && bytes[offset] != 137
     default:
       return true

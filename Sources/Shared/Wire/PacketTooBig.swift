@@ -2,21 +2,20 @@
 
 internal import Inet
 
-/// Bytes of the longest answer of `writeTooBigAnswer`: with IPv6, all that RFC 4443 section 3.2
-/// allows, behind an Ethernet header with a tag.
+/// The maximum length written by `writeTooBigAnswer`: the largest ICMPv6 error (RFC 4443, section
+/// 3.2) in a tagged frame.
 public var tooBigAnswerLengthMax: Int { EthernetLayout.length &+ 4 &+ IPv6Layout.linkMTUMin }
 
-/// Writes a frame that tells the sender of `frame` what fits: ICMP "fragmentation needed" (RFC
-/// 1191, section 4) or ICMPv6 "packet too big" (RFC 4443, section 3.2); returns its length.
+/// Writes an ICMP "fragmentation needed" (RFC 1191, section 4) or ICMPv6 "packet too big" (RFC
+/// 4443, section 3.2) frame on behalf of the destination. Returns its length.
 ///
-/// - `frame` is what did not fit, or as many of its `frameLength` bytes as there are in one piece.
-/// - `mtu` counts what fits behind an Ethernet header without tag.
-/// - `answer` needs 70 bytes for IPv4 without options; of IPv6 as much is quoted as there is room.
+/// - `frame` is the oversized frame or a prefix of its `frameLength` bytes.
+/// - `mtu` excludes the untagged Ethernet header.
+/// - `answer` needs 70 bytes for IPv4 without options. For IPv6 the quote is truncated to fit.
 ///
-/// It comes from whom the packet was for. There is no answer, and nothing is written, where none
-/// may be given (RFC 1122, section 3.2.2; RFC 4443, section 2.4e): to ICMP's own errors, to what is
-/// for or from a group or nobody, to fragments but the first; nor to what fits, or may be
-/// fragmented, or is damaged.
+/// Returns nil, writing nothing, if the packet fits, is fragmentable or malformed, or if errors are
+/// forbidden (RFC 1122, section 3.2.2; RFC 4443, section 2.4e): for ICMP errors, non-unicast
+/// addresses and non-first fragments.
 @_lifetime(answer: copy answer)
 public func writeTooBigAnswer(
   to frame: Span<UInt8>, frameLength: Int? = nil, mtu: Int,
@@ -38,8 +37,8 @@ public func writeTooBigAnswer(
   return writeWayBack(of: frame, upTo: packet.offset, into: &answer) &+ length
 }
 
-/// Writes a frame that tells the sender of `frame` that nobody has that port (RFC 792, RFC 4443);
-/// returns its length, or nil where `writeTooBigAnswer` may give no answer either.
+/// Writes an ICMP or ICMPv6 "port unreachable" frame (RFC 792, RFC 4443). Returns its length, or
+/// nil if errors are forbidden.
 @_lifetime(answer: copy answer)
 public func writePortUnreachable(
   to frame: Span<UInt8>, frameLength: Int, into answer: inout MutableSpan<UInt8>
@@ -55,7 +54,7 @@ public func writePortUnreachable(
   return writeWayBack(of: frame, upTo: packet.offset, into: &answer) &+ length
 }
 
-/// Writes the Ethernet header of an answer; returns its length.
+/// Writes the Ethernet header of a reply and returns its length.
 @_lifetime(answer: copy answer)
 private func writeWayBack(
   of frame: Span<UInt8>, upTo offset: Int, into answer: inout MutableSpan<UInt8>
@@ -67,13 +66,13 @@ private func writeWayBack(
   return offset
 }
 
-/// Copies bytes one by one: what is copied here is short, or the answer is rare.
+/// A bytewise copy, for short ranges and slow paths.
 @_lifetime(target: copy target)
 func copy(_ bytes: Span<UInt8>, to target: inout MutableSpan<UInt8>, at offset: Int) {
   for index in bytes.indices { target[offset &+ index] = bytes[index] }
 }
 
-/// Offsets in the two messages, which agree in all but the number's width.
+/// Offsets in ICMP and ICMPv6 errors, which differ only in the width of the MTU field.
 enum ICMPLayout {
   static let type = 0
   static let code = 1
@@ -82,7 +81,7 @@ enum ICMPLayout {
   static let length = 8
 }
 
-/// Whether an IPv4 packet may be answered with an error.
+/// Returns whether an ICMP error is permitted for an IPv4 packet.
 private func mayBeAnswered(_ bytes: Span<UInt8>, _ packet: InnerPacket) -> Bool {
   let flags = bytes.loadUInt16(at: IPv4Layout.flagsAndOffset)
   guard flags & IPv4Layout.offsetMask == 0,
@@ -91,15 +90,16 @@ private func mayBeAnswered(_ bytes: Span<UInt8>, _ packet: InnerPacket) -> Bool 
   else { return false }
   guard bytes[IPv4Layout.protocolNumber] == IPProtocol.icmp else { return true }
   guard bytes.count > packet.headerLength, packet.length > packet.headerLength else { return false }
-  // Echo, router discovery, time stamp, information, address mask, and RFC 8335's extended echo;
-  // whatever is unknown may be an error.
+  // Echo, router discovery, timestamp, information, address mask and extended echo (RFC 8335).
+  // Unknown types may be errors.
   switch bytes[packet.headerLength] {
   case 0, 8, 9, 10, 13...18, 42, 43: return true
   default: return false
   }
 }
 
-/// Writes IPv4 and ICMP, and the header with 8 bytes of what follows it; `mtu` 0 is about the port.
+/// Writes an ICMP "fragmentation needed" error, or "port unreachable" if `mtu` is 0. Quotes the IP
+/// header and 8 more bytes.
 @_lifetime(answer: copy answer)
 private func writeUnreachable(
   to bytes: Span<UInt8>, _ packet: InnerPacket, _ mtu: Int, _ answer: inout MutableSpan<UInt8>

@@ -1,32 +1,31 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The checksum of a TCP segment or UDP datagram that its sender left to a NIC.
+/// A TCP or UDP checksum that the sender left to hardware offload.
 ///
-/// Linux writes the sum of the pseudo header into the field, and says beside the packet that the
-/// rest has to be added (CHECKSUM_PARTIAL). Between virtual machines and namespaces no NIC does
-/// it, since nothing can happen to the packet there. Whoever sees the packet alone can only tell by
-/// the field. One in 65,536 of finished checksums looks the same; so it is changed only where it is
-/// wrong as it stands. A finished packet that was damaged on its way is taken for an unfinished one
-/// as seldom as its checksum would not have noticed the damage.
+/// Linux stores the pseudo-header sum in the field and marks the skb CHECKSUM_PARTIAL. Between VMs
+/// and namespaces nothing completes it, and without the skb only the field's value reveals this.
+/// One in 65,536 complete checksums looks the same, so only invalid checksums are changed. A
+/// corrupt packet is mistaken for a partial one as rarely as the checksum would miss the
+/// corruption.
 public struct PartialChecksum: Sendable, Equatable {
-  /// Where the field is in the frame.
+  /// The frame offset of the checksum field.
   public let place: Int
-  /// What the checksum covers besides the pseudo header, the field included.
+  /// The range of the transport header and payload.
   public let covered: Range<Int>
-  /// The sum of the pseudo header, which is what the field holds.
+  /// The pseudo-header sum, which is the field's current value.
   public let pseudoSum: UInt16
-  /// Whether this is UDP, and otherwise TCP.
+  /// False for TCP.
   public let isUDP: Bool
 
-  /// Looks at a frame of `frameLength` bytes by its first ones; nil if the field holds anything
-  /// else than the pseudo header's sum, or there is none.
+  /// Returns nil unless the frame is TCP or UDP and its checksum field equals the pseudo-header
+  /// sum. `frame` may be a prefix of `frameLength` bytes.
   public init?(_ frame: Span<UInt8>, frameLength: Int? = nil) {
     let packet = InnerPacket(frame, frameLength: frameLength ?? frame.count)
     let header = packet.offset
     let protocolNumber: UInt8
     switch packet.kind {
     case .fragmentable, .unfragmentable:
-      // The stack finishes a checksum before it cuts a packet.
+      // The kernel completes checksums before it fragments.
       let flags = frame.loadUInt16(at: header &+ IPv4Layout.flagsAndOffset)
       guard flags & (IPv4Layout.moreFragments | IPv4Layout.offsetMask) == 0 else { return nil }
       protocolNumber = frame[header &+ IPv4Layout.protocolNumber]
@@ -48,25 +47,26 @@ public struct PartialChecksum: Sendable, Equatable {
     guard frame.loadUInt16(at: place) == pseudoSum else { return nil }
   }
 
-  /// Where in a frame both addresses of its packet are.
+  /// Returns the range of the source and destination IP addresses.
   static func addresses(of packet: InnerPacket) -> Range<Int> {
     let isIPv6 = packet.kind == .ipv6
     let start = packet.offset &+ (isIPv6 ? IPv6Layout.source : IPv4Layout.source)
     return start..<(packet.offset &+ (isIPv6 ? IPv6Layout.length : IPv4Layout.minimumLength))
   }
 
-  /// What the field has to hold, given the sum of what is covered; nil if it is right already.
+  /// Returns the complete checksum given the sum over `covered`, or nil if the field is already
+  /// valid.
   public func finished(_ sum: UInt64) -> UInt16? {
     guard InternetChecksum.fold(sum &+ UInt64(pseudoSum)) != 0xFFFF else { return nil }
     let checksum = ~InternetChecksum.fold(sum)
-    // For UDP 0 means that there is none (RFC 768).
+    // A UDP checksum of 0 means none (RFC 768).
     return checksum == 0 && isUDP ? 0xFFFF : checksum
   }
 }
 
 extension HeaderWords {
-  /// Where the eight bytes begin that `mayBePartial` needs; nil unless this is TCP or UDP in
-  /// IPv4 without options.
+  /// The offset of the word to pass to `mayBePartial`. Nil unless this is TCP or UDP over IPv4
+  /// without options.
   @inlinable public var checksumWordOffset: Int? {
     @inline(__always) get {
       guard isPlainIPv4 else { return nil }
@@ -75,21 +75,19 @@ extension HeaderWords {
     }
   }
 
-  /// Whether this may be TCP or UDP of which these words do not tell: IPv6, IPv4 with options, or
-  /// what has a tag.
+  /// Whether finding the checksum needs a full parse: IPv6, IPv4 with options, or a VLAN tag.
   @inlinable public var mayHaveOtherChecksum: Bool {
     @inline(__always) get {
-      // The EtherType as it lies in memory.
+      // The EtherType is byte-swapped.
       let etherType = UInt16(truncatingIfNeeded: type >> 32)
       return etherType == 0xDD86 || etherType == 0x0081 || etherType == 0x0008 && !isPlainIPv4
     }
   }
 
-  /// Whether the checksum may be no more than the pseudo header's sum; it is the last two of
-  /// `word`'s eight bytes, which begin at `checksumWordOffset`.
+  /// Returns whether the checksum field, the last two bytes of the `word` at `checksumWordOffset`,
+  /// may be the pseudo-header sum.
   ///
-  /// Sums are the same in either order of bytes, but for that order, and modulo 65,535 a sum need
-  /// not be folded (RFC 1071, section 2).
+  /// Comparing modulo 65,535 needs neither byte swaps nor folding (RFC 1071, section 2).
   @inlinable
   @inline(__always)
   public func mayBePartial(_ word: UInt64) -> Bool {

@@ -1,24 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Where the headers of a frame with TCP or UDP are, to cut it into segments or to join some.
-///
-/// Offsets are bytes from the frame's start.
+/// The header offsets of a TCP or UDP frame, for GSO and GRO. All are relative to the frame's
+/// start.
 public struct SegmentLayout: BitwiseCopyable, Sendable, Equatable {
-  /// Where IP's header begins.
+  /// The offset of the IP header.
   let network: Int
-  /// Where the header of TCP or UDP begins, and with it what the checksum covers.
+  /// The offset of the TCP or UDP header.
   public let transport: Int
-  /// Where the data begin.
+  /// The offset of the payload.
   public let headerLength: Int
-  /// Whether it is IPv6, and not IPv4.
   public let isIPv6: Bool
-  /// Whether it is UDP, and not TCP.
   public let isUDP: Bool
 
-  /// Bytes of all headers at most; they fit the first chunk of any frame.
+  /// The limit on `headerLength`, which ensures that the headers fit a frame's first chunk.
   public static var headerLengthMax: Int { 1024 }
 
-  /// Reads a frame of which the kernel says where TCP or UDP begins; nil if that cannot be.
+  /// Parses a frame given the transport offset from its offload metadata. Returns nil if they are
+  /// inconsistent.
   public init?(_ frame: Span<UInt8>, transport: Int, isUDP: Bool) {
     let least = isUDP ? UDPLayout.headerLength : TCPLayout.length
     guard transport >= 34, transport <= frame.count &- least else { return nil }
@@ -44,11 +42,11 @@ public struct SegmentLayout: BitwiseCopyable, Sendable, Equatable {
     isIPv6 = !isIPv4
   }
 
-  /// Reads a whole frame without tag, options of IP and padding; nil for any other, and if its
-  /// lengths or the checksum of IPv4 are wrong.
+  /// Parses a frame without VLAN tags, IP options or padding. Returns nil otherwise, or if a length
+  /// or the IPv4 checksum is wrong.
   public init?(plain frame: Span<UInt8>) { self.init(plain: frame, frameLength: frame.count) }
 
-  /// The same for a frame of which only the first bytes are at hand.
+  /// Like `init(plain:)`, for a prefix of a frame of `frameLength` bytes.
   @inline(__always)
   public init?(plain frame: Span<UInt8>, frameLength: Int) {
     let network = EthernetHeader.length
@@ -81,21 +79,20 @@ public struct SegmentLayout: BitwiseCopyable, Sendable, Equatable {
     (headerLength, isUDP) = (other.headerLength, other.isUDP)
   }
 
-  /// Where TCP or UDP begins behind IPv4 without tag and options.
+  /// The transport offset of untagged IPv4 without options.
   private static var defaultTransport: Int { EthernetHeader.length &+ IPv4Layout.minimumLength }
 
-  /// The same with constants for offsets, if it is the usual one and `count` bytes reach to the end
-  /// of TCP's fixed header.
+  /// Returns a copy with constant offsets if this is plain IPv4 and `count` covers the fixed TCP
+  /// header.
   ///
-  /// What is inlined for it checks no bounds, and moves whole words.
+  /// Code inlined for that copy needs no bounds checks and moves whole words.
   @inline(__always)
   func usual(in count: Int) -> SegmentLayout? {
     transport == Self.defaultTransport && count >= Self.defaultTransport &+ TCPLayout.length
       ? SegmentLayout(plainIPv4: self) : nil
   }
 
-  /// Whether a frame with these headers, without a tag, states its length, and the checksum of
-  /// IPv4 is right.
+  /// Validates the length fields and IPv4 checksum of an untagged frame with this layout.
   @inline(__always)
   func isSound(_ frame: Span<UInt8>) -> Bool {
     if isUDP, Int(frame.loadUInt16(at: transport &+ UDPLayout.length)) != frame.count &- transport {
@@ -109,16 +106,17 @@ public struct SegmentLayout: BitwiseCopyable, Sendable, Equatable {
       && InternetChecksum.fold(InternetChecksum.sum(frame.extracting(network..<transport))) == .max
   }
 
-  /// Where the checksum of TCP or UDP is.
+  /// The offset of the TCP or UDP checksum.
   public var checksumPlace: Int { transport &+ (isUDP ? UDPLayout.checksum : TCPLayout.checksum) }
 
-  /// The sum of the pseudo-header for so many bytes of data (RFC 9293, section 3.1), not folded.
+  /// Returns the unfolded pseudo-header sum for a payload length (RFC 9293, section 3.1).
   @inline(__always)
   public func pseudoSum(_ frame: Span<UInt8>, dataLength: Int) -> UInt64 {
     let length = UInt64(headerLength &- transport &+ dataLength)
     let end = network &+ (isIPv6 ? IPv6Layout.length : IPv4Layout.minimumLength)
     if isIPv6, transport > end {
-      // A routing header may name the final destination; the sender's unfinished sum has it.
+      // A routing header may hold the final destination, so adjust the sender's partial sum
+      // instead.
       let former = frame.loadUInt16(at: network &+ IPv6Layout.payloadLength)
       return UInt64(frame.loadUInt16(at: checksumPlace))
         &+ UInt64(~(former &- UInt16(truncatingIfNeeded: transport &- end))) &+ length
@@ -128,8 +126,8 @@ public struct SegmentLayout: BitwiseCopyable, Sendable, Equatable {
       &+ UInt64(isUDP ? IPProtocol.udp : IPProtocol.tcp) &+ length
   }
 
-  /// Makes a copy of a GSO packet's headers those of its piece number `piece`, which has the
-  /// bytes `data` of `dataLength`; the checksum is left unfinished.
+  /// Rewrites a copy of a GSO packet's headers for segment `piece`, which carries the range `data`
+  /// of the payload. Leaves a partial checksum.
   @_lifetime(bytes: copy bytes)
   public func cut(
     _ bytes: inout MutableSpan<UInt8>, piece: Int, data: Range<Int>, of dataLength: Int
@@ -162,7 +160,7 @@ public struct SegmentLayout: BitwiseCopyable, Sendable, Equatable {
     bytes.store(flags, at: transport &+ TCPLayout.flags)
   }
 
-  /// Makes the headers those of so many bytes of data; the checksum is left unfinished.
+  /// Updates the headers for a new payload length. Leaves a partial checksum.
   @inline(__always)
   @_lifetime(bytes: copy bytes)
   func resize(_ bytes: inout MutableSpan<UInt8>, dataLength: Int) {

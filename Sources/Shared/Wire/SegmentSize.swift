@@ -21,11 +21,10 @@ enum TCPLayout {
 }
 
 extension HeaderWords {
-  /// Whether the frame may open a TCP connection, which `clampSegmentSize` looks at more closely;
-  /// `next` are the eight bytes behind these.
+  /// A quick test for whether a frame may be a TCP SYN. `next` is bytes 40 to 47, which end with
+  /// the TCP flags of plain IPv4.
   ///
-  /// Of IPv4 without options it can be told: TCP's flags are the last of the eight. With options,
-  /// or with IPv6, all of TCP may be; with a tag nothing is.
+  /// True for all TCP over IPv6 or with IPv4 options, and false for VLAN-tagged frames.
   @inlinable
   @inline(__always)
   public func mayBeSYN(_ next: UInt64) -> Bool {
@@ -36,7 +35,7 @@ extension HeaderWords {
   /// Whether this is TCP in IPv6, or in IPv4 with options.
   @inlinable var mayBeOtherTCP: Bool {
     @inline(__always) get {
-      // The EtherType as it lies in memory; IPv6's next header is byte 20.
+      // The EtherType is byte-swapped. The IPv6 next header is byte 20.
       let etherType = UInt16(truncatingIfNeeded: type >> 32)
       if etherType == 0xDD86 {
         return UInt8(truncatingIfNeeded: middle >> 32) == IPProtocol.tcp
@@ -46,14 +45,14 @@ extension HeaderWords {
   }
 }
 
-/// Lowers the longest segment that a TCP SYN asks for, and repairs the checksum, if segments of
-/// that length would not fit `mtu`; true if it did.
+/// Clamps a TCP SYN's MSS option to `mtu` and updates the checksum. Returns whether it changed the
+/// frame.
 ///
-/// - `frame` is the frame, or as many of its `frameLength` bytes as there are in one piece.
-/// - `mtu` counts what fits behind an Ethernet header without tag.
+/// - `frame` may be a prefix of `frameLength` bytes.
+/// - `mtu` excludes the untagged Ethernet header.
 ///
-/// So both ends send what fits from their first segment on, also where ICMP is filtered. A SYN that
-/// asks for nothing, or whose options are damaged, stays as it is.
+/// This avoids oversized segments even where ICMP is filtered. A SYN with no MSS option or
+/// malformed options is left unchanged.
 @_lifetime(frame: copy frame)
 public func clampSegmentSize(
   of frame: inout MutableSpan<UInt8>, frameLength: Int? = nil, mtu: Int
@@ -62,7 +61,7 @@ public func clampSegmentSize(
   guard let start = synchronizingSegment(of: frame.span, packet) else { return false }
   let end = min(packet.offset &+ packet.length, frame.count)
   let overhead = packet.headerLength &+ TCPLayout.length
-  // IPv4's options are not counted: this is about segments to come (RFC 6691, section 2).
+  // The MSS does not account for IPv4 options (RFC 6691, section 2).
   let fixed = packet.kind == .ipv6 ? overhead : IPv4Layout.minimumLength &+ TCPLayout.length
   let segmentSize = packet.room(at: mtu) &- fixed
   guard segmentSize > 0, let place = segmentSizePlace(in: frame.span.extracting(start..<end)) else {
@@ -73,8 +72,7 @@ public func clampSegmentSize(
   let new = UInt16(truncatingIfNeeded: segmentSize)
   frame.store(new, at: start &+ place)
   let checksum = frame.span.loadUInt16(at: start &+ TCPLayout.checksum)
-  // At an odd place the two bytes belong to two words; their sum is the same with bytes swapped
-  // (RFC 1071, section 2).
+  // A value at an odd offset contributes to the checksum byte-swapped (RFC 1071, section 2).
   let isOdd = place & 1 != 0
   let updated = InternetChecksum.updated(
     checksum, replacing: isOdd ? old.byteSwapped : old, with: isOdd ? new.byteSwapped : new)
@@ -82,7 +80,7 @@ public func clampSegmentSize(
   return true
 }
 
-/// Where TCP's header begins, if the packet begins with one that has the SYN bit.
+/// Returns the offset of the TCP header if the packet is a SYN.
 private func synchronizingSegment(of frame: Span<UInt8>, _ packet: InnerPacket) -> Int? {
   let protocolNumber: UInt8
   switch packet.kind {
@@ -101,8 +99,8 @@ private func synchronizingSegment(of frame: Span<UInt8>, _ packet: InnerPacket) 
   return start
 }
 
-/// Where in a segment the value of the option for its longest length is; nil without one, and if
-/// any option is damaged or this one is there twice.
+/// Returns the offset of the MSS option's value. Nil if it is absent or duplicated, or any option
+/// is malformed.
 private func segmentSizePlace(in segment: Span<UInt8>) -> Int? {
   let end = Int(segment[TCPLayout.dataOffset] >> 4) &* 4
   guard TCPLayout.length <= end, end <= segment.count else { return nil }

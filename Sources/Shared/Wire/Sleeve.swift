@@ -2,10 +2,10 @@
 
 public import Inet
 
-/// Offsets in a sleeve datagram, Weave Net's overlay over UDP.
+/// Offsets in a datagram of sleeve, Weave Net's UDP encapsulation.
 ///
-/// The sender's name comes first; if the datagram is sealed, its sequence number and a box follow.
-/// The rest, or what is in the box, is records: source, destination, length and frame.
+/// The sender's name is followed by records, or by a sequence number and the encrypted records.
+/// Each record has a source, a destination, a length and a frame.
 @usableFromInline
 enum SleeveLayout {
   @usableFromInline static let sender = 0
@@ -19,14 +19,14 @@ enum SleeveLayout {
   @usableFromInline static let recordLength = 14
 }
 
-/// Looks at the beginning that all sleeve datagrams have.
+/// A read-only view of the header common to all sleeve datagrams.
 public struct SleeveHeader: ~Escapable {
   @usableFromInline let bytes: Span<UInt8>
 
-  /// Bytes before the records of a datagram that is not sealed.
+  /// The offset of the records in an unencrypted datagram.
   public static let length = 6
 
-  /// Takes a datagram of at least 6 bytes.
+  /// Returns nil if there are fewer than 6 bytes.
   @inlinable
   @inline(__always)
   @_lifetime(copy bytes)
@@ -41,14 +41,14 @@ public struct SleeveHeader: ~Escapable {
   }
 }
 
-/// Looks at the beginning of a sealed datagram.
+/// A read-only view of an encrypted sleeve datagram's header.
 public struct SleeveEncryptedHeader: ~Escapable {
   @usableFromInline let bytes: Span<UInt8>
 
-  /// Bytes before the box.
+  /// The offset of the authentication tag.
   public static let length = 14
 
-  /// Takes a datagram of at least 14 bytes; whether the box opens is another question.
+  /// Returns nil if there are fewer than 14 bytes. Does not authenticate.
   @inlinable
   @inline(__always)
   @_lifetime(copy bytes)
@@ -62,20 +62,19 @@ public struct SleeveEncryptedHeader: ~Escapable {
     @inline(__always) get { PeerName(bits: bytes.loadUInt48(at: SleeveLayout.sender)) }
   }
 
-  /// Which of the sender's datagrams this is.
   @inlinable public var sequence: SleeveSequence {
     @inline(__always) get { SleeveSequence(bits: bytes.loadUInt64(at: SleeveLayout.sequence)) }
   }
 }
 
-/// Looks at a record: who sent a frame to whom, and the frame.
+/// A read-only view of a sleeve record: one frame with its source and destination peers.
 public struct SleeveRecordHeader: ~Escapable {
   @usableFromInline let bytes: Span<UInt8>
 
   /// Bytes before the frame.
   public static let length = 14
 
-  /// Takes a record that is not longer than what is there; others may follow it.
+  /// Returns nil if the record is truncated. Further records may follow it.
   @inlinable
   @inline(__always)
   @_lifetime(copy bytes)
@@ -86,17 +85,17 @@ public struct SleeveRecordHeader: ~Escapable {
     self.bytes = bytes
   }
 
-  /// The peer where the frame came into the overlay.
+  /// The peer that originated the frame.
   @inlinable public var source: PeerName {
     @inline(__always) get { PeerName(bits: bytes.loadUInt48(at: SleeveLayout.source)) }
   }
 
-  /// The peer that the frame is for; of a flood the neighbour that it was sent to.
+  /// The destination peer or, for a flood, the receiving neighbour.
   @inlinable public var destination: PeerName {
     @inline(__always) get { PeerName(bits: bytes.loadUInt48(at: SleeveLayout.destination)) }
   }
 
-  /// Bytes of the frame, from 0 on.
+  /// May be 0.
   @inlinable public var frameLength: Int {
     @inline(__always) get { Int(bytes.loadUInt16(at: SleeveLayout.frameLength)) }
   }
@@ -104,20 +103,18 @@ public struct SleeveRecordHeader: ~Escapable {
 
 /// The header of a record as a value.
 public struct SleeveRecordFields: Hashable, Sendable, BitwiseCopyable {
-  /// The peer where the frame came into the overlay.
+  /// The peer that originated the frame.
   public var source: PeerName
-  /// The peer that the frame is for; of a flood the neighbour that it is sent to.
+  /// The destination peer or, for a flood, the receiving neighbour.
   public var destination: PeerName
-  /// Bytes of the frame.
   public var frameLength: UInt16
 
-  /// The destination of a frame that is for the neighbour itself, and whose checksum of TCP or UDP
-  /// is unfinished.
+  /// A reserved destination for frames to the neighbour itself that have a partial TCP or UDP
+  /// checksum.
   ///
-  /// Only in sealed datagrams, to peers that said that they take it.
+  /// Used only in encrypted datagrams to peers that advertise support.
   @inlinable public static var unfinishedDestination: PeerName { .unknown }
 
-  /// Names every field.
   @inlinable
   public init(source: PeerName, destination: PeerName, frameLength: UInt16) {
     self.source = source
@@ -125,7 +122,6 @@ public struct SleeveRecordFields: Hashable, Sendable, BitwiseCopyable {
     self.frameLength = frameLength
   }
 
-  /// Copies the fields out of a record.
   @inlinable
   public init(_ header: borrowing SleeveRecordHeader) {
     self.init(
@@ -133,7 +129,7 @@ public struct SleeveRecordFields: Hashable, Sendable, BitwiseCopyable {
       frameLength: UInt16(truncatingIfNeeded: header.frameLength))
   }
 
-  /// Writes 14 bytes at `offset`, which must be there.
+  /// Writes 14 bytes at `offset`.
   @inlinable
   @_lifetime(bytes: copy bytes)
   public func encode(into bytes: inout MutableSpan<UInt8>, at offset: Int = 0) {
@@ -146,26 +142,25 @@ public struct SleeveRecordFields: Hashable, Sendable, BitwiseCopyable {
   }
 }
 
-/// The beginning of a datagram as a value.
+/// The header of a sleeve datagram as a value.
 public struct SleeveFields: Hashable, Sendable, BitwiseCopyable {
   /// The peer that sends the datagram over this hop.
   public var sender: PeerName
-  /// Which of the sender's datagrams this is, if it is sealed.
+  /// Nil for an unencrypted datagram.
   public var sequence: SleeveSequence?
 
-  /// Names every field.
   @inlinable
   public init(sender: PeerName, sequence: SleeveSequence? = nil) {
     self.sender = sender
     self.sequence = sequence
   }
 
-  /// Bytes before the records, or before the box.
+  /// The encoded length in bytes.
   @inlinable public var length: Int {
     sequence == nil ? SleeveLayout.length : SleeveLayout.encryptedLength
   }
 
-  /// Writes `length` bytes at `offset`, which must be there.
+  /// Writes `length` bytes at `offset`.
   @inlinable
   @_lifetime(bytes: copy bytes)
   public func encode(into bytes: inout MutableSpan<UInt8>, at offset: Int = 0) {
@@ -178,12 +173,10 @@ public struct SleeveFields: Hashable, Sendable, BitwiseCopyable {
 }
 
 extension SleeveRecordFields: CustomStringConvertible {
-  /// Source, destination and length.
   public var description: String { "\(source) > \(destination), \(frameLength) bytes" }
 }
 
 extension SleeveFields: CustomStringConvertible {
-  /// The sender, and the sequence number if there is one.
   public var description: String {
     sequence.map { "sleeve from \(sender), \($0)" } ?? "sleeve from \(sender)"
   }

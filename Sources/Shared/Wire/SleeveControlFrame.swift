@@ -2,7 +2,7 @@
 
 public import Inet
 
-/// Offsets and lengths of frames between two sleeves, whose Ethernet header is all zero.
+/// Offsets and lengths of sleeve control frames, whose Ethernet header is all zero.
 @usableFromInline
 enum SleeveControlLayout {
   @usableFromInline static let connectionUID = 14
@@ -10,34 +10,30 @@ enum SleeveControlLayout {
   @usableFromInline static let fragmentationTestLength = 60_001
 }
 
-/// What two sleeves say to each other in place of a frame.
-///
-/// It counts only from the neighbour itself and for the peer itself.
+/// A heartbeat or probe on a sleeve link. Valid only between direct neighbours.
 public enum SleeveControlFrame: Hashable, Sendable, BitwiseCopyable {
-  /// The path works; the number is the connection's.
+  /// A keepalive for the mesh connection with this ID.
   case heartbeat(connectionUID: UInt64)
-  /// The underlay carries fragments, if this arrives whole.
+  /// Tests whether the underlay delivers fragmented datagrams.
   case fragmentationTest
-  /// A fragmentation test with something else than zeros in it, which is not to be answered.
+  /// A fragmentation probe with nonzero bytes, which must not be acknowledged.
   case damagedFragmentationTest
-  /// The underlay carries frames with so many bytes after their Ethernet header.
+  /// A path MTU probe with `mtu` bytes after the Ethernet header.
   case mtuTest(mtu: UInt16)
 
-  /// Bytes of a heartbeat.
   public static let heartbeatLength = 22
 
-  /// Whether a frame is one between two sleeves: no station has the address zero.
+  /// Returns whether the Ethernet header is all zero, which is never true of container traffic.
   @inlinable
   @inline(__always)
   public static func isControlFrame(_ frame: Span<UInt8>) -> Bool {
     guard let header = EthernetHeader(frame) else { return false }
-    // The destination of a container's frame is not zero, and nothing more is loaded then.
+    // Ordinary frames fail at the first comparison.
     return header.destination == .zero && header.source == .zero && header.etherType.rawValue == 0
   }
 
-  /// Reads a frame between two sleeves; nil if it is a container's, or shorter than its header.
-  ///
-  /// Only the length tells which one it is. It must be below 65,536, as of every record.
+  /// Classifies a control frame by its length, which must be below 65,536. Returns nil for other
+  /// frames.
   public init?(_ frame: Span<UInt8>) {
     guard SleeveControlFrame.isControlFrame(frame) else { return nil }
     switch frame.count {
@@ -50,7 +46,7 @@ public enum SleeveControlFrame: Hashable, Sendable, BitwiseCopyable {
     }
   }
 
-  /// Writes the 22 bytes of a heartbeat at `offset`, which must be there.
+  /// Writes a 22-byte heartbeat at `offset`.
   @_lifetime(bytes: copy bytes)
   public static func encodeHeartbeat(
     connectionUID: UInt64, into bytes: inout MutableSpan<UInt8>, at offset: Int = 0
@@ -64,7 +60,6 @@ public enum SleeveControlFrame: Hashable, Sendable, BitwiseCopyable {
   }
 }
 
-/// Whether every byte is zero.
 private func isZero(_ bytes: Span<UInt8>) -> Bool {
   var all: UInt8 = 0
   for index in bytes.indices { all |= bytes[index] }

@@ -1,31 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The outer headers of sleeve's datagrams: Ethernet, IPv4 without options and UDP.
-///
-/// They are the first 42 of the 50 bytes that a `VXLANTemplate` has.
+/// The outer Ethernet, IPv4 and UDP headers of sleeve datagrams: the first 42 bytes of a
+/// `VXLANTemplate`.
 public enum SleeveEncapsulation {
   /// Bytes before the UDP payload.
   public static let length = 42
-  /// Bytes of the longest UDP payload: what one IPv4 packet can hold.
+  /// The longest UDP payload that fits one IPv4 packet.
   public static let payloadLengthMax = 65_507
 }
 
 extension VXLANTemplate {
-  /// The UDP port where the peer expects what is sent to it.
   public var destinationPort: UInt16 {
     UInt16(truncatingIfNeeded: word4 >> 32).byteSwapped
   }
 
-  /// Writes the 42 bytes before the UDP payload of a datagram of sleeve.
+  /// Writes the outer headers of a sleeve datagram. The UDP checksum is 0, as in Weave Net.
   ///
-  /// The UDP checksum stays 0, as Weave Net leaves it.
-  ///
-  /// - Parameters:
-  ///   - header: Exactly the 42 bytes.
-  ///   - payloadLength: Bytes of the UDP payload, at most `SleeveEncapsulation.payloadLengthMax`.
-  ///   - sourcePort: Our UDP port.
-  ///   - identification: By which a receiver tells the fragments of this datagram from others'; nil
-  ///     if it may not be fragmented.
+  /// - `header`: exactly 42 bytes.
+  /// - `payloadLength`: at most `SleeveEncapsulation.payloadLengthMax`.
+  /// - `identification`: the IPv4 identification of a fragmentable datagram, or nil to set DF.
   @_lifetime(header: copy header)
   public func writeSleeve(
     into header: inout MutableSpan<UInt8>, payloadLength: Int, sourcePort: UInt16,

@@ -2,18 +2,16 @@
 
 public import Inet
 
-/// A record that was found, and where its frame is.
+/// A parsed sleeve record. Offsets are relative to the datagram's first record.
 public struct SleeveRecord: Hashable, Sendable, BitwiseCopyable {
-  /// The peer where the frame came into the overlay.
+  /// The peer that originated the frame.
   public let source: PeerName
-  /// The peer that the frame is for; of a flood the neighbour that it was sent to.
+  /// The destination peer or, for a flood, the receiving neighbour.
   public let destination: PeerName
-  /// Where the frame starts, from the beginning of all records.
   public let frameOffset: Int
-  /// Bytes of the frame; nothing says that they are enough for an Ethernet header.
+  /// May be shorter than an Ethernet header.
   public let frameLength: Int
 
-  /// Where the frame is, from the beginning of all records.
   @inlinable public var frame: Range<Int> {
     @inline(__always) get { frameOffset..<frameOffset &+ frameLength }
   }
@@ -28,20 +26,19 @@ public struct SleeveRecord: Hashable, Sendable, BitwiseCopyable {
   }
 }
 
-/// Finds the records of a datagram one after the other.
+/// Iterates over the records of a sleeve datagram.
 ///
-/// Every record that is found lies within the bytes. What a sender cut short is known only after
-/// the records before it: `isMalformed`.
+/// Every returned record is in bounds. Check `isMalformed` afterwards to detect truncation.
 public struct SleeveRecords: ~Escapable {
   @usableFromInline let bytes: Span<UInt8>
   @usableFromInline var offset = 0
 
-  /// Whether bytes are left that are no whole record; certain after `next` gave nil.
+  /// Whether a partial record remains. Valid once `next` has returned nil.
   @inlinable public var isMalformed: Bool {
     @inline(__always) get { offset != bytes.count }
   }
 
-  /// Takes what follows the sender's name, or what was in the box.
+  /// `bytes` is the plaintext after the datagram's header.
   @inlinable
   @inline(__always)
   @_lifetime(copy bytes)
@@ -49,7 +46,7 @@ public struct SleeveRecords: ~Escapable {
     self.bytes = bytes
   }
 
-  /// The next record; nil after the last one, and from the first on that is not whole.
+  /// Returns nil at the end or at a truncated record.
   @inlinable
   @inline(__always)
   @_lifetime(self: copy self)

@@ -1,45 +1,41 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Which of a sender's sealed datagrams one is, and so a part of its nonce.
+/// The sequence field of an encrypted sleeve datagram, which is part of its nonce.
 ///
-/// Datagrams that the underlay may fragment and those that it may not are counted each by
-/// themselves, from 0 for each connection. The kind travels within the number, because a router may
-/// change the flag in the IPv4 header.
+/// DF and fragmentable datagrams are numbered separately, from 0 for each connection. The field
+/// carries its own DF bit, because routers may change the one in the IPv4 header.
 public struct SleeveSequence: Hashable, Sendable, BitwiseCopyable {
-  /// The number as it travels: bit 63 is set if the datagram may not be fragmented.
+  /// The wire value. Bit 63 is the DF bit.
   public let bits: UInt64
 
-  /// Takes what travels.
   @inlinable
   @inline(__always)
   public init(bits: UInt64) { self.bits = bits }
 
-  /// Takes a number below 2⁶³ and the kind that it counts.
+  /// `number` must be below 2⁶³.
   @inlinable
   @inline(__always)
   public init(number: UInt64, isFragmentable: Bool) {
     bits = number & ~SleeveSequence.unfragmentable | (isFragmentable ? 0 : Self.unfragmentable)
   }
 
-  /// How many of its kind were before it.
+  /// The counter without the DF bit.
   @inlinable public var number: UInt64 {
     @inline(__always) get { bits & ~SleeveSequence.unfragmentable }
   }
 
-  /// Whether the underlay may fragment the datagram.
   @inlinable public var isFragmentable: Bool {
     @inline(__always) get { bits & SleeveSequence.unfragmentable == 0 }
   }
 
-  /// Bytes of a nonce.
   public static let nonceLength = 24
 
   @usableFromInline static let unfragmentable: UInt64 = 1 << 63
 
-  /// Writes the 24 bytes of the datagram's nonce at `offset`, which must be there.
+  /// Writes the datagram's 24-byte nonce at `offset`.
   ///
-  /// `isOutbound` says whether the sender dialled the connection's TCP session. That keeps the
-  /// nonces of both ends apart, which share one key.
+  /// `isOutbound` is whether the sender dialled the TCP connection. It separates the nonces of the
+  /// two ends, which share a key.
   @inlinable
   @_lifetime(bytes: copy bytes)
   public func encodeNonce(
@@ -56,7 +52,6 @@ public struct SleeveSequence: Hashable, Sendable, BitwiseCopyable {
 }
 
 extension SleeveSequence: CustomStringConvertible {
-  /// The number and its kind.
   public var description: String {
     "number \(number) of those that \(isFragmentable ? "may" : "may not") be fragmented"
   }

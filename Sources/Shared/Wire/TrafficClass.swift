@@ -1,34 +1,30 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The byte of IPv4 and IPv6 with DSCP in its upper six bits and ECN in the lower two (RFC 3168,
-/// section 5), as it was found in a frame.
+/// A frame's IPv4 TOS or IPv6 traffic class byte: six DSCP bits and two ECN bits (RFC 3168, section
+/// 5).
 public struct TrafficClass: BitwiseCopyable, Sendable {
-  /// The bits of a packet's class that its outer header gets.
+  /// The traffic class bits to copy from the inner to the outer header.
   public enum CopiedBits: UInt8, BitwiseCopyable, Sendable {
-    /// For a receiver that would lose marks of congestion: the compatibility mode of RFC 6040,
-    /// section 4.3, in which routers drop instead.
+    /// RFC 6040 compatibility mode (section 4.3), for receivers that would discard congestion
+    /// marks.
     case nothing = 0
-    /// Its normal mode.
+    /// RFC 6040 normal mode.
     case ecn = 0x03
     /// The uniform model of RFC 2983, in compatibility mode.
     case dscp = 0xFC
-    /// Both.
     case all = 0xFF
 
-    /// Says for each field whether it is copied.
     public init(ecn: Bool, dscp: Bool) { self = ecn ? dscp ? .all : .ecn : dscp ? .dscp : .nothing }
 
-    /// The mask.
     public var bits: UInt8 { rawValue }
   }
 
-  /// The whole byte.
   public let bits: UInt8
-  /// Where IP's header begins in the frame.
+  /// The frame offset of the IP header.
   public let offset: Int
   private let isIPv6: Bool
 
-  /// Reads that of a frame with one tag or none; nil without a header of IP.
+  /// Reads the traffic class of a frame with at most one VLAN tag. Returns nil for non-IP frames.
   public init?(_ frame: Span<UInt8>) {
     guard frame.count >= EthernetLayout.length &+ IPv4Layout.minimumLength else { return nil }
     offset = EthernetLayout.length &+ (frame.loadUInt16(at: 12) == EtherType.vlan.rawValue ? 4 : 0)
@@ -39,8 +35,8 @@ public struct TrafficClass: BitwiseCopyable, Sendable {
     bits = UInt8(truncatingIfNeeded: isIPv6 ? first >> 4 : first)
   }
 
-  /// What it is once an outer header with this class is gone; nil if the packet is to be dropped,
-  /// as it met congestion and takes no mark (RFC 6040, section 4.2).
+  /// Returns the inner traffic class after decapsulation, or nil to drop a CE-marked packet that is
+  /// not ECN-capable (RFC 6040, section 4.2).
   public func behind(_ outer: UInt8) -> UInt8? {
     switch (outer & 3, bits & 3) {
     case (3, 0): nil
@@ -50,7 +46,7 @@ public struct TrafficClass: BitwiseCopyable, Sendable {
     }
   }
 
-  /// Writes another one into the frame that it was read from; a checksum that was right stays so.
+  /// Overwrites the traffic class in the original frame and updates the IPv4 checksum.
   @_lifetime(frame: copy frame)
   public func replace(with new: UInt8, in frame: inout MutableSpan<UInt8>) {
     let old: UInt16 = frame.span.loadUInt16(at: offset)

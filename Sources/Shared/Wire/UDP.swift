@@ -10,16 +10,14 @@ enum UDPLayout {
   @usableFromInline static let headerLength = 8
 }
 
-/// Looks at the header of a UDP datagram.
+/// A read-only view of a UDP header.
 public struct UDPHeader: ~Escapable {
   @usableFromInline let bytes: Span<UInt8>
 
-  /// Bytes of the header.
   public static let headerLength = 8
 
-  /// Takes a datagram whose length field is at least 8 and not above what is there.
-  ///
-  /// Bytes after the datagram are allowed: they are the padding of a short Ethernet frame.
+  /// Returns nil unless the length field is at least 8 and in bounds. Trailing Ethernet padding is
+  /// allowed.
   @inlinable
   @inline(__always)
   @_lifetime(copy bytes)
@@ -30,12 +28,10 @@ public struct UDPHeader: ~Escapable {
     self.bytes = bytes
   }
 
-  /// The sender's port.
   @inlinable public var sourcePort: UInt16 {
     @inline(__always) get { bytes.loadUInt16(at: UDPLayout.sourcePort) }
   }
 
-  /// The receiver's port.
   @inlinable public var destinationPort: UInt16 {
     @inline(__always) get { bytes.loadUInt16(at: UDPLayout.destinationPort) }
   }
@@ -45,7 +41,7 @@ public struct UDPHeader: ~Escapable {
     @inline(__always) get { Int(bytes.loadUInt16(at: UDPLayout.length)) }
   }
 
-  /// The checksum field; 0 says that the sender made none.
+  /// 0 means no checksum.
   @inlinable public var checksum: UInt16 {
     @inline(__always) get { bytes.loadUInt16(at: UDPLayout.checksum) }
   }
@@ -53,16 +49,13 @@ public struct UDPHeader: ~Escapable {
 
 /// The header of a UDP datagram as a value.
 public struct UDPFields: Hashable, Sendable, BitwiseCopyable {
-  /// The sender's port.
   public var sourcePort: UInt16
-  /// The receiver's port.
   public var destinationPort: UInt16
   /// Bytes of header and payload, at least 8.
   public var length: UInt16
-  /// The checksum field; 0 says that there is none.
+  /// 0 means no checksum.
   public var checksum: UInt16
 
-  /// Names every field.
   @inlinable
   public init(sourcePort: UInt16, destinationPort: UInt16, length: UInt16, checksum: UInt16 = 0) {
     self.sourcePort = sourcePort
@@ -71,7 +64,6 @@ public struct UDPFields: Hashable, Sendable, BitwiseCopyable {
     self.checksum = checksum
   }
 
-  /// Copies the fields out of a datagram.
   @inlinable
   public init(_ header: borrowing UDPHeader) {
     self.init(
@@ -79,7 +71,7 @@ public struct UDPFields: Hashable, Sendable, BitwiseCopyable {
       length: UInt16(truncatingIfNeeded: header.length), checksum: header.checksum)
   }
 
-  /// Writes 8 bytes at `offset`, which must be there.
+  /// Writes 8 bytes at `offset`.
   @inlinable
   @_lifetime(bytes: copy bytes)
   public func encode(into bytes: inout MutableSpan<UInt8>, at offset: Int = 0) {
@@ -94,6 +86,5 @@ public struct UDPFields: Hashable, Sendable, BitwiseCopyable {
 }
 
 extension UDPFields: CustomStringConvertible {
-  /// Ports and length.
   public var description: String { "UDP \(sourcePort) > \(destinationPort), \(length) bytes" }
 }

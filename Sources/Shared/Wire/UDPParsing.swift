@@ -2,15 +2,14 @@
 
 public import Inet
 
-/// A whole UDP datagram in a whole IP packet, and where its payload is in the frame.
+/// The source, destination port and payload position of an unfragmented UDP datagram.
 public struct ParsedUDP: Hashable, Sendable, BitwiseCopyable {
-  /// Who sent it.
   public let source: UnderlaySocketAddress
-  /// The UDP port that it was sent to; the caller decides whether it is one of ours.
+  /// Not validated; the caller must check it.
   public let destinationPort: UInt16
   /// Where the payload starts: 42, up to 82 with IPv4 options, and 62 over IPv6.
   public let payloadOffset: Int
-  /// Bytes of the payload, from 0 on; padding after the datagram is not counted.
+  /// May be 0. Excludes Ethernet padding.
   public let payloadLength: Int
 
   init(
@@ -20,17 +19,15 @@ public struct ParsedUDP: Hashable, Sendable, BitwiseCopyable {
     (self.payloadOffset, self.payloadLength) = (payloadOffset, payloadLength)
   }
 
-  /// Opens a frame of `frameLength` bytes, at least 40, by its leading words.
-  ///
-  /// The quick way for IPv4 without options and nothing wrong; nil says only that the other
-  /// initializer has to be asked. The UDP checksum is not looked at.
+  /// Fast path for valid UDP over IPv4 without options. Ignores the UDP checksum. If it returns
+  /// nil, fall back to `init(_:)`.
   @inlinable
   @inline(__always)
   public init?(_ words: HeaderWords, frameLength: Int) {
     guard words.isPlainIPv4, words.isWhole, words.protocolNumber == IPProtocol.udp else {
       return nil
     }
-    // As in `ParsedVXLAN`.
+    // Verify the IPv4 header checksum; see `ParsedVXLAN`.
     let ends = (words.type >> 48) &+ (words.ports & 0xFFFF)
     let sum = InternetChecksum.add(InternetChecksum.add(words.middle, words.addresses), ends)
     guard sum % 0xFFFF == 0 else { return nil }
@@ -47,7 +44,7 @@ public struct ParsedUDP: Hashable, Sendable, BitwiseCopyable {
     payloadLength = udpLength &- UDPLayout.headerLength
   }
 
-  /// Opens a frame field by field; nil if it is anything else than a whole UDP datagram.
+  /// Returns nil unless the frame is a valid, unfragmented UDP datagram over IPv4.
   public init?(_ frame: Span<UInt8>) {
     guard let ethernet = EthernetHeader(frame), ethernet.etherType == .ipv4 else { return nil }
     let packet = frame.extracting(droppingFirst: EthernetLayout.length)
@@ -65,9 +62,7 @@ public struct ParsedUDP: Hashable, Sendable, BitwiseCopyable {
 }
 
 extension SleeveRecordFields {
-  /// Reads the 14 bytes that a record begins with; nil if there are fewer.
-  ///
-  /// Whether the frame is as long as they say is the caller's to compare.
+  /// Parses a 14-byte record header. The caller must check that the frame is not truncated.
   @inlinable
   @inline(__always)
   public init?(beginning bytes: Span<UInt8>) {

@@ -13,14 +13,14 @@ enum VXLANLayout {
   @usableFromInline static let networkFlag: UInt8 = 0x08
 }
 
-/// Looks at a VXLAN header.
+/// A read-only view of a VXLAN header.
 public struct VXLANHeader: ~Escapable {
   @usableFromInline let bytes: Span<UInt8>
 
-  /// Bytes of the header.
   public static let length = 8
 
-  /// Takes at least 8 bytes with the I flag set; reserved bits are ignored, as RFC 7348 demands.
+  /// Returns nil unless there are 8 bytes with the I flag set. Ignores reserved bits, as RFC 7348
+  /// requires.
   @inlinable
   @inline(__always)
   @_lifetime(copy bytes)
@@ -31,7 +31,6 @@ public struct VXLANHeader: ~Escapable {
     self.bytes = bytes
   }
 
-  /// The network that the inner frame belongs to.
   @inlinable public var network: VirtualNetwork {
     @inline(__always) get { VirtualNetwork(bits: bytes.loadUInt32(at: VXLANLayout.network) >> 8) }
   }
@@ -41,7 +40,7 @@ public struct VXLANHeader: ~Escapable {
 public struct VXLANWriter: ~Copyable, ~Escapable {
   @usableFromInline var bytes: MutableSpan<UInt8>
 
-  /// Takes a header that `VXLANHeader` takes.
+  /// Returns nil unless `bytes` is a valid `VXLANHeader`.
   @inlinable
   @inline(__always)
   @_lifetime(&bytes)
@@ -50,7 +49,7 @@ public struct VXLANWriter: ~Copyable, ~Escapable {
     self.bytes = bytes._mutatingExtracting(...)
   }
 
-  /// The network that the inner frame belongs to; setting it clears the reserved byte after it.
+  /// The VNI. Setting it clears the reserved byte that follows.
   @inlinable public var network: VirtualNetwork {
     @inline(__always) get {
       VirtualNetwork(bits: bytes.span.loadUInt32(at: VXLANLayout.network) >> 8)
@@ -62,22 +61,19 @@ public struct VXLANWriter: ~Copyable, ~Escapable {
 
 /// A VXLAN header as a value.
 public struct VXLANFields: Hashable, Sendable, BitwiseCopyable {
-  /// The network that the inner frame belongs to.
   public var network: VirtualNetwork
 
-  /// Names every field.
   @inlinable
   public init(network: VirtualNetwork) {
     self.network = network
   }
 
-  /// Copies the fields out of a header.
   @inlinable
   public init(_ header: borrowing VXLANHeader) {
     self.init(network: header.network)
   }
 
-  /// Writes 8 bytes at `offset`, which must be there; reserved bits are 0.
+  /// Writes 8 bytes at `offset`, with reserved bits set to 0.
   @inlinable
   @_lifetime(bytes: copy bytes)
   public func encode(into bytes: inout MutableSpan<UInt8>, at offset: Int = 0) {
@@ -89,6 +85,5 @@ public struct VXLANFields: Hashable, Sendable, BitwiseCopyable {
 }
 
 extension VXLANFields: CustomStringConvertible {
-  /// The network.
   public var description: String { "VXLAN network \(network)" }
 }

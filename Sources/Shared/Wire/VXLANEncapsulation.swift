@@ -13,17 +13,14 @@ enum OuterHeaderLayout {
   @usableFromInline static let innerLengthMax = 65_499
 }
 
-/// The outer headers of all frames to one peer, ready but for what differs from frame to frame.
+/// Precomputed outer headers for one peer.
 ///
-/// The 50 bytes are kept in seven words, each with the bytes in the order they have on the wire, so
-/// that writing is a few wide stores; the total length, the IPv4 checksum, the UDP source port and
-/// the UDP length are zero in them and are put in on the way, in registers. The checksum needs one
-/// addition, because the sum over everything but the total length is kept too.
+/// The 50 bytes are stored as seven words in wire order. The lengths, the IPv4 checksum and the UDP
+/// source port are zero and are filled in per frame. The checksum takes one addition to a
+/// precomputed sum. On x86-64, writing costs six stores and two comparisons.
 ///
-/// The layout is fixed, 56 bytes with alignment 8, and every bit pattern is a template: it can live
-/// in mapped memory.
-///
-/// Cost: in optimised x86-64 code six stores (16, 8, 8, 8, 8 and 2 bytes) and two comparisons.
+/// The layout is fixed at 56 bytes with alignment 8, and every bit pattern is valid, so it can be
+/// stored in mapped memory.
 public struct VXLANTemplate: BitwiseCopyable, Sendable, Hashable {
   @usableFromInline let word0: UInt64
   @usableFromInline let word1: UInt64
@@ -35,38 +32,27 @@ public struct VXLANTemplate: BitwiseCopyable, Sendable, Hashable {
   @usableFromInline let word4: UInt64
   @usableFromInline let word5: UInt64
   @usableFromInline let word6: UInt16
-  /// One's-complement sum of the IPv4 header with neither total length nor checksum, folded; over
-  /// IPv6, of all that UDP's checksum covers but lengths, source port and inner frame.
+  /// The folded sum of the IPv4 header without length and checksum. For IPv6, the constant part of
+  /// the UDP checksum.
   @usableFromInline let partialSum: UInt16
-  /// The bits of an untagged frame's bytes 14 and 15, the first of them lowest, that may be of
-  /// `copiedClass` in either version of IP; most frames have none of them.
+  /// A little-endian mask over bytes 14 and 15 of an untagged frame that covers `copiedClass` for
+  /// both IP versions. Most frames match no bit.
   public let classProbe: UInt16
-  /// The bits of a packet's traffic class that its outer header is to get; `write` leaves that 0.
+  /// The traffic class bits to copy to the outer header. `write` itself leaves them 0.
   public let copiedClass: UInt8
-  /// Bytes by which its packets are longer than over IPv4: 20 if they are written by
-  /// `IPv6AddressPair`.
+  /// The header length in excess of IPv4's: 20 for IPv6, otherwise 0.
   public let extraLength: UInt8
 
   /// Bytes that are written before an inner frame.
   public static let length = 50
 
-  /// Bytes of the longest inner frame: what one IPv4 packet can hold.
+  /// The longest inner frame that fits one IPv4 packet.
   public static let innerLengthMax = 65_499
 
-  /// Prepares the headers for a peer.
+  /// Builds an IPv4 template. `destinationMAC` is the next hop's address.
   ///
-  /// Don't-fragment is set, the identification is 0 (RFC 6864 allows it then), and the UDP checksum
-  /// is 0, as RFC 7348 section 5 recommends.
-  ///
-  /// - Parameters:
-  ///   - sourceMAC: Our MAC address on the underlay.
-  ///   - destinationMAC: The next hop's.
-  ///   - source: Our underlay address.
-  ///   - destination: The peer's.
-  ///   - destinationPort: The UDP port where the peer expects VXLAN.
-  ///   - network: What the peer shall read as the network identifier.
-  ///   - timeToLive: Hops that the outer packet may take.
-  ///   - copied: What it gets of the inner packet's traffic class.
+  /// DF is set, the identification is 0 (as RFC 6864 then allows), and the UDP checksum is 0 (RFC
+  /// 7348, section 5).
   public init(
     sourceMAC: MACAddress, destinationMAC: MACAddress, source: IPv4Address,
     destination: IPv4Address, destinationPort: UInt16, network: VirtualNetwork,
@@ -91,8 +77,7 @@ public struct VXLANTemplate: BitwiseCopyable, Sendable, Hashable {
     self.init(headers: span.span, sum: sum, copiedClass: copied.bits, extraLength: 0)
   }
 
-  /// Prepares what the headers for a peer over IPv6 have beside their addresses, by which they are
-  /// written.
+  /// Builds an IPv6 template. It does not store the addresses; `ends` writes the headers.
   public init(
     sourceMAC: MACAddress, destinationMAC: MACAddress, ends: IPv6AddressPair,
     destinationPort: UInt16,
@@ -131,26 +116,24 @@ public struct VXLANTemplate: BitwiseCopyable, Sendable, Hashable {
     self.extraLength = extraLength
   }
 
-  /// Whether its packets are of IPv6, so that `IPv6AddressPair` writes them.
+  /// Whether the headers must be written by an `IPv6AddressPair`.
   @inlinable public var isIPv6: Bool { extraLength != 0 }
 
-  /// What the peer shall read as the network identifier.
   @inlinable public var network: VirtualNetwork {
     let high = UInt16(truncatingIfNeeded: word5 >> 48).byteSwapped
     return VirtualNetwork(bits: UInt32(high) << 8 | UInt32(word6 & 0xFF))
   }
 
-  /// The peer's underlay address, if that is of IPv4.
+  /// The peer's underlay address. 0.0.0.0 in an IPv6 template.
   @inlinable public var destination: IPv4Address {
     IPv4Address(bits: UInt32(truncatingIfNeeded: word3 >> 48 | word4 << 16).byteSwapped)
   }
 
-  /// Writes the 50 bytes for one frame.
+  /// Writes the outer headers for one frame.
   ///
-  /// - Parameters:
-  ///   - header: Exactly the 50 bytes before the inner frame.
-  ///   - innerLength: Bytes of the inner frame, at most `innerLengthMax`.
-  ///   - sourcePort: The outer UDP source port, from `outerSourcePort(_:)`.
+  /// - `header`: exactly the 50 bytes before the inner frame.
+  /// - `innerLength`: at most `innerLengthMax`.
+  /// - `sourcePort`: the result of `outerSourcePort(_:)`.
   @inlinable
   @inline(__always)
   @_lifetime(header: copy header)

@@ -2,15 +2,14 @@
 
 public import Inet
 
-/// What an outer frame said, and where the inner frame is in it.
+/// The outer header fields of a VXLAN packet and the position of its inner frame.
 public struct ParsedVXLAN: Hashable, Sendable, BitwiseCopyable {
   /// The underlay address of the sender.
   public let source: UnderlayAddress
   /// The underlay address that the frame was sent to.
   public let destination: UnderlayAddress
-  /// The UDP port that the frame was sent to; the caller decides whether it is one of ours.
+  /// Not validated; the caller must check it.
   public let destinationPort: UInt16
-  /// The network identifier.
   public let network: VirtualNetwork
   /// Where the inner frame starts: 50, up to 90 with IPv4 options, and 70 over IPv6.
   public let innerOffset: Int
@@ -31,38 +30,33 @@ public struct ParsedVXLAN: Hashable, Sendable, BitwiseCopyable {
   }
 }
 
-/// Why an outer frame was not opened; the first reason in the order of this list.
+/// Why a VXLAN packet was rejected. The first applicable case is reported.
 public enum VXLANRejection: UInt8, CaseIterable, Hashable, Sendable, BitwiseCopyable {
-  /// Another EtherType, a VLAN tag, another IP version, or a header length that cannot be.
+  /// Another EtherType or IP version, a VLAN tag, or an invalid header length.
   case notIPv4
   /// The frame ends before a header or before the IPv4 packet does.
   case truncated
-  /// The IPv4 header does not add up.
   case badHeaderChecksum
-  /// A part of an IPv4 packet: reassembly is the kernel's.
+  /// An IP fragment, which is left to the kernel to reassemble.
   case fragment
-  /// IPv4 carries something else.
   case notUDP
   /// The UDP length is below 8 or reaches beyond the IPv4 packet.
   case badUDPLength
   /// No VXLAN header with the I flag.
   case noVXLANFlag
-  /// What VXLAN carries is shorter than an Ethernet header.
+  /// The inner frame is shorter than an Ethernet header.
   case innerTooShort
 }
 
-/// What came of an outer frame.
 public enum VXLANParseResult: Hashable, Sendable, BitwiseCopyable {
-  /// It is well formed.
   case opened(ParsedVXLAN)
-  /// It is not, and this is the first thing found wrong.
   case rejected(VXLANRejection)
 }
 
-/// Checks an outer frame from its Ethernet header to its VXLAN header and finds the inner frame.
+/// Validates the outer headers of a VXLAN packet and locates the inner frame.
 ///
-/// After `opened`, the inner frame is within `frame`, whatever the bytes are. The UDP checksum is
-/// not looked at (RFC 7348, section 5, leaves that to the receiver).
+/// An `opened` inner frame is guaranteed to lie within `frame`. The UDP checksum is ignored, as RFC
+/// 7348, section 5 permits.
 @inlinable
 @inline(__always)
 public func parseVXLAN(_ frame: Span<UInt8>) -> VXLANParseResult {
@@ -96,20 +90,18 @@ public func parseVXLAN(_ frame: Span<UInt8>) -> VXLANParseResult {
 }
 
 extension ParsedVXLAN {
-  /// Opens a frame of `frameLength` bytes, at least 64, by its leading words and the eight bytes
-  /// from its 42nd on, the first of them lowest.
+  /// Fast path for valid VXLAN over IPv4 without options. If it returns nil, fall back to
+  /// `parseVXLAN`.
   ///
-  /// The quick way for what nearly every sender sends, IPv4 without options and nothing wrong
-  /// (`Wire.parseVXLAN.words` in `Benchmarks/`). What it opens is what `parseVXLAN` opens; nil says
-  /// only that `parseVXLAN` has to be asked.
+  /// `vxlan` is the little-endian word at offset 42, and `frameLength` must be at least 64.
   @inlinable
   @inline(__always)
   public init?(_ words: HeaderWords, vxlan: UInt64, frameLength: Int) {
     guard words.isPlainIPv4, words.isWhole, words.protocolNumber == IPProtocol.udp else {
       return nil
     }
-    // The header is right if its words add up to a multiple of 65,535, whatever their byte order;
-    // 2⁶⁴ leaves 1 in that division, so a carry counts 1, and a sum with 0x45 in it is not 0.
+    // The checksum is valid if the sum is a nonzero multiple of 65,535, in either byte order. A
+    // carry counts as 1 because 2⁶⁴ mod 65,535 is 1, and the 0x45 byte makes the sum nonzero.
     let ends = (words.type >> 48) &+ (words.ports & 0xFFFF)
     let sum = InternetChecksum.add(InternetChecksum.add(words.middle, words.addresses), ends)
     guard sum % 0xFFFF == 0 else { return nil }
@@ -134,7 +126,6 @@ extension ParsedVXLAN {
 }
 
 extension VXLANRejection: CustomStringConvertible {
-  /// The reason as a sentence without its full stop.
   public var description: String {
     switch self {
     case .notIPv4: "the outer frame is not an untagged IPv4 packet"

@@ -2,55 +2,53 @@
 
 public import Inet
 
-/// The way in which a frame passes a station's port.
+/// The direction of a frame from the container's point of view.
 public enum FlowDirection: BitwiseCopyable, Sendable {
-  /// The station sends it.
+  /// Sent by the container.
   case egress
-  /// The station receives it.
+  /// Received by the container.
   case ingress
 }
 
-/// Both ends of a connection as a port sees them, which is the same for both directions.
+/// A connection's 5-tuple in local/remote order, so that both directions have the same key.
 public struct ConnectionKey: BitwiseCopyable, Sendable, Equatable {
-  /// The station's address above that of the other end.
+  /// The local address in the high half and the remote address in the low half.
   public let addresses: UInt64
-  /// From the top: their ports in the same order, the protocol's number, and 24 zeros.
+  /// From the most significant bit: local port, remote port, protocol and 24 zero bits.
   public let ports: UInt64
 
-  /// Stands for the protocol of later fragments, whose "ports" tell of which packet they are.
+  /// The pseudo-protocol of fragment entries, whose port fields identify the packet.
   public static var fragments: UInt8 { 44 }
-  /// Stands for the protocol of what is no connection, but a client's affinity to a replica.
+  /// The pseudo-protocol of entries that pin a client to a replica.
   ///
-  /// The local "port" is the frontend's protocol, and the "receiver" the timeout in seconds.
+  /// The local port holds the frontend's protocol, and the entry's `receiver` the timeout in
+  /// seconds.
   public static var affinity: UInt8 { 255 }
 
-  /// Takes both words.
   @inlinable
   public init(addresses: UInt64, ports: UInt64) {
     self.addresses = addresses
     self.ports = ports
   }
 
-  /// Pairs two ends.
   public init(local: SocketAddress, remote: SocketAddress, transport: UInt8) {
     addresses = UInt64(local.address.bits) << 32 | UInt64(remote.address.bits)
     ports = UInt64(local.port) << 48 | UInt64(remote.port) << 32 | UInt64(transport) << 24
   }
 
-  /// The station's end.
+  /// The container's address and port.
   public var local: SocketAddress { Self.end(addresses >> 32, ports >> 48) }
-  /// The other end.
   public var remote: SocketAddress { Self.end(addresses, ports >> 32) }
-  /// The protocol's number in IPv4, or an `IPv6Transport`.
+  /// The IPv4 protocol number, or an `IPv6Transport` value.
   public var transport: UInt8 { UInt8(truncatingIfNeeded: ports >> 24) }
-  /// Whether it is one of IPv6; `ConntrackTable.shorten` says what its addresses are then.
+  /// Whether the connection is IPv6, with addresses mapped by `ConntrackTable.shorten`.
   public var isIPv6: Bool { IPv6Transport.includes(transport) }
-  /// The protocol's number, in either family.
+  /// The IP protocol number, for either address family.
   public var protocolNumber: UInt8 {
     transport == IPv6Transport.other
       ? UInt8(truncatingIfNeeded: local.port) : IPv6Transport.number(of: transport)
   }
-  /// As the other end sees it.
+  /// The key with local and remote swapped.
   public var reversed: Self { Self(local: remote, remote: local, transport: transport) }
 
   private static func end(_ address: UInt64, _ port: UInt64) -> SocketAddress {
@@ -59,7 +57,7 @@ public struct ConnectionKey: BitwiseCopyable, Sendable, Equatable {
     )
   }
 
-  /// A number whose upper bits depend on all of it.
+  /// Returns a hash whose high bits depend on the whole key.
   @inlinable
   @inline(__always)
   public func hash(seed: UInt64) -> UInt64 {
@@ -69,40 +67,40 @@ public struct ConnectionKey: BitwiseCopyable, Sendable, Equatable {
   }
 }
 
-/// An entry of the `ConntrackTable`, as it was read or is to be written.
+/// A decoded copy of a `ConntrackTable` entry.
 ///
-/// One that is translated has a second entry, its partner, for the answers.
+/// A translated connection has a second entry, its partner, for the reply direction.
 public struct ConntrackEntry: BitwiseCopyable, Sendable {
-  /// The bits of `flags`, as they lie in the table.
+  /// The bits of `flags`, in table layout.
   public enum Flag {
-    /// It holds for frames in a direction.
+    /// The entry matches frames in this direction.
     @inlinable
     public static func passes(_ direction: FlowDirection) -> UInt64 {
       direction == .egress ? 1 << 23 : 1 << 22
     }
-    /// Its frames get other addresses.
+    /// The connection is subject to NAT.
     @inlinable public static var translated: UInt64 { 1 << 21 }
-    /// The station is its own replica: frames go back to it, as if from the frontend.
+    /// The client is its own replica. Frames return to it with the frontend as their source.
     public static var hairpin: UInt64 { 1 << 20 }
-    /// The station opened it.
+    /// The local container opened the connection.
     public static var openedHere: UInt64 { 1 << 19 }
-    /// The stamp: for which port and which version of the rules it was admitted.
+    /// The mask for the port and policy version under which the connection was allowed.
     @inlinable public static var stamp: UInt64 { 1 << 19 - 1 }
   }
 
-  /// The bits of `marks`, as they lie in the table.
+  /// The connection state bits of `marks`, in table layout.
   public enum Mark {
     /// A frame has passed since the last sweep.
     @inlinable public static var seen: UInt64 { 1 }
-    /// Both ends have spoken, in TCP with an ACK; one bit for each direction.
+    /// One bit per direction, set by any packet or, for TCP, by an ACK.
     public static var answered: UInt64 { 2 | 4 }
     /// Both ends have sent a FIN; one bit for each direction.
     public static var closed: UInt64 { 8 | 16 }
-    /// The last frame was a reset; any other takes this away, as the ends may have ignored that
-    /// reset (RFC 7857, section 2).
+    /// The last packet was an RST. Any other packet clears this, because the endpoints may have
+    /// ignored the reset (RFC 7857, section 2).
     @inlinable public static var reset: UInt64 { 32 }
 
-    /// Those that a frame leaves; the flags of what is not TCP are those of an ACK.
+    /// Returns the marks that a packet sets. Pass the ACK flag for non-TCP packets.
     @inlinable
     @inline(__always)
     public static func of(tcpFlags: UInt8, _ direction: FlowDirection) -> UInt64 {
@@ -112,20 +110,19 @@ public struct ConntrackEntry: BitwiseCopyable, Sendable {
     }
   }
 
-  /// What its frames have when they come.
+  /// The tuple before NAT.
   public let key: ConnectionKey
-  /// What they have when they go on.
+  /// The tuple after NAT.
   public let translation: ConnectionKey
   /// See `Flag`.
   public let flags: UInt64
-  /// Whom translated frames of the station go to: a replica, or the gateway of a return path.
+  /// The destination MAC of translated egress frames: a replica or a return path gateway.
   public let receiver: MACAddress
   /// See `Mark`.
   public internal(set) var marks: UInt64 = 0
-  /// Its place in the table.
+  /// The entry's index in the table.
   public internal(set) var slot: Int = 0
 
-  /// One that is in no table yet.
   public init(
     _ key: ConnectionKey, as translation: ConnectionKey, flags: UInt64, receiver: MACAddress
   ) {
@@ -135,15 +132,14 @@ public struct ConntrackEntry: BitwiseCopyable, Sendable {
     self.receiver = receiver
   }
 
-  /// Whether it has a flag.
   public func has(_ flag: UInt64) -> Bool { flags & flag != 0 }
 
-  /// Whether somebody else opened it, and answers go back by the gateway that it came through.
+  /// Whether this is an inbound connection whose replies return through its ingress gateway.
   public var hasReturnPath: Bool {
     flags & (Flag.translated | Flag.hairpin | Flag.openedHere) == Flag.translated
   }
 
-  /// The partner that it needs if it is translated.
+  /// The entry for the opposite direction of a translated connection.
   public var inverse: ConntrackEntry {
     guard has(Flag.hairpin) else {
       let both = Flag.passes(.egress) | Flag.passes(.ingress)
@@ -154,29 +150,24 @@ public struct ConntrackEntry: BitwiseCopyable, Sendable {
   }
 }
 
-/// A connection that a station's own kernel knows of.
+/// A connection found in a container's own network stack.
 public struct ExistingConnection: Sendable, Equatable {
-  /// Its ends, of which the station's is the local one.
+  /// The container is the local end.
   public let key: ConnectionKey
-  /// Whether the station opened it.
+  /// Whether the container opened the connection.
   public let isOpenedHere: Bool
-  /// For IPv6 its addresses, of which the key says nothing.
+  /// The full addresses of an IPv6 connection. The key's addresses are then unused.
   public var ipv6: Addresses?
 
-  /// Those of both ends.
   public struct Addresses: Sendable, Equatable {
-    /// The station's.
     public let local: IPv6Address
-    /// The other one.
     public let remote: IPv6Address
 
-    /// Pairs them.
     public init(local: IPv6Address, remote: IPv6Address) {
       (self.local, self.remote) = (local, remote)
     }
   }
 
-  /// Describes one.
   public init(_ key: ConnectionKey, isOpenedHere: Bool) {
     self.key = key
     self.isOpenedHere = isOpenedHere

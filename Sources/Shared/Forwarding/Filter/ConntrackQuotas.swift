@@ -2,33 +2,32 @@
 
 public import Inet
 
-/// Counts who has the entries of the `ConntrackTable`, so that nobody takes them all.
+/// Per-account quotas that keep one container or client from filling the `ConntrackTable`.
 ///
-/// An entry is charged to whoever opened its connection: to the port if that was its station, whose
-/// addresses may be made up, and otherwise to the other end's address and to the port's account
-/// for what it accepts. Limits are dynamic thresholds, as in the shared buffer of a switch
-/// (Choudhury and Hahne, IEEE/ACM Transactions on Networking 6, 1998): the less is free, the less
-/// one account may have, so some is always left for those who have little.
+/// An outbound connection is charged to its port, since containers can spoof addresses. An inbound
+/// one is charged to both the remote address and the accepting port. Limits are dynamic thresholds,
+/// as in shared-buffer switches (Choudhury and Hahne, IEEE/ACM Transactions on Networking 6, 1998):
+/// they shrink with the free space, so small users always find some.
 ///
-/// Its words follow the stored ones of the table: the entries of each account, of which number 0
-/// has the sum, and then the holder of each slot.
+/// The data follows the table's persistent words: one count per account, with the total in account
+/// 0, and then the accounts of each slot.
 public struct ConntrackQuotas: BitwiseCopyable, Sendable {
-  /// The accounts that an entry is charged to, by their numbers; 0 for none.
+  /// The IDs of the accounts that an entry is charged to. 0 means none.
   public struct ChargedAccounts: BitwiseCopyable, Sendable, Hashable {
-    /// That of whoever opened it.
+    /// The account of the initiating port or remote address.
     public let opener: UInt16
-    /// That of the port which accepted it.
+    /// The account of the accepting port.
     public let acceptor: UInt16
 
-    /// Of a free slot, and of an entry that a predecessor made.
+    /// Used for free slots and for entries inherited from the previous daemon.
     public static var nobody: ChargedAccounts { ChargedAccounts(bits: 0) }
 
-    /// Of a connection that the station at a port opens.
+    /// The accounts for an outbound connection from a port.
     public init(openedAt port: PortIndex) {
       (opener, acceptor) = (0x1000 | port.number & 0xFFF, 0)
     }
 
-    /// Of one that another address opens; `seed` decides which addresses share an account.
+    /// The accounts for an inbound connection. Remote addresses are hashed to accounts with `seed`.
     public init(acceptedAt port: PortIndex, from address: IPv4Address, seed: UInt64) {
       let hash = ConnectionKey(addresses: UInt64(address.bits), ports: 0).hash(seed: seed)
       opener = 0x8000 | UInt16(truncatingIfNeeded: hash >> 49)
@@ -43,9 +42,8 @@ public struct ConntrackQuotas: BitwiseCopyable, Sendable {
     fileprivate var bits: UInt64 { UInt64(opener) << 16 | UInt64(acceptor) }
   }
 
-  /// Entries that are shared out: with more, searches get long and new keys find no slot.
+  /// The number of usable entries. Above this load, probes get long and inserts fail.
   public static var capacity: Int { ConntrackTable.slotCount / 4 * 3 }
-  /// Accounts there are.
   public static var accountCount: Int { 1 << 16 }
   static var wordCount: Int { accountCount + ConntrackTable.slotCount }
   private static var counts: Int { ConntrackTable.storedWordCount }
@@ -53,28 +51,27 @@ public struct ConntrackQuotas: BitwiseCopyable, Sendable {
 
   let words: SharedWords
 
-  /// Entries of `capacity` that nobody has.
   public var freeCount: Int { Self.capacity &- Int(truncatingIfNeeded: words[Self.counts]) }
 
-  /// The entries of an account.
+  /// Returns the number of entries charged to an account.
   public func count(of account: UInt16) -> Int {
     account == 0 ? 0 : Int(truncatingIfNeeded: words[Self.counts &+ Int(account)])
   }
 
-  /// Whether a holder may open another connection, were `margin` entries fewer free.
+  /// Returns whether the accounts may add a connection if `margin` fewer entries were free.
   ///
-  /// An opener may have twice as many as are free, and a port accept eight times as many. So a
-  /// server that one client floods still takes the others.
+  /// An initiator may hold twice the free count and an accepting port eight times, so a server
+  /// flooded by one client still accepts others.
   public func hasRoom(for holder: ChargedAccounts, margin: Int = 0) -> Bool {
     count(of: holder.opener) &* 4 &+ count(of: holder.acceptor) < (freeCount &- margin) &* 8
   }
 
-  /// Whom a slot's entry is charged to.
+  /// Returns the accounts that a slot is charged to.
   public func holder(of slot: Int) -> ChargedAccounts {
     ChargedAccounts(bits: words[Self.holders &+ slot])
   }
 
-  /// Charges a slot to a holder, and no longer to the one before.
+  /// Moves a slot's charge to other accounts.
   public func assign(_ slot: Int, to holder: ChargedAccounts) {
     let place = Self.holders &+ slot
     var old = words[place]

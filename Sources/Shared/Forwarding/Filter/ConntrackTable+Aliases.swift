@@ -2,14 +2,14 @@
 
 public import Inet
 
-// A key has 32 bits for an address. For IPv6 with the cluster's prefix these are its last ones. Any
-// other address gets an entry of its own, an alias, and is known by that one's slot
-// (docs/internals/decisions/035-ipv6-from-ipv4.md). The key of an alias has the address's second
-// half and a hash of the first, and its translation has the first half itself.
+// Keys hold 32-bit addresses. An IPv6 address in the cluster prefix uses its low 32 bits. Any other
+// gets an alias entry and is represented by that entry's slot
+// (docs/internals/decisions/035-ipv6-from-ipv4.md). An alias's key holds the low half of the
+// address and a hash of the high half; its translation holds the high half.
 extension ConntrackTable {
-  /// What stands for the alias in the first slot: 240.0.0.0, from which on no host has an address.
+  /// The short address of the alias in slot 0: 240.0.0.0, the start of the reserved range.
   public static var aliasBase: UInt32 { 0xF000_0000 }
-  /// What stands for an address without an alias; no entry has it.
+  /// The short address of an IPv6 address without an alias. Matches no entry.
   public static var unknown: IPv4Address { IPv4Address(bits: .max) }
 
   private func key(of address: IPv6Address) -> ConnectionKey {
@@ -17,19 +17,20 @@ extension ConntrackTable {
     return ConnectionKey(addresses: address.low, ports: hash | UInt64(IPv6Transport.alias) << 24)
   }
 
-  /// The 32 bits that keys have for an address, or `unknown`.
+  /// Returns the 32-bit form of an IPv6 address used in keys, or `unknown`.
   public func shorten(_ address: IPv6Address, _ prefix: ClusterPrefix) -> IPv4Address {
     if let own: IPv4Address = prefix.embedded(in: address), own.bits < Self.aliasBase { return own }
     guard let alias: ConntrackEntry = find(key(of: address), .egress), alias.aliased == address
     else {
       return Self.unknown
     }
-    // So that it is still there when a connection is entered.
+    // Keep the alias from expiring before the connection is inserted.
     mark(alias.slot, ConntrackEntry.Mark.seen)
     return IPv4Address(bits: Self.aliasBase | UInt32(truncatingIfNeeded: alias.slot))
   }
 
-  /// The same, with an alias in a holder's share if it needs one; nil without room.
+  /// Returns the 32-bit form of an address, creating an alias charged to `holder` if needed. Nil if
+  /// there is no space.
   public func shorten(
     _ address: IPv6Address, _ prefix: ClusterPrefix, for holder: ConntrackQuotas.ChargedAccounts
   ) -> IPv4Address? {
@@ -40,26 +41,27 @@ extension ConntrackTable {
       key, as: ConnectionKey(addresses: address.high, ports: address.high),
       flags: ConntrackEntry.Flag.passes(.egress), receiver: MACAddress(bits: 0))
     guard find(key, .egress) != nil || insert(alias, for: holder) != nil else { return nil }
-    // Of two workers that entered it at once, both go by the one that a search finds.
+    // If two workers inserted concurrently, both use the alias that a lookup finds.
     let found: IPv4Address = shorten(address, prefix)
     return found == Self.unknown ? nil : found
   }
 
-  /// The address that 32 bits of a key stand for; nil if its alias is gone.
+  /// Reverses `shorten`. Returns nil if the alias has expired.
   public func expand(_ short: IPv4Address, _ prefix: ClusterPrefix) -> IPv6Address? {
     guard short.bits >= Self.aliasBase else { return prefix.address(of: short) }
     let slot = Int(short.bits &- Self.aliasBase)
     return slot < Self.slotCount ? connection(in: slot)?.aliased : nil
   }
 
-  /// Who a client with an alias counts as in the shares: its /64, of which it has any address.
+  /// Returns the quota identity of an external IPv6 client: a hash of its /64, since it can use any
+  /// address in it.
   public static func opener(at address: IPv6Address) -> IPv4Address {
     IPv4Address(bits: UInt32((address.high &* 0x9E37_79B9_7F4A_7C15) >> 32))
   }
 }
 
 extension ConntrackEntry {
-  /// The address that it is the alias of; nil if it is none.
+  /// The IPv6 address of an alias entry, or nil for other entries.
   public var aliased: IPv6Address? {
     guard key.transport == IPv6Transport.alias else { return nil }
     let high: UInt64 = translation.ports & ~0xFFFF_FFFF | translation.addresses & 0xFFFF_FFFF

@@ -3,60 +3,57 @@
 internal import Inet
 public import Tables
 
-/// The connections of all ports, for all workers and the kernel's programs, without a lock.
+/// A lock-free connection table shared by all workers and the BPF programs.
 ///
-/// A slot has four words, as `cprograms_connection`; the layout outlasts a restart:
+/// Each slot is four words, matching `cprograms_connection`. The layout persists across restarts:
 ///
-/// | word | from the top |
+/// | word | contents, most significant first |
 /// | --- | --- |
-/// | 0, the tag | the key's ports and the flags; 0 if it is free, 1 while it is written |
+/// | 0, the tag | the key's ports and the flags; 0 if free, 1 while being written |
 /// | 1 | the key's addresses |
-/// | 2 | the translation's ports and its remote address |
-/// | 3 | the receiver, 8 bits of reach, 8 of marks |
+/// | 2 | the translation's ports and remote address |
+/// | 3 | the receiver, 8 bits of reach, 8 bits of marks |
 ///
-/// A key is sought by double hashing. Reach belongs to the slot: the most steps that a key ever
-/// took which began there. Behind the slots come four words with the seed and the version of the
-/// rules, and four for each rule that refuses: frames, and the first one's key. Behind these, and
-/// in this process alone, come the words of the `ConntrackQuotas`.
+/// Lookups use double hashing. A slot's reach bounds the probe length of all keys that hash to it.
+/// After the slots come four words with the seed and policy version, then four words per deny rule
+/// with a frame count and a sample key. The process-private `ConntrackQuotas` come last.
 public struct ConntrackTable: BitwiseCopyable, Sendable {
-  /// Entries at most.
   @inlinable public static var slotCount: Int { 1 << 18 }
-  /// Refusals are counted for rules with numbers from 1 to below this.
+  /// Denials are counted for rule IDs in `1..<ruleCount`.
   public static var ruleCount: Int { 4096 }
-  /// Words that outlast a restart; a multiple of any size of pages up to 64 KiB.
+  /// The number of words that persist across restarts. Page-aligned for page sizes up to 64 KiB.
   static var storedWordCount: Int { (slotCount + ruleCount) * 4 }
   @inlinable static var reachMax: Int { 31 }
   @inlinable static var keyMask: UInt64 { ~0xFF_FFFF }
 
   @usableFromInline let words: SharedWords
 
-  /// The table in the words of a `memory(in:)`, whatever they hold.
+  /// Wraps the words from `memory(in:)`, keeping their contents.
   public init(_ words: SharedWords) { self.words = words }
 
-  /// Maps a table; a predecessor's entries that are at the place stay, in nobody's share.
+  /// Maps a table. Entries left by the previous daemon are kept but not charged to any quota.
   public static func memory(
     in place: WordMemory.Backing = .process
   ) throws(MemoryError) -> WordMemory {
     try WordMemory(count: storedWordCount, in: place, privateCount: ConntrackQuotas.wordCount)
   }
 
-  /// Who has how many of the entries.
   public var shares: ConntrackQuotas { ConntrackQuotas(words: words) }
 
-  /// Makes slots unpredictable from outside; 0 in a new table.
+  /// The secret hash seed. 0 in a new table.
   @inlinable
   public var seed: UInt64 {
     get { words[Self.slotCount &* 4] }
     nonmutating set { words[Self.slotCount &* 4] = newValue }
   }
 
-  /// That of the newest rules by which entries may have been admitted.
+  /// The newest policy version under which entries may have been allowed.
   public var version: UInt64 {
     get { words[Self.slotCount &* 4 &+ 1] }
     nonmutating set { words[Self.slotCount &* 4 &+ 1] = newValue }
   }
 
-  /// The first word of the slot that a key tries at a step.
+  /// Returns the word index of the slot probed at `step`.
   @inlinable
   @inline(__always)
   static func start(_ hash: UInt64, step: Int) -> Int {
@@ -69,12 +66,12 @@ public struct ConntrackTable: BitwiseCopyable, Sendable {
     Int(words[Self.start(hash, step: 0) &+ 3] >> 8) & Self.reachMax
   }
 
-  /// Asks for the slot where a search begins.
+  /// Prefetches the first slot of a lookup.
   @inlinable
   @inline(__always)
   public func prefetch(_ hash: UInt64) { words.prefetch(Self.start(hash, step: 0)) }
 
-  /// The slot and the flags of a key's entry.
+  /// Returns the slot and flags of a key's entry without decoding it.
   @inlinable
   @inline(__always)
   public func locate(
@@ -93,8 +90,7 @@ public struct ConntrackTable: BitwiseCopyable, Sendable {
     return nil
   }
 
-  /// Leaves a frame's marks; writes only if that changes them, so that cores do not take the line
-  /// from each other.
+  /// Sets state marks. Writes only on a change, to avoid cache line bouncing.
   @inlinable
   @inline(__always)
   public func mark(_ slot: Int, _ marks: UInt64) {
@@ -102,7 +98,6 @@ public struct ConntrackTable: BitwiseCopyable, Sendable {
     change(slot, keeping: ~ConntrackEntry.Mark.reset, adding: marks)
   }
 
-  /// Takes the mark `seen` away.
   public func unmark(_ slot: Int) { change(slot, keeping: ~ConntrackEntry.Mark.seen, adding: 0) }
 
   @usableFromInline
@@ -112,11 +107,10 @@ public struct ConntrackTable: BitwiseCopyable, Sendable {
     while !words.replace(old, with: old & keeping | adding, at: place) { old = words[place] }
   }
 
-  /// Whether a slot has an entry.
   @inlinable
   public func isTaken(_ slot: Int) -> Bool { words[slot &* 4] > 1 }
 
-  /// What is in a slot.
+  /// Decodes a slot. Returns nil if it is free or changed during the read.
   public func connection(in slot: Int) -> ConntrackEntry? {
     let start = slot &* 4
     let (tag, addresses) = (words[start], words[start &+ 1])
@@ -132,7 +126,7 @@ public struct ConntrackTable: BitwiseCopyable, Sendable {
     return found
   }
 
-  /// The entry for frames in a direction.
+  /// Looks up a connection's entry for one direction.
   public func find(_ key: ConnectionKey, _ direction: FlowDirection) -> ConntrackEntry? {
     guard let (slot, _) = locate(key, hash: key.hash(seed: seed), direction),
       let found = connection(in: slot), found.key == key
@@ -140,12 +134,12 @@ public struct ConntrackTable: BitwiseCopyable, Sendable {
     return found
   }
 
-  /// The entry that has the key and the direction of this one.
+  /// Returns an existing entry with the same key and direction.
   public func rival(of one: ConntrackEntry) -> ConntrackEntry? {
     find(one.key, one.has(ConntrackEntry.Flag.passes(.egress)) ? .egress : .ingress)
   }
 
-  /// The entry for the other direction; itself if it is not translated.
+  /// Returns the entry for the opposite direction, which is the same entry without NAT.
   public func partner(of one: ConntrackEntry) -> ConntrackEntry? {
     guard one.has(ConntrackEntry.Flag.translated) else { return one }
     let wanted = one.inverse
@@ -153,8 +147,8 @@ public struct ConntrackTable: BitwiseCopyable, Sendable {
     return found
   }
 
-  /// Enters a connection in a holder's share, however large that is; nil if all slots are taken
-  /// that it may have.
+  /// Inserts an entry and charges `holder` without checking its quota. Returns nil if all candidate
+  /// slots are taken.
   public func insert(
     _ new: ConntrackEntry, for holder: ConntrackQuotas.ChargedAccounts
   ) -> ConntrackEntry? {
@@ -167,7 +161,7 @@ public struct ConntrackTable: BitwiseCopyable, Sendable {
         new.translation.ports & ~0xFFFF_FFFF | new.translation.addresses & 0xFFFF_FFFF
       change(
         start >> 2, keeping: 0xFF00, adding: new.receiver.bits << 16 | ConntrackEntry.Mark.seen)
-      // Added bits only ever make a number larger, whoever else adds some.
+      // OR can only increase the reach, so concurrent updates are safe.
       if step > reach(hash) {
         change(Self.start(hash, step: 0) >> 2, keeping: .max, adding: UInt64(step) << 8)
       }
@@ -180,7 +174,7 @@ public struct ConntrackTable: BitwiseCopyable, Sendable {
     return nil
   }
 
-  /// Gives an entry another stamp, unless it has changed since it was read.
+  /// Updates an entry's policy stamp, unless the entry changed since it was read.
   public func stamp(_ one: ConntrackEntry, _ stamp: UInt64) {
     let (tag, mask) = (one.key.ports | one.flags, ConntrackEntry.Flag.stamp)
     _ = words.replace(tag, with: tag & ~mask | stamp & mask, at: one.slot &* 4)
@@ -196,20 +190,20 @@ public struct ConntrackTable: BitwiseCopyable, Sendable {
   private func free(_ one: ConntrackEntry) -> Bool {
     let tag = one.key.ports | one.flags
     guard words[one.slot &* 4] == tag else { return false }
-    // First, as the slot is anybody's once it is free. An entry that stays after all gets its
-    // holder back by the next sweep.
+    // Uncharge first, because a free slot can be reused at once. If the entry survives, the next
+    // sweep recharges it.
     shares.assign(one.slot, to: .nobody)
     return words.replace(tag, with: 0, at: one.slot &* 4)
   }
 
-  /// Counts a frame that a rule refused; `key` has who opened the connection as its local end.
+  /// Counts a frame denied by a rule. The local end of `key` is the connection's initiator.
   public func countDenial(by rule: UInt16, of key: ConnectionKey) {
     let start = (Self.slotCount &+ Int(rule)) &* 4
     if words[start] == 0 { (words[start &+ 1], words[start &+ 2]) = (key.addresses, key.ports) }
     words.add(1, at: start)
   }
 
-  /// The frames that a rule has refused since the last call, and the first of them.
+  /// Returns and resets a rule's denial count, with the key of the first denied frame.
   public func takeDenials(by rule: UInt16) -> (count: UInt64, sample: ConnectionKey) {
     let start = (Self.slotCount &+ Int(rule)) &* 4
     let count = words[start]

@@ -2,84 +2,79 @@
 
 public import Inet
 
-/// What a snapshot says of filters and frontends, with the connections that were admitted.
+/// A snapshot's compiled policies and service frontends, together with the connection table.
 ///
-/// Its words are written by `FilterTableBuilder` in `Routing`. A pair is two numbers of 32 bits,
-/// the first one above; a place is the index of a word.
+/// `FilterTableBuilder` in `Routing` writes the 64-bit words. Below, (a, b) is a word with two
+/// 32-bit halves, a in the high half. Offsets are word indices.
 ///
-/// - **The head**: the words of `Head`, then for each port the pair of places of its lists for
-///   ingress and egress, and its container's MAC address; 0 for none.
-/// - **A list**: the pair of its classifiers' number and the decision for what has no ends; the
-///   place of each classifier. The first with a rule that matches decides. Lists share classifiers.
-/// - **A classifier** (Lakshman and Stiliadis, SIGCOMM 1998), with places from its own start: the
-///   pair of the numbers of address ranges and port ranges; the pair of the place of its part for
-///   IPv6, and a set's length; for each range in order the pair of its beginning and the place of
-///   the set of rules that match there, or 0 if none does; each rule's decision; the sets. A
-///   decision is 0, or the number of the rule that refuses.
-/// - **Its part for IPv6**: the set of rules whose addresses of IPv4 stand for those of IPv6, too;
-///   the number of ranges of IPv6; for each in order two words of its beginning, and a set's place.
-/// - **Targets**, a hash table with linear probing: a key, and 1 or the place of a frontend, a
-///   server or a gateway.
-/// - **A frontend**: the pair of its `Choice`, below its seconds of affinity from bit 8 on and
-///   `restrictedFlag`, and its replicas' number; the pair of a stride and the sum of weights;
-///   connections so far, which alone changes; for each replica the pair of the weights before it
-///   and its address, and its MAC address above its port; for a hash or with that flag the pair of
-///   the bits of an entry and the place of its table of Maglev, or 0 if it has none; with the flag
-///   the number of ranges of addresses, and for each in order the pair of its beginning and 1 if
-///   they are clients.
-/// - **A server**: the pair of the network and the mask of the clients that it has a route to.
-/// - **A gateway**: the number of its addresses, and each of them.
-/// - **A table of Maglev**: `maglevLength` numbers of replicas, the first lowest in its word.
+/// - **Header**: the words of `HeaderOffset`. Then per port (ingress list offset, egress list
+///   offset) and the container's MAC address; 0 for none.
+/// - **List**: (classifier count, decision for packets without a flow tuple), then each
+///   classifier's offset. The first matching rule decides. Lists share classifiers.
+/// - **Classifier** (Lakshman and Stiliadis, SIGCOMM 1998), with offsets relative to its start:
+///   (address range count, port range count); (IPv6 section offset, bitset length); per sorted
+///   range (start, offset of its bitset of matching rules or 0); each rule's decision; the bitsets.
+///   A decision is 0 to allow, or the ID of the deny rule.
+/// - **IPv6 section**: the bitset of rules whose IPv4 addresses also apply to IPv6; the range
+///   count; per sorted range a two-word start address and a bitset offset.
+/// - **Targets**: a linear-probing hash table from a key to 1 (a replica) or to the offset of a
+///   frontend, server or gateway.
+/// - **Frontend**: (`Algorithm` | affinity seconds << 8 | `restrictedFlag`, replica count);
+///   (stride, total weight); a connection counter, the only mutable word; per replica (preceding
+///   weight, address) and MAC << 16 | port. If hashed or restricted: (bits per Maglev entry, Maglev
+///   table offset or 0). If restricted: the client range count, then per sorted range (start, 1 if
+///   allowed).
+/// - **Server**: (network, mask) of the clients that it has a route to.
+/// - **Gateway**: the address count, then the addresses.
+/// - **Maglev table**: `maglevLength` replica indices, packed from the least significant bit.
 public struct FilterTables: BitwiseCopyable, Sendable {
-  /// The places of the first words.
+  /// The indices of the header words.
   public enum HeaderOffset: Int, Sendable {
-    /// Another one for each change.
+    /// Changes with every update.
     case version
-    /// Ports that are described.
+    /// The number of per-port entries.
     case portCount
-    /// The place of the targets; 0 without frontends.
+    /// The offset of the target hash table, or 0 without frontends.
     case targets
-    /// Their slots, less one.
+    /// The target table's slot count minus one.
     case targetMask
-    /// The first half of the cluster's prefix; 0 without one.
+    /// The high 64 bits of the cluster's IPv6 prefix, or 0 without one.
     case prefixHigh
-    /// Its second half.
+    /// The low 64 bits of the cluster's IPv6 prefix.
     case prefixLow
-    /// The first port.
+    /// The start of the per-port entries.
     case ports
   }
 
-  /// How a frontend chooses, as `Frontend.Algorithm`.
+  /// The load-balancing algorithm. Mirrors `Frontend.Algorithm`.
   public enum Algorithm: UInt64, Sendable {
-    /// In turn.
     case roundRobin
-    /// By chance.
     case random
-    /// By the client's address and port.
+    /// Hashes the client's address and port.
     case connectionHash
-    /// By its address.
+    /// Hashes the client's address.
     case clientHash
   }
 
-  /// Entries of a table of Maglev: a prime, and the same for any number of replicas.
+  /// The Maglev table size: a prime, independent of the replica count.
   public static var maglevLength: Int { 16_381 }
-  /// Marks a frontend that is there for some clients only.
+  /// Marks a frontend that serves only certain client addresses.
   @inlinable public static var restrictedFlag: Int { 1 << 31 }
-  /// What ARP says of a frontend's address; no station has it.
+  /// The virtual MAC address used in ARP replies for frontends.
   public static var frontendMAC: MACAddress { MACAddress(bits: 0x0277_6566_7453) }
 
-  /// The DSCP by which a host's packet filter asks that answers come back through it; one for local
-  /// use (RFC 2474, section 6).
+  /// The local-use DSCP (RFC 2474, section 6) with which a host's firewall requests that replies
+  /// return through that host.
   @inlinable public static var returnCodepoint: UInt8 { 59 }
 
   @usableFromInline let words: SharedWords
-  /// What was admitted, also by earlier snapshots.
+  /// The connection table, which is shared across snapshots.
   public let connections: ConntrackTable
 
   /// Whether there is any frontend or return path.
   public var hasFrontends: Bool { words[HeaderOffset.targets.rawValue] != 0 }
 
-  /// Nil if containers have no addresses of IPv6; then that belongs to no connection.
+  /// The IPv6 prefix of containers. If nil, IPv6 is not tracked.
   public var prefix: ClusterPrefix? {
     let base = IPv6Address(
       high: words[HeaderOffset.prefixHigh.rawValue], low: words[HeaderOffset.prefixLow.rawValue])
@@ -89,19 +84,19 @@ public struct FilterTables: BitwiseCopyable, Sendable {
   /// Whether a port has rules.
   public func isFiltered(_ port: PortIndex) -> Bool { classifiers(of: port) != 0 }
 
-  /// Whether a port has rules, and is known to be another station's.
+  /// Returns whether a port has rules and belongs to a container with a different MAC address.
   public func isBystander(_ port: PortIndex, of station: MACAddress) -> Bool {
     guard isFiltered(port) else { return false }
     let own = words[HeaderOffset.ports.rawValue &+ Int(port.number) &* 2 &+ 1]
     return own != 0 && own != station.bits
   }
 
-  /// What connections of a port are stamped with when these rules admit them.
+  /// Returns the stamp that marks a port's connections as allowed by this policy version.
   public func stamp(of port: PortIndex) -> UInt64 {
     Self.stamp(of: port, version: words[HeaderOffset.version.rawValue])
   }
 
-  /// The same for a version of the rules.
+  /// Returns a port's connection stamp for a given policy version.
   @inline(__always)
   public static func stamp(of port: PortIndex, version: UInt64) -> UInt64 {
     (version &+ UInt64(port.number) &* 324_027) & ConntrackEntry.Flag.stamp
@@ -117,7 +112,7 @@ public struct FilterTables: BitwiseCopyable, Sendable {
     return (Int(word >> 32), Int(word & 0xFFFF_FFFF))
   }
 
-  /// The place of the last of some pairs whose first number is `value` or less.
+  /// Binary search for the last word whose high half is at most `value`. Returns its offset.
   private func search(_ value: Int, from start: Int, count: Int, stride: Int = 1) -> Int {
     var (place, count) = (start, count)
     while count > 1 {
@@ -130,9 +125,9 @@ public struct FilterTables: BitwiseCopyable, Sendable {
 
   // MARK: Rules
 
-  /// The place of the set for a value among a classifier's ranges; 0 if no rule matches it.
+  /// Returns the offset of the rule bitset for `value`, or 0 if no rule matches.
   ///
-  /// What lies below or above all that its rules name takes no search, as at many of a chain.
+  /// Values in the first or last range skip the search, which is common with long classifier lists.
   @inline(__always)
   private func set(for value: Int, from start: Int, count: Int) -> Int {
     let last = pair(start &+ count &- 1)
@@ -142,10 +137,10 @@ public struct FilterTables: BitwiseCopyable, Sendable {
     return pair(search(value, from: start &+ 1, count: count &- 2)).1
   }
 
-  /// The number of the rule that refuses a connection which is opened in a direction; 0 if it is
-  /// admitted.
+  /// Evaluates the policy for a connection opened in `direction`. Returns the denying rule's ID, or
+  /// 0 if allowed.
   ///
-  /// Without a key it is about a frame whose ends cannot be told.
+  /// `key` is nil for a packet without a flow tuple.
   public func refusal(
     of key: ConnectionKey?, _ direction: FlowDirection, at port: PortIndex
   ) -> UInt16 {
@@ -179,7 +174,8 @@ public struct FilterTables: BitwiseCopyable, Sendable {
     Int(classifiers(of: port) >> (direction == .ingress ? 32 : 0) & 0xFFFF_FFFF)
   }
 
-  /// The same for IPv6; `peer` is the address of the other end, which else the key has to tell.
+  /// Evaluates the policy for an IPv6 connection. If `peer` is nil, the remote address is expanded
+  /// from the key.
   @inline(never)
   public func refusal(
     ofIPv6 key: ConnectionKey, with peer: IPv6Address?, _ direction: FlowDirection,
@@ -219,7 +215,8 @@ public struct FilterTables: BitwiseCopyable, Sendable {
     return 0
   }
 
-  /// The place of the set for an address among the ranges whose number is at `start`.
+  /// Returns the offset of the rule bitset for an IPv6 address. `start` is the offset of the range
+  /// count.
   private func set(for address: IPv6Address, at start: Int) -> Int {
     var (place, count): (Int, Int) = (start &+ 1, pair(start).1)
     while count > 1 {
@@ -235,22 +232,22 @@ public struct FilterTables: BitwiseCopyable, Sendable {
 
   // MARK: Frontends
 
-  /// The key of a target; with port and protocol 0, of an address that ARP is answered for.
+  /// Returns the target table key. Port and protocol 0 denote an address for which ARP is answered.
   public static func key(of target: SocketAddress, transport: UInt8) -> UInt64 {
     UInt64(target.address.bits) << 32 | UInt64(target.port) << 16 | UInt64(transport) << 8 | 1
   }
 
-  /// Where the search for such a key begins, before the mask.
+  /// Returns a key's unmasked initial slot in the target table.
   public static func home(of key: UInt64) -> Int {
     Int(ConnectionKey(addresses: key, ports: 0).hash(seed: 0) >> 32)
   }
 
-  /// The place of the frontend at an address; 1 for a replica, and 0 for anybody else.
+  /// Returns the offset of the frontend at an address, 1 for a replica, or 0 otherwise.
   public func target(_ address: SocketAddress, transport: UInt8) -> Int {
     place(of: Self.key(of: address, transport: transport))
   }
 
-  /// The same for a client, to which a frontend that is for others only is nobody.
+  /// Looks up a connection's destination, ignoring frontends that exclude its client.
   public func target(of key: ConnectionKey) -> Int {
     let place = target(key.remote, transport: key.transport)
     guard place > 1, pair(place).0 & Self.restrictedFlag != 0 else { return place }
@@ -278,7 +275,7 @@ public struct FilterTables: BitwiseCopyable, Sendable {
     return (SocketAddress(IPv4Address(bits: address), port: port), MACAddress(bits: last >> 16))
   }
 
-  /// Who gets a new connection to a frontend; nil if nobody does.
+  /// Selects the replica for a new connection. Returns nil if none is available.
   public func replica(
     of frontend: Int, for key: ConnectionKey
   ) -> (address: SocketAddress, mac: MACAddress)? {
@@ -303,13 +300,14 @@ public struct FilterTables: BitwiseCopyable, Sendable {
     return replica(at: first &+ Int(entry) &* 2)
   }
 
-  /// How long after its last new connection a client keeps its replica; 0 without affinity.
+  /// Returns the affinity timeout, measured from a client's last new connection. 0 means no
+  /// affinity.
   public func affinitySeconds(of frontend: Int) -> Int {
     (pair(frontend).0 & ~Self.restrictedFlag) >> 8
   }
 
-  /// The MAC address of one of a frontend's replicas; nil if it is none, or has no weight although
-  /// the connection `isNew`.
+  /// Returns a replica's MAC address. Nil if it is not a replica of the frontend, or if `isNew` and
+  /// its weight is 0.
   public func station(
     of address: SocketAddress, behind frontend: Int, isNew: Bool = false
   ) -> MACAddress? {
@@ -324,7 +322,7 @@ public struct FilterTables: BitwiseCopyable, Sendable {
     return nil
   }
 
-  /// Whether a station's connection leads where a new one might.
+  /// Returns whether a connection's translation is still valid under the current frontends.
   public func isCurrent(_ connection: ConntrackEntry) -> Bool {
     let (asked, reached) = (connection.key.remote, connection.translation.remote)
     let frontend = target(of: connection.key)
@@ -335,23 +333,23 @@ public struct FilterTables: BitwiseCopyable, Sendable {
 
   // MARK: Return paths
 
-  /// The key of a container's address at which connections get return paths.
+  /// The target key for a container address whose inbound connections get return paths.
   public static func key(ofServer address: IPv4Address) -> UInt64 {
     key(of: SocketAddress(address, port: 0), transport: 255)
   }
 
-  /// The key of a host that passes connections on.
+  /// The target key for a host that forwards external connections.
   public static func key(ofGateway mac: MACAddress) -> UInt64 { mac.bits << 16 | 2 }
 
-  /// Whom a server is to see as the client of a connection that came through a gateway: the client
-  /// if it has a route there, and else the gateway; nil if it gets no return path.
+  /// Returns the source address that a server sees for a connection through a gateway: the client's
+  /// if the server has a route to it, otherwise the gateway's. Nil if no return path applies.
   public func visibleClient(of key: ConnectionKey, through gateway: MACAddress) -> IPv4Address? {
     let server = place(of: Self.key(ofServer: key.local.address))
     guard server != 0 else { return nil }
     let (network, mask) = pair(server)
     if Int(key.remote.address.bits) & mask == network { return key.remote.address }
     let list = place(of: Self.key(ofGateway: gateway))
-    // Only these two can be given another port.
+    // Source NAT needs ports, so only TCP and UDP qualify.
     guard list != 0, key.protocolNumber == 6 || key.protocolNumber == 17 else { return nil }
     for index in 0..<pair(list).1 {
       let address = pair(list &+ 1 &+ index).1

@@ -4,14 +4,13 @@ public import CIntrinsics
 internal import Glibc
 public import Tables
 
-/// Words that workers, the control plane and the kernel read and write at the same time.
+/// An array of atomic words shared by workers, the control plane and BPF programs.
 ///
-/// Proof of safety: each index is checked against `count`, and each access is atomic. A value is
-/// used only while its `WordMemory` lives: by that one's owner, or as a part of a snapshot, whose
-/// memory keeps it until no worker reads that snapshot. All bits zero are no words.
+/// Proof of safety: every index is checked against `count` and every access is atomic. A value is
+/// used only while its `WordMemory` lives: either by that object's owner, or through a snapshot,
+/// whose memory retains it until no worker reads the snapshot. An all-zero value is an empty array.
 public struct SharedWords: BitwiseCopyable, Sendable {
   @usableFromInline let address: UInt
-  /// How many there are.
   public let count: Int
 
   @inlinable
@@ -21,48 +20,45 @@ public struct SharedWords: BitwiseCopyable, Sendable {
     return unsafe UnsafeMutablePointer(bitPattern: address &+ UInt(bitPattern: index) &* 8)
   }
 
-  /// A word; who reads what another wrote sees all that the other wrote before.
+  /// An acquire load or a release store.
   @inlinable
   public subscript(index: Int) -> UInt64 {
     @inline(__always) get { unsafe cintrinsics_load_acquire_64(pointer(index)) }
     nonmutating set { unsafe cintrinsics_store_release_64(pointer(index), newValue) }
   }
 
-  /// Sets a word if it is `old`; returns whether it was.
-  ///
-  /// It orders memory as the subscript does.
+  /// Compare-and-swap with the subscript's memory ordering. Returns whether it succeeded.
   public func replace(_ old: UInt64, with new: UInt64, at index: Int) -> Bool {
     unsafe cintrinsics_compare_exchange_64(pointer(index), old, new) == old
   }
 
-  /// Adds to a word, modulo 2⁶⁴; returns what it was.
+  /// A relaxed, wrapping fetch-and-add. Returns the old value.
   @discardableResult
   public func add(_ amount: UInt64, at index: Int) -> UInt64 {
     unsafe cintrinsics_fetch_add_relaxed_64(pointer(index), amount)
   }
 
-  /// Asks for a word that is read soon.
   @inlinable
   @inline(__always)
   public func prefetch(_ index: Int) { unsafe cintrinsics_prefetch(pointer(index)) }
 }
 
-/// Keeps `SharedWords` mapped.
+/// Owns the mapping behind `SharedWords`.
 public final class WordMemory: Sendable {
-  /// Where words are kept.
   public enum Backing: Sendable, Equatable {
-    /// In this process alone; they begin as zero.
+    /// Private, zero-initialised memory.
     case process
-    /// In a map of BPF, by its descriptor.
+    /// The BPF map with this descriptor.
     case kernel(CInt)
-    /// In a file, which is made if it is not there.
+    /// A file, created if necessary.
     case file(String)
   }
 
-  /// Valid as long as this lives.
+  /// Valid for the lifetime of this object.
   public let words: SharedWords
 
-  /// Maps `count` words, which fill whole pages if `privateCount` more of this process follow.
+  /// Maps `count` words followed by `privateCount` process-private words. If there are any, `count`
+  /// must fill whole pages.
   public init(count: Int, in place: Backing = .process, privateCount: Int = 0) throws(MemoryError) {
     let descriptor: CInt =
       switch place {
@@ -84,7 +80,7 @@ public final class WordMemory: Sendable {
     words = SharedWords(address: UInt(bitPattern: start), count: count + privateCount)
   }
 
-  /// With all its room taken, so that no write to the mapping meets a full disk.
+  /// Preallocates the file so that writes to the mapping cannot fault on a full disk.
   private static func openFile(_ path: String, length: Int) throws(MemoryError) -> CInt {
     let descriptor = unsafe open(path, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o600)
     let number = descriptor < 0 ? errno : posix_fallocate(descriptor, 0, length)
