@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Reads the values of one stream.
+/// Decodes the values of one gob stream.
 ///
-/// The stream says itself what its types are; definitions may come in any order before the value
-/// that needs them, and their numbers mean nothing beyond the stream. After an error the rest of
-/// the stream is of no use.
+/// Type definitions may arrive in any order before their first use, and type IDs are local to the
+/// stream. Decoding cannot continue after an error.
 public struct GobDecoder: Sendable {
   private var input: GobInput
   private let limits: GobLimits
@@ -13,19 +12,17 @@ public struct GobDecoder: Sendable {
   private var valueCount = 0
   private var depth = 0
 
-  /// Where the latest value's message begins.
+  /// The offset of the message that held the last value.
   public private(set) var valueOffset = 0
 
-  /// The first byte that was not read yet.
   public var offset: Int { input.position }
 
-  /// Starts at the beginning of a stream.
   public init(_ stream: [UInt8], limits: GobLimits = GobLimits()) {
     input = GobInput(stream)
     self.limits = limits
   }
 
-  /// The next value at top level, or nil at the stream's end.
+  /// Decodes the next top-level value. Returns nil at the end of the stream.
   public mutating func next() throws(GobError) -> GobValue? {
     guard let type = try enterValue() else { return nil }
     let value = try topLevelValue(type)
@@ -33,7 +30,7 @@ public struct GobDecoder: Sendable {
     return value
   }
 
-  /// Passes over the next value at top level without looking into it; false at the stream's end.
+  /// Skips the next top-level value. Returns false at the end of the stream.
   public mutating func skip() throws(GobError) -> Bool {
     guard try enterValue() != nil else { return false }
     input.skip()
@@ -41,7 +38,7 @@ public struct GobDecoder: Sendable {
     return true
   }
 
-  /// Enters the next message with a value and gives the value's type; nil at the stream's end.
+  /// Consumes type definitions up to the next value and returns its type ID, or nil at the end.
   private mutating func enterValue() throws(GobError) -> Int64? {
     let definitionsBefore = definitionCount
     while input.remaining > 0 {
@@ -70,7 +67,7 @@ public struct GobDecoder: Sendable {
     input.enter(Int(length))
   }
 
-  /// What is not a structure has a zero before it.
+  /// Decodes a top-level value, which has a leading zero byte unless it is a struct.
   private mutating func topLevelValue(_ type: Int64) throws(GobError) -> GobValue {
     if case .structure? = definitions[type] { return try value(type) }
     guard try input.byte() == 0 else { throw input.malformed("no zero before a single value") }
@@ -136,7 +133,7 @@ public struct GobDecoder: Sendable {
     String(decoding: try input.bytes(lengthMax: limits.textLength), as: UTF8.self)
   }
 
-  /// Each field has before it by how much its index is above the one before; 0 ends them.
+  /// Decodes a struct. Each field is preceded by its index delta; a delta of 0 ends the struct.
   private mutating func structure(
     _ definitions: [GobDefinition.Field]
   ) throws(GobError) -> GobStructure {
@@ -154,7 +151,7 @@ public struct GobDecoder: Sendable {
     }
   }
 
-  // The space for what follows is not reserved: counts within counts would multiply.
+  // Do not reserve capacity: nested untrusted counts would multiply.
   private mutating func sequence(_ element: Int64) throws(GobError) -> [GobValue] {
     var values: [GobValue] = []
     for _ in 0..<(try input.count()) { values.append(try value(element)) }
@@ -170,7 +167,7 @@ public struct GobDecoder: Sendable {
     return entries
   }
 
-  /// The type's name, its number after definitions that come with it, a length and the value.
+  /// Decodes a Go interface value: type name, inline definitions, type ID, length and value.
   private mutating func interface() throws(GobError) -> GobValue {
     let name = try text()
     guard !name.isEmpty else { return .interface(typeName: "", nil) }
@@ -186,8 +183,8 @@ public struct GobDecoder: Sendable {
     return .interface(typeName: name, value)
   }
 
-  /// Goes on with a value that a definition interrupted: what had a length ends there, be it the
-  /// message or a part of it, and the rest has a length of its own.
+  /// Resumes a value after an inline type definition, which ends the current length-prefixed
+  /// section and starts a new one.
   private mutating func continueAfterDefinition() throws(GobError) {
     let isMessage = input.isMessage
     try input.leave()

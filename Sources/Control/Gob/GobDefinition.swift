@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What a stream says about one of its types; other types are named by their numbers.
+/// A type definition received in a gob stream. It refers to other types by ID.
 enum GobDefinition: Sendable {
   struct Field: Sendable {
     let name: String
@@ -10,13 +10,13 @@ enum GobDefinition: Sendable {
   case structure([Field])
   case sequence(element: Int64)
   case map(key: Int64, element: Int64)
-  /// A type that encodes itself as bytes.
+  /// A type with custom marshalling, transmitted as bytes.
   case opaque
 
-  /// Numbers from here on are the stream's to define.
+  /// The lowest type ID that a stream may define.
   static let firstNumber: Int64 = 64
 
-  /// The types that definitions are made of.
+  /// The predefined types that encode type definitions.
   static let builtIn: [Int64: GobDefinition] = [
     16: .structure([
       Field(name: "ArrayT", type: 17), Field(name: "SliceT", type: 19),
@@ -40,10 +40,10 @@ enum GobDefinition: Sendable {
     24: .structure([Field(name: "CommonType", type: 18)]),
   ]
 
-  /// The number of the type that describes types.
+  /// The type ID of Go's `wireType`, the type of all definitions.
   static let describing: Int64 = 16
 
-  /// Understands a value of the type that describes types.
+  /// Converts a decoded Go `wireType` value.
   init(_ value: GobStructure) throws(GobError) {
     guard value.fields.count == 1, let field = value.fields.first else {
       throw GobError(.malformed("a definition of no type or of several"), offset: value.offset)

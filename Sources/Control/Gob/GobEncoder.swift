@@ -1,24 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Writes values to one stream, each after the definitions that the stream lacks.
+/// Encodes values into one gob stream, emitting type definitions on first use.
 ///
-/// Types are numbered and defined in Go's order, so that equal values give the bytes that a Go
-/// program with the same types would write: a struct gets its number before its fields, a slice or
-/// a map after its parts, and a definition comes before those of the parts.
+/// Types are numbered and defined in Go's order, so the output is byte-identical: a struct gets its
+/// ID before its fields, a slice or map after its elements, and a definition precedes those of its
+/// components.
 public struct GobEncoder: Sendable {
-  /// The stream so far.
   public private(set) var bytes: [UInt8] = []
   private var numbers: [GobType: Int64] = [:]
   private var defined: Set<GobType> = []
   private var nextNumber: Int64
 
-  /// Starts a stream whose types are numbered from `firstNumber`, which is at least 64.
+  /// Starts a stream whose type IDs begin at `firstNumber`, which must be at least 64.
   public init(firstNumber: Int64 = 65) {
     precondition(firstNumber >= GobDefinition.firstNumber, "a number that is free to use")
     nextNumber = firstNumber
   }
 
-  /// Writes a value, which must be of the type; fields that a structure lacks are zero, or nil.
+  /// Appends a value, which must match `type`. Missing struct fields are zero or nil.
   public mutating func encode(_ value: GobValue, as type: GobType) {
     assignNumber(type)
     define(type)
@@ -52,7 +51,7 @@ public struct GobEncoder: Sendable {
     guard type.builtInNumber == nil, defined.insert(type).inserted else { return }
     var message: [UInt8] = []
     message.appendGob(-number(of: type))
-    // The fields of Go's description of types: which kind it is, then what all kinds have.
+    // Go's `wireType`: the field that selects the kind, then `CommonType`.
     switch type {
     case .sequence(let name, let element):
       message += [2, 1] + commonPart(name, type)
@@ -143,7 +142,7 @@ public struct GobEncoder: Sendable {
 }
 
 extension GobValue {
-  /// Whether a field with this value is not sent; an empty map is.
+  /// Whether gob omits a struct field with this value. Empty maps are not omitted.
   fileprivate var isLeftOut: Bool {
     switch self {
     case .bool(let value): !value

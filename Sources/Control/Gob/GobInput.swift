@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Takes numbers and bytes off a stream, up to the end of the message that is being read.
+/// Reads gob primitives, bounded by the current message.
 struct GobInput: Sendable {
   private let stream: [UInt8]
-  /// The next byte to read.
   private(set) var position = 0
-  /// Where the message ends; between messages, where the stream ends.
+  /// The end offset of the current section, or of the stream between messages.
   private var end: Int
-  /// The ends that hold again when what `enter` began is over.
+  /// The end offsets of the enclosing sections.
   private var outerEnds: [Int] = []
 
   init(_ stream: [UInt8]) {
@@ -17,13 +16,11 @@ struct GobInput: Sendable {
 
   var remaining: Int { end - position }
 
-  /// Whether what is being read is a message, and no part of one with a length of its own.
+  /// Whether the current section is a top-level message.
   var isMessage: Bool { outerEnds.count == 1 }
 
-  /// An error at the next byte.
   func malformed(_ what: String) -> GobError { GobError(.malformed(what), offset: position) }
 
-  /// An error at the next byte.
   func tooLarge(_ what: String) -> GobError { GobError(.tooLarge(what), offset: position) }
 
   private var overrun: GobError {
@@ -37,7 +34,7 @@ struct GobInput: Sendable {
     return stream[position]
   }
 
-  /// A number up to 127 is its byte; otherwise a byte tells how many follow, from 255 for one.
+  /// Reads a gob uint: one byte up to 127, else the negated byte count and big-endian bytes.
   mutating func uint() throws(GobError) -> UInt64 {
     let first = try byte()
     guard first > 127 else { return UInt64(first) }
@@ -49,26 +46,26 @@ struct GobInput: Sendable {
     return number
   }
 
-  /// The lowest bit says whether all others are inverted.
+  /// Reads a gob int, in which bit 0 means that the other bits are complemented.
   mutating func int() throws(GobError) -> Int64 {
     let bits = try uint()
     let half = Int64(bits >> 1)
     return bits & 1 == 0 ? half : ~half
   }
 
-  /// The most significant bytes, which vary most, come last.
+  /// Reads a gob float, which is a byte-reversed IEEE 754 value sent as a uint.
   mutating func float() throws(GobError) -> Double {
     Double(bitPattern: try uint().byteSwapped)
   }
 
-  /// How many things follow, each of at least `size` bytes.
+  /// Reads an element count and checks that as many elements of `size` bytes fit in the input.
   mutating func count(size: Int = 1) throws(GobError) -> Int {
     let count = try uint()
     guard count <= UInt64(remaining / size) else { throw overrun }
     return Int(count)
   }
 
-  /// That many bytes after their count.
+  /// Reads a length-prefixed byte string.
   mutating func bytes(lengthMax: Int) throws(GobError) -> ArraySlice<UInt8> {
     let count = try count()
     guard count <= lengthMax else { throw tooLarge("text of \(count) bytes") }
@@ -76,16 +73,16 @@ struct GobInput: Sendable {
     return stream[position..<position + count]
   }
 
-  /// Confines what follows to a number of bytes, which are there.
+  /// Starts a section of `length` bytes, which the caller has checked are available.
   mutating func enter(_ length: Int) {
     outerEnds.append(end)
     end = position + length
   }
 
-  /// Passes over what is left of what `enter` began.
+  /// Skips the rest of the current section.
   mutating func skip() { position = end }
 
-  /// Ends what `enter` began; all of it must have been read.
+  /// Ends the current section. Throws if it has unread bytes.
   mutating func leave() throws(GobError) {
     guard position == end else { throw malformed("\(remaining) bytes after a value") }
     end = outerEnds.popLast() ?? stream.count

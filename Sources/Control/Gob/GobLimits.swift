@@ -1,22 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What a stream may ask of its reader.
+/// Resource limits for decoding an untrusted gob stream.
 ///
-/// Counts are checked against the bytes that are there before anything is done with them, and each
-/// value takes at least a byte. The worst streams, of tiny values in lists of their own within
-/// lists, need some 60 bytes of memory for each of theirs: whoever expects few values says so.
+/// Counts are checked against the remaining input, and each value takes at least one byte. The
+/// worst case still needs about 60 bytes of memory per input byte, so lower `valueCount` where
+/// possible.
 public struct GobLimits: Sendable, Equatable {
-  /// Bytes of one message.
+  /// The maximum message size in bytes.
   public var messageLength = 10 * 1024 * 1024
-  /// Bytes of one string or byte sequence.
+  /// The maximum size of a string or byte slice, in bytes.
   public var textLength = 10 * 1024 * 1024
-  /// Values within values; a top-level value that holds no others has depth 1.
+  /// The maximum nesting depth.
   public var depth = 32
-  /// Values of all kinds in the whole stream, those of definitions included.
+  /// The maximum number of values per stream, including those in type definitions.
   public var valueCount = 2 * 1024 * 1024
-  /// Definitions in the whole stream.
+  /// The maximum number of type definitions per stream.
   public var definitionCount = 256
 
-  /// What a mesh needs, generously.
   public init() {}
 }

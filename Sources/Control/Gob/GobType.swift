@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What an encoder tells about the values it writes.
-///
-/// Readers look at the kind and at the names of fields, never at the names of types.
+/// The Go type of a value to encode. Decoders match on kinds and field names, never on type names.
 public indirect enum GobType: Sendable, Hashable {
   case bool
   case int
@@ -11,14 +9,12 @@ public indirect enum GobType: Sendable, Hashable {
   case complex
   case bytes
   case string
-  /// A struct.
   case structure(name: String, fields: [GobField])
-  /// A slice; without a name, as Go's own slices mostly are, the name is empty.
+  /// A Go slice; `name` is empty for an unnamed type.
   case sequence(name: String = "", element: GobType)
-  /// A map; the name may be empty.
   case map(name: String = "", key: GobType, element: GobType)
 
-  /// The number that every stream knows the type by; nil if the stream has to define it.
+  /// The predefined gob type ID, or nil for a type that the stream must define.
   var builtInNumber: Int64? {
     switch self {
     case .bool: 1
@@ -32,7 +28,7 @@ public indirect enum GobType: Sendable, Hashable {
     }
   }
 
-  /// The types that this one is made of.
+  /// The field, key and element types.
   var parts: [GobType] {
     switch self {
     case .structure(_, let fields): fields.map(\.type)
@@ -47,14 +43,10 @@ public indirect enum GobType: Sendable, Hashable {
   }
 }
 
-/// A field of a struct that is written.
 public struct GobField: Sendable, Hashable {
-  /// Its name, by which readers find it.
   public var name: String
-  /// What it holds.
   public var type: GobType
 
-  /// Names a type.
   public init(_ name: String, _ type: GobType) {
     self.name = name
     self.type = type

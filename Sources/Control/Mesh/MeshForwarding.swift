@@ -3,35 +3,34 @@
 public import Inet
 public import Sealing
 
-/// What the data plane has to know of the mesh.
+/// The mesh's links and routes, as needed by the data plane.
 ///
-/// Routes are those over connections that both ends call established. Every neighbour that a route
-/// names is in `neighbours` and established.
+/// Routes use only connections that both ends report as established. Every next hop is an
+/// established element of `neighbours`.
 public struct MeshForwarding: Sendable, Equatable {
-  /// A peer we are connected with, from the moment on that overlays may be tried.
+  /// A directly connected peer, listed as soon as the handshake completes.
   public struct Neighbour: Sendable, Equatable {
-    /// How one overlay reaches it.
+    /// The state of one overlay (VXLAN or sleeve) to a neighbour.
     public struct Link: Sendable, Equatable {
-      /// Where its datagrams go; nil: that is not known yet.
+      /// The remote UDP address, or nil until it is learned.
       public var remote: UnderlaySocketAddress?
-      /// Our UDP port that its datagrams come to.
+      /// The local UDP port.
       public var localPort: UInt16
-      /// Whether it may carry frames.
+      /// Whether heartbeats have confirmed the link in both directions.
       public var isWorking: Bool
-      /// Longest inner frame, in bytes with its Ethernet header, that goes in one piece which the
-      /// underlay may not fragment.
+      /// The largest inner frame that needs no fragmentation, in bytes including the Ethernet
+      /// header.
       public var frameLengthMax: Int
-      /// The same of heartbeats and tests, whatever the other end's containers may send: if it is
-      /// less, the other end would hear nothing of us.
+      /// The size limit for heartbeats and probes. It ignores the peer's MTU, which if lower would
+      /// block our heartbeats.
       public var probeLengthMax: Int
-      /// Longest UDP payload of sleeve that goes in one piece; 0 of VXLAN.
+      /// The largest unfragmented UDP payload for sleeve; 0 for VXLAN.
       public var datagramLengthMax: Int
-      /// Whether longer datagrams arrive in fragments; proven by a test.
+      /// Whether a probe has shown that IP fragments reach the peer.
       public var mayFragment: Bool
-      /// Its keys; nil if nothing is sealed.
+      /// The link's keys, or nil if it is unencrypted.
       public var security: LinkKeySet?
 
-      /// Describes a link.
       public init(
         remote: UnderlaySocketAddress?, localPort: UInt16, isWorking: Bool, frameLengthMax: Int,
         datagramLengthMax: Int, mayFragment: Bool, probeLengthMax: Int? = nil,
@@ -48,34 +47,31 @@ public struct MeshForwarding: Sendable, Equatable {
       }
     }
 
-    /// Who it is.
     public var name: PeerName
-    /// The connection's number, the same at both ends; a new connection has a new one.
+    /// Identifies the connection; identical at both ends and new after a reconnect.
     public var connectionUID: UInt64
-    /// Our end of the TCP session, whose address datagrams are sent from.
+    /// The local address of the TCP session, also used as the source of datagrams.
     public var local: UnderlaySocketAddress
-    /// Whether frames have to be sealed, by whichever overlay.
+    /// Whether frames must be encrypted on every overlay.
     public var isEncrypted: Bool
-    /// VXLAN; nil: not common to both ends, or given up.
+    /// The VXLAN link; nil if not negotiated or disabled.
     public var fastdp: Link?
-    /// Sleeve; nil: not common to both ends, or given up.
+    /// The sleeve link; nil if not negotiated or disabled.
     public var sleeve: Link?
-    /// What carries frames now; nil: the connection is not established.
+    /// The active overlay; nil until the connection is established.
     public var chosen: OverlayKind?
-    /// Whether it is a host of Weft whose ports take no GSO packets.
+    /// Whether this is a Weft peer whose ports do not accept GSO packets.
     public var isFrameByFrame: Bool
-    /// Whether it is a host of Weft that loses marks of congestion with the outer header; Weave's
-    /// routers have the kernel's VXLAN, which does not.
+    /// Whether this is a Weft peer that discards outer ECN marks. Weave Net's kernel VXLAN keeps
+    /// them.
     public var losesMarks: Bool
-    /// Whether it takes sealed records of sleeve with an unfinished checksum.
+    /// Whether the peer accepts encrypted sleeve records with a partial checksum.
     public var finishesChecksums: Bool
-    /// Whether both ends carry frames without their daemons, and keep their paths for that.
+    /// Whether both ends keep forwarding on this path while a daemon is down.
     public var outlivesDaemon: Bool = false
 
-    /// Whether frames can be sent to it.
     public var isEstablished: Bool { chosen != nil }
 
-    /// Describes a neighbour.
     public init(
       name: PeerName, connectionUID: UInt64, local: UnderlaySocketAddress, isEncrypted: Bool,
       fastdp: Link?, sleeve: Link?, chosen: OverlayKind?, isFrameByFrame: Bool = false,
@@ -94,18 +90,16 @@ public struct MeshForwarding: Sendable, Equatable {
     }
   }
 
-  /// A peer frames can be sent to.
+  /// The routes for one remote peer.
   public struct Peer: Sendable, Equatable {
-    /// Who it is.
     public var name: PeerName
-    /// Its short number, if it owns one; without one it is reached by sleeve alone.
+    /// The peer's VXLAN short ID. Without one, only sleeve can reach it.
     public var shortID: ShortID?
-    /// The neighbour that frames for it go to; nil if there is no way.
+    /// Nil if the peer is unreachable.
     public var nextHop: PeerName?
-    /// The neighbours that a flood from this peer is passed on to.
+    /// The neighbours to which this peer's flooded frames are relayed.
     public var broadcast: [PeerName]
 
-    /// Describes a peer.
     public init(name: PeerName, shortID: ShortID?, nextHop: PeerName?, broadcast: [PeerName]) {
       self.name = name
       self.shortID = shortID
@@ -114,16 +108,15 @@ public struct MeshForwarding: Sendable, Equatable {
     }
   }
 
-  /// Our own short number, if we own it; without one nothing goes or comes by VXLAN.
+  /// This host's short ID; nil during a collision, which disables VXLAN.
   public var shortID: ShortID?
-  /// Everybody we are connected with, by name.
+  /// The directly connected peers, sorted by name.
   public var neighbours: [Neighbour]
-  /// Every other peer, by name.
+  /// All other peers, sorted by name.
   public var peers: [Peer]
-  /// The neighbours that our own floods go to, by name.
+  /// The neighbours that receive locally originated floods, sorted by name.
   public var broadcast: [PeerName]
 
-  /// Puts a picture together.
   public init(
     shortID: ShortID?, neighbours: [Neighbour], peers: [Peer], broadcast: [PeerName]
   ) {
@@ -134,18 +127,16 @@ public struct MeshForwarding: Sendable, Equatable {
   }
 }
 
-/// The keys of one overlay of one connection, as of now.
+/// The current frame keys of one link.
 public struct LinkKeySet: Sendable, Equatable {
-  /// How packets are sealed, in both directions.
   public var suite: CipherSuite
-  /// For what we send; nil as long as the other end has not chosen one.
+  /// The transmit key; nil until the peer has offered one.
   public var sealing: FrameKey?
-  /// For what the other end sends, the newest first: two at most.
+  /// Up to two receive keys, newest first.
   public var openings: [FrameKey]
-  /// When the one for what we send was made.
+  /// When the transmit key was installed.
   public var renewedAt: MeshInstant
 
-  /// Describes keys.
   public init(
     suite: CipherSuite, sealing: FrameKey?, openings: [FrameKey], renewedAt: MeshInstant
   ) {

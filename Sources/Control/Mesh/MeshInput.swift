@@ -2,85 +2,70 @@
 
 public import Inet
 
-/// A TCP connection as machine and transport name it; numbers are never used twice.
+/// Identifies a TCP connection to both the state machine and the transport. Never reused.
 public struct SessionIdentifier: Hashable, Sendable, BitwiseCopyable {
-  /// The number.
-  ///
-  /// The machine counts those that it dials from 1, the transport marks those that it accepts with
-  /// bit 63.
+  /// Outbound sessions count from 1; inbound sessions have bit 63 set.
   public let number: UInt64
 
-  /// Wraps a number.
   public init(_ number: UInt64) { self.number = number }
 }
 
-/// What happens to the mesh from outside.
+/// An event or command for `MeshStateMachine`.
 public enum MeshInput: Sendable {
-  /// Somebody dialled us.
+  /// An inbound TCP connection was accepted.
   case accepted(SessionIdentifier, remote: UnderlaySocketAddress, local: UnderlaySocketAddress)
-  /// What we dialled answered.
+  /// An outbound TCP connection was established.
   case dialed(SessionIdentifier, remote: UnderlaySocketAddress, local: UnderlaySocketAddress)
-  /// What we dialled did not answer; the text says why.
   case dialFailed(SessionIdentifier, reason: String)
-  /// Bytes arrived, in order.
   case received(SessionIdentifier, [UInt8])
-  /// The other end, or the transport, closed the connection; the text says why.
+  /// The peer or the transport closed the connection.
   case closed(SessionIdentifier, reason: String)
-  /// A special frame came from a neighbour.
+  /// A heartbeat or MTU probe arrived from a neighbour.
   case special(OverlayControlFrame)
-  /// A router says that a datagram which may not be fragmented was longer than the path to its
-  /// outer `destination` carries, `pathMTU` bytes with all headers.
+  /// An ICMP "packet too big" error reported the path MTU to `destination`.
   case datagramTooLong(destination: UnderlaySocketAddress, pathMTU: Int)
-  /// The underlay carries IP packets of so many bytes from now on.
   case underlayMTU(Int)
-  /// This host has addresses of that family alone from now on; nil: of both, or it is not known.
+  /// The host's only address family changed; nil means dual-stack or unknown.
   case onlyFamily(AddressFamily?)
-  /// Our containers may send IP packets of so many bytes from now on.
+  /// The MTU of container interfaces changed.
   case overlayMTU(Int)
-  /// The key that opens what comes from a neighbour by an overlay is nearly used up.
+  /// A link's receive key is close to its usage limit.
   case keyUsed(PeerName, OverlayKind)
-  /// What `MeshEffect.keysAwaited` asked for last is so, but for keys of these neighbours that the
-  /// data plane has no room for.
+  /// Answers `MeshEffect.keysAwaited`: the data plane has installed all keys except those of the
+  /// listed neighbours, which did not fit.
   case keysRead(except: Set<PeerName>)
-  /// These are our passwords from now on.
+  /// The configured passwords changed.
   case passwords(PasswordRing)
-  /// So much waits to be sent on a connection that more should wait here, or not any more.
+  /// Backpressure on a session's send queue started or ended.
   case congested(SessionIdentifier, Bool)
-  /// The owner of a channel says something.
+  /// Sends a payload on behalf of a channel's owner.
   case sendGossip(GossipChannel, [UInt8], to: GossipRecipients)
-  /// The owner of a channel says that no peer can mean such a message, and why: the connection that
-  /// it came over ends.
+  /// Rejects a malformed gossip message and closes the connection that delivered it.
   case refuse(GossipMessage, problem: String)
   /// The owner of a channel answers `MeshEffect.digestWanted`.
   case digest(GossipChannel, GossipDigest)
   /// `nextDeadline` is reached.
   case deadline
-  /// Be connected to these peers from now on, as well as to those before or, with `isReplacing`,
-  /// instead of them.
+  /// Adds peers to connect to, or replaces the list if `isReplacing`.
   case connect([MeshTarget], isReplacing: Bool)
-  /// A target's name means something else from now on: what is new is dialled at once, what stays
-  /// is left alone.
+  /// A target's hostname resolves differently. New addresses are dialled immediately.
   case redirect(MeshTarget)
-  /// A peer has shown that it runs again: where it answered last is dialled at once.
-  ///
-  /// With an address, that is dialled like one that another peer has told of.
+  /// A peer is running again; redial it immediately. A given address is treated as discovered.
   case peerIsBack(PeerName, at: UnderlaySocketAddress? = nil)
-  /// Somebody watches: neighbours are asked for `MeshReport.silentLinks`.
+  /// Asks neighbours for their links with late heartbeats (`MeshReport.silentLinks`).
   case silentLinksWanted
-  /// Dial these peers no more; what is connected stays so.
+  /// Stops dialling these targets, without closing existing connections.
   case forget([MeshTarget])
 }
 
-/// A peer as the user names it.
+/// A peer address configured by the user.
 public struct MeshTarget: Hashable, Sendable {
-  /// As typed, `host` or `host:port`.
+  /// `host` or `host:port`, as entered.
   public var text: String
-  /// What `text` means now; empty if it does not resolve.
+  /// The resolved addresses; empty if resolution failed.
   public var addresses: [UnderlaySocketAddress]
-  /// Whether `text` names a port.
   public var hasPort: Bool
 
-  /// Describes a target.
   public init(text: String, addresses: [UnderlaySocketAddress], hasPort: Bool) {
     self.text = text
     self.addresses = addresses
@@ -88,49 +73,41 @@ public struct MeshTarget: Hashable, Sendable {
   }
 }
 
-/// What the mesh wants done, in order.
+/// An action that the caller of `MeshStateMachine` must perform, in order.
 public enum MeshEffect: Sendable, Equatable {
-  /// Connect to `remote`; the answer is `dialed` or `dialFailed`.
+  /// Open a TCP connection and report `dialed` or `dialFailed`.
   case dial(SessionIdentifier, UnderlaySocketAddress)
-  /// Send bytes, in order.
   case send(SessionIdentifier, [UInt8])
-  /// Close at once, without sending what waits; no `closed` follows.
+  /// Close immediately, discarding unsent data. No `closed` input follows.
   case close(SessionIdentifier)
-  /// Send a special frame to a neighbour; what it needs to know of the way is in `forwarding`.
+  /// Send a heartbeat or MTU probe over a link in `forwarding`.
   case probe(OverlayProbe)
-  /// The picture of who reaches whom, or how, has changed: `forwarding` is to be read again.
+  /// Routes or links changed; read `forwarding` again.
   case forwardingChanged
-  /// Neighbours are to be told of keys that `forwarding` has: they are as soon as `keysRead` says
-  /// that no part of the data plane still works without these keys.
+  /// Report `keysRead` once the whole data plane has the keys in `forwarding`. Key exchange
+  /// messages are held until then.
   case keysAwaited
-  /// These peers are there, though perhaps only by name.
+  /// These peers were added to the topology, possibly as placeholders.
   case peersFound([PeerName])
-  /// These peers are gone: whatever is kept about them is to be forgotten.
+  /// These peers were removed from the topology; drop their state.
   case peersForgotten([PeerName])
-  /// A message came on a channel, for its owner.
+  /// Deliver a gossip message to its channel's owner.
   case heard(GossipMessage)
-  /// The owner of a channel is to tell all that it knows and the audience lacks, by
-  /// `MeshInput.sendGossip`.
+  /// The channel's owner must send the state that the recipients lack, by `MeshInput.sendGossip`.
   case stateWanted(GossipChannel, by: GossipRecipients)
-  /// The owner of a channel is to answer by `MeshInput.digest`, in any case.
+  /// The channel's owner must always reply with `MeshInput.digest`.
   case digestWanted(GossipChannel)
-  /// Something people want to read in a log.
   case note(MeshLogMessage)
 }
 
-/// A line for the log.
 public struct MeshLogMessage: Sendable, Equatable {
-  /// How much it matters.
   public enum Level: Sendable { case debug, info, warning }
 
-  /// How much it matters.
   public var level: Level
-  /// What happened, in a few words.
   public var text: String
-  /// With whom and why, by name.
+  /// Structured log fields.
   public var details: [String: String]
 
-  /// Makes a line.
   public init(_ level: Level, _ text: String, _ details: [String: String] = [:]) {
     self.level = level
     self.text = text
@@ -138,12 +115,10 @@ public struct MeshLogMessage: Sendable, Equatable {
   }
 }
 
-/// A version of IP.
 public enum AddressFamily: Sendable {
   case ipv4, ipv6
 }
 
 extension UnderlayAddress {
-  /// The version of IP that it is of.
   public var family: AddressFamily { isIPv6 ? .ipv6 : .ipv4 }
 }

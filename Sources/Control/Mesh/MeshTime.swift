@@ -1,32 +1,30 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A moment of a clock that never goes back.
+/// A point in time on a monotonic clock.
 public struct MeshInstant: Hashable, Comparable, Sendable, BitwiseCopyable {
-  /// Nanoseconds since some moment before the start.
+  /// Nanoseconds since an arbitrary epoch.
   public let nanoseconds: UInt64
 
-  /// Wraps a clock's reading.
   public init(nanoseconds: UInt64) { self.nanoseconds = nanoseconds }
 
-  /// The moment `duration` later; a negative one leads back, at most to the clock's zero.
+  /// Adds a duration, saturating at zero and on overflow.
   public func advanced(by duration: Duration) -> MeshInstant {
     let sum = Int64(clamping: nanoseconds).addingReportingOverflow(duration.nanoseconds)
     return MeshInstant(nanoseconds: UInt64(clamping: sum.overflow ? .max : sum.partialValue))
   }
 
-  /// How much later `other` is; negative if it is earlier.
+  /// Returns `other` minus this instant.
   public func duration(to other: MeshInstant) -> Duration {
     .nanoseconds(Int64(clamping: other.nanoseconds) - Int64(clamping: nanoseconds))
   }
 
-  /// Orders by time.
   public static func < (left: MeshInstant, right: MeshInstant) -> Bool {
     left.nanoseconds < right.nanoseconds
   }
 }
 
 extension Duration {
-  /// Whole nanoseconds, some 292 years at most.
+  /// The duration in nanoseconds, saturating at about 292 years.
   package var nanoseconds: Int64 {
     let (seconds, attoseconds) = components
     let whole = seconds.multipliedReportingOverflow(by: 1_000_000_000)
@@ -35,49 +33,49 @@ extension Duration {
   }
 }
 
-/// How long things take in a mesh.
+/// The timeouts and intervals of the mesh protocol.
 enum MeshTiming {
-  /// Until a stranger must have sent the protocol's header.
+  /// The timeout for receiving the protocol header.
   static let header = Duration.seconds(10)
-  /// Until a stranger must have presented itself: bytes that trickle do not extend it.
+  /// The timeout for the whole handshake. Partial data does not extend it.
   static let handshake = Duration.seconds(20)
-  /// Between heartbeats of a TCP session.
+  /// The TCP heartbeat interval.
   static let heartbeat = Duration.seconds(30)
-  /// The same with the feature `quiet` while no frames pass: TCP is seen to work, or not.
+  /// The TCP heartbeat interval with the `quiet` feature until an overlay is established.
   static let heartbeatPending: Duration = .seconds(2)
-  /// Without any message a connection is dead.
+  /// The receive timeout of a TCP session.
   static let silence = Duration.seconds(60)
-  /// From when on a word of a peer shows that it lives although another one has its name.
+  /// In a peer name conflict, the delay before traffic proves that the existing peer is alive.
   static let contestProof = Duration.seconds(1)
-  /// Without a word for so long such a peer is gone: one heartbeat of Weave's may be lost.
+  /// In a peer name conflict, the timeout for the existing peer. It allows for one lost Weave Net
+  /// heartbeat.
   static let nameConflict = Duration.seconds(21)
-  /// The same with another Weft peer; its overlays have failed by then.
+  /// The name conflict timeout for a Weft neighbour, just above its overlay heartbeat timeout.
   static let contestLively = Duration.seconds(9)
-  /// The same with one that is behind others: it has to answer.
+  /// The name conflict timeout for a non-neighbour, which must answer the probe.
   static let contestDistant = Duration.milliseconds(500)
-  /// Between two sendings of everything that is known.
+  /// The interval between periodic gossip rounds.
   static let gossip = Duration.seconds(30)
-  /// Changes of the topology that are told together.
+  /// The batching delay for announcing local topology changes.
   static let announcement = Duration.seconds(1)
-  /// News of others that are passed on together; Weave's wait for its routes, up to twice as long.
+  /// The batching delay for relaying topology updates. Weave Net waits up to twice as long.
   static let news = Duration.milliseconds(50)
-  /// Until another neighbour is asked for what one was asked for.
+  /// The timeout before a gossip request is retried with another neighbour.
   static let answer: Duration = .seconds(2)
-  /// From an update to the search for peers that are gone.
+  /// The delay from a topology update to the garbage collection of unreachable peers.
   static let collection = Duration.seconds(1)
-  /// Between two keys of one direction, at least.
+  /// The minimum lifetime of a frame key.
   static let rekeyIntervalMin = Duration.seconds(1)
-  /// Between two calculations of all routes.
+  /// The minimum interval between route calculations.
   static let routes = Duration.milliseconds(100)
-  /// The same where they take long.
+  /// The maximum delay between route calculations in a large topology.
   static let routesMax = Duration.seconds(10)
 }
 
 extension Optional<MeshInstant> {
-  /// Whether the moment has come.
   func isDue(_ now: MeshInstant) -> Bool { map { $0 <= now } ?? false }
 
-  /// The earlier of two moments, of which nil is never.
+  /// Returns the earlier deadline, treating nil as never.
   func earlier(_ other: MeshInstant?) -> MeshInstant? {
     guard let own = self, let other else { return self ?? other }
     return Swift.min(own, other)

@@ -1,23 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Bounds how often something is done that others make us do: at a rate, and a few times at once
-/// after a quiet time.
+/// A token bucket rate limiter.
 public struct TokenBucket: Sendable {
-  /// Nanoseconds from one token to the next.
+  /// The refill interval in nanoseconds per token.
   private let pause: UInt64
-  /// How long an empty bucket takes to fill.
+  /// The time to fill an empty bucket, in nanoseconds.
   private let fillTime: UInt64
-  /// When the bucket is full again, on the clock.
+  /// The monotonic time at which the bucket is full again.
   private var fullAt: UInt64 = 0
 
-  /// Allows `countMax` at once, and one more after each `pause`; at least one and a nanosecond.
+  /// Allows a burst of `countMax` (at least 1) and refills one token every `pause` (at least 1 ns).
   public init(countMax: Int, pause: Duration) {
     self.pause = UInt64(clamping: max(1, pause.nanoseconds))
     let product = UInt64(max(1, countMax)).multipliedReportingOverflow(by: self.pause)
     fillTime = product.overflow ? .max : product.partialValue
   }
 
-  /// Whether it may be done `count` times more; if not, no token is taken.
+  /// Takes `count` tokens, or takes none and returns false.
   public mutating func take(_ count: Int = 1, now: MeshInstant) -> Bool {
     let cost = UInt64(max(0, count)).multipliedReportingOverflow(by: pause)
     let next = max(fullAt, now.nanoseconds).clampedSum(cost.overflow ? .max : cost.partialValue)
@@ -26,7 +25,7 @@ public struct TokenBucket: Sendable {
     return true
   }
 
-  /// How long it has to wait; zero if it may be done now.
+  /// Returns the time until a token is available.
   public func wait(now: MeshInstant) -> Duration {
     let next = max(fullAt, now.nanoseconds).clampedSum(pause)
     let latest = now.nanoseconds.clampedSum(fillTime)

@@ -4,23 +4,23 @@ package import Inet
 internal import NIOCore
 internal import NIOPosix
 
-/// One look at whether a server is healthy.
+/// A single TCP or HTTP health check.
 package struct HealthProbe: Sendable {
-  /// Its thread is started by the first probe, or by a `HealthServer`.
+  /// The event loop shared by all probes and `HealthServer`, started on first use.
   static let loop: any EventLoop = MultiThreadedEventLoopGroup(numberOfThreads: 1).next()
 
   private let server: Inet.SocketAddress
   private let path: String?
   private let seconds: Int64
 
-  /// Connects, and with a `path` wants a status of 200 to 399 for it; all within `seconds`.
+  /// The probe must connect within `seconds` and, if `path` is set, get a 2xx or 3xx response.
   package init(_ server: Inet.SocketAddress, path: String?, seconds: Int64) {
     self.server = server
     self.path = path
     self.seconds = seconds
   }
 
-  /// Returns at once; `then` is told once whether it passed.
+  /// Starts the probe and calls `then` once with whether it passed.
   package func run(then: @escaping @Sendable (Bool) -> Void) {
     guard let address = try? UnderlaySocketAddress(server.address, port: server.port).nio() else {
       return then(false)
@@ -44,7 +44,7 @@ package struct HealthProbe: Sendable {
     outcome.futureResult.whenSuccess { hasPassed in
       timer.cancel()
       connection.whenSuccess { channel in
-        // A server that is cut off within its answer logs an error each time.
+        // Delay the close, as servers log an error if disconnected mid-response.
         let pause: TimeAmount = .milliseconds(path == nil ? 0 : 100)
         Self.loop.scheduleTask(in: pause) { channel.close(promise: nil) }
       }
@@ -53,7 +53,7 @@ package struct HealthProbe: Sendable {
   }
 }
 
-/// Reads an answer of HTTP as far as the first digit of its status.
+/// Reads an HTTP response up to the first digit of its status code.
 private final class HTTPStatusReader: ChannelInboundHandler {
   typealias InboundIn = ByteBuffer
 

@@ -3,18 +3,18 @@
 internal import NIOCore
 internal import NIOPosix
 
-/// What a load balancer is told at one port, by HTTP.
+/// The HTTP response to a load balancer's health check on one port.
 package struct HealthResponse: Equatable, Sendable {
-  /// Whether it is to send connections here.
+  /// Whether the load balancer should send traffic to this host.
   let isHealthy: Bool
-  /// Whether it is told so at the path `/livez`.
+  /// The status reported at `/livez`.
   let isAlive: Bool
-  /// The share that this host wants; nil if it says none.
+  /// The value of the `X-Load-Balancing-Endpoint-Weight` header, if any.
   let weight: Int?
-  /// JSON.
+  /// The JSON response body.
   let body: String
 
-  /// Describes one; `isAlive` is nil if all paths have the same.
+  /// `isAlive` defaults to `isHealthy`.
   package init(isHealthy: Bool, isAlive: Bool? = nil, weight: Int? = nil, body: String) {
     self.isHealthy = isHealthy
     self.isAlive = isAlive ?? isHealthy
@@ -34,11 +34,11 @@ package struct HealthResponse: Equatable, Sendable {
   }
 }
 
-/// Answers the health checks of load balancers, at ports of all addresses of the host.
+/// Answers load balancers' HTTP health checks on all host addresses.
 package final class HealthServer: Sendable {
-  /// All state; only the thread of `loop` touches it.
+  /// The server's state, confined to the event loop.
   fileprivate final class State {
-    /// Connections that are open at most, and those of one address.
+    /// The connection limits, in total and per client address.
     private static let countMax: (all: Int, each: Int) = (1024, 128)
 
     var answers: [UInt16: HealthResponse] = [:]
@@ -46,7 +46,7 @@ package final class HealthServer: Sendable {
     private var counts: [String: Int] = [:]
     private var count: Int = 0
 
-    /// Counts a connection; false if there is no room for it.
+    /// Counts a new connection. Returns false if a limit is reached.
     func admit(_ client: String) -> Bool {
       guard count < Self.countMax.all, counts[client, default: 0] < Self.countMax.each else {
         return false
@@ -66,13 +66,14 @@ package final class HealthServer: Sendable {
   private let state: NIOLoopBoundBox<State?>
   private let hasIPv6: Bool
 
-  /// One that listens nowhere yet; it will in IPv4, and with `hasIPv6` in both families.
+  /// Creates an idle server, which is dual-stack if `hasIPv6`.
   package init(hasIPv6: Bool) {
     self.hasIPv6 = hasIPv6
     state = .makeEmptyBox(eventLoop: loop)
   }
 
-  /// Listens at these ports and at no others; `then` is told those that cannot be had.
+  /// Replaces the served ports and their responses. `then` receives the ports that could not be
+  /// bound.
   package func serve(
     _ answers: [UInt16: HealthResponse], then: @escaping @Sendable ([UInt16]) -> Void
   ) {
@@ -103,7 +104,7 @@ package final class HealthServer: Sendable {
 
   private func listen(at port: UInt16) -> EventLoopFuture<any Channel> {
     guard hasIPv6 else { return bootstrap(at: port).bind(host: "0.0.0.0", port: Int(port)) }
-    // A node whose kernel has no IPv6 still answers in IPv4.
+    // Fall back to IPv4 if the kernel has no IPv6.
     return bootstrap(at: port)
       .serverChannelOption(
         ChannelOptions.Types.SocketOption(level: .ipv6, name: .ipv6_v6only), value: 0
@@ -130,16 +131,16 @@ package final class HealthServer: Sendable {
   }
 }
 
-/// Reads the head of one request, answers it and closes.
+/// Reads one HTTP request head, responds and closes the connection.
 private final class HealthRequestHandler: ChannelInboundHandler {
   typealias InboundIn = ByteBuffer
 
-  /// Bytes of a head at most.
+  /// The maximum size of a request head in bytes.
   private static let lengthMax: Int = 8192
 
   private let state: HealthServer.State
   private let port: UInt16
-  /// Without carriage returns; nil once it is answered.
+  /// The request head so far, without CRs; nil after responding.
   private var head: [UInt8]? = []
 
   init(_ state: HealthServer.State, port: UInt16) {

@@ -7,9 +7,8 @@ internal import Mesh
 internal import NIOCore
 internal import NIOPosix
 
-/// Opens the listening socket.
+/// Opens the mesh's listening TCP socket.
 struct ListenerBootstrap {
-  /// What is open then.
   struct BoundListener {
     let listener: any Channel
     let table: NIOLoopBound<SessionTable>
@@ -23,11 +22,11 @@ struct ListenerBootstrap {
   let closing: ClosingSessions
   let receive: @Sendable (MeshInput) -> Void
 
-  /// Opens it; the kernel chooses the port if the options leave the choice.
+  /// Binds the socket and starts accepting. Port 0 selects an ephemeral port.
   func open() throws(TransportError) -> BoundListener {
     let (listener, table) = try listen()
     let port = listener.localAddress?.inet?.port ?? options.listen.port
-    // Only now, so that nothing is told of a transport that could not be opened.
+    // Accept only now, so that a failed open emits no events.
     listener.setOption(.autoRead, value: true).whenFailure { _ in }
     return BoundListener(listener: listener, table: table, port: port)
   }
@@ -43,7 +42,7 @@ struct ListenerBootstrap {
       guard options.listen.address.isAny else {
         return (try bind(to: options.listen.address), table)
       }
-      // SwiftNIO's sockets of IPv6 take IPv4 as well; a host may lack the first.
+      // SwiftNIO's IPv6 sockets are dual-stack; fall back to IPv4 without IPv6.
       return (
         try (try? bind(to: UnderlayAddress(IPv6Address.unspecified))) ?? bind(to: .any), table
       )
@@ -71,7 +70,7 @@ struct ListenerBootstrap {
       .serverChannelOption(.autoRead, value: false)
       .serverChannelOption(.maxMessagesPerRead, value: 1)
       .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
-      // At boot the address may come later; it is listened at from then on.
+      // At boot the address may not be assigned yet.
       .serverChannelOption(.ipOption(.init(rawValue: IP_FREEBIND)), value: 1)
       .serverChannelInitializer { channel in
         SessionOptions.discardAtClose(channel).flatMapThrowing {

@@ -3,22 +3,20 @@
 package import Inet
 package import Mesh
 
-/// Moves the bytes of the mesh's sessions; datagrams are the data plane's.
-///
-/// What happens is told, in the order of each session, to the closure that it was made with.
+/// The TCP transport of mesh sessions; the data plane handles UDP. Events are delivered to a
+/// callback, in order for each session.
 package protocol MeshTransport: Sendable {
-  /// Connects; the answer is `MeshInput.dialed` or `.dialFailed`.
+  /// Connects and reports `MeshInput.dialed` or `.dialFailed`.
   func dial(_ session: SessionIdentifier, _ remote: UnderlaySocketAddress)
-  /// Sends bytes in order; when a lot waits, `MeshInput.congested` says so, and when too much does,
-  /// the session is closed.
+  /// Queues bytes. A long queue reports `MeshInput.congested`, and an overflow closes the session.
   func send(_ bytes: [UInt8], on session: SessionIdentifier)
-  /// Says that bytes of `MeshInput.received` were dealt with, so that more may be read.
+  /// Acknowledges bytes of `MeshInput.received`, allowing more to be read.
   func consumed(_ count: Int, on session: SessionIdentifier)
-  /// Closes at once.
+  /// Closes a session immediately, discarding unsent data.
   func close(_ session: SessionIdentifier)
-  /// Closes everything.
+  /// Closes the listener and all sessions.
   func stop()
-  /// Frees the port, and waits for that; sessions go on.
+  /// Closes the listener synchronously, leaving sessions open.
   func stopListening()
 }
 

@@ -7,13 +7,11 @@ internal import NIOCore
 internal import NIOPosix
 internal import Synchronization
 
-/// The mesh's real sockets.
+/// The SwiftNIO implementation of `MeshTransport`.
 ///
-/// All sessions live on one event loop of SwiftNIO, which is also what tells of them. What is asked
-/// for from one thread is done in that order. The loop's thread stays in the network namespace of
-/// the one that made the transport. Whoever makes it has to stop it.
+/// All sessions run on one event loop in the creating thread's network namespace. Calls from one
+/// thread execute in order. The owner must call `stop()`.
 package final class SocketTransport: MeshTransport {
-  /// The port that it listens at.
   package let localPort: UInt16
 
   private let group: MultiThreadedEventLoopGroup
@@ -25,10 +23,8 @@ package final class SocketTransport: MeshTransport {
   private let receive: @Sendable (MeshInput) -> Void
   private let isRunning = Mutex(true)
 
-  /// Opens the sockets and tells `receive` what happens, until `stop()`.
-  ///
-  /// `receive` is called by the transport's threads and must not wait. What it gets is in memory
-  /// until `consumed` says that it was dealt with.
+  /// Starts listening. `receive` runs on the event loop and must not block. Received bytes count
+  /// against the read limit until `consumed` is called.
   package init(
     options: TransportOptions, logger: Logger, receive: @escaping @Sendable (MeshInput) -> Void
   ) throws(TransportError) {
@@ -54,40 +50,35 @@ package final class SocketTransport: MeshTransport {
       metadata: ["address": "\(UnderlaySocketAddress(options.listen.address, port: localPort))"])
   }
 
-  /// What was counted so far.
   package var counts: TransportCounts { counter.now }
 
-  /// Connects to `remote`, from the address that the mesh listens at.
+  /// Connects to `remote`, using the listening address as the source.
   package func dial(_ session: SessionIdentifier, _ remote: Inet.UnderlaySocketAddress) {
     perform { $0.dial(session, remote) }
   }
 
-  /// Sends bytes in order; those for a session that is no more are forgotten.
+  /// Queues bytes, or drops them if the session is closed.
   package func send(_ bytes: [UInt8], on session: SessionIdentifier) {
     perform { $0.send(bytes, on: session) }
   }
 
-  /// Lets more of a session be read.
   package func consumed(_ count: Int, on session: SessionIdentifier) {
     perform { $0.consumed(count, on: session) }
   }
 
-  /// Closes a session at once; the other end sees a reset, and nothing more is told of the session.
-  ///
-  /// A call of `receive` that another thread is in goes on.
+  /// Resets a session and suppresses its further events. A `receive` call already in progress
+  /// completes.
   package func close(_ session: SessionIdentifier) {
     closing.insert(session)
     perform { $0.close(session) }
   }
 
-  /// Frees the port, and waits for that; sessions go on.
   package func stopListening() {
     if isRunning.withLock({ $0 }) { try? listener.close().wait() }
   }
 
-  /// Closes everything and waits until all threads have ended; then nothing more is told.
-  ///
-  /// Not to be called by `receive`, whose thread it would wait for.
+  /// Closes all sockets and joins the event loop; no events follow. Must not be called from
+  /// `receive`.
   package func stop() {
     precondition(!loop.inEventLoop, "a thread cannot wait for its own end")
     let isFirst = isRunning.withLock { running in
@@ -101,11 +92,11 @@ package final class SocketTransport: MeshTransport {
       listener.close(promise: nil)
     }
     try? closed.wait()
-    // It closes what is still open, so that only a fault of the loop itself could be told here.
+    // This closes the remaining channels and fails only on an event loop fault.
     try? group.syncShutdownGracefully()
   }
 
-  /// Does something on the event loop, unless that has ended.
+  /// Runs `work` on the event loop unless the transport has stopped.
   private func perform(_ work: @escaping @Sendable (SessionTable) -> Void) {
     let table = table
     isRunning.withLock { isRunning in

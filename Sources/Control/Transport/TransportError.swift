@@ -4,20 +4,15 @@ internal import Glibc
 package import Inet
 internal import NIOCore
 
-/// Why the mesh's sockets cannot be opened.
+/// An error in opening the mesh's sockets.
 package enum TransportError: Error, Equatable, Sendable {
-  /// Somebody else has the port.
   case portTaken(Inet.UnderlaySocketAddress, kind: String)
-  /// The address is none of this host's.
   case addressMissing(Inet.UnderlaySocketAddress)
-  /// The kernel refused a call.
   case system(call: String, errno: Int32)
-  /// Something else, in words.
   case other(String)
 }
 
 extension TransportError: CustomStringConvertible {
-  /// What failed, and what to do.
   package var description: String {
     switch self {
     case .portTaken(let address, let kind):
@@ -31,7 +26,7 @@ extension TransportError: CustomStringConvertible {
     }
   }
 
-  /// The error that a failed call at `address` means.
+  /// Maps the errno of a failed call on `address` to an error.
   init(_ call: String, _ number: Int32, _ address: Inet.UnderlaySocketAddress, kind: String) {
     self =
       switch number {
@@ -42,11 +37,11 @@ extension TransportError: CustomStringConvertible {
   }
 }
 
-/// Why a session could not be made or came to its end, in words.
+/// User-facing messages for connection failures.
 enum DisconnectReason {
   static let closedByOtherEnd = "the other end closed the connection"
 
-  /// Why dialling failed.
+  /// Describes a failed connection attempt.
   static func ofDial(_ error: any Error) -> String {
     if case .some(.connectTimeout) = error as? ChannelError {
       return "timed out: nothing answers at that address"
@@ -63,7 +58,7 @@ enum DisconnectReason {
     }
   }
 
-  /// Why a session ended by itself.
+  /// Describes an unexpected disconnection.
   static func ofSession(_ error: (any Error)?) -> String {
     switch (error as? IOError)?.errnoCode {
     case ECONNRESET, EPIPE: "the other end reset the connection"

@@ -3,70 +3,65 @@
 package import Inet
 internal import Synchronization
 
-/// Where the mesh listens, and what it may hold.
+/// The listening address and resource limits of the mesh's TCP transport.
 package struct TransportOptions: Sendable {
-  /// The address of the listening socket and of dialled sessions' own ends; 0.0.0.0 means all of
-  /// this host's, of both families.
+  /// The listening address, also the source of outbound sessions. 0.0.0.0 means all IPv4 and IPv6
+  /// addresses.
   package var listen = UnderlaySocketAddress(UnderlayAddress.any, port: 6783)
-  /// New sessions are let in one for each such time, after a burst.
+  /// The sustained accept rate: one connection per interval.
   package var acceptInterval = Duration.milliseconds(50)
-  /// How many new sessions are let in at once after a quiet time.
+  /// The burst size of the accept rate limit.
   package var acceptBurst = 20
-  /// How many accepted sessions there may be at once.
+  /// The maximum number of inbound sessions.
   package var acceptedSessionsMax = 256
-  /// How many sessions there may be at once that we dialled, those not yet answered among them.
+  /// The maximum number of outbound sessions, including attempts in progress.
   package var dialedSessionsMax = 256
-  /// How long a dialled session may take to be answered.
+  /// The TCP connect timeout.
   package var dialTimeout = Duration.seconds(10)
-  /// A session of which more bytes than that are not consumed is not read.
+  /// The number of unconsumed bytes at which reading from a session pauses.
   package var unconsumedLengthMax = 256 << 10
-  /// If more bytes than that wait to be sent on a session, the mesh is told that it is congested,
-  /// until a quarter of them is left.
+  /// The send queue's high watermark in bytes; the low watermark is a quarter of it.
   ///
-  /// While a third of `unsentLengthTotalMax` waits on all
-  /// together, a session's share of that third is enough.
+  /// Once all queues together exceed a third of `unsentLengthTotalMax`, it drops to each session's
+  /// share of that third.
   package var congestedLength = 2 << 20
-  /// A session of which more bytes than that wait to be sent is closed.
+  /// The send queue size in bytes above which a session is closed.
   package var unsentLengthMax = 16 << 20
-  /// If more bytes than that wait on all sessions together, the one with most of them is closed.
+  /// The limit on all send queues together. Above it, the session with the longest queue is closed.
   package var unsentLengthTotalMax = 192 << 20
-  /// A session on which bytes wait and none are taken for that long is closed.
+  /// How long sending may make no progress before the session is closed.
   package var sendStallMax = Duration.seconds(30)
-  /// Room for what the kernel holds of a session, for each direction; it takes twice as much.
+  /// The value of `SO_RCVBUF` and `SO_SNDBUF`, which the kernel doubles.
   package var bufferLength = 256 << 10
 
-  /// The defaults, which are Weave Net's where that has such a limit.
+  /// The defaults match Weave Net's where it has an equivalent.
   package init() {}
 }
 
-/// What the transport counted since its start, and what it holds now.
+/// Counters and gauges of the mesh's TCP transport.
 package struct TransportCounts: Sendable, Equatable {
-  /// Links that others dialled and that were let in.
   package var sessionsAccepted = 0
-  /// Links that we dialled and that were answered.
   package var sessionsDialed = 0
-  /// Links that we dialled in vain.
   package var dialsFailed = 0
-  /// Links closed at once as there were too many.
+  /// Inbound sessions closed because of the session limit.
   package var sessionsRefused = 0
-  /// How often sessions had to wait to be let in, as too many came.
+  /// The number of times that the rate limit paused accepting.
   package var acceptsDelayed = 0
-  /// How often the kernel could not let a session in, mostly for want of descriptors.
+  /// Failed `accept` calls, usually for lack of descriptors.
   package var acceptsFailed = 0
-  /// Links closed as the other end took too little of what was sent.
+  /// Sessions closed because the peer read too slowly.
   package var sessionsTooSlow = 0
-  /// Links now, those being dialled among them.
+  /// The current number of sessions, including connection attempts.
   package var sessions = 0
-  /// Bytes handed up and not yet consumed.
+  /// Received bytes not yet consumed.
   package var unconsumedLength = 0
-  /// Bytes of sessions that wait to be sent.
+  /// Bytes queued for sending across all sessions.
   package var unsentLength = 0
 
-  /// Nothing counted.
   package init() {}
 }
 
-/// Counts that several threads change.
+/// Thread-safe storage for `TransportCounts`.
 final class TransportCounter: Sendable {
   private let counts = Mutex(TransportCounts())
 

@@ -2,52 +2,49 @@
 
 import Inet
 
-/// How one channel's state is compared with the neighbours' and completed from them.
+/// Digest-based anti-entropy for one gossip channel.
 ///
-/// It pulls from one neighbour at a time, and compares again before the next. So a host that joins
-/// is sent the state once, however many neighbours it has. All that it keeps is bounded by their
-/// number, and waits for the owner's digest of the moment (`take`).
+/// It pulls from one neighbour at a time and compares again before the next, so a joining host
+/// receives the state only once. Memory is bounded by the number of neighbours. Work is deferred
+/// until the channel's owner supplies its current digest to `take`.
 struct DigestExchange: Sendable {
-  /// What is to be done.
   enum Action: Sendable, Equatable {
-    /// Send this to a neighbour.
     case send(DigestMessage, to: PeerName)
-    /// Have the owner tell a neighbour the items of these buckets.
+    /// Ask the channel's owner to send the items in these buckets to a neighbour.
     case sendGossip(Set<UInt8>, to: PeerName)
   }
 
   private struct Pull: Sendable {
     let neighbour: PeerName
     let until: MeshInstant
-    /// Whether the owner has heard something new in the answer.
+    /// Whether the pull has delivered any new items.
     var hasUpdates: Bool = false
-    /// The neighbour's total when it was over; nil: it is not.
+    /// The neighbour's digest total at completion; nil while the pull is in progress.
     var after: UInt64?
   }
 
   let channel: GossipChannel
-  /// Neighbours that are to hear our total, and whether we want theirs if it differs.
+  /// The neighbours to send our digest total to, and whether each should reply on a mismatch.
   private var recipients: [PeerName: Bool] = [:]
-  /// Totals that were heard and not dealt with, the first one first.
+  /// Received digest totals awaiting comparison, oldest first.
   private var totals: [(neighbour: PeerName, total: UInt64, wantsAnswer: Bool)] = []
-  /// Neighbours that pull, with their digests.
+  /// Pending pull requests, with each neighbour's digest.
   private var requests: [PeerName: GossipDigest] = [:]
-  /// Those of them whom the owner is answering.
+  /// The neighbours whose pull the channel's owner is currently serving.
   private var served: [PeerName] = []
   private var pull: Pull?
-  /// Pulls in a row that were not answered in time.
+  /// The number of consecutive pull timeouts.
   private var lateCount: Int = 0
   private var isDigestNeeded: Bool = false
   private var isOwnerAsked: Bool = false
 
   init(_ channel: GossipChannel) { self.channel = channel }
 
-  /// When `advance` is due; nil: never.
+  /// When the current pull times out, if any.
   var deadline: MeshInstant? { pull.flatMap { $0.after == nil ? $0.until : nil } }
 
-  /// Whether the owner is to be asked for its digest now.
-  ///
-  /// It is asked once at a time, so that its answer comes after all that it was told before.
+  /// Returns whether to request the digest from the channel's owner. Only one request is
+  /// outstanding, so the reply reflects all earlier messages.
   mutating func takeQuestion() -> Bool {
     guard isDigestNeeded, !isOwnerAsked else { return false }
     (isDigestNeeded, isOwnerAsked) = (false, true)
@@ -56,13 +53,13 @@ struct DigestExchange: Sendable {
 
   // MARK: Inputs
 
-  /// Has a neighbour hear our total.
+  /// Queues our digest total for sending to a neighbour.
   mutating func offer(to neighbour: PeerName, wantsAnswer: Bool) {
     recipients[neighbour] = wantsAnswer || recipients[neighbour] == true
     isDigestNeeded = true
   }
 
-  /// A neighbour has said its total.
+  /// Handles a neighbour's digest total.
   mutating func handle(total: UInt64, wantsAnswer: Bool, from neighbour: PeerName) {
     if let index = totals.firstIndex(where: { $0.neighbour == neighbour }) {
       totals[index] = (neighbour, total, wantsAnswer || totals[index].wantsAnswer)
@@ -72,13 +69,13 @@ struct DigestExchange: Sendable {
     if wantsAnswer || pull == nil { isDigestNeeded = true }
   }
 
-  /// A neighbour pulls.
+  /// Handles a neighbour's pull request.
   mutating func handle(pull digest: GossipDigest, from neighbour: PeerName) {
     requests[neighbour] = digest
     isDigestNeeded = true
   }
 
-  /// A neighbour has answered our pull.
+  /// Handles the completion of our pull.
   mutating func handle(pulled total: UInt64, from neighbour: PeerName) {
     guard pull?.neighbour == neighbour else { return }
     pull?.after = total
@@ -86,12 +83,11 @@ struct DigestExchange: Sendable {
     isDigestNeeded = true
   }
 
-  /// The owner has heard something new from a neighbour.
+  /// Records that gossip from a neighbour contained new items.
   mutating func recordUpdate(from neighbour: PeerName) {
     if pull?.neighbour == neighbour { pull?.hasUpdates = true }
   }
 
-  /// Somebody is a neighbour no more.
   mutating func leave(_ neighbour: PeerName) {
     (recipients[neighbour], requests[neighbour]) = (nil, nil)
     totals.removeAll { $0.neighbour == neighbour }
@@ -99,23 +95,21 @@ struct DigestExchange: Sendable {
     if pull?.neighbour == neighbour { (pull, isDigestNeeded) = (nil, true) }
   }
 
-  /// Goes on to the next neighbour if one takes too long.
-  ///
-  /// That one gets twice the time: on a slow link the first answer is still arriving, and each
-  /// further one shares the link with it.
+  /// Abandons a timed-out pull and doubles the timeout, because on a slow link the next response
+  /// competes with the one still arriving.
   mutating func advance(now: MeshInstant) {
     if deadline.isDue(now) {
       (pull, isDigestNeeded, lateCount) = (nil, true, min(lateCount + 1, 4))
     }
   }
 
-  /// Takes the owner's digest.
+  /// Processes pending work against the current local digest.
   mutating func take(_ own: GossipDigest, now: MeshInstant) -> [Action] {
     isOwnerAsked = false
     var steps: [Action] = answer(own)
     if let over = pull, let after = over.after {
       pull = nil
-      // An answer has only so much; as long as it has news there may be more.
+      // Responses are limited in size, so keep pulling while they bring new items.
       if over.hasUpdates, !totals.contains(where: { $0.neighbour == over.neighbour }) {
         totals.append((over.neighbour, after, false))
       }
@@ -125,7 +119,7 @@ struct DigestExchange: Sendable {
       totals[index].wantsAnswer = false
       recipients[totals[index].neighbour] = recipients[totals[index].neighbour] ?? false
     }
-    // A host that is behind catches up first, or all its neighbours would pull what is outdated.
+    // Catch up before advertising, or all neighbours would pull outdated state.
     guard pull == nil else { return steps }
     for (neighbour, wantsAnswer) in recipients.sorted(by: { $0.key < $1.key }) {
       steps.append(.send(.total(channel, own.total, wantsAnswer: wantsAnswer), to: neighbour))
@@ -138,7 +132,7 @@ struct DigestExchange: Sendable {
     return steps + [.send(.pull(channel, own), to: next)]
   }
 
-  /// Ends the pulls that the owner has answered by now, and has it answer the others.
+  /// Completes the pulls already served and starts serving new ones.
   private mutating func answer(_ own: GossipDigest) -> [Action] {
     var steps: [Action] = served.map { .send(.pulled(channel, own.total), to: $0) }
     served = []

@@ -2,26 +2,24 @@
 
 import Inet
 
-/// What neighbours that both have digests say in the place of whole states
-/// (docs/internals/wire.md).
-///
-/// Lists are in the order of names, and have each name once.
+/// A message of the digest protocol, which replaces full-state gossip between neighbours that
+/// support it (docs/internals/wire.md). Lists are strictly sorted by peer name.
 enum DigestMessage: Sendable, Equatable {
-  /// How peers are connected.
+  /// Full or incremental peer descriptions.
   case changes([PeerDelta])
-  /// These descriptions can be had from the sender.
+  /// Advertises the versions of the peer descriptions that the sender has.
   case versions([PeerVersion])
-  /// Asks for the descriptions of these peers; the answer is `changes`.
+  /// Requests peer descriptions; the response is `changes`.
   case wanted([PeerName])
-  /// The total of the sender's digest; who has another one may be wanted to say its own.
+  /// The sender's digest total. With `wantsAnswer`, a receiver whose total differs replies.
   case total(GossipChannel, UInt64, wantsAnswer: Bool)
-  /// Asks for the items of all buckets that differ from this digest; they come as gossip.
+  /// Requests the items of all buckets that differ from this digest. They are sent as gossip.
   case pull(GossipChannel, GossipDigest)
-  /// Those items were sent; with the total of now.
+  /// Completes a pull, with the sender's current digest total.
   case pulled(GossipChannel, UInt64)
-  /// Asks whose heartbeats are late; the answer is `silent`, or none if nobody's are.
+  /// Requests the peers with late heartbeats. The response is `silent`, omitted if empty.
   case silentWanted
-  /// The heartbeats of these neighbours of the sender are late.
+  /// The sender's neighbours whose heartbeats are late.
   case silent([PeerName])
 
   private enum Kind: UInt8 {
@@ -30,7 +28,7 @@ enum DigestMessage: Sendable, Equatable {
 
   // MARK: Writing
 
-  /// The message on the wire, after its tag.
+  /// The wire encoding, excluding the message tag.
   var bytes: [UInt8] {
     var bytes: [UInt8] = []
     switch self {
@@ -68,7 +66,7 @@ enum DigestMessage: Sendable, Equatable {
 
   // MARK: Reading
 
-  /// Reads a message; nil if it is of a kind of a later version.
+  /// Decodes a message. Returns nil for an unknown kind, for forward compatibility.
   init?(_ bytes: [UInt8]) throws(GossipError) {
     var reader = DigestReader(bytes: bytes)
     guard let kind = Kind(rawValue: try reader.byte()) else { return nil }
@@ -99,7 +97,7 @@ enum DigestMessage: Sendable, Equatable {
   }
 }
 
-/// The bits of the byte that says what became of a connection.
+/// The flag bits of an encoded connection.
 private enum ConnectionBit {
   static let outbound: UInt8 = 1
   static let established: UInt8 = 2
@@ -112,7 +110,7 @@ extension [UInt8] {
     }
   }
 
-  /// Seven bits in each byte, the lowest first (LEB128).
+  /// Appends an unsigned LEB128 varint.
   fileprivate mutating func put(short number: UInt64) {
     var rest: UInt64 = number
     while rest > 0x7F {
@@ -151,7 +149,7 @@ extension [UInt8] {
   }
 }
 
-/// Takes the parts of a `DigestMessage` from its bytes.
+/// Decodes the fields of a `DigestMessage`.
 private struct DigestReader {
   let bytes: [UInt8]
   var offset: Int = 0
@@ -214,7 +212,7 @@ private struct DigestReader {
     return PeerDelta(peer: peer, base: base, removed: removed)
   }
 
-  /// So many items, or without a count all that are left.
+  /// Reads `count` items, or all remaining ones, and checks that they are sorted by peer name.
   mutating func list<Item>(
     _ name: (Item) -> PeerName, count: UInt64? = nil,
     _ read: (inout DigestReader) throws(GossipError) -> Item

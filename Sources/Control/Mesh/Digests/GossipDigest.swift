@@ -2,18 +2,14 @@
 
 public import Inet
 
-/// A hash of one item of a channel's state, the same on every host (docs/internals/wire.md).
-///
-/// It tells states apart that differ by accident. It does not stand up to a peer that lies, which
-/// could as well say what it likes.
+/// A deterministic hash of one item of gossip state (docs/internals/wire.md). It is not
+/// cryptographic, since a malicious peer could send arbitrary state anyway.
 public struct GossipHash: Sendable, Equatable {
-  /// The hash of what was added so far.
   public private(set) var value: UInt64 = 0
 
-  /// The hash of nothing.
   public init() {}
 
-  /// Adds a number, by the mixing function of SplitMix64.
+  /// Mixes in a number with the SplitMix64 finaliser.
   public mutating func add(_ number: UInt64) {
     var mixed: UInt64 = (value ^ number) &+ 0x9E37_79B9_7F4A_7C15
     mixed = (mixed ^ mixed >> 30) &* 0xBF58_476D_1CE4_E5B9
@@ -21,7 +17,7 @@ public struct GossipHash: Sendable, Equatable {
     value = mixed ^ mixed >> 31
   }
 
-  /// Adds bytes, eight as one number, then the rest, then their count.
+  /// Mixes in bytes as big-endian 64-bit words, followed by the length.
   @inlinable
   public mutating func add(bytes: some Sequence<UInt8>) {
     var (word, count): (UInt64, UInt64) = (0, 0)
@@ -36,36 +32,31 @@ public struct GossipHash: Sendable, Equatable {
     add(count)
   }
 
-  /// The bucket of a digest for the item that has this hash of its key.
+  /// The digest bucket of an item whose key has this hash.
   public var bucket: UInt8 { UInt8(truncatingIfNeeded: value) }
 }
 
-/// A channel's state in short: its items are in 256 buckets, and each bucket has the sum of their
-/// hashes.
-///
-/// Two peers tell each other only the items of buckets in which they differ.
+/// A summary of a gossip channel's state: the sum of item hashes in each of 256 buckets. Peers
+/// exchange only the items of buckets that differ.
 public struct GossipDigest: Sendable, Equatable {
-  /// By bucket; 0 for an empty one.
+  /// The sum of item hashes in each bucket; 0 if empty.
   private(set) var sums = [UInt64](repeating: 0, count: 256)
   /// The sum of all buckets.
   private(set) var total: UInt64 = 0
 
-  /// The digest of an empty state.
   public init() {}
 
-  /// Adds an item.
   public mutating func insert(_ hash: UInt64, into bucket: UInt8) {
     sums[Int(bucket)] &+= hash
     total &+= hash
   }
 
-  /// Takes an item out again.
   public mutating func remove(_ hash: UInt64, from bucket: UInt8) {
     insert(0 &- hash, into: bucket)
   }
 
-  /// A digest in which each bucket that has items differs from that of every other peer: for an
-  /// owner that has to hear its neighbours, even if they know the same.
+  /// Returns the digest salted with a peer name, which forces an exchange even with neighbours that
+  /// have the same state.
   public func unlikeOthers(than peer: PeerName) -> GossipDigest {
     var digest: GossipDigest = self
     for bucket in UInt8.min...UInt8.max where sums[Int(bucket)] != 0 {
@@ -74,7 +65,7 @@ public struct GossipDigest: Sendable, Equatable {
     return digest
   }
 
-  /// The buckets that have items here, and other ones there.
+  /// Returns the non-empty buckets whose sums differ from `other`'s.
   func buckets(differingFrom other: GossipDigest) -> Set<UInt8> {
     Set(
       (UInt8.min...UInt8.max).filter { sums[Int($0)] != 0 && sums[Int($0)] != other.sums[Int($0)] })

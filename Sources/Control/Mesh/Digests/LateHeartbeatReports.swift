@@ -2,28 +2,28 @@
 
 import Inet
 
-/// What neighbours have lately said of their links whose heartbeats are late.
+/// Neighbours' recent reports of links with late heartbeats.
 ///
-/// The topology has such a link until it is given up, 5 s later. Neighbours are asked only while
-/// somebody watches, so that a mesh which is short of time gets nothing more to do.
+/// Such a link stays in the topology for another 5 s. Reports are requested only while a user is
+/// watching, to avoid adding load to an overloaded mesh.
 struct LateHeartbeatReports: Sendable {
-  /// Between two questions, at least.
+  /// The minimum interval between requests.
   fileprivate static let pause: Duration = .milliseconds(500)
-  /// For how long an answer holds.
+  /// How long a report stays valid.
   private static let lifetime: Duration = .seconds(2)
 
   fileprivate var askedAt: MeshInstant?
-  /// By the neighbour that has answered.
+  /// The latest report from each neighbour.
   var answers: [PeerName: (names: [PeerName], time: MeshInstant)] = [:]
 
-  /// The answers that still hold.
+  /// Returns the unexpired reports.
   func current(at now: MeshInstant) -> [PeerName: [PeerName]] {
     answers.compactMapValues { $0.time.duration(to: now) < Self.lifetime ? $0.names : nil }
   }
 }
 
 extension MeshStateMachine {
-  /// Asks all neighbours that have digests, unless that has just been done.
+  /// Requests late-heartbeat reports from digest-capable neighbours, subject to a rate limit.
   mutating func requestSilentLinks() {
     guard silentLinks.askedAt?.advanced(by: LateHeartbeatReports.pause) ?? now <= now else {
       return
@@ -32,7 +32,6 @@ extension MeshStateMachine {
     send(.silentWanted, to: comparedChannels.keys.filter { compares(.topology, with: $0) }.sorted())
   }
 
-  /// Answers a neighbour's question.
   mutating func sendSilentLinks(to neighbour: PeerName) {
     let names: [PeerName] = sessionOfPeer.compactMap {
       connections[$0.value]?.isSilent(at: now) == true ? $0.key : nil
@@ -40,7 +39,7 @@ extension MeshStateMachine {
     if !names.isEmpty { send(.silent(names.sorted()), to: [neighbour]) }
   }
 
-  /// Keeps an answer, as far as it is about links that the topology has.
+  /// Stores a neighbour's late-heartbeat report, ignoring links that are not in the topology.
   mutating func handle(silent names: [PeerName], from neighbour: PeerName) {
     let known: PeerDescription? = topology.peers[neighbour]
     silentLinks.answers[neighbour] = (names.filter { known?.connection(with: $0) != nil }, now)

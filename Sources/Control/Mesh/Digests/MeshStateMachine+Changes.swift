@@ -2,11 +2,10 @@
 
 import Inet
 
-// The topology between neighbours that have digests. Each peer tells all of them how its own
-// connections change. Of others it only offers versions, to those who do not hear it from the peer
-// itself; they ask for what they lack.
+// Topology gossip between digest-capable neighbours. Each peer pushes deltas of its own
+// connections. For other peers it only advertises versions, and neighbours fetch what they lack.
 extension MeshStateMachine {
-  // MARK: What others say
+  // MARK: Receiving
 
   mutating func handle(_ changes: [PeerDelta], from neighbour: PeerName) {
     var described: [PeerDescription] = []
@@ -24,7 +23,7 @@ extension MeshStateMachine {
     if !described.isEmpty {
       let merge: Topology.MergeResult = merge(TopologyUpdate(peers: described))
       topologyChannel.passOn(merge.changed, from: neighbour, now: now)
-      // Who names a peer is likely to have its description, in whichever version.
+      // A neighbour that mentions an unknown peer probably has its description.
       offers += merge.found.sorted().map {
         PendingPeerFetches.Offer(
           version: PeerVersion(name: $0, uid: 0, version: 1), neighbour: neighbour)
@@ -40,9 +39,8 @@ extension MeshStateMachine {
     sendQuery(for: versions.map { PendingPeerFetches.Offer(version: $0, neighbour: neighbour) })
   }
 
-  /// Asks for those descriptions that are news, unless somebody is being asked already.
-  ///
-  /// A neighbour gets time to tell its own, unless the offers `haveWaited`.
+  /// Requests advertised peer descriptions that are newer than ours and not already requested.
+  /// Unless `haveWaited`, a direct neighbour first gets time to push its own.
   mutating func sendQuery(for offers: [PendingPeerFetches.Offer], haveWaited: Bool = false) {
     var names: [PeerName: [PeerName]] = [:]
     for offer in offers
@@ -57,9 +55,9 @@ extension MeshStateMachine {
     }
   }
 
-  // MARK: What we say
+  // MARK: Sending
 
-  /// Describes the peers that neighbours have asked for; one that is not known by version 0.
+  /// Answers requests for peer descriptions. Unknown peers are sent with version 0.
   mutating func describeWanted() {
     for (neighbour, names) in topologyChannel.takeWanted() {
       let peers: [PeerDescription] = names.map {
@@ -71,7 +69,7 @@ extension MeshStateMachine {
     }
   }
 
-  /// Tells all neighbours with digests how our own description has changed.
+  /// Sends the delta of our own description to all digest-capable neighbours.
   mutating func sendOwnChange() {
     guard let change = topology.takeOwnChange() else { return }
     let recipients: [PeerName] = comparedChannels.filter { $0.value.contains(.topology) }.keys
@@ -79,7 +77,7 @@ extension MeshStateMachine {
     send(.changes([change]), to: recipients)
   }
 
-  /// Offers a neighbour the descriptions of these peers, unless they tell it themselves.
+  /// Advertises these peers' versions to a neighbour, except peers that update it directly.
   mutating func offerVersions(of names: Set<PeerName>, to neighbour: PeerName) {
     let session: SessionIdentifier? = sessionOfPeer[neighbour]
     let uid: UInt64? = session.flatMap { connections[$0]?.peering?.features.uid }

@@ -2,30 +2,29 @@
 
 import Inet
 
-// Gossip between neighbours that compare digests, and tell each other only where they differ
+// Digest-based gossip, in which neighbours exchange only their differences
 // (docs/internals/gossip.md).
 extension MeshStateMachine {
-  /// Neighbours with which each channel is compared in a round, whatever the size of the mesh.
+  /// The number of neighbours that each channel is compared with per gossip round.
   private static let comparedCount: Int = 4
 
-  /// The channels of which we have digests.
+  /// The channels for which this host supports digests.
   var digestedChannels: Set<GossipChannel> {
     options.hasDigests ? Set(exchanges.keys).union([.topology]) : []
   }
 
-  /// Whether a neighbour and we both have digests of a channel.
+  /// Whether both we and the neighbour support digests on a channel.
   func compares(_ channel: GossipChannel, with neighbour: PeerName) -> Bool {
     comparedChannels[neighbour]?.contains(channel) ?? false
   }
 
   // MARK: Neighbours
 
-  /// Notes what is compared with a new neighbour.
+  /// Records the digest channels shared with a new neighbour.
   mutating func beginComparing(with features: HandshakeFeatures) {
     comparedChannels[features.name] = digestedChannels.filter { features.digests.contains($0.name) }
   }
 
-  /// Somebody is a neighbour no more.
   mutating func endComparing(with neighbour: PeerName) {
     comparedChannels[neighbour] = nil
     silentLinks.answers[neighbour] = nil
@@ -33,7 +32,7 @@ extension MeshStateMachine {
     sendQuery(for: wantedPeers.giveUp(now: now, gone: neighbour), haveWaited: true)
   }
 
-  /// Lets a neighbour find out what it lacks of a channel: it is new, or has missed something.
+  /// Advertises a channel's state to a neighbour that is new or has missed messages.
   mutating func offerState(of channel: GossipChannel, to neighbour: PeerName) {
     guard channel == .topology else {
       exchanges[channel]?.offer(to: neighbour, wantsAnswer: false)
@@ -43,7 +42,7 @@ extension MeshStateMachine {
     send(.versions(topology.versions), to: [neighbour])
   }
 
-  /// Compares each channel with a few neighbours, which mends whatever was lost on its way.
+  /// Runs an anti-entropy round with a few random neighbours, to repair lost updates.
   mutating func compareEverything() {
     let neighbours: [PeerName] = comparedChannels.keys.sorted().shuffled(using: &random)
     for channel in digestedChannels.sorted() {
@@ -84,7 +83,7 @@ extension MeshStateMachine {
     }
   }
 
-  /// Sends a message; who cannot take it now is offered the channel's state later.
+  /// Sends a digest message. Congested neighbours are resynchronised later instead.
   mutating func send(_ message: DigestMessage, to neighbours: [PeerName]) {
     guard !neighbours.isEmpty else { return }
     let bytes: [UInt8] = message.bytes
@@ -97,7 +96,7 @@ extension MeshStateMachine {
     }
     for neighbour in neighbours {
       guard let session = sessionOfPeer[neighbour] else { continue }
-      // Our own questions are short, and nobody would ask them again.
+      // Requests bypass the congestion check: they are short and would not be repeated.
       if isCongested(neighbour), !message.isQuestion {
         connections[session]?.peering?.owedChannels.insert(message.channel)
       } else {
@@ -107,9 +106,9 @@ extension MeshStateMachine {
     }
   }
 
-  // MARK: Owners
+  // MARK: Channel owners
 
-  /// The owner of a channel says what its digest is now.
+  /// Handles the current digest supplied by a channel's owner.
   mutating func take(_ digest: GossipDigest, of channel: GossipChannel) {
     let now: MeshInstant = now
     for step in exchanges[channel]?.take(digest, now: now) ?? [] {
@@ -122,7 +121,7 @@ extension MeshStateMachine {
     }
   }
 
-  /// Asks those owners for their digests for which something waits.
+  /// Requests the current digest of every channel with pending work.
   mutating func queryOwners() {
     var asked: [GossipChannel] = []
     var index: [GossipChannel: DigestExchange].Index = exchanges.startIndex
@@ -135,12 +134,12 @@ extension MeshStateMachine {
 
   // MARK: Time
 
-  /// When an answer is overdue; nil: none is waited for.
+  /// The earliest timeout of an outstanding pull or description request.
   var responseDeadline: MeshInstant? {
     exchanges.values.reduce(wantedPeers.deadline) { $0.earlier($1.deadline) }
   }
 
-  /// Asks others where a neighbour has not answered in time.
+  /// Retries timed-out requests with other neighbours.
   mutating func giveUpAnswers() {
     let now: MeshInstant = now
     for channel in Array(exchanges.keys) { exchanges[channel]?.advance(now: now) }

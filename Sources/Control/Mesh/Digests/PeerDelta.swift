@@ -2,13 +2,13 @@
 
 import Inet
 
-/// Which description of a peer somebody has.
+/// Identifies one version of a peer's description.
 struct PeerVersion: Sendable, Equatable {
   let name: PeerName
   let uid: UInt64
   let version: UInt64
 
-  /// As much of the description as this says.
+  /// A stub description with only name, UID and version.
   var outline: PeerDescription {
     PeerDescription(
       name: name, nickname: "", uid: uid, version: version, shortID: nil, connections: [])
@@ -21,19 +21,19 @@ extension PeerVersion {
   }
 }
 
-/// A peer's description, or what of it has changed since an earlier version.
+/// A peer's full description, or its changes since a base version.
 struct PeerDelta: Sendable, Equatable {
-  /// The peer with the connections that were made or changed since `base`, by name.
+  /// The peer, listing only connections added or changed since `base`, sorted by name.
   var peer: PeerDescription
-  /// The version that it follows; 0: it is the whole description.
+  /// The version that the delta applies to; 0 for a full description.
   var base: UInt64 = 0
-  /// Those with whom a connection has ended since then, by name.
+  /// The peers disconnected since `base`, sorted by name.
   var removed: [PeerName] = []
 
-  /// The whole description; nil if `known` is not one of `base` or later.
+  /// Applies the delta. Returns nil unless `known` has the same UID and is at least version `base`.
   ///
-  /// Any later one will do, as every connection that was touched is named, even if it is again as
-  /// it was.
+  /// Later versions work too, because the delta lists every connection touched, even if it changed
+  /// back.
   func applied(to known: PeerDescription?) -> PeerDescription? {
     guard base > 0 else { return peer }
     guard let known, known.uid == peer.uid, known.version >= base else { return nil }
@@ -57,7 +57,7 @@ struct PeerDelta: Sendable, Equatable {
 }
 
 extension PeerDescription {
-  /// Its connection with a peer, found by halving.
+  /// Finds the connection to a peer by binary search.
   func connection(with name: PeerName) -> Connection? {
     var (low, high): (Int, Int) = (0, connections.count)
     while low < high {
@@ -69,12 +69,12 @@ extension PeerDescription {
 }
 
 extension Topology {
-  /// The versions of all peers that are described, by name.
+  /// The versions of all peers except placeholders, sorted by name.
   var versions: [PeerVersion] {
     peers.values.filter { $0.version > 0 }.map(PeerVersion.init(of:)).sorted { $0.name < $1.name }
   }
 
-  /// The sum of their hashes.
+  /// The topology's digest: the sum of the hashes of all peer versions.
   var digestTotal: UInt64 {
     peers.values.reduce(0) { total, peer in
       guard peer.version > 0 else { return total }
@@ -84,7 +84,7 @@ extension Topology {
     }
   }
 
-  /// What has changed of ourselves since the last call; nil if nothing has.
+  /// Returns the changes to our own description since the last call, if any.
   mutating func takeOwnChange() -> PeerDelta? {
     let own: PeerDescription = own
     guard own.version != unreported.base else { return nil }

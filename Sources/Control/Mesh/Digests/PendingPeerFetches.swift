@@ -2,30 +2,30 @@
 
 import Inet
 
-/// Descriptions that were asked for, each of one neighbour at a time, however many offer it.
+/// Tracks requests for peer descriptions, so that each is fetched from one neighbour at a time.
 ///
-/// While hosts start or find each other again, descriptions change all the time and are long. So
-/// one that has just come, or that its peer is about to tell, is asked for only after a pause.
+/// Descriptions are large and change rapidly during convergence. A fetch is therefore delayed if
+/// the description has just arrived or its peer is about to push it.
 struct PendingPeerFetches: Sendable {
-  /// A description that a neighbour has.
+  /// A peer description version advertised by a neighbour.
   struct Offer: Sendable {
     let version: PeerVersion
     let neighbour: PeerName
   }
 
   private struct Entry: Sendable {
-    /// Whose answer is waited for; nil: a pause is.
+    /// The neighbour that was asked, or nil during a hold-down.
     let asked: PeerName?
     let until: MeshInstant
-    /// The best of what was offered since.
+    /// The newest version advertised in the meantime.
     var next: Offer?
   }
 
   private var entries: [PeerName: Entry] = [:]
-  /// When an answer may be overdue, or a pause over; nil: nothing is waited for.
+  /// The earliest request timeout or hold-down expiry.
   private(set) var deadline: MeshInstant?
 
-  /// Notes an offer; whether its neighbour is to be asked now, which it is not if that `canWait`.
+  /// Records an advertisement and returns whether to fetch it now. `canWait` defers the fetch.
   mutating func record(_ offer: Offer, canWait: Bool, now: MeshInstant) -> Bool {
     let name: PeerName = offer.version.name
     if let entry = entries[name], entry.asked != nil || offer.neighbour != name {
@@ -41,8 +41,7 @@ struct PendingPeerFetches: Sendable {
     return !canWait
   }
 
-  /// A neighbour has described a peer; if that was the answer, a pause begins, of 10 ms for each of
-  /// the peer's connections.
+  /// Completes a fetch and starts a hold-down of 10 ms per connection of the described peer.
   mutating func answered(_ peer: PeerDescription, by neighbour: PeerName, now: MeshInstant) {
     guard let entry = entries[peer.name], entry.asked == neighbour else { return }
     let until: MeshInstant = now.advanced(
@@ -51,8 +50,8 @@ struct PendingPeerFetches: Sendable {
     deadline = deadline.earlier(until)
   }
 
-  /// Ends pauses that are over, and waits no longer for answers that are overdue or of a neighbour
-  /// that is `gone`; what was offered meanwhile, by name.
+  /// Removes expired entries and requests to the `gone` neighbour. Returns their deferred offers,
+  /// sorted by name.
   mutating func giveUp(now: MeshInstant, gone: PeerName? = nil) -> [Offer] {
     let over: [PeerName: Entry] = entries.filter {
       $0.value.until <= now || gone != nil && $0.value.asked == gone

@@ -2,71 +2,61 @@
 
 public import Inet
 
-/// A channel of gossip: a name on the wire, and in each peer an owner who knows what is said on it.
+/// A named gossip channel. On each peer, one component (the owner) interprets its payloads.
 ///
-/// The mesh carries payloads and never looks into them. An owner is a value beside the machine. It
-/// is told things by effects and answers by inputs, so that nobody calls it in the middle of the
-/// machine's work, and a test needs no mesh to play with one:
+/// Payloads are opaque to the mesh. The owner receives effects and replies with inputs, so it is
+/// never called re-entrantly and can be tested without a mesh:
 ///
-/// - `MeshEffect.heard`, a message came: it merges it and says what was news, by `MeshInput.emit`
-///   to the message's `onward`; if nothing was, nothing. What no peer can mean it answers with
-///   `refuse`.
-/// - `MeshEffect.stateWanted`, somebody is to hear everything: it says all that it knows, by `tell`
-///   to that audience.
-/// - `MeshEffect.digestWanted`, if it is among `Options.digestedChannels`: it answers with the
-///   `GossipDigest` of its state. Then it says of its state only the buckets that the audience
-///   `lacks`, and nothing at all to neighbours that know the same.
-/// - `MeshEffect.peersFound` and `peersForgotten`: it forgets what it kept about those who are
-///   gone.
+/// - `MeshEffect.heard`: merge the message and relay anything new to its `onward` recipients with
+///   `MeshInput.sendGossip`. Reject malformed messages with `refuse`.
+/// - `MeshEffect.stateWanted`: send the full state to the given recipients.
+/// - `MeshEffect.digestWanted` (for `Options.digestedChannels`): reply with a `GossipDigest`. State
+///   then needs to include only the buckets that the recipient `lacks`.
+/// - `MeshEffect.peersFound` and `peersForgotten`: drop the state of departed peers.
 ///
-/// Whatever else it has to say it says when it likes, by `tell` to `GossipRecipients.everybody`, to
-/// a few `neighbours`, or to one `peer`. What an owner can rely on, and what it has to do for that:
+/// The owner may also send to any `GossipRecipients` at any time. The contract:
 ///
-/// - **Its whole state reaches everybody**, a new neighbour at once, others from peer to peer every
-///   30 s. What is said to more than one peer may come twice, late, in another order, or only as a
-///   part of that state. So the state holds all of it, and merging leads to the same in any order.
-/// - **A slow neighbour costs no memory.** While a lot waits to be sent to it, it is told nothing
-///   more that others hear as well; then the state is wanted for it, once, whatever it missed.
-/// - **A unicast is sent once**, and lost if there is no way. Whoever needs an answer asks again.
-/// - **Anybody in the mesh can say anything**, in anybody's name. An owner bounds what it keeps,
-///   best by the peers that are there, whose number is bounded.
-/// - A payload has up to 10 MiB, less some bytes for its envelope. Longer ones are not sent.
+/// - **The full state reaches every peer**: a new neighbour immediately, others hop by hop every 30
+///   s. Other messages to several peers may be duplicated, delayed, reordered or dropped, so the
+///   state must include their content and merging must be order-independent.
+/// - **A slow neighbour uses no extra memory.** While congested it is sent only unicasts;
+///   afterwards it gets the state once.
+/// - **Unicasts are best effort.** The owner must retry requests.
+/// - **Any peer can forge any message.** The owner must bound its state, ideally per known peer.
+/// - Payloads over 10 MiB, including the envelope, are not sent.
 public struct GossipChannel: Hashable, Comparable, Sendable, CustomStringConvertible {
   /// The name on the wire, up to 256 bytes of UTF-8.
   public let name: String
 
-  /// Names a channel.
   public init(_ name: String) { self.name = name }
 
-  /// The name.
   public var description: String { name }
 
-  /// Orders by name.
   public static func < (left: GossipChannel, right: GossipChannel) -> Bool {
     left.name < right.name
   }
 
-  /// Who is there, and connected with whom; the machine is its owner.
+  /// The built-in channel for peers and their connections.
   static let topology = GossipChannel("topology")
-  /// Who of two peers with one name stays; the machine is its owner.
+  /// The built-in channel for resolving duplicate peer names.
   static let nameConflicts = GossipChannel("weft-namesakes")
 }
 
-/// Who is to hear something that is said on a channel.
+/// The destination of a gossip message.
 public struct GossipRecipients: Hashable, Sendable {
   enum Range: Hashable, Sendable {
     case nobody
-    /// A few of them, drawn each time.
+    /// A random subset of the neighbours.
     case neighbours(except: PeerName?)
-    /// Those that a peer's broadcast reaches through us; nil: ours.
+    /// Our children in a peer's broadcast tree; nil means our own tree.
     case tree(of: PeerName?, except: PeerName?)
-    /// Some of our neighbours.
+    /// Specific neighbours.
     case these([PeerName])
     case peer(PeerName)
   }
 
   let range: Range
-  /// The buckets of the digest in which it knows something else; nil: all.
+  /// The digest buckets in which the recipient differs; nil means all.
   private let buckets: Set<UInt8>?
 
   init(_ range: Range, buckets: Set<UInt8>? = nil) {
@@ -74,51 +64,43 @@ public struct GossipRecipients: Hashable, Sendable {
     self.buckets = buckets
   }
 
-  /// Whether it may lack items that are in a bucket of the owner's digest.
+  /// Whether the recipient may be missing items in a digest bucket.
   public func lacks(_ bucket: UInt8) -> Bool { buckets?.contains(bucket) ?? true }
 
-  /// The neighbour that has pulled; nil if the audience is another.
-  ///
-  /// It pulls again as long as it hears news, so an owner may tell it only a part at a time.
+  /// The neighbour whose pull is being served, if any. It keeps pulling while it receives new
+  /// items, so a partial response is allowed.
   public var puller: PeerName? {
     guard buckets != nil, case .these(let neighbours) = range else { return nil }
     return neighbours.first
   }
 
-  /// Nobody: for what is already where it has to be.
+  /// No recipients: the message needs no relaying.
   public static let nobody = GossipRecipients(.nobody)
-  /// A few neighbours, who pass on what is news to them: cheap, for what may take some seconds.
+  /// A few random neighbours, which relay new items. Cheap, but may take seconds to spread.
   public static let neighbours = GossipRecipients(.neighbours(except: nil))
-  /// Every peer, each once and at once.
+  /// A broadcast, which reaches every peer once without delay.
   public static let everybody = GossipRecipients(.tree(of: nil, except: nil))
-  /// One peer, wherever it is.
+  /// A unicast, routed through other peers if necessary.
   public static func peer(_ name: PeerName) -> GossipRecipients { GossipRecipients(.peer(name)) }
 }
 
-/// What came on a channel.
+/// A message received on a gossip channel.
 public struct GossipMessage: Sendable, Equatable {
-  /// How it travels.
   public enum DeliveryMode: Sendable {
-    /// From neighbour to neighbour, as long as it is news.
+    /// Relayed between neighbours while it contains new information.
     case gossip
-    /// From one peer to all others.
     case broadcast
-    /// From one peer to us alone.
     case unicast
   }
 
-  /// The channel.
   public let channel: GossipChannel
-  /// How it travels.
   public let way: DeliveryMode
-  /// Who said it, as the peers on its way say; of gossip the neighbour.
+  /// The originating peer, unauthenticated. For `.gossip` delivery this is the neighbour.
   public let source: PeerName
-  /// The neighbour that it came from.
+  /// The neighbour that delivered the message.
   public let neighbour: PeerName
-  /// What was said.
   public let payload: [UInt8]
 
-  /// Describes a message.
   public init(
     _ payload: [UInt8], on channel: GossipChannel, by way: DeliveryMode, source: PeerName,
     neighbour: PeerName
@@ -130,7 +112,7 @@ public struct GossipMessage: Sendable, Equatable {
     self.neighbour = neighbour
   }
 
-  /// Who is to hear what of it was news.
+  /// The recipients to which new items from this message should be relayed.
   public var onward: GossipRecipients {
     switch way {
     case .gossip: GossipRecipients(.neighbours(except: neighbour))
@@ -140,14 +122,12 @@ public struct GossipMessage: Sendable, Equatable {
   }
 }
 
-/// A message of a channel that cannot be used: it ends the connection that it came over.
+/// An invalid gossip message, which closes the connection that delivered it.
 struct GossipError: Error, Equatable, CustomStringConvertible {
-  /// The channel; nil if not even that can be read.
+  /// Nil if the channel name could not be decoded.
   var channel: GossipChannel?
-  /// What is wrong.
   var problem: String
 
-  /// A sentence for people.
   var description: String {
     guard let channel else { return "its gossip cannot be read: \(problem)" }
     return "its gossip on channel \(channel): \(problem)"

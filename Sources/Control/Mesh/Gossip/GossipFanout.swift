@@ -2,26 +2,26 @@
 
 import Inet
 
-/// The neighbours that hear a piece of gossip.
+/// Selects the neighbours that receive a gossip message.
 enum GossipFanout {
-  /// Neighbours with their weights, the number of peers that are reached through each; by name.
+  /// Neighbours sorted by name, each weighted by the number of peers routed through it.
   typealias Weights = [(neighbour: PeerName, weight: Int)]
 
-  /// The weights of neighbours in the routes; one that is too new for them has 1.
+  /// Computes weights from the unicast routes. A neighbour without routes has weight 1.
   static func weights(of neighbours: [PeerName], _ unicast: [PeerName: PeerName]) -> Weights {
     var behind: [PeerName: Int] = [:]
     for (peer, hop) in unicast where peer != hop { behind[hop, default: 0] += 1 }
     return neighbours.map { ($0, 1 + behind[$0, default: 0]) }
   }
 
-  /// How many of them hear it in a mesh of so many peers, ourselves too: 2·log₂, rounded down.
+  /// The fan-out for a mesh of this size, including this host: 2·log₂(peers), rounded down.
   static func count(peers: Int) -> Int {
     let square = peers.multipliedReportingOverflow(by: peers)
     guard peers > 0, !square.overflow else { return 0 }
     return Int.bitWidth - 1 - square.partialValue.leadingZeroBitCount
   }
 
-  /// Draws distinct neighbours, each with a probability in proportion to its weight.
+  /// Samples neighbours by weight, without replacement.
   static func choose(
     _ count: Int, of weights: Weights, random: inout some RandomNumberGenerator
   ) -> [PeerName] {

@@ -2,41 +2,40 @@
 
 import Inet
 
-/// Bounds the long messages for neighbours that could as well pull them.
+/// Rate-limits large gossip to neighbours that can pull it instead.
 ///
-/// Each neighbour's copy of a message takes memory until it is sent: 2 MiB for 300 of them are more
-/// than may wait. Who is left out hears our total a little later, one after the other.
+/// Each neighbour's copy occupies memory until sent, and 2 MiB for 300 neighbours would exceed the
+/// send queue limit. Skipped neighbours later get our digest total, one at a time.
 struct LargeGossipLimiter: Sendable {
-  /// Bytes from which on a message is long, and for which one token stands.
+  /// The size in bytes from which a message is limited, and the value of one token.
   static let lengthMin: Int = 64 << 10
-  /// From one total to the next.
+  /// The interval between deferred sends.
   private static let pause: Duration = .milliseconds(100)
 
-  /// A neighbour that was not sent something of a channel.
+  /// A neighbour that was skipped on a channel.
   struct DeferredSend: Hashable, Sendable {
     let channel: GossipChannel
     let neighbour: PeerName
   }
 
-  /// 32 MiB at once, and as much in a second.
+  /// 32 MiB per second, with a burst of 32 MiB.
   private var budget = TokenBucket(countMax: 512, pause: .seconds(1) / 512)
-  /// Each once, the oldest first.
   private var deferredSends: [DeferredSend] = []
-  /// When `takeDeferredSend` has something; nil: never.
+  /// When to call `takeDeferredSend`, or nil if nothing is deferred.
   private(set) var dueAt: MeshInstant?
 
-  /// Whether that many bytes may be sent now.
+  /// Charges `length` bytes to the budget. Returns false if they may not be sent now.
   mutating func admits(_ length: Int, now: MeshInstant) -> Bool {
     budget.take(length / Self.lengthMin, now: now)
   }
 
-  /// Notes somebody who was left out.
+  /// Queues a skipped neighbour, unless it is queued already.
   mutating func deferSend(_ debt: DeferredSend, now: MeshInstant) {
     if !deferredSends.contains(debt) { deferredSends.append(debt) }
     dueAt = dueAt ?? now.advanced(by: Self.pause)
   }
 
-  /// Who is to hear our total now.
+  /// Returns the next skipped neighbour that is due to get our digest total.
   mutating func takeDeferredSend(now: MeshInstant) -> DeferredSend? {
     guard dueAt.isDue(now), !deferredSends.isEmpty else { return nil }
     dueAt = deferredSends.count > 1 ? now.advanced(by: Self.pause) : nil

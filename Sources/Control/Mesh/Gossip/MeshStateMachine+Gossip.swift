@@ -3,7 +3,7 @@
 import Gob
 import Inet
 
-// How gossip travels, whoever owns its channel (`GossipChannel`, docs/internals/gossip.md).
+// Gossip delivery for all channels (`GossipChannel`, docs/internals/gossip.md).
 extension MeshStateMachine {
   // MARK: Receiving
 
@@ -37,7 +37,7 @@ extension MeshStateMachine {
     }
   }
 
-  /// Passes on what has no owner here, gossip only once, so that it does not travel in circles.
+  /// Relays a message on a channel without a local owner, suppressing duplicates to prevent loops.
   private mutating func passOn(_ message: GossipMessage) {
     if message.way == .gossip,
       !seen.insert(message.payload, channel: message.channel.name, now: now)
@@ -47,8 +47,7 @@ extension MeshStateMachine {
     emit(message.channel, [message.payload], to: message.onward)
   }
 
-  /// The owner of a channel says that a message is none: whoever passes on such things is not to be
-  /// listened to.
+  /// Closes the connection that delivered a message which the channel's owner rejected.
   mutating func refuse(_ message: GossipMessage, problem: String) {
     guard let session = sessionOfPeer[message.neighbour] else { return }
     let error = GossipError(channel: message.channel, problem: problem)
@@ -57,7 +56,7 @@ extension MeshStateMachine {
 
   // MARK: Sending
 
-  /// Says something on a channel.
+  /// Sends payloads on a gossip channel.
   mutating func emit(_ channel: GossipChannel, _ payloads: [[UInt8]], to audience: GossipRecipients)
   {
     switch audience.range {
@@ -65,14 +64,14 @@ extension MeshStateMachine {
     case .neighbours(let except):
       if let except { exchanges[channel]?.recordUpdate(from: except) }
       var chosen = someNeighbours(except: except)
-      // What we have heard, most of those with digests have heard as well.
+      // When relaying, send only a digest where possible: most neighbours already have the data.
       for neighbour in chosen where except != nil && compares(channel, with: neighbour) {
         exchanges[channel]?.offer(to: neighbour, wantsAnswer: false)
         chosen.removeAll { $0 == neighbour }
       }
       send(.gossip, payloads, channel, source: options.name, to: chosen)
     case .tree(let root, let except):
-      // What we said ourselves has reached everybody already.
+      // Do not relay our own broadcast.
       guard root != options.name else { return }
       let next = branches(from: root).filter { $0 != except }
       send(.gossipBroadcast, payloads, channel, source: root ?? options.name, to: next)
@@ -86,10 +85,10 @@ extension MeshStateMachine {
     }
   }
 
-  /// The neighbours that a peer's broadcast reaches through us; nil: ours.
+  /// Returns our children in the broadcast tree of `root`; nil means our own tree.
   private mutating func branches(from root: PeerName?) -> [PeerName] {
     guard let root else { return topology.own.connections.map(\.peer) }
-    // In a full mesh that is nobody, which shows without a walk over all connections.
+    // Fast path for a full mesh, where nothing needs relaying.
     if let source = topology.peers[root],
       sessionOfPeer.keys.allSatisfy({ $0 == root || source.connection(with: $0) != nil })
     {
@@ -99,7 +98,7 @@ extension MeshStateMachine {
     return routes.all.broadcast(from: root)
   }
 
-  /// A random choice of neighbours, those that more peers were lately behind rather than others.
+  /// Picks random neighbours for gossip, weighted by the number of peers routed through each.
   mutating func someNeighbours(except: PeerName?) -> [PeerName] {
     let neighbours = topology.own.connections.map(\.peer).filter { $0 != except }
     return GossipFanout.choose(
@@ -107,7 +106,7 @@ extension MeshStateMachine {
       of: GossipFanout.weights(of: neighbours, routes.all.unicast), random: &random)
   }
 
-  /// Sends a unicast on as it is, but never back: that would be a circle.
+  /// Forwards a unicast unchanged to its next hop, but never back to the previous hop.
   private mutating func relay(_ payload: [UInt8], to destination: PeerName, from: PeerName) {
     if sessionOfPeer[destination] == nil { renewGossipRoutes() }
     let hop = sessionOfPeer[destination] == nil ? routes.all.unicast[destination] : destination
@@ -121,10 +120,10 @@ extension MeshStateMachine {
     send(.gossipUnicast, payload, on: session)
   }
 
-  /// Sends payloads to neighbours, each in one envelope for all of them.
+  /// Sends payloads to neighbours, encoding each only once.
   ///
-  /// Who cannot take them now is told the whole state of the channel later, in which they are. What
-  /// has no owner here, and so no state, is sent in any case.
+  /// Congested neighbours are skipped and get the channel's full state later, unless the channel
+  /// has no local owner.
   mutating func send(
     _ tag: MessageTag, _ payloads: [[UInt8]], _ channel: GossipChannel, source: PeerName,
     to neighbours: [PeerName]
@@ -149,10 +148,8 @@ extension MeshStateMachine {
     }
   }
 
-  /// Those neighbours that are sent payloads now: all, unless `LargeGossipLimiter` has no room for
-  /// them.
-  ///
-  /// Then a few of those with digests are to pull them, and pass the news on.
+  /// Returns the neighbours to send to now. If `LargeGossipLimiter` is exhausted, digest-capable
+  /// neighbours are skipped, and a few of them pull and relay the data later.
   private mutating func recipients(
     of payloads: [[UInt8]], on channel: GossipChannel, among neighbours: [PeerName]
   ) -> [PeerName] {
@@ -170,9 +167,9 @@ extension MeshStateMachine {
     return neighbours.filter { !compares(channel, with: $0) }
   }
 
-  // MARK: Everything
+  // MARK: Full state
 
-  /// Tells some neighbours everything, or compares it with theirs.
+  /// Runs a periodic gossip round, sending full state or digests to some neighbours.
   mutating func gossipEverything() {
     for channel in [.topology] + options.channels.sorted() {
       let recipients = someNeighbours(except: nil).filter { !compares(channel, with: $0) }
@@ -181,7 +178,8 @@ extension MeshStateMachine {
     compareEverything()
   }
 
-  /// Has a new neighbour know everything; one without digests only if it `mayLack` something.
+  /// Synchronises all channels with a new neighbour. Without digest support, full state is sent
+  /// only if `mayLack`.
   mutating func sendEverything(to neighbour: PeerName, mayLack: Bool) {
     for channel in [.topology] + options.channels.sorted()
     where mayLack || compares(channel, with: neighbour) {
@@ -202,13 +200,13 @@ extension MeshStateMachine {
     ownerEffects.append(.stateWanted(channel, by: GossipRecipients(.these(neighbours))))
   }
 
-  // MARK: Neighbours that take little
+  // MARK: Backpressure
 
   func isCongested(_ neighbour: PeerName) -> Bool {
     sessionOfPeer[neighbour].flatMap { connections[$0]?.peering?.isCongested } ?? false
   }
 
-  /// A lot waits to be sent on a session, or not any more: then it is time for what was left out.
+  /// Tracks a session's backpressure, and resynchronises skipped channels when it clears.
   mutating func congestionChanged(_ session: SessionIdentifier, _ isCongested: Bool) {
     guard let peering = connections[session]?.peering else { return }
     connections[session]?.peering?.isCongested = isCongested

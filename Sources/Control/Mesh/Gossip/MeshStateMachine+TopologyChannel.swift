@@ -3,9 +3,9 @@
 import Gob
 import Inet
 
-// The owner of the channel `topology`: what others say about who is there, and what we do.
+// Receives and sends gossip on the `topology` channel.
 extension MeshStateMachine {
-  // MARK: What others say
+  // MARK: Receiving
 
   mutating func handleTopology(_ message: GossipMessage) throws(GossipError) {
     switch message.way {
@@ -14,13 +14,13 @@ extension MeshStateMachine {
       let name = message.channel.name
       guard !topologyChannel.merged.contains(payload, channel: name, now: now) else { return }
       let merge = merge(try update(payload))
-      // What there was no room for may be said again.
+      // Do not cache a partly rejected update, so that a repeat is merged again.
       if merge.leftOutCount == 0 {
         _ = topologyChannel.merged.insert(payload, channel: name, now: now)
       }
       topologyChannel.passOn(merge.changed, from: message.neighbour, now: now)
     case .broadcast:
-      // Only older peers than those of today say it to everybody.
+      // Only old peers broadcast topology updates.
       let names = merge(try update(message.payload)).all
       emit(.topology, messages(about: names, withIPv6: false), to: message.onward)
     case .unicast:
@@ -28,7 +28,7 @@ extension MeshStateMachine {
     }
   }
 
-  /// Takes descriptions into the picture, and does what follows from them.
+  /// Merges an update into the topology and schedules the resulting routing and gossip work.
   mutating func merge(_ update: TopologyUpdate) -> Topology.MergeResult {
     var merge = topology.merge(update, random: &random)
     topology.recall(forgottenPeers, after: &merge, now: now, random: &random)
@@ -49,7 +49,8 @@ extension MeshStateMachine {
     peer.name == options.name && peer.uid != options.uid && peer.uid != 0
   }
 
-  /// Whoever passed on too much need not be who made it up.
+  /// Counts and logs peers rejected by topology limits. The sender may only have relayed them, so
+  /// it stays connected.
   private mutating func recordLeftOut(_ count: Int) {
     counts.leftOutPeers += UInt64(count)
     record(
@@ -61,7 +62,7 @@ extension MeshStateMachine {
       ])
   }
 
-  /// Reads an update, of peers that are known already not their connections.
+  /// Decodes a topology update, skipping the connections of descriptions that we already have.
   private func update(_ payload: [UInt8]) throws(GossipError) -> TopologyUpdate {
     do throws(GobError) {
       return try TopologyUpdate(gob: payload) { topology.isNew($0) }
@@ -70,9 +71,9 @@ extension MeshStateMachine {
     }
   }
 
-  // MARK: What we say
+  // MARK: Sending
 
-  /// What is known of `names`, or of everybody, in as many messages as it takes.
+  /// Encodes the descriptions of `names` (nil for all peers), split into messages.
   private func messages(about names: Set<PeerName>?, withIPv6: Bool) -> [[UInt8]] {
     let update: TopologyUpdate = topology.update(about: names)
     return (withIPv6 ? update : update.withoutIPv6).parts(
@@ -86,7 +87,7 @@ extension MeshStateMachine {
       .contains(FeatureFlag.ipv6) == true
   }
 
-  /// Tells the others about us and these peers.
+  /// Gossips the descriptions of this host and the given peers.
   mutating func announce(_ names: Set<PeerName>) {
     sendOwnChange()
     var recipients = someNeighbours(except: nil)
@@ -99,8 +100,8 @@ extension MeshStateMachine {
       about: names.union([options.name]), to: recipients.filter { !comparing.contains($0) })
   }
 
-  /// Tells a neighbour that was started anew what it said before, which others may still believe:
-  /// it counts its version beyond that.
+  /// Sends a restarted neighbour its previous description, so that it advances its version past the
+  /// one that other peers may still hold.
   mutating func remind(of earlier: PeerDescription) {
     var earlier = earlier
     earlier.connections = []
@@ -108,8 +109,7 @@ extension MeshStateMachine {
     send(.gossip, [payload], .topology, source: options.name, to: [earlier.name])
   }
 
-  /// Tells neighbours what is known of `names`, or of everybody; those that cannot take it hear it
-  /// later, with what else there is until then.
+  /// Sends the descriptions of `names` (nil for all peers), queueing them for congested neighbours.
   mutating func sendTopology(about names: Set<PeerName>?, to neighbours: [PeerName]) {
     let congested = neighbours.filter { isCongested($0) }
     if !congested.isEmpty {
@@ -125,7 +125,7 @@ extension MeshStateMachine {
     }
   }
 
-  /// Tells neighbours what was noted for them, as it is known now.
+  /// Sends each neighbour the current descriptions of the peers queued for it.
   mutating func sendUpdates() {
     if topologyChannel.hasHeardNews { topologyChannel.share(among: someNeighbours(except: nil)) }
     let congested = Set(topologyChannel.recipients.filter { isCongested($0) })

@@ -1,22 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Which gossip was seen within the last gossip interval.
-///
-/// Of channels that we only pass on, so that it does not travel in circles; of our own, because
-/// peers that agree say the same, and reading all of a large mesh takes long.
+/// A cache of the payloads seen in the last gossip interval. It prevents loops on relayed channels
+/// and avoids reparsing identical topology updates.
 struct SeenPayloads: Sendable {
-  /// Payloads that are remembered at most; the oldest are forgotten first.
+  /// The cache capacity; the oldest entries are evicted first.
   static let countMax = 4096
 
-  // A payload is known by its hash, which nobody can foresee: each process draws its own key.
+  // Hashes suffice: `Hasher` is seeded per process, so peers cannot craft collisions.
   private var known: Set<Int> = []
   private var order: [(hash: Int, seenAt: MeshInstant)] = []
   private var first = 0
 
-  /// How many are remembered.
   var count: Int { known.count }
 
-  /// Remembers a payload; false if it was seen within the last gossip interval.
+  /// Adds a payload. Returns false if it was seen within the last gossip interval.
   mutating func insert(_ payload: [UInt8], channel: String, now: MeshInstant) -> Bool {
     forget(before: now)
     let hash = Self.hash(payload, channel)
@@ -32,7 +29,7 @@ struct SeenPayloads: Sendable {
     return known.contains(Self.hash(payload, channel))
   }
 
-  /// Eight bytes at a time, as payloads of a large mesh have megabytes.
+  /// Hashes eight bytes at a time, as payloads can be megabytes long.
   private static func hash(_ payload: [UInt8], _ channel: String) -> Int {
     var hasher = Hasher()
     hasher.combine(channel)

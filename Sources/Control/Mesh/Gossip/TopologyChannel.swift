@@ -2,34 +2,33 @@
 
 import Inet
 
-/// What is to be said on the channel `topology`, and when.
+/// Batches and schedules outgoing topology gossip.
 struct TopologyChannel: Sendable {
-  /// Gossip that says nothing new as long as nobody is forgotten.
+  /// Payloads already merged, which can be skipped until a peer is removed.
   var merged = SeenPayloads()
-  /// Whom the next announcement is about, besides ourselves.
+  /// The other peers to include in the next announcement.
   private var announced: Set<PeerName> = []
-  /// When changes are told; nil: there are none.
+  /// When to announce local topology changes, or nil if there are none.
   private(set) var announceAt: MeshInstant?
-  /// When they were told last.
+  /// The time of the last announcement.
   private var announcedAt: MeshInstant?
-  /// When peers that are gone are looked for; nil: nothing changed.
+  /// When to garbage-collect unreachable peers, if scheduled.
   private(set) var collectAt: MeshInstant?
-  /// Whom there is news of, with the neighbour that told it.
+  /// Peers with updates to relay, each mapped to the neighbour that sent the update.
   private var heard: [PeerName: PeerName] = [:]
-  /// Whose descriptions each neighbour has asked for.
+  /// The peer descriptions that each neighbour has requested.
   private var wanted: [PeerName: Set<PeerName>] = [:]
-  /// Whom each neighbour is to hear of next.
+  /// The peer descriptions queued for each neighbour.
   private var news: [PeerName: Set<PeerName>] = [:]
-  /// When they do; nil: there is nothing to tell, or nobody who can take it.
+  /// When to send queued updates; nil if there are none or all recipients are congested.
   private(set) var updatesAt: MeshInstant?
 
-  /// When something is to be done.
   var nextDeadline: MeshInstant? { announceAt.earlier(collectAt).earlier(updatesAt) }
 
-  // MARK: About ourselves
+  // MARK: Local announcements
 
-  /// Something about us and these peers is to be told, together with what follows soon; what is
-  /// urgent at once, but not more often than anything else.
+  /// Schedules a batched announcement of this host and the given peers. An urgent one skips the
+  /// batching delay but not the rate limit.
   mutating func schedule(
     about names: some Sequence<PeerName>, isUrgent: Bool = false, now: MeshInstant
   ) {
@@ -41,13 +40,13 @@ struct TopologyChannel: Sendable {
     announceAt = min(usual, max(now, earliest))
   }
 
-  /// What is scheduled is told no later than `pause` after what was told last.
+  /// Brings a scheduled announcement forward to at most `pause` after the previous one.
   mutating func expedite(pause: Duration, now: MeshInstant) {
     let earliest = max(now.advanced(by: .milliseconds(1)), announcedAt?.advanced(by: pause) ?? now)
     announceAt = announceAt.map { min($0, earliest) }
   }
 
-  /// Whom to announce, if it is time.
+  /// Returns the peers to announce, if an announcement is due.
   mutating func takeAnnouncement(now: MeshInstant) -> Set<PeerName>? {
     guard announceAt.isDue(now) else { return nil }
     announceAt = nil
@@ -56,23 +55,23 @@ struct TopologyChannel: Sendable {
     return announced
   }
 
-  // MARK: About others
+  // MARK: Relayed updates
 
-  /// Notes news that are to be passed on, in one message with what else comes until then: in a
-  /// mesh that changes much, each peer would otherwise pass on every message of all.
+  /// Queues received updates for relaying in a batch, so that a busy mesh does not relay every
+  /// message.
   mutating func passOn(_ names: Set<PeerName>, from neighbour: PeerName, now: MeshInstant) {
     guard !names.isEmpty else { return }
     for name in names { heard[name] = neighbour }
     updatesAt = updatesAt ?? now.advanced(by: MeshTiming.news)
   }
 
-  /// Whether there are news for which no neighbours were chosen yet.
+  /// Whether any received updates still need recipients.
   var hasHeardNews: Bool { !heard.isEmpty }
 
-  /// The neighbours that are to hear something.
+  /// The neighbours with queued updates.
   var recipients: [PeerName] { Array(news.keys) }
 
-  /// These neighbours are to hear the news, except what they have told themselves.
+  /// Queues received updates for these neighbours, except for each update's sender.
   mutating func share(among neighbours: [PeerName]) {
     for neighbour in neighbours {
       let names: [PeerName] = heard.compactMap { $0.value == neighbour ? nil : $0.key }
@@ -81,14 +80,14 @@ struct TopologyChannel: Sendable {
     heard = [:]
   }
 
-  /// Notes whom neighbours are to hear of with the next news.
+  /// Queues peer descriptions for the next batch to these neighbours.
   mutating func collect(_ names: Set<PeerName>, for neighbours: [PeerName], now: MeshInstant) {
     guard !neighbours.isEmpty else { return }
     for neighbour in neighbours { news[neighbour, default: []].formUnion(names) }
     updatesAt = updatesAt ?? now.advanced(by: MeshTiming.news)
   }
 
-  /// What neighbours are to hear now, by their names; those that cannot take it keep it for later.
+  /// Removes and returns the updates queued for uncongested neighbours, sorted by neighbour.
   mutating func takeUpdates(
     except congested: Set<PeerName>
   ) -> [(neighbour: PeerName, names: Set<PeerName>)] {
@@ -98,34 +97,33 @@ struct TopologyChannel: Sendable {
     return ready.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }
   }
 
-  /// A neighbour can take something again.
+  /// Resumes sending to a neighbour that is no longer congested.
   mutating func resume(_ neighbour: PeerName, now: MeshInstant) {
     if news[neighbour] != nil { updatesAt = now }
   }
 
-  /// A neighbour asks for descriptions; however often, it is answered once for each input.
+  /// Records a request for peer descriptions. Repeated requests within one input are coalesced.
   mutating func recordWanted(_ names: [PeerName], by neighbour: PeerName) {
     guard wanted[neighbour]?.count ?? 0 < TopologyUpdate.peerCountMax else { return }
     wanted[neighbour, default: []].formUnion(names)
   }
 
-  /// What neighbours have asked for, all by name.
+  /// Removes and returns the pending description requests, sorted by name.
   mutating func takeWanted() -> [(neighbour: PeerName, names: [PeerName])] {
     guard !wanted.isEmpty else { return [] }
     defer { wanted = [:] }
     return wanted.sorted { $0.key < $1.key }.map { ($0.key, $0.value.sorted()) }
   }
 
-  /// Somebody is a neighbour no more.
   mutating func leave(_ neighbour: PeerName) { news[neighbour] = nil }
 
-  // MARK: Peers that are gone
+  // MARK: Garbage collection
 
-  /// An update came: soon somebody may be unreachable.
+  /// Schedules garbage collection, as an update may have made peers unreachable.
   mutating func scheduleCollection(now: MeshInstant) {
     collectAt = collectAt ?? now.advanced(by: MeshTiming.collection)
   }
 
-  /// Peers that are gone are being looked for.
+  /// Clears the garbage collection timer.
   mutating func collected() { collectAt = nil }
 }

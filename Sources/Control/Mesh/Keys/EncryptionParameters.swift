@@ -3,29 +3,28 @@
 import Inet
 public import Sealing
 
-/// How the frames of one connection are sealed, as far as both ends agree on it when they meet.
+/// The frame encryption parameters of one connection, negotiated in the handshake.
 public struct EncryptionParameters: Sendable {
-  /// How long keys are used, unless something else is said.
+  /// The default key lifetime.
   public static let rekeyInterval = Duration.seconds(3600)
 
-  /// How datagrams of sleeve are sealed.
+  /// The cipher suite for sleeve datagrams.
   public var suite = CipherSuite.secretbox
-  /// Whether the other end is Weft and takes new keys in place of old ones.
+  /// Whether the peer supports rekeying, which Weave Net does not.
   public var isRenewable = false
-  /// Whether we can seal VXLAN, which takes AES.
+  /// Whether this host can encrypt VXLAN with ESP, which requires AES.
   public var canUseESP = true
-  /// How long a key of ours is used.
+  /// The lifetime of the keys that we offer.
   public var rekeyInterval = EncryptionParameters.rekeyInterval
-  /// In front of the receiver's name in what sleeve's keys are derived with.
-  ///
-  /// It has what both ends offered, so that ends which saw different offers have different keys.
+  /// The KDF context prefix for sleeve keys. It binds both suite lists, so a tampered negotiation
+  /// yields mismatched keys.
   var info: [UInt8] = []
-  /// Draws nonces.
+  /// The secret from which nonces are derived.
   let seed: SessionKey
-  /// The high half of all SPIs of the connection, which no other connection of ours has; never 0.
+  /// The upper 16 bits of this connection's SPIs; non-zero and unique on this host.
   let identifierPrefix: UInt16
 
-  /// Terms with a peer of Weave; `seed` is 32 bytes that nobody can guess.
+  /// Creates Weave Net-compatible parameters. `seed` must be 32 cryptographically random bytes.
   public init(seed: [UInt8], identifierPrefix: UInt16) {
     guard let seed = SessionKey(bytes: seed) else { preconditionFailure("a seed has 32 bytes") }
     precondition(identifierPrefix != 0, "SPIs below 256 are not for use")
@@ -33,12 +32,10 @@ public struct EncryptionParameters: Sendable {
     self.identifierPrefix = identifierPrefix
   }
 
-  /// Takes what both ends offer, each in its order of preference, if `theirs` is nil because the
-  /// other end is not Weft: what Weave has.
+  /// Negotiates the cipher suite: the initiator's first choice that the responder supports.
+  /// `theirs` is nil for a Weave Net peer, which keeps the defaults.
   ///
-  /// Both ends choose the same: the first suite of the end that dialled which the other one has.
-  ///
-  /// - Throws: `OverlayError` if there is none.
+  /// - Throws: `OverlayError` if there is no common suite.
   public mutating func agree(
     ours: [CipherSuite], theirs: [String]?, isOutbound: Bool
   ) throws(OverlayError) {
@@ -54,7 +51,7 @@ public struct EncryptionParameters: Sendable {
     for list in [first, second] { info += Array(list.joined(separator: " ").utf8) + [0] }
   }
 
-  /// What goes into the derivation of a key whose packets `receiver` gets.
+  /// Returns the KDF context for the key that protects packets sent to `receiver`.
   func info(_ layout: FrameKey.Layout, receiver: PeerName) -> [UInt8] {
     (layout == .sleeve ? info : []) + receiver.bits.bigEndianBytes
   }

@@ -3,32 +3,31 @@
 import Inet
 import Sealing
 
-/// One end of the choice of keys for one overlay of one connection.
+/// Frame key negotiation and rotation for one overlay of one connection.
 ///
-/// Who receives chooses: it draws a nonce and an identifier, is ready to open what is sealed with
-/// that key, and offers it; who gets an offer seals with that key and no other from then on.
-/// Between peers of Weft that happens again and again, and the offer is confirmed: the former key
-/// opens what is still on its way for a while after that. At most two keys of ours are in use, and
-/// none is offered before there is room for it; one that is not confirmed makes room for another.
+/// The receiver picks a nonce and key ID, installs the derived key and offers it; the sender
+/// switches to it immediately. Weft peers confirm offers and rekey periodically, and the previous
+/// key stays valid briefly for packets in flight. At most two receive keys exist at a time. An
+/// unconfirmed key is replaced after a timeout.
 struct KeyExchange: Sendable {
-  /// How long the former key still opens, at most.
+  /// The maximum time that the previous key stays valid after a rekey.
   static let overlapMax = Duration.seconds(10)
-  /// How long an offer may stay without a confirmation.
+  /// The timeout for the confirmation of a key offer.
   static let confirmationMax = Duration.seconds(60)
-  /// Nonces of the other end that are remembered, so that none is used again soon.
+  /// The number of peer nonces remembered to detect key reuse.
   static let nonceCountMax = 64
 
-  /// What the other end is to be told, without sub-tags, and what people are.
+  /// A key exchange message for the peer, without its sub-tag, or an event to log.
   enum Message: Sendable, Equatable {
-    /// The key that it is to use.
+    /// Offers a key for the peer to encrypt with.
     case offer([UInt8])
-    /// That the key which it chose is used.
+    /// Confirms that we now encrypt with the peer's offered key.
     case confirmation([UInt8])
-    /// That it did not take the key that we offered.
+    /// Our offer timed out without a confirmation.
     case unconfirmed
   }
 
-  /// A connection's key that keys are derived from.
+  /// A session key from which frame keys are derived.
   private struct BaseKey: Sendable {
     let key: SessionKey
     let generation: UInt8
@@ -39,25 +38,23 @@ struct KeyExchange: Sendable {
   private let terms: EncryptionParameters
   private let own: PeerName
   private let remote: PeerName
-  /// The newest first, and two before it, which offers on their way may be made with.
+  /// The last three session keys, newest first. Offers in flight may refer to an older one.
   private var bases: [BaseKey]
   private var offerCount: UInt64 = 0
   private var hasBegun = false
-  /// Whether the other end uses the newest key.
+  /// Whether the peer has confirmed the newest key.
   private var isConfirmed = false
-  /// Whether another key is to be offered as soon as it can be.
+  /// Whether to rekey as soon as possible.
   private var isRenewalWanted = false
   private var renewsAt: MeshInstant?
   private var dropsAt: MeshInstant?
-  /// When the newest key is taken for refused; nil: it is confirmed, or the first one.
+  /// When the pending offer times out; nil if it is confirmed or is the first offer.
   private var refusedAt: MeshInstant?
   private var nonces: [[UInt8]] = []
   private var offers = TokenBucket(countMax: 8, pause: .milliseconds(400))
 
-  /// The keys of now.
   private(set) var security: LinkKeySet
 
-  /// Prepares it with the connection's key.
   init(
     _ suite: CipherSuite, layout: FrameKey.Layout, terms: EncryptionParameters, base: SessionKey,
     own: PeerName, remote: PeerName
@@ -72,10 +69,9 @@ struct KeyExchange: Sendable {
       suite: suite, sealing: nil, openings: [], renewedAt: MeshInstant(nanoseconds: 0))
   }
 
-  /// Whether there is a key for what we send.
   var canSend: Bool { security.sealing != nil }
 
-  /// When `advance` is due; nil: never.
+  /// When to call `advance`, if at all.
   var nextDeadline: MeshInstant? { dropsAt ?? refusedAt ?? (hasRoom ? renewsAt : nil) }
 
   /// Whether another key may be offered.
@@ -90,14 +86,14 @@ struct KeyExchange: Sendable {
     return [offer(now: now)]
   }
 
-  /// Offers another key as soon as that is possible.
+  /// Rekeys as soon as possible.
   mutating func renew(now: MeshInstant) -> [Message] {
     guard terms.isRenewable, hasBegun else { return [] }
     isRenewalWanted = true
     return offerIfDue(now: now)
   }
 
-  /// The connection has another key from now on.
+  /// Switches to a new session key and rekeys.
   mutating func rebase(
     _ key: SessionKey, generation: UInt8, now: MeshInstant
   ) -> [Message] {
@@ -106,7 +102,6 @@ struct KeyExchange: Sendable {
     return renew(now: now)
   }
 
-  /// Does what is due.
   mutating func advance(now: MeshInstant) -> [Message] {
     if dropsAt.isDue(now) {
       dropsAt = nil
@@ -115,10 +110,11 @@ struct KeyExchange: Sendable {
     return refusedAt.isDue(now) ? offerAnother(now: now) : offerIfDue(now: now)
   }
 
-  /// The other end chose a key; nil if it makes no sense.
+  /// Installs the transmit key offered by the peer. Returns nil if the offer is invalid or
+  /// rate-limited.
   mutating func receiveOffer(_ bytes: ArraySlice<UInt8>, now: MeshInstant) -> [Message]? {
     guard let offer = KeyOffer(bytes), isUsable(offer.identifier), offers.take(now: now),
-      // A key that was used would begin again with numbers that were given out.
+      // Reinstalling a key would reuse its sequence numbers.
       !nonces.contains(offer.nonce), let base = base(of: offer)
     else { return nil }
     nonces = [offer.nonce] + nonces.prefix(Self.nonceCountMax - 1)
@@ -129,7 +125,7 @@ struct KeyExchange: Sendable {
     return terms.isRenewable ? [.confirmation(offer.identifier.bigEndianBytes)] : []
   }
 
-  /// The other end uses the key that we offered; nil if that makes no sense.
+  /// Handles the peer's confirmation of our key. Returns nil if it matches no pending offer.
   mutating func receiveConfirmation(_ bytes: ArraySlice<UInt8>, now: MeshInstant) -> [Message]? {
     guard terms.isRenewable, !isConfirmed, let newest = security.openings.first,
       Array(bytes) == newest.identifier.bigEndianBytes
@@ -146,7 +142,7 @@ struct KeyExchange: Sendable {
     layout == .esp ? identifier >= 256 : identifier < 128
   }
 
-  /// What an offer's key is derived from; nil if no key of the connection has its number.
+  /// Returns the session key for an offer's generation, or nil if it is unknown.
   private func base(of offer: KeyOffer) -> SessionKey? {
     guard terms.isRenewable else { return bases.first?.key }
     return bases.first { $0.generation == offer.generation }?.key
@@ -159,11 +155,11 @@ struct KeyExchange: Sendable {
     return [offer(now: now)]
   }
 
-  /// Gives up a key that was not confirmed.
+  /// Replaces an unconfirmed key with a new offer.
   ///
-  /// The other end confirms an offer as soon as it uses the key, and what it says comes in order:
-  /// it still uses the key before that one, which stays. A confirmation that comes nevertheless is
-  /// of no key that is waited for, and the next offer is behind it.
+  /// The peer confirms as soon as it switches, and messages are ordered, so it still uses the
+  /// previous key, which is kept. A late confirmation is ignored, and the new offer supersedes that
+  /// key.
   private mutating func offerAnother(now: MeshInstant) -> [Message] {
     security.openings.removeFirst()
     return [.unconfirmed, offer(now: now)]
@@ -181,12 +177,12 @@ struct KeyExchange: Sendable {
     isConfirmed = false
     isRenewalWanted = false
     renewsAt = terms.isRenewable ? now.advanced(by: terms.rekeyInterval) : nil
-    // The first one of all is not confirmed by who cannot use the overlay.
+    // The first offer has no timeout: a peer that cannot use the overlay never confirms it.
     refusedAt = security.openings.count > 1 ? now.advanced(by: Self.confirmationMax) : nil
     return .offer(offer.bytes)
   }
 
-  /// The next key's: those of ESP count from anywhere, as others at our address may have some.
+  /// The next key ID. ESP SPIs start at a random value, as other hosts may share our address.
   private var identifier: UInt32 {
     guard layout == .esp else { return UInt32(1 + offerCount % 127) }
     let start = UInt16(bigEndianBytes: terms.seed.authenticator(of: [layout.rawValue]).prefix(2))
@@ -196,7 +192,7 @@ struct KeyExchange: Sendable {
 }
 
 extension [KeyExchange.Message] {
-  /// Sends them by an overlay, whose offers have a sub-tag of their own.
+  /// Converts the messages to overlay effects, adding the overlay index and sub-tag.
   func effects(_ overlay: OverlayKind, index: UInt8) -> [OverlayEffect] {
     let offerTag =
       overlay == .fastdp ? OverlaySubTag.fastdpSecurity : OverlaySubTag.sleeveSecurity

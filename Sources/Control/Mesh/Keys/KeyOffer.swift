@@ -1,24 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What an end that receives says of the key that it chose: 64 bytes.
+/// The 64-byte message in which a receiver announces a frame key.
 ///
-/// Weave knows a nonce of 32 and an identifier of 4, and 28 zeros behind them. The first of these
-/// is for peers of Weft: how often the connection's key, which this one is derived from, had
-/// changed.
+/// Weave Net's layout is a 32-byte nonce, a 4-byte key ID and 28 zero bytes. Weft stores the
+/// session key generation in the first of those.
 struct KeyOffer: Sendable, Equatable {
-  /// Bytes of an offer.
   static let length = 64
-  /// Bytes of its nonce.
   static let nonceLength = 32
 
-  /// What the key is derived with.
+  /// The nonce for key derivation.
   let nonce: [UInt8]
-  /// By which packets name the key.
+  /// The key ID in packets; the SPI for ESP.
   let identifier: UInt32
-  /// Of the connection's key.
+  /// The generation of the session key to derive from.
   let generation: UInt8
 
-  /// Describes a key.
   init(nonce: [UInt8], identifier: UInt32, generation: UInt8) {
     precondition(nonce.count == Self.nonceLength, "a nonce has 32 bytes")
     self.nonce = nonce
@@ -26,7 +22,7 @@ struct KeyOffer: Sendable, Equatable {
     self.generation = generation
   }
 
-  /// Reads an offer; nil if it has another length.
+  /// Parses an offer. Returns nil if the length is wrong.
   init?(_ bytes: ArraySlice<UInt8>) {
     guard bytes.count == Self.length else { return nil }
     let rest = bytes.dropFirst(Self.nonceLength)
@@ -35,7 +31,6 @@ struct KeyOffer: Sendable, Equatable {
     generation = rest[rest.startIndex + 4]
   }
 
-  /// What is sent.
   var bytes: [UInt8] {
     let known = nonce + identifier.bigEndianBytes + [generation]
     return known + [UInt8](repeating: 0, count: Self.length - known.count)
@@ -43,12 +38,10 @@ struct KeyOffer: Sendable, Equatable {
 }
 
 extension FixedWidthInteger {
-  /// Reads bytes, the most significant first.
   init(bigEndianBytes bytes: some Sequence<UInt8>) {
     self = bytes.reduce(0) { $0 << 8 | Self(truncatingIfNeeded: $1) }
   }
 
-  /// The bytes, the most significant first.
   var bigEndianBytes: [UInt8] {
     (0..<Self.bitWidth / 8).reversed().map { UInt8(truncatingIfNeeded: self >> Self(8 * $0)) }
   }

@@ -2,22 +2,18 @@
 
 import Inet
 
-/// Decides whom to dial, and when.
-///
-/// It knows the user's targets and, for every address that is to become a connection, how far that
-/// is. What else it needs is handed in as a `View`.
+/// Decides which configured and discovered peer addresses to dial, and when to retry.
 struct DialScheduler: Sendable {
-  /// The mesh as it is now.
+  /// The parts of the current mesh state that affect dialling.
   struct MeshState: Sendable {
-    /// Whom we are connected with.
     var connected: [PeerName: SessionIdentifier] = [:]
-    /// Hosts that have dialled us and are connected.
+    /// The source addresses of current inbound connections.
     var inboundHosts: Set<UnderlayAddress> = []
-    /// Addresses of peers of peers.
+    /// Peer addresses learned from the topology.
     var discovered: Set<UnderlaySocketAddress> = []
-    /// The family of which this host has addresses, if it has none of the other.
+    /// The host's address family if it is single-stack.
     var onlyFamily: AddressFamily?
-    /// Connections that may still be added.
+    /// How many more connections the limit allows.
     var room = Int.max
 
     /// Whether this host has an address of the same family.
@@ -26,52 +22,48 @@ struct DialScheduler: Sendable {
     }
   }
 
-  /// An address that is, or is to become, a connection.
+  /// The dialling state of one remote address.
   struct Candidate: Sendable {
-    /// How far it is.
     enum Phase: Sendable, Equatable {
-      /// Not dialled until then; nil: never again.
+      /// Waiting for the next attempt; nil means no retry.
       case waiting(until: MeshInstant?)
-      /// Dialled, or connected with somebody who has not presented himself.
+      /// The TCP connect or the handshake is in progress.
       case dialing(SessionIdentifier)
-      /// A connection of ours.
       case connected(SessionIdentifier)
     }
 
-    /// How far it is.
     var phase: Phase
     /// When the last attempt was due.
     var scheduledAt: MeshInstant
-    /// The wait after the next failure, before chance has its part.
+    /// The backoff after the next failure, before jitter.
     var interval = Backoff.first
-    /// Why the last attempt failed; nil: it did not.
+    /// The error of the last attempt, if it failed.
     var problem: String?
-    /// Who answered there the last time.
+    /// The peer last seen at this address.
     var peer: PeerName?
-    /// Whether the user asked for it.
+    /// Whether the address was configured rather than discovered.
     var isUserMade: Bool
-    /// Begins when the other end closes a connection that worked, as it does for a restart.
+    /// Enables fast redialling after the peer closes an established connection, as on a restart.
     var fastConvergence = FastConvergenceWindow()
   }
 
-  /// Addresses of peers of peers that are kept at most.
+  /// The maximum number of discovered addresses tracked.
   static let discoveredCountMax = 1024
-  /// Addresses that are dialled at the same time at most.
+  /// The maximum number of concurrent connection attempts.
   static let dialingCountMax = 64
 
-  /// The port of targets without one.
+  /// The default port for targets.
   private let port: UInt16
-  /// What the user asked for, in that order.
+  /// The configured targets, in the user's order.
   private(set) var targets: [MeshTarget] = []
-  /// Every address that is or is to become a connection.
+  /// The state of every configured or discovered address.
   private(set) var candidates: [UnderlaySocketAddress: Candidate] = [:]
 
-  /// Knows nobody yet.
   init(port: UInt16) { self.port = port }
 
-  // MARK: The user's wishes
+  // MARK: Configured targets
 
-  /// Be connected with these, at once.
+  /// Adds or replaces targets and schedules them for immediate dialling.
   mutating func connect(_ new: [MeshTarget], isReplacing: Bool, now: MeshInstant) {
     if isReplacing {
       let texts = Set(new.map(\.text))
@@ -79,7 +71,7 @@ struct DialScheduler: Sendable {
     }
     for target in new {
       if let index = targets.firstIndex(where: { $0.text == target.text }) {
-        // What a name meant stays until it means something else.
+        // Keep the old addresses if the name does not currently resolve.
         if !target.addresses.isEmpty { targets[index] = target }
       } else {
         targets.append(target)
@@ -88,7 +80,7 @@ struct DialScheduler: Sendable {
     }
   }
 
-  /// A target has other addresses; those that it keeps are dialled when they were to be.
+  /// Updates a target's resolved addresses. Unchanged addresses keep their backoff.
   mutating func redirect(_ target: MeshTarget, now: MeshInstant) {
     guard let index = targets.firstIndex(where: { $0.text == target.text }) else { return }
     let before = addresses(of: targets[index])
@@ -98,19 +90,19 @@ struct DialScheduler: Sendable {
     }
   }
 
-  /// Dial these no more.
+  /// Removes targets.
   mutating func forget(_ old: [MeshTarget]) {
     let texts = Set(old.map(\.text))
     targets.removeAll { texts.contains($0.text) }
   }
 
-  /// The addresses of a target, with its port or ours.
+  /// Returns a target's addresses with the default port applied.
   func addresses(of target: MeshTarget) -> [UnderlaySocketAddress] {
     target.hasPort
       ? target.addresses : target.addresses.map { UnderlaySocketAddress($0.address, port: port) }
   }
 
-  /// Waits no longer to dial where a peer has answered last.
+  /// Resets the backoff of the addresses at which a peer was last seen.
   mutating func retryNow(_ peer: PeerName, now: MeshInstant) {
     for (address, one) in candidates where one.peer == peer { retryNow(address, now: now) }
   }
@@ -120,15 +112,14 @@ struct DialScheduler: Sendable {
     candidates[address]?.phase = .waiting(until: now)
     candidates[address]?.scheduledAt = now
     candidates[address]?.interval = Backoff.first
-    // Somebody else may be there by now.
+    // The address may belong to a different peer by now.
     candidates[address]?.peer = nil
   }
 
-  // MARK: What to dial
+  // MARK: Scheduling
 
-  /// Brings the candidates in line with what is wanted; returns which to dial now, in order.
-  ///
-  /// Each of them has to be followed by `dialing(_:_:)`.
+  /// Reconciles the candidates and returns the addresses to dial now. The caller must call
+  /// `dialing(_:_:)` for each.
   mutating func plan(_ view: MeshState, now: MeshInstant) -> [UnderlaySocketAddress] {
     renew(view, now: now)
     var room = min(view.room, Self.dialingCountMax) - dialingCount
@@ -144,7 +135,7 @@ struct DialScheduler: Sendable {
     return due.prefix(room).map(\.address)
   }
 
-  /// When `plan` has something to do; nil: not before something else happens.
+  /// Returns when to call `plan`, or nil if no attempt can be scheduled.
   func nextDeadline(_ view: MeshState) -> MeshInstant? {
     guard view.room > dialingCount, dialingCount < Self.dialingCountMax else { return nil }
     var next: MeshInstant?
@@ -157,7 +148,6 @@ struct DialScheduler: Sendable {
     return next
   }
 
-  /// Addresses that are being dialled.
   var dialingCount: Int {
     candidates.values.count {
       if case .dialing = $0.phase { true } else { false }
@@ -193,10 +183,10 @@ struct DialScheduler: Sendable {
     }
   }
 
-  /// Those of a name's addresses that are dialled.
+  /// Selects which of a hostname's addresses to dial.
   ///
-  /// Of both families IPv4 comes first, as its packets hold more and older peers have no other.
-  /// IPv6 is added where nobody has ever answered there, or nobody has for a while.
+  /// IPv4 is preferred for its smaller headers and for older peers. IPv6 is added if IPv4 has
+  /// failed without ever working, or has failed repeatedly.
   private func worthDialling(
     _ all: [UnderlaySocketAddress], _ view: MeshState
   ) -> [UnderlaySocketAddress] {
@@ -206,48 +196,47 @@ struct DialScheduler: Sendable {
       guard let candidate = candidates[address], candidate.problem != nil else { return false }
       return candidate.peer == nil || candidate.interval > Backoff.first * 3
     }
-    // Dialling what cannot be reached tells people why.
+    // If none is reachable, dial anyway so that the user sees the error.
     return reachable.isEmpty ? all : haveFailed ? reachable : ipv4
   }
 
-  /// Whether the peer that answered there is connected with us by another way: a second connection
-  /// would only fight with the first.
+  /// Whether the peer last seen at this address is already connected, so that dialling would create
+  /// a duplicate.
   private func isConnected(_ candidate: Candidate, _ view: MeshState) -> Bool {
     candidate.peer.map { view.connected[$0] != nil } ?? false
   }
 
-  // MARK: What became of it
+  // MARK: Dial results
 
-  /// The address is being dialled.
+  /// Records the start of a connection attempt.
   mutating func dialing(_ address: UnderlaySocketAddress, _ session: SessionIdentifier) {
     guard case .waiting(let until)? = candidates[address]?.phase else { return }
     candidates[address]?.phase = .dialing(session)
     if let until { candidates[address]?.scheduledAt = until }
   }
 
-  /// The address for which a session was dialled; nil if that is not wanted any more.
+  /// Returns the address that a session is dialling, or nil if the attempt is obsolete.
   func address(dialing session: SessionIdentifier) -> UnderlaySocketAddress? {
     candidates.first { $0.value.phase == .dialing(session) }?.key
   }
 
-  /// Somebody presented himself there.
+  /// Records the peer name received in the handshake.
   mutating func answered(_ address: UnderlaySocketAddress, peer: PeerName) {
     candidates[address]?.peer = peer
   }
 
-  /// It is a connection now.
   mutating func connected(_ address: UnderlaySocketAddress, _ session: SessionIdentifier) {
     candidates[address]?.phase = .connected(session)
     candidates[address]?.problem = nil
     candidates[address]?.fastConvergence.end()
   }
 
-  /// The other end has closed a connection that worked, and may be back in a moment.
+  /// Enables fast redialling of a peer that may be restarting.
   mutating func expectBack(_ address: UnderlaySocketAddress, now: MeshInstant) {
     candidates[address]?.fastConvergence.begin(now: now)
   }
 
-  /// Nobody is there; dials again soon if somebody is expected back, and says whether it does.
+  /// Schedules a fast retry if the peer may be restarting, and returns whether it did.
   mutating func retrySoon(
     _ address: UnderlaySocketAddress, problem: String, now: MeshInstant
   ) -> Bool {
@@ -260,11 +249,10 @@ struct DialScheduler: Sendable {
     return true
   }
 
-  /// The attempt failed or the connection ended; `isFinal`: dialling again cannot help,
-  /// `hasWorked`: its overlay was established.
+  /// Schedules a retry after a failed attempt or a closed connection, unless `isFinal`.
   ///
-  /// A connection that never worked is no better than an attempt, however long it lived: where
-  /// datagrams are lost it ends after a minute each time.
+  /// The backoff resets only if an overlay was established (`hasWorked`): with UDP blocked, every
+  /// connection lasts a minute without working.
   mutating func ended(
     _ address: UnderlaySocketAddress, problem: String, isFinal: Bool, hasWorked: Bool,
     now: MeshInstant, random: inout some RandomNumberGenerator
@@ -285,8 +273,8 @@ struct DialScheduler: Sendable {
     }
   }
 
-  /// An address to be dialled: first what the user asked for, then whoever waits longest, so that
-  /// nobody waits for ever.
+  /// A due connection attempt. Configured targets sort first, then the longest waiting, to avoid
+  /// starvation.
   private struct ScheduledDial: Comparable {
     let address: UnderlaySocketAddress
     let at: MeshInstant
@@ -299,26 +287,24 @@ struct DialScheduler: Sendable {
     }
   }
 
-  /// Orders addresses, so that equal inputs lead to equal outputs.
+  /// A total order on addresses, for deterministic output.
   static func precedes(_ left: UnderlaySocketAddress, _ right: UnderlaySocketAddress) -> Bool {
     (left.address, left.port) < (right.address, right.port)
   }
 }
 
-/// How long to wait after failures: 2 s, half as long again after each, up to 6 min; chance makes
-/// half to one and a half times as much of it.
+/// Exponential backoff for dialling: from 2 s to 6 min by a factor of 1.5, with ±50% jitter.
 enum Backoff {
-  /// After the first failure.
+  /// The initial delay.
   static let first = Duration.seconds(2)
-  /// At most.
+  /// The maximum delay.
   static let last = Duration.seconds(360)
-  /// A connection that lived so long and worked is dialled again at once.
+  /// The lifetime after which an established connection resets the backoff.
   static let reset = Duration.seconds(60)
 
-  /// What follows a wait.
   static func next(after interval: Duration) -> Duration { min(interval * 3 / 2, last) }
 
-  /// A wait of about `interval`.
+  /// Returns `interval` with jitter applied.
   static func wait(
     _ interval: Duration, random: inout some RandomNumberGenerator
   ) -> Duration {
@@ -327,15 +313,13 @@ enum Backoff {
   }
 }
 
-/// Peers that had dialled us and then fell silent, and where they listened.
+/// The addresses of inbound peers that timed out, so that we can dial them back.
 ///
-/// Usually whoever dialled does it again. But it may know us only by an address that we do not have
-/// any more: then we have to go to it. The same holds for a neighbour that is back from a crash and
-/// knows only peers that are down.
+/// Normally the initiator reconnects, but it may know only our old address or, after a crash, only
+/// peers that are down.
 struct LostInboundPeers: Sendable {
-  /// Peers that are remembered at most.
   static let countMax = 64
-  /// For how long.
+  /// The retention of an entry.
   static let memory = Duration.seconds(600)
 
   private struct Entry: Sendable {
@@ -345,7 +329,7 @@ struct LostInboundPeers: Sendable {
 
   private var entries: [PeerName: Entry] = [:]
 
-  /// Remembers a peer; of too many the one is forgotten that is lost for longest.
+  /// Adds a peer, evicting the oldest entry if the table is full.
   mutating func record(_ name: PeerName, at address: UnderlaySocketAddress, now: MeshInstant) {
     entries[name] = Entry(address: address, until: now.advanced(by: Self.memory))
     guard entries.count > Self.countMax else { return }
@@ -353,15 +337,14 @@ struct LostInboundPeers: Sendable {
     if let oldest { entries[oldest.key] = nil }
   }
 
-  /// Frames reach it again.
+  /// Removes a peer whose connection is established again.
   mutating func found(_ name: PeerName) { entries[name] = nil }
 
-  /// Whether a peer is one of them.
   func contains(_ name: PeerName, now: MeshInstant) -> Bool {
     entries[name].map { now < $0.until } ?? false
   }
 
-  /// Where those are to be dialled that are not `connected`.
+  /// Returns the addresses of lost peers that have not reconnected.
   func addresses(
     except connected: [PeerName: SessionIdentifier], now: MeshInstant
   ) -> [UnderlaySocketAddress] {

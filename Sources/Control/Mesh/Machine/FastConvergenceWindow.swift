@@ -2,11 +2,10 @@
 
 import Inet
 
-/// The moments around a peer's restart or its joining, in which frames are lost until the mesh has
-/// done its part.
+/// A period of shortened timers after a peer restarts or joins, to reduce frame loss.
 ///
-/// Pauses are short then, and grow with the time that it takes. A peer that comes and goes all the
-/// time gets the usual ones.
+/// Delays grow with the window's age. Windows are rate-limited, so a flapping peer gets the normal
+/// timers.
 struct FastConvergenceWindow: Sendable {
   fileprivate static let length: Duration = .seconds(10)
   private static let pauseMin: Duration = .milliseconds(10)
@@ -14,28 +13,27 @@ struct FastConvergenceWindow: Sendable {
   private var since: MeshInstant?
   private var occasions = TokenBucket(countMax: 12, pause: .seconds(30))
 
-  /// Begins anew, unless it has too often.
+  /// Opens a new window, subject to the rate limit.
   mutating func begin(now: MeshInstant) {
     if occasions.take(now: now) { since = now }
   }
 
-  /// There is nothing to be gained any more.
   mutating func end() { since = nil }
 
-  /// The pause of now, one of so many `parts` of the time so far; nil if there is no haste.
+  /// Returns the current delay, the window's age divided by `parts`, or nil outside a window.
   func pause(parts: Int, now: MeshInstant) -> Duration? {
     guard let age = since?.duration(to: now), age < Self.length else { return nil }
     return max(Self.pauseMin, age / parts)
   }
 }
 
-/// A neighbour has closed its connection; other peers may go on naming it for a moment.
+/// A neighbour's recent disconnection. The topology may still list that peer for a moment.
 struct PeerDisconnect: Sendable {
   let uid: UInt64
   let address: UnderlayAddress
   let time: MeshInstant
 
-  /// Whether who comes with its name and another UID is the same host after a restart.
+  /// Whether a handshake with the same name and a new UID is this peer after a restart.
   func explains(_ features: HandshakeFeatures, at place: UnderlayAddress, now: MeshInstant) -> Bool
   {
     features.uid != uid && place == address && time.duration(to: now) < FastConvergenceWindow.length

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Why a session ended before it was a connection: the keys of `MeshReport.Counts.refusals`.
-///
-/// The set is fixed, so that no stranger can make the counts grow.
+/// Why a handshake failed. These are the keys of `MeshReport.Counts.refusals`; the set is fixed so
+/// that remote hosts cannot grow it.
 enum HandshakeRejection: String, CaseIterable, Sendable {
   case notWeave = "not_weave"
   case version
@@ -22,7 +21,6 @@ enum HandshakeRejection: String, CaseIterable, Sendable {
   case duplicate
   case dial
 
-  /// The reason that belongs to an error of the session.
   init(_ error: SessionError) {
     self =
       switch error {
@@ -35,20 +33,19 @@ enum HandshakeRejection: String, CaseIterable, Sendable {
       }
   }
 
-  /// Whether dialling again cannot help.
+  /// Whether the failure is permanent, so that redialling is pointless.
   var isFinal: Bool { self == .selfConnection || self == .nameCollision }
 }
 
-/// How a session ends.
+/// Why and how a mesh session is being closed.
 struct SessionCloseReason {
-  /// The reason that counts if the session was not a connection yet.
+  /// The counter to increment if the handshake had not completed.
   var refusal: HandshakeRejection
-  /// A sentence for people.
   var problem: String
   /// Whether the transport has closed the session already.
   var isClosed = false
-  /// Whether another connection with the same peer takes its place.
+  /// Whether another connection to the same peer replaces this one.
   var isReplaced = false
-  /// Whether the other end says nothing any more.
+  /// Whether the peer timed out.
   var isSilence = false
 }

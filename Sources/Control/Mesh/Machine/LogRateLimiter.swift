@@ -1,37 +1,33 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Keeps peers and strangers from flooding the log: each kind has a budget of lines.
+/// Rate-limits log messages triggered by remote hosts, with a budget for each cause.
 struct LogRateLimiter: Sendable {
-  /// Who makes us write a line.
   enum Cause: Int, CaseIterable, Sendable {
-    /// Anybody who reaches our port.
+    /// Unauthenticated inbound sessions.
     case pendingHandshakes
-    /// Those we are, or want to be, connected with.
+    /// Connection events of peers and dial targets.
     case peers
-    /// The same, for what single messages of theirs lead to.
+    /// Individual messages from peers.
     case messages
   }
 
   private var budgets = [LogBudget](
     repeating: LogBudget(countMax: 20, pause: .seconds(1)), count: Cause.allCases.count)
 
-  /// Whether one more line may be written: then how many were not written since the last one,
-  /// otherwise nil.
+  /// Returns nil to suppress the line, or else the number of lines suppressed since the last one.
   mutating func admit(_ cause: Cause, now: MeshInstant) -> Int? {
     budgets[cause.rawValue].admit(now: now)
   }
 }
 
-/// How many lines somebody may have us write into the log.
+/// A token bucket for log lines that counts the suppressed ones.
 struct LogBudget: Sendable {
   private var lines: TokenBucket
   private var suppressedCount = 0
 
-  /// Allows `countMax` at once, and one more after each `pause`.
   init(countMax: Int, pause: Duration) { lines = TokenBucket(countMax: countMax, pause: pause) }
 
-  /// Whether one more line may be written: then how many were not written since the last one,
-  /// otherwise nil.
+  /// Returns nil to suppress the line, or else the number of lines suppressed since the last one.
   mutating func admit(now: MeshInstant) -> Int? {
     guard lines.take(now: now) else {
       suppressedCount += 1
@@ -43,8 +39,7 @@ struct LogBudget: Sendable {
 }
 
 extension String {
-  /// The text as it may stand in a line of a log, whoever wrote it: short and without control
-  /// characters.
+  /// The string made safe for logging: truncated, with control characters replaced.
   var humanReadable: String {
     var text = ""
     for (count, scalar) in unicodeScalars.enumerated() {

@@ -2,43 +2,39 @@
 
 import Inet
 
-/// A TCP session with another peer, from the first byte on.
-///
-/// It is a stranger's until the other end has presented itself; then it has a `peering`, is part of
-/// the topology and its overlays may send: registered and confirmed in one step.
+/// A TCP session with another peer. When the handshake completes it gains a `peering`, joins the
+/// topology and starts its overlays.
 struct MeshConnection: Sendable {
-  /// What there is once the other end has presented itself.
+  /// The connection state that exists only after the handshake.
   struct Peering: Sendable {
-    /// How it did.
     let features: HandshakeFeatures
-    /// The connection's number, the same at both ends.
+    /// The connection UID, identical at both ends.
     let uid: UInt64
-    /// The overlays.
     var overlay: OverlaySelector
-    /// Moves it to another password, if the other end can.
+    /// Password rotation state; nil if unsupported on this connection.
     var reauthentication: Reauthentication?
-    /// Whether one of them works.
+    /// Whether an overlay has been confirmed to work.
     var isEstablished = false
-    /// Bounds the lines in the log about which of them carries frames.
+    /// Rate-limits log messages about overlay changes.
     var choiceNotes = LogBudget(countMax: 10, pause: .seconds(5))
-    /// Whether so much waits to be sent that what can be told together later is.
+    /// Whether the send queue is backed up, so that gossip is deferred.
     var isCongested = false
-    /// Channels whose whole state the other end is told then.
+    /// The channels to resynchronise when congestion clears.
     var owedChannels: Set<GossipChannel> = []
     /// When the next heartbeat of the TCP session is due.
     var heartbeatAt: MeshInstant
-    /// Whether both ends have the feature `quiet`.
+    /// Whether both ends support the `quiet` feature (adaptive heartbeat intervals).
     var isQuiet: Bool = false
-    /// How long the other end may be silent.
+    /// The receive timeout of the TCP session.
     var silenceMax: Duration = MeshTiming.silence
 
-    /// A heartbeat of the session came, which may say in how many seconds the next one does.
+    /// Adapts the receive timeout to the interval, in seconds, that a TCP heartbeat announces.
     mutating func handleHeartbeat(_ payload: [UInt8]) {
       guard isQuiet, let seconds = payload.first else { return }
       silenceMax = max(MeshTiming.silence, .seconds(2 * Int(seconds)))
     }
 
-    /// Lets the overlays do something, where they are; whether the data plane has to know of it.
+    /// Mutates the overlay selector in place. `isNew` is true if the data plane needs an update.
     mutating func letOverlay(
       at probeIntervals: ProbeIntervals, _ work: (inout OverlaySelector) -> [OverlayEffect]
     ) -> (effects: [OverlayEffect], isNew: Bool) {
@@ -49,42 +45,37 @@ struct MeshConnection: Sendable {
     }
   }
 
-  /// The two ends.
   let remote: UnderlaySocketAddress
   let local: UnderlaySocketAddress
-  /// The target that it was dialled for; nil if the other end dialled.
+  /// The address that we dialled, or nil for an inbound connection.
   let dialed: UnderlaySocketAddress?
-  /// Our half of the connection's number.
+  /// Our random contribution to the connection UID.
   let connectionID: UInt64
-  /// Whether we trust the path.
+  /// Whether the remote address is in a trusted subnet.
   let isTrusting: Bool
-  /// Our passwords when it began.
+  /// Our passwords at the start of the session.
   let passwords: PasswordRing?
-  /// When it began.
   let beganAt: MeshInstant
-  /// The session.
   var codec: SessionCodec
-  /// Who is there; nil: a stranger.
+  /// Nil until the handshake completes.
   var peering: Peering?
-  /// What it waits for before it has a `peering`; nil: for nothing but the other end.
+  /// Set while the handshake is on hold for a duplicate peer name check.
   var nameConflict: PendingNameConflict?
-  /// Whether so much came that it can be the header and the flag of encryption.
+  /// Whether enough bytes have arrived for the protocol header and encryption flag.
   var hasHeader = false
-  /// Bytes that came, as far as they decide about `hasHeader`.
+  /// The number of bytes received, counted until `hasHeader`.
   private var headerLength = 0
-  /// When the last message came.
+  /// When the last TCP message arrived.
   private var receivedAt: MeshInstant
-  /// When the last message, or heartbeat of an overlay, came.
+  /// When the last TCP message or overlay heartbeat arrived.
   private(set) var seenAt: MeshInstant
 
-  /// Whether the letters and versions came; a router of Weave Net that wants a password, or none,
-  /// may reset the session before its flag has left.
+  /// Whether the magic and version bytes have arrived. On an encryption mismatch, Weave Net may
+  /// reset the session before sending its encryption flag.
   var hasGreeted: Bool { headerLength >= 7 }
 
-  /// Whether we dialled.
   var isOutbound: Bool { dialed != nil }
 
-  /// Begins a session.
   init(
     remote: UnderlaySocketAddress, local: UnderlaySocketAddress, dialed: UnderlaySocketAddress?,
     connectionID: UInt64,
@@ -102,14 +93,13 @@ struct MeshConnection: Sendable {
     seenAt = now
   }
 
-  /// When the other end must have said something.
+  /// When the handshake or receive timeout expires.
   var silenceDeadline: MeshInstant {
     if let silenceMax = peering?.silenceMax { return receivedAt.advanced(by: silenceMax) }
     if nameConflict != nil { return receivedAt.advanced(by: MeshTiming.silence) }
     return beganAt.advanced(by: hasHeader ? MeshTiming.handshake : MeshTiming.header)
   }
 
-  /// When something is to be done.
   var nextDeadline: MeshInstant {
     guard let peering else { return nameConflict?.until ?? silenceDeadline }
     let own: MeshInstant = min(silenceDeadline, peering.heartbeatAt)
@@ -117,22 +107,22 @@ struct MeshConnection: Sendable {
       ?? own
   }
 
-  /// Bytes came, perhaps of a header: five letters, two versions and the flag of encryption.
+  /// Counts received bytes towards the 8-byte header: magic, two versions and the encryption flag.
   mutating func countHeader(_ count: Int) {
     guard !hasHeader else { return }
     headerLength += count
     hasHeader = headerLength >= 8
   }
 
-  /// Frames pass from now on.
+  /// Marks the connection as able to forward frames.
   mutating func establish() {
     guard let due = peering?.heartbeatAt else { return }
     peering?.isEstablished = true
     peering?.heartbeatAt = max(due, beganAt.advanced(by: MeshTiming.heartbeat))
   }
 
-  /// Whether the other end's heartbeats are late: those of the overlay, or until one works those of
-  /// the session.
+  /// Whether the peer's heartbeats are late: overlay heartbeats once established, TCP heartbeats
+  /// before.
   func isSilent(at now: MeshInstant) -> Bool {
     guard let peering else { return false }
     guard !peering.isEstablished else { return peering.overlay.isOverdue(at: now) }
@@ -140,36 +130,32 @@ struct MeshConnection: Sendable {
     return receivedAt.duration(to: now) > pause + .seconds(1)
   }
 
-  /// A message came.
+  /// Records the arrival of a TCP message.
   mutating func heard(now: MeshInstant) {
     receivedAt = now
     seenAt = now
   }
 
-  /// A special frame came; only a heartbeat names the connection that it is of.
+  /// Records a control frame as proof of liveness if it is a heartbeat with this connection's UID.
   mutating func seen(_ special: OverlayControlFrame, now: MeshInstant) {
     guard case .heartbeat(let uid, _) = special.content, uid == peering?.uid else { return }
     seenAt = now
   }
 }
 
-/// Those who dialled us and have not presented themselves yet, the first one first.
-///
-/// There are only so many at once, so that nobody who just connects uses up memory: the oldest one
-/// leaves for the newest.
+/// Inbound sessions that have not completed the handshake, oldest first. The list is bounded
+/// against connection floods by evicting the oldest.
 struct PendingHandshakes: Sendable {
-  /// At once, of all hosts.
   static let countMax = 64
-  /// At once, of one host.
   static let countMaxPerHost = 16
 
   private(set) var waiting: [(session: SessionIdentifier, host: UnderlayAddress)] = []
 
-  /// Adds one; returns who has to leave.
+  /// Adds a session and returns the session to evict, if any.
   mutating func insert(
     _ session: SessionIdentifier, from address: UnderlayAddress
   ) -> SessionIdentifier? {
-    // Who has one address of IPv6 has all of its /64.
+    // Treat an IPv6 /64 as one host.
     let host: UnderlayAddress =
       address.isIPv6 ? UnderlayAddress(IPv6Address(high: address.mapped.high, low: 0)) : address
     var leaving: Int?
@@ -183,7 +169,6 @@ struct PendingHandshakes: Sendable {
     return leaving.map { waiting.remove(at: $0).session }
   }
 
-  /// Takes one out who is none any more.
   mutating func remove(_ session: SessionIdentifier) {
     waiting.removeAll { $0.session == session }
   }

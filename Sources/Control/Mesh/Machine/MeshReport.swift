@@ -2,49 +2,44 @@
 
 public import Inet
 
-/// The mesh as its people see it.
+/// The mesh status shown to users.
 public struct MeshReport: Sendable, Equatable {
-  /// A connection, or an address that is to become one.
+  /// The status of a connection or a dial target.
   public struct Connection: Sendable, Equatable {
-    /// The words of `weft status connections`.
+    /// The states shown by `weft status connections`.
     public enum State: String, Sendable {
       case pending, established, failed, retrying, connecting, waiting, suspended
-      /// Not of the machine: its path is kept without a connection.
+      /// Forwarding continues while the peer's daemon restarts. Set outside `MeshStateMachine`.
       case restarting
     }
 
-    /// The other end's address.
     public var address: String
-    /// Whether we dial.
     public var isOutbound: Bool
-    /// How far it is.
     public var state: State
-    /// Whether its TCP session is encrypted; nil if there is no session.
+    /// Whether the TCP session is encrypted; nil without a session.
     public var isEncrypted: Bool?
-    /// How its frames are sealed, by the name of the suite; nil if they are not.
+    /// The cipher suite for frames, or nil if they are unencrypted.
     public var suite: String?
-    /// Who is at the other end; nil if that is not known.
+    /// The remote peer, if known.
     public var peer: PeerName?
-    /// What the other end's people call it.
     public var nickname: String = ""
-    /// The overlay that carries frames, or may; nil if there is none yet.
+    /// The active or preferred overlay; nil before the handshake.
     public var overlay: String?
-    /// Why that one, and not the one before or a better one; empty before the first.
+    /// Why the overlay was selected; empty before the first selection.
     public var overlayReason = ""
-    /// How outer packets leave this host, `xdp` or `socket`; nil as long as none do.
+    /// How encapsulated packets are sent: `xdp`, `socket`, or nil if none are yet.
     public var underlay: String?
-    /// Why by sockets; empty if not so.
+    /// Why sockets are used; empty otherwise.
     public var underlayReason = ""
-    /// Whether the other end's heartbeats are late; while it is pending, those by TCP.
+    /// Whether the peer's heartbeats are late. A pending connection uses the TCP heartbeats.
     public var isSilent: Bool = false
-    /// Why it failed, with what to do; empty if it did not.
+    /// The error message; empty if there was no failure.
     public var problem = ""
-    /// Until the next attempt; nil: none is planned.
+    /// The time until the next attempt, if one is scheduled.
     public var retryAfter: Duration?
-    /// The overlay's own words: `name`, `mtu`, `encrypted`.
+    /// Overlay attributes: `name`, `mtu` and `encrypted`.
     public var attributes: [String: String] = [:]
 
-    /// Describes a connection.
     public init(address: String, isOutbound: Bool, state: State) {
       self.address = address
       self.isOutbound = isOutbound
@@ -52,60 +47,55 @@ public struct MeshReport: Sendable, Equatable {
     }
   }
 
-  /// What happened since the start.
+  /// Mesh counters since daemon start.
   public struct Counts: Sendable, Equatable {
     /// Connections that ended.
     public var terminations: UInt64 = 0
-    /// Sessions that ended before they were connections, by reason.
+    /// Failed handshakes, by reason.
     public var refusals: [String: UInt64] = [:]
-    /// Gossip messages received.
     public var gossipReceived: UInt64 = 0
-    /// Gossip messages sent or passed on, once for each neighbour.
+    /// Gossip messages sent or relayed, counted per neighbour.
     public var gossipSent: UInt64 = 0
     /// Messages that were too long to be sent.
     public var unsentMessages: UInt64 = 0
-    /// Descriptions and names of peers that were not taken, as there was no room for more.
+    /// Peers rejected because of topology size limits.
     public var leftOutPeers: UInt64 = 0
-    /// Messages with a tag that is unknown, or known only from old peers.
+    /// Messages with an unknown or obsolete tag.
     public var unknownMessages: UInt64 = 0
-    /// Special frames that name nobody we are connected with.
+    /// Overlay control frames from peers without a connection.
     public var unknownDatagrams: UInt64 = 0
-    /// The overlays' counts of all connections so far.
+    /// Overlay counters, summed over current and past connections.
     public var overlays = OverlaySelector.Counts()
 
-    /// Nothing happened.
     public init() {}
   }
 
-  /// Everybody, ourselves first.
+  /// All known peers, this host first.
   public var peers: [PeerDescription] = []
-  /// The way of frames to each peer: destination and neighbour; for ourselves the unknown name.
+  /// The next hop for each peer; `.unknown` for this host.
   public var unicastRoutes: [(destination: PeerName, via: PeerName)] = []
-  /// Of floods, by source: the neighbours they are passed on to.
+  /// For each source peer, the neighbours to which its flooded frames are relayed.
   public var broadcastRoutes: [(source: PeerName, via: [PeerName])] = []
-  /// Every connection, and every address that is to become one.
+  /// All connections and unconnected dial targets.
   public var connections: [Connection] = []
-  /// By neighbour, the peers whose heartbeats are late there; see `MeshInput.silentLinksWanted`.
+  /// The peers with late heartbeats, by reporting neighbour. See `MeshInput.silentLinksWanted`.
   public var silentLinks: [PeerName: [PeerName]] = [:]
-  /// What the user asked to be connected with, as typed.
+  /// The configured peer addresses, as entered by the user.
   public var targets: [String] = []
-  /// What is wrong and what to do about it, a sentence each; empty if nothing is.
+  /// A message for each current problem, including the remedy.
   public var problems: [String] = []
-  /// What happened so far.
   public var counts = Counts()
   /// Whether a password is set.
   public var isEncrypted = false
-  /// Whether peers of peers are dialled.
+  /// Whether peers learned from the topology are dialled.
   public var hasDiscovery = true
-  /// The port of TCP and UDP.
+  /// The mesh's TCP and UDP port.
   public var port: UInt16 = 6783
-  /// Paths that need no encryption of frames.
+  /// The underlay subnets within which frames are not encrypted.
   public var trustedSubnets: [UnderlayPrefix] = []
 
-  /// Nothing.
   public init() {}
 
-  /// Compares everything.
   public static func == (left: MeshReport, right: MeshReport) -> Bool {
     left.peers == right.peers && left.connections == right.connections
       && left.targets == right.targets && left.problems == right.problems

@@ -4,39 +4,37 @@ import Inet
 import Sealing
 
 extension MeshConnection {
-  /// Whether the other end has shown a password that we accept, but knows no other: nothing that we
-  /// say with our own opens there.
+  /// Whether the peer uses a password that we accept but cannot decrypt our primary one.
   var hasOtherPassword: Bool {
     guard let shown = codec.shownPassword, peering?.reauthentication == nil else { return false }
     return shown != passwords?.primary
   }
 
-  /// What to do about it.
   static let otherPasswordAdvice =
     "the passwords are not byte-identical, which Weave Net routers require; check for a trailing "
     + "newline"
 }
 
-// Passwords that change, and keys of frames that follow them.
+// Password rotation and frame key updates.
 extension MeshStateMachine {
   // MARK: Inputs
 
-  /// What opens a neighbour's frames is nearly used up.
+  /// Rekeys because a neighbour's receive key is close to its usage limit.
   mutating func keyUsed(_ peer: PeerName, _ overlay: OverlayKind) {
     guard let session = sessionOfPeer[peer] else { return }
     let now = now
     withOverlay(of: session) { $0.keyUsed(overlay, now: now) }
   }
 
-  /// New sessions use these; connections that there are follow if they can, and live on.
+  /// Applies new passwords to future sessions and, where supported, to existing connections.
   mutating func passwordsChanged(_ passwords: PasswordRing) {
     guard passwords != options.passwords else { return }
     options.passwords = passwords
     for session in sessions(where: { $0.peering != nil }) { syncPasswords(session) }
   }
 
-  /// Has a connection show our password of now, or ends it if it cannot and shows one that is not
-  /// ours any more.
+  /// Reauthenticates a connection with the current password. Without peer support, closes it if its
+  /// password is no longer accepted.
   mutating func syncPasswords(_ session: SessionIdentifier) {
     guard let connection = connections[session], let passwords = options.passwords else { return }
     if connection.peering?.reauthentication != nil {
@@ -57,7 +55,7 @@ extension MeshStateMachine {
     }
   }
 
-  /// An overlay control message came: about passwords, or to an overlay.
+  /// Dispatches an overlay control message to reauthentication or to an overlay.
   mutating func receiveControl(_ payload: [UInt8], on session: SessionIdentifier) {
     let now = now
     guard payload.count >= 2, Reauthentication.prove...Reauthentication.unknown ~= payload[1],
@@ -72,29 +70,29 @@ extension MeshStateMachine {
     if !isUnderstood { counts.overlays.badControls += 1 }
   }
 
-  /// Its time has come.
   mutating func advanceReauthentication(_ session: SessionIdentifier) {
     let now = now
     withReauthentication(of: session) { $0.advance(now: now) }
   }
 
-  // MARK: Messages about keys
+  // MARK: Key exchange
 
-  /// Keeps what is to be said about a key until the data plane uses it.
+  /// Holds back a key exchange message until the data plane has installed the key.
   mutating func hold(_ payload: [UInt8], on session: SessionIdentifier) {
-    // Of two offers, or two confirmations, of one overlay only the later one matters.
+    // A later offer or confirmation for the same overlay supersedes the earlier one.
     heldKeyControls.removeAll { $0.session == session && $0.payload.prefix(2) == payload.prefix(2) }
     heldKeyControls.append((session, payload))
     areKeysAwaited = true
   }
 
-  /// The data plane uses the keys that `forwarding` has, but has no room for some of `except`.
+  /// Sends the held key messages once the data plane has installed the keys. `except` lists peers
+  /// whose keys did not fit.
   mutating func keysRead(except: Set<PeerName>) {
     let held = heldKeyControls
     heldKeyControls = []
     for (session, payload) in held {
       let peer = connections[session]?.peering?.features.name
-      // What the other end chose we do not use without room for it, so that it may be confirmed.
+      // Only offers must keep waiting; confirmations are safe to send.
       if payload[1] != OverlaySubTag.keyConfirmed, peer.map(except.contains) == true {
         heldKeyControls.append((session, payload))
       } else {
@@ -114,7 +112,7 @@ extension MeshStateMachine {
     for effect in effects {
       switch effect {
       case .send(let subTag, let data):
-        // There always is an overlay with the index 0.
+        // Overlay index 0 always exists.
         send(.overlayControl, [0, subTag] + data, on: session)
       case .rekeyed(let key, let generation):
         let now = now
@@ -128,7 +126,7 @@ extension MeshStateMachine {
 
   // MARK: New connections
 
-  /// What moves a connection to another password; nil if the other end knows nothing of that.
+  /// Creates a connection's password rotation state, or returns nil if it is unsupported.
   mutating func reauthentication(
     _ features: HandshakeFeatures, _ connection: MeshConnection
   ) -> Reauthentication? {
@@ -141,12 +139,12 @@ extension MeshStateMachine {
       seed: drawnSeed())
   }
 
-  /// 32 bytes that nobody can guess.
+  /// Returns 32 cryptographically random bytes.
   mutating func drawnSeed() -> [UInt8] {
     (0..<4).flatMap { _ in random.next().bigEndianBytes }
   }
 
-  /// The high half of SPIs that no connection of ours has; nil if there is none.
+  /// Returns an unused value for the upper 16 bits of SPIs, or nil if none is left.
   mutating func freeIdentifierPrefix() -> UInt16? {
     let taken = Set(connections.values.compactMap { $0.peering?.overlay.identifierPrefix })
     guard taken.count < Int(UInt16.max) else { return nil }

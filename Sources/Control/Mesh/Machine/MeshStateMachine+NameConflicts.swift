@@ -2,13 +2,12 @@
 
 import Inet
 
-// Two peers with one name and different UIDs. Either one was started anew, and what we know of it
-// is of the dead process; or they are two hosts, as machines made from one image are. The first one
-// is asked: if it answers it stays, and the second one is not let in.
+// Resolves two peers with the same name and different UIDs: either a restart, or two hosts cloned
+// from one image. The existing peer is probed; if it responds, the new one is rejected.
 extension MeshStateMachine {
-  // MARK: Who comes
+  // MARK: Detection
 
-  /// Has a session wait if another peer of that name may be there; whether it does.
+  /// Puts a handshake on hold if another live peer may have the same name. Returns whether it did.
   mutating func awaitNameConflict(
     _ features: HandshakeFeatures, on session: SessionIdentifier
   ) -> Bool {
@@ -26,7 +25,7 @@ extension MeshStateMachine {
       features, now: now, timeout: timeout(for: neighbour), isDistant: neighbour == nil)
     connections[session]?.nameConflict = nameConflict
     contests.append(session)
-    // The kernel of a host that was started anew answers this by ending the connection.
+    // If the host has rebooted, its kernel resets the old connection in response.
     sendNameConflict(
       NameConflictMessage(
         .question, uid: features.uid, address: address, nickname: features.nickname),
@@ -35,16 +34,16 @@ extension MeshStateMachine {
     return true
   }
 
-  /// How long a peer may be silent that lives, if another one has its name.
+  /// Returns how long to wait for proof that the existing peer with a duplicate name is alive.
   private func timeout(for neighbour: HandshakeFeatures?) -> Duration {
     guard let neighbour else { return MeshTiming.contestDistant }
     let isLively = options.isLively && neighbour.extensions.contains(FeatureFlag.lively)
     return isLively ? MeshTiming.contestLively : MeshTiming.nameConflict
   }
 
-  // MARK: Who stays
+  // MARK: Resolution
 
-  /// Lets in those whose name is free by now, and refuses those whose namesake is there.
+  /// Admits held sessions whose peer name is now free, and rejects confirmed duplicates.
   mutating func resolveNameConflicts() {
     let waiting = contests
     contests = []
@@ -52,7 +51,7 @@ extension MeshStateMachine {
       guard var nameConflict = connections[session]?.nameConflict else { continue }
       let rival = rival(of: nameConflict)
       if let rival, nameConflict.isDistant {
-        // It has just been connected with us as well: from now on it is heard directly.
+        // The existing peer has just become a neighbour; monitor it directly.
         let neighbour = connections[rival]?.peering?.features
         nameConflict.begin(now: now, timeout: timeout(for: neighbour), isDistant: false)
         connections[session]?.nameConflict = nameConflict
@@ -68,7 +67,7 @@ extension MeshStateMachine {
     }
   }
 
-  /// Whoever has shown that the name is its own.
+  /// Returns the existing peer with the disputed name if it has proved to be alive.
   private func holder(
     against nameConflict: PendingNameConflict
   ) -> (host: PeerNameConflicts.Host, uid: UInt64)? {
@@ -85,7 +84,7 @@ extension MeshStateMachine {
     return (host, answer.uid)
   }
 
-  /// Our connection with another peer of the name.
+  /// Returns our session to a peer with the same name but a different UID.
   private func rival(of nameConflict: PendingNameConflict) -> SessionIdentifier? {
     guard let session = sessionOfPeer[nameConflict.features.name],
       connections[session]?.peering?.features.uid != nameConflict.features.uid
@@ -105,7 +104,7 @@ extension MeshStateMachine {
     for (tag, payload) in nameConflict.messages { take(tag, payload, on: session) }
   }
 
-  /// Ends a session whose peer has the name of `holder`, and tells both.
+  /// Rejects a session whose peer has the same name as `holder`, and notifies both hosts.
   private mutating func refuse(
     _ session: SessionIdentifier, _ features: HandshakeFeatures, for holder: PeerNameConflicts.Host,
     uid: UInt64
@@ -138,13 +137,14 @@ extension MeshStateMachine {
 
   // MARK: Messages
 
-  /// Takes what somebody says about a peer with our name, or one that we asked for.
+  /// Handles a message on the name conflict channel.
   mutating func handleNameConflict(_ gossip: GossipMessage) {
     guard gossip.way == .unicast, let message = NameConflictMessage(gossip.payload) else {
       counts.unknownMessages += 1
       return
     }
-    // After a start it may be about ourselves; who asks need not wait for another one then.
+    // After our restart the message may be about us. Still answer a probe, to end the sender's
+    // wait.
     guard message.uid != options.uid || message.kind == .question else { return }
     let own = PeerNameConflicts.Host(nickname: options.nickname)
     let other = PeerNameConflicts.Host(nickname: message.nickname, address: message.address)
@@ -157,7 +157,7 @@ extension MeshStateMachine {
     case .answer: receiveAnswer(message, of: gossip.source)
     case .kept: recordNameConflict(.init(name: options.name, staying: own, refused: other))
     case .refused:
-      // Each can only end its own connection with us.
+      // A peer may close only its own connection.
       guard gossip.neighbour == gossip.source, let session = sessionOfPeer[gossip.source] else {
         return
       }
@@ -175,13 +175,13 @@ extension MeshStateMachine {
       if nameConflict.features.uid != answer.uid {
         connections[session]?.nameConflict?.answer = answer
       } else if nameConflict.isDistant {
-        // The way to that name leads to the newcomer itself.
+        // The probe reached the new peer itself, so there is no conflict.
         connections[session]?.nameConflict?.begin(now: now, timeout: .zero, isDistant: true)
       }
     }
   }
 
-  /// Where others are connected with a peer; 0.0.0.0 if they do not say.
+  /// Returns a non-neighbour's address from the topology, or 0.0.0.0 if unknown.
   private func addressOfDistant(_ name: PeerName) -> UnderlayAddress {
     let others = topology.peers.values.filter { $0.name != options.name }
     let addresses = others.lazy.flatMap(\.connections).filter { $0.peer == name }
@@ -189,7 +189,7 @@ extension MeshStateMachine {
     return addresses.min() ?? UnderlayAddress.any
   }
 
-  /// The connection that leads to a peer, with itself or another one.
+  /// Returns the session to the next hop towards a peer.
   private mutating func way(to name: PeerName) -> SessionIdentifier? {
     if let session = sessionOfPeer[name] { return session }
     renewGossipRoutes()
@@ -207,27 +207,25 @@ extension MeshStateMachine {
   }
 }
 
-/// What a session waits for whose peer has the name of another one that may be there.
+/// The state of a handshake on hold while an existing peer with the same name is probed.
 struct PendingNameConflict: Sendable {
-  /// How the peer presented itself.
   let features: HandshakeFeatures
-  /// What the other one says from then on shows that it is there: until then something may be on
-  /// its way from a process that has ended.
+  /// Only traffic after this time proves that the existing peer is alive; earlier traffic may be
+  /// from a dead process.
   private(set) var proofAt: MeshInstant
-  /// Without a word until then it is gone.
+  /// When the existing peer is presumed dead.
   private(set) var until: MeshInstant
-  /// Whether the other one is behind others.
+  /// Whether the existing peer is reachable only through other peers.
   private(set) var isDistant: Bool
-  /// What it answered.
+  /// The existing peer's response to the probe.
   var answer: NameConflictMessage?
-  /// What the peer said meanwhile.
+  /// Messages from the new peer, buffered while on hold.
   private(set) var messages: [(tag: MessageTag, payload: [UInt8])] = []
   private var length = 0
 
-  /// Bytes that are kept at most: a peer that was started anew knows little.
+  /// The buffer limit in bytes. A restarted peer has little state to send.
   static let lengthMax = 1 << 20
 
-  /// Begins.
   init(_ features: HandshakeFeatures, now: MeshInstant, timeout: Duration, isDistant: Bool) {
     self.features = features
     proofAt = now
@@ -236,16 +234,16 @@ struct PendingNameConflict: Sendable {
     begin(now: now, timeout: timeout, isDistant: isDistant)
   }
 
-  /// Waits for so long from now on.
+  /// Restarts the probe timers.
   mutating func begin(now: MeshInstant, timeout: Duration, isDistant: Bool) {
     proofAt = now.advanced(by: MeshTiming.contestProof)
     until = now.advanced(by: timeout)
     self.isDistant = isDistant
   }
 
-  /// Keeps a message for later; false if there are too many.
+  /// Buffers a message. Returns false if the buffer is full.
   mutating func keep(_ tag: MessageTag, _ payload: [UInt8]) -> Bool {
-    // Empty ones take room, too.
+    // Charge an overhead, so that empty messages count too.
     length += payload.count + 64
     guard length <= Self.lengthMax else { return false }
     messages.append((tag, payload))

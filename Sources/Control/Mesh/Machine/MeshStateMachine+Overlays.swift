@@ -2,11 +2,11 @@
 
 import Inet
 
-// What overlays want done, and what they are told.
+// Passes inputs to the overlays and executes their effects.
 extension MeshStateMachine {
   // MARK: Inputs
 
-  /// A special frame came.
+  /// Handles a received heartbeat or MTU probe.
   mutating func receive(_ special: OverlayControlFrame) {
     guard let session = sessionOfPeer[special.peer] else {
       counts.unknownDatagrams += 1
@@ -17,7 +17,7 @@ extension MeshStateMachine {
     withOverlay(of: session) { $0.receive(special, now: now) }
   }
 
-  /// A router says what the path to some address carries; all who are there hear of it.
+  /// Applies an ICMP path MTU report to all connections to that address.
   mutating func tooLong(_ destination: UnderlaySocketAddress, pathMTU: Int) {
     let now = now
     for session in sessions(where: { $0.isReached(at: destination.address) }) {
@@ -35,7 +35,7 @@ extension MeshStateMachine {
   }
 
   mutating func overlayChanged(_ mtu: Int) {
-    // A heartbeat has room for what it says, and says its length in 16 bits.
+    // A heartbeat must fit its fields, and its length field has 16 bits.
     let mtu = min(max(mtu, 68), 65_000)
     options.overlayMTU = mtu
     for session in sessions(where: { $0.peering != nil }) {
@@ -48,7 +48,7 @@ extension MeshStateMachine {
 
   // MARK: Effects
 
-  /// Lets overlays do something, and does what they want done.
+  /// Runs `work` on a session's overlay selector and executes the resulting effects.
   mutating func withOverlay(
     of session: SessionIdentifier, _ work: (inout OverlaySelector) -> [OverlayEffect]
   ) {
@@ -80,7 +80,7 @@ extension MeshStateMachine {
         recordChoice(session, overlay, former, reason)
       }
     case .failed(let problem):
-      // What has worked before does not fail while the other end is there.
+      // Treat the failure of an established overlay as a peer timeout.
       let isSilence = connections[session]?.peering?.isEstablished == true
       end(session, SessionCloseReason(refusal: .overlay, problem: problem, isSilence: isSilence))
     }
@@ -91,12 +91,12 @@ extension MeshStateMachine {
   ) {
     guard let peering = connections[session]?.peering, !peering.isEstablished else { return }
     connections[session]?.establish()
-    // Not before: the other end refuses us for as long as it believes in the old connection.
+    // Not earlier: the peer rejects us while it still holds the old connection.
     lostInboundPeers.found(peering.features.name)
-    // Whoever did not let us in does now.
+    // We are no longer being rejected as a duplicate.
     nameConflicts.forget { $0.refused.address == nil }
     topology.setEstablished(true, with: peering.features.name)
-    // No frame passes until both ends have said so, and no other way carries any meanwhile.
+    // There is no route until both ends announce the link, so converge quickly.
     if routes.established.unicast[peering.features.name] == nil { joining.begin(now: now) }
     topologyChanged(about: [peering.features.name])
     record(
@@ -106,7 +106,7 @@ extension MeshStateMachine {
       ])
   }
 
-  /// Every change is written down: a budget for each connection bounds what one peer can cause.
+  /// Logs an overlay change, rate-limited per connection.
   private mutating func recordChoice(
     _ session: SessionIdentifier, _ overlay: OverlayKind, _ former: OverlayKind?, _ reason: String
   ) {
@@ -124,7 +124,7 @@ extension MeshStateMachine {
 }
 
 extension MeshConnection {
-  /// Whether datagrams of an overlay go to this host.
+  /// Whether any overlay of this connection sends to `address`.
   fileprivate func isReached(at address: UnderlayAddress) -> Bool {
     guard let overlay = peering?.overlay else { return false }
     return [overlay.sleeveLink, overlay.fastdpLink].contains { $0?.remote?.address == address }
@@ -132,6 +132,6 @@ extension MeshConnection {
 }
 
 extension MeshStateMachine {
-  /// How long keys for frames are used, of connections that are made from now on.
+  /// Sets the lifetime of frame keys for future connections.
   public mutating func setRekeyInterval(_ interval: Duration) { options.rekeyInterval = interval }
 }

@@ -3,9 +3,9 @@
 import Inet
 import Sealing
 
-// How a session becomes a connection, and how that leaves.
+// Adds connections to the mesh after the handshake, and removes them.
 extension MeshStateMachine {
-  /// The other end has presented itself.
+  /// Validates the peer's handshake features, then admits, holds or closes the session.
   mutating func register(_ map: FeatureMap, on session: SessionIdentifier) {
     guard let connection = connections[session], connection.peering == nil else { return }
     do throws(RegistrationError) {
@@ -18,7 +18,7 @@ extension MeshStateMachine {
     }
   }
 
-  /// Makes a session a connection, or ends it.
+  /// Registers a session as a connection, or closes it on failure.
   mutating func admit(_ features: HandshakeFeatures, on session: SessionIdentifier) {
     guard let connection = connections[session], connection.peering == nil else { return }
     do throws(RegistrationError) {
@@ -41,7 +41,7 @@ extension MeshStateMachine {
     }
   }
 
-  /// Whether we want to be connected with who is there.
+  /// Parses the handshake features and checks that the peer is acceptable.
   private func check(
     _ map: FeatureMap, _ connection: MeshConnection
   ) throws(RegistrationError) -> HandshakeFeatures {
@@ -59,8 +59,7 @@ extension MeshStateMachine {
     guard features.name != .unknown, features.uid != 0 else {
       throw RegistrationError(.features, "its name and UID may not be 0")
     }
-    // Anybody may be where the user sent us; elsewhere only somebody whom other peers know, or who
-    // was there before.
+    // Accept any peer at a configured address, but only a known one at a discovered address.
     if let target = connection.dialed, dialScheduler.candidates[target]?.isUserMade != true,
       topology.peers[features.name] == nil, !lostInboundPeers.contains(features.name, now: now)
     {
@@ -103,7 +102,7 @@ extension MeshStateMachine {
       isQuiet: overlayOptions.isQuiet)
   }
 
-  /// How frames are sealed.
+  /// Negotiates the frame encryption parameters.
   private mutating func terms(
     _ features: HandshakeFeatures, _ connection: MeshConnection
   ) throws(RegistrationError) -> EncryptionParameters {
@@ -122,7 +121,8 @@ extension MeshStateMachine {
     return terms
   }
 
-  /// Of two connections with the same peer, both ends keep the one with the lower number.
+  /// Enforces the connection limit and resolves duplicates: both ends keep the connection with the
+  /// lower UID.
   private mutating func makeRoom(
     for peering: MeshConnection.Peering
   ) throws(RegistrationError) {
@@ -148,7 +148,7 @@ extension MeshStateMachine {
   ) {
     let features = peering.features
     beginComparing(with: features)
-    // Routes tell whether it may lack something; digests tell it for less.
+    // Without digests, current routes are needed to tell whether the peer needs our full state.
     if routes.dueAt != nil, !compares(.topology, with: features.name) { calculateRoutes() }
     let known = topology.peers[features.name]
     let isNew = known?.uid != features.uid || routes.established.unicast[features.name] == nil
@@ -188,7 +188,8 @@ extension MeshStateMachine {
     if connection.passwords != options.passwords { syncPasswords(session) }
   }
 
-  /// A connection is gone; `isReplaced`: another one with the same peer follows at once.
+  /// Removes a closed connection from the topology. `isReplaced` means that another to the same
+  /// peer follows immediately.
   mutating func unregister(
     _ session: SessionIdentifier, _ peering: MeshConnection.Peering, isReplaced: Bool
   ) {

@@ -4,7 +4,7 @@ public import Inet
 import Sealing
 
 extension MeshStateMachine {
-  /// What people see of it.
+  /// Returns the mesh status shown to users.
   public func report(now: MeshInstant) -> MeshReport {
     var report = MeshReport()
     report.peers = [topology.own]
@@ -31,12 +31,12 @@ extension MeshStateMachine {
     return report
   }
 
-  /// What is wrong and what to do about it, a sentence each.
+  /// Returns a message for each current problem, including the remedy.
   public func problems(now: MeshInstant) -> [String] {
     nameConflicts.problems(now: now) + [prefixProblem].compactMap(\.self)
   }
 
-  /// Nil if the containers of all neighbours have their addresses of IPv6 where ours have.
+  /// A warning if any neighbour uses a different IPv6 prefix for containers.
   private var prefixProblem: String? {
     let others: [String] = connections.values.compactMap(\.peering?.features).compactMap { one in
       let word: String? = one.extensions.first { $0.hasPrefix(FeatureFlag.prefix) }
@@ -51,7 +51,7 @@ extension MeshStateMachine {
       + "restart weftd there"
   }
 
-  /// What a peer's people call it; empty if that is not known.
+  /// Returns a peer's nickname, or an empty string if unknown.
   public func nickname(of peer: PeerName) -> String { topology.peers[peer]?.nickname ?? "" }
 
   private var countsSoFar: MeshReport.Counts {
@@ -80,7 +80,7 @@ extension MeshStateMachine {
 }
 
 extension DialScheduler {
-  /// The addresses that are no connections, as people see them; in order.
+  /// Returns the status of all dial targets that are not connected.
   func report(_ view: MeshState, now: MeshInstant) -> [MeshReport.Connection] {
     let names = targets.filter(\.addresses.isEmpty).map { target in
       var line = MeshReport.Connection(address: target.text, isOutbound: true, state: .failed)
@@ -104,7 +104,7 @@ extension DialScheduler {
     case .dialing:
       line.state = candidate.problem == nil ? .connecting : .retrying
     case .waiting(let until):
-      // Whoever answered there is connected by another way, and listed with that.
+      // The peer is already listed under its other connection.
       if let peer = candidate.peer, view.connected[peer] != nil { return nil }
       if until != nil, view.room <= dialingCount {
         line.state = .suspended

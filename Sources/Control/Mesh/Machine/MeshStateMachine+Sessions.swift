@@ -3,9 +3,9 @@
 import Inet
 import Sealing
 
-// Sessions from their first byte to their end.
+// The lifecycle of TCP sessions.
 extension MeshStateMachine {
-  /// Messages of this length are so short that all connections may have one unfinished.
+  /// The size up to which a partial message does not trigger the global buffer check.
   private static let unfinishedLengthUsual = 64 << 10
 
   mutating func accept(
@@ -22,9 +22,10 @@ extension MeshStateMachine {
     }
   }
 
-  /// Why no session is taken from an address; nil if one is.
+  /// Returns the reason to reject inbound sessions from an address, if any.
   ///
-  /// A mesh without a password is as closed as its firewall, which may know nothing of IPv6.
+  /// IPv6 is opt-in without a password, because the mesh then relies on a firewall that may cover
+  /// only IPv4.
   private func rejectionReason(to address: UnderlayAddress) -> String? {
     guard address.isIPv6 else { return nil }
     if address.mapped.isLinkLocal {
@@ -125,14 +126,14 @@ extension MeshStateMachine {
     }
   }
 
-  /// Keeps peers from having us hold large messages that they never finish: if all of those
-  /// together are too long, the one with the longest is ended.
+  /// Bounds the memory of partial messages: if the total exceeds the limit, closes the session with
+  /// the most buffered bytes.
   private mutating func boundUnfinished(grownBy session: SessionIdentifier) {
     guard let grown = connections[session]?.codec.bufferedCount, grown > Self.unfinishedLengthUsual
     else { return }
     let held = connections.mapValues(\.codec.bufferedCount)
     let sum = held.values.reduce(0, +)
-    // Of equals the newest, so that the choice is always the same.
+    // Break ties by the newest session, for determinism.
     guard sum > options.unfinishedLengthMax,
       let worst = held.max(by: { ($0.value, $0.key.number) < ($1.value, $1.key.number) })
     else { return }
@@ -178,7 +179,7 @@ extension MeshStateMachine {
     }
   }
 
-  /// Sends a message; one that is too long is left out, which cannot be helped by closing.
+  /// Sends a message. An oversized one is dropped and logged, as closing would not help.
   mutating func send(_ tag: MessageTag, _ payload: [UInt8], on session: SessionIdentifier) {
     do throws(SessionError) {
       guard let bytes = try connections[session]?.codec.seal(tag, payload) else { return }
@@ -191,13 +192,13 @@ extension MeshStateMachine {
     }
   }
 
-  /// Who is at the other end, for people.
+  /// Returns the peer's name, or else its address, for logging.
   func name(of session: SessionIdentifier) -> String {
     guard let connection = connections[session] else { return "nobody" }
     return connection.peering?.features.name.description ?? connection.remote.description
   }
 
-  /// Ends a session, whatever it is, and tells everybody whom it concerns.
+  /// Closes a session in any state and updates the topology, counters and dial schedule.
   mutating func end(_ session: SessionIdentifier, _ ending: SessionCloseReason) {
     guard let connection = connections.removeValue(forKey: session) else { return }
     if !ending.isClosed { effects.append(.close(session)) }
@@ -236,7 +237,7 @@ extension MeshStateMachine {
       connection.peering?.isEstablished == true, ending.problem.humanReadable
     )
     if ending.isClosed, hasWorked { dialScheduler.expectBack(target, now: now) }
-    // A process that is ending may still accept a session.
+    // An exiting process may still accept a TCP connection.
     let isGone = ending.isClosed && (hasWorked || !connection.hasGreeted)
     if isGone, dialScheduler.retrySoon(target, problem: problem, now: now) { return }
     dialScheduler.ended(

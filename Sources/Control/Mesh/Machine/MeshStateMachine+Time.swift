@@ -3,26 +3,23 @@
 import Inet
 
 extension MeshStateMachine {
-  /// When `MeshInput.deadline` is due; nil: never.
+  /// When to deliver `MeshInput.deadline`, if at all.
   public var nextDeadline: MeshInstant? {
     gossipAt.earlier(topologyChannel.nextDeadline).earlier(routes.dueAt).earlier(dialAt)
       .earlier(responseDeadline).earlier(connectionsDeadline).earlier(longGossip.dueAt)
   }
 
-  /// How often links are tested.
   var probeIntervals: ProbeIntervals { ProbeIntervals(neighbourCount: sessionOfPeer.count) }
 
-  /// A connection may have something to do earlier than before.
-  ///
-  /// What is to be done later than before is found out when its old time has come: so no input but
-  /// `deadline` has to look at all connections.
+  /// Records a connection's new deadline. The global deadline only moves earlier here, so that only
+  /// the timer input scans all connections.
   mutating func deadlineChanged(of session: SessionIdentifier) {
     guard let deadline = connections[session]?.nextDeadline else { return }
     deadlines[session] = deadline
     connectionsDeadline = connectionsDeadline.earlier(deadline)
   }
 
-  /// Does everything that is due.
+  /// Runs all expired timers.
   mutating func advance() {
     let now = now
     if !contests.isEmpty { resolveNameConflicts() }
@@ -78,7 +75,7 @@ extension MeshStateMachine {
     end(session, SessionCloseReason(refusal: .slow, problem: problem, isSilence: true))
   }
 
-  /// The sessions of some connections, in order, so that equal inputs lead to equal outputs.
+  /// Returns the matching sessions, sorted for deterministic output.
   func sessions(where predicate: (MeshConnection) -> Bool) -> [SessionIdentifier] {
     connections.filter { predicate($0.value) }.keys.sorted { $0.number < $1.number }
   }

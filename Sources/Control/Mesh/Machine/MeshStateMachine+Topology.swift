@@ -2,27 +2,24 @@
 
 import Inet
 
-// The picture of who reaches whom, and what follows from it.
+// Derives routes, forwarding state and discovered addresses from the topology.
 extension MeshStateMachine {
-  /// Our own entry changed, and something about these peers with it: soon the others hear of it.
-  ///
-  /// `isUrgent`: until they do, frames by VXLAN are lost.
+  /// Schedules a route update and an announcement after our own description changed. `isUrgent`
+  /// means that VXLAN frames are lost until peers learn of it.
   mutating func topologyChanged(about names: [PeerName], isUrgent: Bool = false) {
     routes.invalidate(now: now, fastConvergence: fastInterval)
     topologyChannel.schedule(about: names, isUrgent: isUrgent, now: now)
     if let fastInterval { topologyChannel.expedite(pause: fastInterval, now: now) }
   }
 
-  /// Between announcements, and between calculations of routes, after a restart or when a
-  /// neighbour has joined; else nil.
-  ///
-  /// It grows with the number of neighbours, as an announcement is work for each of them.
+  /// The interval between announcements and route calculations during fast convergence, otherwise
+  /// nil. It grows with the number of neighbours, as each must process every announcement.
   var fastInterval: Duration? {
     [fastConvergence, joining].compactMap { $0.pause(parts: 2, now: now) }.min()
       .map { max($0, .milliseconds(sessionOfPeer.count)) }
   }
 
-  /// Forgets everybody who cannot be reached.
+  /// Removes unreachable peers from the topology.
   mutating func collectGarbage() {
     topologyChannel.collected()
     let known = topology.peers
@@ -38,7 +35,7 @@ extension MeshStateMachine {
 
   // MARK: Routes
 
-  /// Whatever is passed on has to take the ways of now.
+  /// Recomputes the gossip routes if they are stale.
   mutating func renewGossipRoutes() { routes.renewForGossip(topology) }
 
   mutating func calculateRoutes() {
@@ -48,8 +45,8 @@ extension MeshStateMachine {
     isPlanNeeded = true
   }
 
-  /// Works out what the data plane has to know of neighbours; of peers only if others can be
-  /// reached than before, as overlays have news more often than the topology, and it is much.
+  /// Updates only the stale links in `forwarding`. The costly full rebuild runs only if the set of
+  /// established neighbours changed.
   mutating func renewLinks() {
     var changed: [(index: Int, neighbour: MeshForwarding.Neighbour)] = []
     for now in staleLinks.compactMap({ neighbour($0) }) {
@@ -63,7 +60,7 @@ extension MeshStateMachine {
     if !changed.isEmpty { effects.append(.forwardingChanged) }
   }
 
-  /// Works out what the data plane has to know, and says so if it is something new.
+  /// Rebuilds `forwarding` and emits `forwardingChanged` if it differs.
   mutating func renewForwarding() {
     isForwardingStale = false
     let neighbours = currentNeighbours()
@@ -73,7 +70,7 @@ extension MeshStateMachine {
     for (name, peer) in topology.peers.sorted(by: { $0.key < $1.key }) where name != options.name {
       let hop = routes.established.unicast[name].flatMap { usable.contains($0) ? $0 : nil }
       let shortID = peer.shortID.flatMap { topology.owner(of: $0) == name ? $0 : nil }
-      // Frames of a peer without a way cannot come: their floods neither.
+      // An unreachable peer sends no floods to relay.
       let broadcast =
         hop != nil ? routes.established.broadcast(from: name).filter { usable.contains($0) } : []
       peers.append(
@@ -88,7 +85,7 @@ extension MeshStateMachine {
     effects.append(.forwardingChanged)
   }
 
-  /// All neighbours by name; only those of `staleLinks` are described anew, as that is much work.
+  /// Returns all neighbours sorted by name, rebuilding only those in `staleLinks`.
   private func currentNeighbours() -> [MeshForwarding.Neighbour] {
     var known: ArraySlice<MeshForwarding.Neighbour> = forwarding.neighbours[...]
     return sessionOfPeer.sorted { $0.key < $1.key }.compactMap { name, session in
@@ -115,7 +112,7 @@ extension MeshStateMachine {
     return neighbour
   }
 
-  // MARK: What the connection maker has to know
+  // MARK: Peer discovery
 
   func dialSchedulerState(withDiscovery: Bool) -> DialScheduler.MeshState {
     var view = DialScheduler.MeshState()
@@ -124,7 +121,7 @@ extension MeshStateMachine {
       view.room = max(0, options.connectionCountMax - sessionOfPeer.count)
     }
     guard withDiscovery else { return view }
-    // Another interface than the underlay's may have the other family.
+    // An interface other than the underlay may have the other address family.
     if connections.values.allSatisfy({ $0.local.address.family == options.onlyFamily }) {
       view.onlyFamily = options.onlyFamily
     }
@@ -140,16 +137,16 @@ extension MeshStateMachine {
     return view
   }
 
-  /// Where a peer is said to be.
+  /// A peer address learned from the topology.
   struct DiscoveredAddress: Hashable {
     let peer: PeerName
     let address: UnderlaySocketAddress
   }
 
-  /// Where other peers are connected with somebody we are not connected with.
+  /// Returns the advertised addresses of peers that are not our neighbours.
   ///
-  /// A peer may invent any number of others. So those behind each neighbour have one address after
-  /// the other, first what the neighbour itself says, and then what the others do in turn.
+  /// A peer can advertise any number of bogus peers, so addresses are taken round-robin by next
+  /// hop, starting with each neighbour's own connections.
   func discover() -> [DiscoveredAddress] {
     let distant: Set<PeerName> = Set(topology.peers.keys).subtracting(sessionOfPeer.keys)
       .subtracting([options.name])
@@ -182,12 +179,11 @@ extension MeshStateMachine {
     return Array(discoveredAddresses)
   }
 
-  /// What of a connection says where its peer is; hundreds of hosts say the same, which is parsed
-  /// once.
+  /// A deduplication key, so that an address advertised by hundreds of peers is parsed once.
   private struct AdvertisedAddress: Hashable {
     let peer: PeerName
     let isOutbound: Bool
-    /// Without the port, if the peer has dialled.
+    /// Excludes the ephemeral port of an inbound connection.
     let address: String
 
     init(_ connection: PeerDescription.Connection) {
@@ -198,16 +194,16 @@ extension MeshStateMachine {
     }
   }
 
-  /// Most connections of others lead to the same peers, so more are looked at than are wanted.
+  /// The limit on advertised connections scanned. It is high because most are duplicates.
   private static var addressesLookedAtMax: Int { 1 << 16 }
 
-  /// Where to dial somebody whom another peer is connected with; nil if that is no address.
+  /// Returns the address to dial for an advertised connection, or nil if it is invalid.
   private func address(discovered connection: PeerDescription.Connection) -> UnderlaySocketAddress?
   {
     guard var address = UnderlaySocketAddress(connection.address), address.address.isUnicast else {
       return nil
     }
-    // Whoever dialled that peer had some port of its own; it listens where everybody does.
+    // An inbound connection has an ephemeral port; assume that the peer listens on ours.
     if !connection.isOutbound { address.port = options.port }
     return address.port == 0 ? nil : address
   }

@@ -3,72 +3,69 @@
 public import Inet
 public import Sealing
 
-/// The mesh of one peer: connections, gossip, topology, and what to dial.
+/// One peer's mesh protocol state: connections, gossip, topology and dialling.
 ///
-/// Every input is dealt with to its end at once. Nothing waits in here but bytes of unfinished
-/// messages, which `SessionCodec` bounds for each and `Options.unfinishedLengthMax` for all: what
-/// is to be sent becomes an effect immediately.
+/// Each input runs to completion, and output is returned as effects. Only partial messages are
+/// buffered, bounded per session by `SessionCodec` and in total by `Options.unfinishedLengthMax`.
 public struct MeshStateMachine: Sendable {
-  /// What the configuration says, and what is drawn at the start.
+  /// This host's mesh identity and configuration.
   public struct Options: Sendable {
-    /// Our name; never unknown.
+    /// This host's peer name; never `.unknown`.
     public var name: PeerName
-    /// Drawn at every start; never 0.
+    /// A non-zero random number chosen at every daemon start.
     public var uid: UInt64
-    /// What our people call us.
     public var nickname: String
-    /// The port of TCP and UDP.
+    /// The mesh's TCP and UDP port.
     public var port: UInt16 = 6783
-    /// The secrets of the whole mesh; nil: nothing is encrypted.
+    /// The shared mesh passwords; nil disables encryption.
     public var passwords: PasswordRing?
-    /// The primary one of them; setting it leaves no other one.
+    /// The primary password. Setting it removes all others.
     public var password: Password? {
       get { passwords?.primary }
       set { passwords = PasswordRing(newValue) }
     }
-    /// How frames may be sealed, best first; peers of Weave have `secretbox`.
+    /// The frame cipher suites in order of preference. Weave Net peers use `secretbox`.
     public var suites = CipherSuite.available
-    /// Whether VXLAN may be sealed, which takes AES.
+    /// Whether VXLAN can be encrypted with ESP, which requires AES.
     public var canUseESP = CipherSuite.aes256gcm.isAvailable
-    /// How long a key for frames is used.
+    /// The lifetime of a frame key.
     public var rekeyInterval = EncryptionParameters.rekeyInterval
-    /// Whether peers of peers are dialled.
+    /// Whether peers learned from the topology are dialled.
     public var hasDiscovery = true
-    /// Connections at most; 0: no limit.
+    /// The connection limit; 0 means unlimited.
     public var connectionCountMax = 500
-    /// Bytes of unfinished messages of all connections together, beyond which the connection with
-    /// most of them is ended.
+    /// The limit on buffered partial messages across all sessions, in bytes. Beyond it, the session
+    /// with the most is closed.
     public var unfinishedLengthMax = 128 << 20
-    /// Paths to these need no encryption of frames.
+    /// The underlay subnets within which frames are not encrypted.
     public var trustedSubnets: [UnderlayPrefix] = []
     /// The overlays that we offer; VXLAN is always preferred.
     public var overlays = OverlayKind.allCases
-    /// Whether heartbeats to other Weft peers come every 2 s, so that a death shows within 10 s.
+    /// Whether to send heartbeats to Weft peers every 2 s, detecting failures within 10 s.
     public var isLively = true
-    /// What the underlay carries in one piece, in bytes with all headers.
     public var underlayMTU = 1500
-    /// As `MeshInput.onlyFamily`.
+    /// The host's address family if it is single-stack.
     public var onlyFamily: AddressFamily?
-    /// Bytes of an IP packet of our containers.
+    /// The MTU of container interfaces.
     public var overlayMTU = 1376
-    /// Those that have an owner beside the machine; all others are passed on.
+    /// The gossip channels handled by local components. Other channels are only relayed.
     public var channels: Set<GossipChannel> = []
-    /// Those of them whose owners answer `MeshEffect.digestWanted`; their names have no blank.
+    /// The subset of `channels` that answers `MeshEffect.digestWanted`. Names must not contain
+    /// spaces.
     public var digestedChannels: Set<GossipChannel> = []
-    /// Whether digests and the feature `quiet` are offered; without, it talks as Weave Net does.
+    /// Whether to offer digests and the `quiet` feature, rather than gossip as Weave Net does.
     public var hasDigests: Bool = true
-    /// Whether our ports take GSO packets, which neighbours are told.
+    /// Whether to advertise that our ports accept GSO packets.
     public var hasSegments: Bool = false
-    /// Whether our kernel carries frames without this process, which neighbours are told.
+    /// Whether to advertise that the kernel fast path keeps forwarding while the daemon is down.
     public var outlivesDaemon: Bool = false
-    /// That of containers' addresses of IPv6, which all peers are to share; nil: there are none.
+    /// The IPv6 prefix of container addresses, which all peers must share; nil without IPv6.
     public var prefix: ClusterPrefix?
-    /// Whether it takes sessions over IPv6 even if it has IPv4, and no password or prefix.
+    /// Whether to accept IPv6 sessions even on a dual-stack host with no password or IPv6 prefix.
     public var acceptsIPv6: Bool = true
-    /// The short number to begin with; nil: any.
+    /// The initial short ID; nil picks a random one.
     public var shortID: ShortID?
 
-    /// The defaults, for a peer.
     public init(name: PeerName, uid: UInt64, nickname: String) {
       self.name = name
       self.uid = uid
@@ -76,78 +73,75 @@ public struct MeshStateMachine: Sendable {
     }
   }
 
-  /// What the data plane has to know now.
+  /// The current links and routes for the data plane.
   public internal(set) var forwarding: MeshForwarding
 
-  /// As given, but for lengths, which may change.
   var options: Options
   var random: any RandomNumberGenerator & Sendable
-  /// The time of the input that is being dealt with.
+  /// The time of the current input.
   var now = MeshInstant(nanoseconds: 0)
-  /// What has come of it so far.
+  /// The effects of the current input so far.
   var effects: [MeshEffect] = []
-  /// What owners of channels are told, after all else: they may answer at once, and what is sent
-  /// then was sealed after what is sent now.
+  /// Effects for channel owners. They come last because an owner may reply synchronously, and
+  /// messages must be sent in the order of their encryption.
   var ownerEffects: [MeshEffect] = []
-  /// What is to be sent over links, after `forwarding` was told.
+  /// Control frames to send after `forwardingChanged`.
   var probes: [OverlayProbe] = []
-  /// Overlay control messages about keys that `forwarding` has and the data plane may not use yet;
-  /// at most an offer and a confirmation for each overlay of a connection.
+  /// Key exchange messages held until the data plane installs the keys: at most one offer and one
+  /// confirmation per link.
   var heldKeyControls: [(session: SessionIdentifier, payload: [UInt8])] = []
-  /// Whether one of them has come with this input.
+  /// Whether the current input added to `heldKeyControls`.
   var areKeysAwaited = false
   var topology: Topology
   var forgottenPeers = RemovedPeerCache()
-  /// Of peers that are in the topology and no neighbours any more.
+  /// Former neighbours that are still in the topology.
   var departures: [PeerName: PeerDisconnect] = [:]
-  /// Begins when we or a neighbour are back from a restart.
+  /// Opens when this host or a neighbour returns from a restart.
   var fastConvergence = FastConvergenceWindow()
-  /// Begins with the first connection to a peer that no way leads to.
+  /// Opens on the first connection to a previously unreachable peer.
   var joining = FastConvergenceWindow()
-  /// Whether somebody has told us of a process before us with our name.
+  /// Whether gossip has mentioned a previous run of this peer.
   var isRestarted = false
   var routes: MeshRoutes
   var topologyChannel = TopologyChannel()
   var wantedPeers = PendingPeerFetches()
-  /// Of each channel whose owner has digests.
+  /// The anti-entropy state of each channel with digest support.
   var exchanges: [GossipChannel: DigestExchange] = [:]
-  /// For each neighbour, the channels of which both ends have digests.
+  /// For each neighbour, the channels on which both ends support digests.
   var comparedChannels: [PeerName: Set<GossipChannel>] = [:]
   var longGossip = LargeGossipLimiter()
-  /// Gossip of channels that we only pass on.
+  /// Duplicate suppression for channels that are only relayed.
   var seen = SeenPayloads()
   var dialScheduler: DialScheduler
-  /// When it has somebody to dial; nil: not before something else happens.
+  /// The time of the next connection attempt, if scheduled.
   var dialAt: MeshInstant?
-  /// Where peers are said to be that were no neighbours then; nil: it is to be found out again.
+  /// The cached result of `discover()`; nil if stale.
   var discoveredAddresses: [DiscoveredAddress]?
   var lostInboundPeers = LostInboundPeers()
-  /// Every TCP session there is.
   var connections: [SessionIdentifier: MeshConnection] = [:]
-  /// Those of them that belong to the topology.
+  /// The registered session of each neighbour.
   var sessionOfPeer: [PeerName: SessionIdentifier] = [:]
   var pendingHandshakes = PendingHandshakes()
-  /// Sessions whose peers have names of others that we are connected with.
+  /// The sessions on hold for a duplicate peer name check.
   var contests: [SessionIdentifier] = []
   var nameConflicts = PeerNameConflicts()
   var silentLinks = LateHeartbeatReports()
   var counts = MeshReport.Counts()
   var notes = LogRateLimiter()
-  /// When each connection has something to do, or earlier.
+  /// A lower bound on each connection's next deadline.
   var deadlines: [SessionIdentifier: MeshInstant] = [:]
-  /// The first of them.
+  /// The earliest of `deadlines`.
   var connectionsDeadline: MeshInstant?
-  /// When everything that is known is told again; nil before the first input.
+  /// The time of the next periodic gossip round; nil before the first input.
   var gossipAt: MeshInstant?
-  /// Whether somebody might have to be dialled.
+  /// Whether the dial scheduler needs to run.
   var isPlanNeeded = false
   /// Whether `forwarding` might be out of date.
   var isForwardingStale = false
-  /// The sessions that are new in it, or whose links might be.
+  /// The sessions whose entry in `forwarding` is missing or may be outdated.
   var staleLinks: Set<SessionIdentifier> = []
   private var dialCount: UInt64 = 0
 
-  /// A mesh with nobody in it.
   public init(_ options: Options, random: any RandomNumberGenerator & Sendable) {
     var random = random
     let shortID = options.shortID ?? ShortID(truncating: random.next())
@@ -155,7 +149,7 @@ public struct MeshStateMachine: Sendable {
       name: options.name, nickname: options.nickname, uid: options.uid, version: 0,
       shortID: shortID, connections: [])
     self.options = options
-    // These are the machine's own.
+    // The built-in channels cannot have an external owner.
     self.options.channels.subtract([.topology, .nameConflicts])
     for channel in self.options.channels.intersection(options.digestedChannels) {
       exchanges[channel] = DigestExchange(channel)
@@ -167,15 +161,15 @@ public struct MeshStateMachine: Sendable {
     forwarding = MeshForwarding(shortID: shortID, neighbours: [], peers: [], broadcast: [])
   }
 
-  /// Takes one input; the effects are to be carried out in order.
+  /// Processes one input and returns the effects to perform, in order.
   public mutating func handle(_ input: MeshInput, now: MeshInstant) -> [MeshEffect] {
     self.now = max(self.now, now)
     if gossipAt == nil { gossipAt = now.advanced(by: MeshTiming.gossip) }
     take(input)
     settle()
-    // The data plane has to use a key before something comes that is sealed with it.
+    // The data plane must have a key before packets encrypted with it arrive.
     if areKeysAwaited { effects.append(.keysAwaited) }
-    // And to know a link before something is sent over it.
+    // It must also know a link before probes are sent on it.
     for probe in probes where sessionOfPeer[probe.peer] != nil { effects.append(.probe(probe)) }
     effects += ownerEffects
     defer {
@@ -228,7 +222,7 @@ public struct MeshStateMachine: Sendable {
     }
   }
 
-  /// Deals with what inputs of any kind may have left to do.
+  /// Performs the deferred work at the end of every input.
   private mutating func settle() {
     if !contests.isEmpty { resolveNameConflicts() }
     if routes.dueAt.isDue(now) { calculateRoutes() }
@@ -238,7 +232,6 @@ public struct MeshStateMachine: Sendable {
     queryOwners()
   }
 
-  /// Dials what the connection maker wants to be dialled.
   private mutating func dialDueCandidates() {
     isPlanNeeded = false
     if discoveredAddresses == nil, options.hasDiscovery { discoveredAddresses = discover() }
@@ -251,7 +244,7 @@ public struct MeshStateMachine: Sendable {
     dialAt = dialScheduler.nextDeadline(dialSchedulerState(withDiscovery: false))
   }
 
-  /// Writes a line into the log, unless whoever is the cause made us write too many.
+  /// Logs a message, subject to the rate limit for `cause`.
   mutating func record(
     _ cause: LogRateLimiter.Cause, _ level: MeshLogMessage.Level, _ text: String,
     _ details: [String: String]

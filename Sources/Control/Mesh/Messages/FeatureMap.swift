@@ -2,20 +2,15 @@
 
 public import Gob
 
-/// What the two ends of a connection tell each other first: text by key.
+/// The key-value strings that peers exchange in the handshake.
 public struct FeatureMap: Sendable, Equatable {
-  /// The entries.
   public var entries: [String: String]
 
-  /// Wraps entries.
   public init(_ entries: [String: String]) { self.entries = entries }
 
-  /// How many entries a map may have.
   public static let countMax = 256
 
-  /// Reads the first frame of a session.
-  ///
-  /// - Throws: `GobError`, also beyond 256 entries.
+  /// Decodes the first message of a session. Throws if it has more than `countMax` entries.
   public init(gob: [UInt8]) throws(GobError) {
     var limits = GobLimits()
     limits.valueCount = 4 * FeatureMap.countMax
@@ -34,7 +29,7 @@ public struct FeatureMap: Sendable, Equatable {
     }
   }
 
-  /// The first frame of a session, keys in order.
+  /// The gob encoding, with sorted keys.
   public var gob: [UInt8] {
     let pairs = entries.sorted { $0.key < $1.key }
     var encoder = GobEncoder()

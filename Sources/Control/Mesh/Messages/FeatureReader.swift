@@ -2,7 +2,7 @@
 
 import Inet
 
-/// The keys of a feature map that peers know.
+/// The known keys of a handshake's `FeatureMap`.
 enum FeatureKey: String {
   case flavour = "PeerNameFlavour"
   case name = "Name"
@@ -18,13 +18,13 @@ enum FeatureKey: String {
   case digests = "WeftDigests"
 }
 
-/// Takes features out of the texts that carry them.
+/// Parses and validates the values of a `FeatureMap`.
 struct FeatureReader {
-  /// How peers are named: by numbers of 48 bits.
+  /// The peer naming scheme: 48-bit MAC-style names.
   static let flavour = "mac"
-  /// How connections get other keys: by messages of this version.
+  /// The version of the reauthentication protocol.
   static let keys = "1"
-  /// Bytes of the names of suites; they go into the derivation of every key of sleeve.
+  /// The maximum size in bytes of the cipher suite list, which is input to sleeve's key derivation.
   static let suitesLengthMax = 256
 
   let entries: [String: String]
@@ -62,7 +62,7 @@ struct FeatureReader {
     return shortID
   }
 
-  /// False if it is missing; otherwise one of the words that Go's `ParseBool` takes.
+  /// Parses a Boolean like Go's `ParseBool`. A missing key is false.
   func truth(_ key: FeatureKey) throws(FeatureError) -> Bool {
     switch entries[key.rawValue] {
     case nil, "0", "f", "F", "false", "False", "FALSE": return false
@@ -83,7 +83,7 @@ struct FeatureReader {
     return words(.suites)
   }
 
-  /// Digits only; zeros may lead.
+  /// Parses an unsigned decimal number, allowing leading zeros but no sign.
   private static func decimal(_ text: String) -> UInt64? {
     guard text.utf8.allSatisfy({ UInt8(ascii: "0")...UInt8(ascii: "9") ~= $0 }) else { return nil }
     return UInt64(text)

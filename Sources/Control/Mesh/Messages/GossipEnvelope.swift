@@ -3,18 +3,15 @@
 public import Gob
 public import Inet
 
-/// A gossip message with the channel it belongs to.
+/// The wire format of a gossip message: channel, addressing and payload.
 public struct GossipEnvelope: Sendable, Equatable {
-  /// The channel's name.
   public var channel: String
-  /// Who sent it: for gossip the neighbour, otherwise where it came from first.
+  /// The originating peer; for hop-by-hop gossip, the sending neighbour.
   public var source: PeerName
-  /// Whom it is for; nil unless it is a unicast.
+  /// Set only for unicasts.
   public var destination: PeerName?
-  /// What the channel says.
   public var payload: [UInt8]
 
-  /// Puts an envelope together.
   public init(channel: String, source: PeerName, destination: PeerName?, payload: [UInt8]) {
     self.channel = channel
     self.source = source
@@ -22,15 +19,13 @@ public struct GossipEnvelope: Sendable, Equatable {
     self.payload = payload
   }
 
-  /// How long a channel's name may be, in bytes.
+  /// The maximum length of a channel name in bytes.
   public static let channelLengthMax = 256
 
-  /// There are four; definitions that nobody needs may have some, too.
+  /// The gob value limit: four fields, plus slack for unused type definitions.
   private static let valueCountMax = 64
 
-  /// Reads an envelope, of a unicast with its destination.
-  ///
-  /// - Throws: `GobError`, also if the channel's name is longer than 256 bytes.
+  /// Decodes an envelope. Throws if the channel name exceeds `channelLengthMax`.
   public init(gob: [UInt8], isUnicast: Bool) throws(GobError) {
     var limits = GobLimits()
     limits.valueCount = GossipEnvelope.valueCountMax
@@ -45,7 +40,6 @@ public struct GossipEnvelope: Sendable, Equatable {
     payload = try decoder.required().bytes(at: decoder.valueOffset)
   }
 
-  /// The envelope on the wire.
   public var gob: [UInt8] {
     var encoder = GobEncoder()
     encoder.encode(.string(channel), as: .string)
@@ -57,7 +51,7 @@ public struct GossipEnvelope: Sendable, Equatable {
 }
 
 extension GobDecoder {
-  /// The next value, which must be there.
+  /// Decodes the next value, throwing at the end of the stream.
   fileprivate mutating func required() throws(GobError) -> GobValue {
     guard let value = try next() else { throw GobError(.truncated, offset: offset) }
     return value

@@ -2,33 +2,29 @@
 
 public import Inet
 
-/// A peer as it presents itself.
+/// The identity and capabilities that a peer announces in the handshake.
 public struct HandshakeFeatures: Sendable, Equatable {
-  /// Its name.
   public var name: PeerName
-  /// What its people call it.
   public var nickname: String
-  /// Drawn at its start; never 0.
+  /// A non-zero random number chosen at every daemon start.
   public var uid: UInt64
-  /// Its half of the connection's number.
+  /// The peer's random contribution to the connection UID.
   public var connectionID: UInt64
-  /// Its short number, if it has one.
   public var shortID: ShortID?
-  /// Whether it trusts the path to us.
+  /// Whether the sender has the receiver in a trusted subnet.
   public var isTrusting: Bool
-  /// The overlays it speaks, best first; nil if it is too old to say.
+  /// The supported overlays in order of preference; nil for very old peers.
   public var overlays: [String]?
-  /// What only Weft peers tell each other: words of the key `Weft`, see `FeatureFlag`.
+  /// The `FeatureFlag`s of a Weft peer.
   public var extensions: [String]
-  /// How it seals frames, best first, by the names of `CipherSuite`; nil if it is not Weft, or has
-  /// no password.
+  /// The supported `CipherSuite` names in order of preference; nil for Weave Net or without a
+  /// password.
   public var suites: [String]?
-  /// Whether it takes another password while a connection lives on.
+  /// Whether the peer can change passwords without reconnecting.
   public var canReauthenticate = false
-  /// The channels of gossip of which it has digests.
+  /// The gossip channels on which the peer supports digests.
   public var digests: [String] = []
 
-  /// Describes a peer.
   public init(
     name: PeerName, nickname: String, uid: UInt64, connectionID: UInt64, shortID: ShortID?,
     isTrusting: Bool, overlays: [String]?, extensions: [String]
@@ -43,9 +39,7 @@ public struct HandshakeFeatures: Sendable, Equatable {
     self.extensions = extensions
   }
 
-  /// Reads what a peer sent; keys that nobody knows are ignored.
-  ///
-  /// - Throws: `FeatureError` that names the key.
+  /// Parses a peer's features, ignoring unknown keys.
   public init(_ map: FeatureMap) throws(FeatureError) {
     let reader = FeatureReader(entries: map.entries)
     try reader.checkFlavour()
@@ -63,7 +57,6 @@ public struct HandshakeFeatures: Sendable, Equatable {
     digests = reader.words(.digests) ?? []
   }
 
-  /// What is sent.
   public var map: FeatureMap {
     var entries: [FeatureKey: String] = [
       .flavour: FeatureReader.flavour,
@@ -84,41 +77,38 @@ public struct HandshakeFeatures: Sendable, Equatable {
   }
 }
 
-/// The words of the key `Weft`, each of which counts if both ends say it.
+/// The capability flags in the handshake key `Weft`.
 enum FeatureFlag {
-  /// Heartbeats come every 2 s, so that 8 s without one mean that an overlay does not get through,
-  /// and who hears none any more says so.
+  /// Overlay heartbeats every 2 s with an 8 s timeout, which is reported to the peer. Both ends
+  /// must set it.
   static let lively = "lively"
-  /// Heartbeats of VXLAN may be short, and those of the session say when the next one comes.
+  /// Short VXLAN heartbeats, and TCP heartbeats that announce their interval. Both ends must set
+  /// it.
   static let quiet: String = "quiet"
-  /// How the word begins that has its `ClusterPrefix`; about who says it alone.
+  /// Followed by the sender's IPv6 `ClusterPrefix`.
   static let prefix: String = "prefix="
-  /// Its ports take GSO packets; this one is about who says it alone.
+  /// The sender's ports accept GSO packets.
   static let segments: String = "segments"
-  /// It passes marks of congestion on to the inner packet (RFC 6040); about who says it alone.
+  /// The sender propagates ECN marks to the inner packet (RFC 6040).
   static let ecn: String = "ecn"
-  /// It takes sealed records of sleeve with an unfinished checksum; about who says it alone.
+  /// The sender accepts encrypted sleeve records with a partial checksum.
   static let checksums: String = "checksums"
-  /// Its kernel carries frames without its daemon, and it keeps the path to a neighbour whose
-  /// kernel does; about who says it alone.
+  /// The sender keeps forwarding while its daemon is down, and keeps paths to neighbours that do
+  /// the same.
   static let restart: String = "restart"
-  /// It reads addresses of IPv6 in the topology; about who says it alone.
+  /// The sender understands IPv6 addresses in topology updates.
   static let ipv6: String = "ipv6"
 }
 
-/// A feature that is missing or wrong.
+/// A missing or invalid handshake feature.
 public struct FeatureError: Error, Equatable, Sendable, CustomStringConvertible {
-  /// The key.
   public var key: String
-  /// What is wrong with its value.
   public var problem: String
 
-  /// Names a key and what is wrong.
   public init(key: String, problem: String) {
     self.key = key
     self.problem = problem
   }
 
-  /// A sentence for people.
   public var description: String { "the peer's feature \(key) \(problem)" }
 }

@@ -3,7 +3,7 @@
 import Gob
 import Inet
 
-/// The two values that stand for a peer on the wire.
+/// A peer is encoded as two gob values: a summary and a list of connections.
 extension PeerDescription {
   static let summaryType = GobType.structure(
     name: "peerSummary",
@@ -20,10 +20,8 @@ extension PeerDescription {
         GobField("Outbound", .bool), GobField("Established", .bool),
       ]))
 
-  /// Reads the first value; there are no connections yet.
-  ///
-  /// Nil if it has no name that a peer can have: whoever passes it on may be innocent, and would
-  /// pass it on again.
+  /// Decodes the summary. Returns nil rather than throwing for an invalid name, as the sender may
+  /// only be relaying it.
   init?(_ summary: GobStructure) throws(GobError) {
     guard let name = try PeerName(summary) else { return nil }
     self.init(
@@ -32,7 +30,7 @@ extension PeerDescription {
       shortID: try ShortID(summary), connections: [])
   }
 
-  /// Reads the second value; of connections to the same peer the last one counts.
+  /// Decodes the connection list. The last of several connections to one peer wins.
   mutating func take(_ values: [GobValue], at offset: Int) throws(GobError) {
     var byName: [PeerName: Connection] = [:]
     for value in values {
@@ -74,7 +72,7 @@ extension PeerDescription.Connection {
 }
 
 extension PeerName {
-  /// Nil unless it is six bytes that are not all zero.
+  /// Returns nil unless the name is six bytes long and non-zero.
   fileprivate init?(_ summary: GobStructure) throws(GobError) {
     let octets = try summary.bytes("NameByte")
     guard let name = PeerName(octets: octets), name != .unknown else { return nil }

@@ -3,20 +3,18 @@
 public import Gob
 public import Inet
 
-/// A peer and its connections, as one peer tells another.
+/// A peer's link-state record: its identity and its connections.
 public struct PeerDescription: Sendable, Equatable {
-  /// A connection as the peer sees it.
+  /// One connection of the described peer.
   public struct Connection: Sendable, Equatable {
-    /// Who is at the other end.
     public var peer: PeerName
-    /// The other end's TCP address, as text that need not be an address.
+    /// The remote TCP address, as an unvalidated string.
     public var address: String
-    /// Whether the peer dialled.
+    /// Whether the described peer initiated the connection.
     public var isOutbound: Bool
-    /// Whether an overlay works over it.
+    /// Whether an overlay has been confirmed to work.
     public var isEstablished: Bool
 
-    /// Describes a connection.
     public init(peer: PeerName, address: String, isOutbound: Bool, isEstablished: Bool) {
       self.peer = peer
       self.address = address
@@ -25,20 +23,16 @@ public struct PeerDescription: Sendable, Equatable {
     }
   }
 
-  /// Its name.
   public var name: PeerName
-  /// What its people call it.
   public var nickname: String
-  /// Drawn at its start; 0 for a peer that is only known by name.
+  /// A random number chosen at daemon start; 0 for a placeholder known only by name.
   public var uid: UInt64
-  /// Counts its changes.
+  /// Incremented by the peer on every change.
   public var version: UInt64
-  /// Its short number, if it has one.
   public var shortID: ShortID?
-  /// Its connections, by name.
+  /// Sorted by peer name.
   public var connections: [Connection]
 
-  /// Describes a peer.
   public init(
     name: PeerName, nickname: String, uid: UInt64, version: UInt64, shortID: ShortID?,
     connections: [Connection]
@@ -52,24 +46,20 @@ public struct PeerDescription: Sendable, Equatable {
   }
 }
 
-/// What travels on the channel `topology`.
+/// A message on the `topology` gossip channel.
 public struct TopologyUpdate: Sendable, Equatable {
-  /// The peers that it is about.
   public var peers: [PeerDescription]
 
-  /// Wraps peers.
   public init(peers: [PeerDescription]) { self.peers = peers }
 
-  /// How many peers an update may be about.
+  /// The maximum number of peers in an update.
   public static let peerCountMax = 16_384
 
-  /// Reads an update.
+  /// Decodes an update, ignoring invalid names, short IDs over 12 bits, and peers beyond
+  /// `peerCountMax`.
   ///
-  /// Peers and connections with a name that is not six bytes, or zero, are left out, as are short
-  /// numbers of more than 12 bits, and what comes after `peerCountMax` peers.
-  ///
-  /// Connections of peers that `isNew`, given a peer without them, says false of are not read:
-  /// most of what a large mesh passes on is known already.
+  /// Connection lists are skipped where `isNew` returns false, as most gossip in a large mesh is
+  /// already known.
   public init(
     gob: [UInt8], isNew: (PeerDescription) -> Bool = { _ in true }
   ) throws(GobError) {
@@ -90,13 +80,11 @@ public struct TopologyUpdate: Sendable, Equatable {
     }
   }
 
-  /// What one message should have in bytes at most: some of the 10 MiB that it may have.
+  /// The target message size in bytes, well below the 10 MiB limit.
   public static let defaultLengthMax = 4 << 20
 
-  /// The update in parts that have up to `lengthMax` bytes on the wire, unless one peer alone takes
-  /// more; nothing if it is about nobody.
-  ///
-  /// Who gets one part before another takes those for placeholders that the other one describes.
+  /// Splits the update into messages of at most `lengthMax` bytes, unless a single peer is larger.
+  /// Receivers use placeholders for peers described in a later part.
   public func parts(lengthMax: Int) -> [TopologyUpdate] {
     var parts: [TopologyUpdate] = []
     var length = 0
@@ -112,12 +100,12 @@ public struct TopologyUpdate: Sendable, Equatable {
     return parts
   }
 
-  /// The same for a peer that knows IPv4 alone.
+  /// The update as sent to a peer without IPv6 support.
   var withoutIPv6: TopologyUpdate { TopologyUpdate(peers: peers.map(\.withoutIPv6)) }
 
-  /// The update on the wire, everything in the order of names.
+  /// The gob encoding, sorted by peer name.
   public var gob: [UInt8] {
-    // Weave's own numbers begin here, as another type has taken 65.
+    // Match Weave Net, where type ID 65 is already taken.
     var encoder = GobEncoder(firstNumber: 66)
     for peer in peers.sorted(by: { $0.name < $1.name }) {
       encoder.encode(peer.summary, as: PeerDescription.summaryType)
@@ -128,17 +116,17 @@ public struct TopologyUpdate: Sendable, Equatable {
 }
 
 extension PeerDescription {
-  /// Bytes on the wire at most, without what is said once in each update.
+  /// An upper bound on the encoded size in bytes, excluding type definitions.
   fileprivate var encodedLengthMax: Int {
     connections.reduce(80 + nickname.utf8.count) { $0 + 24 + $1.address.utf8.count }
   }
 }
 
 extension PeerDescription {
-  /// The same for a peer that knows IPv4 alone.
+  /// The description as sent to a peer without IPv6 support.
   ///
-  /// A connection over IPv6 has no address, and counts as accepted, as Weave's routers would dial
-  /// the address of another even if it is empty.
+  /// IPv6 connections lose their address and are marked inbound, because Weave Net would dial even
+  /// an empty outbound address.
   var withoutIPv6: PeerDescription {
     var peer: PeerDescription = self
     for (index, one) in connections.enumerated() where one.address.utf8.first == UInt8(ascii: "[") {

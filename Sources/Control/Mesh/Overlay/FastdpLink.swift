@@ -3,17 +3,15 @@
 import Inet
 import Sealing
 
-/// VXLAN's end of one connection.
+/// The VXLAN (fastdp) overlay of one connection.
 ///
-/// Its heartbeats are as long as the longest frame of a container, so that whoever hears them knows
-/// that the path carries it: there is no search. In a larger mesh most are short
-/// (`HeartbeatLengths`). Where datagrams go follows from the addresses of the TCP session, and from
-/// where heartbeats come. Sealed they are ESP, which sends nothing before the other end has chosen
-/// a key.
+/// MTU-sized heartbeats validate the path, so there is no MTU search; in larger meshes most are
+/// short (`HeartbeatLengths`). The remote address comes from the TCP session and then follows the
+/// source of heartbeats. Encryption uses ESP, which sends nothing until the peer has offered a key.
 struct FastdpLink: Sendable {
-  /// Bytes of an IP packet around an inner frame: IPv4, UDP, VXLAN.
+  /// The size of the outer IPv4, UDP and VXLAN headers.
   static let overhead = 36
-  /// An Ethernet header, the connection's number, the frame's length.
+  /// The size of a short heartbeat: Ethernet header, connection UID and length field.
   static let heartbeatLengthMin = 24
 
   private let options: OverlaySelector.Options
@@ -25,29 +23,23 @@ struct FastdpLink: Sendable {
   private var lengths = HeartbeatLengths()
   private var changes = TokenBucket(countMax: 1, pause: .seconds(1))
 
-  /// What control messages call it.
+  /// This overlay's index in control messages.
   let index: UInt8
-  /// Why it is never used; nil: it may be.
+  /// The reason that VXLAN is disabled on this connection, if it is.
   private(set) var refusal: String?
-  /// Whether frames get through.
   private(set) var heartbeatMonitor: HeartbeatMonitor
-  /// Where datagrams go.
   private(set) var remote: UnderlaySocketAddress
-  /// Our port that datagrams come to.
   let localPort: UInt16
-  /// How often it is tested.
   var probeIntervals = ProbeIntervals()
-  /// What could not be used.
   var counts = OverlaySelector.Counts()
 
-  /// Prepares it.
   init(_ options: OverlaySelector.Options, index: UInt8) {
     self.options = options
     self.index = index
     underlayMTU = options.underlayMTU
     overlayMTU = options.overlayMTU
     heartbeatMonitor = HeartbeatMonitor(isLively: options.isLively)
-    // Both ends use the port after the one that was dialled.
+    // Both ends use the dialled TCP port plus one.
     let meshPort = options.isOutbound ? options.remoteAddress.port : options.port
     localPort = meshPort &+ 1
     remote = UnderlaySocketAddress(options.remoteAddress.address, port: localPort)
@@ -64,23 +56,22 @@ struct FastdpLink: Sendable {
       .aes256gcm, layout: .esp, terms: terms, base: key, own: options.own, remote: options.remote)
   }
 
-  /// Whether it may carry frames.
   var isWorking: Bool { refusal == nil && heartbeatMonitor.isWorking }
 
-  /// Longest inner frame that goes in one piece.
+  /// The largest inner frame that needs no fragmentation.
   var frameLengthMax: Int {
     max(0, min(ownLengthMax, announcedLength ?? .max))
   }
 
-  /// The same as far as we know without the other end.
+  /// The frame size limit imposed by the local underlay MTU alone.
   private var ownLengthMax: Int {
     let mtu: Int = underlayMTU - remote.address.extraHeaderLength
     guard exchange != nil else { return mtu - Self.overhead }
-    // IPv4, SPI and number, IV, tag; within it UDP, VXLAN and ESP's trailer, in steps of 4.
+    // Outer IPv4, SPI, sequence number, IV and ICV; then UDP, VXLAN and ESP trailer, padded to 4.
     return ((mtu - 52) & ~3) - 18
   }
 
-  /// What the data plane has to know; nil: it is never used.
+  /// The link state for the data plane, or nil if VXLAN is disabled.
   var link: MeshForwarding.Neighbour.Link? {
     guard refusal == nil else { return nil }
     return MeshForwarding.Neighbour.Link(
@@ -89,7 +80,6 @@ struct FastdpLink: Sendable {
       probeLengthMax: max(0, ownLengthMax), security: exchange?.security)
   }
 
-  /// When something is due; nil: never.
   var nextDeadline: MeshInstant? {
     guard refusal == nil else { return nil }
     return heartbeatMonitor.nextDeadline.earlier(exchange?.nextDeadline)
@@ -97,7 +87,7 @@ struct FastdpLink: Sendable {
 
   // MARK: Inputs
 
-  /// Heartbeats may travel from now on.
+  /// Starts key exchange and heartbeats.
   mutating func confirm(now: MeshInstant) -> [OverlayEffect] {
     guard refusal == nil else { return [] }
     heartbeatMonitor.begin(now: now)
@@ -105,7 +95,6 @@ struct FastdpLink: Sendable {
     return send(exchange?.begin(now: now)) + heartbeat(now: now)
   }
 
-  /// Takes a special frame.
   mutating func receive(_ special: OverlayControlFrame, now: MeshInstant) -> [OverlayEffect] {
     guard refusal == nil else { return [] }
     guard case .heartbeat(let connectionUID, let length) = special.content,
@@ -119,7 +108,7 @@ struct FastdpLink: Sendable {
       return []
     }
     let isShort: Bool = options.isQuiet && length == Self.heartbeatLengthMin
-    // Only a long one shows that frames get through again.
+    // Only a full-size heartbeat can bring the link up.
     guard heartbeatMonitor.isHeard || !isShort else { return [] }
     if !isShort { announcedLength = length }
     if special.source.address != remote.address,
@@ -136,7 +125,7 @@ struct FastdpLink: Sendable {
       ? [.control([index, OverlaySubTag.fastdpAcknowledged])] : []
   }
 
-  /// Takes an overlay control message without its index; nil if it makes no sense.
+  /// Handles a control message without its index byte. Returns nil if it is invalid.
   mutating func receiveControl(_ payload: ArraySlice<UInt8>, now: MeshInstant) -> [OverlayEffect]? {
     guard let subTag = payload.first else { return nil }
     switch subTag {
@@ -155,7 +144,6 @@ struct FastdpLink: Sendable {
     }
   }
 
-  /// Does what is due.
   mutating func advance(now: MeshInstant) -> [OverlayEffect] {
     guard refusal == nil else { return [] }
     var effects: [OverlayEffect] = []
@@ -166,26 +154,24 @@ struct FastdpLink: Sendable {
     return effects + send(exchange?.advance(now: now))
   }
 
-  /// The underlay carries packets of another length from now on.
   mutating func underlayChanged(_ mtu: Int) {
     underlayMTU = mtu
     lengths.doubt()
   }
 
-  /// Containers send packets of another length from now on.
   mutating func overlayChanged(_ mtu: Int) {
     overlayMTU = mtu
     lengths.doubt()
   }
 
-  /// A heartbeat, if there is a key for it or it needs none.
+  /// Sends a heartbeat unless the transmit key is still missing.
   private mutating func heartbeat(now: MeshInstant) -> [OverlayEffect] {
     guard exchange?.canSend != false else { return [] }
     heartbeatMonitor.beat(now: now, isAligned: probeIntervals.isLargeMesh)
     let pause: Duration? =
       options.isQuiet && heartbeatMonitor.isAcknowledged ? probeIntervals.longHeartbeat : nil
     let isShort: Bool = lengths.takeShort(pause: pause, now: now)
-    // What does not fit would never tell that shorter frames get through.
+    // Cap the size, or the link would never come up for frames that do fit.
     let isPlain: Bool = exchange == nil && !remote.address.isIPv6
     let lengthMax = isPlain ? .max : max(ownLengthMax, Self.heartbeatLengthMin)
     return [
@@ -199,12 +185,11 @@ struct FastdpLink: Sendable {
 
   // MARK: Keys
 
-  /// A key is nearly used up.
   mutating func renewKey(now: MeshInstant) -> [OverlayEffect] {
     refusal == nil ? send(exchange?.renew(now: now)) : []
   }
 
-  /// The connection has another key from now on.
+  /// Rekeys from a new session key.
   mutating func rebase(
     _ key: SessionKey, generation: UInt8, now: MeshInstant
   ) -> [OverlayEffect] {
@@ -216,7 +201,7 @@ struct FastdpLink: Sendable {
   ) -> [OverlayEffect]? {
     guard exchange != nil else { return nil }
     guard let answer = exchange?.receiveOffer(offer, now: now) else {
-      // Weave gives the overlay up as well.
+      // Weave Net also disables the overlay in this case.
       guard options.terms?.isRenewable == false, offer.count != KeyOffer.length else { return nil }
       refusal = "the peer offered a key for fastdp of \(offer.count) bytes instead of 64"
       return []

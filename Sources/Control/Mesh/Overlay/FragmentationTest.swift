@@ -1,47 +1,45 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Finds out whether datagrams that are longer than the path carries arrive in fragments.
+/// Periodically probes whether fragmented datagrams reach a neighbour.
 ///
-/// A test is some forty fragments, so one that is lost proves little: what was found before holds
-/// until four in a row remain unanswered. It is tested again at the pace of `ProbeIntervals`.
+/// A probe has about forty fragments and is easily lost, so only four consecutive losses count as a
+/// failure.
 struct FragmentationTest: Sendable {
-  /// Bytes of the frame that tests it.
+  /// The probe size in bytes.
   static let frameLength = 60_001
-  /// Tests of a round at most.
+  /// The maximum number of probes per round.
   static let tryCountMax = 4
-  /// After the first test of a round; twice as long after each further one.
+  /// The first retry delay, doubled for each further probe.
   static let initialDelay = Duration.seconds(1)
 
-  /// Whether they arrive, as far as tests have told.
+  /// Whether fragments are known to arrive.
   private(set) var isPassed = false
-  /// When `advance` is due; nil: nothing was tested yet.
   private(set) var nextDeadline: MeshInstant?
 
-  /// Between the first tests of two rounds.
+  /// The interval between rounds.
   var pause: Duration = ProbeIntervals().fragmentationTest
 
   private var nextRound: MeshInstant?
-  /// Tests of this round that are not answered; 0 once one was.
+  /// The number of unacknowledged probes in this round.
   private var tryCount = 0
 
-  /// Begins a round; a test is to be sent.
+  /// Starts a round. The caller must send a probe.
   mutating func begin(now: MeshInstant) {
     nextRound = now.advanced(by: pause)
     tryCount = 1
     nextDeadline = now.advanced(by: Self.initialDelay)
   }
 
-  /// Stops, as nothing arrives at present.
   mutating func stop() { self = FragmentationTest() }
 
-  /// The other end got a test.
+  /// Handles the peer's acknowledgement of a probe.
   mutating func verified() {
     guard nextRound != nil else { return }
     isPassed = true
     rest()
   }
 
-  /// Time has come; whether a test is to be sent.
+  /// Runs the timer and returns whether to send a probe.
   mutating func advance(now: MeshInstant) -> Bool {
     guard nextDeadline.isDue(now) else { return false }
     guard tryCount > 0 else {

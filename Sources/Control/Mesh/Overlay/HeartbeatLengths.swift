@@ -1,22 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Which heartbeats of VXLAN are as long as a frame, between peers with the feature `quiet`.
+/// Chooses between short and full-size VXLAN heartbeats under the `quiet` feature.
 ///
-/// Short ones are sent only for a while after a long one is known to have arrived. Where long
-/// frames are lost, the other end therefore hears nothing, as if the path were cut.
+/// Short ones are sent only for a while after a full-size one has arrived, so a path that drops
+/// large frames times out.
 struct HeartbeatLengths: Sendable {
-  /// So many in a row take longer than the other end stands silence: if it has not said that it
-  /// hears nothing, one has arrived.
+  /// This many consecutive full-size heartbeats outlast the peer's timeout. If it reports none, one
+  /// of them has arrived.
   private static let provingCount: Int = 6
 
-  /// When a long one was last known to arrive.
+  /// When a full-size heartbeat was last known to arrive.
   private var provenAt: MeshInstant?
-  /// Long ones since then.
+  /// The number of full-size heartbeats sent since `provenAt`.
   private var longCount: Int = 0
-  /// Whether the last one of the other end was short.
+  /// Whether the last received heartbeat was short.
   private var wasShortHeard: Bool = false
 
-  /// Whether the heartbeat that leaves now may be short; `pause` is nil if none may.
+  /// Returns whether the next heartbeat may be short. `pause` is the interval between full-size
+  /// ones; nil forbids short ones.
   mutating func takeShort(pause: Duration?, now: MeshInstant) -> Bool {
     guard let pause else {
       doubt()
@@ -28,13 +29,13 @@ struct HeartbeatLengths: Sendable {
     return false
   }
 
-  /// A long one has arrived.
+  /// Records that a full-size heartbeat reached the peer.
   mutating func prove(now: MeshInstant) { (provenAt, longCount) = (now, 0) }
 
-  /// Nothing is known to arrive.
+  /// Forces full-size heartbeats until one is confirmed.
   mutating func doubt() { (provenAt, longCount) = (nil, 0) }
 
-  /// One of the other end came; whether it is a long one that waits for an acknowledgement.
+  /// Records a received heartbeat and returns whether it needs an acknowledgement.
   mutating func handle(isShort: Bool) -> Bool {
     defer { wasShortHeard = isShort }
     return wasShortHeard && !isShort

@@ -1,54 +1,51 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What heartbeats tell of one overlay: whether frames get through, in both directions.
+/// Tracks the bidirectional liveness of one overlay link.
 ///
-/// Both ends send heartbeats over the overlay and acknowledge the other's first one by TCP. An
-/// overlay works once ours are acknowledged and the other end's have come: where frames pass one
-/// way only it never does. Whoever hears nothing any more stops using it; only another Weft peer
-/// can be told so, by taking the acknowledgement back, and only it acknowledges again.
+/// Both ends send heartbeats over the overlay and acknowledge the first received one over TCP. The
+/// link works while ours are acknowledged and the peer's keep arriving. After a timeout, Weft peers
+/// retract the acknowledgement and renew it on recovery; Weave Net peers do neither.
 struct HeartbeatMonitor: Sendable {
-  /// Between heartbeats while the other end has not acknowledged one, for a minute.
+  /// The heartbeat interval while unacknowledged, for up to a minute.
   static let pauseFast = Duration.milliseconds(500)
-  /// After the first one to another Weft peer, which may have come before the link was known there;
-  /// it doubles up to `pauseFast`.
+  /// The first retry delay to a Weft peer, which may not have set up the link yet. Doubles up to
+  /// `pauseFast`.
   static let pauseFirst = Duration.milliseconds(20)
-  /// Between heartbeats otherwise.
+  /// The steady-state heartbeat interval for Weave Net peers.
   static let pauseSlow = Duration.seconds(10)
-  /// The same with another Weft peer.
+  /// The steady-state heartbeat interval for Weft peers.
   static let pauseLively = Duration.seconds(2)
-  /// Without a heartbeat of the other end an overlay is of no use.
+  /// The default heartbeat timeout.
   static let silenceMax = Duration.seconds(60)
-  /// The same with another Weft peer, once one came.
+  /// The heartbeat timeout for Weft peers, after the first heartbeat.
   static let silenceMaxLively = Duration.seconds(8)
 
-  /// Why an overlay carries nothing.
   enum DownReason: Sendable, Equatable {
-    /// No heartbeat came yet, or none of ours was acknowledged.
+    /// Heartbeats have not been confirmed in both directions yet.
     case unproven
-    /// No heartbeat came for so long.
+    /// No heartbeat arrived within this timeout.
     case silence(Duration)
-    /// The other end hears none of ours any more.
+    /// The peer no longer receives our heartbeats.
     case unheard
   }
 
   private let isLively: Bool
-  /// Whether heartbeats of ours arrive, as the other end says.
+  /// Whether the peer has acknowledged our heartbeats.
   private(set) var isAcknowledged = false
-  /// Whether the other end's arrive.
+  /// Whether the peer's heartbeats are arriving.
   private(set) var isHeard = false
-  /// Whether the other end was silent for too long, and still is.
+  /// Whether the heartbeat timeout has expired.
   private(set) var isSilent = false
-  /// Why it does not work, if it does not.
+  /// Why the link is down; meaningless while it works.
   private(set) var problem = DownReason.unproven
-  /// When the next heartbeat is due; nil: none was sent yet.
+  /// When the next heartbeat is due; nil before the first.
   private(set) var beatAt: MeshInstant?
-  /// When the other end has been silent for too long.
+  /// When the heartbeat timeout expires.
   private(set) var expiry: MeshInstant?
   private var isAckSent = false
   private var pauseHurried: Duration
   private var isHurriedUntil = MeshInstant(nanoseconds: 0)
 
-  /// Nothing was sent or heard.
   init(isLively: Bool) {
     self.isLively = isLively
     pauseHurried = isLively ? Self.pauseFirst : Self.pauseFast
@@ -57,25 +54,22 @@ struct HeartbeatMonitor: Sendable {
   /// Whether frames get through in both directions.
   var isWorking: Bool { isAcknowledged && isHeard }
 
-  /// Whether a heartbeat of another Weft peer is a second late, long before that is acted upon.
+  /// Whether a Weft peer's heartbeat is over a second late, as an early warning before the timeout.
   func isOverdue(at now: MeshInstant) -> Bool {
     guard isLively, isHeard, let expiry else { return isSilent }
     return now.duration(to: expiry) < Self.silenceMaxLively - Self.pauseLively - .seconds(1)
   }
 
-  /// When something is due; nil: never.
   var nextDeadline: MeshInstant? { beatAt.earlier(expiry) }
 
-  /// Heartbeats may travel from now on.
+  /// Starts the heartbeat timeout.
   mutating func begin(now: MeshInstant) {
     expiry = now.advanced(by: Self.silenceMax)
     isHurriedUntil = now.advanced(by: Self.silenceMax)
   }
 
-  /// A heartbeat of ours is on its way.
-  ///
-  /// If it `isAligned`, the next one is due at a whole half second, with those of other links: the
-  /// host wakes up once for all of them.
+  /// Records a sent heartbeat and schedules the next. `isAligned` rounds down to a half second, so
+  /// that all links share one wakeup.
   mutating func beat(now: MeshInstant, isAligned: Bool = false) {
     let isHurried = !isAcknowledged && now < isHurriedUntil
     let next: UInt64 = now.advanced(by: isHurried ? pauseHurried : pause).nanoseconds
@@ -83,7 +77,7 @@ struct HeartbeatMonitor: Sendable {
     pauseHurried = isHurried ? min(pauseHurried * 2, Self.pauseFast) : Self.pauseFast
   }
 
-  /// A heartbeat of the other end came; whether it is to be acknowledged.
+  /// Records a received heartbeat and returns whether to acknowledge it.
   mutating func handle(now: MeshInstant) -> Bool {
     let isNew = !isHeard
     isHeard = true
@@ -94,7 +88,7 @@ struct HeartbeatMonitor: Sendable {
     return true
   }
 
-  /// The other end says that heartbeats of ours arrive; false if none was sent.
+  /// Handles the peer's acknowledgement. Returns false if no heartbeat was sent.
   mutating func acknowledge(now: MeshInstant) -> Bool {
     guard beatAt != nil else { return false }
     guard !isAcknowledged else { return true }
@@ -103,7 +97,7 @@ struct HeartbeatMonitor: Sendable {
     return true
   }
 
-  /// The other end says that heartbeats of ours arrive no more.
+  /// Handles the peer's report that our heartbeats no longer arrive.
   mutating func retract(now: MeshInstant) {
     guard isAcknowledged else { return }
     isAcknowledged = false
@@ -112,7 +106,7 @@ struct HeartbeatMonitor: Sendable {
     beatAt = now
   }
 
-  /// Looks at the clock; whether the other end has just been silent for too long.
+  /// Checks the heartbeat timeout and returns whether it has just expired.
   mutating func expire(now: MeshInstant) -> Bool {
     guard expiry.isDue(now) else { return false }
     if isHeard { problem = .silence(isLively ? Self.silenceMaxLively : Self.silenceMax) }

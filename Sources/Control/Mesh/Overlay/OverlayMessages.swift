@@ -2,40 +2,35 @@
 
 public import Inet
 
-/// An overlay, as both ends call it.
+/// An encapsulation for frames between peers. Raw values are the handshake names.
 public enum OverlayKind: String, Sendable, Hashable, CaseIterable {
   /// VXLAN.
   case fastdp
-  /// UDP datagrams at the mesh's own port, which may be sealed.
+  /// Weave Net's UDP encapsulation on the mesh port, optionally encrypted.
   case sleeve
 }
 
-/// What came from a neighbour in place of a container's frame: its Ethernet header is all zero.
+/// A heartbeat or probe received from a neighbour, recognised by its all-zero Ethernet header.
 public struct OverlayControlFrame: Sendable, Equatable {
-  /// What it says.
   public enum Content: Sendable, Equatable {
-    /// The path works; by VXLAN it also says how long it is, by sleeve `announcedLength` is 0.
+    /// `announcedLength` is the heartbeat's own length field over VXLAN, and 0 over sleeve.
     case heartbeat(connectionUID: UInt64, announcedLength: Int)
-    /// The underlay carries fragments.
+    /// A probe for IP fragment delivery.
     case fragmentationTest
-    /// A fragmentation test with something else than zeros in it.
+    /// A fragmentation probe whose payload is not all zeros.
     case damagedFragmentationTest
-    /// The underlay carries frames of this length.
+    /// A path MTU probe.
     case lengthTest
   }
 
-  /// How it came.
   public var overlay: OverlayKind
-  /// From whom.
   public var peer: PeerName
-  /// What its outer headers call the sender.
+  /// The outer source address.
   public var source: UnderlaySocketAddress
-  /// Bytes of the inner frame with its Ethernet header.
+  /// The inner frame size in bytes, including the Ethernet header.
   public var frameLength: Int
-  /// What it says.
   public var content: Content
 
-  /// Describes what came.
   public init(
     overlay: OverlayKind, peer: PeerName, source: UnderlaySocketAddress, frameLength: Int,
     content: Content
@@ -48,20 +43,17 @@ public struct OverlayControlFrame: Sendable, Equatable {
   }
 }
 
-/// A frame to be sent over a link in place of a container's.
+/// A heartbeat or probe for the data plane to send to a neighbour.
 public struct OverlayProbe: Sendable, Equatable {
-  /// By which overlay.
   public var overlay: OverlayKind
-  /// To whom.
   public var peer: PeerName
-  /// Bytes of the inner frame with its Ethernet header.
+  /// The inner frame size in bytes, including the Ethernet header.
   public var frameLength: Int
-  /// The connection that it is a heartbeat of; nil: all bytes are zero.
+  /// The connection UID for a heartbeat; nil for an all-zero probe.
   public var connectionUID: UInt64?
   /// Whether the underlay may fragment it.
   public var isFragmentable: Bool
 
-  /// Describes a frame.
   public init(
     overlay: OverlayKind, peer: PeerName, frameLength: Int, connectionUID: UInt64? = nil,
     isFragmentable: Bool = false
@@ -74,26 +66,24 @@ public struct OverlayProbe: Sendable, Equatable {
   }
 }
 
-/// What the overlays of a connection want done.
+/// An action requested by the overlays of a connection.
 public enum OverlayEffect: Sendable, Equatable {
-  /// Send a special frame.
   case probe(OverlayProbe)
   /// Send an overlay control message: index, sub-tag, data.
   case control([UInt8])
-  /// Send an overlay control message about keys, once the data plane uses them: what is sealed with
-  /// a key may come as soon as the other end knows of it.
+  /// Send a key exchange message only after the data plane has the key, as the peer may use it
+  /// immediately.
   case keyControl([UInt8])
-  /// The other end did not take a key, so that another one is offered.
+  /// A key offer timed out and is being replaced.
   case keyUnconfirmed(OverlayKind)
-  /// An overlay carries frames from now on instead of another one, or of none: then the connection
-  /// is established.
+  /// The active overlay changed. If `from` is nil, the connection has just been established.
   case chosen(OverlayKind, from: OverlayKind?, reason: String)
   /// No overlay is left: close the connection.
   case failed(String)
 }
 
-/// What an overlay control message says, after the overlay's number; those of Weft only are sent to
-/// peers that said they know them.
+/// The message type that follows the overlay index in a control message. Weft extensions are sent
+/// only to peers that advertise them.
 enum OverlaySubTag {
   /// VXLAN: a heartbeat arrived.
   static let fastdpAcknowledged: UInt8 = 0
@@ -101,14 +91,14 @@ enum OverlaySubTag {
   static let fastdpSecurity: UInt8 = 1
   /// Sleeve: a heartbeat arrived.
   static let sleeveAcknowledged: UInt8 = 1
-  /// Sleeve: a test of fragmentation arrived.
+  /// Sleeve: a fragmentation probe arrived.
   static let fragmentationReceived: UInt8 = 2
-  /// Sleeve: a frame of this length arrived.
+  /// Sleeve: an MTU probe of the given length arrived.
   static let lengthVerified: UInt8 = 3
-  /// Weft, either: heartbeats arrive no more.
+  /// Weft, both overlays: heartbeats have stopped arriving.
   static let retracted: UInt8 = 0x80
   /// Weft, sleeve: a key (`KeyOffer`).
   static let sleeveSecurity: UInt8 = 0x81
-  /// Weft, either: the key with this identifier is used from now on.
+  /// Weft, both overlays: the sender has switched to the given key ID.
   static let keyConfirmed: UInt8 = 0x82
 }

@@ -4,38 +4,32 @@ public import Inet
 public import Sealing
 
 extension OverlaySelector {
-  /// A connection as overlays need it.
+  /// The connection parameters from which the overlays are set up.
   public struct Options: Sendable {
-    /// Our name.
     public var own: PeerName
-    /// The other end's.
     public var remote: PeerName
-    /// The connection's number, the same at both ends.
+    /// The connection UID, identical at both ends.
     public var connectionUID: UInt64
-    /// Whether we dialled.
     public var isOutbound: Bool
-    /// The TCP address of the other end.
     public var remoteAddress: UnderlaySocketAddress
-    /// The TCP address of ours.
     public var localAddress: UnderlaySocketAddress
-    /// The port of our mesh.
+    /// The local mesh port.
     public var port: UInt16 = 6783
-    /// Encrypts; nil: nothing is.
+    /// The session key; nil if frames are not encrypted.
     public var key: SessionKey?
-    /// How; nil: by secretbox in sleeve, and VXLAN is not used.
+    /// The negotiated ciphers. If nil while `key` is set, sleeve uses secretbox and VXLAN is
+    /// disabled.
     public var terms: EncryptionParameters?
-    /// What the underlay carries in one piece, in bytes with all headers.
     public var underlayMTU: Int
-    /// Bytes of an IP packet of our containers.
+    /// The MTU of container interfaces.
     public var overlayMTU = 1376
-    /// Whether both ends send heartbeats every 2 s, so that a death shows soon.
+    /// Whether both ends send heartbeats every 2 s for fast failure detection.
     public var isLively = false
-    /// Whether both ends take short heartbeats by VXLAN.
+    /// Whether both ends accept short VXLAN heartbeats.
     public var isQuiet: Bool = false
-    /// Whether both ends have short numbers, which VXLAN calls them by.
+    /// Whether both peers have short IDs, which VXLAN requires.
     public var hasShortIDs = true
 
-    /// Describes a connection.
     public init(
       own: PeerName, remote: PeerName, connectionUID: UInt64, isOutbound: Bool,
       remoteAddress: UnderlaySocketAddress, localAddress: UnderlaySocketAddress, key: SessionKey?,
@@ -52,27 +46,24 @@ extension OverlaySelector {
     }
   }
 
-  /// Counts of what could not be used, by reason.
+  /// Counters of ignored control frames and control messages.
   public struct Counts: Sendable, Equatable {
-    /// Special frames that make no sense: tests with other bytes than zeros, heartbeats that are
-    /// not as long as they say.
+    /// Probes with a non-zero payload, and heartbeats with a wrong length field.
     public var malformed: UInt64 = 0
-    /// Heartbeats of another connection.
+    /// Heartbeats that belong to a different connection.
     public var foreignSpecials: UInt64 = 0
-    /// Control messages with an index or sub-tag that nobody has.
+    /// Control messages with an unknown index or sub-tag.
     public var badControls: UInt64 = 0
-    /// Tests that were not answered, as there were too many.
+    /// Probes left unacknowledged by the rate limit.
     public var unansweredTests: UInt64 = 0
-    /// Heartbeats from an address that was not followed, as it had just changed.
+    /// Changes of the peer's source address ignored by the rate limit.
     public var unfollowedAddresses: UInt64 = 0
 
-    /// Nothing happened.
     public init() {}
   }
 }
 
 extension OverlaySelector.Counts {
-  /// Adds what another one counted.
   mutating func add(_ other: Self) {
     malformed &+= other.malformed
     foreignSpecials &+= other.foreignSpecials
@@ -84,16 +75,14 @@ extension OverlaySelector.Counts {
 
 /// Why two peers cannot exchange frames.
 public enum OverlayError: Error, Equatable, Sendable, CustomStringConvertible {
-  /// None in common.
+  /// The peers support no common overlay.
   case nothingInCommon(ours: [String], theirs: [String])
-  /// The peer is too old to say what it speaks.
+  /// The peer is too old to advertise its overlays.
   case notAdvertised
-  /// No way of sealing in common.
   case noCommonSuite(ours: [String], theirs: [String])
-  /// The only one in common cannot be used; the text says why.
+  /// The only common overlay is unusable, for the given reason.
   case notUsable(String)
 
-  /// A sentence for people.
   public var description: String {
     switch self {
     case .nothingInCommon(let ours, let theirs):
@@ -111,7 +100,7 @@ public enum OverlayError: Error, Equatable, Sendable, CustomStringConvertible {
     }
   }
 
-  /// Names for people; a stranger's text may be as long as a message.
+  /// Formats untrusted names for an error message, limiting their count and length.
   private static func list(_ names: [String]) -> String {
     let names = names.prefix(8).map { "\"\($0.prefix(16))\"" }.joined(separator: ", ")
     return names.isEmpty ? "none" : names

@@ -3,13 +3,13 @@
 import Inet
 public import Sealing
 
-/// All overlays of one connection, side by side; the best one that works carries frames
+/// Runs all overlays of one connection in parallel and selects the best working one
 /// (docs/internals/wire.md).
 ///
-/// The connection is established as soon as an overlay works, and fails when none does any more, or
-/// none ever did for a minute.
+/// The connection is established when an overlay works. It fails when all stop working, or if none
+/// works within a minute.
 public struct OverlaySelector: Sendable {
-  /// Names we advertise, best first.
+  /// The overlay names that we advertise, in order of preference.
   public static let advertised = OverlayKind.allCases.map(\.rawValue)
 
   private let options: Options
@@ -17,20 +17,17 @@ public struct OverlaySelector: Sendable {
   private var sleeve: SleeveLink?
   private var badControls: UInt64 = 0
 
-  /// What carries frames; nil: nothing does yet.
+  /// The active overlay; nil until one works.
   public private(set) var chosen: OverlayKind?
-  /// Why it does, instead of what did before.
+  /// Why the active overlay was selected.
   public private(set) var reason = ""
   private var isConfirmed = false
   private var isOver = false
 
-  /// Chooses the overlays that both ends speak; nil in `remoteOverlays` means an old peer, which
-  /// speaks sleeve without an index and is refused.
+  /// Sets up the overlays that both ends support. Each is indexed by its position in the common
+  /// list; a Weave Net peer must never see a higher index.
   ///
-  /// An overlay's number in control messages is its place among those that both ends speak, in our
-  /// order: a Weave peer must never see a number beyond that.
-  ///
-  /// - Throws: `OverlayError` if there is none.
+  /// - Throws: `OverlayError` if none is usable, or if `remoteOverlays` is nil (a very old peer).
   public init(
     _ options: Options, ownOverlays: [OverlayKind] = OverlayKind.allCases,
     remoteOverlays: [String]?
@@ -51,29 +48,27 @@ public struct OverlaySelector: Sendable {
     }
   }
 
-  // MARK: What others see
+  // MARK: State
 
-  /// Whether an overlay works.
   public var isEstablished: Bool { chosen != nil }
-  /// The best overlay that works, or may.
+  /// The active overlay, or the preferred one until one works.
   public var best: OverlayKind { chosen ?? (fastdpLink == nil ? .sleeve : .fastdp) }
-  /// VXLAN's link; nil if there is none, or it is never used.
+  /// The VXLAN link; nil if not negotiated or disabled.
   public var fastdpLink: MeshForwarding.Neighbour.Link? { fastdp?.link }
-  /// Sleeve's link; nil if there is none.
   public var sleeveLink: MeshForwarding.Neighbour.Link? { sleeve?.link }
-  /// Seals what goes by sleeve; nil: nothing is sealed.
+  /// The session key; nil if frames are not encrypted.
   public var key: SessionKey? { options.key }
 
-  /// The high half of the SPIs that we choose; nil if nothing is sealed.
+  /// The upper 16 bits of our SPIs; nil without encryption.
   var identifierPrefix: UInt16? { options.terms?.identifierPrefix }
 
-  /// How the best overlay's frames are sealed; nil: they are not.
+  /// The cipher suite of the best overlay; nil without encryption.
   public var suite: CipherSuite? {
     guard let link = best == .fastdp ? fastdpLink : sleeveLink else { return nil }
     return link.security?.suite
   }
 
-  /// What `status connections` shows: `name`, `mtu`, `encrypted` if so.
+  /// The attributes shown by `weft status connections`: `name`, `mtu` and `encrypted`.
   public var attributes: [String: String] {
     let link = best == .fastdp ? fastdpLink : sleeveLink
     let mtu = max(0, (link?.frameLengthMax ?? 0) - 14)
@@ -82,13 +77,12 @@ public struct OverlaySelector: Sendable {
     return attributes
   }
 
-  /// Whether the other end's heartbeats by the best overlay are late.
+  /// Whether the peer's heartbeats on the best overlay are late.
   func isOverdue(at now: MeshInstant) -> Bool {
     (best == .fastdp ? fastdp?.heartbeatMonitor : sleeve?.heartbeatMonitor)?.isOverdue(at: now)
       ?? false
   }
 
-  /// Counts.
   public var counts: Counts {
     var counts = fastdp?.counts ?? Counts()
     if let sleeve { counts.add(sleeve.counts) }
@@ -96,7 +90,6 @@ public struct OverlaySelector: Sendable {
     return counts
   }
 
-  /// When `advance` is due; nil: never.
   public var nextDeadline: MeshInstant? {
     guard !isOver else { return nil }
     return (fastdp?.nextDeadline).earlier(sleeve?.nextDeadline)
@@ -104,16 +97,16 @@ public struct OverlaySelector: Sendable {
 
   // MARK: Inputs
 
-  /// Links are tested at this pace from their next test on.
+  /// Sets the probe intervals, effective from the next probe.
   mutating func setProbeIntervals(_ probeIntervals: ProbeIntervals) {
     fastdp?.probeIntervals = probeIntervals
     sleeve?.probeIntervals = probeIntervals
-    // Sealed frames may take sleeve although VXLAN works.
+    // Encrypted frames may use sleeve even while VXLAN works.
     let mayRest: Bool = probeIntervals.isLargeMesh && options.key == nil && fastdpLink != nil
     sleeve?.isSpare = mayRest && chosen != .sleeve
   }
 
-  /// The connection is part of the topology: datagrams may be sent from now on.
+  /// Starts the overlays once the connection is in the topology.
   public mutating func confirm(now: MeshInstant) -> [OverlayEffect] {
     guard !isOver, !isConfirmed else { return [] }
     isConfirmed = true
@@ -121,7 +114,7 @@ public struct OverlaySelector: Sendable {
     return effects + choose()
   }
 
-  /// Takes a special frame of the other end.
+  /// Handles a heartbeat or probe from the peer.
   public mutating func receive(_ special: OverlayControlFrame, now: MeshInstant) -> [OverlayEffect]
   {
     guard isConfirmed, !isOver, special.peer == options.remote else { return [] }
@@ -133,7 +126,7 @@ public struct OverlaySelector: Sendable {
     return (effects ?? []) + choose()
   }
 
-  /// Takes the payload of an overlay control message; what is wrong is counted.
+  /// Handles an overlay control message. Invalid ones are counted and ignored.
   public mutating func receiveControl(_ payload: [UInt8], now: MeshInstant) -> [OverlayEffect] {
     guard !isOver else { return [] }
     var effects: [OverlayEffect]?
@@ -148,22 +141,22 @@ public struct OverlaySelector: Sendable {
     return (effects ?? []) + choose()
   }
 
-  /// A router says that the path to the other end carries so many bytes.
+  /// Handles an ICMP path MTU report.
   public mutating func tooLong(pathMTU: Int, now: MeshInstant) -> [OverlayEffect] {
     isOver ? [] : sleeve?.tooLong(pathMTU: pathMTU, now: now) ?? []
   }
 
-  /// The underlay carries IP packets of so many bytes from now on.
+  /// Applies a new underlay MTU.
   public mutating func underlayChanged(_ mtu: Int, now: MeshInstant) -> [OverlayEffect] {
     guard !isOver else { return [] }
     fastdp?.underlayChanged(mtu)
     return sleeve?.underlayChanged(mtu, now: now) ?? []
   }
 
-  /// Our containers may send IP packets of so many bytes from now on.
+  /// Applies a new container MTU.
   public mutating func overlayChanged(_ mtu: Int) { fastdp?.overlayChanged(mtu) }
 
-  /// A key of an overlay is nearly used up.
+  /// Rekeys an overlay whose key is close to its usage limit.
   public mutating func keyUsed(_ overlay: OverlayKind, now: MeshInstant) -> [OverlayEffect] {
     guard isConfirmed, !isOver else { return [] }
     let effects =
@@ -174,7 +167,7 @@ public struct OverlaySelector: Sendable {
     return effects ?? []
   }
 
-  /// The connection has another key from now on, which keys of frames are derived from.
+  /// Rekeys all overlays from a new session key.
   public mutating func rebase(
     _ key: SessionKey, generation: UInt8, now: MeshInstant
   ) -> [OverlayEffect] {
@@ -183,7 +176,6 @@ public struct OverlaySelector: Sendable {
       + (sleeve?.rebase(key, generation: generation, now: now) ?? [])
   }
 
-  /// Time has come.
   public mutating func advance(now: MeshInstant) -> [OverlayEffect] {
     guard isConfirmed, !isOver else { return [] }
     let effects = (fastdp?.advance(now: now) ?? []) + (sleeve?.advance(now: now) ?? [])
@@ -192,7 +184,6 @@ public struct OverlaySelector: Sendable {
   }
 }
 
-// The choice.
 extension OverlaySelector {
   /// Chooses the best overlay that works.
   private mutating func choose() -> [OverlayEffect] {
@@ -211,13 +202,13 @@ extension OverlaySelector {
     return [.chosen(best, from: former, reason: reason)]
   }
 
-  /// Whether nothing that may work has been heard by any overlay for too long.
+  /// Whether every usable overlay has timed out.
   private var isHopeless: Bool {
     let isFastdpHopeless = fastdp.map { $0.refusal != nil || $0.heartbeatMonitor.isSilent } ?? true
     return isFastdpHopeless && sleeve?.heartbeatMonitor.isSilent ?? true
   }
 
-  /// Why an overlay carries nothing, for people.
+  /// Returns a user-facing explanation of why an overlay is down.
   private func problem(of kind: OverlayKind) -> String {
     if kind == .fastdp, let refusal = fastdp?.refusal { return refusal }
     let heartbeatMonitor = kind == .fastdp ? fastdp?.heartbeatMonitor : sleeve?.heartbeatMonitor

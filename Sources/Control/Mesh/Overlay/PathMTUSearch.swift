@@ -1,87 +1,81 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Finds out how long a datagram of sleeve may be on the way to one neighbour.
+/// Probe-based path MTU discovery for the sleeve link to one neighbour.
 ///
-/// Lengths are those of IP packets of containers that go in one datagram. A candidate is tested by
-/// frames of its length that nobody may fragment, up to eight times; the other end says which one
-/// it got. What is not known to be good is used only until a test of it fails. Every ten minutes
-/// the search is made again, as the way may have become wider. It may have become narrower without
-/// a word, too, which heartbeats are too short to notice: so what is used is checked all the time,
-/// and the search begins at once when that is not answered any more.
+/// Sizes are inner IP packet lengths. Each candidate is probed up to eight times with DF set, and
+/// the peer acknowledges the sizes that arrive. An unverified size is used only until its probes
+/// fail. The search repeats every ten minutes to detect increases. The current MTU is also
+/// revalidated periodically, as heartbeats are too short to reveal a black hole.
 struct PathMTUSearch: Sendable {
-  /// What every path is taken to carry, until a test says otherwise.
+  /// The MTU assumed to work on any path until probes fail.
   static let assumed = 552
-  /// The shortest path of whose narrowness a router is believed, in bytes with all headers.
+  /// The smallest path MTU accepted from an ICMP report.
   static let pathMTUMin = 576
-  /// How often a candidate is tested.
+  /// The maximum number of probes per candidate size.
   static let tryCountMax = 8
-  /// So many tests of what was proven, for 310 ms, and a router that says otherwise is believed.
+  /// The number of lost probes (310 ms) after which an ICMP report overrides a verified MTU.
   static let doubtCountMax = 5
-  /// After the first test of a candidate; twice as long after each further one.
+  /// The first retry delay, doubled for each further probe.
   static let initialDelay = Duration.milliseconds(10)
-  /// Between two searches.
+  /// The interval between full searches.
   static let pause = Duration.seconds(600)
-  /// After a check that is not answered; twice as long after each further one.
+  /// The first retry delay of a revalidation probe, doubled for each further one.
   static let firstCheckPause = Duration.seconds(1)
-  /// So many checks in a row without an answer begin a search.
+  /// The number of consecutive lost revalidation probes that starts a new search.
   static let checkCountMax = 3
 
-  /// The other end would take a test of this length for one of fragmentation.
+  /// The size to avoid, because the peer would mistake it for a fragmentation probe.
   private static let reserved = 59_987
 
-  /// Bytes that the underlay carries in front of a container's IP packet.
+  /// The encapsulation overhead in bytes.
   let overhead: Int
-  /// Between two checks of what is used.
+  /// The interval between revalidations of the current MTU.
   var checkPause: Duration = ProbeIntervals().lengthCheck
-  /// What is used now.
+  /// The inner MTU currently in use.
   private(set) var mtu: Int
-  /// What is being tested; nil: nothing.
+  /// The size being probed; nil outside a search.
   private(set) var candidate: Int?
-  /// When `advance` is due; nil: never.
   private(set) var nextDeadline: MeshInstant?
 
   private var limit: Int
   private var highestGood = 0
   private var lowestBad = 0
-  /// Lengths that are more likely than others, tested first.
+  /// Likely sizes to probe before the binary search.
   private var likely: [Int] = []
   /// Whether `highestGood` was tested rather than assumed.
   private var isProven = false
-  /// Whether no test has been answered yet, so that what is used is a guess.
+  /// Whether no probe has been acknowledged yet, so that `mtu` is a guess.
   private var isGuessing: Bool = true
   private var tryCount = 0
-  /// When the next search is due if no check calls for one before; nil: one is under way.
+  /// When the next periodic search is due; nil during a search.
   private var nextSearch: MeshInstant?
-  /// Checks that were not answered.
+  /// The number of unacknowledged revalidation probes.
   private var checkCount = 0
-  /// What a router said while all was well, and what is tested for that reason.
+  /// An ICMP-reported size under verification, and the verified MTU that it contradicts.
   private var claim: (length: Int, doubted: Int)?
 
-  /// A search that has not begun, over an underlay that carries `underlayMTU` bytes.
   init(underlayMTU: Int, overhead: Int) {
     self.overhead = overhead
     limit = max(0, min(underlayMTU, 65_535) - overhead)
     mtu = limit
   }
 
-  /// Longest UDP payload of a datagram that nobody may fragment, behind a header of IPv4.
+  /// The largest unfragmented UDP payload, assuming an IPv4 underlay.
   var datagramLengthMax: Int { max(0, mtu + overhead - 28) }
 
   private var floor: Int { min(limit, max(0, Self.pathMTUMin - overhead)) }
 
   // MARK: Inputs
 
-  /// Begins from what the underlay carries.
-  ///
-  /// Every function that may lead to a test returns the length to be tested, if any.
+  /// Starts a search at the underlay MTU. Like the other inputs, returns the size to probe, if any.
   mutating func begin(now: MeshInstant) -> Int? {
     let known = mtu
     highestGood = min(Self.assumed, limit)
     lowestBad = limit + 1
     isProven = false
-    // A way that is as it was shows by this: what was good still is, one byte more is not.
+    // On an unchanged path the known size still works and one byte more fails.
     likely = known < limit ? [limit, known, known + 1] : [limit]
-    // What is in use is not to be used for long if it is too much.
+    // After failed revalidation, probe the current size first to abandon it quickly.
     if checkCount >= Self.checkCountMax, known < limit { likely = [known, limit, known + 1] }
     checkCount = 0
     nextSearch = nil
@@ -89,7 +83,6 @@ struct PathMTUSearch: Sendable {
     return testNext(now: now)
   }
 
-  /// Stops, as nothing arrives at present.
   mutating func stop() {
     candidate = nil
     nextDeadline = nil
@@ -98,27 +91,26 @@ struct PathMTUSearch: Sendable {
     claim = nil
   }
 
-  /// The underlay carries something else from now on; a link in use waits for a test before it
-  /// sends anything longer.
+  /// Applies a new underlay MTU. An active link raises its MTU only after a successful probe.
   mutating func underlayChanged(_ underlayMTU: Int, isUsed: Bool) {
     limit = max(0, min(underlayMTU, 65_535) - overhead)
     mtu = isUsed ? min(mtu, limit) : limit
     stop()
   }
 
-  /// A router says what the path carries, as anybody may: what was proven before is tested once
-  /// more, and used until it is clear that no answer comes.
+  /// Handles an ICMP path MTU report. As it may be spoofed, a verified MTU stays in use until new
+  /// probes fail.
   mutating func tooLong(pathMTU: Int, now: MeshInstant) -> Int? {
     guard pathMTU >= Self.pathMTUMin else { return nil }
     let length = pathMTU - overhead
     guard length <= limit else { return nil }
     if let candidate, length >= candidate { return nil }
     if candidate == nil, length >= mtu { return nil }
-    // It says the same of every test.
+    // Each verification probe triggers the same report again.
     if let claim, claim.doubted == candidate { return nil }
     if isProven, candidate == nil { return doubt(because: length, now: now) }
     if isProven, length == highestGood {
-      // It is about the candidate: what was proven before is all there is.
+      // The report concerns the candidate and confirms the verified size as the maximum.
       lowestBad = length + 1
       return testNext(now: now)
     }
@@ -137,14 +129,14 @@ struct PathMTUSearch: Sendable {
     return testNext(now: now)
   }
 
-  /// Nothing is proven any more, and between these two lies what is to be found.
+  /// Resets the search bounds after an ICMP report.
   private mutating func narrow(to length: Int, from doubted: Int) {
     highestGood = min(Self.assumed, length)
     lowestBad = max(doubted, length) + 1
     isProven = false
   }
 
-  /// The other end got a test.
+  /// Handles the peer's acknowledgement of a probe.
   mutating func verified(_ length: Int, now: MeshInstant) -> Int? {
     guard let candidate else {
       if length == mtu, isProven, nextSearch != nil { awaitCheck(now: now) }
@@ -158,11 +150,11 @@ struct PathMTUSearch: Sendable {
     return testNext(now: now)
   }
 
-  /// Time has come: for another test of the candidate, for the next candidate, for a check of what
-  /// is used, for a new search.
+  /// Runs the timer and returns the size to probe, if any.
   ///
-  /// `isAnswering` if the other end has answered a test of another kind. Then a guess is given up
-  /// early, as short frames share its datagrams and are lost with them. It is not ruled out.
+  /// `isAnswering` means that the peer acknowledges other probes. A guessed MTU is then lowered
+  /// early, though not ruled out, because small frames batched into oversized datagrams are lost
+  /// too.
   mutating func advance(now: MeshInstant, isAnswering: Bool = false) -> Int? {
     guard nextDeadline.isDue(now) else { return nil }
     guard let candidate else { return check(now: now) }
@@ -198,7 +190,7 @@ struct PathMTUSearch: Sendable {
     return finish(now: now)
   }
 
-  /// Nothing is left between what is good and what is bad.
+  /// Ends a converged search, probing the result first if it is unverified.
   private mutating func finish(now: MeshInstant) -> Int? {
     guard isProven else { return begin(testing: highestGood, now: now) }
     mtu = highestGood
@@ -206,7 +198,7 @@ struct PathMTUSearch: Sendable {
     return nil
   }
 
-  /// No test at all arrived, which is not because of their length.
+  /// Falls back to the assumed MTU after probes of every size were lost.
   private mutating func giveUp(now: MeshInstant) -> Int? {
     mtu = min(Self.assumed, limit)
     rest(now: now)
@@ -221,15 +213,15 @@ struct PathMTUSearch: Sendable {
     if isProven { awaitCheck(now: now) }
   }
 
-  // MARK: Checks
+  // MARK: Revalidation
 
-  /// What is used was good just now.
+  /// Schedules the next revalidation of the current MTU.
   private mutating func awaitCheck(now: MeshInstant) {
     checkCount = 0
     nextDeadline = [nextSearch, now.advanced(by: checkPause)].compactMap(\.self).min()
   }
 
-  /// Checks what is used, unless it is time for a search.
+  /// Revalidates the current MTU, or starts a search if one is due.
   private mutating func check(now: MeshInstant) -> Int? {
     guard isProven, checkCount < Self.checkCountMax, !nextSearch.isDue(now) else {
       return begin(now: now)
@@ -239,7 +231,7 @@ struct PathMTUSearch: Sendable {
     return mtu
   }
 
-  // MARK: Tests
+  // MARK: Probes
 
   private mutating func begin(testing length: Int, now: MeshInstant) -> Int? {
     var length = length

@@ -4,20 +4,18 @@ import Inet
 import Sealing
 import Wire
 
-/// Sleeve's end of one connection.
+/// The sleeve (UDP) overlay of one connection.
 ///
-/// Only the end that dialled knows where to send to from the start, the other learns it from the
-/// heartbeats that come: so one of them may be behind a NAT, and what it looks like from outside
-/// may change. How long datagrams may be is searched for (`PathMTUSearch`), and whether longer ones
-/// arrive in fragments is tested, as soon as frames get through and now and then afterwards. Sealed
-/// with the connection's key it has to agree on nothing, otherwise it sends nothing before the
-/// other end has chosen a key.
+/// The accepting end learns the remote address from heartbeats, so the initiator may be behind a
+/// NAT whose mapping changes. Once the link works, the path MTU and fragment delivery are probed
+/// periodically. Secretbox uses the session key directly; other ciphers send nothing until the peer
+/// has offered a key.
 struct SleeveLink: Sendable {
   private let options: OverlaySelector.Options
   private var search: PathMTUSearch
   private var fragmentation = FragmentationTest()
   private var exchange: KeyExchange?
-  /// Made of the connection's key, if that is what seals.
+  /// The secretbox keys, which use the session key without a key exchange.
   private var sharedSecurity: LinkKeySet?
   private var isConfirmed = false
   private var isTested: Bool = false
@@ -25,17 +23,14 @@ struct SleeveLink: Sendable {
   private var answers = TokenBucket(countMax: 50, pause: .milliseconds(20))
   private var hints = TokenBucket(countMax: 10, pause: .milliseconds(100))
 
-  /// What control messages call it.
+  /// This overlay's index in control messages.
   let index: UInt8
-  /// Whether frames get through.
   private(set) var heartbeatMonitor: HeartbeatMonitor
-  /// Where datagrams go; the end that was dialled has to learn it.
+  /// The remote UDP address. The accepting end learns it from the first heartbeat.
   private(set) var remote: UnderlaySocketAddress?
-  /// Its keys; nil if nothing is sealed.
   var security: LinkKeySet? { exchange?.security ?? sharedSecurity }
-  /// Whether datagrams arrive in fragments.
+  /// Whether IP fragments are known to reach the peer.
   var mayFragment: Bool { fragmentation.isPassed }
-  /// How often it is tested.
   var probeIntervals: ProbeIntervals = ProbeIntervals() {
     didSet {
       (search.checkPause, fragmentation.pause) = (
@@ -43,12 +38,10 @@ struct SleeveLink: Sendable {
       )
     }
   }
-  /// Whether it only stands by, so that fragments need no test before it carries frames.
+  /// Whether the link is on standby, which suspends fragmentation probes.
   var isSpare: Bool = false
-  /// What could not be used.
   var counts = OverlaySelector.Counts()
 
-  /// Prepares it.
   init(_ options: OverlaySelector.Options, index: UInt8) {
     self.options = options
     self.index = index
@@ -77,10 +70,10 @@ struct SleeveLink: Sendable {
       renewedAt: MeshInstant(nanoseconds: 0))
   }
 
-  /// Bytes of a container's IP packet that goes in one datagram.
+  /// The largest inner IP packet that fits in one datagram.
   var mtu: Int { search.mtu }
 
-  /// What the data plane has to know.
+  /// The link state for the data plane.
   var link: MeshForwarding.Neighbour.Link {
     MeshForwarding.Neighbour.Link(
       remote: remote, localPort: options.port, isWorking: heartbeatMonitor.isWorking,
@@ -90,7 +83,6 @@ struct SleeveLink: Sendable {
       mayFragment: mayFragment, security: security)
   }
 
-  /// When something is due; nil: never.
   var nextDeadline: MeshInstant? {
     heartbeatMonitor.nextDeadline.earlier(search.nextDeadline).earlier(fragmentation.nextDeadline)
       .earlier(exchange?.nextDeadline)
@@ -98,7 +90,7 @@ struct SleeveLink: Sendable {
 
   // MARK: Inputs
 
-  /// Heartbeats may travel from now on.
+  /// Starts key exchange and heartbeats.
   mutating func confirm(now: MeshInstant) -> [OverlayEffect] {
     heartbeatMonitor.begin(now: now)
     isConfirmed = true
@@ -106,7 +98,6 @@ struct SleeveLink: Sendable {
     return send(exchange?.begin(now: now)) + heartbeat(now: now)
   }
 
-  /// Takes a special frame.
   mutating func receive(_ special: OverlayControlFrame, now: MeshInstant) -> [OverlayEffect] {
     switch special.content {
     case .heartbeat(let connectionUID, _):
@@ -129,7 +120,7 @@ struct SleeveLink: Sendable {
     }
   }
 
-  /// Takes an overlay control message without its index; nil if it makes no sense.
+  /// Handles a control message without its index byte. Returns nil if it is invalid.
   mutating func receiveControl(_ payload: ArraySlice<UInt8>, now: MeshInstant) -> [OverlayEffect]? {
     switch payload.first {
     case OverlaySubTag.sleeveAcknowledged:
@@ -154,19 +145,17 @@ struct SleeveLink: Sendable {
     }
   }
 
-  /// A router says what the path carries.
+  /// Handles an ICMP path MTU report, subject to a rate limit.
   mutating func tooLong(pathMTU: Int, now: MeshInstant) -> [OverlayEffect] {
     guard heartbeatMonitor.isWorking, hints.take(now: now) else { return [] }
     return lengthTest(search.tooLong(pathMTU: pathMTU, now: now))
   }
 
-  /// The underlay carries packets of another length from now on.
   mutating func underlayChanged(_ mtu: Int, now: MeshInstant) -> [OverlayEffect] {
     search.underlayChanged(mtu, isUsed: heartbeatMonitor.isWorking)
     return heartbeatMonitor.isWorking ? lengthTest(search.begin(now: now)) : []
   }
 
-  /// Does what is due.
   mutating func advance(now: MeshInstant) -> [OverlayEffect] {
     var effects: [OverlayEffect] = []
     if heartbeatMonitor.expire(now: now) {
@@ -183,10 +172,9 @@ struct SleeveLink: Sendable {
 
   // MARK: Keys
 
-  /// A key is nearly used up.
   mutating func renewKey(now: MeshInstant) -> [OverlayEffect] { send(exchange?.renew(now: now)) }
 
-  /// The connection has another key from now on.
+  /// Rekeys from a new session key.
   mutating func rebase(
     _ key: SessionKey, generation: UInt8, now: MeshInstant
   ) -> [OverlayEffect] {
@@ -224,30 +212,30 @@ struct SleeveLink: Sendable {
     return isWorking ? effects : effects + test(now: now)
   }
 
-  /// A heartbeat if there is somewhere to send it, and a key if it needs one.
+  /// Sends a heartbeat unless the remote address or the transmit key is still missing.
   private mutating func heartbeat(now: MeshInstant) -> [OverlayEffect] {
     guard remote != nil, exchange?.canSend != false else { return [] }
     heartbeatMonitor.beat(now: now, isAligned: probeIntervals.isLargeMesh)
     return [probe(SleeveControlFrame.heartbeatLength, connectionUID: options.connectionUID)]
   }
 
-  // MARK: Tests
+  // MARK: Probes
 
-  /// Tests the path as soon as frames get through in both directions.
+  /// Starts MTU and fragmentation probing once the link works.
   private mutating func test(now: MeshInstant) -> [OverlayEffect] {
     guard heartbeatMonitor.isWorking, !isTested else { return [] }
     isTested = true
     return testFragments(now: now) + lengthTest(search.begin(now: now))
   }
 
-  /// Begins to test fragments unless it has, or need not.
+  /// Starts fragmentation probing unless it is running or the link is on standby.
   private mutating func testFragments(now: MeshInstant) -> [OverlayEffect] {
     guard isTested, !isSpare, fragmentation.nextDeadline == nil else { return [] }
     fragmentation.begin(now: now)
     return [fragmentationTest]
   }
 
-  /// Tests nothing while nothing arrives.
+  /// Stops probing while the link is down.
   private mutating func rest() {
     isTested = false
     search.stop()
@@ -262,7 +250,7 @@ struct SleeveLink: Sendable {
     length.map { [probe($0 + EthernetHeader.length)] } ?? []
   }
 
-  /// Answers a test; in clear anybody can send one, and not every one has to be answered.
+  /// Acknowledges a probe. Rate-limited, as unencrypted probes can be spoofed.
   private mutating func answer(
     _ subTag: UInt8, _ data: [UInt8] = [], now: MeshInstant
   ) -> [OverlayEffect] {

@@ -2,27 +2,25 @@
 
 public import Sealing
 
-/// The passwords of a mesh while it changes from one to another.
+/// The primary mesh password and the others accepted during a rotation.
 ///
-/// What we begin uses the primary one; whoever knows any of them is one of us. So the peers get a
-/// new password one after the other: first all accept it, then each makes it its primary one, and
-/// in the end nobody accepts the old one. No ring at all means that nothing is encrypted.
+/// To rotate, first have all peers accept the new password, then make it primary on each, and
+/// finally remove the old one.
 public struct PasswordRing: Sendable, Equatable {
-  /// Most passwords besides the primary one; more would be work that strangers can ask for.
+  /// The maximum number of secondary passwords, which bounds the work per unauthenticated
+  /// handshake.
   public static let countMaxOfOthers = 3
 
-  /// The one that we prove to others.
+  /// The password that this host encrypts with.
   public let primary: Password
-  /// What others may have instead, without the primary one and each once.
+  /// The additional passwords accepted from peers, without duplicates.
   public private(set) var others: [Password]
 
-  /// All of them, the primary one first.
+  /// All passwords, the primary one first.
   public var all: [Password] { [primary] + others }
 
-  /// Empty and repeated passwords are left out, and what is too much at the end.
-  ///
-  /// Returns nil without a primary password, whatever the others are: to send anything under one of
-  /// those would be to choose a primary one.
+  /// Drops empty, duplicate and excess passwords. Returns nil without a primary password; a
+  /// secondary one is never promoted.
   public init?(_ primary: Password?, others: [Password] = []) {
     guard let primary, !primary.isEmpty else { return nil }
     self.primary = primary
@@ -34,8 +32,8 @@ public struct PasswordRing: Sendable, Equatable {
     self.others = taken
   }
 
-  /// The same ring, which also accepts each of its passwords with or without the byte order mark
-  /// and line break that programs put around it: up to 6 more for each.
+  /// A copy that also accepts each password with or without a byte order mark or trailing newline:
+  /// up to 6 variants each.
   public var acceptingOtherSpellings: PasswordRing {
     var ring = self
     for password in all.flatMap(\.otherSpellings) where !ring.all.contains(password) {
@@ -44,20 +42,17 @@ public struct PasswordRing: Sendable, Equatable {
     return ring
   }
 
-  /// Whether a password is one of these.
   public func accepts(_ password: Password) -> Bool {
-    // All are compared, so that the time tells nothing about which one it is.
+    // Compare all, so that timing does not reveal which one matched.
     all.reduce(false) { isAccepted, own in own == password || isAccepted }
   }
 }
 
 extension PasswordRing: CustomStringConvertible, CustomDebugStringConvertible, CustomReflectable {
-  /// That there is one.
   public var description: String { "PasswordRing(hidden)" }
 
-  /// That there is one.
   public var debugDescription: String { description }
 
-  /// A mirror without children.
+  /// Hides the passwords from reflection.
   public var customMirror: Mirror { Mirror(self, children: []) }
 }

@@ -3,30 +3,29 @@
 internal import Inet
 internal import Sealing
 
-/// What the other end's messages lead to.
+/// Handlers for the peer's reauthentication messages.
 extension Reauthentication {
   private static let generationLength = 1
   private static let nonceLength = 32
 
-  /// What a proof authenticates; the name is the sender's, so that it is worth nothing if it is
-  /// sent back.
+  /// The MAC input of a proof. It includes the sender's name to prevent reflection attacks.
   static func proofText(of name: PeerName) -> [UInt8] { Array("prove".utf8) + name.octets }
 
-  /// What the confirmation of a proof authenticates.
+  /// The MAC input of a proof's confirmation.
   static func confirmationText(of name: PeerName) -> [UInt8] {
     Array("proven".utf8) + name.octets
   }
 
-  /// The other end proves a password of its own.
+  /// Verifies the peer's password proof and confirms or rejects it.
   mutating func receiveProof(_ data: [UInt8], now: MeshInstant) -> [Effect]? {
     let lengths = Reauthentication.generationLength + Reauthentication.nonceLength
     guard data.count == lengths + Reauthentication.proofLength, data[0] == generation &+ 1 else {
       return nil
     }
     let isSimultaneous = pending != nil
-    // Ours counts, and the other end answers it.
+    // The initiator's proof wins; the peer will answer ours.
     if isSimultaneous && isOutbound { return [] }
-    // The other end had not seen ours when it sent this, and will not answer it.
+    // If the proofs crossed, the peer will ignore ours.
     pending = nil
     let isTried = proofs.take(now: now)
     let nonce = Array(data[Reauthentication.generationLength..<lengths])
@@ -37,14 +36,14 @@ extension Reauthentication {
       retryAt = now.advanced(by: Reauthentication.retryDelay)
       return [refusal]
     }
-    // The other end's new password has reached us: ours is not proved against it, now or later.
+    // Adopt the peer's password and stop proposing ours.
     retryAt = nil
     let rekeyed = adopt(known, now: now)
     let proof = key.authenticator(of: Reauthentication.confirmationText(of: own))
     return [.send(Reauthentication.proven, [generation] + proof), rekeyed]
   }
 
-  /// The other end knows the password that we proved.
+  /// Handles the peer's confirmation of our password proof.
   mutating func receiveConfirmation(_ data: [UInt8], now: MeshInstant) -> [Effect]? {
     let length = Reauthentication.generationLength + Reauthentication.proofLength
     guard data.count == length, let pending, data[0] == pending.generation else { return nil }
@@ -58,11 +57,11 @@ extension Reauthentication {
     return [adopt(pending, now: now)] + proveIfNeeded()
   }
 
-  /// The other end does not know the password that we proved.
+  /// Handles the peer's reply that it does not know the password that we proved.
   mutating func receiveRefusal(_ data: [UInt8], now: MeshInstant) -> [Effect]? {
     guard let pending, data == [pending.generation] else { return nil }
     self.pending = nil
-    // Another one than that may be ours by now.
+    // The primary password may have changed since.
     guard pending.password == ring.primary else { return proveIfNeeded() }
     if isProofWanted {
       retryAt = now.advanced(by: Reauthentication.retryDelay)
@@ -70,11 +69,11 @@ extension Reauthentication {
     return []
   }
 
-  /// The password of ours that the other end proved, and the key that it made with it.
+  /// Returns the local password that matches the peer's proof, with the derived key.
   private func known(nonce: [UInt8], proof: ArraySlice<UInt8>) -> Proof? {
     let text = Reauthentication.proofText(of: remote)
     var known: Proof?
-    // All are tried, so that the time tells nothing about which one it is.
+    // Try all, so that timing does not reveal which one matched.
     for password in ring.all {
       let candidate = base.mixed(with: password, nonce: nonce)
       guard Reauthentication.isSame(candidate.authenticator(of: text), proof) else { continue }
@@ -85,7 +84,7 @@ extension Reauthentication {
 
   private mutating func adopt(_ proof: Proof, now: MeshInstant) -> Effect {
     authentication = proof.password
-    // Who proves a password, or confirms a proof of it, knows it.
+    // A proof or a confirmation shows that the peer knows the password.
     shown = proof.password
     key = proof.candidate
     generation = proof.generation
@@ -93,7 +92,7 @@ extension Reauthentication {
     return .rekeyed(key, generation: generation)
   }
 
-  /// Compares without stopping at the first difference.
+  /// Compares in constant time.
   private static func isSame(_ left: [UInt8], _ right: ArraySlice<UInt8>) -> Bool {
     guard left.count == right.count else { return false }
     return zip(left, right).reduce(0) { $0 | ($1.0 ^ $1.1) } == 0

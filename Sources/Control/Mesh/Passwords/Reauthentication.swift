@@ -3,60 +3,57 @@
 public import Inet
 public import Sealing
 
-/// Moves a live connection between two peers of Weft from one password to another.
+/// Changes the password of a live connection between two Weft peers.
 ///
-/// An end whose primary password is not the connection's proves that it has it, and thereby makes a
-/// key: it draws a nonce, and the key is the connection's first one mixed with the nonce and the
-/// password. Who knows the password confirms that with the same key, and both use it from then on;
-/// who does not know it says so, and is asked again later, as it may get the password meanwhile.
-/// At most one proof of each end is on its way. If both prove at once, the proof of the end that
-/// dialled counts. The messages are overlay control messages, of which the caller adds the tag and
-/// the overlay's index; they have to come in order and each once, as a connection's do.
+/// An end whose primary password differs from the connection's derives a key from the initial
+/// session key, a nonce and that password, and sends a MAC as proof. A peer that knows the password
+/// confirms with the same key and both switch; otherwise it refuses, and the proof is retried
+/// later. Each end has at most one proof outstanding, and the initiator's wins a collision. The
+/// caller frames the messages as overlay control messages and must deliver them reliably and in
+/// order.
 public struct Reauthentication: Sendable {
-  /// Sub-tag of a proof: generation 1 | nonce 32 | proof 32.
+  /// The sub-tag of a password proof: generation (1 byte), nonce (32), MAC (32).
   public static let prove: UInt8 = 0x83
-  /// Sub-tag of the answer of who knows the password: generation 1 | proof 32.
+  /// The sub-tag of a confirmation: generation (1 byte), MAC (32).
   public static let proven: UInt8 = 0x84
-  /// Sub-tag of the answer of who does not know it: generation 1.
+  /// The sub-tag of an "unknown password" reply: generation (1 byte).
   public static let unknown: UInt8 = 0x85
 
-  /// After which time a password that was unknown is proved again.
+  /// The delay before a rejected proof is retried.
   public static let retryDelay = Duration.seconds(10)
-  /// How long a connection may last whose password is not accepted any more.
+  /// How long a connection survives after its password is removed.
   public static let grace = Duration.seconds(10)
-  /// How many proofs of the other end are tried at once, and each second.
+  /// The burst size and per-second rate at which the peer's proofs are verified.
   public static let countMaxOfProofs = 10
 
   static let proofLength = 32
 
-  /// What is to be done.
   public enum Effect: Sendable, Equatable {
-    /// A message with a sub-tag is to be sent to the other end.
+    /// Send a message with this sub-tag to the peer.
     case send(UInt8, [UInt8])
-    /// Both ends have agreed on another key: keys of frames are derived from it from now on.
+    /// Derive frame keys from this new session key.
     case rekeyed(SessionKey, generation: UInt8)
-    /// The connection has to end; a sentence for people.
+    /// Close the connection with this error message.
     case failed(String)
   }
 
-  /// What we want to be believed, while no answer has come.
+  /// A proposed password and the session key derived from it.
   struct Proof: Sendable {
     let generation: UInt8
     let password: Password
     let candidate: SessionKey
   }
 
-  /// The passwords of this peer.
   public private(set) var ring: PasswordRing
-  /// The password that the connection's key is made with.
+  /// The password from which the current session key is derived.
   public internal(set) var authentication: Password
-  /// The password that the other end showed last: to be dialled proves nothing about ours.
+  /// The password that the peer last proved. Accepting our connection does not prove ours.
   public internal(set) var shown: Password
-  /// The connection's key: its first one, or the one of the last `.rekeyed`.
+  /// The current session key.
   public internal(set) var key: SessionKey
-  /// How often the key was changed, modulo 256.
+  /// The number of key changes, modulo 256.
   public internal(set) var generation: UInt8 = 0
-  /// How many messages made no sense.
+  /// The number of invalid messages received.
   public internal(set) var ignoredCount = 0
 
   let base: SessionKey
@@ -72,10 +69,9 @@ public struct Reauthentication: Sendable {
   private let nonces: SessionKey
   private var nonceCount: UInt64 = 0
 
-  /// Begins with what the connection's handshake led to; `seed` is 32 bytes that nobody can guess,
-  /// and `shown` what the other end's first message was sealed with, if not with `authentication`.
-  ///
-  /// If the passwords changed since the handshake, `setRing` with the new ones is to follow.
+  /// Starts from the result of the handshake. `seed` must be 32 cryptographically random bytes, and
+  /// `shown` is the peer's password if it differs from `authentication`. Call `setRing` if the
+  /// passwords have changed since.
   public init(
     sessionKey: SessionKey, own: PeerName, remote: PeerName, isOutbound: Bool, ring: PasswordRing,
     authentication: Password, shown: Password? = nil, seed: [UInt8]
@@ -94,7 +90,7 @@ public struct Reauthentication: Sendable {
 
   // MARK: Configuration and time
 
-  /// Takes the passwords of a new configuration; the same ones again change nothing.
+  /// Applies the configured passwords. Idempotent.
   public mutating func setRing(_ ring: PasswordRing, now: MeshInstant) -> [Effect] {
     guard !isOver, ring != self.ring || !isAccepted(by: ring) else { return [] }
     self.ring = ring
@@ -102,27 +98,25 @@ public struct Reauthentication: Sendable {
     return proveIfNeeded()
   }
 
-  /// Lets the connection live on only for a while if its password is not accepted.
+  /// Starts the grace period if the connection's password is not accepted, or else cancels it.
   mutating func boundUnaccepted(now: MeshInstant) {
     failsAt = isAccepted(by: ring) ? nil : failsAt ?? now.advanced(by: Reauthentication.grace)
   }
 
-  /// Whether neither the connection's password nor what the other end showed has been removed.
+  /// Whether `ring` accepts both the connection's password and the peer's.
   private func isAccepted(by ring: PasswordRing) -> Bool {
     let isShownAccepted = ring.accepts(shown)
     return ring.accepts(authentication) && isShownAccepted
   }
 
-  /// Whether the other end is to confirm that it knows our primary password.
+  /// Whether the peer still has to confirm our primary password.
   var isProofWanted: Bool { ring.primary != authentication || !ring.accepts(shown) }
 
-  /// When `advance` is to be called; nil: not before something else happens.
   public var nextDeadline: MeshInstant? {
     guard let retryAt, let failsAt else { return retryAt ?? failsAt }
     return min(retryAt, failsAt)
   }
 
-  /// Does what time has come for.
   public mutating func advance(now: MeshInstant) -> [Effect] {
     if let failsAt, failsAt <= now { return [fail()] }
     guard let retryAt, retryAt <= now else { return [] }
@@ -143,11 +137,11 @@ public struct Reauthentication: Sendable {
 
   // MARK: Messages
 
-  /// Takes a message of the other end; nil if it makes no sense, which is counted.
+  /// Handles a message from the peer. Returns nil and counts it if it is invalid.
   public mutating func receive(
     _ subTag: UInt8, _ data: [UInt8], now: MeshInstant
   ) -> [Effect]? {
-    // What a connection says that is about to be closed does not matter.
+    // The connection is about to close.
     guard !isOver else { return [] }
     let effects: [Effect]? =
       switch subTag {
@@ -160,8 +154,7 @@ public struct Reauthentication: Sendable {
     return effects
   }
 
-  /// Proves the primary password, unless that is the connection's and the other end has shown one
-  /// that is accepted; if a proof is on its way, its answer leads here again.
+  /// Sends a proof of the primary password if one is needed and none is outstanding.
   mutating func proveIfNeeded() -> [Effect] {
     guard pending == nil, isProofWanted else { return [] }
     retryAt = nil
@@ -184,12 +177,10 @@ public struct Reauthentication: Sendable {
 extension Reauthentication: CustomStringConvertible, CustomDebugStringConvertible,
   CustomReflectable
 {
-  /// With whom, and how often the key was changed.
   public var description: String { "Reauthentication(\(remote), generation \(generation))" }
 
-  /// With whom, and how often the key was changed.
   public var debugDescription: String { description }
 
-  /// A mirror without children.
+  /// Hides the keys and passwords from reflection.
   public var customMirror: Mirror { Mirror(self, children: []) }
 }

@@ -2,15 +2,15 @@
 
 internal import Sealing
 
-/// Seals what one end of a session sends and opens what the other end sent.
+/// Encrypts and decrypts the messages of a TCP session.
 ///
-/// A nonce is never sent: both ends count the messages of each direction. So all messages are to be
-/// opened, each once and in order. Each end seals with its own primary password, so that the two
-/// directions may have different keys; which one the other end uses its first message tells.
+/// Nonces are implicit counters, so every message must be decrypted once and in order. Each end
+/// encrypts with its own primary password; the peer's key is found by trial decryption of its first
+/// message.
 struct SessionCipher: Sendable {
-  /// How messages of one direction are numbered.
+  /// The nonce sequence of one direction.
   private struct NonceCounter: Sendable {
-    /// 0xC0 if the end that dialled is the sender, else 0x40.
+    /// The first nonce byte: 0xC0 for messages from the initiator, otherwise 0x40.
     let mark: UInt8
     var count: UInt64 = 0
 
@@ -22,7 +22,7 @@ struct SessionCipher: Sendable {
       for index in 0..<8 {
         nonce[16 + index] = UInt8(truncatingIfNeeded: count >> UInt64(56 - 8 * index))
       }
-      // 2⁶⁴ messages are more than any session has.
+      // No session reaches 2⁶⁴ messages.
       count &+= 1
       return nonce
     }
@@ -30,16 +30,14 @@ struct SessionCipher: Sendable {
 
   private let isOutbound: Bool
   private let sealing: SessionKey
-  /// Those that the other end may use; one as soon as that is known.
+  /// The candidate receive keys, reduced to one by the first message.
   private var opening: [SessionKey]
-  /// Which one of the keys at the start the other end uses, once that is known: if there are
-  /// several, when its first message is opened.
+  /// The index of the peer's key among the initial candidates, once known.
   private(set) var openingIndex: Int?
   private var sent: NonceCounter
   private var received: NonceCounter
 
-  /// Which one of the keys at the start is the session's: the one that the end which dialled uses,
-  /// so that both ends say the same.
+  /// The index of the session key, which both ends define as the initiator's key.
   var agreedIndex: Int? { isOutbound ? 0 : openingIndex }
 
   /// The session's key; nil until it is known.
@@ -52,7 +50,7 @@ struct SessionCipher: Sendable {
     self.init(key, others: [], isOutbound: isOutbound)
   }
 
-  /// Seals with `key`; the other end may use any.
+  /// Encrypts with `key`, and accepts `key` or any of `others` from the peer.
   init(_ key: SessionKey, others: [SessionKey], isOutbound: Bool) {
     self.isOutbound = isOutbound
     sealing = key
@@ -62,12 +60,12 @@ struct SessionCipher: Sendable {
     received = NonceCounter(isSenderOutbound: !isOutbound)
   }
 
-  /// Seals the next message to the end of `output`.
+  /// Encrypts the next message and appends it to `output`.
   mutating func seal(_ body: [UInt8], appendingTo output: inout [UInt8]) {
     SecretBox.seal(body.span, nonce: sent.nextNonce(), key: sealing, appendingTo: &output)
   }
 
-  /// Opens the next message; nil if it is not authentic.
+  /// Decrypts the next message. Returns nil if authentication fails.
   mutating func open(_ box: ArraySlice<UInt8>) -> [UInt8]? {
     let nonce = received.nextNonce()
     for (index, key) in opening.enumerated() {

@@ -2,95 +2,88 @@
 
 public import Sealing
 
-/// One end of a TCP session between two peers: bytes in, messages out, and the reverse.
+/// Encodes and decodes one end of a mesh TCP session.
 ///
-/// Protocol 2 only: header, key exchange if there is a password, features, then tagged messages.
-/// Messages are numbered by counting, so that a codec is used in one place: a copy that seals too
-/// would use numbers twice, which tells what both messages say.
+/// Only protocol version 2 is supported: header, key exchange if there is a password, features,
+/// then tagged messages. Never encrypt with two copies of a codec, as that reuses nonces and
+/// exposes the plaintext.
 public struct SessionCodec: Sendable {
-  /// What a session starts with.
   public struct Options: Sendable {
-    /// Whether we dialled.
     public var isOutbound: Bool
-    /// The secrets of the whole mesh; nil: nothing is encrypted.
+    /// The shared mesh passwords; nil disables encryption.
     public var passwords: PasswordRing?
-    /// A fresh pair for this session; used only with a password.
+    /// The ephemeral key pair; used only with a password.
     public var keyPair: KeyPair
-    /// Longest message in bytes, as the other end counts it: Weave's limit is 10 MiB.
+    /// The maximum message size on the wire. Weave Net's limit is 10 MiB.
     public var messageLengthMax = 10 * 1024 * 1024
-    /// Longest first frame, which strangers can send.
+    /// The maximum size of the first message, which arrives before authentication.
     public var featureLengthMax = 64 * 1024
 
-    /// The primary password; setting it leaves no other one, and an empty one is none.
+    /// The primary password. Setting it removes all others; an empty one disables encryption.
     public var password: Password? {
       get { passwords?.primary }
       set { passwords = PasswordRing(newValue) }
     }
 
-    /// Describes a session.
     public init(isOutbound: Bool, passwords: PasswordRing?, keyPair: KeyPair) {
       self.isOutbound = isOutbound
       self.passwords = passwords
       self.keyPair = keyPair
     }
 
-    /// Describes a session in a mesh with one password.
     public init(isOutbound: Bool, password: Password?, keyPair: KeyPair) {
       self.init(isOutbound: isOutbound, passwords: PasswordRing(password), keyPair: keyPair)
     }
   }
 
-  /// What bytes of the other end led to.
+  /// The result of decoding received bytes.
   public struct DecodeResult: Sendable, Equatable {
-    /// To be sent, before anything that is sealed later.
+    /// Handshake bytes to send before any later message.
     public var reply: [UInt8] = []
-    /// What was said, in order.
     public var events: [Event] = []
   }
 
-  /// Something the other end said.
+  /// A decoded message from the peer.
   public enum Event: Sendable, Equatable {
-    /// Who it is; the first event of a session.
+    /// The peer's handshake features; always the first event.
     case features(FeatureMap)
-    /// A message with its tag.
     case message(MessageTag, payload: [UInt8])
-    /// A message with a tag that nobody knows; to be ignored.
+    /// A message with an unknown tag, which should be ignored.
     case unknownMessage(tag: UInt8)
   }
 
   private var stream: SessionStream
 
-  /// The session's key, the same at both ends: the one made with the primary password of the end
-  /// that dialled.
+  /// The session key, derived from the initiator's primary password.
   ///
-  /// Nil without a password, and until both public keys are known; if we were dialled and accept
-  /// several passwords, until the other end's features are opened.
+  /// Nil without a password and before the key exchange. A responder with several passwords knows
+  /// it only after decrypting the peer's features.
   public var sessionKey: SessionKey? { stream.sessionKey }
 
-  /// The password that `sessionKey` is made with; nil as long as that is.
+  /// The password from which `sessionKey` is derived.
   public var authentication: Password? { stream.authentication }
 
-  /// The password that the other end seals with, the only one it has shown so far: an end that we
-  /// dialled may know this one alone, and understand nothing of what we say.
+  /// The password that the peer encrypts with. A responder may know only this one and be unable to
+  /// decrypt our messages.
   ///
-  /// Nil without a password, and until the other end's features are opened if we accept several.
+  /// Nil without a password and, if we accept several, until the peer's features are decrypted.
   public var shownPassword: Password? { stream.shownPassword }
 
-  /// How many bytes wait for the rest of their frame.
+  /// The number of buffered bytes of a partial message.
   public var bufferedCount: Int { stream.bufferedCount }
 
-  /// Starts a session in which we say `features`; the bytes of `start` are to be sent first.
+  /// Creates a session that announces `features`. Send the result of `start` first.
   public init(_ options: Options, features: FeatureMap) {
     stream = SessionStream(options, features: features.gob)
   }
 
-  /// The first bytes to send.
+  /// Returns the protocol header and, with a password, our public key.
   public mutating func start() -> [UInt8] { stream.start }
 
-  /// Takes bytes as they come, in pieces of any size.
+  /// Decodes received bytes, which may be split arbitrarily.
   ///
-  /// - Throws: what is wrong, and the same at every later call; the connection is to be closed.
-  ///   What the same bytes said before that is not told any more.
+  /// - Throws: a permanent error; the caller must close the connection. Events decoded earlier in
+  ///   the same call are discarded.
   public mutating func receive(_ bytes: [UInt8]) throws(SessionError) -> DecodeResult {
     var features: FeatureMap?
     let taken = try stream.receive(bytes) { body throws(SessionError) in
@@ -105,10 +98,10 @@ public struct SessionCodec: Sendable {
     return progress
   }
 
-  /// The bytes of a message; only after the features were received.
+  /// Frames a message and encrypts it if the session has a key.
   ///
-  /// - Throws: `.tooLong` for a message that no peer takes, which spoils nothing; `.notReady`; or
-  ///   what ended the session.
+  /// - Throws: `.tooLong`, after which the session is still usable; `.notReady` before the peer's
+  ///   features arrive; or the error that ended the session.
   public mutating func seal(_ tag: MessageTag, _ payload: [UInt8]) throws(SessionError) -> [UInt8] {
     try stream.seal([tag.rawValue] + payload)
   }
@@ -121,7 +114,7 @@ public struct SessionCodec: Sendable {
     }
   }
 
-  /// What a body says, which has a tag at least.
+  /// Splits a non-empty message body into tag and payload.
   private static func event(_ body: [UInt8]) -> Event {
     guard let tag = MessageTag(rawValue: body[0]) else { return .unknownMessage(tag: body[0]) }
     return .message(tag, payload: Array(body.dropFirst()))
@@ -138,6 +131,6 @@ public enum MessageTag: UInt8, Sendable {
   case gossipUnicast = 5
   case gossipBroadcast = 6
   case overlayControl = 7
-  /// Weft's own, for neighbours with the feature `WeftDigests`.
+  /// A Weft extension, sent only to neighbours that advertise `WeftDigests`.
   case digest = 16
 }

@@ -1,25 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Why a session cannot go on.
+/// A protocol error on a mesh TCP session.
 public enum SessionError: Error, Equatable, Sendable, CustomStringConvertible {
-  /// The other end speaks something else.
+  /// The remote host does not use the Weave protocol.
   case notWeave
-  /// The other end speaks only older or newer versions.
+  /// The peer's range of protocol versions excludes ours.
   case version(minimum: UInt8, maximum: UInt8)
   /// One end has a password and the other has none.
   case passwordMismatch(isOurs: Bool)
-  /// The other end's public key leads to no secret.
+  /// The peer's public key is a low-order point.
   case weakPublicKey
-  /// A message does not open: another password, or somebody in between.
+  /// Decryption failed: the password differs or the stream was tampered with.
   case notAuthentic(isFirst: Bool)
-  /// A message is longer than allowed.
   case tooLong(length: Int)
-  /// The features cannot be read.
+  /// The handshake features cannot be decoded.
   case features(String)
-  /// A message was to be sent before the features came.
+  /// A message was sent before the handshake completed.
   case notReady
 
-  /// A sentence for people.
   public var description: String {
     switch self {
     case .notWeave:

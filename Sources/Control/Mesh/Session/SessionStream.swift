@@ -2,13 +2,13 @@
 
 internal import Sealing
 
-/// What a `SessionCodec` does with bytes, without knowing what features and messages mean.
+/// The handshake and framing layer of `SessionCodec`.
 ///
-/// Header, flag and public key go out at once: whoever speaks version 2 expects them in this order
-/// and without an answer in between, and an end that refuses can tell why. Features follow once
-/// the other end's flag is known, so that nobody learns them in clear who should have a password.
+/// The header, encryption flag and public key are sent at once, so a peer that rejects us can
+/// report why. Features wait for the peer's flag, so they are never sent unencrypted on a password
+/// mismatch.
 struct SessionStream: Sendable {
-  /// What is expected next.
+  /// The next protocol element expected from the peer.
   private enum Phase: Sendable {
     case header
     case flag
@@ -18,10 +18,9 @@ struct SessionStream: Sendable {
     case failed(SessionError)
   }
 
-  /// What bytes led to.
   struct DecodeResult {
     var reply: [UInt8] = []
-    /// Bodies of frames in order; if `hasFeatures`, the first is the features.
+    /// Message bodies in order, beginning with the features if `hasFeatures`.
     var bodies: [[UInt8]] = []
     var hasFeatures = false
   }
@@ -31,14 +30,14 @@ struct SessionStream: Sendable {
   private static let headerLength = 7
   private static let lengthLength = 4
 
-  /// Header, flag and public key.
+  /// The first bytes to send: header, encryption flag and public key.
   let start: [UInt8]
 
   private let isOutbound: Bool
   private let featureLengthMax: Int
   private let messageLengthMax: Int
   private let passwords: PasswordRing?
-  /// Gone once the session's key is derived: without it no recording can be opened later.
+  /// Discarded after key derivation, for forward secrecy.
   private var keyPair: KeyPair?
   private var features: [UInt8]
   private var phase = Phase.header
@@ -47,14 +46,12 @@ struct SessionStream: Sendable {
 
   var sessionKey: SessionKey? { cipher?.agreedKey }
 
-  /// The password that the session's key is made with.
+  /// The password from which the session key is derived.
   var authentication: Password? { cipher?.agreedIndex.flatMap { passwords?.all[$0] } }
 
-  /// The password that the other end's messages are sealed with, which may be another one if we
-  /// dialled; nil until it is known.
+  /// The password that the peer encrypts with, once known.
   var shownPassword: Password? { cipher?.openingIndex.flatMap { passwords?.all[$0] } }
 
-  /// How many bytes wait for the rest of a frame.
   var bufferedCount: Int { buffer.count }
 
   init(_ options: SessionCodec.Options, features: [UInt8]) {
@@ -63,14 +60,14 @@ struct SessionStream: Sendable {
     messageLengthMax = options.messageLengthMax
     self.features = features
     passwords = options.passwords
-    // Its guarded memory takes four of the process's mappings.
+    // Drop an unused key pair: its guarded memory takes four mappings.
     keyPair = passwords == nil ? nil : options.keyPair
     let header = SessionStream.magic + [SessionStream.version, SessionStream.version]
     start = passwords == nil ? header + [0] : header + [1] + options.keyPair.publicKey
   }
 
-  /// Takes bytes; `check` may refuse the features before anything behind them is looked at, so
-  /// that the reason does not depend on how much came in one piece.
+  /// Decodes received bytes. `check` validates the features before later messages are parsed, so
+  /// errors do not depend on TCP segmentation.
   mutating func receive(
     _ bytes: [UInt8], features check: ([UInt8]) throws(SessionError) -> Void = { _ in }
   ) throws(SessionError) -> DecodeResult {
@@ -102,7 +99,7 @@ struct SessionStream: Sendable {
     keyPair = nil
   }
 
-  /// Takes the next part of the protocol; false if it is not there yet.
+  /// Consumes the next protocol element. Returns false if more bytes are needed.
   private mutating func step(
     _ progress: inout DecodeResult, _ check: ([UInt8]) throws(SessionError) -> Void
   ) throws(SessionError) -> Bool {
@@ -126,7 +123,7 @@ struct SessionStream: Sendable {
   }
 
   private mutating func takeHeader() throws(SessionError) -> Bool {
-    // What is not Weave is noticed at its first wrong byte.
+    // Reject other protocols at the first wrong byte.
     for (index, byte) in SessionStream.magic.enumerated() where index < buffer.count {
       guard buffer[index] == byte else { throw .notWeave }
     }
@@ -172,7 +169,7 @@ struct SessionStream: Sendable {
     phase = .features
   }
 
-  /// The body of the next frame, opened; nil if it is not all there yet.
+  /// Returns the next decrypted message body, or nil if it is incomplete.
   private mutating func takeFrame(lengthMax: Int) throws(SessionError) -> [UInt8]? {
     guard buffer.count >= SessionStream.lengthLength else { return nil }
     let length = (0..<SessionStream.lengthLength).reduce(0) { $0 << 8 | Int(buffer[$1]) }
@@ -187,7 +184,7 @@ struct SessionStream: Sendable {
     return text
   }
 
-  /// A frame to be sent; what is too long for the other end is refused and spoils nothing.
+  /// Frames a message. An oversized one throws without consuming a nonce.
   private mutating func frame(_ body: [UInt8]) throws(SessionError) -> [UInt8] {
     let length = body.count + (cipher == nil ? 0 : SecretBox.overhead)
     guard length <= messageLengthMax else { throw .tooLong(length: length) }
@@ -203,24 +200,20 @@ struct SessionStream: Sendable {
   }
 }
 
-/// Bytes that came and are not used up yet: those of one unfinished frame, and of the last read.
+/// The receive buffer of a session: one partial message plus the latest read.
 ///
-/// They take memory only once they are there. Each byte is moved a bounded number of times, as
-/// only `compact` moves the rest, and all of the rest came with the last read.
+/// It grows only as bytes arrive. `compact` moves only bytes from the latest read, so copying is
+/// linear overall.
 struct SessionBuffer: Sendable {
   private var bytes: [UInt8] = []
   private var start = 0
 
-  /// How many bytes wait.
   var count: Int { bytes.count - start }
 
-  /// For how many bytes there is memory.
   var capacity: Int { bytes.capacity }
 
-  /// The byte at a place among those that wait.
   subscript(index: Int) -> UInt8 { bytes[start + index] }
 
-  /// Adds what was read.
   mutating func append(_ more: [UInt8]) {
     if bytes.isEmpty {
       bytes = more
@@ -229,14 +222,14 @@ struct SessionBuffer: Sendable {
     }
   }
 
-  /// Takes bytes off the front; nil if fewer wait.
+  /// Consumes `length` bytes, or returns nil if fewer are buffered.
   mutating func take(_ length: Int) -> ArraySlice<UInt8>? {
     guard length <= count else { return nil }
     defer { start += length }
     return bytes[start..<start + length]
   }
 
-  /// Lets go of what was taken; to be called once after each read.
+  /// Frees the consumed bytes. Call once after each read.
   mutating func compact() {
     guard start > 0 else { return }
     bytes = Array(bytes[start...])

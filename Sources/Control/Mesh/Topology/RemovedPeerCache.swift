@@ -2,18 +2,16 @@
 
 import Inet
 
-/// What was known of peers that could not be reached any more, for a minute.
-///
-/// The link to a peer may be heard of just after it was forgotten, and neighbours pass on only what
-/// is news to themselves.
+/// Keeps the descriptions of garbage-collected peers for a minute. A link to such a peer may be
+/// announced just afterwards, and neighbours would not resend its description.
 struct RemovedPeerCache: Sendable {
   private static let memory: Duration = .seconds(60)
-  /// Peers and their connections together.
+  /// The capacity, counting peers plus their connections.
   private static let sizeMax: Int = 16_384
 
   private var entries: [PeerName: (peer: PeerDescription, until: MeshInstant)] = [:]
 
-  /// Keeps as many as there is room for, and lets go of those whose time is over.
+  /// Evicts expired entries and adds as many peers as fit.
   mutating func keep(_ peers: [PeerDescription], now: MeshInstant) {
     entries = entries.filter { now < $0.value.until }
     var room: Int = entries.values.reduce(Self.sizeMax) { $0 - 1 - $1.peer.connections.count }
@@ -23,14 +21,14 @@ struct RemovedPeerCache: Sendable {
     }
   }
 
-  /// What was known of a peer.
   func description(of name: PeerName, now: MeshInstant) -> PeerDescription? {
     entries[name].flatMap { now < $0.until ? $0.peer : nil }
   }
 }
 
 extension Topology {
-  /// Describes the peers that an update has only named as they were known, and those behind them.
+  /// Restores cached descriptions for the placeholders that an update created, and for peers
+  /// reachable through them.
   mutating func recall(
     _ forgotten: RemovedPeerCache, after result: inout MergeResult, now: MeshInstant,
     random: inout some RandomNumberGenerator

@@ -2,31 +2,30 @@
 
 public import Inet
 
-/// The ways through a topology, the same that every other peer computes.
+/// Unicast and broadcast routes computed from the topology.
 ///
-/// No frame carries a hop count: that nothing goes in circles depends on every peer finding the
-/// same ways, so neither the order nor the moment of stopping may be different here.
+/// Frames have no TTL, so loop freedom requires every peer to compute identical routes. Do not
+/// change the traversal order or the stopping condition.
 public struct Routes: Sendable {
-  /// Which connections count.
+  /// Selects the connections that routes may use.
   public enum EdgeFilter: Sendable {
-    /// Those that one end names: for gossip.
+    /// Connections reported by at least one end; used for gossip.
     case all
-    /// Those that both ends call established: for frames.
+    /// Connections that both ends report as established; used for frames.
     case established
   }
 
-  /// Which connections count.
   public let edges: EdgeFilter
-  /// The first hop to every peer that can be reached; without ourselves.
+  /// The next hop to every reachable remote peer.
   public private(set) var unicast: [PeerName: PeerName] = [:]
-  /// Connections that were walked over so far: how much work it was.
+  /// The number of edges traversed so far, as a measure of cost.
   public private(set) var stepCount = 0
   private let graph: TopologyGraph
   private let ownIndex: Int?
-  /// What `broadcast` computed, by source.
+  /// The cached results of `broadcast`, by source.
   private var broadcasts: [PeerName: [PeerName]] = [:]
 
-  /// Computes the ways from ourselves.
+  /// Computes the unicast routes from this host.
   public init(_ topology: Topology, edges: EdgeFilter) {
     self.edges = edges
     graph = TopologyGraph(topology.peers, edges: edges)
@@ -38,15 +37,12 @@ public struct Routes: Sendable {
     }
   }
 
-  /// The neighbours to whom we pass on what `source` broadcast, by name; computed when first asked
-  /// for and kept.
-  ///
-  /// Nobody for a source that is not known, and for one whose broadcasts do not come here.
+  /// Returns the sorted neighbours to which broadcasts from `source` are relayed; empty if the
+  /// source is unknown or unreachable. Results are cached.
   public mutating func broadcast(from source: PeerName) -> [PeerName] {
     if let known = broadcasts[source] { return known }
     guard let ownIndex, let start = graph.index(of: source) else { return [] }
-    // Established connections lead both ways. Without this each of a crowd that somebody invented
-    // would be walked from.
+    // Established edges are symmetric. This avoids a traversal for each bogus, unreachable peer.
     if edges == .established, start != ownIndex, unicast[source] == nil { return [] }
     let neighbours = graph.neighbours(of: ownIndex, notReachedFrom: start, steps: &stepCount)
     let names = neighbours.map { graph.names[$0] }
@@ -55,28 +51,26 @@ public struct Routes: Sendable {
   }
 }
 
-/// The ways for gossip, calculated when something is passed on, and for frames, calculated at most
-/// every 100 ms, and less often where that is much work.
+/// Cached routes. Gossip routes are recomputed on demand; frame routes normally at most every 100
+/// ms, and less often in a large topology.
 struct MeshRoutes: Sendable {
-  /// For gossip.
+  /// The routes for gossip.
   var all: Routes
-  /// For frames.
+  /// The routes for frames.
   var established: Routes
-  /// When those for frames have to be calculated again; nil: they are right.
+  /// When to recompute the frame routes; nil if they are current.
   private(set) var dueAt: MeshInstant?
-  /// Whether those for gossip are behind the topology.
   private var isGossipStale = false
   private var calculatedAt: MeshInstant?
-  /// Connections of all peers at that time.
+  /// The topology's connection count at the last calculation.
   private var connectionCount: Int = 0
 
-  /// Calculates both.
   init(_ topology: Topology) {
     all = Routes(topology, edges: .all)
     established = Routes(topology, edges: .established)
   }
 
-  /// The topology changed; in `fastConvergence` the pause may be as short as that.
+  /// Schedules a recalculation. `fastConvergence` shortens the minimum interval.
   mutating func invalidate(now: MeshInstant, fastConvergence: Duration? = nil) {
     isGossipStale = true
     let pause = pause(atLeast: min(fastConvergence ?? MeshTiming.routes, MeshTiming.routes))
@@ -84,21 +78,20 @@ struct MeshRoutes: Sendable {
     dueAt = min(dueAt ?? due, due)
   }
 
-  /// From one calculation to the next: long enough that all of them take about a tenth of the time,
-  /// as a step takes some nanoseconds, and all that follows from a connection some hundred.
+  /// Returns an interval that keeps route calculation near 10% of CPU time, assuming a few
+  /// nanoseconds per step and a few hundred per connection.
   private func pause(atLeast least: Duration) -> Duration {
     let work = Duration.nanoseconds(max(20 * established.stepCount, 2000 * connectionCount))
     return min(max(work, least), MeshTiming.routesMax)
   }
 
-  /// Calculates those for gossip again if they are behind, so that messages take the ways of now.
+  /// Recomputes the gossip routes if they are stale.
   mutating func renewForGossip(_ topology: Topology) {
     guard isGossipStale else { return }
     all = Routes(topology, edges: .all)
     isGossipStale = false
   }
 
-  /// Calculates both again.
   mutating func calculate(_ topology: Topology, now: MeshInstant) {
     renewForGossip(topology)
     established = Routes(topology, edges: .established)

@@ -2,12 +2,11 @@
 
 import Inet
 
-/// Who owns each short number: of those that say they have it, the one with the lowest name.
+/// Maps each short ID to its owner, the claimant with the lowest peer name.
 ///
-/// Claims are noted at once. When an owner lets go, who is next is found out by `refresh`, once for
-/// any number of changes, so that an update costs no more than one look at everybody.
+/// Claims apply immediately. Releases are resolved in one pass by `refresh`.
 struct ShortIDOwners: Sendable {
-  /// By number; the unknown name where nobody is, which is no peer's.
+  /// Indexed by short ID; `.unknown` marks a free one.
   private var owners = [PeerName](repeating: .unknown, count: ShortID.count)
   private var isStale = false
 
@@ -26,14 +25,14 @@ struct ShortIDOwners: Sendable {
     if let shortID, self[shortID] == name { isStale = true }
   }
 
-  /// To be called after releases, before anybody asks.
+  /// Recomputes the owners. Call after releases and before the next lookup.
   mutating func refresh(_ peers: [PeerName: PeerDescription]) {
     guard isStale else { return }
     self = ShortIDOwners()
     for (name, peer) in peers { claim(peer.shortID, by: name) }
   }
 
-  /// A number that nobody has; nil if all are taken.
+  /// Returns a random free short ID, or nil if all are taken.
   func unused(random: inout some RandomNumberGenerator) -> ShortID? {
     for _ in 0..<10 {
       let shortID = ShortID(truncating: UInt32.random(in: 0..<4096, using: &random))

@@ -2,14 +2,14 @@
 
 import Inet
 
-// What is taken of an update when more is known than is kept, or would be.
+// Admission control for updates that exceed the topology limits.
 //
-// Somebody may have invented most of it. So what is known goes on being followed, and so is
-// whomever we are connected with; only names that are new are left out. Connections that lead to
-// those stay in the descriptions, which everybody is to pass on as they are, and lead nowhere.
+// Such an update may be mostly bogus, so known peers and neighbours are still tracked and only new
+// names are rejected. Connections to rejected peers stay as dangling edges, because descriptions
+// must be relayed unchanged.
 extension Topology {
-  /// Leaves out descriptions and names that there is no room for; returns the names that become
-  /// placeholders, and how much was left out.
+  /// Removes the descriptions that exceed the limits. Returns the placeholders to create and the
+  /// number of rejected peers.
   func admit(
     _ news: inout [PeerName: PeerDescription]
   ) -> (placeholders: Set<PeerName>, leftOutCount: Int) {
@@ -26,10 +26,8 @@ extension Topology {
 
   // MARK: Names
 
-  /// The names that become placeholders if there is room.
-  ///
-  /// Descriptions that are older than ours mention others in vain: nothing would lead to those, and
-  /// the next garbage collection would remove them.
+  /// Returns the unknown peers that new descriptions refer to. Outdated descriptions are ignored,
+  /// as their placeholders would be unreachable.
   private func namesMentionedFirst(by news: [PeerName: PeerDescription]) -> Set<PeerName> {
     var names: Set<PeerName> = []
     for peer in news.values {
@@ -40,8 +38,8 @@ extension Topology {
     return names
   }
 
-  /// So many names, first those that the fewest connections lead to; of those equally near each
-  /// peer has one after the other, as whoever invents peers is connected with all of them.
+  /// Selects up to `room` unknown peers by hop count. Ties are taken round-robin by advertising
+  /// peer, so that one peer cannot fill the table.
   private func nearest(
     _ room: Int, of unknown: Set<PeerName>, _ news: [PeerName: PeerDescription]
   ) -> Set<PeerName> {
@@ -56,7 +54,7 @@ extension Topology {
       level = lists.interleaved().filter { reached.insert($0).inserted }
       admitted.formUnion(level.lazy.filter(unknown.contains).prefix(room - admitted.count))
     }
-    // What nothing leads to is collected soon; until then it must not be looked for again.
+    // Fill up with unreachable peers, to avoid repeating this search until they are collected.
     admitted.formUnion(
       unknown.subtracting(admitted).sorted().prefix(room - admitted.count))
     return admitted
@@ -64,7 +62,7 @@ extension Topology {
 
   // MARK: Connections
 
-  /// Leaves out descriptions with more connections than there is room for; returns how many.
+  /// Removes descriptions that exceed the connection limits and returns their count.
   private func leaveOutConnections(_ news: inout [PeerName: PeerDescription]) -> Int {
     func growth(_ peer: PeerDescription) -> Int {
       peer.connections.count - (peers[peer.name]?.connections.count ?? 0)
@@ -74,7 +72,7 @@ extension Topology {
     let neighbours = Set(own.connections.lazy.map(\.peer))
     var count = connectionCount
     var leftOut: [PeerName] = []
-    // What makes room comes first.
+    // Process shrinking descriptions first, as they free capacity.
     for peer in news.values.sorted(by: { (growth($0), $0.name) < (growth($1), $1.name) }) {
       let share = neighbours.contains(peer.name) ? limits.neighbourShare : limits.peerShare
       let isTaken =
@@ -88,8 +86,7 @@ extension Topology {
 }
 
 extension Array {
-  /// The first elements of all lists, then the second ones, and so on: whoever has a long list
-  /// keeps nobody else waiting.
+  /// Merges the lists round-robin, so that a long list cannot starve the others.
   func interleaved<Item>() -> [Item] where Element == [Item] {
     var items: [Item] = []
     items.reserveCapacity(reduce(0) { $0 + $1.count })

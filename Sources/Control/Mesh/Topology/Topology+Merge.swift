@@ -3,7 +3,7 @@
 public import Inet
 
 extension Topology {
-  /// Takes an update, as far as `limits` leave room for it; `random` draws short numbers.
+  /// Merges an update within `limits`. `random` picks a new short ID after a collision.
   public mutating func merge(
     _ update: TopologyUpdate, random: inout some RandomNumberGenerator
   ) -> MergeResult {
@@ -23,14 +23,14 @@ extension Topology {
     return merge
   }
 
-  /// Whether `peer` would replace what is known of it; never so for ourselves.
+  /// Whether `peer` supersedes the stored description. Always false for this host.
   public func isNew(_ peer: PeerDescription) -> Bool {
     guard peer.name != ownName, let known = peers[peer.name] else { return peer.name != ownName }
     if peer.uid != known.uid, peer.uid != 0, recalled.contains(peer.name) { return true }
     return peer.isNewer(than: known)
   }
 
-  /// What the update knows better than we do, limited; of several descriptions of a peer the best.
+  /// Returns the newest description of each peer that supersedes ours, trimmed to the limits.
   private func news(of update: TopologyUpdate) -> [PeerName: PeerDescription] {
     var news: [PeerName: PeerDescription] = [:]
     for peer in update.peers where peer.name != ownName && peer.name != .unknown {
@@ -40,8 +40,8 @@ extension Topology {
     return news.mapValues(limited)
   }
 
-  /// Counts our version beyond that of a process before us with our name, which the others would
-  /// otherwise believe rather than us.
+  /// Advances our version past that of a previous run of this peer, so that our description
+  /// supersedes it. Returns whether it changed.
   private mutating func outliveEarlierSelves(in update: TopologyUpdate) -> Bool {
     let own = own
     let earlier = update.peers.lazy.filter { [ownName] in $0.name == ownName && $0.uid != own.uid }
@@ -50,8 +50,8 @@ extension Topology {
     return self.own.version != own.version
   }
 
-  /// Draws another short number if ours belongs to somebody with a lower name; if all are taken,
-  /// ours stays until a garbage collection frees one.
+  /// Picks a new short ID if a peer with a lower name claims ours, and returns whether it did. If
+  /// none is free, garbage collection retries.
   mutating func resolveShortIDCollision(random: inout some RandomNumberGenerator) -> Bool {
     var own = own
     guard let shortID = own.shortID, owner(of: shortID) != ownName,
@@ -67,9 +67,8 @@ extension Topology {
 // MARK: - Garbage collection
 
 extension Topology {
-  /// Forgets everybody who cannot be reached over connections in any state.
-  ///
-  /// Returns whom, by name, and whether our own short number changed because one became free.
+  /// Removes peers that are unreachable over connections in any state. Returns their sorted names
+  /// and whether our short ID changed.
   public mutating func collectGarbage(
     random: inout some RandomNumberGenerator
   ) -> (forgotten: [PeerName], isOwnChanged: Bool) {
@@ -84,7 +83,7 @@ extension Topology {
     return (forgotten, resolveShortIDCollision(random: &random))
   }
 
-  /// The walk ends as soon as all are reached, in a full mesh after our own connections.
+  /// The unreachable peers, found by a breadth-first search that stops once all are reached.
   private var unreachable: Set<PeerName> {
     var missing: Set<PeerName> = Set(peers.keys).subtracting([ownName])
     var reached: ArraySlice<PeerName> = [ownName]
@@ -98,12 +97,11 @@ extension Topology {
   }
 }
 
-// MARK: - What others say, made harmless
+// MARK: - Sanitising received descriptions
 
 extension Topology {
-  /// The description with connections by name, one for each peer (the last one counts) and the
-  /// first so many, in memory of its own that is no larger than needed, and with texts no longer
-  /// than allowed.
+  /// Returns a compact copy of an untrusted description, with connections sorted and deduplicated
+  /// and all limits applied.
   func limited(_ peer: PeerDescription) -> PeerDescription {
     var limited = peer
     limited.nickname = peer.nickname.prefix(utf8Length: limits.nicknameLength)
@@ -131,17 +129,17 @@ extension Topology {
 }
 
 extension PeerDescription {
-  /// What is known of a peer that was only mentioned.
+  /// Creates a placeholder for a peer known only by name.
   init(placeholderFor name: PeerName) {
     self.init(name: name, nickname: "", uid: 0, version: 0, shortID: nil, connections: [])
   }
 
-  /// Whether this replaces `known`, which is about the same peer.
+  /// Whether this description supersedes `known`, which describes the same peer.
   fileprivate func isNewer(than known: PeerDescription) -> Bool {
     if version != known.version { return version > known.version }
     if uid != known.uid { return uid > known.uid }
     if (shortID == nil) != (known.shortID == nil) { return shortID != nil }
-    // A copy that has passed a peer without IPv6 has lost those addresses.
+    // A copy relayed by a peer without IPv6 support has lost its IPv6 addresses.
     return connections.contains { $0.address.hasPrefix("[") }
       && !known.connections.contains { $0.address.hasPrefix("[") }
       && known.connections.contains(where: \.address.isEmpty)
@@ -149,7 +147,7 @@ extension PeerDescription {
 }
 
 extension String {
-  /// As many whole scalars as fit into that many bytes.
+  /// Truncates to at most `limit` UTF-8 bytes, at a scalar boundary.
   fileprivate func prefix(utf8Length limit: Int) -> String {
     guard utf8.count > limit else { return self }
     var end = utf8.index(startIndex, offsetBy: limit)

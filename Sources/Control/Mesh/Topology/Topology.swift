@@ -2,71 +2,62 @@
 
 public import Inet
 
-/// Who is there and who is connected with whom, as this peer knows it.
+/// This host's view of all peers and their connections.
 ///
-/// Every connection of a peer in the picture leads to a peer in the picture, if only to a
-/// placeholder: a name with UID 0 and version 0 that somebody mentioned and nobody described. Only
-/// when there are as many peers as are kept, it may lead nowhere. The unknown name is never part of
-/// it; what others say about it is ignored.
+/// Unless the peer limit is reached, every connection leads to a known peer or to a placeholder
+/// with UID and version 0. `PeerName.unknown` is never included.
 public struct Topology: Sendable {
   /// What an update changed.
   public struct MergeResult: Sendable, Equatable {
     /// Peers that were not known before.
     public var found: Set<PeerName> = []
-    /// Peers that are new or were replaced: what gossip passes on.
+    /// Added or updated peers, which gossip relays.
     public var changed: Set<PeerName> = []
-    /// All peers of the update: what a broadcast passes on.
+    /// All peers in the update, which a broadcast relays.
     public var all: Set<PeerName> = []
-    /// Whether our own version or short number changed, so that the others have to hear of it.
+    /// Whether our version or short ID changed and must be announced.
     public var isOwnChanged = false
-    /// Whether our short number changed.
+    /// Whether our short ID changed.
     public var isRenumbered = false
-    /// Descriptions and names that there was no room for.
+    /// The number of peers rejected by the limits.
     public var leftOutCount = 0
   }
 
-  /// How much of what others say is kept.
+  /// Bounds on the topology accepted from peers.
   public struct Limits: Sendable, Equatable {
-    /// Peers at most, with placeholders; beyond that only those that we are connected with.
+    /// The maximum number of peers including placeholders. Neighbours are exempt.
     public var peerCount = 8192
-    /// Connections of all peers together; beyond that descriptions with more of them than their
-    /// peer's share are not taken.
+    /// The total connection limit. Beyond it, descriptions over their peer's quota are rejected.
     public var connectionCount = 1 << 18
-    /// Connections that a peer may have in any case.
+    /// The number of connections always accepted per peer.
     public var peerShare = 32
-    /// Connections that a peer may have in any case if we are connected with it.
+    /// The number of connections always accepted per direct neighbour.
     public var neighbourShare = 1024
-    /// Connections of one peer at most; the rest is left out.
+    /// The maximum number of connections per peer; the rest are dropped.
     public var connectionCountOfPeer = 8192
-    /// The longest address in bytes of UTF-8, which any of IPv6 with a port has; a longer one is
-    /// replaced by none.
+    /// The maximum address length in bytes, enough for IPv6 with a port. Longer ones are cleared.
     public var addressLength = 48
-    /// The longest nickname in bytes of UTF-8, which any host's name has; the rest of a longer one
-    /// is cut off.
+    /// The maximum nickname length in bytes. Longer ones are truncated.
     public var nicknameLength = 256
 
-    /// The defaults.
     public init() {}
   }
 
-  /// Ourselves.
   public var own: PeerDescription { peers[ownName] ?? placeholder }
-  /// Our name.
   public let ownName: PeerName
-  /// How much is kept.
   public let limits: Limits
-  /// Everybody, ourselves too, by name; connections by name.
+  /// All peers including this host, each with its connections sorted by name.
   public internal(set) var peers: [PeerName: PeerDescription] = [:]
-  /// Connections of all peers together.
+  /// The total number of connections of all peers.
   public internal(set) var connectionCount = 0
-  /// Peers that are described from memory, which gives way to a word of any other start of theirs.
+  /// Peers restored from `RemovedPeerCache`. Any description with a different UID supersedes them.
   var recalled: Set<PeerName> = []
-  /// Our version when `takeOwnChange` was called, and with whom connections have changed since.
+  /// Our version at the last `takeOwnChange`, and the peers whose connections changed since.
   var unreported: (base: UInt64, names: Set<PeerName>) = (0, [])
   var owners = ShortIDOwners()
   private let placeholder: PeerDescription
 
-  /// A picture with nobody but ourselves; connections of `own` are ignored.
+  /// Creates a topology with only this host, ignoring the connections of `own`.
   public init(own: PeerDescription, limits: Limits = Limits()) {
     ownName = own.name
     self.limits = limits
@@ -76,18 +67,18 @@ public struct Topology: Sendable {
     replace(alone)
   }
 
-  /// What is known now of `names`, or of everybody, by name; names that are gone are left out.
+  /// Returns the sorted descriptions of `names` (nil for all peers), omitting unknown ones.
   public func update(about names: Set<PeerName>?) -> TopologyUpdate {
     guard let names else { return TopologyUpdate(peers: peers.keys.sorted().compactMap(peer)) }
     return TopologyUpdate(peers: names.sorted().compactMap(peer))
   }
 
-  /// Who owns a short number: of those that say so, the one with the lowest name.
+  /// Returns the owner of a short ID: the claimant with the lowest name.
   public func owner(of shortID: ShortID) -> PeerName? { owners[shortID] }
 
   private func peer(_ name: PeerName) -> PeerDescription? { peers[name] }
 
-  /// Puts a peer in the place of what was known of it; `owners.refresh` is due afterwards.
+  /// Inserts or replaces a description. The caller must call `owners.refresh` afterwards.
   mutating func replace(_ peer: PeerDescription) {
     let known = peers.updateValue(peer, forKey: peer.name)
     recalled.remove(peer.name)
@@ -97,19 +88,16 @@ public struct Topology: Sendable {
     owners.claim(peer.shortID, by: peer.name)
   }
 
-  /// Counts our version up; at the very end, where only a hostile peer can bring it, it stays.
+  /// Sets our version to `version + 1`, saturating in case a hostile peer sends the maximum.
   mutating func countVersionUp(beyond version: UInt64) {
     peers[ownName]?.version = version == .max ? .max : version + 1
   }
 }
 
-// MARK: - Our own connections; each change counts our version up
+// MARK: - Local connections (each change increments our version)
 
 extension Topology {
-  /// Adds a connection of ours.
-  ///
-  /// A peer that is not known yet enters the picture as `remote`, though without connections.
-  /// Another connection with the same peer is replaced.
+  /// Adds or replaces our connection to a peer. An unknown peer is added without its connections.
   public mutating func addConnection(
     to remote: PeerDescription, address: String, isOutbound: Bool
   ) {
@@ -128,7 +116,7 @@ extension Topology {
     }
   }
 
-  /// An overlay works, or does not any more.
+  /// Records whether our connection to a peer has a working overlay.
   public mutating func setEstablished(_ isEstablished: Bool, with peer: PeerName) {
     changeOwnConnections(with: peer) { connections, index, exists in
       guard exists, connections[index].isEstablished != isEstablished else { return false }
@@ -137,7 +125,6 @@ extension Topology {
     }
   }
 
-  /// Removes a connection of ours.
   public mutating func removeConnection(with peer: PeerName) {
     changeOwnConnections(with: peer) { connections, index, exists in
       if exists { connections.remove(at: index) }
@@ -145,7 +132,8 @@ extension Topology {
     }
   }
 
-  /// Has `change` look at the place of a peer in our connections; it says whether it did anything.
+  /// Calls `change` with a peer's position in our sorted connections, and increments our version if
+  /// it returns true.
   private mutating func changeOwnConnections(
     with peer: PeerName,
     _ change: (inout [PeerDescription.Connection], _ index: Int, _ exists: Bool) -> Bool

@@ -2,14 +2,13 @@
 
 import Inet
 
-/// A topology as widening walks over it: peers are indices in the order of their names, neighbours
-/// are ranges of one array.
+/// The topology in compressed sparse row form, for breadth-first search.
 struct TopologyGraph: Sendable {
-  /// Everybody, ascending, so that comparing indices compares names.
+  /// All peer names, sorted so that index order equals name order.
   let names: [PeerName]
-  /// The neighbours of every peer, one peer after the other, each peer's ascending.
+  /// The concatenated, sorted adjacency lists.
   private var neighbours: [Int32] = []
-  /// Where the neighbours of each peer begin; at the end, where the last ones end.
+  /// Each peer's offset into `neighbours`, followed by the end offset.
   private var starts: [Int] = []
 
   init(_ peers: [PeerName: PeerDescription], edges: Routes.EdgeFilter) {
@@ -23,7 +22,6 @@ struct TopologyGraph: Sendable {
     if edges == .established { keepMutual() }
   }
 
-  /// The place of a name.
   func index(of name: PeerName) -> Int? {
     let index = firstIndex(notBelow: name, from: 0)
     return index < names.count && names[index] == name ? index : nil
@@ -32,19 +30,18 @@ struct TopologyGraph: Sendable {
   private mutating func appendNeighbours(
     of index: Int, _ connections: [PeerDescription.Connection], _ edges: Routes.EdgeFilter
   ) {
-    // Both lists ascend, so that each search goes on where the last one ended.
+    // Both lists are sorted, so each search resumes where the last ended.
     var position = 0
     for connection in connections where edges == .all || connection.isEstablished {
       position = firstIndex(notBelow: connection.peer, from: position)
       guard position < names.count else { return }
-      // A connection with oneself leads nowhere that was not reached before.
+      // Skip dangling edges and self-loops.
       guard names[position] == connection.peer, position != index else { continue }
       neighbours.append(Int32(truncatingIfNeeded: position))
     }
   }
 
-  /// The first name that is not below `name`: steps of doubling length lead past it, halving finds
-  /// it in the last one.
+  /// Finds the lower bound of `name` by galloping search.
   private func firstIndex(notBelow name: PeerName, from start: Int) -> Int {
     var low = start
     var step = 1
@@ -60,10 +57,9 @@ struct TopologyGraph: Sendable {
     return low
   }
 
-  /// Leaves only the connections that both ends name.
+  /// Removes the edges that only one end reports.
   private mutating func keepMutual() {
-    // Peers are asked for in ascending order, so that how far each one's neighbours were looked at
-    // only grows.
+    // Peers are visited in ascending order, so each cursor only advances.
     var cursors = Array(starts.dropLast())
     var mutual: [Int32] = []
     var mutualStarts: [Int] = []
@@ -87,10 +83,10 @@ struct TopologyGraph: Sendable {
   }
 }
 
-// MARK: - Widening
+// MARK: - Breadth-first search
 
 extension TopologyGraph {
-  /// For each peer the first hop on the way to it, or nil if there is no way; `start` leads to
+  /// Returns the first hop from `start` to each peer, or nil if unreachable. `start` maps to
   /// itself.
   func firstHops(from start: Int) -> [Int?] {
     var firstHops = [Int?](repeating: nil, count: names.count)
@@ -106,7 +102,7 @@ extension TopologyGraph {
           next.append(neighbour)
         }
       }
-      // The order within a level is all that makes the ways of every peer the same.
+      // Sorting each level makes all peers compute the same routes.
       next.sort()
       swap(&level, &next)
       next.removeAll(keepingCapacity: true)
@@ -116,10 +112,8 @@ extension TopologyGraph {
 
   private enum VisitState: UInt8 { case other, wanted, reached }
 
-  /// The neighbours of `stop` that are not reached yet when widening from `start` comes to it;
-  /// none if it never does.
-  ///
-  /// `steps` grows by the connections that were walked over.
+  /// Returns the children of `stop` in the breadth-first tree rooted at `start`. Adds the number of
+  /// traversed edges to `steps`.
   func neighbours(of stop: Int, notReachedFrom start: Int, steps: inout Int) -> [Int] {
     var standings = [VisitState](repeating: .other, count: names.count)
     let candidates = neighbours[starts[stop]..<starts[stop + 1]]
@@ -128,7 +122,7 @@ extension TopologyGraph {
     standings[start] = .reached
     var level = [start]
     var next: [Int] = []
-    // Without a neighbour left the answer is none, whether `stop` is reached or not.
+    // Once all neighbours are reached, the result is empty either way.
     while !level.isEmpty, wantedCount > 0 {
       for peer in level {
         if peer == stop {

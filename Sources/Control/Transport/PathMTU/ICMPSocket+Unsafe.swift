@@ -2,19 +2,18 @@
 
 internal import Glibc
 
-/// Raw sockets that get ICMP's "destination unreachable" and ICMPv6's "packet too big", and nothing
-/// else; never waits but in `wait(until:)`.
+/// Non-blocking raw sockets for ICMP "destination unreachable" and ICMPv6 "packet too big".
 ///
-/// Proof of safety: descriptors are closed with the last reference, and a call of the kernel is
-/// made by somebody who holds one. Pointers to bytes are handed over for the length of a call, with
-/// the true length; the kernel writes at most that many bytes.
+/// Proof of safety: only `deinit` closes the descriptors, and every system call is made through a
+/// live reference. Buffers are passed with their true length, which the kernel respects, and only
+/// for the duration of a call.
 @safe
 final class ICMPSocket: Sendable {
   private let descriptor: Int32
-  /// Negative on a host without IPv6.
+  /// The ICMPv6 descriptor; negative on a host without IPv6.
   private let ipv6: Int32
 
-  /// Room for what the kernel holds: some hundreds of messages.
+  /// The receive buffer size, enough for a few hundred messages.
   private static let bufferLength: Int32 = 256 << 10
 
   /// Opens the socket in the network namespace of the calling thread.
@@ -23,7 +22,7 @@ final class ICMPSocket: Sendable {
     ipv6 = Self.openIPv6(flags: flags)
     descriptor = socket(AF_INET, flags, Int32(IPPROTO_ICMP))
     guard descriptor >= 0 else { throw .system(call: "socket(SOCK_RAW)", errno: errno) }
-    // A bit that is set refuses the type of its number.
+    // Each set bit blocks that ICMP type.
     var refused = ~(UInt32(1) << 3)
     let length = socklen_t(MemoryLayout<UInt32>.size)
     guard unsafe setsockopt(descriptor, Self.rawLevel, Self.icmpFilter, &refused, length) >= 0
@@ -43,7 +42,7 @@ final class ICMPSocket: Sendable {
 
   deinit { for one in [descriptor, ipv6] where one >= 0 { _ = Glibc.close(one) } }
 
-  /// Waits until there is something to receive; false if `event` was signalled first.
+  /// Blocks until a socket is readable. Returns false if `event` is signalled.
   func wait(until event: Int32) -> Bool {
     var descriptors = [
       pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0),
@@ -54,8 +53,7 @@ final class ICMPSocket: Sendable {
     return descriptors[1].revents == 0
   }
 
-  /// Receives a packet with its IPv4 header, or a message of ICMPv6, of which `limit` bytes are
-  /// kept; nil if there is none now.
+  /// Receives up to `limit` bytes of an IPv4 packet or bare ICMPv6 message, if one is queued.
   func receive(limit: Int) -> [UInt8]? {
     Self.receive(from: descriptor, limit: limit) ?? Self.receive(from: ipv6, limit: limit)
   }
@@ -70,7 +68,7 @@ final class ICMPSocket: Sendable {
     return buffer
   }
 
-  // Numbers of the kernel's that the C library's headers for Swift leave out (linux/icmp.h).
+  // `SOL_RAW` and `ICMP_FILTER` (linux/icmp.h), which Swift's Glibc module lacks.
   private static let rawLevel: Int32 = 255
   private static let icmpFilter: Int32 = 1
 }

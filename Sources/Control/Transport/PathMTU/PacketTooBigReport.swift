@@ -3,14 +3,13 @@
 package import Inet
 internal import Wire
 
-/// What a router said of a datagram of ours that it could not pass on in one piece.
+/// A validated ICMP report that one of our datagrams exceeded the path MTU.
 package struct PacketTooBigReport: Hashable, Sendable {
-  /// Where the datagram was going, with its UDP port there.
+  /// The destination of the oversized datagram.
   package let destination: UnderlaySocketAddress
-  /// The longest packet that the router's next link carries, in bytes with the header of IP.
+  /// The reported next-hop MTU, including the IP header.
   package let pathMTU: Int
 
-  /// Describes a complaint.
   package init(destination: UnderlaySocketAddress, pathMTU: Int) {
     self.destination = destination
     self.pathMTU = pathMTU
@@ -18,17 +17,16 @@ package struct PacketTooBigReport: Hashable, Sendable {
 }
 
 extension PacketTooBigReport {
-  /// No link of IPv4 that anybody should believe in carries less.
+  /// The smallest plausible IPv4 path MTU.
   static let pathMTUMin = 576
 
-  /// Reads the packet of an ICMP "fragmentation needed" (RFC 792, RFC 1191, section 4); nil if it
-  /// is none, or not about a datagram from or to one of `ports`.
+  /// Parses an ICMP "fragmentation needed" packet (RFC 792; RFC 1191, section 4). Returns nil
+  /// unless it concerns a datagram from or to one of `ports`.
   ///
-  /// Anybody can send such a message. Most who do without having seen a datagram of ours fail here:
-  /// what the message quotes must be a whole UDP datagram that may not be fragmented, that the
-  /// message's receiver sent, and that is longer than what is said to fit. What is left lowers no
-  /// more than what is tried next. The quoted header's checksum is not looked at, as not every
-  /// router puts it right after it has counted the packet's hops down.
+  /// To reject most blind spoofing, the quoted packet must be an unfragmented UDP datagram with DF
+  /// set, sent by this host and larger than the reported MTU. A forgery that passes affects only
+  /// the sizes probed next. The quoted header checksum is ignored, as some routers do not update it
+  /// after decrementing the TTL.
   init?(packet: [UInt8], ports: Set<UInt16>) {
     guard packet.first != ICMPLayout.packetTooBig else {
       self.init(tooBig: packet.span, ports: ports)
@@ -53,8 +51,8 @@ extension PacketTooBigReport {
     self.init(destination: quoted.destination, pathMTU: pathMTU)
   }
 
-  /// The same for ICMPv6's "packet too big" (RFC 4443, section 3.2), which comes without a header
-  /// of IP, and whose checksum the kernel has verified; no link carries less than 1280 bytes.
+  /// Parses an ICMPv6 "packet too big" message (RFC 4443, section 3.2). The kernel has stripped the
+  /// IP header and verified the checksum. MTUs below 1280 are rejected.
   private init?(tooBig message: Span<UInt8>, ports: Set<UInt16>) {
     let (quote, datagram): (Int, Int) = (ICMPLayout.quote, ICMPLayout.quote + 40)
     guard message.count >= datagram + UDPHeader.headerLength, message[quote] >> 4 == 6,
@@ -75,20 +73,19 @@ extension PacketTooBigReport {
   }
 }
 
-/// The beginning of a datagram, as a router quotes it.
+/// The IPv4 and UDP headers quoted in an ICMP error.
 private struct QuotedDatagram {
   let totalLength: Int
   let sourcePort: UInt16
   let destination: UnderlaySocketAddress
 
-  /// Takes a quote, which has at least an IPv4 header and the eight bytes after it, of a UDP
-  /// datagram in one piece from `sender`.
+  /// Returns nil unless the quote is of an unfragmented UDP datagram from `sender`.
   init?(_ quote: Span<UInt8>, sender: IPv4Address) {
     guard quote.count >= QuotedHeaderLayout.lengthMin else { return nil }
     let headerLength = Int(quote[0] & 0xF) * 4
     guard quote[0] >> 4 == 4, headerLength >= IPv4Header.minimumLength,
       quote.count >= headerLength + UDPHeader.headerLength,
-      // May not be fragmented, and is not.
+      // DF is set and the packet is not a fragment.
       quote.loadUInt16(at: QuotedHeaderLayout.flagsAndOffset) & QuotedHeaderLayout.pieceMask
         == QuotedHeaderLayout.dontFragment,
       quote[QuotedHeaderLayout.protocolNumber] == IPProtocol.udp,
@@ -115,11 +112,11 @@ private enum ICMPLayout {
 
   static let unreachable: UInt8 = 3
   static let fragmentationNeeded: UInt8 = 4
-  /// Of ICMPv6; no packet of IPv4 begins so.
+  /// The ICMPv6 type, which cannot be the first byte of an IPv4 packet.
   static let packetTooBig: UInt8 = 2
 }
 
-/// Offsets and bits in the quoted IPv4 header, which has not all of its packet behind it.
+/// Offsets and flags of the IPv4 header in a truncated ICMP quote.
 private enum QuotedHeaderLayout {
   static let totalLength = 2
   static let flagsAndOffset = 6
@@ -129,6 +126,6 @@ private enum QuotedHeaderLayout {
   static let lengthMin = IPv4Header.minimumLength + UDPHeader.headerLength
 
   static let dontFragment: UInt16 = 0x4000
-  /// All but the bit that is reserved.
+  /// The flags and fragment offset, excluding the reserved bit.
   static let pieceMask: UInt16 = 0x7FFF
 }

@@ -4,41 +4,36 @@ internal import Dispatch
 internal import Mesh
 internal import Synchronization
 
-/// Hears what routers say of datagrams that are too long for the path.
+/// Listens for ICMP path MTU errors about overlay datagrams.
 ///
-/// The kernel tells such things to the socket that sent the datagram, and what went through AF_XDP
-/// had none. A thread of the watcher's own waits for them, and has ended when `stop()` returns. All
-/// belongs to the network namespace of the thread that makes the watcher. Whoever makes it has to
-/// stop it.
+/// The kernel reports these to the sending socket, but AF_XDP traffic has none. The watcher runs
+/// its own thread in the creating thread's network namespace. The owner must call `stop()`.
 package final class PathMTUWatcher: Sendable {
-  /// What was heard so far.
   package struct Counts: Sendable, Equatable {
-    /// Complaints that were reported.
+    /// ICMP errors passed to the callback.
     package var reported = 0
-    /// Complaints that were not, as too many came.
+    /// ICMP errors dropped by the rate limit.
     package var withheld = 0
-    /// Messages that are no complaint about a datagram of ours.
+    /// ICMP messages that were invalid or not about our datagrams.
     package var refused = 0
 
-    /// Nothing counted.
     package init() {}
   }
 
   private let inbox: ICMPProcessor
   private let thread: Mutex<ReceivingThread?>
 
-  /// Begins to hear about datagrams that are sent from or to UDP ports of `ports`; `report` is
-  /// called by the watcher's thread and must not wait.
+  /// Starts watching datagrams from or to `ports`. Include remote ports, as some source ports are
+  /// arbitrary.
   ///
-  /// Some datagrams are sent from ports of no meaning, so that those of other hosts belong here as
-  /// well. Without the privilege for raw sockets it throws, and nothing is heard.
+  /// `report` runs on the watcher's thread and must not block. Throws without `CAP_NET_RAW`.
   package convenience init(
     ports: Set<UInt16>, report: @escaping @Sendable (PacketTooBigReport) -> Void
   ) throws(TransportError) {
     try self.init(ports: ports, now: Self.monotonicNow, report: report)
   }
 
-  /// As above, with a clock of the caller's, in nanoseconds.
+  /// Starts watching with an injected nanosecond clock.
   init(
     ports: Set<UInt16>, now: @escaping @Sendable () -> UInt64,
     report: @escaping @Sendable (PacketTooBigReport) -> Void
@@ -57,15 +52,12 @@ package final class PathMTUWatcher: Sendable {
     self.thread = Mutex(thread)
   }
 
-  /// Hears about datagrams from and to these ports from now on, and no others.
+  /// Replaces the watched UDP ports.
   package func setPorts(_ ports: Set<UInt16>) { inbox.setPorts(ports) }
 
-  /// What was heard so far.
   package var counts: Counts { inbox.counts }
 
-  /// Ends; nothing is reported any more when it returns.
-  ///
-  /// Not to be called by `report`, whose thread it would wait for.
+  /// Stops and joins the thread. Must not be called from `report`.
   package func stop() {
     let last = thread.withLock { thread in
       let last = thread.take()
@@ -74,19 +66,18 @@ package final class PathMTUWatcher: Sendable {
     _ = consume last
   }
 
-  /// After so many packets the reader looks whether it is to end.
+  /// The number of packets read between checks for shutdown.
   private static let batch = 64
-  /// Longer than any that a router sends; one that is cut off is refused.
+  /// The read buffer size, above any legitimate ICMP error. Truncated ones are rejected.
   private static let lengthMax = 2048
 
   private static func monotonicNow() -> UInt64 { DispatchTime.now().uptimeNanoseconds }
 }
 
-/// Judges packets, and reports complaints at a rate.
+/// Validates ICMP packets and reports path MTU errors, subject to a rate limit.
 private final class ICMPProcessor: Sendable {
   fileprivate struct State {
     var ports: Set<UInt16>
-    /// A hundred at once after a quiet time, and one for each 10 ms.
     var bucket = TokenBucket(countMax: 100, pause: .milliseconds(10))
     var counts = PathMTUWatcher.Counts()
   }

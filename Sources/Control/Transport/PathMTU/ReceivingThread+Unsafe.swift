@@ -3,10 +3,10 @@
 internal import CLinux
 internal import Glibc
 
-/// A thread that runs one closure, with a descriptor that wakes it up for its end.
+/// A thread that runs one closure, with an eventfd that signals shutdown.
 ///
-/// Proof of safety: the reference handed to the thread is retained until the thread takes it. The
-/// event's descriptor is closed after the thread was joined, and nobody else has it.
+/// Proof of safety: the context is retained until the thread consumes it. The eventfd is shared
+/// only with the thread and closed after the join.
 @safe
 struct ReceivingThread: ~Copyable {
   private final class Body {
@@ -22,7 +22,7 @@ struct ReceivingThread: ~Copyable {
   private let event: Int32
   private let thread: UInt64
 
-  /// Starts a thread; `run` gets a descriptor that becomes readable when it is to return.
+  /// Starts the thread. `run` must return when its descriptor argument becomes readable.
   init(name: String, run: @escaping @Sendable (Int32) -> Void) throws(TransportError) {
     let event = clinux_event()
     guard event >= 0 else { throw .system(call: "eventfd", errno: -event) }

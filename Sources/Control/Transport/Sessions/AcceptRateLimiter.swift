@@ -4,15 +4,13 @@ internal import Logging
 internal import Mesh
 internal import NIOCore
 
-/// Lets in new sessions at a bounded rate, and no more than there may be at once.
-///
-/// While sessions have to wait the kernel keeps them in the listening socket's queue, and turns
-/// away those that do not fit into it.
+/// Limits the accept rate and the number of inbound sessions. Connections over the rate wait in the
+/// kernel's listen backlog.
 final class AcceptRateLimiter: ChannelInboundHandler {
   typealias InboundIn = any Channel
   typealias InboundOut = any Channel
 
-  /// How long to wait if the kernel cannot let a session in.
+  /// The backoff after a failed `accept`.
   private static let pauseAfterFailure = TimeAmount.milliseconds(200)
 
   private let table: SessionTable
@@ -57,7 +55,7 @@ final class AcceptRateLimiter: ChannelInboundHandler {
       logger.warning(
         "cannot accept a peer connection; retrying", metadata: ["reason": "\(error)"])
     }
-    // The listening socket stays readable, so that without a rest this would come again at once.
+    // The socket stays readable, so without a backoff this would spin.
     rest(Self.pauseAfterFailure, context)
   }
 

@@ -3,10 +3,8 @@
 internal import Mesh
 internal import NIOCore
 
-/// One TCP connection; lives on the event loop.
-///
-/// It reads only while little of what it handed up is unconsumed, and gives the kernel one chunk at
-/// a time of what is to be sent.
+/// The channel handler of one mesh TCP connection. It pauses reading while too much input is
+/// unconsumed, and writes one chunk at a time.
 final class SessionHandler: ChannelInboundHandler {
   typealias InboundIn = ByteBuffer
   typealias OutboundOut = ByteBuffer
@@ -15,44 +13,43 @@ final class SessionHandler: ChannelInboundHandler {
   let isDialed: Bool
   private let table: SessionTable
   private var context: ChannelHandlerContext?
-  /// The first error, which says why the session ended.
+  /// The first error, reported as the reason for closing.
   private var error: (any Error)?
 
   private var unconsumed = 0
   private var isReading = false
 
   private var outbox = SendBuffer()
-  /// The length of the chunk that the kernel is being given.
+  /// The size of the write in progress.
   private var chunkLength = 0
   private var isPumping = false
-  /// Chunks taken by the kernel, to see whether there is progress.
+  /// The number of completed writes, for stall detection.
   private var chunkCount = 0
   private var watch: Scheduled<Void>?
 
-  /// Makes a session of `table`, without a connection yet.
   init(_ session: SessionIdentifier, isDialed: Bool, table: SessionTable) {
     self.session = session
     self.isDialed = isDialed
     self.table = table
   }
 
-  /// Whether the mesh was told that a lot waits to be sent.
+  /// Whether congestion has been reported to the mesh.
   var isCongested = false
 
-  /// How many bytes wait to be sent.
+  /// The number of bytes queued or being written.
   var unsentLength: Int { outbox.length + chunkLength }
 
-  // MARK: What happens
+  // MARK: Channel events
 
   func handlerAdded(context: ChannelHandlerContext) {
     self.context = context
-    // It may have been closed before there was a channel.
+    // The session may have been closed before the channel existed.
     if !table.has(self) { context.close(promise: nil) }
   }
 
   func channelActive(context: ChannelHandlerContext) {
     guard let remote = context.remoteAddress?.inet, let local = context.localAddress?.inet else {
-      // The other end is gone already.
+      // The peer has already disconnected.
       return table.ended(self, reason: DisconnectReason.closedByOtherEnd)
     }
     table.opened(self, remote: remote, local: local)
@@ -83,7 +80,7 @@ final class SessionHandler: ChannelInboundHandler {
     table.disconnected(self, reason: DisconnectReason.ofSession(error))
   }
 
-  // MARK: What is asked for
+  // MARK: Commands
 
   func send(_ bytes: [UInt8]) {
     outbox.append(bytes)
@@ -97,9 +94,7 @@ final class SessionHandler: ChannelInboundHandler {
     return freed
   }
 
-  /// Closes the connection at once and forgets what waited.
-  ///
-  /// Gives how many bytes were unconsumed.
+  /// Closes the connection, discarding unsent data. Returns the number of unconsumed input bytes.
   func close() -> Int {
     watch?.cancel()
     watch = nil
@@ -116,9 +111,8 @@ final class SessionHandler: ChannelInboundHandler {
     context.read()
   }
 
-  /// Gives the kernel chunks for as long as it takes them.
-  ///
-  /// A chunk that it takes at once ends within the call, and the loop goes on rather than deeper.
+  /// Writes chunks until one blocks. Synchronous completions continue the loop instead of
+  /// recursing.
   private func pump() {
     guard !isPumping, let context else { return }
     isPumping = true
@@ -144,7 +138,7 @@ final class SessionHandler: ChannelInboundHandler {
     }
   }
 
-  /// Looks after a while whether the kernel took anything meanwhile.
+  /// Arms the timer that closes the session if writes stall.
   private func startWatch() {
     guard watch == nil, let context else { return }
     let before = chunkCount
@@ -161,19 +155,15 @@ final class SessionHandler: ChannelInboundHandler {
   }
 }
 
-/// Bytes that wait to be sent on a session, in order.
-///
-/// They lie in chunks, into which small pieces are put together, so that what is held grows with
-/// the bytes and not with the number of calls.
+/// A session's send queue. Small writes are coalesced into chunks, so memory use is proportional to
+/// the bytes queued.
 struct SendBuffer {
-  /// The longest chunk; the kernel is given one at a time.
+  /// The maximum size of a chunk, and so of one write.
   static let chunkLength = 64 << 10
 
   private var chunks = CircularBuffer<ByteBuffer>()
-  /// How many bytes wait.
   private(set) var length = 0
 
-  /// Appends bytes.
   mutating func append(_ bytes: [UInt8]) {
     var rest = bytes[...]
     while !rest.isEmpty {
@@ -190,7 +180,6 @@ struct SendBuffer {
     length += bytes.count
   }
 
-  /// Takes the first chunk out.
   mutating func takeFirst() -> ByteBuffer? {
     guard let chunk = chunks.popFirst() else { return nil }
     length -= chunk.readableBytes

@@ -4,12 +4,10 @@ internal import Glibc
 internal import Inet
 internal import NIOCore
 
-/// What every TCP socket of ours is set to.
-///
-/// The listening socket has it too: the kernel gives its settings to each connection let in, and
-/// the buffers' lengths have to be known before a connection begins.
+/// The socket options of mesh TCP connections. They are also set on the listener, since accepted
+/// sockets inherit them and buffer sizes must be set before the TCP handshake.
 enum SessionOptions {
-  /// The longest read; the buffer is used again for the next.
+  /// The size of the reusable read buffer.
   static let readLength = 64 << 10
 
   static func sockets(_ options: TransportOptions) -> [(ChannelOptions.Types.SocketOption, Int)] {
@@ -20,7 +18,7 @@ enum SessionOptions {
     ]
   }
 
-  /// Has `channel` discard what waits when it is closed, which the other end sees as a reset.
+  /// Sets `SO_LINGER` to 0, so that closing discards unsent data and sends a reset.
   static func discardAtClose(_ channel: any Channel) -> EventLoopFuture<Void> {
     guard let provider = channel as? any SocketOptionProvider else {
       return channel.eventLoop.makeSucceededVoidFuture()
@@ -30,7 +28,7 @@ enum SessionOptions {
 }
 
 extension NIOCore.SocketAddress {
-  /// The same address in our terms; nil unless it is one of IP.
+  /// The equivalent underlay address; nil for a non-IP address.
   var inet: UnderlaySocketAddress? {
     guard let port, let address = ipAddress.flatMap(UnderlayAddress.init) else { return nil }
     return UnderlaySocketAddress(address, port: UInt16(truncatingIfNeeded: port))
@@ -38,7 +36,6 @@ extension NIOCore.SocketAddress {
 }
 
 extension UnderlaySocketAddress {
-  /// The same address in SwiftNIO's terms.
   func nio() throws -> NIOCore.SocketAddress {
     try NIOCore.SocketAddress(packedIPAddress: ByteBuffer(bytes: address.bytes), port: Int(port))
   }

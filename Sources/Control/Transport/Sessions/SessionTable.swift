@@ -6,10 +6,8 @@ internal import NIOCore
 internal import NIOPosix
 internal import Synchronization
 
-/// All TCP connections; lives on the event loop.
-///
-/// A session is in the table from the moment it is dialled or let in until its end is told. One
-/// that is not in the table any more tells nothing.
+/// All mesh TCP connections, from dial or accept until close. Confined to the event loop. A removed
+/// session emits no further events.
 final class SessionTable {
   let options: TransportOptions
   let counter: TransportCounter
@@ -37,14 +35,12 @@ final class SessionTable {
 
   // MARK: New sessions
 
-  /// Whether there may be one more accepted session.
   var mayAccept: Bool { sessions.count - dialedCount < options.acceptedSessionsMax }
 
   func refused() {
     counter.count { $0.sessionsRefused += 1 }
   }
 
-  /// A handler for a connection that was let in.
   func makeAccepted() -> SessionHandler {
     acceptedEver += 1
     let session = SessionIdentifier(acceptedEver | 1 << 63)
@@ -103,7 +99,7 @@ final class SessionTable {
     publish()
   }
 
-  // MARK: What happens on sessions
+  // MARK: Session events
 
   func opened(
     _ handler: SessionHandler, remote: Inet.UnderlaySocketAddress, local: Inet.UnderlaySocketAddress
@@ -124,7 +120,7 @@ final class SessionTable {
     emit(handler.session, .received(handler.session, bytes))
   }
 
-  /// A connection is no more; one that never was is told by whoever dialled it.
+  /// Handles a closed channel. Failed connection attempts are reported by `dial` instead.
   func disconnected(_ handler: SessionHandler, reason: String) {
     if opened.contains(handler.session) || !handler.isDialed { ended(handler, reason: reason) }
   }
@@ -139,16 +135,16 @@ final class SessionTable {
     }
   }
 
-  /// The kernel took bytes, or refused them as the connection ended.
+  /// Accounts for a completed or failed write.
   func sent(_ handler: SessionHandler, _ length: Int) {
     guard has(handler) else { return }
     change(unsent: -length)
     syncCongestion(of: handler)
   }
 
-  /// Tells once that a lot waits on a session, and once that it does not any more.
+  /// Emits `congested` when a session crosses its high or low watermark.
   private func syncCongestion(of handler: SessionHandler) {
-    // Among hundreds the usual length for each would be more than all may have.
+    // With hundreds of sessions, the per-session watermarks would exceed the total limit.
     let part: Int = options.unsentLengthTotalMax / 3
     let share: Int = unsentLength > part ? part / max(1, sessions.count) : .max
     let length: Int = min(options.congestedLength, share)
@@ -163,7 +159,7 @@ final class SessionTable {
     ended(handler, reason: reason)
   }
 
-  // MARK: What is asked for
+  // MARK: Commands
 
   func send(_ bytes: [UInt8], on session: SessionIdentifier) {
     guard let handler = sessions[session], opened.contains(session) else { return }
@@ -196,8 +192,7 @@ final class SessionTable {
 
   // MARK: Accounting
 
-  /// Forgets a session and closes its connection; gives whether it was opened, or nil if it was
-  /// forgotten already.
+  /// Removes and closes a session. Returns whether it had opened, or nil if it was already removed.
   private func remove(_ handler: SessionHandler) -> Bool? {
     guard has(handler) else { return nil }
     let session = handler.session
@@ -227,9 +222,8 @@ final class SessionTable {
   }
 }
 
-/// Sessions that somebody on another thread asked to close and that the event loop still has.
-///
-/// Nothing more is told of them, though the loop may not yet have come to the request.
+/// Sessions whose close is still queued for the event loop. Their events are suppressed in the
+/// meantime.
 final class ClosingSessions: Sendable {
   private let sessions = Mutex<Set<SessionIdentifier>>([])
 
