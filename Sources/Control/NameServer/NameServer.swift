@@ -1,23 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// The sockets around the module DNS: who asks for a name gets an answer, whatever else goes on.
+// The DNS server: sockets and threads around the `DNS` module, independent of the control plane.
 //
-// Three places, and what goes between them:
+// - `UDPResponderLoop` runs on its own thread and answers UDP queries in batches from the latest
+//   table. It passes other queries on through the bounded `EventLoopHandoff`.
+// - A SwiftNIO event loop owns `EventLoopState`: `Listeners` binds sockets, `ConnectionTable`
+//   serves TCP clients, and `Forwarder` queries upstream servers.
+// - The caller publishes tables, sets the listening addresses and reads `QueryCounters`.
 //
-// - `UDPResponderLoop`, a thread of its own, takes UDP queries in batches and answers them from the
-//   table that was published last. It waits for nobody. What is not about our names it hands over
-//   (`EventLoopHandoff`, bounded).
-// - The event loop of SwiftNIO has all the rest, in `EventLoopState`: `Listeners` opens the sockets
-//   at each address, `ConnectionTable` has the clients that ask by TCP, `Forwarder` asks other
-//   servers.
-// - The caller publishes tables, says where to listen, and reads what the others counted
-//   (`QueryCounters`).
+// Every bounded resource has a quota per client address, and `QuotaViolationLog` records
+// violations. Clients found by `HeavyHitterDetector` get a separate socket.
 //
-// Of all that is bounded each client, known by its address, has a share; `QuotaViolationLog`
-// remembers who used one up. `HeavyHitterDetector` get a queue of their own in the kernel.
-//
-// Other servers are asked by UDP through sockets of ours, not of SwiftNIO's: that closes a UDP
-// socket as soon as one server cannot be reached, and what the others answer to it would be lost.
+// Upstream UDP uses our own sockets, because SwiftNIO closes a UDP socket when one server is
+// unreachable, which would lose the responses of the others.
 
 public import DNS
 public import Inet
@@ -25,10 +20,9 @@ internal import NIOCore
 internal import NIOPosix
 internal import Synchronization
 
-/// Answers queries for the names of a table by UDP and TCP, and has other servers answer the rest.
+/// A UDP and TCP DNS server that answers from a `NameTable` and forwards other queries.
 ///
-/// It listens and asks in the network namespace of the thread that makes it. Whoever makes it has
-/// to stop it.
+/// It runs in the network namespace of the creating thread. The owner must call `stop`.
 public final class NameServer: Sendable {
   private let group: MultiThreadedEventLoopGroup
   private let loop: any EventLoop
@@ -40,14 +34,13 @@ public final class NameServer: Sendable {
   private let quotaLog: QuotaViolationLog
   private let thread: ResponderThread
   private let isRunning = Mutex(true)
-  /// The sockets of `listenHere`.
+  /// The UDP sockets opened in other namespaces by `listenHere`.
   private let elsewhere: Mutex<[DatagramSocket]> = Mutex([])
-  /// Whether a successor has the sockets.
+  /// Whether the sockets have been handed over to a new daemon.
   private let hasYielded: Atomic<Bool> = Atomic(false)
 
-  /// Starts to answer from `table`, as soon as it is told where to listen.
-  ///
-  /// `note` is called by a thread of the server and must neither wait nor stop the server.
+  /// Starts the server threads; call `listen(at:)` next. `note` runs on those threads and must not
+  /// block or stop the server.
   public init(
     _ options: Options, table: NameTable, note: @escaping @Sendable (NameServerEvent) -> Void
   ) throws(NameServerError) {
@@ -80,13 +73,11 @@ public final class NameServer: Sendable {
       (group, loop, sockets, tables, tallies)
   }
 
-  /// Answers from another table from now on; costs the caller next to nothing.
+  /// Replaces the table that queries are answered from. This is cheap.
   public func publish(_ table: NameTable) { tables.publish(table) }
 
-  /// Listens at these addresses and at no others; 0.0.0.0 means all of this host's.
-  ///
-  /// An address that the host does not have yet, or loses for a while, is listened at whenever it
-  /// has it. Clients are answered from the address that they asked.
+  /// Replaces the set of listening addresses; 0.0.0.0 means all. The host need not have them yet.
+  /// Responses are sent from the queried address.
   public func listen(at addresses: Set<IPv4Address>) {
     let side = side
     isRunning.withLock { isRunning in
@@ -94,10 +85,10 @@ public final class NameServer: Sendable {
     }
   }
 
-  /// Listens at all addresses of the network namespace of the calling thread, too, until the stop.
+  /// Also listens on all addresses of the calling thread's network namespace, until `stop`.
   ///
-  /// Nobody else is to have the port there. Other servers are still asked from the first namespace.
-  /// It takes over the `inherited` descriptors of a predecessor's sockets there.
+  /// The port must be free there, apart from the old daemon's `inherited` sockets. Upstream queries
+  /// still use the original namespace.
   public func listenHere(inheriting inherited: [Int32] = []) throws(NameServerError) {
     let local = Inet.SocketAddress(IPv4Address(bits: 0), port: port)
     let (datagrams, stream): ([DatagramSocket], Int32)
@@ -118,8 +109,8 @@ public final class NameServer: Sendable {
     elsewhere.withLock { $0 += datagrams }
   }
 
-  /// Listens nowhere any more, and gives new descriptors of its UDP sockets, at which queries go on
-  /// arriving: those of `listen(at:)`, and those of `listenHere`.
+  /// Stops listening and returns duplicates of the UDP descriptors from `listen(at:)` and
+  /// `listenHere` for handover. Queries keep queueing on them.
   public func yield() -> (own: [Int32], elsewhere: [Int32]) {
     hasYielded.store(true, ordering: .relaxed)
     let (side, others) = (side, elsewhere.withLock { $0 })
@@ -128,7 +119,7 @@ public final class NameServer: Sendable {
     return (own.compactMap { $0.duplicate() }, others.compactMap { $0.duplicate() })
   }
 
-  /// Waits until other servers have answered what they were asked, for 2 s at most.
+  /// Waits up to 2 s for pending upstream queries.
   private func drain() {
     let side = side
     for _ in 0..<100 {
@@ -137,19 +128,17 @@ public final class NameServer: Sendable {
     }
   }
 
-  /// What was counted since the start.
   public var counts: NameServerCounts {
     var counts = NameServerCounts(tallies)
     counts.drops[.queueFull, default: 0] += sockets.droppedCount
     return counts
   }
 
-  /// Who has wanted more than its share within the last minute.
+  /// The quota violations of the last minute.
   public var usedUpShares: [QuotaViolation] { quotaLog.current }
 
-  /// Closes everything and waits until all threads have ended; then nothing more is told.
-  ///
-  /// Not to be called by `note`, whose thread it would wait for.
+  /// Closes all sockets and joins the threads; no events follow. Must not be called from the `note`
+  /// callback.
   public func stop() {
     precondition(!loop.inEventLoop, "a thread cannot wait for its own end")
     let isFirst = isRunning.withLock { running in
@@ -162,12 +151,12 @@ public final class NameServer: Sendable {
     thread.join()
     let side = side
     try? loop.submit { side.value.close() }.wait()
-    // It closes what is still open, so that only a fault of the loop itself could be told here.
+    // This closes the remaining channels and fails only on an event loop fault.
     try? group.syncShutdownGracefully()
   }
 }
 
-/// All that lives on the event loop.
+/// The server state confined to the event loop.
 final class EventLoopState {
   let forwarder: Forwarder
   let listeners: Listeners

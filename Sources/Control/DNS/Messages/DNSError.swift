@@ -1,35 +1,29 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What is wrong with a message, and where.
+/// An error in parsing a DNS message.
 public struct DNSError: Error, Equatable, Sendable, CustomStringConvertible {
-  /// What is wrong.
   public enum Reason: Sendable, Equatable {
-    /// It has not even a header.
+    /// The message is shorter than a DNS header.
     case short
-    /// An answer came where a query belongs.
+    /// A response arrived where a query was expected.
     case response
-    /// An operation other than a query; the number says which.
+    /// An opcode other than QUERY.
     case operation(UInt8)
-    /// It ends within something.
     case truncated
-    /// Something that nobody may send; the text says what.
     case malformed(String)
   }
 
-  /// What is wrong.
   public var reason: Reason
-  /// The byte in the message, from 0, where it was found.
+  /// The byte offset of the error in the message.
   public var offset: Int
 
-  /// Pairs a reason with its place.
   public init(_ reason: Reason, offset: Int) {
     self.reason = reason
     self.offset = offset
   }
 
-  /// What a server answers to such a query; nil: nothing at all.
-  ///
-  /// An answer is never answered: two servers would talk for ever.
+  /// The RCODE to respond with, or nil to drop the message. Responses are never answered, as two
+  /// servers could loop.
   public var answer: ResponseCode? {
     switch reason {
     case .short, .response: nil
@@ -38,7 +32,6 @@ public struct DNSError: Error, Equatable, Sendable, CustomStringConvertible {
     }
   }
 
-  /// A sentence for people.
   public var description: String {
     let text =
       switch reason {

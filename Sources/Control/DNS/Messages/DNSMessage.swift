@@ -1,39 +1,31 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A question of a message.
 public struct DNSQuestion: Hashable, Sendable, CustomStringConvertible {
-  /// The name that is asked about.
   public var name: DomainName
-  /// The type of records that are asked for.
   public var type: RecordType
-  /// The class; 1 is the Internet.
+  /// The DNS class; 1 is IN.
   public var recordClass: UInt16
 
-  /// Describes a question.
   public init(_ name: DomainName, _ type: RecordType, recordClass: UInt16 = 1) {
     self.name = name
     self.type = type
     self.recordClass = recordClass
   }
 
-  /// The name and the type.
   public var description: String { "\(name) \(type)" }
 }
 
-/// A record of a message.
+/// A DNS resource record.
 public struct DNSRecord: Hashable, Sendable {
-  /// Whose record it is.
   public var name: DomainName
-  /// Its type.
   public var type: RecordType
-  /// The class; 1 is the Internet.
+  /// The DNS class; 1 is IN.
   public var recordClass: UInt16
-  /// Seconds for which it may be kept.
+  /// The TTL in seconds.
   public var timeToLive: UInt32
-  /// What it says; names in it are written out.
+  /// The RDATA, with names decompressed.
   public var data: [UInt8]
 
-  /// Describes a record.
   public init(
     _ name: DomainName, _ type: RecordType, timeToLive: UInt32, data: [UInt8],
     recordClass: UInt16 = 1
@@ -46,28 +38,22 @@ public struct DNSRecord: Hashable, Sendable {
   }
 }
 
-/// A whole message (RFC 1035, section 4).
+/// A DNS message (RFC 1035, section 4).
 public struct DNSMessage: Hashable, Sendable {
-  /// What an answer has in common with its query.
+  /// The transaction ID.
   public var identifier: UInt16
-  /// What the header says, without operation and response code.
   public var flags: DNSFlags
-  /// The operation; 0 is a query.
+  /// The opcode; 0 is QUERY.
   public var operation: UInt8
-  /// How it went.
   public var code: ResponseCode
-  /// What is asked.
   public var questions: [DNSQuestion]
-  /// The records that answer it.
   public var answers: [DNSRecord]
-  /// The records about who decides.
   public var authorities: [DNSRecord]
-  /// The records that may help; without the extensions.
+  /// The additional section, excluding the OPT record.
   public var additionals: [DNSRecord]
-  /// The extensions; nil if the sender does not know them.
+  /// The OPT record, or nil if the sender does not use EDNS.
   public var extensions: EDNSRecord?
 
-  /// Describes a message.
   public init(
     identifier: UInt16, flags: DNSFlags = [], code: ResponseCode = .noError,
     questions: [DNSQuestion] = [], answers: [DNSRecord] = [], authorities: [DNSRecord] = [],
@@ -84,7 +70,7 @@ public struct DNSMessage: Hashable, Sendable {
     self.extensions = extensions
   }
 
-  /// Reads a message of any kind; nothing may follow it.
+  /// Parses a query or response. Throws on trailing bytes.
   public init(_ bytes: [UInt8]) throws(DNSError) {
     let length: Int
     (self, length) = try DNSMessage.read(bytes.span)
@@ -94,7 +80,7 @@ public struct DNSMessage: Hashable, Sendable {
     }
   }
 
-  /// Reads a message of any kind, and tells where it ends.
+  /// Parses a query or response and returns it with its length in bytes.
   static func read(_ bytes: Span<UInt8>) throws(DNSError) -> (DNSMessage, length: Int) {
     var reader = DNSReader(bytes)
     var (message, counts) = try head(&reader, isWhole: true)
@@ -107,7 +93,7 @@ public struct DNSMessage: Hashable, Sendable {
     return (message, reader.position)
   }
 
-  /// Reads the header and the questions, whatever follows them; those may be missing, too.
+  /// Parses only the header and, if present, the question section.
   static func readHead(_ bytes: Span<UInt8>) throws(DNSError) -> DNSMessage {
     var reader = DNSReader(bytes)
     return try head(&reader, isWhole: false).0
@@ -126,7 +112,7 @@ public struct DNSMessage: Hashable, Sendable {
       Int(try reader.uint16()), Int(try reader.uint16()), Int(try reader.uint16()),
       Int(try reader.uint16()),
     ]
-    // A question has 5 bytes at least, a record 11.
+    // A question takes at least 5 bytes, a record 11.
     if isWhole { try reader.require(counts[0] * 5 + counts[1...].reduce(0, +) * 11) }
     for _ in 0..<(isWhole || reader.remaining > 0 ? counts[0] : 0) {
       let name = try reader.name()
@@ -159,7 +145,7 @@ public struct DNSMessage: Hashable, Sendable {
 }
 
 extension DNSReader {
-  /// The rest of a record, whose name and type were read.
+  /// Parses the fields of a record that follow its name and type.
   @_lifetime(self: copy self)
   fileprivate mutating func record(
     _ name: DomainName, _ type: RecordType
@@ -181,7 +167,7 @@ extension DNSReader {
 }
 
 extension RecordType {
-  /// Where names are in the record's data, which others may have shortened; nil without names.
+  /// The position of possibly compressed names in the RDATA, or nil if it has none.
   var layout: (bytesBefore: Int, nameCount: Int)? {
     switch rawValue {
     // NS, CNAME, PTR, DNAME.
@@ -196,6 +182,6 @@ extension RecordType {
     }
   }
 
-  /// Whether we may shorten the names in it ourselves (RFC 3597, section 4).
+  /// Whether names in the RDATA may be compressed when sending (RFC 3597, section 4).
   var mayBeCompressed: Bool { [2, 5, 6, 12, 15].contains(rawValue) }
 }

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Takes numbers and names off a message.
+/// A bounds-checked cursor over a DNS message.
 struct DNSReader: ~Escapable {
   let bytes: Span<UInt8>
-  /// The next byte to read.
   var position: Int
 
   @_lifetime(copy bytes)
@@ -14,10 +13,8 @@ struct DNSReader: ~Escapable {
 
   var remaining: Int { bytes.count - position }
 
-  /// An error at the next byte.
   func malformed(_ what: String) -> DNSError { DNSError(.malformed(what), offset: position) }
 
-  /// Makes sure that so many bytes follow.
   func require(_ count: Int) throws(DNSError) {
     guard count <= remaining else { throw DNSError(.truncated, offset: position) }
   }
@@ -45,15 +42,13 @@ struct DNSReader: ~Escapable {
     return (position..<position + count).map { bytes[$0] }
   }
 
-  /// A name that may end with a pointer to the end of an earlier one (RFC 1035, section 4.1.4).
-  ///
-  /// Each pointer leads before everything that was read of the name so far, so that there is an
-  /// end.
+  /// Parses a possibly compressed name (RFC 1035, section 4.1.4). Each pointer must point before
+  /// all labels read so far, which rules out loops.
   mutating func name() throws(DNSError) -> DomainName {
     var wire: [UInt8] = []
     var next = position
     var segment = position
-    // Where the message goes on, once a pointer has led away.
+    // The offset after the first compression pointer.
     var end: Int?
     while true {
       guard next < bytes.count else { throw DNSError(.truncated, offset: next) }
@@ -84,14 +79,14 @@ struct DNSReader: ~Escapable {
     }
   }
 
-  /// What an OPT record says before its options; its name and type were read (RFC 6891, 6.1.2).
+  /// Parses the fixed fields that follow an OPT record's name and type (RFC 6891, 6.1.2).
   mutating func extensionsHead() throws(DNSError) -> EDNSRecord.FixedFields {
     EDNSRecord.FixedFields(
       udpSize: try uint16(), codeBits: try uint8(), version: try uint8(),
       isSecurityWanted: try uint16() & 0x8000 != 0)
   }
 
-  /// Calls `body` with the code and the place of each option of an OPT record.
+  /// Calls `body` with the code and byte range of each EDNS option.
   @_lifetime(self: copy self)
   private mutating func forEachOption(
     _ body: (UInt16, Range<Int>) -> Void
@@ -109,10 +104,9 @@ struct DNSReader: ~Escapable {
     }
   }
 
-  /// Checks the options of an OPT record and passes over them.
+  /// Validates and skips the EDNS options.
   mutating func skipOptions() throws(DNSError) { try forEachOption { _, _ in } }
 
-  /// The options of an OPT record.
   mutating func options() throws(DNSError) -> [EDNSRecord.Option] {
     var places: [(UInt16, Range<Int>)] = []
     try forEachOption { places.append(($0, $1)) }

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Writes a message, the ends of names that occurred before as pointers, if in the same case.
+/// Serialises a DNS message with case-sensitive name compression.
 struct DNSWriter {
   private(set) var bytes: [UInt8] = []
-  /// Where names begin in the message.
+  /// The offset of each name suffix already written, for compression.
   private var places: [ArraySlice<UInt8>: UInt16] = [:]
 
-  /// A pointer has 14 bits.
+  /// The largest offset that a 14-bit compression pointer can hold.
   private static let placeMax = 0x3FFF
 
   mutating func append(_ number: UInt16) {
@@ -35,7 +35,7 @@ struct DNSWriter {
     append(question.recordClass)
   }
 
-  /// Writes a record unless it leads beyond `limit`; then nothing is written, and the result false.
+  /// Appends a record. Writes nothing and returns false if the message would exceed `limit` bytes.
   mutating func append(_ record: DNSRecord, limit: Int) -> Bool {
     let before = bytes.count
     append(record.name)
@@ -94,12 +94,12 @@ struct DNSWriter {
 }
 
 extension EDNSRecord {
-  /// Bytes of the record.
+  /// The encoded size in bytes.
   fileprivate var length: Int { 11 + options.reduce(0) { $0 + 4 + $1.data.count } }
 }
 
 extension ArraySlice<UInt8> {
-  /// Bytes of the whole name that it begins with; nil if there is none.
+  /// The length of the wire-format name at the start, or nil if it is unterminated.
   fileprivate var nameLength: Int? {
     var position = startIndex
     while position < endIndex {
@@ -112,10 +112,10 @@ extension ArraySlice<UInt8> {
 }
 
 extension DNSMessage {
-  /// The message on the wire, in at most `sizeMax` bytes.
+  /// Serialises the message into at most `sizeMax` bytes.
   ///
-  /// Records that do not fit are left out from the end; the message says so with TC, unless only
-  /// additional ones are missing (RFC 2181, section 9). Questions and extensions always stay.
+  /// Trailing records that do not fit are omitted, and TC is set unless all of them are additional
+  /// records (RFC 2181, section 9). Questions and the OPT record are always included.
   public func bytes(sizeMax: Int = 65_535) -> [UInt8] {
     var writer = DNSWriter()
     for number in [identifier, 0, 0, 0, 0, 0] { writer.append(number) }

@@ -2,25 +2,22 @@
 
 public import Inet
 
-/// A domain name: up to 127 labels of 1 to 63 bytes each (RFC 1035, section 3.1).
-///
-/// It keeps the case that it was given; names that differ in nothing else are equal (RFC 4343).
+/// A domain name: up to 127 labels of 1 to 63 bytes each (RFC 1035, section 3.1). Case is
+/// preserved, but ignored in comparisons (RFC 4343).
 public struct DomainName: Sendable {
-  /// The name as it travels: each label after its length, and the root's empty one at the end.
+  /// The wire format: length-prefixed labels, ending with the empty root label.
   public let wire: [UInt8]
 
-  /// Bytes that a name takes on the wire, at most.
+  /// The maximum wire-format length in bytes.
   static let lengthMax = 255
-  /// Bytes of one label, at most.
   static let labelLengthMax = 63
 
-  /// The name that all others end with.
   public static let root = DomainName(wire: [0])
 
   /// Wraps a name that is known to be well-formed.
   init(wire: [UInt8]) { self.wire = wire }
 
-  /// The name that tells whose an address is, like `1.0.32.10.in-addr.arpa.` (RFC 1035, 3.5).
+  /// Creates the reverse lookup name, such as `1.0.32.10.in-addr.arpa.` (RFC 1035, 3.5).
   public init(reverse address: IPv4Address) {
     var wire: [UInt8] = []
     for shift in [0, 8, 16, 24] as [UInt32] {
@@ -31,10 +28,9 @@ public struct DomainName: Sendable {
     self.wire = wire + DomainName.reverseSuffix
   }
 
-  /// The labels `in-addr.arpa.`, which reverse names end with.
   private static let reverseSuffix: [UInt8] = [7] + "in-addr".utf8 + [4] + "arpa".utf8 + [0]
 
-  /// The address that a reverse name stands for; nil for any other name.
+  /// The address encoded in an `in-addr.arpa.` name, or nil for any other name.
   public var reversedAddress: IPv4Address? {
     let labels = labels
     guard labels.count == 6, wire.map(lowerCased).suffix(14) == DomainName.reverseSuffix[...]
@@ -43,7 +39,6 @@ public struct DomainName: Sendable {
     return IPv4Address(octets.joined(separator: "."))
   }
 
-  /// The labels without the root's.
   public var labels: [ArraySlice<UInt8>] {
     var labels: [ArraySlice<UInt8>] = []
     var position = 0
@@ -61,7 +56,7 @@ public struct DomainName: Sendable {
     return DomainName(wire: Array(wire[(Int(length) + 1)...]))
   }
 
-  /// Whether it is the domain itself or a name below it.
+  /// Whether this name is `domain` or a subdomain of it.
   public func isWithin(_ domain: DomainName) -> Bool {
     var position = 0
     while wire.count - position > domain.wire.count { position += Int(wire[position]) + 1 }
@@ -72,20 +67,18 @@ public struct DomainName: Sendable {
 }
 
 extension DomainName: Hashable {
-  /// Compares without regard to case.
   public static func == (left: DomainName, right: DomainName) -> Bool {
     left.wire.count == right.wire.count
       && zip(left.wire, right.wire).allSatisfy { lowerCased($0) == lowerCased($1) }
   }
 
-  /// Hashes without regard to case.
   public func hash(into hasher: inout Hasher) {
     for byte in wire { hasher.combine(lowerCased(byte)) }
   }
 }
 
 extension DomainName: LosslessStringConvertible {
-  /// The labels with a dot after each; a byte that is no plain character as `\` and three digits.
+  /// The presentation format, with a trailing dot and `\DDD` escapes for unprintable bytes.
   public var description: String {
     guard wire.count > 1 else { return "." }
     var text: [UInt8] = []
@@ -105,17 +98,15 @@ extension DomainName: LosslessStringConvertible {
     return String(decoding: text, as: UTF8.self)
   }
 
-  /// Reads labels with dots between them, also without the last dot; anything else is nil.
-  ///
-  /// `\` before a character takes its meaning away, `\` and three digits are a byte (RFC 1035,
-  /// 5.1).
+  /// Parses the presentation format with `\X` and `\DDD` escapes (RFC 1035, 5.1). The trailing dot
+  /// is optional.
   public init?(_ description: String) {
     guard description != "." else {
       self = .root
       return
     }
     var wire: [UInt8] = [0]
-    // Where the length of the label is that is being read.
+    // The index of the current label's length byte.
     var start = 0
     var text = description.utf8.makeIterator()
     while let byte = text.next() {
@@ -136,7 +127,7 @@ extension DomainName: LosslessStringConvertible {
     self.wire = wire
   }
 
-  /// What follows a backslash.
+  /// Decodes the escape sequence after a backslash.
   private static func escaped(_ text: inout String.UTF8View.Iterator) -> UInt8? {
     guard let first = text.next() else { return nil }
     guard 48...57 ~= first else { return first }
@@ -146,6 +137,6 @@ extension DomainName: LosslessStringConvertible {
   }
 }
 
-/// The byte with an upper-case letter of ASCII made lower; lengths of labels are no letters.
+/// Lower-cases an ASCII letter. Label length bytes (0 to 63) are unaffected.
 @inline(__always)
 func lowerCased(_ byte: UInt8) -> UInt8 { 65...90 ~= byte ? byte | 0x20 : byte }

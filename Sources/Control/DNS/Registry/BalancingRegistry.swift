@@ -3,25 +3,24 @@
 import Gob
 import Inet
 
-/// How names are balanced, as all hosts have set it.
+/// The replicated DNS load-balancing settings of all hosts.
 ///
-/// Each host has one list of rules and a number that grows when it changes; the list with the
-/// higher number replaces the other as a whole. Where hosts differ about a name, the latest rule
-/// counts.
+/// Each host owns a versioned list of settings, and a higher version replaces the whole list. If
+/// hosts disagree about a name, the most recent setting wins.
 struct BalancingRegistry: Sendable {
-  /// What all hosts' rules come to for one name.
+  /// The effective settings of one DNS name, merged from all hosts.
   struct Rule: Sendable, Equatable {
     var balancing: BalancingPolicy?
     var weights: [IPv4Address: UInt16] = [:]
   }
 
-  /// What one host set for a name, or for one of its addresses.
+  /// One host's balancing policy for a DNS name, or weight for one of its addresses.
   fileprivate struct Setting: Sendable, Hashable {
-    /// Nil: it is about the name.
+    /// The weighted address, or nil if the setting is the name's policy.
     var address: IPv4Address?
-    /// A weight, or the number of a way to balance.
+    /// A weight or an encoded `BalancingPolicy`.
     var value: UInt16
-    /// Seconds since 1970.
+    /// When the setting was made, in Unix seconds.
     var since: Int64
   }
 
@@ -30,22 +29,22 @@ struct BalancingRegistry: Sendable {
     var settings: [String: [Setting]] = [:]
   }
 
-  /// Settings that one host can have.
+  /// The maximum number of settings per host.
   static let settingsMax = 10_000
 
   private let name: PeerName
   private var lists: [PeerName: HostSettings] = [:]
   private var isUnsent = false
-  /// By name, in lower case and with a dot at the end.
+  /// The effective rules, keyed by lower-case fully qualified name.
   private(set) var rules: [String: Rule] = [:]
 
   init(name: PeerName) { self.name = name }
 
-  /// Sets the balancing of a name, or the weight of one of its addresses; nil takes it back.
+  /// Sets a name's balancing policy or an address's weight. A nil `value` removes the setting.
   mutating func set(
     _ value: UInt16?, of hostname: String, at address: IPv4Address?, since: Int64
   ) throws(NameError) {
-    // Whoever was last counts, whatever the clocks of others say.
+    // The last writer must win despite clock skew.
     let latest = lists.values.compactMap { $0.settings[hostname]?.map(\.since).max() }.max()
     let since = max(since, min(latest ?? 0, NameEntry.versionLimit) + (latest == nil ? 0 : 1))
     var list = lists[name, default: HostSettings()]
@@ -60,14 +59,13 @@ struct BalancingRegistry: Sendable {
     resolve([hostname])
   }
 
-  /// Forgets what hosts have set; gives the names that it was about.
+  /// Removes the settings of departed peers and returns the affected DNS names.
   mutating func forget(_ gone: Set<PeerName>) -> [String] {
     let names = gone.flatMap { lists.removeValue(forKey: $0)?.settings.keys.map { $0 } ?? [] }
     resolve(names)
     return names
   }
 
-  /// Works out the rules of some names.
   private mutating func resolve(_ names: some Sequence<String>) {
     for name in Set(names) {
       let settings = lists.flatMap { origin, list in
@@ -85,7 +83,7 @@ struct BalancingRegistry: Sendable {
     }
   }
 
-  // MARK: On the wire
+  // MARK: Wire format
 
   private static let type = GobType.sequence(
     element: .structure(
@@ -103,10 +101,10 @@ struct BalancingRegistry: Sendable {
               ]))),
       ]))
 
-  /// All lists, each as a message.
+  /// The full state, as one gossip payload per host.
   var state: [[UInt8]] { lists.keys.sorted().map { gob([$0]) } }
 
-  /// This host's list, if it changed since the last call.
+  /// Returns this host's encoded settings if they changed since the last call.
   mutating func takeUnsent() -> [[UInt8]] {
     defer { isUnsent = false }
     return isUnsent ? [gob([name])] : []
@@ -119,7 +117,7 @@ struct BalancingRegistry: Sendable {
     return encoder.bytes
   }
 
-  /// Merges lists; gives those that were news as messages, and the names that they are about.
+  /// Merges received settings. Returns the payloads to relay and the affected DNS names.
   mutating func handle(
     _ payload: [UInt8], from peers: Set<PeerName>
   ) throws(NameError) -> (onward: [[UInt8]], names: [String]) {
@@ -128,7 +126,7 @@ struct BalancingRegistry: Sendable {
     for (origin, list) in try BalancingRegistry.lists(payload) {
       let former = lists[origin, default: HostSettings()]
       if origin == name {
-        // From before a restart, unless it is what we said ourselves.
+        // Our own list from before a restart, unless it is an echo of the current one.
         guard list.version >= former.version, list != former else { continue }
         lists[name, default: HostSettings()].version = NameEntry.version(after: list.version)
         isUnsent = true

@@ -1,32 +1,32 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Tells when a host that has just started must have heard the names of the others.
+/// Decides when a newly started host has received its peers' DNS records.
 ///
-/// That is as soon as neighbours have said something and then nothing for half a second, as one of
-/// them says all it knows in one go; or after some seconds, whatever comes. Until then a name that
-/// is not known may be one that is on its way. Times are those of a clock that never goes back.
+/// A neighbour sends its full state in one burst, so the sync ends after a quiet period that
+/// follows some gossip, or at a timeout. Until then an unknown name may still be in transit. Times
+/// are monotonic.
 public struct InitialSyncTimer: Sendable {
-  /// How long it may take altogether.
+  /// The timeout of the initial sync.
   public static let limit = Duration.seconds(5)
-  /// How long neighbours are quiet afterwards.
+  /// The time without gossip that ends the sync.
   public static let quiet = Duration.milliseconds(500)
 
   private let end: Duration
-  /// When it is over, unless something is heard before; look again then.
+  /// When the sync ends unless more gossip arrives.
   public private(set) var deadline: Duration
 
-  /// Begins; a host without neighbours to wait for has nothing to exchange.
+  /// Starts the timer, which expires immediately if there are no neighbours.
   public init(at now: Duration, hasNeighbours: Bool) {
     end = hasNeighbours ? now + InitialSyncTimer.limit : now
     deadline = end
   }
 
-  /// A neighbour said something on the channel of names.
+  /// Records the arrival of DNS gossip, restarting the quiet period.
   public mutating func handle(at now: Duration) {
     guard !isOver(at: now) else { return }
     deadline = min(end, now + InitialSyncTimer.quiet)
   }
 
-  /// Whether names that are not known do not exist.
+  /// Whether the sync has ended, so that unknown names can get NXDOMAIN.
   public func isOver(at now: Duration) -> Bool { now >= deadline }
 }

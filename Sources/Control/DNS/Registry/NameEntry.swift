@@ -2,30 +2,28 @@
 
 public import Inet
 
-/// That a container has a name: what peers tell each other.
+/// A gossiped DNS record that maps a hostname to a container's address.
 ///
-/// Host, container, name and address together are the entry's key, whatever the name's case. Only
-/// the host that made an entry changes it, and counts the changes.
+/// The key is origin, container, case-insensitive hostname and address. Only the origin modifies an
+/// entry.
 public struct NameEntry: Hashable, Sendable {
-  /// The name with all its labels and a dot at the end, in the case that was given.
+  /// The fully qualified name with a trailing dot, in its original case.
   public let hostname: String
-  /// The container's identifier; `weave:extern` for a machine that is none.
+  /// The container ID, or `weave:extern` for an external machine.
   public let container: String
-  /// The host that the entry is from.
+  /// The peer that owns the entry.
   public let origin: PeerName
-  /// One of the container's addresses.
   public let address: IPv4Address
-  /// How often it was changed.
+  /// Incremented by the origin on every change.
   public internal(set) var version: Int64
-  /// When it was removed, in seconds since 1970; 0 while it holds.
+  /// The deletion time in Unix seconds, or 0 if the entry is live.
   public internal(set) var tombstone: Int64
 
-  /// The identifier of machines that are no containers, as with Weave.
+  /// The pseudo container ID of external machines, as in Weave Net.
   public static let outsideContainer: String = "weave:extern"
-  /// The identifier of a host itself, with Weft and with Weave.
+  /// The pseudo container IDs of a host's own addresses, in Weft and Weave Net.
   static let hostContainers: [String] = ["weft:expose", "weave:expose"]
 
-  /// Describes an entry.
   public init(
     hostname: String, container: String, origin: PeerName, address: IPv4Address,
     version: Int64 = 0, tombstone: Int64 = 0
@@ -38,45 +36,42 @@ public struct NameEntry: Hashable, Sendable {
     self.tombstone = tombstone
   }
 
-  /// Equal for all entries with one key.
+  /// The entry reduced to its identifying fields, for use as a dictionary key.
   var key: NameEntry {
     NameEntry(
       hostname: hostname.lowerCasedName, container: container, origin: origin, address: address)
   }
 
-  /// Whether it holds.
   public var isLive: Bool { tombstone == 0 }
 
-  /// Versions stay below this, so that there always is a higher one.
+  /// The exclusive upper bound of versions, which prevents overflow.
   static let versionLimit: Int64 = 1 << 62
 
-  /// The next version, after another one that was heard.
+  /// Returns the next version, saturating below `versionLimit`.
   static func version(after version: Int64) -> Int64 { min(version, versionLimit - 2) + 1 }
 
-  /// Whether another entry of the same key takes this one's place.
+  /// Whether `other`, which has the same key, supersedes this entry.
   func isOlder(than other: NameEntry) -> Bool {
     (version, tombstone) < (other.version, other.tombstone)
   }
 
-  /// How entries of one name are ordered; 0 if both have one key.
+  /// A three-way comparison of entries with the same hostname; 0 means equal keys.
   func order(_ other: NameEntry) -> Int {
     if origin != other.origin { return origin < other.origin ? -1 : 1 }
     if container != other.container { return container < other.container ? -1 : 1 }
     return address == other.address ? 0 : address < other.address ? -1 : 1
   }
 
-  /// The order of a message.
+  /// The sort order of entries in a gossip message.
   static func precedes(_ left: NameEntry, _ right: NameEntry) -> Bool {
     left.hostname == right.hostname ? left.order(right) < 0 : left.hostname < right.hostname
   }
 
-  /// Bytes of a container's identifier, at most.
+  /// The maximum length of a container ID in bytes.
   public static let containerLengthMax = 256
 
-  /// Whether the entry is one that this host can keep: its name is plain text with a dot at the
-  /// end.
-  ///
-  /// Comparing text is comparing bytes then, as all peers do it.
+  /// Whether all fields are valid. Strings must be ASCII, so that Swift's ordering matches the
+  /// bytewise ordering of other peers.
   var isUsable: Bool {
     hostname.utf8.count <= DomainName.lengthMax && hostname.utf8.last == UInt8(ascii: ".")
       && hostname.utf8.allSatisfy { 0x21...0x7E ~= $0 && $0 != UInt8(ascii: "\\") }
@@ -87,15 +82,13 @@ public struct NameEntry: Hashable, Sendable {
 }
 
 extension String {
-  /// With the letters of ASCII in lower case.
   var lowerCasedName: String { utf8.contains { 65...90 ~= $0 } ? lowercased() : self }
 
-  /// With a dot at the end.
   var withFinalDot: String { utf8.last == UInt8(ascii: ".") ? self : self + "." }
 }
 
 extension [NameEntry] {
-  /// Where an entry of the key is, or belongs, in entries of one name in their order.
+  /// Finds an entry's index or insertion point by binary search among the entries of one name.
   private func place(of entry: NameEntry) -> (index: Int, exists: Bool) {
     var low = 0
     var high = count
@@ -108,13 +101,13 @@ extension [NameEntry] {
     return (low, false)
   }
 
-  /// The entry with the same key.
+  /// Returns the entry with the same key.
   func entry(like entry: NameEntry) -> NameEntry? {
     let place = place(of: entry)
     return place.exists ? self[place.index] : nil
   }
 
-  /// Puts an entry into its place; gives the one with the same key that was there.
+  /// Inserts an entry in sort order and returns the entry that it replaces.
   mutating func put(_ entry: NameEntry) -> NameEntry? {
     let place = place(of: entry)
     guard place.exists else {

@@ -2,20 +2,18 @@
 
 public import Gob
 
-/// Why something about names cannot be accepted.
+/// The reason a DNS registration or gossip message was rejected.
 public enum NameError: Error, Equatable, Sendable, CustomStringConvertible {
-  /// A peer's message cannot be read.
+  /// A gossip message cannot be decoded.
   case unreadable(GobError)
-  /// The clock of whoever sent a message is so many seconds ahead of ours, or behind if negative.
+  /// Excessive clock skew: the sender's clock minus ours, in seconds.
   case clock(Int64)
-  /// The text is no name that a container can have.
+  /// The hostname is invalid.
   case hostname(String)
-  /// The text is no identifier that a container can have.
+  /// The container ID is invalid.
   case container(String)
-  /// There are as many entries as a registry keeps.
   case full(Int)
 
-  /// A sentence for people.
   public var description: String {
     switch self {
     case .unreadable(let error): "cannot decode DNS gossip: \(error)"
@@ -35,32 +33,29 @@ public enum NameError: Error, Equatable, Sendable, CustomStringConvertible {
   }
 }
 
-/// The channels of gossip that a registry owns.
+/// The gossip channels that replicate DNS state.
 public enum NameGossipChannel: String, Sendable, CaseIterable {
-  /// Weave's: which names there are.
+  /// DNS records, compatible with Weave Net.
   case names = "nameserver"
-  /// Weft's own: how names are balanced. Weave's hosts pass it on without a look.
+  /// Load-balancing settings. Weave Net peers relay this channel without parsing it.
   case balancing = "weft-weights"
 }
 
-/// Something to be said on a channel.
+/// An outgoing DNS gossip message and its channel.
 public struct NameGossipPayload: Hashable, Sendable {
-  /// The channel.
   public let channel: NameGossipChannel
-  /// What is said.
   public let payload: [UInt8]
 
-  /// Pairs a channel with a payload.
   public init(channel: NameGossipChannel, payload: [UInt8]) {
     self.channel = channel
     self.payload = payload
   }
 }
 
-/// How a peer's message came.
+/// How a DNS gossip message was delivered, which determines what is relayed.
 public enum NameDeliveryMode: Sendable {
-  /// From a neighbour: what is news in it is passed on.
+  /// Sent by a neighbour; only new entries are relayed.
   case gossip
-  /// To everybody: all of it that can be used is passed on.
+  /// Sent to all peers; all valid entries are relayed.
   case broadcast
 }

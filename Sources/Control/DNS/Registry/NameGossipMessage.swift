@@ -3,16 +3,16 @@
 import Gob
 import Inet
 
-/// What travels on the channel `nameserver`: entries, with the sender's time.
+/// A message on the `nameserver` gossip channel.
 struct NameGossipMessage {
-  /// Seconds since 1970.
+  /// The sender's clock in Unix seconds.
   var timestamp: Int64
   var entries: [NameEntry]
 
-  /// Bytes of entries in one message, about: well below what a peer takes, which is 10 MiB.
+  /// The approximate size at which messages are split, well below the peers' 10 MiB limit.
   static let sizeMax = 1 << 20
 
-  /// The types as Weave defines them.
+  /// The gob type, as defined by Weave Net.
   private static let type = GobType.structure(
     name: "GossipData",
     fields: [
@@ -30,7 +30,7 @@ struct NameGossipMessage {
             ]))),
     ])
 
-  /// The definitions that each message begins with: what is there before an empty value.
+  /// The encoded gob type definitions that start every message.
   private static let definitions: [UInt8] = {
     var encoder = GobEncoder()
     encoder.encode(.structure(GobStructure([:])), as: type)
@@ -42,7 +42,6 @@ struct NameGossipMessage {
     self.entries = entries
   }
 
-  /// Reads a message.
   init(gob: [UInt8]) throws(GobError) {
     var scan = NameGossipParser(gob)
     if let message = scan.message() {
@@ -71,10 +70,10 @@ struct NameGossipMessage {
     }
   }
 
-  /// Messages with all entries; none if there are none.
+  /// Encodes entries into zero or more gossip messages.
   ///
-  /// They are in the order that Weave wants, and no key is there twice, not even in another case:
-  /// Weave would take the second for a new one each time, and end itself over it.
+  /// Entries are sorted as Weave Net requires, and deduplicated case-insensitively because a
+  /// duplicate key crashes Weave Net.
   static func gobs(
     _ entries: [NameEntry], timestamp: Int64, areUnique: Bool = false
   ) -> [[UInt8]] {
@@ -94,7 +93,7 @@ struct NameGossipMessage {
     return gobs
   }
 
-  /// One message; its second type is the structure's number, 65, as a signed one.
+  /// Builds one message around encoded entries. `FF 82` is the gob type ID, 65.
   private static func gob(_ timestamp: Int64, _ count: Int, _ body: [UInt8]) -> [UInt8] {
     var value: [UInt8] = [0xFF, 0x82]
     var field: UInt8 = 1
@@ -111,22 +110,22 @@ struct NameGossipMessage {
     return gob + value + body + [0]
   }
 
-  /// Entries whose keys differ, in their order, in which they mostly are.
+  /// Sorts entries with unique keys, unless they are already sorted.
   private static func ordered(_ entries: [NameEntry]) -> [NameEntry] {
     let isInOrder = zip(entries, entries.dropFirst()).allSatisfy(NameEntry.precedes)
     return isInOrder ? entries : entries.sorted(by: NameEntry.precedes)
   }
 
-  /// The entries that are sent, in their order.
+  /// Returns the entries deduplicated and sorted for sending.
   private static func prepared(_ entries: [NameEntry]) -> [NameEntry] {
-    // Mostly they are fine: in order, so that no key is there twice, and without capitals.
+    // Fast path: strictly sorted lower-case entries contain no duplicates.
     let isFine =
       zip(entries, entries.dropFirst()).allSatisfy(NameEntry.precedes)
       && !entries.contains { $0.hostname.utf8.contains { 65...90 ~= $0 } }
     return isFine ? entries : chosen(entries).sorted(by: NameEntry.precedes)
   }
 
-  /// Of entries with one key the latest.
+  /// Returns the newest entry for each key.
   private static func chosen(_ entries: [NameEntry]) -> some Collection<NameEntry> {
     var chosen: [NameEntry: NameEntry] = [:]
     for entry in entries {
@@ -138,7 +137,7 @@ struct NameGossipMessage {
 }
 
 extension [UInt8] {
-  /// Appends an entry as the definitions describe it; fields that are zero are left out.
+  /// Appends a gob-encoded entry, omitting zero fields.
   fileprivate mutating func append(_ entry: NameEntry) {
     var previous: UInt8 = 0
     func delta(_ field: UInt8) -> UInt8 {
@@ -175,7 +174,7 @@ extension [UInt8] {
     append(contentsOf: text.utf8)
   }
 
-  /// A number up to 127 is its byte; otherwise one says how many follow, from 255 for one.
+  /// Appends a gob uint: one byte up to 127, else the negated byte count and big-endian bytes.
   fileprivate mutating func append(unsigned number: UInt64) {
     guard number > 127 else { return append(UInt8(number)) }
     let count = (71 - number.leadingZeroBitCount) / 8
@@ -185,7 +184,7 @@ extension [UInt8] {
     }
   }
 
-  /// The lowest bit says whether all others are inverted.
+  /// Appends a gob int, in which bit 0 means that the other bits are complemented.
   fileprivate mutating func append(signed number: Int64) {
     let doubled = UInt64(bitPattern: number) << 1
     append(unsigned: number < 0 ? ~doubled : doubled)

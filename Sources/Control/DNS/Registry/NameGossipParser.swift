@@ -2,45 +2,44 @@
 
 import Inet
 
-/// Reads messages of the channel `nameserver` that are as every host writes them: definitions of
-/// always the same types, under any numbers, and one value.
+/// A fast parser for `nameserver` gossip with the standard gob type definitions.
 ///
-/// Each host hears everything from several neighbours twice a minute, which may be 100,000 names. A
-/// general decoder takes several times as long; it reads whatever is unusual here.
+/// Several neighbours each send up to 100,000 names twice a minute. `GobDecoder` is several times
+/// slower and is the fallback for any other layout.
 struct NameGossipParser {
   private let bytes: [UInt8]
   private var position = 0
-  /// The numbers of the three types, as definitions and values give them.
+  /// The gob type IDs that the sender chose for `GossipData`, `Entries` and `Entry`.
   private var types: [Int64?] = [nil, nil, nil]
 
   init(_ bytes: [UInt8]) { self.bytes = bytes }
 
   // MARK: Definitions
 
-  /// A part of the definitions.
+  /// An element of the pattern that the gob type definitions must match.
   private enum DefinitionToken {
     case bytes([UInt8])
-    /// The length of what follows, which depends on the numbers.
+    /// A length prefix, which varies with the type IDs.
     case length
-    /// The number of a type that is used.
+    /// A reference to a type ID, by index into `types`.
     case type(Int)
-    /// The same where it is defined, which is negative.
+    /// The negated type ID that starts a definition.
     case definition(Int)
   }
 
-  /// A structure's or a list's name, after which its own number follows.
+  /// Returns the pattern for the start of a struct or slice definition.
   private static func begin(_ kind: UInt8, _ name: String, _ type: Int) -> [DefinitionToken] {
     [.length, .definition(type), .bytes([kind, 1, 1, UInt8(name.utf8.count)] + name.utf8 + [1])]
       + [.type(type)]
   }
 
-  /// A field with a built-in type.
+  /// Encodes the definition of a field with a built-in gob type.
   private static func field(_ name: String, _ type: UInt8) -> [UInt8] {
     [1, UInt8(name.utf8.count)] + name.utf8 + [1, type, 0]
   }
 
   private static let definitions: [DefinitionToken] = {
-    // Signed numbers, unsigned ones and text.
+    // Encoded IDs of gob's built-in types.
     let int: UInt8 = 4
     let uint: UInt8 = 6
     let string: UInt8 = 12
@@ -79,7 +78,7 @@ struct NameGossipParser {
 
   // MARK: The value
 
-  /// The message, or nil if it is an unusual or a wrong one.
+  /// Parses the message. Returns nil if it is malformed or has a non-standard layout.
   mutating func message() -> NameGossipMessage? {
     guard hasDefinitions(), let length = uint(), length == UInt64(bytes.count - position),
       hasType(int(), 0)
@@ -133,7 +132,7 @@ struct NameGossipParser {
     return nil
   }
 
-  // MARK: Numbers and text
+  // MARK: Primitives
 
   private mutating func number(_ value: inout UInt64) -> Bool {
     guard let number = uint() else { return false }

@@ -2,31 +2,29 @@
 
 public import Inet
 
-// What hosts of Weave neither know nor hear: how a name's addresses are chosen, and for whom.
+// Extensions that Weave Net lacks: load balancing and visibility of a name's addresses.
 extension NameRegistry {
-  /// Chooses how a name is balanced, on all hosts; nil: as usual.
+  /// Sets a name's load-balancing policy cluster-wide; nil restores the default.
   public mutating func setBalancing(
     _ value: BalancingPolicy?, of hostname: String, wallClock: Int64
   ) throws(NameError) {
     try setRule(value?.number, of: hostname, at: nil, wallClock)
   }
 
-  /// Sets how often an address is chosen compared with the others of a name; nil: as usual, 1.
-  ///
-  /// It counts where the name's balancing is `weighted`.
+  /// Sets an address's relative weight under the `weighted` policy; nil restores the default of 1.
   public mutating func setWeight(
     _ weight: UInt16?, of hostname: String, at address: IPv4Address, wallClock: Int64
   ) throws(NameError) {
     try setRule(weight, of: hostname, at: address, wallClock)
   }
 
-  /// Before a name among the rules, it says that the name's addresses there are for all networks.
+  /// A rule name prefix that marks the rule's addresses as visible to all networks.
   ///
-  /// Entries have no room for that. No name has a blank, so hosts of earlier versions pass such a
-  /// rule on and never apply it.
+  /// `NameEntry` has no field for this. Hostnames contain no spaces, so older peers relay such a
+  /// rule without applying it.
   static let commonMark: String = "all "
 
-  /// Has all networks hear an address of a container for a short name, or only its own.
+  /// Sets whether a short name resolves to `address` from all networks or only from its own.
   public mutating func setCommon(
     _ isCommon: Bool, _ hostname: String, at address: IPv4Address, wallClock: Int64
   ) throws(NameError) {
@@ -46,7 +44,6 @@ extension NameRegistry {
     refreshTable()
   }
 
-  /// How a name is balanced.
   public func balancing(of hostname: String) -> BalancingPolicy {
     balancing.rules[hostname.withFinalDot.lowerCasedName]?.balancing ?? .random
   }

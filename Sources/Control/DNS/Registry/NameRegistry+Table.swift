@@ -2,9 +2,9 @@
 
 import Inet
 
-// Entries change one by one; what that means for the table is worked out once after all of them.
+// Entry changes are collected and then applied to the lookup table in one batch.
 extension NameRegistry {
-  /// Puts an entry in the place of the one with the same key, and notes what that changes.
+  /// Inserts or replaces an entry and updates the indexes.
   mutating func put(_ entry: NameEntry) {
     let hostname = entry.hostname.lowerCasedName
     let former = entriesOfName[hostname, default: []].put(entry)
@@ -18,7 +18,7 @@ extension NameRegistry {
     if (former?.isLive ?? false) != entry.isLive { record(entry, hostname) }
   }
 
-  /// Notes that an entry began or ceased to hold.
+  /// Updates counts and indexes after an entry became live or was deleted.
   private mutating func record(_ entry: NameEntry, _ hostname: String) {
     liveCount += entry.isLive ? 1 : -1
     if entry.origin == name { ownCount += entry.isLive ? 1 : -1 }
@@ -31,7 +31,7 @@ extension NameRegistry {
     if namesOfAddress[entry.address]?.isEmpty ?? false { namesOfAddress[entry.address] = nil }
   }
 
-  /// Forgets entries without leaving tombstones.
+  /// Removes matching entries without leaving tombstones.
   mutating func drop(where isGone: (NameEntry) -> Bool) {
     let hostnames = entriesOfName.compactMap { $1.contains(where: isGone) ? $0 : nil }
     for hostname in hostnames {
@@ -61,7 +61,7 @@ extension NameRegistry {
     }
   }
 
-  /// Brings the table up to date.
+  /// Applies pending changes to the lookup table.
   mutating func refreshTable() {
     for key in changedNames {
       let hostname =
@@ -88,7 +88,7 @@ extension NameRegistry {
     if wasThere == addresses.isEmpty { countAbove(name, by: wasThere ? -1 : 1) }
   }
 
-  /// A name that has none itself exists as long as there are some below it (RFC 8020).
+  /// Updates the ancestors' descendant counts, which maintain empty non-terminals (RFC 8020).
   private mutating func countAbove(_ name: DomainName, by change: Int) {
     var next = name.parent
     while let ancestor = next, ancestor != table.zone.domain, ancestor.isWithin(table.zone.domain) {
@@ -101,7 +101,7 @@ extension NameRegistry {
     }
   }
 
-  /// The addresses that a name has now, each once.
+  /// Returns the distinct live addresses of a name.
   private func addresses(of hostname: String) -> [NameAddress] {
     if let address = overrides[hostname] {
       return [NameAddress(address: address, isLocal: true, scope: .common)]
@@ -133,7 +133,7 @@ extension NameRegistry {
     return addresses
   }
 
-  /// The first name of an address that is within the domain, as it was written.
+  /// Returns the PTR target: the address's first name within the zone, in its original case.
   private func name(of address: IPv4Address) -> DomainName? {
     for hostname in namesOfAddress[address, default: []] {
       let entry = entriesOfName[hostname]?.first { $0.isLive && $0.address == address }
@@ -146,14 +146,14 @@ extension NameRegistry {
 }
 
 extension NameTable {
-  /// Whether a name is there, and not only names below it.
+  /// Whether the name has address records, as opposed to being an empty non-terminal.
   fileprivate func hasAddresses(_ name: DomainName) -> Bool {
     names.find(NameKey(name))?.kind == .addresses
   }
 }
 
 extension [String] {
-  /// Puts text into its place among others in order, or takes it out.
+  /// Inserts a string into this sorted array, or removes it.
   fileprivate mutating func set(_ text: String, exists: Bool) {
     var low = 0
     var high = count

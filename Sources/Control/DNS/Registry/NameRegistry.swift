@@ -3,83 +3,75 @@
 import Gob
 public import Inet
 
-/// The names of all hosts' containers, as one host knows them.
+/// This host's replica of the cluster's DNS records.
 ///
-/// Every host says what it knows and merges what it hears; in any order that leads to the same.
-/// An entry's host alone changes it. A removed entry stays as a tombstone until its news must have
-/// reached everybody, so that older news do not bring it back. What a host hears about itself from
-/// before its restart it takes back, unless it has said the same again: so the names of containers
-/// that still run are to be added before peers are heard.
+/// Gossip converges in any merge order. Only an entry's origin modifies it, and a deleted entry
+/// stays as a tombstone so that stale gossip cannot resurrect it. A host deletes its own entries
+/// from before a restart unless it has re-added them, so add the names of running containers before
+/// handling gossip.
 ///
-/// After each change `table` has the names, `takeGossipPayloads` what is to be said to everybody.
-/// Times are seconds since 1970 of the host's clock.
+/// After each change, publish `table` and broadcast `takeGossipPayloads`. Times are Unix seconds.
 public struct NameRegistry: Sendable {
-  /// Seconds that a tombstone stays.
+  /// The retention of tombstones, in seconds.
   public static let tombstoneTime: Int64 = 1800
-  /// Seconds by which the clocks of two hosts may differ.
+  /// The maximum clock skew between peers, in seconds.
   public static let clockDifferenceMax: Int64 = 900
-  /// Entries that are kept, at most, those of removed names included.
+  /// The default entry limit, including tombstones.
   public static let defaultCountMax = 500_000
 
-  /// This host.
   public let name: PeerName
-  /// What can be asked now; it is cheap to take one after each change.
+  /// The current lookup table. Copies are cheap.
   public internal(set) var table: NameTable
-  /// How many entries there are, those of removed names included.
+  /// The number of entries, including tombstones.
   public internal(set) var count = 0
-  /// How many entries hold.
   public internal(set) var liveCount = 0
-  /// How many of those that hold are this host's.
+  /// The number of live entries owned by this host.
   public internal(set) var ownCount = 0
-  /// Entries that peers sent and that could not be kept: their names are no plain text, their times
-  /// lie in the future, or there are too many.
+  /// The number of gossiped entries rejected as invalid, dated in the future or over a limit.
   public private(set) var refusedCount: UInt64 = 0
 
-  /// Counts up whenever an entry comes, changes or goes.
+  /// Incremented whenever an entry is added, changed or removed.
   public internal(set) var changeCount: UInt64 = 0
 
   let countMax: Int
-  /// Peers that are there; others' entries are not kept.
+  /// The known peers. Only their entries are merged.
   private var peers: Set<PeerName> = []
-  /// What was heard of peers that nobody has told of yet, as their names came first.
+  /// Entries that arrived before their origin appeared in the topology.
   private var early: [NameEntry] = []
-  /// Whether what this host had before its start is known from peers alone.
+  /// Whether the saved state was lost, so that this host recovers its entries from peers.
   private let isForgetful: Bool
-  /// All entries by name, in lower case.
+  /// All entries, keyed by lower-case name.
   var entriesOfName: [String: [NameEntry]] = [:]
-  /// For each host that has entries, what they are.
   var entriesOfHost: [PeerName: HostEntries] = [:]
-  /// For each address the names that it has now, in lower case and in order.
+  /// The sorted, lower-case live names of each address.
   var namesOfAddress: [IPv4Address: [String]] = [:]
-  /// For each container of this host the names that it has or had, in lower case.
+  /// The lower-case names of each local container, including deleted ones.
   var namesOfContainer: [String: Set<String>] = [:]
-  /// Names in lower case that have one address here, whatever their entries say.
+  /// Local records that take precedence over gossiped entries, keyed by lower-case name.
   var overrides: [String: IPv4Address] = [:]
-  /// How many names are below a name.
+  /// The number of descendants of each domain name.
   var countBelow: [DomainName: Int] = [:]
-  /// Own entries that changed and were not told yet.
+  /// The keys of changed local entries that have not been broadcast yet.
   private var unannounced: Set<NameEntry> = []
   var balancing: BalancingRegistry
-  /// What the table does not have yet.
+  /// Changes not yet applied to `table`.
   var changedNames: Set<String> = []
   var changedAddresses: Set<IPv4Address> = []
 
-  /// Where the entries of one host are, so that its part of a digest costs no walk over all.
+  /// An index of one host's entries, so that computing its digest needs no full scan.
   struct HostEntries: Sendable {
-    /// Their names, in lower case.
     var names: Set<String> = []
-    /// The registry's `changeCount` after one of them last came, changed or went.
+    /// The registry's `changeCount` at the last change to this host's entries.
     var changeCount: UInt64 = 0
   }
 
-  /// Entries that are kept of one name, or of one address, at most.
+  /// The maximum number of entries per name or per address.
   static let likeCountMax = NameTable.addressesMax
-  /// Entries that are kept of peers that nobody has told of yet.
+  /// The maximum number of entries buffered for unknown peers.
   private static let earlyCountMax = 10_000
 
-  /// Starts with the entries that were saved, of which only live ones of this host count.
-  ///
-  /// A host that could not read what it saved `isForgetful`: it learns from its peers what it had.
+  /// Restores this host's live entries from `saved`. Pass `isForgetful` if the saved state was
+  /// unreadable, to recover them from peers.
   public init(
     name: PeerName, zone: DNSZone = DNSZone(), saved: [NameEntry] = [], isForgetful: Bool = false,
     countMax: Int = NameRegistry.defaultCountMax, random: any RandomNumberGenerator & Sendable
@@ -96,14 +88,13 @@ public struct NameRegistry: Sendable {
     refreshTable()
   }
 
-  /// Whether names that are not in the table do not exist; set it false until `InitialSyncTimer` is
-  /// over.
+  /// Whether unknown names get NXDOMAIN. Keep false until `InitialSyncTimer` expires.
   public var isComplete: Bool {
     get { table.isComplete }
     set { table.isComplete = newValue }
   }
 
-  /// All entries, those of removed names included, by name whatever its case.
+  /// All entries including tombstones, sorted by lower-case name.
   public var entries: [NameEntry] {
     var entries: [NameEntry] = []
     entries.reserveCapacity(count)
@@ -111,26 +102,26 @@ public struct NameRegistry: Sendable {
     return entries
   }
 
-  /// Each host that has entries, with what `changeCount` was after they last changed.
+  /// For each host, the value of `changeCount` when its entries last changed.
   public var changeCountOfHost: [PeerName: UInt64] { entriesOfHost.mapValues(\.changeCount) }
 
-  /// The entries that one host has made, those of removed names included, in any order.
+  /// Returns a host's entries including tombstones, unordered.
   public func entries(ofHost host: PeerName) -> [NameEntry] {
     var entries: [NameEntry] = []
     for name in entriesOfHost[host]?.names ?? [] {
-      // By index, so that those of hundreds of other hosts are not copied.
+      // Iterate by index to avoid copying other hosts' entries.
       let all: [NameEntry] = entriesOfName[name, default: []]
       for index in all.indices where all[index].origin == host { entries.append(all[index]) }
     }
     return entries
   }
 
-  /// The entries of one name that hold, whatever its case.
+  /// Returns the live entries of a hostname, ignoring case.
   public func entries(of hostname: String) -> [NameEntry] {
     entriesOfName[hostname.withFinalDot.lowerCasedName, default: []].filter(\.isLive)
   }
 
-  /// The names that a container of this host has, as they were written, in their order.
+  /// Returns a local container's live names, sorted and in their original case.
   public func hostnames(of container: String) -> [String] {
     let entries = namesOfContainer[container, default: []].flatMap { name in
       entriesOfName[name, default: []].filter {
@@ -140,7 +131,7 @@ public struct NameRegistry: Sendable {
     return Set(entries.map(\.hostname)).sorted()
   }
 
-  /// The addresses that a container of this host has names for.
+  /// Returns a local container's addresses that have a DNS name.
   public func addresses(ofContainer container: String) -> Set<IPv4Address> {
     Set(
       namesOfContainer[container, default: []].flatMap { name in
@@ -150,13 +141,12 @@ public struct NameRegistry: Sendable {
       })
   }
 
-  /// The containers of this host that have names, or had some, in their order.
+  /// The sorted IDs of local containers with entries or tombstones.
   public var containers: [String] { namesOfContainer.keys.sorted() }
 
   // MARK: This host's names
 
-  /// Gives a container a name for one of its addresses; false if the name is not within the domain,
-  /// which changes nothing.
+  /// Registers a name for a container's address. Returns false if the name is outside the zone.
   @discardableResult
   public mutating func add(
     _ hostname: String, _ address: IPv4Address, for container: String
@@ -170,12 +160,12 @@ public struct NameRegistry: Sendable {
       hostname: hostname, container: container, origin: name, address: address)
     if var former = entriesOfName[hostname.lowerCasedName]?.entry(like: entry) {
       guard !former.isLive else { return true }
-      // It keeps its case, as Weave would see another key in another one.
+      // Keep the original case: Weave Net's keys are case-sensitive.
       former.version = NameEntry.version(after: former.version)
       former.tombstone = 0
       change(former)
     } else {
-      // Others cannot use up the room.
+      // Count only local entries, so that peers cannot exhaust the limit.
       guard ownCount < countMax else { throw .full(ownCount) }
       change(entry)
     }
@@ -183,9 +173,8 @@ public struct NameRegistry: Sendable {
     return true
   }
 
-  /// Has these names, without the domain, stand for one address each, before all their entries.
-  ///
-  /// No peer is told: it is for what each host knows by itself.
+  /// Sets local records that override gossiped entries and are not replicated. Names are relative
+  /// to the zone.
   public mutating func setOverrides(_ names: [String: IPv4Address]) {
     let domain = table.zone.domain
     changedNames.formUnion(overrides.keys)
@@ -194,7 +183,7 @@ public struct NameRegistry: Sendable {
     refreshTable()
   }
 
-  /// A name with the dot at its end; throws if no container can have it.
+  /// Validates a hostname and returns it with a trailing dot.
   public func fullName(_ hostname: String) throws(NameError) -> String {
     let full = hostname.withFinalDot
     let entry = NameEntry(
@@ -203,7 +192,7 @@ public struct NameRegistry: Sendable {
     return full
   }
 
-  /// Removes this host's names that fit all that is given; gives their number.
+  /// Deletes the local entries that match all non-nil filters and returns their count.
   @discardableResult
   public mutating func remove(
     container: String? = nil, hostname: String? = nil, address: IPv4Address? = nil,
@@ -233,7 +222,7 @@ public struct NameRegistry: Sendable {
     return removedCount
   }
 
-  /// Changes an entry of this host, and has it told.
+  /// Stores a local entry and queues it for broadcast.
   private mutating func change(_ entry: NameEntry) {
     put(entry)
     unannounced.insert(entry.key)
@@ -241,7 +230,7 @@ public struct NameRegistry: Sendable {
 
   // MARK: Peers
 
-  /// Peers are there now: their entries are kept from now on.
+  /// Starts accepting entries from these peers, and merges any that arrived early.
   public mutating func peersFound(_ names: some Sequence<PeerName>) {
     peers.formUnion(names)
     peers.remove(name)
@@ -252,7 +241,7 @@ public struct NameRegistry: Sendable {
     refreshTable()
   }
 
-  /// Peers are gone, and their entries with them.
+  /// Removes departed peers and their entries.
   public mutating func peersForgotten(_ names: some Sequence<PeerName>) {
     let gone = peers.intersection(names)
     guard !gone.isEmpty else { return }
@@ -262,7 +251,7 @@ public struct NameRegistry: Sendable {
     refreshTable()
   }
 
-  /// Forgets tombstones whose time is over; call it every few minutes.
+  /// Purges expired tombstones. Call every few minutes.
   public mutating func sweep(wallClock: Int64) {
     early = []
     drop { NameRegistry.isExpired($0, wallClock) }
@@ -273,13 +262,11 @@ public struct NameRegistry: Sendable {
     !entry.isLive && entry.tombstone < wallClock - tombstoneTime
   }
 
-  // MARK: What peers say
+  // MARK: Incoming gossip
 
-  /// Merges what a peer said; gives what is to be passed on.
+  /// Merges a gossip message and returns the payloads to relay.
   ///
-  /// - Throws: if it cannot be read or the sender's clock is wrong. The connection that it came
-  ///   over
-  ///   is to be ended.
+  /// - Throws: on a decoding error or excessive clock skew; the caller must close the connection.
   public mutating func handle(
     _ payload: [UInt8], on channel: NameGossipChannel, by way: NameDeliveryMode, wallClock: Int64
   ) throws(NameError) -> [[UInt8]] {
@@ -306,13 +293,13 @@ public struct NameRegistry: Sendable {
     return NameGossipMessage.gobs(onward, timestamp: wallClock)
   }
 
-  /// Merges an entry; gives whether it was news, and nil if it is not to be passed on in any case.
+  /// Merges an entry. Returns whether it was new, or nil if it must not be relayed.
   private mutating func handle(_ entry: NameEntry, _ wallClock: Int64) -> Bool? {
     guard entry.origin == name || peers.contains(entry.origin) else {
       if entry.isUsable, early.count < NameRegistry.earlyCountMax { early.append(entry) }
       return nil
     }
-    // Two clocks may be between the one who removed a name and us.
+    // Allow for two clock skews: origin to sender, and sender to us.
     guard entry.isUsable, entry.tombstone <= wallClock + 2 * NameRegistry.clockDifferenceMax else {
       refusedCount += 1
       return nil
@@ -329,7 +316,7 @@ public struct NameRegistry: Sendable {
     return merge(entry)
   }
 
-  /// Whether there is room for a peer's entry: in all, and of its name and its address.
+  /// Whether the total, per-name and per-address limits allow another entry.
   private func hasRoom(for entry: NameEntry) -> Bool {
     let hostname = entry.hostname.lowerCasedName
     return count < countMax
@@ -337,7 +324,7 @@ public struct NameRegistry: Sendable {
       && namesOfAddress[entry.address]?.count ?? 0 < NameRegistry.likeCountMax
   }
 
-  /// Takes a peer's entry if it is newer than what is known; whether it is.
+  /// Stores a remote entry if it is newer than ours, and returns whether it was stored.
   @discardableResult
   private mutating func merge(_ entry: NameEntry) -> Bool {
     let former = entriesOfName[entry.hostname.lowerCasedName]?.entry(like: entry)
@@ -347,7 +334,7 @@ public struct NameRegistry: Sendable {
     return true
   }
 
-  /// Somebody says something about this host's names: what differs is from before a restart.
+  /// Handles gossip about this host's own entries, superseding versions from before a restart.
   private mutating func correct(
     _ entry: NameEntry, _ former: NameEntry?, _ wallClock: Int64
   ) -> Bool? {
@@ -364,16 +351,16 @@ public struct NameRegistry: Sendable {
       removed.tombstone = max(1, wallClock)
       change(removed)
     } else {
-      // It is kept so that the name gets a higher version should it come back.
+      // Keep it, so that re-adding the name uses a higher version.
       put(entry)
       return true
     }
     return nil
   }
 
-  // MARK: What is said
+  // MARK: Outgoing gossip
 
-  /// All that is known on a channel, for somebody who is to hear everything.
+  /// Encodes a channel's full state as gossip payloads.
   public func state(of channel: NameGossipChannel, wallClock: Int64) -> [[UInt8]] {
     switch channel {
     case .names: NameGossipMessage.gobs(entries, timestamp: wallClock, areUnique: true)
@@ -381,12 +368,12 @@ public struct NameRegistry: Sendable {
     }
   }
 
-  /// Messages with some entries of a registry.
+  /// Encodes entries with unique keys as gossip payloads.
   public static func messages(_ entries: [NameEntry], wallClock: Int64) -> [[UInt8]] {
     NameGossipMessage.gobs(entries, timestamp: wallClock, areUnique: true)
   }
 
-  /// What this host changed since the last call.
+  /// Returns the local changes since the last call.
   public mutating func takeUpdates(wallClock: Int64) -> NameUpdates {
     let entries = unannounced.compactMap {
       entriesOfName[$0.hostname.lowerCasedName]?.entry(like: $0)
@@ -399,16 +386,15 @@ public struct NameRegistry: Sendable {
       entries: entries)
   }
 
-  /// What everybody is to hear because of this host's changes since the last call.
+  /// Returns the payloads to broadcast for local changes since the last call.
   public mutating func takeGossipPayloads(wallClock: Int64) -> [NameGossipPayload] {
     takeUpdates(wallClock: wallClock).gossipPayloads
   }
 }
 
-/// What a host changed.
+/// Changes to this host's DNS records, with the gossip that announces them.
 public struct NameUpdates: Sendable {
-  /// What everybody is to hear.
   public let gossipPayloads: [NameGossipPayload]
-  /// This host's entries that changed, as they are now.
+  /// The current values of the changed entries.
   public let entries: [NameEntry]
 }

@@ -1,35 +1,35 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Which of a name's addresses a client is given.
+/// The subset of a DNS name's addresses that is visible to a client.
 struct AddressSelection {
-  /// How a name was asked for.
+  /// How the queried name was qualified.
   enum QueryNameForm {
-    /// With the domain.
+    /// Fully qualified.
     case full
-    /// As a single label.
+    /// A single label.
     case short
-    /// With dots, and with podman's domain in place of ours.
+    /// Several labels followed by Podman's domain, `dns.podman`.
     case dotted
-    /// With dots and no domain: it may as well be a name of the Internet, which an alias must hide
-    /// from nobody but its own network.
+    /// Several labels without our domain. This may be an Internet name, which an alias must shadow
+    /// only within its own network.
     case bare
   }
 
   private enum Kind {
     case all
-    /// Those on the client's networks, and those of machines that are on none.
+    /// Addresses on the client's networks, and those of external machines.
     case reachable
-    /// Those that were given for all networks.
+    /// Addresses published to all networks.
     case common
   }
 
   private let kind: Kind
   private let client: DNSClientProfile
   private let isStrict: Bool
-  /// Whether it is only those that have an address of IPv6, which machines outside have not.
+  /// Whether this is for an AAAA query, which excludes external machines.
   private(set) var isIPv6: Bool = false
 
-  /// Nil if the name does not exist for the client.
+  /// Returns nil if the name is not visible to the client.
   init?(of record: PackedRecord, askedAs form: QueryNameForm, by client: DNSClientProfile) {
     let isStrict: Bool = form == .bare
     (self.client, self.isStrict) = (client, isStrict)
@@ -47,14 +47,14 @@ struct AddressSelection {
     }
   }
 
-  /// Those of them that have an address of IPv6; nil if there is none.
+  /// Narrows the selection for an AAAA query. Returns nil if no address remains.
   func forIPv6(of record: PackedRecord) -> AddressSelection? {
     var rest: AddressSelection = self
     rest.isIPv6 = true
     return (0..<record.count).contains { rest.contains($0, of: record) } ? rest : nil
   }
 
-  /// Whether the address at a place of the record is among them.
+  /// Whether the record's address at `index` is selected.
   func contains(_ index: Int, of record: PackedRecord) -> Bool {
     if isIPv6, record.scope(index) == .outside { return false }
     return switch kind {

@@ -2,28 +2,26 @@
 
 public import Inet
 
-/// Who asks for names, as far as that decides about the answers.
-///
-/// A network is its subnet, and a name belongs to the network of its address.
+/// Per-client DNS settings: which names are visible and where other queries are forwarded. A name
+/// belongs to the network whose subnet contains its address.
 public struct DNSClientProfile: Hashable, Sendable {
-  /// The subnets that it is on.
+  /// The subnets that the client is attached to.
   public var networks: [IPv4Prefix]
-  /// Whether it hears the short names of other networks, too.
+  /// Whether the client can also resolve short names of other networks.
   public var seesAllNetworks: Bool
-  /// The one of its networks that holds other networks, as a whole range of addresses does.
+  /// The element of `networks` that contains other networks, such as the whole allocation range.
   public var enclosingNetwork: IPv4Prefix?
-  /// Whether other servers are asked for it; if not, it is refused what is not ours.
+  /// Whether queries outside the zone are forwarded upstream rather than refused.
   public var isForwarded: Bool = true
-  /// The other servers that are asked for it; none: those of the host.
+  /// The client's upstream servers; empty means the host's.
   public var servers: [ServerAddress] = []
 
-  /// Describes a client for which the host's servers are asked.
   public init(networks: [IPv4Prefix] = [], seesAllNetworks: Bool = false) {
     self.networks = networks
     self.seesAllNetworks = seesAllNetworks
   }
 
-  /// Whether an address is on one of its networks; with `isStrict` the enclosing one is none.
+  /// Whether an address is on one of the client's networks. `isStrict` ignores `enclosingNetwork`.
   func reaches(_ address: UInt32, isStrict: Bool = false) -> Bool {
     for network in networks where network.contains(IPv4Address(bits: address)) {
       if !isStrict || network != enclosingNetwork { return true }
@@ -32,19 +30,17 @@ public struct DNSClientProfile: Hashable, Sendable {
   }
 }
 
-/// All who may ask for names, by the addresses that they ask from.
+/// Maps a query's source address to its client profile.
 public struct DNSClientProfiles: Equatable, Sendable {
-  /// This host's containers.
+  /// The profiles of local containers.
   public var containers: [IPv4Address: DNSClientProfile] = [:]
-  /// Where the host itself and the containers of other hosts ask from, who hear all networks.
+  /// The source subnets of the host and of remote containers, which see all networks' names.
   public var overlay: [IPv4Prefix] = []
-  /// Everybody else.
+  /// The profile for all other source addresses.
   public var others = DNSClientProfile(seesAllNetworks: true)
 
-  /// Everybody hears everything.
   public init() {}
 
-  /// Who asks from an address.
   public subscript(address: IPv4Address) -> DNSClientProfile {
     if let container = containers[address] { return container }
     for subnet in overlay where subnet.contains(address) {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// The order of a name's addresses is made where they are written: no list is needed.
+// Addresses are ordered in place in the response buffer, without allocating.
 extension DNSResponder {
   mutating func addAddresses(
     _ record: PackedRecord, _ selection: AddressSelection, _ zone: DNSZone,
@@ -27,7 +27,7 @@ extension DNSResponder {
     }
   }
 
-  /// Where one is who counts so far through the selected addresses, round and round.
+  /// Returns the record index of the `number`th selected address, wrapping around.
   private func place(
     _ number: UInt32, of record: PackedRecord, _ selection: AddressSelection
   ) -> Int {
@@ -40,10 +40,8 @@ extension DNSResponder {
     return 0
   }
 
-  /// Writes the addresses in an order of which each has the same chance.
-  ///
-  /// Each one is put in a random place among those before it. Once there is no more room, it takes
-  /// another one's place with the chance that it has to be among those that are given.
+  /// Writes the addresses in uniformly random order, by an inside-out Fisher-Yates shuffle that
+  /// becomes reservoir sampling once the response is full.
   private mutating func shuffle(
     _ record: PackedRecord, _ selection: AddressSelection, localOnly: Bool,
     to draft: inout ResponseBuilder, _ memory: inout MutableSpan<UInt8>
@@ -64,7 +62,7 @@ extension DNSResponder {
     }
   }
 
-  /// Draws one of the addresses, each with a chance in proportion to its weight.
+  /// Returns the index of an address chosen at random in proportion to its weight.
   private mutating func choice(of record: PackedRecord, _ selection: AddressSelection) -> Int {
     var total: UInt32 = 0
     for index in 0..<record.count where selection.contains(index, of: record) {
@@ -81,7 +79,7 @@ extension DNSResponder {
   }
 }
 
-// The parts of `NameAddress.word`.
+// Accessors for the fields packed into `NameAddress.word`.
 extension PackedRecord {
   func address(_ index: Int) -> UInt32 { UInt32(truncatingIfNeeded: words[first + index]) }
 
@@ -94,11 +92,10 @@ extension PackedRecord {
   fileprivate func isLocal(_ index: Int) -> Bool { words[first + index] >> 48 & 1 == 1 }
 }
 
-/// Random numbers for orders, quick and no secret (SplitMix64).
+/// A fast, non-cryptographic random number generator (SplitMix64).
 struct ShuffleGenerator: Sendable {
   var state: UInt64
 
-  /// A number below `bound`, which is above 0.
   mutating func number(below bound: UInt32) -> UInt32 {
     state &+= 0x9E37_79B9_7F4A_7C15
     var mixed = state

@@ -2,54 +2,47 @@
 
 public import Inet
 
-/// What becomes of a query.
+/// The result of handling a DNS query.
 public enum QueryOutcome: Sendable, Equatable {
-  /// An answer was written, so many bytes long.
+  /// A response of `length` bytes was written.
   case answer(length: Int, type: RecordType, code: ResponseCode)
-  /// The name is not ours: other servers are to be asked.
+  /// The name is outside the zone; forward the query upstream.
   case forward(type: RecordType)
-  /// Nothing is to be sent.
+  /// Drop the query without a response.
   case silence(DNSError)
 }
 
-/// Answers queries about the names of a table.
+/// Answers DNS queries from a `NameTable`. Use one per thread; answering for a name does not
+/// allocate.
 ///
-/// Each thread has one of its own: it holds whose turn it is, and random numbers. It allocates
-/// nothing while it answers for a name.
+/// It serves names in the zone, unqualified names on the client's networks (`AddressSelection`),
+/// and PTR queries for named addresses and the zone's ranges. Single-label hostnames are not
+/// forwarded. Names have only A records, plus AAAA with an IPv6 prefix; other types get NODATA.
+/// Unknown names get NXDOMAIN, or SERVFAIL while the table is incomplete, so that clients retry
+/// without negative caching or a timeout.
 ///
-/// What is asked of the table: names within the domain; others as if the domain followed, as far as
-/// they are on the client's networks (`AddressSelection`); and reverse names of addresses that have
-/// a name or are within a range of the zone. Single labels are asked of nobody else. Only A
-/// records exist, and with a prefix AAAA, so that other types of an existing name get an empty
-/// answer. Names that do not exist get NXDOMAIN, but SERVFAIL as long as the table is not
-/// complete: clients try again then, and nobody remembers that the name is missing. (To say nothing
-/// would cost them a timeout of seconds.)
-///
-/// For a container `db.dns.podman` is `db`. Those of podman search that domain first, so that a
-/// short name is not looked for in the host's domains before.
+/// For containers, `db.dns.podman` means `db`. Podman searches that domain first, so short names
+/// resolve before the host's search domains are tried.
 public struct DNSResponder: Sendable {
-  /// Bytes that the memory for an answer has, at least; by TCP large answers need up to 65,535.
+  /// The minimum size of the response buffer in bytes. TCP responses may need up to 65,535.
   public static let memorySizeMin = 1024
 
-  /// Bytes of a UDP answer, whatever the client takes.
-  ///
-  /// What is usual fits into one packet on most ways (RFC 9715). Clients hear that we take as much.
+  /// The maximum UDP response size, also advertised by EDNS. The default avoids fragmentation on
+  /// most paths (RFC 9715).
   public let udpSizeMax: UInt16
   var random: ShuffleGenerator
-  /// The name that is asked about.
   private var name = NameKey()
   private let podmansDomain = DomainName(
     wire: [3] + Array("dns".utf8) + [6] + Array("podman".utf8) + [0])
-  /// How often names were asked for, by a part of their hash.
+  /// Round-robin counters, indexed by part of the name's hash.
   var turns = [UInt32](repeating: 0, count: 1024)
 
-  /// Starts with a secret number of the caller's.
   public init(seed: UInt64, udpSizeMax: UInt16 = 1232) {
     self.udpSizeMax = udpSizeMax
     random = ShuffleGenerator(state: seed)
   }
 
-  /// Writes the answer for `query` to the beginning of `memory`; `source` is who asks.
+  /// Writes the response to `query` into `memory`. `source` is the client's address.
   @_lifetime(memory: copy memory)
   public mutating func answer(
     _ query: Span<UInt8>, over transport: DNSTransport, from table: NameTable,
@@ -105,14 +98,14 @@ public struct DNSResponder: Sendable {
     return draft.finish(query, question, udpSizeMax: udpSizeMax, &memory)
   }
 
-  /// What the name that was read has for a client.
+  /// Looks up the query name and selects the addresses visible to the client.
   private mutating func find(
     _ type: RecordType, as asked: AddressSelection.QueryNameForm, in table: NameTable,
     for client: DNSClientProfile
   ) -> (PackedRecord, AddressSelection)? {
     var form: AddressSelection.QueryNameForm = asked
     var record: PackedRecord? = table.find(name)
-    // Mail servers and texts of a dotted name are still those of the Internet.
+    // Aliases shadow only address queries; MX, TXT and others still go upstream.
     if record == nil, form == .full, !client.networks.isEmpty,
       type == .a || type == .aaaa || type == .any,
       name.append(table.zone.domain)

@@ -2,13 +2,13 @@
 
 import Inet
 
-/// Where a name belongs that is not in the table.
+/// How a name that is missing from the table relates to the zone.
 enum ZoneMembership: Equatable {
-  /// It is the domain itself.
+  /// The zone apex.
   case domain
-  /// It would be in the table if it existed.
+  /// We are authoritative for the name, and it does not exist.
   case unknown
-  /// Others know about it.
+  /// The name is outside the zone.
   case elsewhere
 }
 
@@ -16,7 +16,7 @@ extension DNSZone {
   func place(of question: borrowing ParsedQuery, _ query: Span<UInt8>) -> ZoneMembership {
     if let offset = domainOffset(question, query) { return offset == 12 ? .domain : .unknown }
     if question.labelCount == 1 {
-      // Who asks for servers or keys of a single label means a top-level domain.
+      // NS, SOA and DNSSEC queries for a single label refer to a top-level domain.
       return DNSZone.typesOfZones.contains(question.type.rawValue) ? .elsewhere : .unknown
     }
     var reader = DNSReader(query, at: 12)
@@ -26,7 +26,8 @@ extension DNSZone {
     return .unknown
   }
 
-  /// The address of IPv4 in a reverse name of the cluster's prefix (RFC 3596, section 2.5).
+  /// Returns the IPv4 address embedded in an `ip6.arpa` name under the cluster prefix (RFC 3596,
+  /// section 2.5).
   func embeddedAddress(of question: borrowing ParsedQuery, _ query: Span<UInt8>) -> IPv4Address? {
     guard question.labelCount == 34, let prefix: ClusterPrefix = ipv6Prefix else { return nil }
     var reader = DNSReader(query, at: 12)
@@ -43,7 +44,7 @@ extension DNSZone {
   /// NS, SOA, DS, RRSIG, NSEC, DNSKEY, NSEC3, NSEC3PARAM.
   private static let typesOfZones: Set<UInt16> = [2, 6, 43, 46, 47, 48, 50, 51]
 
-  /// Where the domain begins in the question; nil if the name is not within it.
+  /// Returns the offset of the zone's domain in the query, or nil if the name is outside the zone.
   private func domainOffset(_ question: borrowing ParsedQuery, _ query: Span<UInt8>) -> Int? {
     let start = question.questionEnd - 4 - domain.wire.count
     var position = 12
@@ -56,11 +57,10 @@ extension DNSZone {
     return start
   }
 
-  /// Whose record says that something does not exist: where its name begins in the question; nil
-  /// for the root.
+  /// Returns the offset in the query of the SOA owner name for a negative response.
   ///
-  /// For a name within the domain it is the domain; for a single label, which nothing else is above
-  /// of, the root; for an address what remains without the last octet.
+  /// The owner is the zone's domain for names within it, the root (nil) for a single label, and
+  /// otherwise the parent name.
   func authorityOffset(_ question: borrowing ParsedQuery, _ query: Span<UInt8>) -> Int? {
     if let offset = domainOffset(question, query) { return offset }
     return question.labelCount > 1 ? 12 + Int(query[12]) + 1 : nil
@@ -68,16 +68,16 @@ extension DNSZone {
 }
 
 extension ParsedQuery {
-  /// What is answered whatever the name is; nil if that depends on it.
+  /// The error RCODE for an unsupported EDNS version, class or type; otherwise nil.
   var refusal: ResponseCode? {
     if let extensions, extensions.version > 0 { return .badVersion }
-    // The Internet, or any class.
+    // IN or ANY.
     guard recordClass == 1 || recordClass == 255 else { return .refused }
     switch type.rawValue {
     case 0, 41: return .formatError
-    // Whole zones.
+    // IXFR, AXFR.
     case 251, 252: return .refused
-    // Agreements about keys, and what RFC 1035 already called obsolete.
+    // TKEY, TSIG, MAILB, MAILA.
     case 249, 250, 253, 254: return .notImplemented
     default: return nil
     }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Numbers in the order of the network: the most significant byte first.
+// Loads and stores in network byte order.
 
 extension MutableSpan where Element == UInt8 {
   @inline(__always)

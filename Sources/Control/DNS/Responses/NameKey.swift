@@ -1,11 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A name in lower case as it travels, eight bytes in a word, for comparing names word by word.
-///
-/// Its memory is used again for the next name, so that queries are looked up without allocating
-/// any.
+/// A lower-case wire-format domain name packed into 64-bit words for fast comparison. The storage
+/// is reused, so lookups do not allocate.
 struct NameKey: Sendable {
-  /// The first byte is the lowest of the first word; the last word is filled up with zeros.
+  /// The name's bytes, little-endian and zero-padded.
   private(set) var words = [UInt64](repeating: 0, count: 32)
   private(set) var byteCount = 0
 
@@ -15,9 +13,8 @@ struct NameKey: Sendable {
 
   init(_ name: DomainName) { append(name) }
 
-  /// Takes the name that begins at `position` and goes on behind it; gives the number of labels.
-  ///
-  /// It is the first name of its message, so no pointer in it can lead anywhere.
+  /// Parses the question name, advances `position` and returns the label count. The first name in a
+  /// message cannot be compressed.
   mutating func read(
     _ bytes: Span<UInt8>, at position: inout Int
   ) throws(DNSError) -> Int {
@@ -57,14 +54,14 @@ struct NameKey: Sendable {
     return labelCount
   }
 
-  /// Puts a name, mostly the domain, in the place of the root; false if that gets too long.
+  /// Appends a domain suffix. Returns false if the name would be too long.
   @discardableResult
   mutating func append(_ name: DomainName) -> Bool {
     let start = max(0, byteCount - 1)
     guard start + name.wire.count <= DomainName.lengthMax else { return false }
     byteCount = start
     for byte in name.wire {
-      // The rest of a word that is begun is zero, also where the root was.
+      // The unused bytes of a partial word are zero, as was the root label.
       let before = byteCount & 7 == 0 ? 0 : words[byteCount >> 3]
       words[byteCount >> 3] = before | UInt64(DNS.lowerCased(byte)) &<< UInt64(8 * (byteCount & 7))
       byteCount += 1
@@ -72,7 +69,7 @@ struct NameKey: Sendable {
     return true
   }
 
-  /// Takes a domain in lower case off the end; false, and nothing changes, unless it is below it.
+  /// Strips a lower-case domain suffix. Returns false if the name is not below `domain`.
   mutating func remove(_ domain: DomainName) -> Bool {
     let start: Int = byteCount - domain.wire.count
     var position: Int = 0
@@ -90,8 +87,7 @@ struct NameKey: Sendable {
     UInt8(truncatingIfNeeded: words[index >> 3] &>> UInt64(8 * (index & 7)))
   }
 
-  /// A number that follows from the name and a secret, so that nobody can choose names that
-  /// collide.
+  /// Hashes the name with a secret seed, to resist hash flooding.
   func hash(seed: UInt64) -> UInt64 {
     var hash = seed
     for index in 0..<wordCount {
@@ -102,7 +98,7 @@ struct NameKey: Sendable {
     return product.high ^ product.low
   }
 
-  /// Makes the upper-case letters of ASCII among eight bytes lower, all at once.
+  /// Lower-cases eight ASCII bytes in parallel.
   private static func lowerCased(_ word: UInt64) -> UInt64 {
     let each: UInt64 = 0x0101_0101_0101_0101
     let sevenBits = word & (each &* 0x7F)

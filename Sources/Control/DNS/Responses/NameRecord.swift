@@ -2,21 +2,20 @@
 
 import Inet
 
-/// In which order, and how many of, a name's addresses are given.
+/// How a DNS response selects and orders a name's addresses.
 ///
-/// Many clients sort what they get (RFC 6724), which undoes an order; so the last two leave out the
-/// addresses that are not to be used.
+/// Many clients re-sort addresses (RFC 6724), so `weighted` and `localFirst` omit unwanted ones.
 public enum BalancingPolicy: String, Sendable, CaseIterable {
-  /// All of them, shuffled each time.
+  /// All addresses, shuffled for each query.
   case random = "random"
-  /// All of them, each time another one first.
+  /// All addresses, rotated for each query.
   case roundRobin = "round-robin"
-  /// One of them, each as often as its weight says; of weight 0 only if all are.
+  /// One address, chosen by weight. Weight 0 is used only if all weights are 0.
   case weighted = "weighted"
-  /// Those on this host, shuffled; if there are none, all.
+  /// The addresses on this host, or all if there are none, shuffled.
   case localFirst = "local-first"
 
-  /// A number for tables, the wire and what is stored.
+  /// The stable numeric encoding for lookup tables, gossip and the store.
   public var number: UInt16 {
     switch self {
     case .random: 0
@@ -26,7 +25,6 @@ public enum BalancingPolicy: String, Sendable, CaseIterable {
     }
   }
 
-  /// The way that a number stands for; nil if it is none.
   public init?(number: UInt64) {
     guard let balancing = BalancingPolicy.allCases.first(where: { $0.number == number }) else {
       return nil
@@ -35,53 +33,48 @@ public enum BalancingPolicy: String, Sendable, CaseIterable {
   }
 }
 
-/// An address of a name.
+/// One address of a DNS name, with its load-balancing and visibility attributes.
 struct NameAddress: Hashable, Sendable {
-  /// Who hears it for the short name.
+  /// Which clients get the address when they query the short name.
   enum Scope: UInt64, Sendable {
-    /// Those on its network.
+    /// Clients on the address's network.
     case network = 0
-    /// Everybody who has no address of that name on a network of its own.
+    /// Also clients whose own networks have no address for the name.
     case common = 1
-    /// Everybody, as it is a machine that is on no network.
+    /// All clients: the address belongs to an external machine.
     case outside = 2
   }
 
   var address: IPv4Address
-  /// How often it is chosen, compared with others.
+  /// The relative weight for load balancing.
   var weight: UInt16 = NameAddress.defaultWeight
-  /// Whether it is on this host.
   var isLocal = false
   var scope: Scope = .network
 
-  /// The weight of an address for which none was set.
   static let defaultWeight: UInt16 = 1
 
-  /// The address below, then the weight, then the place, then the scope.
+  /// The packed form: address in bits 0-31, weight in 32-47, `isLocal` in 48, scope in 49-50.
   var word: UInt64 {
     UInt64(address.bits) | UInt64(weight) << 32 | (isLocal ? 1 : 0) << 48 | scope.rawValue << 49
   }
 }
 
-/// What is known about a name.
+/// The data stored for one DNS name.
 enum NameRecord: Hashable, Sendable {
-  /// There are names below it only.
+  /// An empty non-terminal: only subdomains have records.
   case nothing
-  /// A container's name, or several ones'.
   case addresses([NameAddress], BalancingPolicy)
-  /// The name of an address, which this name stands for.
+  /// A PTR record.
   case pointer(DomainName)
 
-  /// What distinguishes them in a table.
   enum Kind: UInt64 {
     case nothing = 1
     case addresses = 2
     case pointer = 3
   }
 
-  /// What a table has first of the record: from the lowest bits on, 8 each for the words of the
-  /// name, the kind, the balancing and the bytes of a pointer's name; then 32 for the number of
-  /// `values`.
+  /// Returns the packed header. From bit 0: 8 bits each for the name's word count, kind, balancing
+  /// policy and PTR target length, then 32 bits for the number of `values`.
   func head(nameCount: Int, count: Int) -> UInt64 {
     let counts = UInt64(nameCount) | UInt64(count) << 32
     switch self {
@@ -93,7 +86,7 @@ enum NameRecord: Hashable, Sendable {
     }
   }
 
-  /// What the record says: a word for each address, or a name, the first byte lowest.
+  /// The packed payload: one word per address, or the PTR target in little-endian words.
   var values: [UInt64] {
     switch self {
     case .nothing: return []

@@ -2,24 +2,21 @@
 
 public import Inet
 
-/// What holds for all names that are answered here.
+/// The settings of the DNS zone that holds container names.
 public struct DNSZone: Hashable, Sendable {
-  /// The domain of the containers' names.
   public var domain: DomainName
-  /// Where containers get their addresses: those without a name are unknown here, and nobody else
-  /// is asked about them.
+  /// The container address ranges. PTR queries within them are never forwarded.
   public var ranges: [IPv4Prefix]
-  /// Nil if containers have no addresses of IPv6.
+  /// The IPv6 prefix of container addresses, or nil without IPv6.
   public var ipv6Prefix: ClusterPrefix?
-  /// Seconds for which an answer may be kept.
+  /// The TTL of records, in seconds.
   public var timeToLive: UInt32
-  /// Seconds for which it may be kept that a name does not exist.
+  /// The TTL of negative responses, in seconds.
   public var negativeTimeToLive: UInt32
 
-  /// The domain `weave.local.`, which Weave has.
+  /// `weave.local.`, as in Weave Net.
   public static let defaultDomain = DomainName(wire: [5] + "weave".utf8 + [5] + "local".utf8 + [0])
 
-  /// Describes a zone.
   public init(
     domain: DomainName = DNSZone.defaultDomain, ranges: [IPv4Prefix] = [], timeToLive: UInt32 = 1,
     negativeTimeToLive: UInt32 = 1
@@ -31,34 +28,31 @@ public struct DNSZone: Hashable, Sendable {
   }
 }
 
-/// All names at one moment, to be read from any thread while the next table is made.
-///
-/// A `NameRegistry` makes it. A copy costs nothing.
+/// A copy-on-write snapshot of all DNS records, built by `NameRegistry` and readable from any
+/// thread.
 public struct NameTable: Sendable {
-  /// What holds for all of them.
   public let zone: DNSZone
-  /// Whether names that are not here do not exist; before that, they may only not be known yet.
+  /// Whether the initial sync has ended, so that missing names can get NXDOMAIN.
   public internal(set) var isComplete = true
-  /// Who hears which of them; whoever publishes the table knows.
+  /// Per-client visibility and forwarding settings, set by the table's publisher.
   public var clients = DNSClientProfiles()
-  /// Grows with each change.
+  /// The SOA serial, incremented on every change.
   public private(set) var serial: UInt32 = 1
-  /// What names have.
+  /// The address records.
   private(set) var names: PackedNameTable
-  /// What reverse names have; apart, as they are asked for less often.
+  /// The PTR records, stored separately because they are queried less often.
   private(set) var pointers: PackedNameTable
 
-  /// An empty table; `seed` is a secret that keeps others from choosing names that slow it down.
+  /// Creates an empty table. The secret `seed` protects against hash flooding.
   init(_ zone: DNSZone, seed: UInt64) {
     self.zone = zone
     names = PackedNameTable(seed: seed)
     pointers = PackedNameTable(seed: seed)
   }
 
-  /// Names that exist.
   public var count: Int { names.count }
 
-  /// Addresses of one name, at most: more do not fit into any message.
+  /// The maximum number of addresses per name, about as many as fit in a DNS message.
   static let addressesMax = 4000
 
   mutating func set(_ name: DomainName, to record: NameRecord?) {
@@ -71,10 +65,9 @@ public struct NameTable: Sendable {
     serial &+= 1
   }
 
-  /// What a name or a reverse name has.
   func find(_ key: NameKey) -> PackedRecord? { names.find(key) ?? pointers.find(key) }
 
-  /// The addresses of a name; nil if there is no such name.
+  /// Returns a name's addresses, or nil if the name does not exist.
   public func addresses(of name: DomainName) -> [IPv4Address]? {
     guard let record = names.find(NameKey(name)) else { return nil }
     guard record.kind == .addresses else { return [] }
@@ -83,7 +76,6 @@ public struct NameTable: Sendable {
     }
   }
 
-  /// The name of an address; nil if it has none.
   public func name(of address: IPv4Address) -> DomainName? {
     guard let record = pointers.find(NameKey(DomainName(reverse: address))), record.kind == .pointer
     else { return nil }

@@ -1,18 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Records by name, made for one writer and any number of readers of earlier states.
+/// A copy-on-write hash table of DNS records, for one writer and many readers of snapshots.
 ///
-/// The hash of a name leads to one of 256 pages, each one piece of memory without references. A
-/// change happens in place, unless somebody still has the page's earlier state: then the page is
-/// copied first, and the list of pages. So a copy of everything costs nothing, and the next change
-/// some microseconds, also with 100,000 names.
+/// Names hash to one of 256 flat pages. The first change after a snapshot copies only the page list
+/// and the affected page, which takes microseconds even with 100,000 names.
 struct PackedNameTable: Sendable {
   private var pages = [NameTablePage](repeating: NameTablePage(), count: 256)
   private let seed: UInt64
-  /// How many names there are.
   private(set) var count = 0
 
-  /// Starts empty; `seed` is a secret that hashes depend on.
+  /// Creates an empty table with a secret hash seed.
   init(seed: UInt64) { self.seed = seed }
 
   func find(_ key: NameKey) -> PackedRecord? {
@@ -22,40 +19,36 @@ struct PackedNameTable: Sendable {
     return PackedRecord(words: pages[page].words, slot: slot)
   }
 
-  /// Puts a record in the place of the name's earlier one; nil removes it.
+  /// Inserts or replaces a name's record; nil removes it.
   mutating func set(_ key: NameKey, to record: NameRecord?) {
     let hash = key.hash(seed: seed)
     count += pages[Int(hash & 255)].set(key, hash, to: record)
   }
 }
 
-/// The records of the names whose hashes lead here.
+/// One page of a `PackedNameTable`: linearly probed slots followed by an overflow area.
 ///
-/// In its memory there are first slots of eight words, in one of which a name is: in that which
-/// follows from the upper half of its hash, or in the next free one after that. With the name comes
-/// what it has, if that is a single word, as an address is; so to answer for it touches one place
-/// in memory. Whatever is longer is behind the slots.
-///
-/// A slot has the record's head (see `NameRecord`), the hash, a name of up to 40 bytes, and the
-/// word or the place of what is outside: the name if it is longer, then the words.
+/// A slot has eight words: the header (see `NameRecord`), the hash, a name of up to 40 bytes, and
+/// either a single value or an offset into the overflow area. A typical lookup therefore touches
+/// only the slot. The overflow area holds the name, if it is longer, and then the values.
 struct NameTablePage: Sendable {
   static let slotSize = 8
-  /// Words of a name that is in its slot.
+  /// The maximum length of an inline name, in words.
   static let nameSizeMax = 5
   private static let slotCountMin = 4
-  /// The head in a slot whose record was removed, which is no record's.
+  /// The tombstone header of a removed record.
   private static let removed: UInt64 = 0xFF00
 
   private(set) var words = [UInt64](
     repeating: 0, count: NameTablePage.slotCountMin * NameTablePage.slotSize)
   /// A power of two.
   private var slotCount = NameTablePage.slotCountMin
-  /// Slots that are in use, those of removed records included.
+  /// The number of occupied slots, including tombstones.
   private var usedCount = 0
-  /// Words behind the slots that are no longer needed.
+  /// The number of dead words in the overflow area.
   private var wastedCount = 0
 
-  /// Where the slot of a name begins.
+  /// Returns the word offset of a name's slot.
   func slot(of key: NameKey, _ hash: UInt64) -> Int? {
     var slot = Int(hash >> 32) & (slotCount - 1)
     while true {
@@ -75,14 +68,14 @@ struct NameTablePage: Sendable {
     return true
   }
 
-  /// How many words a slot's record has behind the slots.
+  /// Returns the number of words that a record occupies in the overflow area.
   private static func outsideCount(_ head: UInt64) -> Int {
     let nameCount = Int(head & 0xFF)
     let count = Int(head >> 32)
     return nameCount > nameSizeMax ? nameCount + count : count > 1 ? count : 0
   }
 
-  /// Puts a record in the place of the name's earlier one; gives the change of the number of names.
+  /// Inserts, replaces or removes a record and returns the change in the record count.
   mutating func set(_ key: NameKey, _ hash: UInt64, to record: NameRecord?) -> Int {
     let former = slot(of: key, hash)
     if let former { wastedCount += NameTablePage.outsideCount(words[former]) }
@@ -109,7 +102,7 @@ struct NameTablePage: Sendable {
     return former == nil ? 1 : 0
   }
 
-  /// Takes the first free slot for a hash.
+  /// Claims the first free slot for a hash and returns its word offset.
   private mutating func freeSlot(_ hash: UInt64) -> Int {
     var slot = Int(hash >> 32) & (slotCount - 1)
     while words[slot * NameTablePage.slotSize] != 0 { slot = (slot + 1) & (slotCount - 1) }
@@ -117,7 +110,7 @@ struct NameTablePage: Sendable {
     return slot * NameTablePage.slotSize
   }
 
-  /// Makes the memory anew if too many slots are in use, or half of what is behind them is not.
+  /// Rehashes if the load factor exceeds 2/3 or over half of the overflow area is dead.
   private mutating func tidy() {
     let outsideCount = words.count - slotCount * NameTablePage.slotSize
     guard usedCount * 3 > slotCount * 2 || wastedCount * 2 > outsideCount else { return }
@@ -143,15 +136,12 @@ struct NameTablePage: Sendable {
   }
 }
 
-/// A record in a page, where it is.
+/// A view of a DNS record inside a `NameTablePage`.
 struct PackedRecord {
-  /// The page's memory.
   let words: [UInt64]
-  /// The record's head.
   private let head: UInt64
-  /// Where the words are that it has.
+  /// The index in `words` of the record's first value.
   let first: Int
-  /// What the name's hash is.
   let hash: UInt64
 
   init(words: [UInt64], slot: Int) {
@@ -168,8 +158,8 @@ struct PackedRecord {
 
   var kind: NameRecord.Kind? { NameRecord.Kind(rawValue: head >> 8 & 0xFF) }
   var balancing: UInt64 { head >> 16 & 0xFF }
-  /// Bytes of the name that it points to.
+  /// The length of the PTR target in bytes.
   var targetLength: Int { Int(head >> 24 & 0xFF) }
-  /// How many words it has.
+  /// The number of value words.
   var count: Int { Int(head >> 32) }
 }

@@ -1,21 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What a query asks, checked.
+/// The validated fields of a DNS query.
 struct ParsedQuery {
   let flags: DNSFlags
-  /// Labels of the name, without the root's.
+  /// The number of labels in the query name, excluding the root.
   let labelCount: Int
   let type: RecordType
   let recordClass: UInt16
-  /// Where the question ends, which begins after the header.
+  /// The offset of the end of the question section.
   let questionEnd: Int
   let extensions: EDNSRecord.FixedFields?
 
-  /// Additional records that are looked at: extensions, and a signature that we do not check.
+  /// The limit on additional records; enough for OPT and a signature, which is not verified.
   private static let additionalCountMax: UInt16 = 4
 
-  /// Reads a query with one question (RFC 9619) and nothing that belongs into answers; `name`
-  /// becomes the name that it asks about.
+  /// Parses a query with exactly one question (RFC 9619) and no answer or authority records. Stores
+  /// the query name in `name`.
   init(_ bytes: Span<UInt8>, name: inout NameKey) throws(DNSError) {
     guard bytes.count >= 12 else { throw DNSError(.short, offset: bytes.count) }
     var reader = DNSReader(bytes, at: 2)
@@ -41,7 +41,7 @@ struct ParsedQuery {
     }
   }
 
-  /// Bytes that the client takes.
+  /// Returns the maximum response size for this client, in bytes.
   func sizeMax(_ transport: DNSTransport, udpSizeMax: Int) -> Int {
     switch transport {
     case .tcp: 65_535
@@ -54,7 +54,7 @@ struct ParsedQuery {
 }
 
 extension DNSReader {
-  /// Passes over additional records; gives the extensions, of which there is one record at most.
+  /// Skips the additional section and returns its OPT record, if any.
   @_lifetime(self: copy self)
   fileprivate mutating func queryExtensions(
     count: UInt16
@@ -64,7 +64,7 @@ extension DNSReader {
       let isRoot = position < bytes.count && bytes[position] == 0
       if isRoot { position += 1 } else { _ = try name() }
       guard RecordType(rawValue: try uint16()) == .opt else {
-        // Class and time to live.
+        // Class and TTL.
         _ = try (uint16(), uint32())
         let length = Int(try uint16())
         try require(length)

@@ -2,16 +2,16 @@
 
 import Inet
 
-/// An answer that is being written: question, records, extensions; its header comes last.
+/// Builds a DNS response in the caller's buffer. The header is written last.
 struct ResponseBuilder {
-  /// Says more about a failure (RFC 8914, section 4).
+  /// Extended DNS Error codes (RFC 8914, section 4).
   enum ExtendedError: UInt16 {
     case notReady = 14
   }
 
-  /// Where the next record begins.
+  /// The offset of the next record.
   private var length: Int
-  /// Where records end; after that comes what the extensions need.
+  /// The size limit for records, leaving space for the OPT record.
   private let limit: Int
   private let firstAnswer: Int
   private(set) var answerCount: UInt16 = 0
@@ -19,26 +19,24 @@ struct ResponseBuilder {
   private var flags: DNSFlags = .authoritative
   private var detail: ExtendedError?
   private var timeToLive: UInt32 = 0
-  /// What comes before each address, if those of IPv6 are asked for.
+  /// The IPv6 prefix prepended to each address in an AAAA response.
   private var prefix: ClusterPrefix?
   var code = ResponseCode.noError
 
-  /// Bytes of an address's record: a pointer to the question's name, type, class, time to live,
-  /// length and address.
+  /// The size of an A or AAAA record with a compressed name, in bytes.
   private var addressLength: Int { prefix == nil ? 16 : 28 }
-  /// Bytes of extensions with a detail.
+  /// The size of an OPT record with an Extended DNS Error, in bytes.
   private static let extensionsLength = 17
-  /// A pointer to the question's name.
+  /// A compression pointer to the query name.
   private static let questionPointer: UInt16 = 0xC00C
 
-  /// Starts after the question's place.
   init(_ question: borrowing ParsedQuery, sizeMax: Int) {
     length = question.questionEnd
     firstAnswer = length
     limit = sizeMax - (question.extensions == nil ? 0 : ResponseBuilder.extensionsLength)
   }
 
-  /// Gives nothing but a code.
+  /// Makes this a non-authoritative error response.
   mutating func refuse(_ code: ResponseCode, detail: ExtendedError? = nil) {
     self.code = code
     self.detail = detail
@@ -51,10 +49,10 @@ struct ResponseBuilder {
     (self.timeToLive, self.prefix) = (timeToLive, prefix)
   }
 
-  /// Where the last four bytes of the address of an answer are.
+  /// Returns the offset of the last four address bytes of the answer at `index`.
   func addressOffset(_ index: Int) -> Int { firstAnswer + (index + 1) * addressLength - 4 }
 
-  /// Adds an address of the question's name, unless there is no room, which the answer then says.
+  /// Appends an A or AAAA record, or sets TC if it does not fit.
   mutating func addAddress(_ address: UInt32, _ memory: inout MutableSpan<UInt8>) {
     guard length + addressLength <= limit else {
       flags.insert(.truncated)
@@ -72,7 +70,7 @@ struct ResponseBuilder {
     answerCount += 1
   }
 
-  /// Writes the beginning of a record of the question's name.
+  /// Writes a record header with the query name as owner.
   private mutating func begin(
     _ type: RecordType, dataLength: Int, _ timeToLive: UInt32, _ memory: inout MutableSpan<UInt8>
   ) {
@@ -81,7 +79,7 @@ struct ResponseBuilder {
     beginData(type, dataLength: dataLength, timeToLive, &memory)
   }
 
-  /// Writes what follows a record's name, up to its data.
+  /// Writes TYPE, CLASS, TTL and RDLENGTH.
   private mutating func beginData(
     _ type: RecordType, dataLength: Int, _ timeToLive: UInt32, _ memory: inout MutableSpan<UInt8>
   ) {
@@ -92,7 +90,7 @@ struct ResponseBuilder {
     length += 10
   }
 
-  /// Adds the name that an address has.
+  /// Appends a PTR record, or sets TC if it does not fit.
   mutating func addPointer(
     _ record: PackedRecord, _ zone: DNSZone, _ memory: inout MutableSpan<UInt8>
   ) {
@@ -110,15 +108,15 @@ struct ResponseBuilder {
     answerCount += 1
   }
 
-  /// Adds the record that says for how long nothing may be remembered (RFC 2308, section 3); it is
-  /// the answer if it is what was asked for.
+  /// Appends the SOA record for negative caching (RFC 2308, section 3), or as the answer to an SOA
+  /// query for the apex.
   @_lifetime(memory: copy memory)
   mutating func addAuthority(
     _ query: Span<UInt8>, _ question: borrowing ParsedQuery, _ table: NameTable,
     _ memory: inout MutableSpan<UInt8>
   ) {
     let owner = table.zone.authorityOffset(question, query)
-    // The names in it: the owner itself, and somebody there.
+    // MNAME is the owner; RNAME is "hostmaster" under the owner.
     let mailbox: [10 of UInt8] = [104, 111, 115, 116, 109, 97, 115, 116, 101, 114]
     let ownerLength = owner == nil ? 1 : 2
     addName(at: owner, &memory)
@@ -130,7 +128,7 @@ struct ResponseBuilder {
     length += 1 + mailbox.count
     addName(at: owner, &memory)
     memory.store(table.serial, at: length)
-    // Nobody copies the zone: the times for that mean nothing.
+    // Refresh, retry and expire are arbitrary, as there are no zone transfers.
     memory.store(3600 as UInt32, at: length + 4)
     memory.store(600 as UInt32, at: length + 8)
     memory.store(86_400 as UInt32, at: length + 12)
@@ -143,7 +141,7 @@ struct ResponseBuilder {
     }
   }
 
-  /// Writes a pointer to a part of the question, or the root.
+  /// Writes a compression pointer to `offset`, or the root name if nil.
   private mutating func addName(at offset: Int?, _ memory: inout MutableSpan<UInt8>) {
     guard let offset else {
       memory[length] = 0
@@ -154,9 +152,9 @@ struct ResponseBuilder {
     length += 2
   }
 
-  // MARK: The rest
+  // MARK: Header and EDNS
 
-  /// Writes what is around the records.
+  /// Writes the question, OPT record and header.
   @_lifetime(memory: copy memory)
   mutating func finish(
     _ query: Span<UInt8>, _ question: borrowing ParsedQuery, udpSizeMax: UInt16,
@@ -187,7 +185,7 @@ struct ResponseBuilder {
     return .answer(length: length, type: question.type, code: code)
   }
 
-  /// Answers what cannot be read: a header alone.
+  /// Writes a header-only error response to an unparsable query.
   @_lifetime(memory: copy memory)
   static func reject(
     _ query: Span<UInt8>, _ code: ResponseCode, into memory: inout MutableSpan<UInt8>
@@ -197,7 +195,7 @@ struct ResponseBuilder {
     return .answer(length: 12, type: RecordType(rawValue: 0), code: code)
   }
 
-  /// Writes identifier and flags, of which some are the query's.
+  /// Writes the transaction ID, flags and RCODE.
   @_lifetime(memory: copy memory)
   private static func writeHeader(
     _ query: Span<UInt8>, _ flags: DNSFlags, _ code: ResponseCode,
@@ -205,7 +203,7 @@ struct ResponseBuilder {
   ) {
     memory[0] = query[0]
     memory[1] = query[1]
-    // The operation, RD and CD come back as they were.
+    // Echo the opcode, RD and CD.
     let word = UInt16(query[2]) << 8 | UInt16(query[3])
     let own = flags.union([.response, .recursionAvailable]).rawValue
     memory.store(word & 0x7910 | own | code.rawValue & 15, at: 2)

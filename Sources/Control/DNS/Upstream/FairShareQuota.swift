@@ -1,17 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Places that several owners share: each may have as many as are still free.
+/// A shared pool of slots in which each owner may hold as many as remain free (dynamic thresholds).
 ///
-/// So one alone gets half of them, and n that want all get 1/(n + 1) each: there is room for
-/// whoever comes next, and nothing has to be taken away (dynamic thresholds).
+/// With n greedy owners each gets 1/(n + 1) of the pool, which leaves capacity for a new owner
+/// without evictions.
 public struct FairShareQuota<Owner: Hashable & Sendable>: Sendable {
   private var freeCount: Int
   private var held: [Owner: Int] = [:]
 
-  /// So many places, all free.
   public init(count: Int) { freeCount = count }
 
-  /// Gives an owner a place; false if its share is used up.
+  /// Acquires a slot. Returns false if the owner's quota is exhausted.
   public mutating func take(for owner: Owner) -> Bool {
     guard held[owner, default: 0] < freeCount else { return false }
     held[owner, default: 0] += 1
@@ -19,13 +18,12 @@ public struct FairShareQuota<Owner: Hashable & Sendable>: Sendable {
     return true
   }
 
-  /// Takes back a place, if the owner has one.
+  /// Releases one of the owner's slots, if it has any.
   public mutating func release(of owner: Owner) {
     guard let count = held[owner] else { return }
     held[owner] = count > 1 ? count - 1 : nil
     freeCount += 1
   }
 
-  /// Whether an owner has any place.
   public func isHolding(_ owner: Owner) -> Bool { held[owner] != nil }
 }

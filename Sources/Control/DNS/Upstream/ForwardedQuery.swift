@@ -1,33 +1,29 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A client's query that other servers are to answer.
-///
-/// What travels on is made anew of its question and of what the client can take: options of a
-/// connection between two, like cookies, concern nobody else. The same value serves UDP and TCP.
+/// A client's DNS query to be forwarded upstream over UDP or TCP. The query is rebuilt without
+/// hop-by-hop EDNS options such as cookies.
 public struct ForwardedQuery: Sendable, Equatable {
-  /// What a server's message means for the query.
+  /// The classification of an upstream response.
   public enum Verdict: Sendable, Equatable {
-    /// It answers the query; this is for the client.
+    /// A valid response, ready to send to the client.
     case answer([UInt8], ResponseCode)
-    /// The server cannot, or not now: another one may; if none can, this is for the client.
+    /// The server failed. Send this response only if all other servers fail too.
     case failure([UInt8], ResponseCode)
-    /// It is not about this query, whoever sent it.
+    /// The message does not match the query.
     case unrelated
   }
 
-  /// What is asked.
   public let question: DNSQuestion
-  /// Bytes that the client takes.
+  /// The largest response that the client accepts, in bytes.
   public let sizeMax: Int
   private let identifier: UInt16
   private let flags: DNSFlags
   private let extensions: EDNSRecord?
 
-  /// Reads a client's query.
   public init(
     _ query: Span<UInt8>, over transport: DNSTransport, udpSizeMax: UInt16 = 1232
   ) throws(DNSError) {
-    // It finds all that is wrong with a query.
+    // `ParsedQuery` does the validation.
     var name = NameKey()
     let parsed = try ParsedQuery(query, name: &name)
     let message = try DNSMessage.read(query).0
@@ -45,26 +41,26 @@ public struct ForwardedQuery: Sendable, Equatable {
     }
   }
 
-  /// What is sent to a server.
+  /// Encodes the upstream query with the given transaction ID.
   public func bytes(identifier: UInt16) -> [UInt8] {
     DNSMessage(
       identifier: identifier, flags: flags, questions: [question], extensions: extensions
     ).bytes()
   }
 
-  /// Judges what came from a server that was asked with an identifier.
+  /// Validates an upstream response against the query and its transaction ID.
   public func evaluate(_ answer: Span<UInt8>, identifier: UInt16) -> Verdict {
     guard answer.count >= 12, UInt16(answer[0]) << 8 | UInt16(answer[1]) == identifier,
       answer[2] & 0xF8 == 0x80
     else { return .unrelated }
     let whole = try? DNSMessage.read(answer)
-    // It may be cut anywhere, with counts that are those of the whole (RFC 2181, section 9).
+    // A truncated response may end anywhere and keep its full counts (RFC 2181, section 9).
     let isCut = answer[2] & 0x02 != 0
     guard let message = whole?.0 ?? (isCut ? try? DNSMessage.readHead(answer) : nil) else {
       return .failure(failure(.serverFailure), .serverFailure)
     }
     let isFailure = [1, 2, 4, 5].contains(message.code.rawValue)
-    // A server that cannot read a query may not repeat its question, nor one that had no room.
+    // Error and truncated responses may omit the question.
     guard message.questions == [question] || message.questions.isEmpty && (isFailure || isCut)
     else {
       return .unrelated
@@ -79,7 +75,7 @@ public struct ForwardedQuery: Sendable, Equatable {
     return .answer(bytes, message.code)
   }
 
-  /// An answer for the client that says nothing but a code.
+  /// Encodes an error response for the client.
   public func failure(_ code: ResponseCode) -> [UInt8] { reply(code, []) }
 
   private func reply(_ code: ResponseCode, _ flags: DNSFlags) -> [UInt8] {

@@ -2,39 +2,38 @@
 
 public import Inet
 
-/// What a `resolv.conf` says: whom to ask about names that are not ours.
+/// A parsed `resolv.conf`.
 ///
-/// It is read as people and programs leave it: with a byte-order mark, any ends of lines, tabs,
-/// comments, and words in any case. What cannot be used is listed in `problems` and does no harm.
+/// Parsing tolerates byte order marks, any line endings and any keyword case. Invalid lines are
+/// skipped and listed in `problems`.
 public struct ResolverConfiguration: Sendable, Equatable {
-  /// The servers in their order, each once.
+  /// The name servers in file order, without duplicates.
   public private(set) var servers: [ServerAddress] = []
-  /// The domains that short names are tried in.
   public private(set) var searchDomains: [String] = []
-  /// A sentence for each line that cannot be used.
+  /// A warning for each invalid line.
   public private(set) var problems: [String] = []
 
-  /// Without a server the C library asks the host itself (resolv.conf(5)).
+  /// 127.0.0.1, which libc uses if no server is listed (resolv.conf(5)).
   public static let defaultServer = ServerAddress(IPv4Address(bits: 0x7F00_0001))
-  /// Servers that are used; libraries stop at 3.
+  /// The maximum number of name servers used; libc uses only 3.
   static let serversMax = 8
   private static let problemsMax = 20
 
-  /// Reads a file's bytes.
+  /// Parses the file's contents.
   public init(_ file: [UInt8]) {
     let lines = ResolverConfiguration.text(file)
       .split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
     for (index, line) in lines.enumerated() { read(line, number: index + 1) }
   }
 
-  /// The servers without the host's own, which would ask themselves; the usual one if the file has
-  /// none at all.
+  /// Returns the listed servers, or the default if there are none, excluding our own addresses to
+  /// avoid forwarding loops.
   public func servers(except own: Set<IPv4Address>) -> [ServerAddress] {
     (servers.isEmpty ? [ResolverConfiguration.defaultServer] : servers)
       .filter { $0.ipv4.map(own.contains) != true }
   }
 
-  /// UTF-8, or UTF-16 if there is a mark that says so.
+  /// Decodes UTF-8, or UTF-16 if a byte order mark indicates it.
   private static func text(_ file: [UInt8]) -> String {
     let isBigEndian = file.starts(with: [0xFE, 0xFF])
     guard isBigEndian || file.starts(with: [0xFF, 0xFE]) else {

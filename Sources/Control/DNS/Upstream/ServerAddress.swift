@@ -2,26 +2,25 @@
 
 public import Inet
 
-/// The address of another name server, of IPv4 or IPv6, as `resolv.conf` has it.
+/// The IPv4 or IPv6 address of an upstream DNS server.
 public struct ServerAddress: Hashable, Sendable, CustomStringConvertible {
-  /// An address of IPv6; one of IPv4 is mapped, as `::ffff:192.0.2.1` (RFC 4291, section 2.5.5.2).
+  /// The IPv6 or IPv4-mapped address (RFC 4291, section 2.5.5.2).
   public let bits: UInt128
-  /// The name or number of the interface of a link-local one (RFC 4007, section 11).
+  /// The interface name or index of a link-local address (RFC 4007, section 11).
   public let zone: String?
 
-  /// One of IPv4.
   public init(_ address: IPv4Address) {
     bits = 0xFFFF << 32 | UInt128(address.bits)
     zone = nil
   }
 
-  /// One of IPv6; a zone counts only if it is link-local.
+  /// Creates an IPv6 address. `zone` is ignored unless the address is link-local.
   public init(bits: UInt128, zone: String? = nil) {
     self.bits = bits
     self.zone = Self.isLinkLocal(bits) ? zone : nil
   }
 
-  /// Reads `192.0.2.1`, `2001:db8::1` or `fe80::1%eth0`; nil for anything else.
+  /// Parses `192.0.2.1`, `2001:db8::1` or `fe80::1%eth0`.
   public init?(_ text: String) {
     if let address = IPv4Address(text) {
       self.init(address)
@@ -40,7 +39,7 @@ public struct ServerAddress: Hashable, Sendable, CustomStringConvertible {
       zone: parts.count == 2 ? String(parts[1]) : nil)
   }
 
-  /// The numbers between colons; the last two of an address may be written as one of IPv4.
+  /// Parses colon-separated hex groups. The address may end in dotted decimal.
   private static func groups(_ text: Substring, isLast: Bool) -> [UInt16]? {
     let words = text.split(separator: ":", omittingEmptySubsequences: text.isEmpty)
     var groups: [UInt16] = []
@@ -58,20 +57,17 @@ public struct ServerAddress: Hashable, Sendable, CustomStringConvertible {
 
   private static func isLinkLocal(_ bits: UInt128) -> Bool { bits >> 118 == 0xFE80 >> 6 }
 
-  /// The address of IPv4, if it is one.
   public var ipv4: IPv4Address? {
     bits >> 32 == 0xFFFF ? IPv4Address(bits: UInt32(truncatingIfNeeded: bits)) : nil
   }
 
-  /// Whether it means something only together with an interface.
   public var isLinkLocal: Bool { Self.isLinkLocal(bits) }
 
-  /// Whether one host can have it.
   var isUnicast: Bool {
     ipv4.map { $0.bits != 0 && !$0.isMulticast } ?? (bits != 0 && bits >> 120 != 0xFF)
   }
 
-  /// In dotted decimal, or as RFC 5952 has it.
+  /// Dotted decimal for IPv4, RFC 5952 format for IPv6.
   public var description: String {
     if let ipv4 { return ipv4.description }
     let groups = (0..<8).map {

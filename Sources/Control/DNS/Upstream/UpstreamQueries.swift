@@ -2,55 +2,49 @@
 
 public import Inet
 
-/// Asks other servers by UDP, and tells their answers from what others send.
+/// Tracks DNS queries forwarded upstream over UDP, with retries and spoofing protection.
 ///
-/// Each query goes out with a random identifier from one of several ports, and only a message with
-/// that identifier, from that server, to that port and about that question answers it. A server
-/// that says nothing for a while, or that it cannot, is followed by the next one; the first good
-/// answer counts, whoever gives it. Servers that were silent lately are asked last.
+/// Each attempt uses a random transaction ID and source port. A response must match both, as well
+/// as the server and the question. After a timeout or error the next server is tried, and the first
+/// valid response wins. Servers that recently timed out are tried last.
 ///
-/// `Client` is what the caller knows a query's sender by, and `Server` another server. Times are
-/// those of a clock that never goes back. Nothing here grows beyond `Options.countMax` queries, of
-/// which each source address has its share (`FairShareQuota`).
+/// `Client` and `Server` are the caller's handles. Times are monotonic. At most `Options.countMax`
+/// queries are pending, shared among source addresses by a `FairShareQuota`.
 public struct UpstreamQueries<Client: Sendable, Server: Hashable & Sendable>: Sendable {
-  /// How patient it is.
+  /// Limits and timeouts for forwarding.
   public struct Options: Sendable, Equatable {
-    /// Queries that are open at a time; others fail at once.
+    /// The maximum number of pending queries; further queries fail immediately.
     public var countMax = 2000
-    /// How long a server is waited for before the next one is asked as well.
+    /// How long to wait for a server before also trying the next.
     public var timeout = Duration.seconds(1)
-    /// How often a query is sent, to all servers together.
-    ///
-    /// With the patience that makes 4 s: clients wait for 5.
+    /// The maximum number of attempts across all servers. With `timeout` this gives 4 s, within the
+    /// usual client timeout of 5 s.
     public var sendingsMax = 4
-    /// How long a server that was silent is asked last.
+    /// How long a server is tried last after a timeout.
     public var rest = Duration.seconds(30)
 
-    /// What suits most clients.
     public init() {}
   }
 
-  /// What the caller has to do.
+  /// An action for the caller to perform.
   public enum Effect: Sendable {
-    /// Send to a server, from one of the ports.
+    /// Send a query upstream from the given source port.
     case send([UInt8], to: Server, from: UInt16)
-    /// Send to the client. The time is how long it took; the server is nil if none answered.
+    /// Send a response to the client. `by` is nil if no server answered; `after` is the latency.
     case answer([UInt8], to: Client, ResponseCode, by: Server?, after: Duration)
-    /// A query is refused as this source has too many open.
+    /// A query was rejected because its source has too many pending.
     case quotaExceeded(IPv4Address)
   }
 
-  /// What happened so far.
   public struct Counts: Sendable, Equatable {
-    /// Queries that were taken.
     public var asked: UInt64 = 0
-    /// Those that no server answered.
+    /// Queries that no server answered.
     public var unanswered: UInt64 = 0
-    /// Those that were refused because too many were open, or no server is known.
+    /// Queries rejected for lack of quota or of upstream servers.
     public var refused: UInt64 = 0
-    /// Messages that belong to no open query: too late, or not from a server that was asked.
+    /// Late or unsolicited responses.
     public var unrelated: UInt64 = 0
-    /// Answers of servers that could not help, or that could not be read.
+    /// Upstream responses that were errors or unparsable.
     public var failures: UInt64 = 0
   }
 
@@ -58,30 +52,28 @@ public struct UpstreamQueries<Client: Sendable, Server: Hashable & Sendable>: Se
     let query: ForwardedQuery
     let client: Client
     let source: IPv4Address
-    /// Nil: those of everybody.
+    /// The client's own upstream servers, or nil for the default list.
     let servers: [Server]?
     let start: Duration
-    /// When the next server is asked.
+    /// When to try the next server.
     var deadline: Duration
-    /// Where the query was sent, each time.
     var sendings: [Attempt] = []
-    /// The servers that said that they cannot.
+    /// The servers that returned an error.
     var failed: Set<Server> = []
     var failure: (bytes: [UInt8], code: ResponseCode)?
   }
 
-  /// What an answer has to have.
+  /// One transmission of a query, identified by the fields that a response must match.
   private struct Attempt: Hashable {
     let server: Server
     let port: UInt16
     let identifier: UInt16
   }
 
-  /// The servers in their order; a change concerns what is sent from now on.
+  /// The default upstream servers in order of preference. Changes affect later attempts.
   public var servers: [Server]
-  /// Ports of ours that queries are sent from: the more there are, the harder to guess.
+  /// The pool of UDP source ports. More ports make spoofing harder.
   public var ports: [UInt16]
-  /// What happened so far.
   public private(set) var counts = Counts()
 
   private let options: Options
@@ -90,13 +82,13 @@ public struct UpstreamQueries<Client: Sendable, Server: Hashable & Sendable>: Se
   private var shares: FairShareQuota<IPv4Address>
   private var numbers: [Attempt: UInt64] = [:]
   private var lastNumber: UInt64 = 0
-  /// When to look at which query again, the earliest first; those before `next` are done.
+  /// Retry deadlines in ascending order; entries before `next` are done.
   private var schedule: [(deadline: Duration, number: UInt64)] = []
   private var next = 0
-  /// Until when servers are asked last.
+  /// For each server that timed out, when it regains its normal priority.
   private var resting: [Server: Duration] = [:]
 
-  /// Starts without a query; the random numbers must be such that nobody can guess them.
+  /// `random` must be cryptographically secure.
   public init(
     servers: [Server], ports: [UInt16], options: Options = Options(),
     random: any RandomNumberGenerator & Sendable
@@ -108,15 +100,14 @@ public struct UpstreamQueries<Client: Sendable, Server: Hashable & Sendable>: Se
     shares = FairShareQuota(count: options.countMax)
   }
 
-  /// How many queries are open.
   public var count: Int { open.count }
 
-  /// When `timePassed` is to be called; nil while nothing is open.
+  /// When to call `timePassed`, or nil if no query is pending.
   public var deadline: Duration? { next < schedule.count ? schedule[next].deadline : nil }
 
   // MARK: Inputs
 
-  /// Takes a client's query, for the `ownServers` of that client if it has some.
+  /// Forwards a client's query to `ownServers`, or to `servers` if that is empty.
   public mutating func sendQuery(
     _ query: ForwardedQuery, for client: Client, from source: IPv4Address,
     ownServers: [Server] = [], at now: Duration
@@ -136,7 +127,7 @@ public struct UpstreamQueries<Client: Sendable, Server: Hashable & Sendable>: Se
     return send(lastNumber, now)
   }
 
-  /// Takes what came to one of the ports.
+  /// Handles a datagram received on one of the source ports.
   public mutating func handle(
     _ message: Span<UInt8>, from server: Server, to port: UInt16, at now: Duration
   ) -> [Effect] {
@@ -154,7 +145,7 @@ public struct UpstreamQueries<Client: Sendable, Server: Hashable & Sendable>: Se
       numbers[sending] = nil
       open[number]?.failed.insert(server)
       open[number]?.failure = (bytes, code)
-      // The others may still answer; if one was not asked yet, it is now.
+      // Wait for outstanding attempts, or else try the next server now.
       guard let open = open[number] else { return [] }
       if open.failed.isSuperset(of: open.servers ?? servers) {
         return finish(number, bytes, code, by: server, now)
@@ -164,7 +155,7 @@ public struct UpstreamQueries<Client: Sendable, Server: Hashable & Sendable>: Se
     }
   }
 
-  /// Asks further servers where the time is over, and gives up where it is for good.
+  /// Retries timed-out queries, and fails those with no attempts left.
   public mutating func timePassed(at now: Duration) -> [Effect] {
     var effects: [Effect] = []
     while next < schedule.count, schedule[next].deadline <= now {
@@ -172,7 +163,7 @@ public struct UpstreamQueries<Client: Sendable, Server: Hashable & Sendable>: Se
       next += 1
       guard let late = open[number], late.deadline == deadline else { continue }
       if let server = late.sendings.last?.server, !late.failed.contains(server) {
-        // Servers of single clients come and go.
+        // Prune expired entries, or per-client servers would accumulate.
         resting = resting.filter { $0.value > now }
         resting[server] = now + options.rest
       }
@@ -181,7 +172,7 @@ public struct UpstreamQueries<Client: Sendable, Server: Hashable & Sendable>: Se
     return effects
   }
 
-  /// Passes over what is answered at the beginning of the schedule.
+  /// Skips stale entries at the head of the schedule.
   private mutating func skipAnswered() {
     while next < schedule.count, open[schedule[next].number]?.deadline != schedule[next].deadline {
       next += 1
@@ -198,7 +189,7 @@ public struct UpstreamQueries<Client: Sendable, Server: Hashable & Sendable>: Se
 
   // MARK: Sending
 
-  /// Sends a query to the server whose turn it is, or gives up.
+  /// Sends a query to the next server, or fails it if no attempts are left.
   private mutating func send(_ number: UInt64, _ now: Duration) -> [Effect] {
     guard var question = open[number] else { return [] }
     guard question.sendings.count < options.sendingsMax,
@@ -218,7 +209,7 @@ public struct UpstreamQueries<Client: Sendable, Server: Hashable & Sendable>: Se
     return [.send(bytes, to: server, from: sending.port)]
   }
 
-  /// The server that was asked least, of those the first; one that was silent lately comes last.
+  /// Picks the first server with the fewest attempts, preferring those without a recent timeout.
   private func server(for question: PendingQuery, _ now: Duration) -> Server? {
     func rank(_ server: Server) -> Int {
       let isResting = resting[server].map { $0 > now } ?? false
@@ -229,7 +220,7 @@ public struct UpstreamQueries<Client: Sendable, Server: Hashable & Sendable>: Se
     }
   }
 
-  /// A port and an identifier that are not in use with the server.
+  /// Picks a random source port and transaction ID not in use with the server.
   private mutating func draw(_ server: Server) -> Attempt? {
     guard !ports.isEmpty else { return nil }
     for _ in 0..<64 {

@@ -4,16 +4,14 @@ internal import DNS
 internal import Inet
 internal import NIOCore
 
-/// A client that asks by TCP, as often as it likes and without waiting for answers (RFC 7766).
+/// A DNS-over-TCP client connection with pipelining and out-of-order responses (RFC 7766).
 ///
-/// Answers of other servers may come later than those to later queries. While the client does not
-/// take its answers, or many are open, its queries are not read: that is how little it can make us
-/// hold.
+/// To bound memory, reading pauses while the channel is unwritable or too many queries are pending.
 final class ClientConnection: ChannelInboundHandler {
   typealias InboundIn = ByteBuffer
   typealias OutboundOut = ByteBuffer
 
-  /// Queries of one client that other servers are asked at a time.
+  /// The maximum number of pending upstream queries per connection.
   private static let openMax = 64
 
   private let table: ConnectionTable
@@ -24,20 +22,19 @@ final class ClientConnection: ChannelInboundHandler {
   private var isReading = false
   private var isAnswering = false
   private var isInputClosed = false
-  /// The address that it asks from.
   private(set) var source = IPv4Address(bits: 0)
-  /// When it last asked something, or took an answer.
+  /// When a query was last read or a response written.
   private(set) var lastUse = NIODeadline.now()
 
   init(_ table: ConnectionTable) { self.table = table }
 
-  /// Whether other servers are being asked for it.
+  /// Whether any upstream queries are pending.
   var isWaiting: Bool { openCount > 0 }
 
-  /// Whether there are answers that it did not take.
+  /// Whether any responses are still waiting to be written.
   var isSlow: Bool { unsentCount > 0 }
 
-  // MARK: What happens
+  // MARK: Channel events
 
   func channelActive(context: ChannelHandlerContext) {
     self.context = context
@@ -65,7 +62,7 @@ final class ClientConnection: ChannelInboundHandler {
     guard case .some(.inputClosed) = event as? ChannelEvent else {
       return context.fireUserInboundEventTriggered(event)
     }
-    // It may still want its answers.
+    // A half-closed client may still read its responses.
     isInputClosed = true
     proceed()
   }
@@ -79,23 +76,24 @@ final class ClientConnection: ChannelInboundHandler {
     table.remove(self)
   }
 
-  // MARK: What is asked for
+  // MARK: Commands
 
   func close() { context?.close(promise: nil) }
 
-  /// Says that an answer comes later.
+  /// Registers a forwarded query, whose response arrives through `deliver`.
   func expectAnswer() { openCount += 1 }
 
-  /// Sends an answer that was expected.
+  /// Sends the response to a forwarded query.
   func deliver(_ answer: [UInt8]) {
     openCount -= 1
     if let framed = TCPMessageFramer.framed(answer) { send(ByteBuffer(bytes: framed)) }
     proceed()
   }
 
-  // MARK: Going on
+  // MARK: Processing
 
-  /// Answers what was asked, reads on if there is room, and closes after the last answer.
+  /// Answers buffered queries, resumes reading if possible, and closes after EOF and the last
+  /// response.
   private func proceed() {
     guard !isAnswering, let context else { return }
     isAnswering = true

@@ -4,7 +4,7 @@ internal import DNS
 internal import Inet
 internal import NIOCore
 
-/// The clients that ask by TCP, and the answers for them; lives on the event loop.
+/// Tracks TCP client connections and answers their queries. Confined to the event loop.
 final class ConnectionTable {
   private let options: NameServer.Options
   private let loop: any EventLoop
@@ -28,8 +28,8 @@ final class ConnectionTable {
     answerer = TCPResponder(tables)
   }
 
-  /// Takes in a client; if there are too many, the address that has most loses the one that was
-  /// idle for longest.
+  /// Adds a connection. At the limit, evicts the longest-idle connection of the address that has
+  /// the most.
   func add(_ connection: ClientConnection) {
     if connections.count >= options.connectionsMax {
       var counts: [IPv4Address: Int] = [connection.source: 1]
@@ -57,7 +57,7 @@ final class ConnectionTable {
     connections = [:]
   }
 
-  /// Looks now and then for clients that do nothing; only while there are some.
+  /// Periodically closes idle connections while any exist.
   private func startWatch() {
     guard watch == nil, !connections.isEmpty else { return }
     let pause = TimeAmount(options.idleTime / 4)
@@ -65,7 +65,7 @@ final class ConnectionTable {
       watch = nil
       let limit = NIODeadline.now() - TimeAmount(options.idleTime)
       for connection in connections.values where connection.lastUse < limit {
-        // Who waits for us is not idle.
+        // A client waiting for an upstream response is not idle.
         guard !connection.isWaiting else { continue }
         if connection.isSlow { tally.count(.slow) }
         remove(connection)
@@ -75,7 +75,7 @@ final class ConnectionTable {
     }
   }
 
-  /// The answer for a query; nil if there is none, or if it comes later
+  /// Returns the response, or nil if the query was dropped or forwarded
   /// (`ClientConnection.deliver`).
   func answer(_ query: [UInt8], for connection: ClientConnection) -> ByteBuffer? {
     let outcome = answerer.answer(query, for: connection.source)
@@ -96,11 +96,10 @@ final class ConnectionTable {
     }
   }
 
-  /// Counts a client that sends what is no message, and has to go.
   func countMalformed() { tally.count(.malformed) }
 }
 
-/// Answers queries in memory that is large enough for any answer.
+/// A `DNSResponder` with a buffer for the largest TCP response.
 private struct TCPResponder {
   private var tables: SharedNameTable.Reader
   private var responder = DNSResponder(seed: .random(in: 0 ... .max))
@@ -121,7 +120,7 @@ private struct TCPResponder {
     return responder.answer(query.span, over: .tcp, from: table, for: source, into: &space)
   }
 
-  /// The answer that was written last, after its length.
+  /// Returns the last response with its length prefix.
   func message(length: Int) -> ByteBuffer {
     var buffer = ByteBuffer()
     buffer.reserveCapacity(length + 2)

@@ -4,18 +4,17 @@ internal import CLinux
 internal import Glibc
 internal import Inet
 
-// What one call receives, and what one call sends.
+// Buffers for batched UDP receive and send.
 //
-// Proof of safety: each value owns its memory until it goes; indexes are below the counts that the
-// memory was made for, and lengths at most those of its parts. Spans are bound to the value that
-// has the memory.
+// Proof of safety: each value owns its memory until deinit. Indexes stay below the allocated
+// counts, and lengths within the slot size. The lifetime of each span is tied to the owning value.
 
-/// Messages that came together.
+/// A batch of UDP datagrams received by one system call.
 @safe
 struct ReceivedDatagrams: ~Copyable {
-  /// Messages of one call, at most.
+  /// The maximum batch size.
   static var countMax: Int { Int(CLINUX_RECEIVED_MAX) }
-  /// Bytes of a message, at most: nobody was told that we take more than 1232.
+  /// The buffer size per datagram, above our advertised EDNS size of 1232 bytes.
   private static var lengthMax: Int { 1536 }
 
   private let memory: UnsafeMutableRawPointer
@@ -38,7 +37,7 @@ struct ReceivedDatagrams: ~Copyable {
     unsafe heads.deallocate()
   }
 
-  /// Takes what has come, in the place of what was there before.
+  /// Receives the next batch, replacing the previous one.
   mutating func receive(from socket: DatagramSocket) {
     let result = unsafe clinux_receive_datagrams(
       socket.descriptor, memory, ReceivedDatagrams.lengthMax, heads,
@@ -51,19 +50,17 @@ struct ReceivedDatagrams: ~Copyable {
     return unsafe heads[index]
   }
 
-  /// Who sent a message.
   func source(_ index: Int) -> SocketAddress {
     let head = head(index)
     return SocketAddress(IPv4Address(head.source), port: head.source_port)
   }
 
-  /// The address that it was sent to.
+  /// Returns a datagram's destination address.
   func local(_ index: Int) -> IPv4Address { IPv4Address(head(index).local) }
 
-  /// Whether only its beginning is here.
+  /// Whether a datagram was truncated to fit the buffer.
   func isCut(_ index: Int) -> Bool { head(index).is_cut }
 
-  /// The bytes of a message.
   @_lifetime(borrow self)
   func bytes(_ index: Int) -> Span<UInt8> {
     let length = min(Int(head(index).length), ReceivedDatagrams.lengthMax)
@@ -74,11 +71,11 @@ struct ReceivedDatagrams: ~Copyable {
   }
 }
 
-/// Messages that go out together.
+/// A batch of UDP datagrams to send with one system call.
 @safe
 struct OutgoingDatagrams: ~Copyable {
   private static var countMax: Int { ReceivedDatagrams.countMax }
-  /// Bytes of a message, at most.
+  /// The buffer size per datagram, in bytes.
   private static var lengthMax: Int { 1280 }
 
   private let memory: UnsafeMutableRawPointer
@@ -109,7 +106,7 @@ struct OutgoingDatagrams: ~Copyable {
     return unsafe memory + count * OutgoingDatagrams.lengthMax
   }
 
-  /// Where the next message is to be written.
+  /// Returns the buffer for the next datagram.
   @_lifetime(&self)
   mutating func space() -> MutableSpan<UInt8> {
     let start = unsafe next.assumingMemoryBound(to: UInt8.self)
@@ -118,7 +115,7 @@ struct OutgoingDatagrams: ~Copyable {
     return unsafe _overrideLifetime(span, mutating: &self)
   }
 
-  /// Adds the message that was written there.
+  /// Commits the datagram written to `space()`.
   mutating func add(length: Int, to remote: SocketAddress, from local: IPv4Address) {
     unsafe pieces[count] = iovec(
       iov_base: next, iov_len: min(max(0, length), OutgoingDatagrams.lengthMax))
@@ -132,7 +129,7 @@ struct OutgoingDatagrams: ~Copyable {
     count += 1
   }
 
-  /// Sends all and starts anew; gives the number of those that could not be sent.
+  /// Sends and clears the batch. Returns the number of datagrams that failed.
   mutating func send(through socket: DatagramSocket) -> Int {
     defer { count = 0 }
     return count == 0 ? 0 : unsafe socket.send(heads, count: count, pieces: pieces)
@@ -146,7 +143,6 @@ extension clinux_address {
 }
 
 extension IPv4Address {
-  /// From what a socket of IPv4 reports.
   fileprivate init(_ address: clinux_address) {
     self.init(bits: UInt32(truncatingIfNeeded: address.low))
   }

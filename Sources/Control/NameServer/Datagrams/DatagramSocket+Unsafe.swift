@@ -1,21 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import CLinux
-// It declares `sockaddr_in6` before Glibc does, and so has its members.
+// This module declares `sockaddr_in6` before Glibc does, so its members need this import.
 internal import CNIOLinux
 internal import Glibc
 internal import Inet
 
-/// A UDP socket, open for as long as somebody has it; any thread may send through it.
+/// A reference-counted UDP socket that any thread may send on.
 ///
-/// Proof of safety: the descriptor is valid until the last reference goes, and nobody else closes
-/// it. What is handed to the kernel is lent for the length of a call, with its true length.
+/// Proof of safety: only `deinit` closes the descriptor. Buffers are passed to the kernel with
+/// their true length and only for the duration of a call.
 final class DatagramSocket: Sendable {
-  /// Who sends to it.
   enum Role: Sendable {
-    /// Clients, their queries.
+    /// Receives queries from clients.
     case clients
-    /// Other servers, their answers.
+    /// Receives responses from upstream servers.
     case servers
   }
 
@@ -36,14 +35,13 @@ final class DatagramSocket: Sendable {
 
   /// `SO_ATTACH_REUSEPORT_CBPF`.
   private static let attachChooser: Int32 = 51
-  /// Bytes of the kernel's queue of answers.
+  /// The receive buffer size for upstream responses, in bytes.
   private static let responseQueueLength: Int32 = 256 << 10
 
   let role: Role
-  /// The port it is bound to.
   let port: UInt16
   let descriptor: Int32
-  /// Whether it is of IPv6, and reaches IPv4 by mapped addresses.
+  /// Whether this is an IPv6 socket that reaches IPv4 through mapped addresses.
   private let isDualStack: Bool
 
   private init(_ descriptor: Int32, _ role: Role, port: UInt16, isDualStack: Bool = false) {
@@ -53,10 +51,10 @@ final class DatagramSocket: Sendable {
 
   deinit { _ = close(descriptor) }
 
-  /// Opens the sockets at an address, which the host need not have yet: that for all clients, and
-  /// that for those which are `setApart`, unless the kernel refuses it.
+  /// Opens the main socket and, if possible, a second `SO_REUSEPORT` socket for heavy hitters
+  /// (`setApart`). The host need not have the address yet.
   static func forClients(at address: SocketAddress) throws(SystemFailure) -> [DatagramSocket] {
-    // Alone at first, so that another program at the port is noticed.
+    // Bind exclusively first, to detect another process on the port.
     let first = try open(at: address, for: .clients, isShared: false)
     guard first.set(SOL_SOCKET, SO_REUSEPORT, to: 1),
       let second = try? open(at: address, for: .clients, isShared: true)
@@ -65,22 +63,22 @@ final class DatagramSocket: Sendable {
     return [first, second]
   }
 
-  /// Takes over the descriptors of a predecessor's sockets for clients, by where they are bound.
+  /// Adopts the client sockets handed over by the old daemon, grouped by bound address.
   static func inherited(_ descriptors: [Int32]) -> [SocketAddress: [DatagramSocket]] {
     Dictionary(grouping: descriptors.map { DatagramSocket($0, .clients, port: 0) }) { socket in
-      // An address of IPv4 is where IPv6 has its flow label.
+      // `sin_addr` has the same offset as `sin6_flowinfo`.
       let bits = UInt32(bigEndian: name(of: socket.descriptor).sin6_flowinfo)
       return SocketAddress(IPv4Address(bits: bits), port: socket.port)
     }
   }
 
-  /// Another descriptor of it, which the caller closes; nil if there is none left.
+  /// Returns a duplicate descriptor that the caller must close, or nil on failure.
   func duplicate() -> Int32? {
     let other: Int32 = dup(descriptor)
     return other < 0 ? nil : other
   }
 
-  /// Opens a socket at a port that the kernel chooses; without IPv6 in the kernel, of IPv4.
+  /// Opens a dual-stack socket on an ephemeral port, falling back to IPv4.
   static func forServers() throws(SystemFailure) -> DatagramSocket {
     let kind = Int32(SOCK_DGRAM.rawValue | SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue)
     let descriptor: Int32 = socket(AF_INET6, kind, 0)
@@ -112,12 +110,12 @@ final class DatagramSocket: Sendable {
       is_deaf: false, buffer_length: role == .clients ? 2 << 20 : .init(responseQueueLength))
     let descriptor = unsafe clinux_open_datagrams(&options)
     guard descriptor >= 0 else { throw SystemFailure(call: "bind", number: -descriptor) }
-    // A long answer on a narrow way had better come in pieces than not at all.
+    // Prefer fragmenting a large response to dropping it.
     _ = clinux_set_fragmentation(descriptor, true)
     return DatagramSocket(descriptor, role, port: address.port)
   }
 
-  /// Lends an address, with its length, as the kernel's calls take it.
+  /// Calls `body` with the address as a `sockaddr` pointer and its length.
   @unsafe
   private static func withName<Value>(
     _ name: inout sockaddr_in6, _ body: (UnsafeMutablePointer<sockaddr>, socklen_t) -> Value
@@ -129,7 +127,7 @@ final class DatagramSocket: Sendable {
     }
   }
 
-  /// Both families have the port in one place.
+  /// Returns the bound port, which has the same offset in both address families.
   private static func port(of descriptor: Int32) -> UInt16 {
     UInt16(bigEndian: name(of: descriptor).sin6_port)
   }
@@ -148,12 +146,10 @@ final class DatagramSocket: Sendable {
     return unsafe setsockopt(descriptor, level, option, &value, 4) == 0
   }
 
-  /// Has the kernel give queries of these senders to the second socket at this one's address, and
-  /// all others to the first.
-  ///
-  /// If it refuses, both are still served.
+  /// Steers these senders to the second `SO_REUSEPORT` socket and all others to the first. Failure
+  /// is harmless, as both sockets are served.
   func setApart(_ senders: Set<IPv4Address>) {
-    // Load the source from the IP header (SKF_NET_OFF + 12); if it is equal, return 1; return 0.
+    // Load the source address (SKF_NET_OFF + 12); return 1 on a match, otherwise 0.
     var code = [BPFInstruction(code: 0x20, operand: UInt32(bitPattern: -0x10_0000 + 12))]
     for sender in senders {
       code.append(BPFInstruction(code: 0x15, skipsIfFalse: 1, operand: sender.bits))
@@ -169,7 +165,7 @@ final class DatagramSocket: Sendable {
     }
   }
 
-  /// Sends a query to another server; false if there is no way to it.
+  /// Sends a query upstream. Returns false on failure.
   func sendQuery(_ bytes: [UInt8], of server: UpstreamAddress) -> Bool {
     guard isDualStack else { return server.ipv4.map { send(bytes, to: $0) } ?? false }
     var name = server.name
@@ -178,8 +174,7 @@ final class DatagramSocket: Sendable {
     }
   }
 
-  /// The next message of another server, with TC set if `space` was too short; nil if there is
-  /// none.
+  /// Receives the next upstream response, if any. Sets TC if it did not fit in `space`.
   func answer(in space: inout [UInt8]) -> (bytes: [UInt8], server: UpstreamAddress)? {
     var name = sockaddr_in6()
     let count: Int = unsafe Self.withName(&name) { pointer, length in
@@ -192,21 +187,21 @@ final class DatagramSocket: Sendable {
     var bytes = Array(space.prefix(count))
     if count > space.count { bytes[2] |= 0x02 }
     if isDualStack { return (bytes, UpstreamAddress(name)) }
-    // An address of IPv4 is where IPv6 has its flow label.
+    // `sin_addr` has the same offset as `sin6_flowinfo`.
     let source = IPv4Address(bits: UInt32(bigEndian: name.sin6_flowinfo))
     return (bytes, UpstreamAddress(SocketAddress(source, port: UInt16(bigEndian: name.sin6_port))))
   }
 
-  /// Messages that the kernel had no room for.
+  /// The number of datagrams dropped because the receive buffer was full.
   var droppedCount: UInt64 {
     var count: UInt32 = 0
     return unsafe clinux_dropped_datagrams(descriptor, &count) < 0 ? 0 : UInt64(count)
   }
 
-  /// Forgets what routers and hosts said about earlier messages.
+  /// Drains ICMP errors from the socket's error queue.
   func forgetErrors() { _ = clinux_take_errors(descriptor) }
 
-  /// Sends one message, from the address that is given; false if that cannot be.
+  /// Sends one datagram from the given source address. Returns false on failure.
   func send(
     _ bytes: [UInt8], to remote: SocketAddress, from local: IPv4Address? = nil
   ) -> Bool {
@@ -222,7 +217,7 @@ final class DatagramSocket: Sendable {
     }
   }
 
-  /// Sends messages and gives the number of those that could not be sent.
+  /// Sends a batch and returns the number of datagrams that failed.
   @unsafe
   func send(
     _ messages: UnsafePointer<clinux_sent_datagrams>, count: Int, pieces: UnsafePointer<iovec>
@@ -236,7 +231,7 @@ final class DatagramSocket: Sendable {
         next += Int(sent)
         isSecondTry = false
       } else if !isSecondTry, clinux_take_errors(descriptor) > 0 {
-        // It was said of an earlier message, in the place of sending this one.
+        // The error belongs to an earlier datagram; retry this one.
         isSecondTry = true
       } else {
         next += 1

@@ -4,17 +4,17 @@ internal import CLinux
 internal import Glibc
 internal import Synchronization
 
-/// The UDP sockets that the answering thread receives from.
+/// The set of UDP sockets that the responder thread polls.
 final class DatagramSockets: Sendable {
   private struct State {
     var sockets: [DatagramSocket] = []
     var isStopped = false
-    /// What sockets that are gone had no room for.
+    /// The accumulated drop count of removed sockets.
     var droppedBefore: UInt64 = 0
   }
 
   private let state = Mutex(State())
-  /// Happens with each change; lives as long as this.
+  /// An eventfd signalled on every change, valid for this object's lifetime.
   let event: Int32
 
   init() throws(NameServerError) {
@@ -30,7 +30,7 @@ final class DatagramSockets: Sendable {
     clinux_event_signal(event)
   }
 
-  /// Receives no more from a socket; it is closed as soon as nobody has it any more.
+  /// Stops polling a socket. It closes when its last reference is released.
   func remove(_ socket: DatagramSocket) {
     state.withLock { state in
       state.sockets.removeAll { $0 === socket }
@@ -39,19 +39,19 @@ final class DatagramSockets: Sendable {
     clinux_event_signal(event)
   }
 
-  /// Ends the answering thread.
+  /// Signals the responder thread to exit.
   func stop() {
     state.withLock { $0.isStopped = true }
     clinux_event_signal(event)
   }
 
-  /// The sockets now; nil once the thread is to end.
+  /// Clears the event and returns the current sockets, or nil after `stop`.
   func takeCurrent() -> [DatagramSocket]? {
     clinux_event_clear(event)
     return state.withLock { $0.isStopped ? nil : $0.sockets }
   }
 
-  /// Queries that the kernel had no room for.
+  /// The number of queries dropped because a receive buffer was full.
   var droppedCount: UInt64 {
     state.withLock { state in
       state.sockets.filter { $0.role == .clients }.reduce(state.droppedBefore) {

@@ -5,24 +5,24 @@ internal import Inet
 internal import NIOCore
 internal import Synchronization
 
-/// Who asked by UDP, and where.
+/// The socket and addresses needed to reply to a UDP query.
 struct DatagramClient: Sendable {
   let socket: DatagramSocket
   let remote: Inet.SocketAddress
   let local: IPv4Address
 }
 
-/// What came by UDP and is not for the answering thread.
+/// A datagram that the responder thread passes to the event loop.
 enum HandoffMessage: Sendable {
-  /// A query that other servers are to answer.
+  /// A query to forward upstream.
   case query([UInt8], DatagramClient)
-  /// What another server, or somebody who says so, sent to one of our ports.
+  /// An upstream response, not yet validated.
   case answer([UInt8], from: UpstreamAddress, to: UInt16)
 }
 
-/// The way from the answering thread to the event loop; neither waits for the other.
+/// A bounded, non-blocking queue from the responder thread to the event loop.
 final class EventLoopHandoff: Sendable {
-  /// Places on the way; apart, so that no flood of queries keeps answers out.
+  /// Separate quotas, so that a flood of queries cannot displace responses.
   private struct Capacity {
     var queries = FairShareQuota<IPv4Address>(count: 4096)
     var answers = FairShareQuota<UInt128>(count: 4096)
@@ -53,7 +53,7 @@ final class EventLoopHandoff: Sendable {
     self.quotaLog = quotaLog
   }
 
-  /// Hands over the messages that their senders have room for; gives the number of the others.
+  /// Queues the messages that are within their sender's quota. Returns the number dropped.
   func give(_ arrivals: [HandoffMessage]) -> Int {
     var hog: IPv4Address?
     let taken: [HandoffMessage] = room.withLock { room in

@@ -2,33 +2,31 @@
 
 internal import Inet
 
-/// Finds the senders of very many queries, by looking at one query in `stride`.
-///
-/// The kernel's queue of a socket has no shares: who fills it has the queries of all others
-/// dropped. So these senders get a queue apart, before they can.
+/// Detects clients with very high query rates by sampling. They are moved to a separate socket
+/// before they can fill the shared receive buffer.
 struct HeavyHitterDetector {
-  /// Queries for each one that is looked at.
+  /// One in this many queries is sampled.
   static let stride: Int = 64
-  /// Samples of a sender within `period` that make it busy: about 1,000 queries.
+  /// The number of samples per `period` that marks a heavy hitter: about 1,000 queries.
   private static let threshold: Int = 16
   private static let period: Duration = .seconds(1)
-  /// Busy senders at most; the kernel compares each query's sender with all of them.
+  /// The maximum number of heavy hitters, which the BPF filter scans for every query.
   private static let countMax: Int = 64
-  /// Senders that are counted in a period at most.
+  /// The maximum number of senders tracked per period.
   private static let sampledMax: Int = 4096
 
   private var samples: [IPv4Address: Int] = [:]
   private var start: Duration = .zero
-  /// Those that are busy in this period, or were in the last.
+  /// The heavy hitters of the current and the previous period.
   private(set) var all: Set<IPv4Address> = []
 
-  /// Who has sent most in this period.
+  /// The sender with the most samples in this period.
   var busiest: IPv4Address? { samples.max { $0.value < $1.value }?.key }
 
   /// Whether the next sample begins another period.
   func isPeriodOver(at now: Duration) -> Bool { now - start >= Self.period }
 
-  /// Takes a sample; true if `all` has changed.
+  /// Records a sample and returns whether `all` changed.
   mutating func sample(_ sender: IPv4Address, at now: Duration) -> Bool {
     var hasChanged: Bool = false
     if isPeriodOver(at: now) {

@@ -2,10 +2,10 @@
 
 internal import CLinux
 
-/// A thread that runs one closure.
+/// A POSIX thread that runs one closure.
 ///
-/// Proof of safety: the reference handed to the thread is retained until the thread takes it, or
-/// released here if there is no thread.
+/// Proof of safety: the context is retained until the thread consumes it, or released here if
+/// thread creation fails.
 struct ResponderThread: Sendable {
   private final class Body {
     let run: @Sendable () -> Void
@@ -14,7 +14,7 @@ struct ResponderThread: Sendable {
 
   private let number: UInt64
 
-  /// Starts it; `name` has 15 bytes at most.
+  /// Starts the thread. `name` is limited to 15 bytes.
   init(name: String, run: @escaping @Sendable () -> Void) throws(NameServerError) {
     let context = unsafe Unmanaged.passRetained(Body(run)).toOpaque()
     var number: UInt64 = 0
@@ -31,6 +31,6 @@ struct ResponderThread: Sendable {
     self.number = number
   }
 
-  /// Waits for its end; to be called once.
+  /// Waits for the thread to exit. Call only once.
   func join() { _ = clinux_join_thread(number) }
 }

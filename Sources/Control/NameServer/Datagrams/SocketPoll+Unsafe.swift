@@ -2,13 +2,13 @@
 
 internal import Glibc
 
-/// Waits until something has come to one of several sockets.
+/// A `poll` over an eventfd and several sockets.
 ///
-/// Proof of safety: the kernel is lent an array for the length of a call, with its true length.
+/// Proof of safety: the array is passed with its true length and only for the duration of the call.
 struct SocketPoll {
   private var entries: [pollfd]
 
-  /// Watches an event and sockets, which stay open meanwhile.
+  /// The caller must keep all descriptors open while polling.
   init(event: Int32, _ sockets: [DatagramSocket]) {
     entries = ([event] + sockets.map(\.descriptor)).map {
       pollfd(fd: $0, events: Int16(POLLIN), revents: 0)
@@ -18,16 +18,14 @@ struct SocketPoll {
   mutating func wait() {
     let result = unsafe poll(&entries, nfds_t(entries.count), -1)
     guard result < 0 else { return }
-    // A signal came; nothing was written.
+    // Interrupted by a signal; `revents` is stale.
     for index in entries.indices { entries[index].revents = 0 }
   }
 
-  /// Whether the event happened.
   var hasEvent: Bool { entries[0].revents != 0 }
 
-  /// Whether there is anything at the socket with that number.
   func isReady(_ index: Int) -> Bool { entries[index + 1].revents != 0 }
 
-  /// Whether the socket was told something about earlier messages.
+  /// Whether the socket has pending errors (`POLLERR`).
   func hasErrors(_ index: Int) -> Bool { entries[index + 1].revents & Int16(POLLERR) != 0 }
 }

@@ -4,9 +4,9 @@ internal import DNS
 internal import Inet
 internal import NIOCore
 
-/// What the answering thread does: takes what has come, a batch at a time, and answers it.
+/// The responder thread's main loop, which receives and answers UDP queries in batches.
 struct UDPResponderLoop: ~Copyable {
-  /// Batches of one socket before it is the next one's turn.
+  /// The maximum number of batches read from one socket per turn.
   private static let batchesMax = 8
 
   private let sockets: DatagramSockets
@@ -17,14 +17,14 @@ struct UDPResponderLoop: ~Copyable {
   private var responder = DNSResponder(seed: .random(in: 0 ... .max))
   private var received = ReceivedDatagrams()
   private var answers = OutgoingDatagrams()
-  /// What others deal with.
+  /// Messages to pass to the event loop.
   private var arrivals: [HandoffMessage] = []
-  /// Where an answer of another server is received: none was told that we take more than 1232.
+  /// The buffer for upstream responses, above our advertised EDNS size of 1232 bytes.
   private var answerSpace = [UInt8](repeating: 0, count: 1536)
   private var busy = HeavyHitterDetector()
-  /// Queries that are passed over before `busy` gets the next sample.
+  /// The number of queries to skip before the next heavy hitter sample.
   private var skipCount = 0
-  /// What the kernel had dropped when `busy` last began to count.
+  /// The kernel's drop count at the start of the sampling period.
   private var droppedCount: UInt64 = 0
 
   init(
@@ -39,7 +39,7 @@ struct UDPResponderLoop: ~Copyable {
     self.tables = SharedNameTable.Reader(tables)
   }
 
-  /// Goes on until the sockets are stopped.
+  /// Runs until `DatagramSockets.stop` is called.
   mutating func run() {
     while let current = sockets.takeCurrent() {
       var poll = SocketPoll(event: sockets.event, current)
@@ -87,7 +87,7 @@ struct UDPResponderLoop: ~Copyable {
     arrivals.removeAll(keepingCapacity: true)
   }
 
-  /// Whether others are busy now than before.
+  /// Samples a sender and returns whether the set of heavy hitters changed.
   private mutating func sample(_ sender: IPv4Address) -> Bool {
     let now = NIODeadline.time
     if busy.isPeriodOver(at: now) {
@@ -118,7 +118,7 @@ struct UDPResponderLoop: ~Copyable {
     }
   }
 
-  /// Writes the answer for a query to where the next one goes out from.
+  /// Writes the response to a query into the next outgoing buffer.
   private static func write(
     _ received: borrowing ReceivedDatagrams, _ index: Int, _ table: NameTable,
     _ responder: inout DNSResponder, _ answers: inout OutgoingDatagrams
@@ -131,7 +131,6 @@ struct UDPResponderLoop: ~Copyable {
 }
 
 extension ReceivedDatagrams {
-  /// The bytes of a message, to be kept.
   fileprivate func copy(_ index: Int) -> [UInt8] {
     let bytes = bytes(index)
     var copy: [UInt8] = []

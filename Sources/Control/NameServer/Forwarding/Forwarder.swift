@@ -4,7 +4,7 @@ internal import DNS
 internal import Inet
 internal import NIOCore
 
-/// Who waits for the answer of another server.
+/// A UDP or TCP client waiting for an upstream response.
 enum ForwardingClient: Sendable {
   case datagrams(DatagramClient)
   case connection(NIOLoopBound<ClientConnection>)
@@ -17,16 +17,15 @@ enum ForwardingClient: Sendable {
   }
 }
 
-/// Has other servers answer what is not about our names; lives on the event loop.
+/// Forwards queries outside our zone to upstream servers. Confined to the event loop.
 final class Forwarder {
-  /// What is known of an open query.
   private struct PendingQuery: Sendable {
     let query: ForwardedQuery
     let client: ForwardingClient
     let source: IPv4Address
   }
 
-  /// Queries that are asked by TCP at a time.
+  /// The maximum number of concurrent upstream TCP queries.
   private static let exchangesMax = 64
 
   private let options: NameServer.Options
@@ -43,12 +42,12 @@ final class Forwarder {
   private var repeatedCount: UInt64 = 0
   private var isUnresponsive = false
   private var isClosed = false
-  /// The servers that were told last; nil before the first time.
+  /// The upstream servers last reported in an event.
   private var reportedServers: [ServerAddress]?
-  /// When the interfaces of link-local servers were last looked for; nil without such servers.
+  /// When the interfaces of link-local servers were last resolved; nil if there are none.
   private var lastZoneLook: Duration?
 
-  /// Where we listen ourselves: nobody is to be asked there.
+  /// Our listening addresses, which are never used as upstream servers.
   var own: Set<IPv4Address> = [] {
     didSet {
       guard own != oldValue else { return }
@@ -77,20 +76,19 @@ final class Forwarder {
     file = ResolverFile(options.resolverFile)
   }
 
-  /// Queries that wait for another server.
   var openCount: Int { questions.count }
 
   func close() {
     isClosed = true
     timer?.cancel()
     ports.close()
-    // Clients are forgotten with their queries.
+    // Dropping the pending queries releases their clients.
     questions = UpstreamQueries(servers: [], ports: [], random: SystemRandomNumberGenerator())
   }
 
-  // MARK: What comes
+  // MARK: Inputs
 
-  /// Takes what the answering thread handed over.
+  /// Handles queries and responses from the responder thread.
   func take(_ arrivals: [HandoffMessage]) {
     for arrival in arrivals {
       switch arrival {
@@ -103,7 +101,7 @@ final class Forwarder {
     finish()
   }
 
-  /// Has a query answered, which `DNSResponder` found in order; false if there will be no answer.
+  /// Forwards a query validated by `DNSResponder`. Returns false if no response will follow.
   @discardableResult
   func sendQuery(_ bytes: [UInt8], for client: ForwardingClient, from source: IPv4Address) -> Bool {
     guard !isClosed else { return false }
@@ -132,7 +130,7 @@ final class Forwarder {
     return true
   }
 
-  /// Whether a query is one that we sent ourselves, which came back to us.
+  /// Whether a query came from one of our own upstream ports, indicating a forwarding loop.
   private func isOwn(_ client: ForwardingClient) -> Bool {
     guard case .datagrams(let client) = client else { return false }
     let remote = client.remote
@@ -140,16 +138,16 @@ final class Forwarder {
     return isFromHere && ports.contains(remote.port)
   }
 
-  // MARK: What follows
+  // MARK: Effects
 
   private func perform(_ effects: [UpstreamQueries<PendingQuery, UpstreamAddress>.Effect]) {
-    // Before the client knows.
+    // Update the counters before the client gets its response.
     count()
     for effect in effects {
       switch effect {
       case .send(let bytes, let server, let port):
         guard !ports.send(bytes, to: server, from: port) else { continue }
-        // There is no way to it: that is as if it said that it cannot help, and saves the wait.
+        // Treat a send failure as SERVFAIL, to avoid waiting for the timeout.
         let failure: [UInt8] = [bytes[0], bytes[1], 0x80, 0x02] + [UInt8](repeating: 0, count: 8)
         perform(questions.handle(failure.span, from: server, to: port, at: NIODeadline.time))
       case .quotaExceeded(let source): quotaLog.add(source, .questions)
@@ -164,9 +162,8 @@ final class Forwarder {
     }
   }
 
-  /// Asks a server by TCP whose answer was too long for UDP, for a client that takes all of it.
-  ///
-  /// Clients that asked by UDP hear that something is missing, and come again by TCP.
+  /// Retries a truncated response over TCP for a TCP client. UDP clients get the TC bit and retry
+  /// themselves.
   private func retryQuery(_ asker: PendingQuery, at server: UpstreamAddress) {
     repeatedCount += 1
     count()
@@ -208,9 +205,9 @@ final class Forwarder {
     tally.set(counts)
   }
 
-  /// Sees to it that time passes for open queries.
+  /// Arms the retry timer for pending queries.
   private func finish() {
-    // Later deadlines come in order, so that one timer is enough.
+    // Deadlines are added in ascending order, so one timer suffices.
     guard timer == nil, !isClosed, let deadline = questions.deadline else { return }
     timer = loop.assumeIsolated().scheduleTask(deadline: .at(deadline)) { [self] in
       timer = nil
@@ -224,11 +221,11 @@ final class Forwarder {
   private func inspect(at now: Duration) {
     switch file.inspect(at: now) {
     case .nothing:
-      // An interface may come later, or be made anew with another index.
+      // An interface may appear later or be recreated with a new index.
       if let lastZoneLook, now - lastZoneLook > options.timeout { chooseServers() }
     case .missing(let problem): note(.resolverFile(problem))
     case .change:
-      // Also if they are the same: that ends what was said of the file before.
+      // Report even an unchanged list, to clear earlier warnings about the file.
       reportedServers = nil
       chooseServers()
     }

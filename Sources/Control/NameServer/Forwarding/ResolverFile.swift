@@ -2,32 +2,27 @@
 
 internal import DNS
 
-/// The file that names other servers, looked at whenever they are needed.
-///
-/// That notices any change, whether the file is written to, replaced or reached through links, and
-/// costs nothing while nobody asks.
+/// A `resolv.conf` that is checked for changes when a query is forwarded. This detects edits,
+/// replacement and symlink changes, and costs nothing when idle.
 struct ResolverFile {
-  /// Time between two looks.
+  /// The minimum interval between checks.
   private static let pause = Duration.milliseconds(50)
-  /// Bytes that are read; the rest of a longer file does not count.
+  /// The read limit in bytes; the rest of the file is ignored.
   private static let lengthMax = 64 << 10
 
   private let path: String
   private var state: FileState?
   private var isMissing = false
   private var lastCheck: Duration?
-  /// What it said when it could last be read; nil if it never could.
+  /// The last configuration read successfully, if any.
   private(set) var configuration: ResolverConfiguration?
 
   init(_ path: String) { self.path = path }
 
-  /// What a look found.
   enum PollResult {
-    /// Nothing else than before.
     case nothing
-    /// Another content.
     case change
-    /// For the first time that it cannot be read; what it said before goes on.
+    /// The file has become unreadable. The previous configuration stays in effect.
     case missing(String)
   }
 
@@ -35,7 +30,7 @@ struct ResolverFile {
     if let lastCheck, now - lastCheck < ResolverFile.pause { return .nothing }
     lastCheck = now
     let current = FileState(path)
-    // A file that was just written may be written again within the same tick of its clock.
+    // A recently written file may change again without a new timestamp.
     if let current, current == state, !current.isFresh { return .nothing }
     guard let current, let bytes = readFile(path, limit: ResolverFile.lengthMax) else {
       defer { isMissing = true }

@@ -1,24 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import DNS
-// It declares `sockaddr_in6` before Glibc does, and so has its members.
+// This module declares `sockaddr_in6` before Glibc does, so its members need this import.
 internal import CNIOLinux
 internal import Glibc
 internal import Inet
 internal import NIOCore
 
-/// Where another server is, as the kernel knows it.
+/// The socket address of an upstream DNS server.
 ///
-/// Proof of safety: the bytes of an `in6_addr` are 16, as are those of the number that they are
-/// copied from and to. A name is lent for the length of a call.
+/// Proof of safety: `in6_addr` and `UInt128` are both 16 bytes. The interface name is borrowed only
+/// for the duration of a call.
 struct UpstreamAddress: Hashable, Sendable {
-  /// As `ServerAddress.bits`.
+  /// The IPv6 or IPv4-mapped address.
   let bits: UInt128
-  /// The index of the interface if it is link-local, else 0.
+  /// The interface index of a link-local address, otherwise 0.
   let scope: UInt32
   let port: UInt16
 
-  /// Nil if it is link-local and the host has no such interface now.
+  /// Returns nil if the interface of a link-local address does not exist.
   init?(_ server: ServerAddress, port: UInt16) {
     let index: UInt32? = server.zone.map { UInt32($0) ?? (unsafe if_nametoindex($0)) }
     guard index != 0 else { return nil }
@@ -37,12 +37,10 @@ struct UpstreamAddress: Hashable, Sendable {
     (scope, port) = (name.sin6_scope_id, UInt16(bigEndian: name.sin6_port))
   }
 
-  /// The same, if it is of IPv4.
   var ipv4: Inet.SocketAddress? {
     ServerAddress(bits: bits).ipv4.map { Inet.SocketAddress($0, port: port) }
   }
 
-  /// For a socket of IPv6.
   var name: sockaddr_in6 {
     var name = sockaddr_in6()
     name.sin6_family = sa_family_t(AF_INET6)
@@ -53,6 +51,5 @@ struct UpstreamAddress: Hashable, Sendable {
     return name
   }
 
-  /// The same address in SwiftNIO's terms.
   func nio() throws -> NIOCore.SocketAddress { try ipv4?.nio() ?? NIOCore.SocketAddress(name) }
 }

@@ -4,7 +4,7 @@ internal import DNS
 internal import NIOCore
 internal import NIOPosix
 
-/// Asks another server one question by TCP.
+/// Sends one DNS query upstream over TCP.
 final class UpstreamExchange: ChannelInboundHandler {
   typealias InboundIn = ByteBuffer
   typealias OutboundOut = ByteBuffer
@@ -25,7 +25,7 @@ final class UpstreamExchange: ChannelInboundHandler {
     self.promise = promise
   }
 
-  /// Asks; what comes back is an answer or a failure, or an error if nothing does in time.
+  /// Connects and sends the query. The future fails on a timeout or connection error.
   static func sendQuery(
     _ query: ForwardedQuery, at server: UpstreamAddress, on loop: any EventLoop,
     timeout: TimeAmount
@@ -61,7 +61,7 @@ final class UpstreamExchange: ChannelInboundHandler {
     do throws(DNSError) {
       while let message = try stream.next() {
         let verdict = query.evaluate(message.span, identifier: identifier)
-        // On this connection nothing else was asked: whoever says something else is out of order.
+        // Only one query was sent, so an unrelated response is a protocol error.
         if verdict != .unrelated { promise.succeed(verdict) }
         return context.close(promise: nil)
       }
@@ -77,7 +77,7 @@ final class UpstreamExchange: ChannelInboundHandler {
 
   func channelInactive(context: ChannelHandlerContext) {
     end?.cancel()
-    // Without effect after an answer.
+    // No effect if the promise already succeeded.
     promise.fail(ChannelError.eof)
   }
 }

@@ -1,23 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The ports that other servers are asked from.
-///
-/// Whoever wants to foist an answer on us has to guess the port and the identifier. So there are
-/// several ports, which the kernel chooses at random, and none is used for long. They are opened as
-/// queries come, and none while nobody asks.
+/// The pool of UDP source ports for upstream queries. To resist spoofing, the ports are random and
+/// short-lived. They are opened on demand.
 struct UpstreamPorts {
   private struct Port {
     let socket: DatagramSocket
     let birth: Duration
   }
 
-  /// Ports that are in use at a time.
+  /// The number of ports in use at a time.
   private static let countMax = 16
-  /// How long one is in use.
+  /// How long a port is used for new queries.
   private static let useTime = Duration.seconds(10)
 
   private let sockets: DatagramSockets
-  /// How long answers may come after that.
+  /// How long responses may still arrive on a retired port.
   private let listenTime: Duration
   private var current: [Port] = []
   private var former: [Port] = []
@@ -27,13 +24,12 @@ struct UpstreamPorts {
     self.listenTime = listenTime
   }
 
-  /// The numbers of those in use.
   var numbers: [UInt16] { current.map(\.socket.port) }
 
-  /// Whether a port is one of ours, or was lately.
+  /// Whether a port is in use or recently retired.
   func contains(_ port: UInt16) -> Bool { (current + former).contains { $0.socket.port == port } }
 
-  /// Opens a port if some are missing or one is too old; true if that changed anything.
+  /// Opens one port if the pool is not full or its oldest has expired. Returns whether it did.
   mutating func renew(at now: Duration) throws(SystemFailure) -> Bool {
     while let first = former.first, now - first.birth > UpstreamPorts.useTime + listenTime * 2 {
       sockets.remove(former.removeFirst().socket)
@@ -50,7 +46,7 @@ struct UpstreamPorts {
     return true
   }
 
-  /// Sends from one of them; false if that cannot be.
+  /// Sends a query from the given port. Returns false on failure.
   func send(_ bytes: [UInt8], to server: UpstreamAddress, from port: UInt16) -> Bool {
     guard let port = current.first(where: { $0.socket.port == port }) else { return false }
     return port.socket.sendQuery(bytes, of: server)

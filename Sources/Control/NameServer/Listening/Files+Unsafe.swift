@@ -2,14 +2,15 @@
 
 internal import Glibc
 
-// Files and folders of the system, read by plain calls.
+// File and directory access through libc.
 //
-// Proof of safety: what is handed to the kernel is lent for the length of a call, with its true
-// length; a folder is closed by who opened it, and its entries are copied before the next is read.
+// Proof of safety: buffers are passed with their true length and only for the duration of a call. A
+// directory is closed by the function that opened it, and each entry is copied before the next is
+// read.
 
-/// The beginning of a file, up to `limit` bytes; nil if it cannot be read.
+/// Reads up to `limit` bytes of a file. Returns nil on failure.
 func readFile(_ path: String, limit: Int) -> [UInt8]? {
-  // A pipe in the place of the file must not hold anybody up.
+  // Do not block if the path is a FIFO.
   let descriptor = unsafe open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
   guard descriptor >= 0 else { return nil }
   defer { _ = close(descriptor) }
@@ -26,13 +27,12 @@ func readFile(_ path: String, limit: Int) -> [UInt8]? {
   return bytes
 }
 
-/// What tells one state of a file from another.
+/// The `stat` fields used to detect that a file changed.
 struct FileState: Equatable {
   private let numbers: [Int]
-  /// Seconds since 1970 at which it was last changed.
+  /// The time of the last change, in Unix seconds.
   let changeTime: Int
 
-  /// Looks at a file; nil if there is none.
   init?(_ path: String) {
     var status = stat()
     guard unsafe stat(path, &status) == 0 else { return nil }
@@ -43,11 +43,11 @@ struct FileState: Equatable {
     changeTime = max(status.st_mtim.tv_sec, status.st_ctim.tv_sec)
   }
 
-  /// Whether it may change again without looking different, as it was changed just now.
+  /// Whether the file changed so recently that another write might not alter its timestamps.
   var isFresh: Bool { time(nil) - changeTime < 2 }
 }
 
-/// The names in a folder; none if it cannot be read.
+/// Lists a directory. Returns an empty array on failure.
 func directory(_ path: String) -> [String] {
   guard let folder = unsafe opendir(path) else { return [] }
   defer { _ = unsafe closedir(folder) }
@@ -61,7 +61,7 @@ func directory(_ path: String) -> [String] {
   return names
 }
 
-/// Where a symbolic link leads; nil if there is none.
+/// Returns a symlink's target, truncated to 64 bytes, or nil on failure.
 func linkTarget(_ path: String) -> String? {
   var target = [UInt8](repeating: 0, count: 64)
   let count = unsafe target.withUnsafeMutableBytes { buffer in

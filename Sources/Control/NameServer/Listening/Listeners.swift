@@ -6,23 +6,21 @@ internal import Inet
 internal import NIOCore
 internal import NIOPosix
 
-/// Opens sockets at the addresses where clients ask; lives on the event loop.
+/// Manages the listening DNS sockets. Confined to the event loop.
 ///
-/// The kernel lets a socket have an address that the host does not have (IP_FREEBIND). So one that
-/// comes later, goes, and comes again needs nothing here; only one that somebody else listens at is
-/// tried again and again.
+/// With `IP_FREEBIND`, addresses may come and go without rebinding. Only failed binds are retried.
 final class Listeners {
-  /// What is open at an address.
   private struct BoundSockets {
-    /// Distinguishes it from an earlier one at the same address.
+    /// A generation number that identifies stale callbacks for the same address.
     let number: Int
     var datagrams: [DatagramSocket] = []
     var connections: (any Channel)?
-    /// Failures since it was last in order.
+    /// The number of consecutive failures.
     var failures = 0
   }
 
-  /// A first failure may be due to a socket of ours that is just being closed: it is not told.
+  /// The first retry delay. The first failure is not reported, as our own old socket may still be
+  /// closing.
   private static let initialDelay = TimeAmount.milliseconds(100)
 
   private let options: NameServer.Options
@@ -32,9 +30,9 @@ final class Listeners {
   private let note: @Sendable (NameServerEvent) -> Void
   private var places: [IPv4Address: BoundSockets] = [:]
   private var lastNumber = 0
-  /// Those that others have opened.
+  /// Listening channels for sockets bound by the caller.
   private var adopted: [any Channel] = []
-  /// A predecessor's sockets at addresses that nobody has asked for yet.
+  /// Sockets from the old daemon that are not in use yet.
   private var inherited: [Inet.SocketAddress: [DatagramSocket]]
 
   init(
@@ -52,13 +50,13 @@ final class Listeners {
     loop.assumeIsolated().scheduleTask(in: .seconds(5)) { [self] in inherited = [:] }
   }
 
-  /// Listens nowhere any more; gives the UDP sockets, which stay open while somebody has them.
+  /// Stops listening and returns the UDP sockets, still open, for handover.
   func yield() -> [DatagramSocket] {
     defer { close() }
     return places.values.flatMap(\.datagrams) + inherited.values.joined()
   }
 
-  /// Listens at these addresses and at no others.
+  /// Replaces the set of listening addresses.
   func set(_ addresses: Set<IPv4Address>) {
     for (address, place) in places where !addresses.contains(address) {
       places[address] = nil
@@ -72,21 +70,20 @@ final class Listeners {
     }
   }
 
-  /// Takes connections at a socket that is bound already, and closes it in the end.
+  /// Takes ownership of a bound TCP socket and accepts connections on it.
   func adopt(_ descriptor: Int32) -> EventLoopFuture<Void> {
     bootstrap().withBoundSocket(descriptor).assumeIsolated().map { [self] channel in
       adopted.append(channel)
     }.nonisolated()
   }
 
-  /// Listens nowhere any more.
   func close() {
     set([])
     for channel in adopted { channel.close(promise: nil) }
     adopted = []
   }
 
-  /// Opens what is missing at an address.
+  /// Opens whichever UDP and TCP sockets are missing for an address.
   private func open(_ address: IPv4Address) {
     guard var place = places[address] else { return }
     let local = Inet.SocketAddress(address, port: options.port)
@@ -115,7 +112,7 @@ final class Listeners {
     _ result: Result<any Channel, any Error>, at local: Inet.SocketAddress, _ number: Int
   ) {
     guard places[local.address]?.number == number else {
-      // Nobody wants it any more.
+      // The address was removed during the bind.
       if case .success(let channel) = result { channel.close(promise: nil) }
       return
     }
@@ -125,7 +122,7 @@ final class Listeners {
       places[local.address]?.failures = 0
       note(.listening(local))
       channel.closeFuture.assumeIsolated().whenComplete { [self] _ in
-        // The kernel took it away, not we.
+        // Reopen unless we closed it deliberately.
         guard places[local.address]?.number == number else { return }
         places[local.address]?.connections = nil
         failed(local, SystemFailure(call: "accept", number: EIO), .tcp)
@@ -136,7 +133,7 @@ final class Listeners {
     }
   }
 
-  /// Tells what is wrong, once, and tries again later.
+  /// Schedules a retry, and reports the error on the second consecutive failure.
   private func failed(
     _ local: Inet.SocketAddress, _ failure: SystemFailure, _ transport: DNSTransport
   ) {
@@ -160,7 +157,7 @@ final class Listeners {
       .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
       .serverChannelOption(.ipOption(.init(rawValue: IP_FREEBIND)), value: 1)
       .serverChannelInitializer { channel in
-        // Without descriptors the socket stays readable: it has to rest.
+        // Back off on EMFILE, or the socket would stay readable and spin.
         channel.eventLoop.makeCompletedFuture {
           try channel.pipeline.syncOperations.addHandler(AcceptBackoffHandler())
         }

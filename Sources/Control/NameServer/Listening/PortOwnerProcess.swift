@@ -3,20 +3,18 @@
 internal import DNS
 internal import Inet
 
-/// A program that has a port.
+/// The process that has bound a port, for "address in use" errors.
 struct PortOwnerProcess: CustomStringConvertible {
-  /// Descriptors that are looked at before the search is given up: the event loop waits for it.
+  /// The limit on descriptors scanned, as the search blocks the event loop.
   private static let descriptorsMax = 50_000
 
   let name: String
   let process: String
 
-  /// The program and its process.
   var description: String { "\(name) (process \(process))" }
 
-  /// Finds who has a port in the network namespace of the calling thread.
-  ///
-  /// Nil if nobody has it any more, or if it is a process that we may not look into.
+  /// Finds the owner of a port in the calling thread's network namespace. Returns nil if there is
+  /// none or access is denied.
   static func find(_ address: SocketAddress, _ transport: DNSTransport) -> PortOwnerProcess? {
     let inodes = Set(
       [transport.rawValue, transport.rawValue + "6"].flatMap { name in
@@ -39,16 +37,16 @@ struct PortOwnerProcess: CustomStringConvertible {
     return nil
   }
 
-  /// The inodes of sockets in the way of an address, in a list as /proc/net has it.
+  /// Returns the inodes of the sockets in a /proc/net table that conflict with `address`.
   static func sockets(_ list: [UInt8], at address: SocketAddress) -> [Substring] {
     String(decoding: list, as: UTF8.self).split(separator: "\n").dropFirst().compactMap { line in
-      // Number, own address, other address, state and so on; the inode is the tenth.
+      // Columns: slot, local address, remote address, state, ...; the inode is the tenth.
       let fields = line.split(separator: " ", omittingEmptySubsequences: true)
       guard fields.count > 9 else { return nil }
       let local = fields[1].split(separator: ":")
       guard local.count == 2, UInt16(local[1], radix: 16) == address.port else { return nil }
       let isAny = local[0].allSatisfy { $0 == "0" }
-      // The last word is the address, or that of an IPv4 address in one of IPv6.
+      // The last 32 bits hold the IPv4 or IPv4-mapped address.
       let isSame = UInt32(local[0].suffix(8), radix: 16)?.byteSwapped == address.address.bits
       return isAny || isSame || address.address.bits == 0 ? fields[9] : nil
     }

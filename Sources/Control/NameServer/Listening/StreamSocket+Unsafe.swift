@@ -1,19 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import CLinux
-// It declares `sockaddr_in` before Glibc does, and so has its members.
+// This module declares `sockaddr_in` before Glibc does, so its members need this import.
 internal import CNIOLinux
 internal import Glibc
 
-// Proof of safety: what is handed to the kernel is lent for the length of a call, with its true
-// length.
+// Proof of safety: buffers are passed to the kernel with their true length and only for the
+// duration of a call.
 
-/// Opens a socket of TCP at all addresses of the calling thread's network namespace; the caller
-/// owns the descriptor.
+/// Binds a TCP socket to 0.0.0.0 in the calling thread's network namespace. The caller owns the
+/// descriptor.
 func boundStreamSocket(port: UInt16) throws(SystemFailure) -> Int32 {
   let descriptor: Int32 = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
   guard descriptor >= 0 else { throw SystemFailure(call: "socket", number: errno) }
-  // A predecessor's connections may linger in a namespace that is taken over.
+  // The old daemon's connections may still linger.
   var isOn: Int32 = 1
   unsafe setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &isOn, 4)
   var name = sockaddr_in()

@@ -2,58 +2,55 @@
 
 public import DNS
 
-/// Why something got no answer, or not from us.
+/// The reason a DNS query or client connection was dropped.
 public enum QueryDropReason: String, Sendable, CaseIterable {
-  /// Not a query: an answer, or too short for a header.
+  /// The message is a response or is shorter than a header.
   case malformed = "malformed"
-  /// Longer than any query that we take.
+  /// The datagram exceeds the maximum query size.
   case tooLong = "too_long"
-  /// The kernel had no room for it, as too much came at once.
+  /// The socket's receive buffer overflowed.
   case queueFull = "queue_full"
-  /// Too many queries for other servers waited to be looked at.
+  /// The queue to the upstream forwarder was full.
   case busy = "busy"
-  /// A question of our own that came back; it is refused, or it would go round for ever.
+  /// One of our own upstream queries looped back and was refused.
   case loop = "loop"
-  /// The answer could not be sent.
+  /// Sending the response failed.
   case unsent = "unsent"
-  /// A connected client had to go as there were too many.
+  /// A TCP client was evicted at the connection limit.
   case crowded = "crowded"
-  /// A connected client had to go as it did not take its answers.
+  /// A TCP client was closed because it did not read its responses.
   case slow = "slow"
 
   var cell: Int { QueryCounters.firstDrop + (QueryDropReason.allCases.firstIndex(of: self) ?? 0) }
 }
 
-/// How long other servers took to answer.
+/// The response times of upstream DNS servers.
 public struct LatencyHistogram: Sendable, Equatable {
-  /// The longest times that the buckets count, but for the last one, which counts all the others.
+  /// The inclusive upper bounds of all buckets except the overflow bucket.
   public static let bounds: [Duration] = [
     .microseconds(500), .milliseconds(1), .microseconds(2500), .milliseconds(5),
     .milliseconds(10), .milliseconds(25), .milliseconds(50), .milliseconds(100),
     .milliseconds(250), .milliseconds(500), .seconds(1), .milliseconds(2500), .seconds(5),
   ]
 
-  /// Answers in each bucket, not in those before it.
+  /// The non-cumulative count of each bucket.
   public internal(set) var buckets = [UInt64](repeating: 0, count: bounds.count + 1)
-  /// All times together.
+  /// The sum of all observed latencies.
   public internal(set) var sum = Duration.zero
 
-  /// All answers.
   public var count: UInt64 { buckets.reduce(0, +) }
 }
 
-/// What a server counted since its start.
+/// DNS server counters since start.
 public struct NameServerCounts: Sendable, Equatable {
-  /// What answered queries have in common.
+  /// The labels by which answered queries are counted.
   public struct Kind: Hashable, Sendable {
-    /// What was asked for; nil for rare types.
+    /// The query type; nil groups uncommon types.
     public var type: RecordType?
-    /// How it went; nil for rare codes.
+    /// The RCODE; nil groups uncommon codes.
     public var result: ResponseCode?
-    /// How the client asked.
     public var transport: DNSTransport
 
-    /// Names a kind.
     public init(_ type: RecordType?, _ result: ResponseCode?, over transport: DNSTransport) {
       self.type = type
       self.result = result
@@ -61,28 +58,25 @@ public struct NameServerCounts: Sendable, Equatable {
     }
   }
 
-  /// What became of the queries for other servers.
+  /// Counters for queries forwarded upstream.
   public struct Forwarding: Sendable, Equatable {
-    /// Queries that were taken.
     public internal(set) var asked: UInt64 = 0
-    /// Those that no server answered.
+    /// Queries that no server answered.
     public internal(set) var unanswered: UInt64 = 0
-    /// Those that were refused because too many were open, or no server is known.
+    /// Queries rejected for lack of quota or of upstream servers.
     public internal(set) var refused: UInt64 = 0
-    /// Messages that answer no open query: late ones, and those of somebody who lies.
+    /// Late or unsolicited responses.
     public internal(set) var unrelated: UInt64 = 0
-    /// Answers of servers that could not help, or that could not be read.
+    /// Upstream responses that were errors or unparsable.
     public internal(set) var failures: UInt64 = 0
-    /// Queries that were asked again by TCP, as the answer was too long for UDP.
+    /// Queries retried over TCP after a truncated response.
     public internal(set) var repeated: UInt64 = 0
   }
 
-  /// Answered queries, without kinds that did not occur.
+  /// Answered queries, omitting zero counts.
   public internal(set) var queries: [Kind: UInt64] = [:]
-  /// What got no answer.
   public internal(set) var drops: [QueryDropReason: UInt64] = [:]
-  /// What became of the queries for other servers.
   public internal(set) var forwarding = Forwarding()
-  /// How long other servers took.
+  /// Upstream response times.
   public internal(set) var latency = LatencyHistogram()
 }

@@ -4,22 +4,21 @@ public import DNS
 internal import Glibc
 public import Inet
 
-/// Something that whoever runs the host wants to know; each is told once, not again and again.
+/// A DNS server status change for the operator, reported once per occurrence.
 public enum NameServerEvent: Sendable, Equatable, CustomStringConvertible {
-  /// Clients can ask at an address.
   case listening(SocketAddress)
-  /// They cannot, for a reason; it is tried again.
+  /// Binding failed and will be retried.
   case listenFailure(SocketAddress, reason: String)
-  /// Names that are not ours are asked of these servers from now on.
+  /// The list of upstream servers changed.
   case servers([ServerAddress])
-  /// The file that names the servers cannot be used, or not all of it.
+  /// `resolv.conf` is unreadable or has an unusable entry.
   case resolverFile(String)
-  /// Other servers cannot be asked, for a reason.
+  /// A socket for upstream queries could not be opened.
   case upstreamFailure(reason: String)
-  /// A client wants more than its share; told again only after a minute without that.
+  /// A client exceeded a quota. Reported again only after a minute without violations.
   case usedUp(QuotaViolation)
 
-  /// Whether somebody should do something about it.
+  /// Whether the event needs the operator's attention.
   public var isProblem: Bool {
     switch self {
     case .listening: false
@@ -28,7 +27,6 @@ public enum NameServerEvent: Sendable, Equatable, CustomStringConvertible {
     }
   }
 
-  /// A sentence for people.
   public var description: String {
     switch self {
     case .listening(let address): "serving DNS on \(address)"
@@ -46,16 +44,12 @@ public enum NameServerEvent: Sendable, Equatable, CustomStringConvertible {
   }
 }
 
-/// Why a server cannot be started.
+/// An error in starting the DNS server.
 public enum NameServerError: Error, Equatable, Sendable, CustomStringConvertible {
-  /// Port 0, where nobody would find it.
   case portMissing
-  /// The kernel refused a call.
   case system(call: String, errno: Int32)
-  /// Something else, in words.
   case other(String)
 
-  /// What failed, and what to do.
   public var description: String {
     switch self {
     case .portMissing: "cannot serve DNS on port 0; use a port from 1 to 65535, usually 53"
@@ -68,12 +62,12 @@ public enum NameServerError: Error, Equatable, Sendable, CustomStringConvertible
   }
 }
 
-/// A call that the kernel refused.
+/// A failed system call and its errno.
 struct SystemFailure: Error {
   let call: String
   let number: Int32
 
-  /// What to do about a port that cannot be opened.
+  /// Returns a user-facing explanation of a bind failure, with the remedy.
   func reason(at address: SocketAddress, for transport: DNSTransport) -> String {
     switch number {
     case EADDRINUSE:

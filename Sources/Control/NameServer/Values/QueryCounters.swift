@@ -3,7 +3,7 @@
 internal import DNS
 internal import Synchronization
 
-/// Numbers that one thread counts and any thread reads, without waiting for each other.
+/// Lock-free DNS counters with a single writer and any number of readers.
 final class QueryCounters: Sendable {
   private static let types: [RecordType?] = [
     .a, .aaaa, .ptr, .any, .soa, .ns, .cname, .mx, .txt, .srv, RecordType(rawValue: 65), nil,
@@ -12,16 +12,16 @@ final class QueryCounters: Sendable {
     .noError, .formatError, .serverFailure, .nameError, .notImplemented, .refused, .badVersion, nil,
   ]
 
-  /// Cells: 12 types of 8 codes of 2 transports each, then the rest.
+  /// The index of the first drop counter, after 12 types × 8 RCODEs × 2 transports.
   static let firstDrop = 192
   private static let firstForwarding = 208
   private static let firstBucket = 216
-  /// Microseconds.
+  /// The index of the latency sum, which is in microseconds.
   private static let latencySum = 240
 
   private let cells: [256 of Atomic<UInt64>] = InlineArray { _ in Atomic(0) }
 
-  /// Counts something; only ever called by one thread.
+  /// Increments a counter. Only the writer thread may call this.
   private func add(_ count: UInt64, to cell: Int) {
     cells[cell].store(cells[cell].load(ordering: .relaxed) &+ count, ordering: .relaxed)
   }
@@ -50,7 +50,7 @@ final class QueryCounters: Sendable {
     }
   }
 
-  /// The place in `types`, without looking for it there.
+  /// Returns the index in `types` without a search.
   private static func index(of type: RecordType) -> Int {
     switch type.rawValue {
     case 1: 0
@@ -80,7 +80,7 @@ final class QueryCounters: Sendable {
     [\.asked, \.unanswered, \.refused, \.unrelated, \.failures, \.repeated]
   }
 
-  /// Adds what this thread counted.
+  /// Adds these counters to a total.
   func add(to counts: inout NameServerCounts) {
     for cell in 0..<QueryCounters.firstDrop {
       let value = value(cell)
@@ -102,6 +102,6 @@ final class QueryCounters: Sendable {
 }
 
 extension NameServerCounts {
-  /// Adds up what several threads counted.
+  /// Sums the counters of several threads.
   init(_ tallies: [QueryCounters]) { for tally in tallies { tally.add(to: &self) } }
 }

@@ -4,9 +4,9 @@ public import Inet
 internal import NIOCore
 internal import Synchronization
 
-/// A client that wanted more than its share of something.
+/// A DNS client that exceeded its quota of a shared resource.
 public struct QuotaViolation: Hashable, Sendable {
-  /// What clients share.
+  /// The resources with per-client quotas. Raw values complete the warning message.
   public enum Resource: String, Sendable {
     case questions = "pending upstream queries; further ones fail"
     case exchanges = "upstream TCP queries; further ones fail"
@@ -14,23 +14,21 @@ public struct QuotaViolation: Hashable, Sendable {
     case connections = "connections; the longest idle ones are closed"
   }
 
-  /// The address that it asks from.
   public let client: IPv4Address
-  /// What it wanted more of.
   public let resource: Resource
 
-  /// A sentence for people, with the client's name if it has one.
+  /// Returns the warning for users, including the client's name if known.
   public func message(name: String?) -> String {
     "\(client)\(name.map { " (\($0))" } ?? "") has reached its quota of the DNS server's "
       + "\(resource.rawValue); check what is sending so many queries"
   }
 }
 
-/// Who has used up a share lately; any thread may tell and ask.
+/// A thread-safe record of recent quota violations.
 final class QuotaViolationLog: Sendable {
-  /// How long one is remembered.
+  /// The retention of a violation.
   private static let memory: Duration = .seconds(60)
-  /// How many are, so that forged senders fill neither the status nor the log.
+  /// The capacity, which keeps spoofed sources from flooding the status and the log.
   private static let countMax: Int = 16
 
   private let times: Mutex<[QuotaViolation: Duration]> = Mutex([:])
@@ -38,7 +36,7 @@ final class QuotaViolationLog: Sendable {
 
   init(_ note: @escaping @Sendable (NameServerEvent) -> Void) { self.note = note }
 
-  /// Remembers it, and tells it if it is news.
+  /// Records a violation and emits an event if it is new.
   func add(_ client: IPv4Address, _ resource: QuotaViolation.Resource) {
     let (share, now) = (QuotaViolation(client: client, resource: resource), NIODeadline.time)
     let isNew: Bool = times.withLock { times in
@@ -51,7 +49,7 @@ final class QuotaViolationLog: Sendable {
     if isNew { note(.usedUp(share)) }
   }
 
-  /// Those of the last minute, by address.
+  /// The violations of the last minute, sorted by address.
   var current: [QuotaViolation] {
     let now: Duration = NIODeadline.time
     return times.withLock { $0.filter { now - $0.value < Self.memory }.map(\.key) }

@@ -3,7 +3,7 @@
 internal import DNS
 internal import Synchronization
 
-/// The table that all answers come from, until there is another one.
+/// Publishes the current `NameTable` to the server threads.
 final class SharedNameTable: Sendable {
   private let version = Atomic<UInt64>(1)
   private let table: Mutex<NameTable>
@@ -11,7 +11,7 @@ final class SharedNameTable: Sendable {
   init(_ table: NameTable) { self.table = Mutex(table) }
 
   func publish(_ table: NameTable) {
-    // The former one is released after the lock.
+    // Release the old table outside the lock.
     let former = self.table.withLock { current in
       defer { current = table }
       return current
@@ -20,7 +20,7 @@ final class SharedNameTable: Sendable {
     _ = former
   }
 
-  /// What one thread answers from.
+  /// One thread's cached copy of the table.
   struct Reader {
     private let published: SharedNameTable
     private var version: UInt64
@@ -32,9 +32,8 @@ final class SharedNameTable: Sendable {
       table = published.table.withLock { $0 }
     }
 
-    /// Takes the newest table; costs one look at a number if there is none.
-    ///
-    /// While another thread publishes one the former one serves a little longer: nobody waits here.
+    /// Switches to the latest table, at the cost of one atomic load if it is unchanged. Keeps the
+    /// old one rather than block on the lock.
     mutating func refresh() {
       let newest = published.version.load(ordering: .acquiring)
       guard newest != version, let table = published.table.withLockIfAvailable({ $0 }) else {

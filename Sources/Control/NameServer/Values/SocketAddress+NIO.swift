@@ -4,7 +4,6 @@ internal import Inet
 internal import NIOCore
 
 extension Inet.SocketAddress {
-  /// The same address in SwiftNIO's terms.
   func nio() throws -> NIOCore.SocketAddress {
     let octets = ByteBuffer(integer: address.bits, endianness: .big)
     return try NIOCore.SocketAddress(packedIPAddress: octets, port: Int(port))
@@ -12,10 +11,10 @@ extension Inet.SocketAddress {
 }
 
 extension NIODeadline {
-  /// The time on the clock that all of the server goes by.
+  /// The current monotonic time, as a duration since boot.
   static var time: Duration { .nanoseconds(Int64(clamping: now().uptimeNanoseconds)) }
 
-  /// The moment at which that clock shows a time.
+  /// Converts a value of `time` to a deadline.
   static func at(_ time: Duration) -> NIODeadline {
     .uptimeNanoseconds(UInt64(max(0, time / .nanoseconds(1))))
   }

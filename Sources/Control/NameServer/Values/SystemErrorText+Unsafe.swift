@@ -2,10 +2,9 @@
 
 internal import CLinux
 
-/// The C library's text of an errno number.
+/// Returns libc's message for an errno.
 ///
-/// Proof of safety: the function writes into the buffer, with its length, and ends what it writes
-/// with a zero.
+/// Proof of safety: the C function is given the buffer's length and NUL-terminates its output.
 func systemErrorText(_ number: Int32) -> String {
   var text = [CChar](repeating: 0, count: 128)
   unsafe text.withUnsafeMutableBufferPointer { buffer in
