@@ -2,30 +2,29 @@
 
 public import Inet
 
-/// Why an address cannot be given, claimed or taken over, or what is wrong with what a peer says.
+/// An error in allocating, claiming or reclaiming addresses, or in an IPAM message.
 public enum AddressError: Error, Hashable, Sendable {
-  /// A message that no peer can mean; the text says what is wrong with it.
+  /// A peer sent an invalid IPAM message.
   case malformed(String)
-  /// A subnet that no address can be allocated from; the text says why.
+  /// The subnet is unsuitable for allocation.
   case subnet(IPv4Prefix, problem: String)
-  /// The address is somebody else's on this host.
+  /// The address is already allocated to another holder on this host.
   case held(IPv4Address, holder: String)
-  /// The address belongs to another peer, which does not give it away.
+  /// The peer that owns the address refused to donate it.
   case owned(IPv4Address, peer: String)
-  /// The address belongs to another peer, which did not answer.
+  /// The peer that owns the address is unreachable.
   case unreachable(IPv4Address, peer: String)
-  /// A peer that is there cannot be taken over.
+  /// The ranges of a connected peer cannot be reclaimed.
   case connected(peer: String)
   /// There is no peer of this name or nickname.
   case unknownPeer(String)
   /// Several peers have the nickname.
   case ambiguousPeer(String, peers: [PeerName])
-  /// This host has handed over its addresses and gives out no more.
+  /// This host has handed over its ranges and no longer allocates.
   case hasLeft
 }
 
 extension AddressError: CustomStringConvertible {
-  /// A sentence for people, with what to do where that is known.
   public var description: String {
     switch self {
     case .malformed(let what): "invalid IPAM message: \(what)"

@@ -2,9 +2,9 @@
 
 internal import Inet
 
-/// What a subnet must be like for addresses of it to be given out.
+/// Checks that a subnet is suitable for allocation.
 enum SubnetValidator {
-  /// Why no address can be allocated from a subnet; nil if one can.
+  /// Returns an error message, or nil if the subnet is valid.
   static func problem(of subnet: IPv4Prefix) -> String? {
     if subnet.length > 30 {
       return "a subnet has at least 4 addresses, so its length is at most 30"

@@ -2,28 +2,28 @@
 
 internal import Glibc
 
-/// The kernel refused a call.
+/// A failed system call.
 struct SystemFailure: Error, Equatable {
   /// The `errno`.
   let code: Int32
 
-  /// The kernel's words.
+  /// The `strerror` message.
   var reason: String { unsafe String(cString: strerror(code)) }
 }
 
-/// What tells a file from all others while it exists.
+/// Identifies a file independently of its path.
 struct FileIdentity: Hashable, Sendable {
   let device: UInt64
   let inode: UInt64
 }
 
-/// The kernel's files, as far as a store needs more of them than SQLite does.
+/// The file system calls that the store needs besides SQLite.
 ///
-/// Sound: pointers are to local values and arrays, and are valid for one call each; descriptors are
-/// closed by the function that opens them.
+/// Sound: pointers refer to local values and are used for one call only; each descriptor is closed
+/// by the function that opens it.
 ///
-/// Closing a descriptor takes away all locks that the process has on that file. So nothing here
-/// opens a database while a connection with it is in use.
+/// Closing any descriptor releases all of the process's POSIX locks on that file, so never open a
+/// database here while a connection to it exists.
 enum FileSystem {
   struct Status {
     let identity: FileIdentity
@@ -41,26 +41,26 @@ enum FileSystem {
       isFile: kind == S_IFREG, isDirectory: kind == S_IFDIR, size: Int(status.st_size))
   }
 
-  /// Whether there is a link at the path, wherever it leads.
+  /// Whether the path is a symlink, even a dangling one.
   static func isLink(_ path: String) -> Bool {
     var status = stat()
     return unsafe lstat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFLNK
   }
 
-  /// The absolute path without links.
+  /// Returns the absolute path with symlinks resolved.
   static func resolve(_ path: String) throws(SystemFailure) -> String {
     guard let resolved = unsafe realpath(path, nil) else { throw SystemFailure(code: errno) }
     defer { unsafe free(resolved) }
     return unsafe String(cString: resolved)
   }
 
-  /// Makes a folder that only its owner enters; it may exist.
+  /// Creates a directory with mode 0700, unless it exists.
   static func makeDirectory(_ path: String) throws(SystemFailure) {
     guard unsafe mkdir(path, 0o700) != 0, errno != EEXIST else { return }
     throw SystemFailure(code: errno)
   }
 
-  /// Makes an empty file that only its owner reads, with a name that begins like `path`.
+  /// Creates an empty temporary file with mode 0600 next to `path`, and returns its path.
   static func makeDraft(of path: String) throws(SystemFailure) -> String {
     var name = Array("\(path).new-XXXXXX".utf8CString)
     let descriptor = unsafe mkstemp(&name)
@@ -69,12 +69,12 @@ enum FileSystem {
     return String(decoding: name.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
   }
 
-  /// Gives a file a second name, which must be free.
+  /// Creates a hard link. Fails if `name` exists.
   static func link(_ path: String, as name: String) throws(SystemFailure) {
     try check(unsafe Glibc.link(path, name))
   }
 
-  /// Whether there is certainly no such file.
+  /// Whether `stat` fails with `ENOENT`.
   static func isMissing(_ path: String) -> Bool {
     do throws(SystemFailure) { _ = try status(of: path) } catch { return error.code == ENOENT }
     return false
@@ -82,21 +82,21 @@ enum FileSystem {
 
   static func remove(_ path: String) { unsafe unlink(path) }
 
-  /// Waits until a file or the entries of a folder are on the disk.
+  /// Calls `fsync` on a file or directory.
   static func sync(_ path: String) throws(SystemFailure) {
     let descriptor = try open(path, O_RDONLY)
     defer { close(descriptor) }
     try check(fsync(descriptor))
   }
 
-  /// The first bytes of a file, which must be open to writing if it is `forWriting`.
+  /// Reads the first bytes of a file. With `forWriting`, also checks that it is writable.
   static func beginning(
     of path: String, count: Int, forWriting: Bool
   ) throws(SystemFailure) -> [UInt8] {
     try read(path, forWriting ? O_RDWR : O_RDONLY, count: count)
   }
 
-  /// The process that has a lock on any of these bytes, and its name; nil if there is none.
+  /// Describes the process that holds a POSIX lock on a byte range, if any.
   static func holder(ofLockOn path: String, from start: Int, count: Int) -> String? {
     guard let descriptor = try? open(path, O_RDWR) else { return nil }
     defer { close(descriptor) }
@@ -108,12 +108,12 @@ enum FileSystem {
     let result = unsafe withUnsafeMutablePointer(to: &lock) { pointer in
       unsafe fcntl(descriptor, F_GETLK, UnsafeMutableRawPointer(pointer))
     }
-    // A process in another namespace has the number 0 here.
+    // A process in another PID namespace is reported as 0.
     guard result == 0, lock.l_type != Int16(F_UNLCK), lock.l_pid > 0 else { return nil }
     return name(ofProcess: lock.l_pid)
   }
 
-  /// A process's name and number, as in `weftd, process 1234`.
+  /// Formats a process as in `weftd, process 1234`.
   static func name(ofProcess process: Int32) -> String {
     let bytes = (try? read("/proc/\(process)/comm", O_RDONLY, count: 64)) ?? []
     let name = String(decoding: bytes.prefix { $0 != UInt8(ascii: "\n") }, as: UTF8.self)

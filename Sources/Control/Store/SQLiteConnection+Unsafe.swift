@@ -2,34 +2,31 @@
 
 internal import CSQLite
 
-/// A connection with an SQLite database, and the statements that it has prepared.
+/// An SQLite connection with a cache of prepared statements.
 ///
-/// Sound: the connection and its statements belong to this object alone, which is not `Sendable`
-/// and so is used by one thread at a time. Each statement is reset after its use, finalised before
-/// the connection is closed, and never leaves this file. Bound values are copied by SQLite, and
-/// those that it returns are copied before the next step.
+/// Sound: this object alone owns the connection and statements, and is not `Sendable`, so one
+/// thread uses it at a time. Statements are reset after use, finalised before the connection
+/// closes, and never leave this file. SQLite copies bound values, and results are copied before the
+/// next step.
 @safe
 final class SQLiteConnection {
   private let database: OpaquePointer
   private var statements: [String: OpaquePointer] = unsafe [:]
   private let claim: InProcessFileLock?
 
-  /// The largest row that is read or written, in bytes: a record with its key.
+  /// The maximum row size in bytes: a record plus its key.
   private static let valueMax = Int32(StoreChange.recordMax + 4 * StoreChange.textMax)
 
-  /// What a connection may do with its file.
   enum Access {
-    /// Read and write it.
     case write
-    /// Read it and its log, without a lock, which takes a descriptor that can write.
+    /// Read-only, including the WAL. Takes no lock, which would need write access.
     case readWithLog
-    /// Read it alone, and make no log.
+    /// Read-only, without reading or creating a WAL.
     case readAlone
   }
 
-  /// Opens a file that exists, and keeps the claim on it until it is closed.
-  ///
-  /// Closing leaves the log of changes (`-wal`) as it is, until `finishesLog` is set.
+  /// Opens an existing database and holds `claim` until it is closed. Closing leaves the WAL
+  /// untouched unless `finishLogOnClose` was called.
   init(
     path: String, holding claim: InProcessFileLock? = nil, access: Access = .write
   ) throws(SQLiteFailure) {
@@ -55,7 +52,7 @@ final class SQLiteConnection {
     unsafe csqlite_configure(database, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1)
   }
 
-  /// An absolute path with a parameter, every byte of the path escaped.
+  /// Builds a `file:` URI from an absolute path, percent-encoding every byte.
   private static func uri(_ path: String, _ parameter: String) -> String {
     let bytes = path.utf8.map { ($0 < 16 ? "%0" : "%") + String($0, radix: 16) }
     return "file:\(bytes.joined())?\(parameter)"
@@ -66,32 +63,31 @@ final class SQLiteConnection {
     unsafe sqlite3_close_v2(database)
   }
 
-  /// From now on closing moves the log into the database and removes it.
+  /// Makes closing the connection checkpoint and delete the WAL.
   func finishLogOnClose() {
     unsafe csqlite_configure(database, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 0)
   }
 
-  /// Runs a statement with these values for its parameters.
+  /// Executes a statement with bound parameters.
   func run(_ sql: String, _ values: SQLiteValue...) throws(SQLiteFailure) {
     try perform(sql, values) { _ in }
   }
 
-  /// Hands over each row of a query; `body` does not run the same query.
+  /// Calls `body` for each result row. `body` must not run the same query.
   func rows(
     of sql: String, _ body: ([SQLiteValue]) throws(SQLiteFailure) -> Void
   ) throws(SQLiteFailure) {
     try perform(sql, [], body)
   }
 
-  /// Runs `body` in a transaction, which is durable when this returns and leaves nothing if it
-  /// throws.
+  /// Runs `body` in a transaction that is durable on return and rolled back on error.
   func transaction(_ body: () throws(SQLiteFailure) -> Void) throws(SQLiteFailure) {
     try run("BEGIN IMMEDIATE")
     do throws(SQLiteFailure) {
       try body()
       try run("COMMIT")
     } catch {
-      // SQLite has rolled back by itself after some errors.
+      // Some errors roll back automatically.
       if unsafe sqlite3_get_autocommit(database) == 0 { try? run("ROLLBACK") }
       throw error
     }
@@ -170,7 +166,7 @@ final class SQLiteConnection {
 }
 
 extension SQLiteFailure {
-  /// The last error of a connection, for which a call returned `code`.
+  /// Captures the connection's last error after a call returned `code`.
   fileprivate init(_ code: Int32, of database: OpaquePointer?) {
     self.code = code
     systemError = unsafe database.map { unsafe sqlite3_system_errno($0) } ?? 0

@@ -3,7 +3,7 @@
 internal import CSQLite
 internal import Glibc
 
-/// A value in a row, or for a parameter of a statement.
+/// An SQLite column value or statement parameter.
 enum SQLiteValue: Equatable {
   case null
   case integer(Int64)
@@ -11,16 +11,15 @@ enum SQLiteValue: Equatable {
   case blob([UInt8])
 }
 
-/// SQLite could not do what it was asked to.
+/// An error returned by SQLite.
 struct SQLiteFailure: Error, Equatable {
   /// The extended result code; the low 8 bits are the primary one.
   let code: Int32
-  /// The kernel's error behind it, if there was one; else 0 or an older one.
+  /// The underlying errno; 0 or stale if no system call failed.
   let systemError: Int32
-  /// SQLite's own words.
   let message: String
 
-  /// Contents that no store has.
+  /// Creates an `SQLITE_CORRUPT` error for invalid store contents.
   static func damage(_ what: String) -> SQLiteFailure {
     SQLiteFailure(code: SQLITE_CORRUPT, systemError: 0, message: what)
   }
@@ -34,7 +33,7 @@ struct SQLiteFailure: Error, Equatable {
   /// Whether another connection has the file locked.
   var isBusy: Bool { [SQLITE_BUSY, SQLITE_LOCKED].contains(code & 0xFF) }
 
-  /// What it means for the store at `path`.
+  /// Converts the failure to a `StoreError` for the store at `path`.
   func storeError(_ path: String) -> StoreError {
     switch code & 0xFF {
     case SQLITE_BUSY, SQLITE_LOCKED: return .inUse(path, by: nil)

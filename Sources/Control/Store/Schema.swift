@@ -1,28 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The tables of a store, as the steps that lead to them.
+/// The store's schema, as a list of migrations.
 ///
-/// Step n makes version n of version n − 1; version 0 is an empty database. The version is in the
-/// file, as SQLite's `user_version`. A step that was released is never edited: what changes is a
-/// new step, and a stored file of each version is among the tests.
+/// Step n upgrades version n − 1 to n; version 0 is an empty database. The version is stored in
+/// SQLite's `user_version`. Never edit a released step: add a new one, with a test fixture for its
+/// version.
 ///
-/// Later tables refer to the addresses in `held_address`, and to containers by the identifiers in
-/// its column `holder`.
+/// Later tables identify addresses as `held_address` does, and containers as its `holder` column
+/// does.
 struct Schema: Sendable {
-  /// The statements of each step.
+  /// The SQL statements of each migration.
   let steps: [[String]]
 
-  /// The newest version, which a store has after it is opened.
+  /// The latest schema version.
   var version: Int { steps.count }
 
-  /// Marks a database as a store of Weft: the four letters, as SQLite's `application_id`.
+  /// The SQLite `application_id` of a store: "Weft" in ASCII.
   static let application = 0x5765_6674
 
-  /// What this version of Weft uses.
   static let current = Schema(steps: [first, second, third])
 
-  /// The tables for the ring, for addresses, which are numbers as in `IPv4Address.bits`, and for
-  /// targets of the mesh.
+  /// Version 1: the IPAM ring, allocations (as `IPv4Address.bits`) and mesh targets.
   private static let first = [
     """
     CREATE TABLE ring_row (
@@ -47,10 +45,8 @@ struct Schema: Sendable {
     """,
   ]
 
-  /// The tables for names.
-  ///
-  /// They have no key into `held_address`: a name may be that of a machine
-  /// outside. The address -1 stands for a whole name.
+  /// Version 2: DNS names and balancing rules. There is no foreign key to `held_address`, as names
+  /// may refer to external machines. Address -1 marks a rule for the whole name.
   private static let second = [
     """
     CREATE TABLE container_name (
@@ -71,7 +67,7 @@ struct Schema: Sendable {
     """,
   ]
 
-  /// The table for what is read only at the start, and then all of it (`RecordKey`).
+  /// Version 3: opaque JSON records (`RecordKey`), read in full at startup.
   private static let third: [String] = [
     """
     CREATE TABLE record (
@@ -83,12 +79,12 @@ struct Schema: Sendable {
     """
   ]
 
-  /// Takes the steps that a database lacks, all in one transaction.
+  /// Applies the missing migrations in one transaction.
   func migrate(_ database: SQLiteConnection, from version: Int) throws(SQLiteFailure) {
     guard version < self.version else { return }
     try database.transaction { () throws(SQLiteFailure) in
       for statement in steps[version...].joined() { try database.run(statement) }
-      // A pragma takes no bound values; these are numbers of ours.
+      // Pragmas take no bound parameters; these values are trusted.
       try database.run("PRAGMA application_id=\(Self.application)")
       try database.run("PRAGMA user_version=\(self.version)")
     }

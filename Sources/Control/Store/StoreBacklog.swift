@@ -2,11 +2,10 @@
 
 internal import Inet
 
-/// Changes that have yet to be written: the last one of each row.
-///
-/// What is to be there is never left out, as it takes no more room than in its owner's memory.
+/// Unwritten changes, coalesced to the latest one per row. Upserts are never dropped, as they are
+/// bounded by the state already in memory.
 public struct StoreBacklog: Sendable {
-  /// What a change is about; changes of different rows may be written in any order.
+  /// The row that a change affects. Changes to different rows commute.
   private enum Row: Hashable {
     case ring(String)
     case address(IPv4Address)
@@ -16,24 +15,22 @@ public struct StoreBacklog: Sendable {
     case record(RecordKey)
   }
 
-  /// Removals that wait at most: things may come and go for as long as a disk is full.
+  /// The limit on pending deletions, which could otherwise grow while the disk is full.
   static let removalCountMax: Int = 100_000
 
   private var rows: [Row: StoreChange] = [:]
   private var removalCount: Int = 0
-  /// Removals that found no room; what they were about may stay in the store.
+  /// The number of deletions dropped at the limit. Their rows may remain in the store.
   public private(set) var lostCount: Int = 0
 
-  /// Nothing waits.
   public init() {}
 
-  /// Whether nothing waits.
   public var isEmpty: Bool { rows.isEmpty }
 
-  /// All that waits, in no order.
+  /// The pending changes, unordered.
   public var changes: [StoreChange] { Array(rows.values) }
 
-  /// Adds changes, which replace earlier ones of their rows.
+  /// Adds changes, replacing earlier ones to the same rows.
   public mutating func add(_ changes: [StoreChange]) {
     for change in changes {
       let (row, isRemoval) = Self.effect(of: change)
@@ -49,10 +46,10 @@ public struct StoreBacklog: Sendable {
     }
   }
 
-  /// All that waited is written.
+  /// Clears the backlog after a successful write.
   public mutating func removeAll() { (rows, removalCount) = ([:], 0) }
 
-  /// Whether a change of a record waits whose key is such.
+  /// Whether a change is pending for any record with a matching key.
   public func hasRecord(where isMeant: (RecordKey) -> Bool) -> Bool {
     rows.keys.contains { if case .record(let key) = $0 { isMeant(key) } else { false } }
   }

@@ -2,84 +2,79 @@
 
 public import Inet
 
-/// One change of what a store holds.
+/// One mutation of the persistent state.
 public enum StoreChange: Equatable, Sendable {
-  /// A row of the address ring, as its owner encodes it; nil: there is no such row any more.
+  /// Stores an encoded row of the IPAM ring; nil deletes it.
   case ring(key: String, [UInt8]?)
-  /// An address with its subnet's prefix length is held, by a container's identifier, by
-  /// `weft:expose`, or by itself; whoever held it before does so no more.
+  /// Assigns an address to a holder, replacing any previous one.
   case held(IPv4Prefix, holder: String)
-  /// Nobody holds the address any more; nothing happens if nobody did.
+  /// Deletes an address allocation, if present.
   case released(IPv4Address)
-  /// Whom the mesh is to be connected with; replaces the last.
+  /// Replaces the list of peers to connect to.
   case targets(StoredTargets)
-  /// A container of this host has a name for an address.
+  /// Adds a local DNS record.
   case named(StoredName)
-  /// It has it no more; nothing happens if it had not.
+  /// Deletes a local DNS record, if present.
   case unnamed(StoredName)
-  /// How a name is balanced, or how much one of its addresses counts; replaces the last.
+  /// Sets a DNS name's balancing policy or an address's weight.
   case rule(StoredDNSRule)
-  /// Nothing is said of that any more.
+  /// Deletes a DNS balancing rule.
   case noRule(hostname: String, address: IPv4Address?)
-  /// A record as its owner writes it; nil: there is no such record any more.
+  /// Stores a JSON record; nil deletes it.
   case record(RecordKey, json: String?)
 }
 
-/// By what a record is kept: a text in JSON that only its owner understands.
+/// The key of a JSON record whose contents are opaque to the store.
 public struct RecordKey: Hashable, Sendable {
-  /// What it is about, such as `service`.
+  /// The record type, such as `service`.
   public let kind: String
-  /// Tells it from others of its kind.
+  /// Unique among the records of one kind.
   public let name: String
 
-  /// Names a record.
   public init(kind: String, name: String) {
     self.kind = kind
     self.name = name
   }
 }
 
-/// Whom the mesh is to be connected with.
+/// The persisted peer addresses that the mesh connects to.
 public struct StoredTargets: Equatable, Sendable {
-  /// What the configuration said, in its order.
+  /// The peer list from the configuration file when this was saved.
   public let configured: [String]
-  /// What holds since then, as it was typed.
+  /// The effective peer list, including changes made at run time.
   public let wanted: [String]
 
-  /// Pairs what was configured with what holds.
   public init(configured: [String], wanted: [String]) {
     self.configured = configured
     self.wanted = wanted
   }
 }
 
-/// All that a store holds.
+/// The entire contents of a store.
 public struct StoredState: Equatable, Sendable {
-  /// The address ring's rows by their keys.
+  /// The encoded rows of the IPAM ring, by key.
   public var ring: [String: [UInt8]] = [:]
-  /// Addresses that are held, in their order.
+  /// The allocations, sorted by address.
   public var held: [StoredAllocation] = []
-  /// Whom the mesh is to be connected with; empty lists until that was stored.
+  /// The peers to connect to; empty if never saved.
   public var targets = StoredTargets(configured: [], wanted: [])
-  /// The names of this host's containers, in their order.
+  /// The local DNS records, sorted.
   public var names: [StoredName] = []
-  /// How names are balanced, in their order.
+  /// The DNS balancing rules, sorted.
   public var rules: [StoredDNSRule] = []
   /// The JSON of all records.
   public var records: [RecordKey: String] = [:]
 
-  /// What a new store holds: nothing.
   public init() {}
 }
 
-/// An address with its holder.
+/// A persisted IPv4 address allocation.
 public struct StoredAllocation: Equatable, Sendable {
   /// The address, with its subnet's prefix length.
   public let address: IPv4Prefix
-  /// A container's identifier, `weft:expose`, or the address itself.
+  /// The owner: a container ID, `weft:expose`, or the address itself.
   public let holder: String
 
-  /// Pairs an address with its holder.
   public init(_ address: IPv4Prefix, holder: String) {
     self.address = address
     self.holder = holder
@@ -87,18 +82,18 @@ public struct StoredAllocation: Equatable, Sendable {
 }
 
 extension StoreChange {
-  /// Bytes of a holder: the longest path, with the name of an interface.
+  /// The maximum length of a holder ID in bytes, enough for a path plus an interface name.
   public static let holderLengthMax = 4608
-  /// Bytes of a holder, of a row's key, and of a target.
+  /// The maximum length of a holder ID, row key or target, in bytes.
   static let textMax = holderLengthMax
-  /// Bytes of a row of the ring: some thousand names of peers.
+  /// The maximum size of a ring row in bytes, enough for thousands of peer names.
   static let rowMax = 1 << 20
-  /// Bytes of a record: what is known of a large cluster of Kubernetes.
+  /// The maximum size of a JSON record in bytes, enough for a large Kubernetes cluster.
   static let recordMax: Int = 64 << 20
-  /// Targets that are configured, and that are wanted.
+  /// The maximum length of each target list.
   static let targetsMax = 4096
 
-  /// Refuses what no store takes.
+  /// Throws if a field is empty or exceeds its size limit.
   func check() throws(StoreError) {
     switch self {
     case .ring(let key, let row):
@@ -136,7 +131,7 @@ extension StoreChange {
     }
   }
 
-  /// About how many bytes it takes in memory.
+  /// The approximate memory footprint in bytes.
   var size: Int {
     switch self {
     case .released: 64

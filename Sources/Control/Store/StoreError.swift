@@ -1,48 +1,46 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A store could not be opened, read or written; says which file, and what to do.
+/// An error in opening, reading or writing a store.
 ///
-/// The first value of most cases is the path as it was given. A file that could not be opened is as
-/// it was.
+/// The first value of most cases is the configured path. A file that fails to open is left
+/// unmodified.
 public enum StoreError: Error, Equatable, Sendable {
-  /// The kernel refuses the path, for this reason.
+  /// The path cannot be accessed, for the given reason.
   case unreachable(String, String)
-  /// The path is that of a folder, a device or a socket.
+  /// The path is not a regular file.
   case noFile(String)
-  /// The path has more bytes than SQLite takes.
+  /// The path exceeds SQLite's length limit.
   case longPath(String)
-  /// The path is that of a link to a file which does not exist.
+  /// The path is a dangling symlink.
   case brokenLink(String)
-  /// The file is gone, but one with its last changes is there, whose name is the second value.
+  /// The database is missing, but its WAL or journal (the second value) exists.
   case lostFile(String, String)
-  /// The file or its folder cannot be written, for this reason.
+  /// The file or its directory is not writable.
   case readOnly(String, String)
   /// The disk is full.
   case full(String)
-  /// It is no database, or another program's.
+  /// The file is not a Weft database.
   case foreign(String)
-  /// What is in the file makes no sense, in this respect.
+  /// The database is corrupt.
   case damaged(String, String)
-  /// A newer Weft wrote the file: its schema version, and the highest that is known here.
+  /// The file's schema version is above the highest supported one.
   case newer(String, version: Int, known: Int)
-  /// Another process has the file open, or this one, once more; its name and number if known.
+  /// The file is already open, in the given process if known.
   case inUse(String, by: String?)
   /// The file was moved or removed while it was in use.
   case moved(String)
-  /// The file holds something else than when it was read, before it could be written.
+  /// The contents changed between a read-only open and the first write.
   case exchanged(String)
-  /// Reading or writing failed, for this reason.
+  /// An I/O error.
   case failed(String, String)
-  /// No store takes this change.
+  /// A change failed validation.
   case invalid(String)
-  /// More is waiting to be written than there is room for.
+  /// The write queue is full.
   case overloaded
-  /// The store was closed before.
   case closed
 }
 
 extension StoreError: CustomStringConvertible {
-  /// One sentence: what failed, where, and what to do.
   public var description: String {
     switch self {
     case .unreachable(let path, let reason):

@@ -2,23 +2,19 @@
 
 internal import Glibc
 
-/// The file in which a daemon keeps what must survive, open for this process alone.
+/// The daemon's SQLite database, opened exclusively.
 ///
-/// Nothing is ever repaired or begun anew without being asked: a file that cannot be read is left
-/// as it is, and the error says what to do. A link is followed. The log of changes is beside the
-/// file, with the ending `-wal`; it belongs to the store as much as the file, until the store is
-/// closed.
+/// An unreadable file is reported and never repaired or recreated. Symlinks are followed. The
+/// adjacent `-wal` file is part of the store until it is closed.
 public final class StoreFile {
-  /// The path as it was given.
+  /// The configured path, with symlinks unresolved.
   public var path: String { place.path }
   private let place: StoreLocation
   private let database: SQLiteConnection
-  /// The file and its log, which must stay where they are.
+  /// The identities of the database and WAL, used to detect that they were moved.
   private let parts: [(path: String, identity: FileIdentity)]
 
-  /// Opens a store, or makes an empty one if there is no file.
-  ///
-  /// A new file has the mode 0600, and folders that are missing are made with 0700.
+  /// Opens or creates a store. A new file gets mode 0600, and missing directories 0700.
   public convenience init(path: String) throws(StoreError) {
     try self.init(path: path, schema: .current)
   }
@@ -36,14 +32,14 @@ public final class StoreFile {
       throw .inUse(path, by: place.user())
     }
     self.place = place
-    // The log is new: its entry in the folder has to last, too.
+    // Make the new WAL's directory entry durable.
     try place.reaching { () throws(SystemFailure) in try FileSystem.sync(place.directory) }
-    // Not before: a layered file system may replace a file when it is first opened for writing.
+    // Only now: overlayfs may copy a file up when it is first opened for writing.
     let log = "\(place.file)-wal"
     parts = [(place.file, try place.identity(of: place.file)), (log, try place.identity(of: log))]
   }
 
-  /// Makes an empty store under another name first, so that no crash leaves half of one.
+  /// Creates an empty store atomically, through a temporary file.
   private static func make(_ place: StoreLocation, _ schema: Schema) throws(StoreError) {
     for ending in ["-wal", "-journal"] {
       let rest = place.file + ending
@@ -63,14 +59,14 @@ public final class StoreFile {
     try place.reaching { () throws(SystemFailure) in
       try FileSystem.sync(draft)
       do throws(SystemFailure) { try FileSystem.link(draft, as: place.file) } catch {
-        // Somebody else was quicker, and most likely has it open.
+        // Another process created it first and probably has it open.
         guard error.code == EEXIST else { throw error }
       }
       try FileSystem.sync(place.directory)
     }
   }
 
-  /// Checks the whole database before anything is written to it.
+  /// Opens the database and checks its integrity before migrating it.
   private static func open(
     _ place: StoreLocation, _ schema: Schema, _ claim: InProcessFileLock
   ) throws(StoreError) -> SQLiteConnection {
@@ -80,7 +76,7 @@ public final class StoreFile {
       try database.run("PRAGMA locking_mode=EXCLUSIVE")
       return database
     }
-    // Changes in the log may have made it newer than its first bytes say.
+    // The WAL may hold a newer schema version than the file header.
     let version = try place.explaining { () throws(SQLiteFailure) in
       try database.version()
     }
@@ -93,7 +89,7 @@ public final class StoreFile {
       try database.run("PRAGMA temp_store=MEMORY")
       try database.run("PRAGMA journal_mode=WAL")
       try database.run("PRAGMA synchronous=FULL")
-      // The first read opens the log, or makes it, and takes the lock for good.
+      // The first read opens or creates the WAL and takes the lock permanently.
       _ = try database.version()
       try schema.migrate(database, from: version)
       database.finishLogOnClose()
@@ -101,15 +97,13 @@ public final class StoreFile {
     return database
   }
 
-  /// Reads everything.
   public func contents() throws(StoreError) -> StoredState {
     try place.explaining { () throws(SQLiteFailure) in try database.contents() }
   }
 
-  /// Reads everything of a store that cannot be written, with its log, and changes nothing.
+  /// Reads an unwritable store, including its WAL, without modifying it.
   ///
-  /// It takes no lock, so it is for a store that nobody else can write either. One of an earlier
-  /// schema is refused, as it would have to be migrated.
+  /// No lock is taken, so there must be no other writer. Throws if the schema needs migration.
   public static func contents(ofReadOnly path: String) throws(StoreError) -> StoredState {
     let (place, known) = (try StoreLocation(path), Schema.current.version)
     guard let claim = InProcessFileLock(try place.identity(of: place.file)) else {
@@ -120,7 +114,7 @@ public final class StoreFile {
     let (database, version) = try place.explaining { () throws(SQLiteFailure) in
       let database = try SQLiteConnection(
         path: place.file, holding: claim, access: hasLog ? .readWithLog : .readAlone)
-      // The log's index is then kept in memory, and not in a file.
+      // Keeps the WAL index in memory instead of a file.
       try database.run("PRAGMA locking_mode=EXCLUSIVE")
       return (database, try database.version())
     }
@@ -132,10 +126,8 @@ public final class StoreFile {
     }
   }
 
-  /// Makes all of these changes, in their order, or none; they are on the disk when this returns.
-  ///
-  /// After `StoreError.failed` nobody knows what the disk has kept: the changes may be there after
-  /// a crash, all or none.
+  /// Applies the changes in order in one durable transaction. After `StoreError.failed`, the
+  /// transaction may or may not survive a crash.
   public func write(_ changes: [StoreChange]) throws(StoreError) {
     for change in changes { try change.check() }
     guard !changes.isEmpty else { return }

@@ -3,21 +3,20 @@
 internal import Glibc
 internal import Synchronization
 
-/// Where a store is, and how its errors are told.
+/// A store's resolved path, with helpers that convert failures to `StoreError`.
 struct StoreLocation {
-  /// The path as it was given, which errors name.
+  /// The configured path, used in error messages.
   let path: String
-  /// The absolute path without links: beside it SQLite keeps its log.
+  /// The absolute path with symlinks resolved. The WAL is next to it.
   let file: String
-  /// The folder that `file` is in.
   let directory: String
-  /// Whether the file was there before.
+  /// Whether the file existed when the path was resolved.
   let exists: Bool
 
-  /// SQLite takes 512 bytes with its own endings; a draft has 11 more.
+  /// The path length limit: SQLite's 512 bytes less its suffixes and 11 for a temporary name.
   static let pathMax = 480
 
-  /// Finds the file, or makes the folder that it will be in.
+  /// Resolves the path, creating missing parent directories.
   init(_ path: String) throws(StoreError) {
     guard !path.isEmpty, !path.utf8.contains(0) else {
       throw .unreachable(path, "the path is empty or has a zero byte")
@@ -46,7 +45,7 @@ struct StoreLocation {
     return resolved == "/" ? "/\(name)" : "\(resolved)/\(name)"
   }
 
-  /// Makes a folder and those above it, each durable before the next.
+  /// Creates a directory and its parents, syncing each.
   private static func makeDirectories(_ directory: String) throws(SystemFailure) {
     var missing: [String] = []
     var current = directory
@@ -66,7 +65,7 @@ struct StoreLocation {
     }
   }
 
-  /// The part before the last slash, and the part after it.
+  /// Splits a path at its last slash.
   private static func split(_ path: String) -> (directory: String, name: String) {
     guard let slash = path.lastIndex(of: "/") else { return (".", path) }
     let directory = path[..<slash]
@@ -75,21 +74,20 @@ struct StoreLocation {
 }
 
 extension StoreLocation {
-  /// Runs calls of SQLite, and tells what fails as an error of this store.
+  /// Runs `body`, converting SQLite errors to `StoreError`.
   func explaining<Value>(
     _ body: () throws(SQLiteFailure) -> Value
   ) throws(StoreError) -> Value {
     do throws(SQLiteFailure) { return try body() } catch { throw error.storeError(path) }
   }
 
-  /// Runs calls of the kernel, and tells what fails as an error of this store.
+  /// Runs `body`, converting system call errors to `StoreError`.
   func reaching<Value>(
     _ body: () throws(SystemFailure) -> Value
   ) throws(StoreError) -> Value {
     do throws(SystemFailure) { return try body() } catch { throw Self.explain(error, path) }
   }
 
-  /// What tells one of the store's files from others.
   func identity(of file: String) throws(StoreError) -> FileIdentity {
     try reaching { () throws(SystemFailure) in try FileSystem.status(of: file).identity }
   }
@@ -105,15 +103,14 @@ extension StoreLocation {
     }
   }
 
-  /// Who has the file locked.
-  ///
-  /// This ends locks of this process, so that no connection with the file is used afterwards.
+  /// Describes the process that has locked the database. This releases our own POSIX locks, so use
+  /// no connection to it afterwards.
   func user() -> String? {
-    // The bytes that SQLite locks, whatever the size of the file.
+    // SQLite's lock bytes, at a fixed offset regardless of file size.
     FileSystem.holder(ofLockOn: file, from: 0x4000_0000, count: 512)
   }
 
-  /// Refuses a file that is no store, or one that this version does not know, by its first bytes.
+  /// Validates the SQLite header's magic, application ID and schema version.
   func checkHeader(known: Int, forWriting: Bool = true) throws(StoreError) {
     let header = try reaching { () throws(SystemFailure) in
       try FileSystem.beginning(of: file, count: 100, forWriting: forWriting)
@@ -130,12 +127,11 @@ extension StoreLocation {
   }
 }
 
-/// The sole right of this process to open a file, as the kernel's locks keep out others only.
+/// Prevents this process from opening a file twice, as POSIX locks exclude only other processes.
 final class InProcessFileLock: Sendable {
   private static let claimed = Mutex<Set<FileIdentity>>([])
   let identity: FileIdentity
 
-  /// Nil if the file is in use by this process.
   init?(_ identity: FileIdentity) {
     let isFree = Self.claimed.withLock { $0.insert(identity).inserted }
     guard isFree else { return nil }

@@ -2,9 +2,8 @@
 
 internal import Inet
 
-/// What is read from the tables of `Schema`, and written to them.
+/// Reads and writes the tables of `Schema`.
 extension SQLiteConnection {
-  /// The version of the schema that the database has.
   func version() throws(SQLiteFailure) -> Int {
     var version = 0
     try rows(of: "PRAGMA user_version") { row in
@@ -13,14 +12,14 @@ extension SQLiteConnection {
     return version
   }
 
-  /// Reads every page, and compares each row with what its table demands.
+  /// Checks all pages and constraints with `PRAGMA quick_check`.
   func check() throws(SQLiteFailure) {
     try rows(of: "PRAGMA quick_check(1)") { row throws(SQLiteFailure) in
       if case .text(let finding)? = row.first, finding != "ok" { throw .damage(finding) }
     }
   }
 
-  /// Makes one change, within a transaction.
+  /// Applies one change. Must be called within a transaction.
   func apply(_ change: StoreChange) throws(SQLiteFailure) {
     switch change {
     case .ring(let key, let bytes?):
@@ -76,7 +75,7 @@ extension SQLiteConnection {
     }
   }
 
-  /// -1 stands for no address.
+  /// Encodes an optional address, with -1 for nil.
   private static func number(of address: IPv4Address?) -> Int64 {
     address.map { Int64($0.bits) } ?? -1
   }
@@ -149,10 +148,8 @@ extension SQLiteConnection {
     return prefix
   }
 
-  /// FNV-1a over key and bytes.
-  ///
-  /// A long row fills pages of its own, in which SQLite would not notice a sector that the disk
-  /// lost.
+  /// An FNV-1a checksum of a ring row. SQLite would not detect a lost sector in a long row's
+  /// overflow pages.
   private static func checksum(_ key: String, _ bytes: [UInt8]) -> Int64 {
     var sum: UInt64 = 0xCBF2_9CE4_8422_2325
     func add(_ byte: UInt8) { sum = (sum ^ UInt64(byte)) &* 0x100_0000_01B3 }

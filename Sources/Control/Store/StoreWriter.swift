@@ -3,38 +3,36 @@
 internal import Dispatch
 internal import Synchronization
 
-/// Writes to a store on a queue of its own, so that nobody else waits for the disk.
-///
-/// Whatever is saved while a transaction is written goes into the next one together: a thousand
-/// requests at once cost two or three writes.
+/// Writes to a store asynchronously with group commit: saves that arrive during one transaction
+/// share the next.
 public final class StoreWriter: Sendable {
-  /// Told once what came of a save.
+  /// Called once with the result of a save.
   public typealias Completion = @Sendable (Result<Void, StoreError>) -> Void
 
-  /// How far the disk is behind.
+  /// The last write error and the changes awaiting a retry.
   public struct BacklogStatus: Sendable {
-    /// Why the last write failed; nil if it did not.
+    /// Nil if the last write succeeded.
     public fileprivate(set) var failure: StoreError?
-    /// Lasting changes that could not be written, and are tried again.
+    /// The `areLasting` changes that failed and will be retried.
     public fileprivate(set) var backlog = StoreBacklog()
   }
 
   private struct PendingSave {
-    /// Those that are given up if they cannot be written.
+    /// The changes that are discarded if the write fails.
     let changes: [StoreChange]
     let then: Completion
 
-    /// About how many bytes it takes.
+    /// The approximate memory footprint in bytes.
     var size: Int { changes.reduce(64) { $0 + $1.size } }
   }
 
   private struct WriteQueue {
     var saves: [PendingSave] = []
-    /// About how many bytes they take.
+    /// The approximate size of `saves` in bytes.
     var size: Int = 0
-    /// Lasting changes that have not been tried yet.
+    /// The `areLasting` changes that have not been attempted yet.
     var lasting = StoreBacklog()
-    /// Whether the queue has work, and will look at `saves` again.
+    /// Whether the writer is running and will pick up new saves.
     var isWriting: Bool = false
     var isClosed: Bool = false
     var condition = BacklogStatus()
@@ -42,7 +40,7 @@ public final class StoreWriter: Sendable {
 
   private enum FileState {
     case open(StoreFile)
-    /// A path that could not be written at the start, and what was read there.
+    /// A store that was unwritable at startup, with the contents read then.
     case awaited(String, StoredState)
     case closed
   }
@@ -52,13 +50,13 @@ public final class StoreWriter: Sendable {
   private let queue = DispatchQueue(label: "weft.store")
   private let sizeMax: Int
 
-  /// Takes over a store; at most `sizeMax` bytes, more or less, wait to be written once.
+  /// Takes ownership of a store. `sizeMax` bounds the approximate size of queued saves in bytes.
   public init(_ file: sending StoreFile, sizeMax: Int = 64 << 20) {
     place = Mutex(.open(file))
     self.sizeMax = sizeMax
   }
 
-  /// Opens a store and reads it, also if its disk is read-only or full at present.
+  /// Opens and reads a store, even if its disk is currently read-only or full.
   public static func open(path: String) throws(StoreError) -> (StoreWriter, StoredState) {
     do throws(StoreError) {
       let file = try StoreFile(path: path)
@@ -75,30 +73,26 @@ public final class StoreWriter: Sendable {
     }
   }
 
-  /// For a store that holds `contents` and cannot be opened for writing yet, because of `failure`.
-  ///
-  /// Each write tries to open it. If it holds anything else by then, it is never written.
+  /// Creates a writer for a store that is not writable yet. Each write tries to open it, and fails
+  /// if it no longer matches `contents`.
   private init(awaiting path: String, contents: StoredState, failure: StoreError) {
     place = Mutex(.awaited(path, contents))
     sizeMax = 64 << 20
     waiting.withLock { $0.condition.failure = failure }
   }
 
-  /// How it stands at present.
   public var condition: BacklogStatus { waiting.withLock { $0.condition } }
 
-  /// Saves these changes, all or none; returns at once.
+  /// Queues changes to be written atomically.
   ///
-  /// `then` is called on the writer's queue when the changes are on the disk or have failed, each
-  /// after those of earlier saves. It is short, as the next transaction waits for it, and does not
-  /// call `close`. With no changes it tells whether all earlier lasting ones are written.
+  /// `then` runs on the writer's queue, in submission order, once they are durable or have failed.
+  /// It must be quick and must not call `close`. An empty save reports whether the backlog is
+  /// written.
   ///
-  /// If they are `lasting` and cannot be written, they are tried again with each later save, by
-  /// `retry`, and at the close.
+  /// With `areLasting`, failed changes are retried on each later save, `retry` and `close`.
   ///
-  /// What is refused without being tried (`StoreError.invalid`, `.overloaded`, `.closed`) does not
-  /// wait for anything: `then` is called before this returns. Lasting changes are written in spite
-  /// of `.overloaded`.
+  /// For `StoreError.invalid`, `.overloaded` and `.closed`, `then` runs synchronously. `areLasting`
+  /// changes are written despite `.overloaded`.
   public func save(
     _ changes: [StoreChange], areLasting: Bool = false, then: @escaping Completion
   ) {
@@ -109,13 +103,13 @@ public final class StoreWriter: Sendable {
     } catch { then(.failure(error)) }
   }
 
-  /// Tries again if the last write has failed; for its owner to call every few seconds.
+  /// Retries after a failed write. Call every few seconds.
   public func retry() {
     guard waiting.withLock({ $0.condition.failure != nil && !$0.isWriting }) else { return }
     save([]) { _ in }
   }
 
-  /// Returns whether the queue has to be woken.
+  /// Queues a save and returns whether the writer must be started.
   private func enqueue(_ save: PendingSave, lasting: [StoreChange]) throws(StoreError) -> Bool {
     let size = save.size
     return try waiting.withLock { waiting throws(StoreError) in
@@ -129,7 +123,7 @@ public final class StoreWriter: Sendable {
     }
   }
 
-  /// Writes until nothing waits.
+  /// Writes transactions until the queue is empty.
   private func writeAll() {
     while true {
       let (saves, lasting) = waiting.withLock { waiting in
@@ -144,7 +138,7 @@ public final class StoreWriter: Sendable {
     }
   }
 
-  /// Writes one transaction, which begins with the backlog, and notes what came of it.
+  /// Writes the backlog and new changes in one transaction, and updates `condition`.
   private func write(_ lasting: [StoreChange], _ others: [StoreChange]) -> Result<Void, StoreError>
   {
     var next: BacklogStatus = condition
@@ -152,7 +146,7 @@ public final class StoreWriter: Sendable {
     let changes: [StoreChange] = next.backlog.changes + others
     defer { waiting.withLock { $0.condition = next } }
     do throws(StoreError) {
-      // An empty transaction says nothing about the disk.
+      // An empty transaction does not prove that the disk has recovered.
       if try write(changes) { next.failure = nil }
       next.backlog.removeAll()
     } catch {
@@ -162,7 +156,7 @@ public final class StoreWriter: Sendable {
     return .success(())
   }
 
-  /// Returns whether the disk had anything to do.
+  /// Writes the changes, opening the file if needed. Returns whether the disk was accessed.
   private func write(_ changes: [StoreChange]) throws(StoreError) -> Bool {
     try place.withLock { place throws(StoreError) in
       switch place {
@@ -180,7 +174,7 @@ public final class StoreWriter: Sendable {
     }
   }
 
-  /// Refuses further saves, waits until all earlier ones are written and told, and closes the file.
+  /// Rejects further saves, completes the pending ones and closes the file.
   public func close() {
     waiting.withLock { $0.isClosed = true }
     queue.sync {

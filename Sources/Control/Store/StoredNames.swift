@@ -2,16 +2,13 @@
 
 public import Inet
 
-/// A name that a container of this host has for one of its addresses.
+/// A persisted DNS record of a local container.
 public struct StoredName: Hashable, Sendable {
-  /// The whole name, with a dot at its end.
+  /// The fully qualified name with a trailing dot.
   public let hostname: String
-  /// The container's identifier.
   public let container: String
-  /// The address.
   public let address: IPv4Address
 
-  /// Describes a name.
   public init(hostname: String, container: String, address: IPv4Address) {
     self.hostname = hostname
     self.container = container
@@ -19,18 +16,17 @@ public struct StoredName: Hashable, Sendable {
   }
 }
 
-/// How a name is balanced, or how much one of its addresses counts.
+/// A persisted balancing policy of a DNS name, or weight of one of its addresses.
 public struct StoredDNSRule: Hashable, Sendable {
-  /// The whole name, with a dot at its end.
+  /// The fully qualified name with a trailing dot.
   public let hostname: String
-  /// The address that it is about; nil: the name.
+  /// The weighted address, or nil if the rule is the name's policy.
   public let address: IPv4Address?
-  /// A weight, or the number of a way to balance.
+  /// A weight or an encoded balancing policy.
   public let value: UInt16
-  /// When it was set, in seconds since 1970.
+  /// When the rule was set, in Unix seconds.
   public let since: Int64
 
-  /// Describes a rule.
   public init(hostname: String, address: IPv4Address?, value: UInt16, since: Int64) {
     self.hostname = hostname
     self.address = address

@@ -2,113 +2,110 @@
 
 public import Inet
 
-/// One host's half of how a cluster gives out addresses.
+/// The per-host state machine of the distributed IPv4 address allocator.
 ///
-/// `now` is the time since any start of a clock that only goes forward. After each call
-/// `takeEffects` says what is to be done, in that order, and `deadline` when to call `tick`.
+/// `now` is monotonic time. After each call, perform the result of `takeEffects` in order and
+/// schedule `tick` for `deadline`.
 public struct AddressAllocator: Sendable {
-  /// What was asked for at the start.
   public private(set) var settings: Settings
-  /// Our own name.
   public let name: PeerName
   let nickname: String
   let allocationRange: AddressRange
   var random: any RandomNumberGenerator & Sendable
   var now: Duration
-  /// The wall clock's seconds when `now` is 0; nil before anybody said.
+  /// The Unix time at which `now` was 0, once known.
   var epoch: Int?
 
-  // MARK: What peers agree on
+  // MARK: Replicated state
 
   var ring: AddressRing {
     didSet { (isRingSaved, isSpaceCurrent) = (false, false) }
   }
-  /// Nil for observers, and where the ring was given.
+  /// The Paxos election of the initial ring. Nil for observers and once a ring exists.
   var election: PaxosElection?
   var peers: [PeerName: KnownPeer] = [:]
-  /// Peers that are gone for good, with what of theirs is not ours beyond doubt yet.
+  /// Permanently removed peers, with the reclaimed ranges that still await confirmation.
   var takeovers: [PeerName: RangeTakeover] = [:] {
     didSet { (isRingSaved, isSpaceCurrent) = (false, false) }
   }
-  /// What other peers say is theirs although our ring says that it is ours.
+  /// Our ranges that other peers also claim.
   var disputes: [PeerName: OwnershipConflict] = [:] {
     didSet { isSpaceCurrent = false }
   }
   /// Peers whose ring cannot be merged with ours.
   var incompatiblePeers: [PeerName: IncompatiblePeer] = [:]
 
-  // MARK: What is held here
+  // MARK: Local allocations
 
   var allocations = AllocationTable()
-  /// Addresses of ours that another peer holds as well.
+  /// Local addresses that another peer has also allocated.
   var duplicates: [UInt32: PeerName] = [:] {
     didSet { isSpaceCurrent = false }
   }
-  /// Ranges that we held on to when another peer claimed them, and until when we remember it.
+  /// Ranges that we recently kept against another peer's claim, with each record's expiry.
   var insisted: [(range: AddressRange, until: Duration)] = []
-  /// What is ours without a doubt, whether held or free.
+  /// The undisputed ranges that we own, allocated or free.
   var usable: [AddressRange] = []
-  /// What of it is not held.
+  /// The unallocated part of `usable`.
   var free = FreeSpace()
 
-  // MARK: What waits
+  // MARK: Pending requests
 
   var requests = RequestQueue()
-  /// Who was asked for space of which range and has not answered.
+  /// For each range, the peers with an unanswered request for space.
   var asked: [AddressRange: Set<PeerName>] = [:]
-  /// Who had nothing to give when asked, since the last `retry` or since nothing waited.
+  /// For each range, the peers that refused space since the last `retry` or idle period.
   var refused: [AddressRange: Set<PeerName>] = [:]
-  /// What each of them did not know to be its own when it refused last, and was told of.
+  /// For each peer that refused space, the donations it had missed and was informed of.
   var reminded: [PeerName: [AddressRange]] = [:]
-  /// Whether a peer was refused space since an address was last taken back.
+  /// Whether we refused space to a peer since the last address release.
   var hasRefused = false
-  /// Who did not answer until a `retry` and has said nothing since, as when its disk is full.
+  /// Peers that have not responded since a request timed out, for example with a full disk.
   var silent: Set<PeerName> = []
-  /// Whether a ring is wanted although nobody needs an address yet.
+  /// Whether to establish a ring even without pending requests.
   var isRingWanted = false
   var isProposed = false
-  /// Until when a restarted host gives out nothing unless it hears from another.
+  /// After a restart, allocation is suspended until this time or until a peer's ring arrives.
   var listensUntil: Duration?
-  /// When more than half of all peers were there last, ourselves included.
+  /// When a majority of peers, including this host, was last reachable.
   var majoritySeen: Duration
   var isCutOff = false
   var hasLeft = false
-  /// Who has not heard yet that we have left.
+  /// The peers that have not yet acknowledged our departure.
   var heirs: Set<PeerName> = []
-  /// The ring as we have left it.
+  /// The ring entries at the time this host left the cluster.
   var farewell: [RingEntry] = []
   var retryAt: Duration?
 
-  // MARK: What is to be done
+  // MARK: Pending effects
 
   var outbox = PendingEffects()
   var savedRing: AddressRing
-  /// The name under which the ring was saved.
+  /// The peer name under which the ring was saved.
   var savedOwner: PeerName?
   var savedTakeovers: [PeerName: RangeTakeover] = [:]
   var isRingSaved = true
   var isSpaceCurrent = false
 
-  /// A holder without a name: each address that it gets is held by itself.
+  /// The anonymous holder ID. Each address allocated for it becomes its own holder ID.
   public static let nameless = "_"
-  /// How the names of holders begin that all hosts know, so that any owner of their addresses holds
-  /// these for them.
+  /// The ID prefix of cluster-wide holders (services), whose addresses any range owner reserves.
   public static let sharedPrefix = "weft:service:"
-  /// How long until what had no answer is tried again.
+  /// The interval between retries of unanswered messages.
   static let retryInterval = Duration.seconds(5)
-  /// How long a peer that owns nothing is remembered after it has gone.
+  /// The retention of a departed peer that owns no ranges.
   static let memory = Duration.seconds(3600)
-  /// How long a dispute with a peer that is there lasts before we give way.
+  /// How long an ownership conflict with a reachable peer lasts before we yield.
   static let timeout = Duration.seconds(30)
-  /// How far versions jump when we keep what is in use here.
+  /// The version increment used to win back a range that is in use here.
   static let insistence: UInt32 = 10
-  /// How many peers are asked for space of one range at the same time, if so many wait.
+  /// The maximum number of peers asked concurrently for space in one range.
   static let askedMax = 8
 
-  /// Starts from what was saved, or from nothing.
+  /// Creates an allocator from saved state, which may be empty.
   ///
-  /// If `saved` is of another range, its ring is given up, and what is held remains recorded. If it
-  /// is of another name, that name's addresses are taken over.
+  /// If the allocation range changed, the saved ring is discarded but allocations are kept. If the
+  /// peer name changed, the old name's ranges are taken over.
   public init(
     _ settings: Settings, name: PeerName, uid: UInt64, nickname: String, saved: SavedAddresses,
     random: any RandomNumberGenerator & Sendable, now: Duration
@@ -131,7 +128,7 @@ public struct AddressAllocator: Sendable {
     settle()
   }
 
-  /// Takes over what was saved about the ring; gives its owner's name.
+  /// Restores the saved ring and returns the peer name that it was saved under.
   private mutating func restore(_ saved: SavedAddresses) -> PeerName? {
     for case .peer(let peer, let nickname) in saved.rows.values where peer != name {
       peers[peer] = KnownPeer(nickname: nickname, wasHere: true, goneSince: now)
@@ -150,8 +147,7 @@ public struct AddressAllocator: Sendable {
     ring.entries.sort { $0.token < $1.token }
     ring.seeds = seeds
     (savedRing, savedTakeovers, savedOwner) = (ring, takeovers, owner)
-    // Others may know better what is ours by now: somebody may have taken it for lost, and the
-    // saved state may be an old copy.
+    // Wait for peers: they may have reclaimed our ranges, or the saved state may be stale.
     if ring.owners != [owner] || !peers.isEmpty { listensUntil = now + settings.listensFirst }
     return owner
   }
@@ -165,7 +161,7 @@ public struct AddressAllocator: Sendable {
       // This may not be the first start.
       if ring.owners != [name] { listensUntil = now + settings.listensFirst }
     case .consensus(let peerCount):
-      // An elector that forgot its vote could help two rings into being.
+      // Restore the vote: an acceptor that forgets it could let two different rings be chosen.
       if case .vote(let elector, let vote) = vote, elector.name == name {
         election = PaxosElection(me: elector, peerCount: peerCount)
         election?.votes[elector] = vote
@@ -175,19 +171,20 @@ public struct AddressAllocator: Sendable {
     }
   }
 
-  /// Peers that are gone for so long are taken over from now on; nil: by `takeOver` only.
+  /// Sets how long a peer must be absent before its ranges are reclaimed automatically; nil
+  /// disables this.
   public mutating func setTakeover(after time: Duration?) {
     guard settings.takesOverAfter != time else { return }
     settings.takesOverAfter = time
     majoritySeen = now
   }
 
-  /// Whether the range is divided; `establish` sees to it.
+  /// Whether the allocation range has been divided among the peers. See `establish`.
   public var hasRing: Bool { !ring.isEmpty }
 
   mutating func advance(to now: Duration) { self.now = max(self.now, now) }
 
-  /// Draws consequences after anything has changed.
+  /// Runs after every change: reclaims ranges, updates free space, serves requests and sets timers.
   mutating func settle() {
     reclaim()
     updateSpace()
@@ -197,7 +194,7 @@ public struct AddressAllocator: Sendable {
 }
 
 extension RingRow {
-  /// Whether the row is void without its ring; peers remain known.
+  /// Whether the row must be deleted when its ring is discarded.
   fileprivate var isOfRing: Bool {
     if case .peer = self { false } else { true }
   }

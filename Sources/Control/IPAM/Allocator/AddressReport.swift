@@ -2,98 +2,88 @@
 
 public import Inet
 
-/// What people see of the allocator.
+/// The allocator's status, as shown to users.
 public struct AddressReport: Sendable, Equatable {
-  /// How far the range is divided.
+  /// The allocator's lifecycle state.
   public enum Phase: String, Sendable, Codable {
-    /// Nobody has needed an address yet.
+    /// No address has been requested yet.
     case idle
-    /// Peers are about to agree.
+    /// Peers are running Paxos to agree on the initial ring.
     case electing
-    /// An observer has asked others to agree.
+    /// This host is an observer and is waiting for the other peers' consensus.
     case priming
-    /// There is a ring.
+    /// The address ring is established.
     case ready
-    /// This host has handed everything over.
+    /// This host has handed over all its ranges.
     case left
   }
 
-  /// What an election knows.
+  /// The progress of the Paxos election.
   public struct Consensus: Sendable, Equatable {
-    /// Runs of peers whose votes are known.
+    /// The number of participants whose votes are known.
     public var knownCount: Int
-    /// How many decide.
+    /// The number of votes needed.
     public var quorum: Int
   }
 
-  /// A part of the range.
+  /// An address range and the peer that owns it.
   public struct Entry: Sendable, Equatable {
-    /// The addresses.
     public var range: AddressRange
-    /// The owner.
     public var peer: PeerName
-    /// What people call the owner; empty if nobody said.
+    /// The owner's nickname; empty if unknown.
     public var nickname: String
-    /// Whether the owner is there, or is this host.
+    /// Whether the owner is reachable or is this host.
     public var isReachable: Bool
-    /// How often the entry has changed.
     public var version: UInt32
   }
 
-  /// What one peer owns in all.
+  /// The total address space owned by one peer.
   public struct PeerTotal: Sendable, Equatable {
-    /// The owner.
     public var peer: PeerName
-    /// What people call the owner; empty if nobody said.
+    /// The peer's nickname; empty if unknown.
     public var nickname: String
-    /// How many addresses are its own.
+    /// The number of addresses owned.
     public var count: UInt64
-    /// Whether the owner is there, or is this host.
+    /// Whether the peer is reachable or is this host.
     public var isReachable: Bool
-    /// For how long it has been gone, as far as this host knows.
+    /// How long the peer has been unreachable from this host.
     public var goneFor: Duration?
   }
 
-  /// Somebody who waits for an address.
+  /// An address request that cannot be served yet.
   public struct PendingRequest: Sendable, Equatable {
-    /// The request's number.
     public var request: UInt64
-    /// Who wants the address.
+    /// The container or other owner that requested the address.
     public var holder: String
-    /// The claimed address, or the subnet of which any address will do.
+    /// The claimed address, or the subnet to allocate from.
     public var wanted: IPv4Prefix
-    /// Whether it is a claim.
     public var isClaim: Bool
-    /// For how long it has waited.
+    /// How long the request has been waiting.
     public var time: Duration
-    /// What for.
     public var reason: WaitReason
-    /// The same as a sentence.
+    /// `reason` as a message for users.
     public var explanation: String
   }
 
-  /// The range.
   public var range: IPv4Prefix
-  /// The subnet of those who ask for none.
+  /// The subnet for requests that specify none.
   public var defaultSubnet: IPv4Prefix
-  /// How far the range is divided.
   public var phase: Phase
-  /// Only while peers are about to agree.
+  /// The election's progress; nil once a ring exists.
   public var consensus: Consensus?
-  /// The ring in the order of addresses.
+  /// The ring entries in address order.
   public var entries: [Entry]
-  /// Who owns how much; this host first, then by name.
+  /// The address totals per peer: this host first, then by name.
   public var shares: [PeerTotal]
-  /// How many addresses of the range are held on this host.
+  /// The number of addresses of the range allocated on this host.
   public var activeCount: Int
-  /// Those who wait, the longest first.
+  /// The pending requests, oldest first.
   public var waiting: [PendingRequest]
-  /// What is wrong, and what to do about it, a sentence each.
+  /// A message for each conflict, including the remedy.
   public var conflicts: [String]
 }
 
 extension AddressAllocator {
-  /// A picture of everything.
   public func report(at now: Duration) -> AddressReport {
     AddressReport(
       range: settings.range, defaultSubnet: settings.defaultSubnet, phase: phase,
@@ -147,7 +137,7 @@ extension AddressAllocator {
     peers.map { title(of: $0) }.joined(separator: ", ")
   }
 
-  /// A sentence about what somebody waits for, with what to do if anything can be done.
+  /// Returns a user-facing explanation of why a request is waiting, with any remedy.
   public func explain(_ reason: WaitReason) -> String {
     switch reason {
     case .ring(_, 0): "waiting for other hosts to divide the range; this host is an observer"

@@ -2,7 +2,7 @@
 
 internal import Inet
 
-// How a request is met: from what is free here, or by asking others.
+// Serves requests from local free space, or by asking peers for space.
 extension AddressAllocator {
   enum Outcome {
     case done(Result<IPv4Prefix, AddressError>)
@@ -24,7 +24,7 @@ extension AddressAllocator {
     if hasLeft { return .done(.failure(.hasLeft)) }
     if let reason = blocker() { return .wait(reason) }
     let hosts = AddressRange(hostsOf: subnet)
-    // An address within a smaller subnet would be on that network, too.
+    // Prefer addresses outside nested subnets, which belong to other networks.
     let apart: [AddressRange] = [hosts].subtracting(allocations.subnets(within: subnet))
     guard let address = apart.lazy.compactMap(free.lowest).first ?? free.lowest(in: hosts),
       let prefix = IPv4Prefix(IPv4Address(bits: address), length: Int(subnet.length))
@@ -55,7 +55,7 @@ extension AddressAllocator {
     return queryOwner(owner, for: prefix.address, &request)
   }
 
-  /// Asks another peer for one address of its own; a refusal ends the request.
+  /// Asks the owning peer to donate a claimed address. A refusal fails the request.
   private mutating func queryOwner(
     _ owner: PeerName, for address: IPv4Address, _ request: inout AddressRequest
   ) -> Outcome {
@@ -74,7 +74,8 @@ extension AddressAllocator {
     return .wait(.peer(owner))
   }
 
-  /// Why nothing can be given out now, whatever is free; nil if it can.
+  /// Returns the reason that allocation is suspended, if any. Starts an election if there is no
+  /// ring.
   mutating func blocker() -> WaitReason? {
     if ring.isEmpty {
       elect()
@@ -88,10 +89,8 @@ extension AddressAllocator {
     return incompatiblePeers.first { $0.value.isStronger }.map { .stranger($0.key) }
   }
 
-  /// Asks somebody for space of a range, at random, the more likely the more is free there; if many
-  /// wait, several.
-  ///
-  /// Those who left a request unanswered come last.
+  /// Requests space from random peers, weighted by their free space; from several if many requests
+  /// are pending. Unresponsive peers come last.
   private mutating func seekSpace(_ range: AddressRange) -> WaitReason {
     let donors = ring.donors(of: range, except: name).sorted { $0.key < $1.key }
     var asked = asked[range] ?? []
@@ -116,7 +115,7 @@ extension AddressAllocator {
     return gone.isEmpty ? .space : .unreachable(gone)
   }
 
-  /// Why something of a range that is ours is not used.
+  /// Returns the pending takeover or ownership conflict that blocks part of `range`, if any.
   private func doubt(about range: AddressRange) -> WaitReason? {
     for (peer, takeover) in takeovers.sorted(by: { $0.key < $1.key })
     where !takeover.ranges.intersecting([range]).isEmpty {
@@ -150,8 +149,8 @@ extension AddressAllocator {
     if let other = duplicates.removeValue(forKey: address) { leave(address, to: other) }
   }
 
-  /// Ends the double use of an address that was released here: the peer that still has it becomes
-  /// its owner, or hears by a request for it, which no holder makes, that it is the only one.
+  /// Resolves a duplicate address after its local release. If we own it, it goes to the peer still
+  /// using it; otherwise a space request tells that peer that we no longer use it.
   private mutating func leave(_ address: UInt32, to peer: PeerName) {
     let range = AddressRange(single: address)
     guard ring.owner(of: address) == name else { return outbox.add(.request(peer, range)) }
@@ -159,7 +158,7 @@ extension AddressAllocator {
     outbox.isNew = true
   }
 
-  /// Finds out again what is ours without a doubt, if anything about that has changed.
+  /// Recomputes `usable` and `free` if the ring or any conflict has changed.
   mutating func updateSpace() {
     guard !isSpaceCurrent else { return }
     let mine = ring.ranges(of: name)
@@ -180,10 +179,8 @@ extension AddressAllocator {
     }
   }
 
-  /// Tells everybody if something is free in an entry of ours that says that nothing is, or if it
-  /// `isAwaited` by somebody who was refused.
-  ///
-  /// Nobody asks for space of such an entry, and the next gossip may be half a minute away.
+  /// Broadcasts the ring if one of our entries has free space but is advertised as full, or a
+  /// refused peer is waiting. Peers never ask a full entry, and periodic gossip may be 30 s away.
   private mutating func announceSpace(at index: Int, isAwaited: Bool = false) {
     guard isAwaited || ring.entries[index].free == 0, free.lowest(in: ring.range(at: index)) != nil
     else {
@@ -192,7 +189,7 @@ extension AddressAllocator {
     outbox.isNew = true
   }
 
-  /// Forgets doubts about what is not ours any more.
+  /// Trims takeovers and conflicts to the ranges that we still own.
   private mutating func limitDoubts(to mine: [AddressRange]) {
     for (peer, takeover) in takeovers where !takeover.ranges.isEmpty {
       let ranges = takeover.ranges.intersecting(mine)

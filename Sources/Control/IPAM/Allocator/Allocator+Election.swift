@@ -3,7 +3,7 @@
 internal import Inet
 
 extension AddressAllocator {
-  /// Sees to it that there is a ring, even if nobody needs an address yet.
+  /// Starts establishing the address ring without waiting for the first request.
   public mutating func establish(at now: Duration) {
     advance(to: now)
     guard ring.isEmpty else { return }
@@ -12,9 +12,7 @@ extension AddressAllocator {
     settle()
   }
 
-  /// Makes an attempt to agree with the others, or asks them to agree.
-  ///
-  /// It is repeated by `retry`.
+  /// Makes a Paxos proposal or, as an observer, asks the other peers to. Repeated by `retry`.
   mutating func elect() {
     guard ring.isEmpty, !isProposed else { return }
     isProposed = true
@@ -24,7 +22,7 @@ extension AddressAllocator {
     vote()
   }
 
-  /// Votes on what is known, as long as that leads to anything new.
+  /// Advances Paxos as far as possible, saves our vote, and creates the ring on consensus.
   mutating func vote() {
     guard var election else { return }
     let before = election.vote

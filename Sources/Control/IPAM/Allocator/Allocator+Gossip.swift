@@ -2,13 +2,13 @@
 
 public import Inet
 
-/// A peer that says that something of ours is its own.
+/// A peer's claim to ranges that our ring assigns to this host.
 struct OwnershipConflict: Sendable, Equatable {
   var ranges: [AddressRange]
-  /// The highest version by which it says so.
+  /// The highest version among the peer's ring entries.
   var version: UInt32
   let since: Duration
-  /// When it last said so itself.
+  /// When the peer last repeated its claim.
   var renewed: Duration
 }
 
@@ -17,15 +17,15 @@ struct IncompatiblePeer: Sendable, Equatable {
   let allocationRange: AddressRange
   let seeds: [PeerName]
   let since: Duration
-  /// Whether more of the peers that are there are on its side, so that we give out nothing.
+  /// Whether more reachable peers use that ring than ours, which suspends local allocation.
   let isStronger: Bool
 }
 
 extension AddressAllocator {
-  /// Takes in what a peer says on the channel.
+  /// Handles a message on the IPAM gossip channel.
   ///
-  /// Thrown is only what no peer can mean; whatever peers disagree about is kept for the report,
-  /// and their connection lasts. A broadcast that did not throw is passed on as our `state`.
+  /// Throws only for malformed messages; disagreements are recorded for the status report and keep
+  /// the connection open. Relay an accepted broadcast as our `state`.
   public mutating func handle(
     _ payload: [UInt8], _ way: GossipDeliveryMode, from source: PeerName, at now: Duration
   ) throws(AddressError) {
@@ -33,7 +33,7 @@ extension AddressAllocator {
     guard source != name else { return }
     if way == .unicast {
       silent.remove(source)
-      // Kinds that nobody knows, and none at all, are passed over.
+      // Ignore empty messages and unknown kinds.
       guard let kind = payload.first.flatMap(UnicastKind.init) else { return }
       let gob = Array(payload.dropFirst())
       switch kind {
@@ -74,7 +74,7 @@ extension AddressAllocator {
     }
     if !ring.isEmpty, !ring.seeds.isEmpty, !theirs.seeds.isEmpty, ring.seeds != theirs.seeds {
       meet(theirs, of: source)
-      // Whoever is weaker moves over to the other ring, with what it holds.
+      // The minority side adopts the other ring and keeps its allocations.
       guard incompatiblePeers[source]?.isStronger == true else {
         return compare(theirs, with: source, isItsOwn: way != .broadcast)
       }
@@ -94,7 +94,7 @@ extension AddressAllocator {
     if hasMajority { isCutOff = false }
   }
 
-  /// Remembers a peer that divides another range, or divided it among others first.
+  /// Records a peer whose ring has a different allocation range or different seed peers.
   private mutating func meet(_ theirs: AddressRing, of source: PeerName) {
     guard incompatiblePeers[source] != nil || incompatiblePeers.count < 64 else { return }
     var here = Set(peers.filter(\.value.isHere).keys)
@@ -114,15 +114,13 @@ extension AddressAllocator {
       isStronger: isStronger)
   }
 
-  /// Makes a ring ours.
-  ///
-  /// What is held here remains ours, whatever the new ring says about it.
+  /// Replaces our ring with `next`, keeping ownership of locally allocated addresses.
   private mutating func adopt(_ next: AddressRing, from source: PeerName) {
     guard next != ring else { return }
     recordDonations(in: next, from: source)
     forgetRefusals(outdatedBy: next)
     let lost = ring.ranges(of: name).subtracting(next.ranges(of: name))
-    // Whoever used an address too hands it over once it does so no more.
+    // The other user of a duplicate address hands it over after releasing it.
     for address in duplicates.keys
     where ring.owner(of: address) != name && next.owner(of: address) == name {
       duplicates[address] = nil
@@ -135,16 +133,17 @@ extension AddressAllocator {
     election = nil
     let earlier = ring.ranges(of: name)
     guard isUnexpected, !earlier.isEmpty else { return }
-    // Of an earlier life, of which nothing was saved. It may have handed this to somebody who has
-    // not heard of it yet, so others have to agree to a version that is above any of that life.
+    // These ranges are from a previous run whose state was lost. That run may have donated them, so
+    // peers must first confirm a version above any that it used.
     ring.transfer(from: name, to: name, step: 2 * AddressRing.leap)
     withhold(earlier, of: name)
   }
 
-  /// Notes who has given us space, so that they are asked for more if that is not enough.
+  /// Marks space requests as answered by the donations in `next`, so that donors can be asked
+  /// again.
   ///
-  /// That is all that answers a request but a refusal: the same gift comes by broadcast and by
-  /// unicast, in any order, and whichever is second says nothing about a request made in between.
+  /// Only new space or a refusal counts as an answer: a donation arrives by both broadcast and
+  /// unicast, and the second copy must not answer a later request.
   private mutating func recordDonations(in next: AddressRing, from source: PeerName) {
     guard !asked.isEmpty else { return }
     for gift in next.ranges(of: name).subtracting(ring.ranges(of: name)) {
@@ -155,10 +154,8 @@ extension AddressAllocator {
     }
   }
 
-  /// Lets go of the addresses of shared holders that a peer claims although we have insisted on
-  /// them.
-  ///
-  /// It holds them for the same holder, as after a takeover by mistake; neither would ever yield.
+  /// Releases service addresses that a peer keeps claiming. After a mistaken takeover both peers
+  /// hold them for the same service, and neither would otherwise yield.
   private mutating func yieldShared(in lost: [AddressRange]) {
     let contested = insisted.filter { $0.until > now }.map(\.range).joined().intersecting(lost)
     for held in contested.flatMap({ allocations.ranges(in: $0) }) {
@@ -169,7 +166,7 @@ extension AddressAllocator {
     }
   }
 
-  /// Has those asked again who had nothing to give, and have more by a newer ring.
+  /// Clears the refusals of peers that have more free space in the newer ring.
   private mutating func forgetRefusals(outdatedBy next: AddressRing) {
     for (range, peers) in refused {
       let before = ring.donors(of: range, except: name)
@@ -178,11 +175,10 @@ extension AddressAllocator {
     }
   }
 
-  /// Has a peer asked again that refused before it heard of space that it was given; its ring,
-  /// which follows each refusal, shows that.
+  /// Retries a peer whose ring shows that it refused space before learning of a donation to it.
   ///
-  /// We knew of the gift first, so no ring to come has more free there and ends the refusal. It
-  /// hears our ring before the request, and only once: it may be unable to take it.
+  /// We already know the donation, so no later ring would clear the refusal. Our ring is sent
+  /// before the request, and only once, as the peer may be unable to merge it.
   private mutating func remind(_ peer: PeerName, ofGiftsMissingIn theirs: AddressRing) {
     guard refused.values.contains(where: { $0.contains(peer) }) else { return }
     let gifts = ring.ranges(of: peer).subtracting(theirs.ranges(of: peer))
@@ -195,11 +191,10 @@ extension AddressAllocator {
     }
   }
 
-  /// Keeps a range, all of it in use here, that a newer ring gives to another peer.
+  /// Keeps a locally allocated range that a newer ring assigns to another peer.
   ///
-  /// A peer that does not use it yields when it hears of that, at the latest after it has changed
-  /// something itself meanwhile. One that claims it again and again uses it as well: then the lower
-  /// name has it in the ring, and both report it.
+  /// A peer that does not use the range eventually yields. Repeated claims mean that both use it:
+  /// the lower peer name then owns it, and both report the duplicate.
   private mutating func retainRange(on held: AddressRange, in next: inout AddressRing) {
     insisted.removeAll { $0.until <= now }
     let count = insisted.count { !$0.range.intersection(held).isEmpty }
@@ -209,7 +204,7 @@ extension AddressAllocator {
     } else {
       insisted.append((held, now + Self.timeout))
     }
-    // The other peer may be moving the version on as well, step by step.
+    // Jump ahead, as the other peer may also be incrementing the version.
     let versions = next.entries.indices
       .filter { !next.range(at: $0).intersection(held).isEmpty }
       .map { next.entries[$0].version }
@@ -218,9 +213,8 @@ extension AddressAllocator {
     outbox.isNew = true
   }
 
-  /// Looks for what a peer says is its own while our ring says that it is ours.
-  ///
-  /// Nothing of that is given out until the peer agrees.
+  /// Detects ranges that both we and the peer claim. They are not allocated from until the peer
+  /// agrees.
   private mutating func compare(
     _ theirs: AddressRing, with source: PeerName, isItsOwn: Bool
   ) {
@@ -231,7 +225,7 @@ extension AddressAllocator {
       agree(theirs, with: source)
       if theirs.ranges(of: name).isEmpty, theirs.knows(farewell) { heirs.remove(source) }
     }
-    // The last words of a peer that is gone for good come too late.
+    // Ignore late messages from a removed peer.
     guard !claimed.isEmpty, isHere(source) || takeovers[source] == nil else {
       if isItsOwn { disputes[source] = nil }
       return
@@ -244,10 +238,10 @@ extension AddressAllocator {
     if known == nil { sendQuery(source) }
   }
 
-  /// Makes ours what a peer and we each think to be the other's, as nobody would ever give it out.
+  /// Claims orphaned ranges that we and a peer each attribute to the other.
   ///
-  /// That happens if several took it over by the same version, and one of them has forgotten that
-  /// since. If the peer makes it its own as well, names decide; until all agree it is not used.
+  /// This happens if both took a range over with the same version and one lost its state. If both
+  /// claim it, peer names break the tie. It stays unused until all peers agree.
   private mutating func takeUnowned(_ theirs: AddressRing, with source: PeerName) {
     guard !hasLeft, incompatiblePeers[source] == nil else { return }
     var unowned: [AddressRange] = []
@@ -264,8 +258,8 @@ extension AddressAllocator {
     withhold(unowned, of: name)
   }
 
-  /// Notes that a peer agrees to what we took over: it knows our entries as they are since then, up
-  /// to changes of how much is free.
+  /// Counts a peer as confirming our takeovers if its ring has the reclaimed entries, ignoring
+  /// later free-count updates.
   private mutating func agree(_ theirs: AddressRing, with source: PeerName) {
     for (peer, takeover) in takeovers where takeover.awaits.contains(source) {
       let isKnown = ring.entries.allSatisfy { mine in
@@ -281,9 +275,8 @@ extension AddressAllocator {
     }
   }
 
-  /// Tells a peer what we know and has it answer with its ring.
-  ///
-  /// Every request for space leads to that, even for an address that nobody can give.
+  /// Sends our state to a peer and solicits its ring, by requesting an address outside the
+  /// allocation range.
   mutating func sendQuery(_ peer: PeerName) {
     guard isHere(peer) else { return }
     outbox.add(.state(peer))
@@ -293,12 +286,12 @@ extension AddressAllocator {
 
   // MARK: Space
 
-  /// Gives a peer space, or says that there is none; it hears our ring in any case.
+  /// Donates space to a peer or refuses, and sends our ring in either case.
   private mutating func donate(_ wanted: AddressRange, to peer: PeerName) {
     guard !ring.isEmpty else { return }
     if wanted.count == 1, duplicates[wanted.start] == peer { duplicates[wanted.start] = nil }
     updateSpace()
-    // Whoever has left may be about to forget whom it gave what.
+    // A host that has left may be about to delete its record of donations.
     let mayGive =
       listensUntil == nil && !isCutOff && !hasLeft
       && ring.entries.count < IPAMMessageLimits.entryCount
@@ -315,7 +308,7 @@ extension AddressAllocator {
     outbox.add(.state(peer))
   }
 
-  /// Notes that a peer has nothing free in a range; elsewhere it may have.
+  /// Records that a peer has no free space in `range`.
   private mutating func handleRefusal(_ range: AddressRange, from source: PeerName) {
     for (wanted, peers) in asked
     where peers.contains(source) && wanted.intersection(range) == wanted {

@@ -2,30 +2,29 @@
 
 public import Inet
 
-/// What is known about another peer.
 struct KnownPeer: Sendable, Equatable {
-  /// Nil for those that never spoke about addresses; they may not know how.
+  /// Nil if the peer has never appeared in IPAM gossip; it may not run IPAM.
   var nickname: String?
   var isHere = false
   var wasHere = false
   var goneSince: Duration?
 }
 
-/// What was taken over from a peer that is gone for good.
+/// Address ranges reclaimed from a permanently removed peer.
 ///
-/// Somebody else may take the same over, or may have got some of it from that peer last. So nothing
-/// of it is given out before all peers have the new ring; only then can none of them own it.
+/// Another peer may reclaim the same ranges, or may have received a last donation from them. They
+/// therefore stay unused until every peer has the new ring.
 public struct RangeTakeover: Hashable, Sendable, Codable {
-  /// What may not be given out yet; nothing once all have agreed.
+  /// The ranges withheld from allocation; empty once all peers have confirmed.
   public internal(set) var ranges: [AddressRange] = []
-  /// Who has not agreed.
+  /// The peers that have not confirmed the takeover yet.
   public internal(set) var awaits: Set<PeerName> = []
 }
 
 extension AddressAllocator {
   func isHere(_ peer: PeerName) -> Bool { peers[peer]?.isHere ?? false }
 
-  /// A peer's nickname with its name.
+  /// Formats a peer as `name(nickname)`.
   func title(of peer: PeerName) -> String {
     let nickname = peer == name ? self.nickname : peers[peer]?.nickname ?? ""
     return nickname.isEmpty ? "\(peer)" : "\(peer)(\(nickname))"
@@ -39,16 +38,16 @@ extension AddressAllocator {
     }
   }
 
-  // MARK: Who is there
+  // MARK: Reachability
 
-  /// Peers can be reached, directly or by way of others.
+  /// Marks peers as reachable, directly or through other peers.
   public mutating func peersFound(_ found: [PeerName]) {
     for peer in found where peer != name {
       guard peers[peer] != nil || peers.count < 2 * IPAMMessageLimits.peerCount else { continue }
       peers[peer, default: KnownPeer()].isHere = true
       peers[peer]?.wasHere = true
       peers[peer]?.goneSince = nil
-      // It is not gone after all. What it still thinks to own shows when it speaks.
+      // A removed peer may be back. Its next message shows which ranges it still claims.
       if takeovers[peer]?.ranges.isEmpty == false {
         takeovers[peer]?.awaits.insert(peer)
       } else {
@@ -59,7 +58,7 @@ extension AddressAllocator {
     settle()
   }
 
-  /// Peers can be reached no more.
+  /// Marks peers as unreachable.
   public mutating func peersForgotten(_ forgotten: [PeerName], at now: Duration) {
     advance(to: now)
     checkMajority()
@@ -75,8 +74,8 @@ extension AddressAllocator {
     settle()
   }
 
-  /// All peers but us that may own something, or may have taken something over, and are not known
-  /// to be gone for good.
+  /// Returns the other peers that may own or have reclaimed ranges, excluding permanently removed
+  /// ones.
   func others() -> Set<PeerName> {
     var others = ring.owners
     for (peer, known) in peers where known.nickname != nil && known.wasHere { others.insert(peer) }
@@ -84,7 +83,7 @@ extension AddressAllocator {
     return others.filter { isHere($0) || (takeovers[$0] == nil && !isLongGone($0)) }
   }
 
-  /// Whether a peer is gone for as long as the settings allow.
+  /// Whether a peer has been unreachable for at least `takesOverAfter`.
   private func isLongGone(_ peer: PeerName) -> Bool {
     guard let limit = settings.takesOverAfter, let since = peers[peer]?.goneSince else {
       return false
@@ -92,7 +91,7 @@ extension AddressAllocator {
     return now - since >= limit
   }
 
-  /// Whether we reach more than half of all peers, ourselves included.
+  /// Whether more than half of all peers, including this host, are reachable.
   var hasMajority: Bool {
     var all = ring.owners
     for (peer, known) in peers where known.nickname != nil && known.wasHere { all.insert(peer) }
@@ -112,10 +111,10 @@ extension AddressAllocator {
 
   // MARK: Taking over
 
-  /// Takes over the addresses of a peer that is gone for good, and gives their number.
+  /// Reclaims the ranges of a permanently removed peer and returns the number of addresses.
   ///
-  /// It does no harm on several hosts at once: the addresses go to one of them, and are given out
-  /// once all other peers know. What of the peer's turns up later is taken over as well.
+  /// This is safe to run on several hosts at once: one wins, and uses the ranges after all peers
+  /// confirm. Ranges of the removed peer that appear later are reclaimed too.
   @discardableResult
   public mutating func takeOver(_ peer: PeerName, at now: Duration) throws(AddressError) -> UInt64 {
     advance(to: now)
@@ -129,7 +128,7 @@ extension AddressAllocator {
     return count
   }
 
-  /// The peer that people mean by a name or a nickname.
+  /// Resolves a peer name or nickname entered by a user.
   public func peer(called text: String) throws(AddressError) -> PeerName {
     if let peer = PeerName(text) { return peer }
     let named = peers.filter { $0.value.nickname == text }.keys.sorted()
@@ -138,7 +137,7 @@ extension AddressAllocator {
     return first
   }
 
-  /// Makes what a peer owns ours, to be used once all others agree.
+  /// Transfers a peer's ranges to this host, pending confirmation by all other peers.
   @discardableResult
   mutating func takeOverRanges(_ peer: PeerName) -> UInt64 {
     let ranges = ring.ranges(of: peer)
@@ -150,7 +149,7 @@ extension AddressAllocator {
     return ranges.addressCount
   }
 
-  /// Keeps what was a peer's from being given out before all others agree.
+  /// Blocks allocation from reclaimed ranges until all other peers confirm.
   mutating func withhold(_ ranges: [AddressRange], of peer: PeerName) {
     let known = takeovers[peer]?.ranges ?? []
     let others = others()
@@ -162,11 +161,11 @@ extension AddressAllocator {
   mutating func finishTakeover(of peer: PeerName) {
     guard let takeover = takeovers[peer], takeover.awaits.isEmpty || takeover.ranges.isEmpty
     else { return }
-    // Without ranges it reminds us that the peer is gone, should more of its space turn up.
+    // An empty takeover marks the peer as removed, in case more of its ranges appear.
     takeovers[peer] = isHere(peer) || peer == name ? nil : RangeTakeover()
   }
 
-  /// Takes over what has turned up of peers that are gone for good.
+  /// Takes over newly discovered ranges of removed peers.
   mutating func reclaim() {
     guard !takeovers.isEmpty else { return }
     for owner in ring.owners.sorted()
@@ -177,17 +176,15 @@ extension AddressAllocator {
 
   // MARK: Leaving
 
-  /// Hands all addresses over to another peer and gives out no more; nil if nobody is there to take
-  /// them.
-  ///
-  /// What is held should be released before.
+  /// Stops allocating and hands all ranges to another peer. Returns that peer, or nil if none is
+  /// reachable. Release local addresses first.
   @discardableResult
   public mutating func leave(at now: Duration) -> PeerName? {
     advance(to: now)
     hasLeft = true
     settle()
     guard let heir = nextSuccessor() else { return nil }
-    // What is in doubt must not look like ours to give.
+    // Do not hand over unconfirmed or disputed ranges as if they were ours.
     let withheld = takeovers[name]?.ranges ?? []
     for (peer, takeover) in takeovers.sorted(by: { $0.key < $1.key }) where peer != name {
       for range in takeover.ranges { ring.assign(range, to: peer) }
@@ -202,18 +199,18 @@ extension AddressAllocator {
     return heir
   }
 
-  /// All who are there and know about addresses, in ascending order.
+  /// Returns the reachable peers that run IPAM, sorted.
   private func successors() -> [PeerName] {
     peers.filter { $0.value.isHere && $0.value.nickname != nil }.keys.sorted()
   }
 
-  /// Who gets what is ours, rather somebody who owns something already.
+  /// Picks the peer that receives our ranges, preferring one that already owns some.
   private func nextSuccessor() -> PeerName? {
     let (here, owners) = (successors(), ring.owners)
     return here.first(where: owners.contains) ?? here.first
   }
 
-  /// Has all who are there confirm that they know the ring as it is now.
+  /// Asks all reachable peers to acknowledge the current ring.
   private mutating func announceLeave() {
     outbox.isNew = true
     farewell = ring.entries
@@ -222,15 +219,14 @@ extension AddressAllocator {
     plan()
   }
 
-  /// Hands over what we are given after we have left, as we had asked for it before.
+  /// Hands over donations that arrive after this host has left.
   mutating func passOn(_ gifts: [AddressRange]) {
     guard !gifts.isEmpty, let heir = nextSuccessor() else { return }
     for gift in gifts { ring.assign(gift, to: heir) }
     announceLeave()
   }
 
-  /// Whether `leave` is over: all who are there know that nothing is ours any more.
-  ///
-  /// Until then what is saved must not be wiped, or we might come back and take it for ours.
+  /// Whether all reachable peers have acknowledged `leave`. Do not delete the saved state earlier,
+  /// or this host could rejoin and reuse its old ranges.
   public var isHandedOver: Bool { hasLeft && heirs.isEmpty }
 }

@@ -2,7 +2,7 @@
 
 public import Inet
 
-/// Somebody who wants an address and has not got it yet.
+/// A pending request to allocate or claim an address.
 struct AddressRequest: Sendable {
   enum RequestedAddress: Hashable {
     case any(of: IPv4Prefix)
@@ -13,36 +13,34 @@ struct AddressRequest: Sendable {
   let holder: String
   let wish: RequestedAddress
   let since: Duration
-  /// What it waits for.
   var reason = WaitReason.ring(known: 0, quorum: 0)
-  /// How often the owner of a claimed address could not be asked.
+  /// How many times the owner of the claimed address was unreachable.
   var failures = 0
 }
 
-/// What a request waits for.
+/// The reason an address request cannot be served yet.
 public enum WaitReason: Hashable, Sendable, Codable {
-  /// Peers have not agreed on a ring; this many of a quorum are known. An observer knows no quorum.
+  /// There is no consensus on the ring yet. `quorum` is 0 on an observer.
   case ring(known: Int, quorum: Int)
-  /// After a restart we listen what others did with our addresses.
+  /// This host has restarted and is waiting for a peer to confirm its ranges.
   case listening
-  /// Less than half of the peers are there, for so long that they may have taken over our
-  /// addresses.
+  /// This host has been in a minority partition long enough for its ranges to be reclaimed.
   case majority
-  /// This peer was asked for space, or for the address.
+  /// A request for space is outstanding at this peer.
   case peer(PeerName)
-  /// What was taken over from a peer can be used once these others agree.
+  /// Reclaimed ranges await confirmation by other peers.
   case takeover(from: PeerName, awaiting: [PeerName])
-  /// This peer says that the addresses are its own.
+  /// This peer claims the same addresses.
   case dispute(PeerName)
-  /// All that is free belongs to these peers, which are not there.
+  /// All free addresses belong to these unreachable peers.
   case unreachable([PeerName])
   /// All addresses are in use.
   case space
-  /// This peer and its friends divide another range or divided it otherwise, and are more.
+  /// This peer belongs to a larger group with an incompatible ring.
   case stranger(PeerName)
 }
 
-/// Requests in the order in which they came.
+/// Pending address requests in arrival order.
 struct RequestQueue: Sendable {
   private var requests: [UInt64: AddressRequest] = [:]
   private var order: [UInt64] = []
@@ -51,7 +49,7 @@ struct RequestQueue: Sendable {
   var count: Int { requests.count }
   var all: [AddressRequest] { order.compactMap { requests[$0] } }
 
-  /// The numbers in order; some may be gone.
+  /// The request IDs in arrival order, possibly including removed ones.
   var numbers: [UInt64] { order }
 
   subscript(number: UInt64) -> AddressRequest? {
@@ -73,12 +71,10 @@ struct RequestQueue: Sendable {
 }
 
 extension AddressAllocator {
-  // MARK: What callers ask for
+  // MARK: Requests
 
-  /// Gives somebody the lowest free address of a subnet, nil for the default one; if it has one in
-  /// that subnet already, then that.
-  ///
-  /// The answer is an effect, at once or when space is found.
+  /// Allocates the lowest free address of `subnet` (nil for the default), or reuses the holder's
+  /// existing address there. The result is delivered as an `answer` effect.
   public mutating func allocate(
     _ subnet: IPv4Prefix?, for holder: String, request: UInt64, at now: Duration
   ) {
@@ -94,9 +90,8 @@ extension AddressAllocator {
     submit(AddressRequest(number: request, holder: holder, wish: .any(of: subnet), since: now))
   }
 
-  /// Gives somebody a certain address, which it may use already.
-  ///
-  /// Outside of the range an address is recorded and nothing else.
+  /// Claims a specific address, which the holder may already be using. Addresses outside the
+  /// allocation range are only recorded.
   public mutating func claim(
     _ address: IPv4Prefix, for holder: String, request: UInt64, at now: Duration
   ) {
@@ -104,15 +99,13 @@ extension AddressAllocator {
     submit(AddressRequest(number: request, holder: holder, wish: .one(address), since: now))
   }
 
-  /// Forgets a request whose caller has gone.
-  ///
-  /// What was answered before has to be released.
+  /// Cancels a pending request. If it was already answered, the caller must release the address.
   public mutating func cancel(request: UInt64) {
     requests.remove(request)
     plan()
   }
 
-  /// Takes an address back; false if that holder does not have it.
+  /// Releases an address. Returns false if it is not allocated to `holder`.
   @discardableResult
   public mutating func release(
     _ address: IPv4Address, of holder: String, at now: Duration
@@ -124,7 +117,7 @@ extension AddressAllocator {
     return true
   }
 
-  /// Takes all addresses of a holder back and gives them.
+  /// Releases and returns all addresses of a holder.
   @discardableResult
   public mutating func releaseAll(of holder: String, at now: Duration) -> [IPv4Prefix] {
     advance(to: now)
@@ -134,13 +127,12 @@ extension AddressAllocator {
     return addresses
   }
 
-  /// Everything that is held here, in the order of addresses.
+  /// All local allocations, sorted by address.
   public var held: [AllocatedAddress] { allocations.all }
 
-  /// Whether this peer might give an address out.
   public func isFree(_ address: IPv4Address) -> Bool { free.contains(address.bits) }
 
-  /// What a holder has, in the order of addresses.
+  /// Returns the addresses allocated to a holder, sorted.
   public func addresses(of holder: String) -> [IPv4Prefix] { allocations.addresses(of: holder) }
 
   // MARK: Answering
@@ -160,9 +152,7 @@ extension AddressAllocator {
     if !requests.isEmpty { plan() }
   }
 
-  /// Tries all that wait again.
-  ///
-  /// What one of them found out about a subnet holds for the others.
+  /// Retries all pending requests, skipping subnets for which one has just failed.
   mutating func serve() {
     guard !requests.isEmpty else { return }
     var fruitless: [AddressRequest.RequestedAddress: WaitReason] = [:]

@@ -2,37 +2,32 @@
 
 public import Inet
 
-/// Where the first ring comes from.
+/// How the allocation range is first divided among the peers.
 ///
-/// Hosts that join later are observers: enough of them in a network of their own could otherwise
-/// divide the range a second time.
+/// Hosts that join later should be observers; otherwise a partitioned group of them could reach a
+/// quorum and create a second ring.
 public enum RingBootstrap: Sendable, Hashable {
-  /// Peers agree as soon as somebody needs an address: more than half of so many.
+  /// A majority of `peerCount` peers agrees by Paxos when the first address is requested.
   case consensus(peerCount: Int)
-  /// The range is divided among these peers at once; the list is the same on all of them.
+  /// The range is divided immediately among these peers. The list must be the same on all hosts.
   case seed([PeerName])
-  /// Others agree; this host only asks them to.
+  /// This host triggers consensus among the other peers but does not vote.
   case observer
 }
 
 extension AddressAllocator {
-  /// What does not change while the allocator lives.
   public struct Settings: Sendable, Hashable {
-    /// All addresses that are given out, the same on all peers.
+    /// The allocation range, which must be the same on all peers.
     public var range: IPv4Prefix
-    /// Where addresses come from if nobody says otherwise; within the range, usually all of it.
+    /// The subnet for requests that specify none. It must lie within `range`.
     public var defaultSubnet: IPv4Prefix
-    /// Where the first ring comes from.
     public var start: RingBootstrap
-    /// Peers that are gone for so long are taken over by those who are still a majority; nil: by
-    /// `takeOver` only.
-    ///
-    /// A host that is cut off for so long gives out no new addresses either.
+    /// How long a peer may be unreachable before the majority reclaims its ranges; nil disables
+    /// this. A host in a minority partition stops allocating after the same time.
     public var takesOverAfter: Duration?
-    /// How long a restarted host waits to hear what became of its addresses, if it hears nobody.
+    /// How long a restarted host waits for a peer's ring before it allocates.
     public var listensFirst: Duration
 
-    /// Puts settings together.
     public init(
       range: IPv4Prefix, defaultSubnet: IPv4Prefix? = nil, start: RingBootstrap,
       takesOverAfter: Duration? = nil, listensFirst: Duration = .seconds(5)
@@ -44,7 +39,7 @@ extension AddressAllocator {
       self.listensFirst = listensFirst
     }
 
-    /// Throws what is wrong with the range or the default subnet.
+    /// Validates the range and the default subnet.
     public func check() throws(AddressError) {
       for subnet in [range, defaultSubnet] {
         if let problem = SubnetValidator.problem(of: subnet) {

@@ -3,7 +3,7 @@
 internal import Inet
 
 extension AddressAllocator {
-  /// When `tick` is to be called next; nil if nothing waits for the time to pass.
+  /// When to call `tick`, or nil if no timer is pending.
   public var deadline: Duration? {
     var times = [retryAt, listensUntil].compactMap(\.self)
     if let limit = settings.takesOverAfter, !ring.isEmpty {
@@ -13,7 +13,7 @@ extension AddressAllocator {
     return times.min()
   }
 
-  /// Does what is due.
+  /// Runs expired timers.
   public mutating func tick(at now: Duration) {
     advance(to: now)
     if let until = listensUntil, until <= now { listensUntil = nil }
@@ -27,8 +27,8 @@ extension AddressAllocator {
     settle()
   }
 
-  /// Sets the time of the next `retry`, if anything waits for one; if not, the next request asks
-  /// everybody anew.
+  /// Schedules `retry` if anything is pending; otherwise clears the record of space requests and
+  /// refusals.
   mutating func plan() {
     let isWaiting =
       !requests.isEmpty || (isRingWanted && ring.isEmpty) || !disputes.isEmpty
@@ -40,7 +40,7 @@ extension AddressAllocator {
     }
   }
 
-  /// Asks again, all who have not answered and those who had nothing to give.
+  /// Repeats unanswered and refused requests to peers.
   private mutating func retry() {
     for peers in asked.values { silent.formUnion(peers) }
     (asked, refused, reminded) = ([:], [:], [:])
@@ -58,10 +58,10 @@ extension AddressAllocator {
     for peer in awaited.sorted() { sendQuery(peer) }
   }
 
-  /// Ends a dispute with a peer that does not end it: it gets all but what is in use here.
+  /// Ends a lasting ownership conflict by yielding all addresses that are not allocated here.
   private mutating func giveWay(to peer: PeerName, _ dispute: OwnershipConflict) {
     disputes[peer] = nil
-    // Its ring is another one; there nothing of ours can be handed over.
+    // Ranges cannot be transferred to an incompatible ring.
     guard incompatiblePeers[peer] == nil else { return }
     let held = dispute.ranges.flatMap { allocations.ranges(in: $0) }
     for range in dispute.ranges.subtracting(held) {
@@ -70,7 +70,7 @@ extension AddressAllocator {
     outbox.isNew = true
   }
 
-  /// Drops peers that own nothing and have been gone for long.
+  /// Removes long-departed peers that own no ranges.
   private mutating func forget() {
     let owners = ring.owners
     for (peer, known) in peers where !owners.contains(peer) {
@@ -85,15 +85,15 @@ extension AddressAllocator {
     }
   }
 
-  /// Takes over peers that are gone for as long as the settings allow, if most are still there and
-  /// we are the first of them.
+  /// Reclaims the ranges of peers absent for `takesOverAfter`, if this host has the lowest name in
+  /// a majority partition.
   private mutating func takeOverGone() {
     guard let limit = settings.takesOverAfter, !ring.isEmpty, hasMajority, !isCutOff else { return }
     guard !others().contains(where: { isHere($0) && $0 < name }) else { return }
     let gone = ring.owners.filter { owner in
       peers[owner]?.goneSince.map { now - $0 >= limit } ?? false
     }
-    // All of them first, so that none of them is waited for.
+    // Mark all as removed first, so that no takeover awaits their confirmation.
     for peer in gone where takeovers[peer] == nil { takeovers[peer] = RangeTakeover() }
     for peer in gone.sorted() { takeOverRanges(peer) }
   }

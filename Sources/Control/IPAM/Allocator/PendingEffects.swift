@@ -2,22 +2,21 @@
 
 public import Inet
 
-/// Something that the allocator wants done.
+/// An action that the allocator's caller must perform.
 ///
-/// What follows a `save` in the list may only be done once that is durable. Saves that follow each
-/// other are one transaction.
+/// Effects after a `save` must wait until it is durable. Consecutive saves form one transaction.
 public enum AllocatorEffect: Sendable, Hashable {
-  /// Write this down.
+  /// Persist a change.
   case save(AddressChange)
-  /// Say this to all peers, by broadcast.
+  /// Broadcast a gossip payload.
   case sendToAll([UInt8])
-  /// Say this to one peer, by unicast.
+  /// Unicast a gossip payload.
   case sendGossip(PeerName, [UInt8])
-  /// The answer to a request, by its number.
+  /// Complete the request with this ID.
   case answer(UInt64, Result<IPv4Prefix, AddressError>)
 }
 
-/// What waits to be taken as effects.
+/// The allocator's output, buffered until `takeEffects`.
 struct PendingEffects: Sendable {
   enum Message: Hashable {
     case state(PeerName)
@@ -26,7 +25,7 @@ struct PendingEffects: Sendable {
   }
 
   var saves: [AddressChange] = []
-  /// Whether everybody is to hear our state.
+  /// Whether our state must be broadcast.
   var isNew = false
   var messages: [Message] = []
   var answers: [AllocatorEffect] = []
@@ -37,7 +36,7 @@ struct PendingEffects: Sendable {
 }
 
 extension AddressAllocator {
-  /// What is to be done, in order; each effect is given once.
+  /// Removes and returns the pending effects, in execution order.
   public mutating func takeEffects() -> [AllocatorEffect] {
     let tellsState =
       outbox.isNew
@@ -63,21 +62,20 @@ extension AddressAllocator {
     return effects + taken.answers
   }
 
-  /// All that we know, for whoever is to hear it by gossip, and for passing on a broadcast that was
-  /// heard.
+  /// Encodes the full IPAM state for gossip. `wallClock` is in Unix seconds.
   ///
-  /// It may tell of changes that are not saved yet: `takeEffects` first, and say it once all saves
-  /// among them are durable. `wallClock` is in seconds since 1970.
+  /// The result may include unsaved changes: call `takeEffects` and send it only after those saves
+  /// are durable.
   public mutating func state(at now: Duration, wallClock: Int) -> [UInt8] {
     advance(to: now)
     epoch = wallClock &- Int(clamping: now.components.seconds)
     return encodedState()
   }
 
-  /// Bytes that are equal at two peers if neither has anything to learn from the other's `state`.
+  /// Returns a canonical encoding of the state, equal on peers that are in sync.
   ///
-  /// A peer that waits to hear what others think has bytes that nobody else has. They are for a
-  /// hash only: like `state` they may tell of changes that are not saved yet.
+  /// While this host needs to see its peers' rings, the result is unique to it. Use it only for
+  /// hashing, as it may include unsaved changes.
   public mutating func comparableState(at now: Duration) -> [UInt8] {
     advance(to: now)
     let isWaiting: Bool =
@@ -106,9 +104,7 @@ extension AddressAllocator {
     return state
   }
 
-  /// Brings the free counts of our entries up to date.
-  ///
-  /// Others see that by the version.
+  /// Updates the free counts of our ring entries and increments the versions of those that changed.
   private mutating func countFree() {
     updateSpace()
     for index in ring.entries.indices where ring.entries[index].peer == name {
@@ -119,7 +115,7 @@ extension AddressAllocator {
     }
   }
 
-  /// What differs from the saved ring; from now on it counts as saved.
+  /// Returns the ring rows that changed since the last save, and marks them as saved.
   private mutating func unsavedRing() -> [RingChange] {
     var changes: [RingChange] = []
     isRingSaved = true
@@ -143,7 +139,7 @@ extension AddressAllocator {
 }
 
 extension AddressRing {
-  /// The rows of entries that are new or different, and of those that are gone.
+  /// Returns the row changes for added, modified and removed entries.
   fileprivate func changes(since old: AddressRing) -> [RingChange] {
     var changes: [RingChange] = []
     var index = 0

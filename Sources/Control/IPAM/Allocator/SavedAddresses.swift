@@ -2,23 +2,18 @@
 
 public import Inet
 
-/// One thing to be written down.
-///
-/// Changes that follow each other belong into one transaction.
+/// A change to the allocator's persistent state. Consecutive changes form one transaction.
 public enum AddressChange: Hashable, Sendable, Codable {
-  /// A row of what is known about the ring.
   case ring(RingChange)
-  /// Somebody got an address.
   case held(IPv4Prefix, holder: String)
-  /// An address is nobody's any more.
   case released(IPv4Address)
 }
 
-/// A row that replaces the one with the same key.
+/// An upsert or deletion of one row of the persisted ring state.
 public struct RingChange: Hashable, Sendable, Codable {
   /// At most 40 bytes of ASCII.
   public var key: String
-  /// What the key stands for from now on; nil: the row is deleted.
+  /// The new value, or nil to delete the row.
   public var row: RingRow?
 
   init(_ key: String, _ row: RingRow?) {
@@ -27,31 +22,27 @@ public struct RingChange: Hashable, Sendable, Codable {
   }
 }
 
-/// What is kept about the ring, a piece for each row.
+/// One row of the persisted ring state.
 public enum RingRow: Hashable, Sendable, Codable {
-  /// Whose ring it is, what it divides, and among whom it was divided first.
+  /// The ring's metadata: the local peer name, the allocation range and the initial peers.
   case ring(owner: PeerName, allocationRange: AddressRange, seeds: [PeerName])
-  /// A token.
   case entry(RingEntry)
-  /// Our vote, while there is no ring.
+  /// This host's Paxos vote, kept until a ring exists.
   case vote(PaxosNodeID, PaxosVote)
-  /// A peer that was taken over.
+  /// A removed peer and the ranges reclaimed from it.
   case takeover(PeerName, RangeTakeover)
-  /// A peer that takes part, with its nickname.
   case peer(PeerName, nickname: String)
 }
 
-/// All that was written down; the allocator starts from it.
+/// The allocator's persistent state.
 public struct SavedAddresses: Sendable, Equatable, Codable {
-  /// What is known about the ring, by key.
+  /// The ring state, keyed by `RingChange.key`.
   public var rows: [String: RingRow] = [:]
-  /// Who has which address.
   public var held: [IPv4Address: AllocatedAddress] = [:]
 
-  /// Nothing, as on a new host.
   public init() {}
 
-  /// Does what a store does with a change.
+  /// Applies a change in memory, as the store does on disk.
   public mutating func apply(_ change: AddressChange) {
     switch change {
     case .ring(let change): rows[change.key] = change.row
@@ -61,9 +52,8 @@ public struct SavedAddresses: Sendable, Equatable, Codable {
     }
   }
 
-  /// The range that the saved ring divides; nil without one.
-  ///
-  /// Another range in the settings means that the saved ring is given up.
+  /// The allocation range of the saved ring, if any. The ring is discarded if the configured range
+  /// differs.
   public var allocationRange: AddressRange? {
     guard case .ring(_, let allocationRange, _) = rows[RingChange.ringKey] else { return nil }
     return allocationRange

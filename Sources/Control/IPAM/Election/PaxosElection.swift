@@ -2,49 +2,41 @@
 
 public import Inet
 
-/// One run of a peer, as a voter: after a restart it is another one unless its vote was saved.
+/// Identifies a Paxos participant. A restarted peer gets a new ID unless its vote was saved.
 public struct PaxosNodeID: Hashable, Comparable, Sendable, Codable {
-  /// The peer.
   public var name: PeerName
-  /// Drawn at its start.
+  /// A random number chosen at daemon start.
   public var uid: UInt64
 
-  /// Names a run.
   public init(_ name: PeerName, uid: UInt64) {
     self.name = name
     self.uid = uid
   }
 
-  /// Orders by name, then by run.
   public static func < (left: PaxosNodeID, right: PaxosNodeID) -> Bool {
     (left.name, left.uid) < (right.name, right.uid)
   }
 }
 
-/// An attempt to agree; of two the higher one wins.
-///
-/// Round 0 is no attempt.
+/// A Paxos proposal number. Round 0 means no proposal.
 public struct PaxosProposal: Hashable, Comparable, Sendable, Codable {
-  /// Counts attempts.
   public var round: UInt64
-  /// Who made it.
   public var proposer: PaxosNodeID
 
   static let none = PaxosProposal(round: 0, proposer: PaxosNodeID(.unknown, uid: 0))
 
-  /// Orders by round, then by proposer.
   public static func < (left: PaxosProposal, right: PaxosProposal) -> Bool {
     (left.round, left.proposer) < (right.round, right.proposer)
   }
 }
 
-/// What an elector has promised and accepted.
+/// The state of one Paxos acceptor.
 public struct PaxosVote: Hashable, Sendable, Codable {
-  /// It accepts nothing below this.
+  /// The highest proposal promised; lower ones are rejected.
   public var promise = PaxosProposal.none
-  /// The last that it accepted.
+  /// The last proposal accepted.
   public var accepted = PaxosProposal.none
-  /// What it accepted: the peers that the range is to be divided among.
+  /// The accepted value: the peers among which the range is divided.
   public var value: [PeerName] = []
   /// The proposal that first had this value.
   public var origin = PaxosProposal.none
@@ -52,14 +44,14 @@ public struct PaxosVote: Hashable, Sendable, Codable {
   init() {}
 }
 
-/// How the first peers agree who divides the range: Paxos, with everybody's vote in the gossip.
+/// Single-decree Paxos over gossip, which chooses the peers of the initial address ring.
 struct PaxosElection: Sendable {
   let me: PaxosNodeID
-  /// How many votes decide.
+  /// The number of votes needed.
   let quorum: Int
   var votes: [PaxosNodeID: PaxosVote] = [:]
 
-  /// Ours; nil before there was anything to promise.
+  /// This host's vote, or nil before the first proposal.
   var vote: PaxosVote? { votes[me] }
 
   init(me: PaxosNodeID, peerCount: Int) {
@@ -67,13 +59,13 @@ struct PaxosElection: Sendable {
     quorum = max(1, peerCount) / 2 + 1
   }
 
-  /// Makes an attempt above all that are known.
+  /// Starts a proposal with a round above all known ones.
   mutating func propose() {
     let round = votes.values.map(\.promise.round).max() ?? 0
     votes[me, default: PaxosVote()].promise = PaxosProposal(round: round + 1, proposer: me)
   }
 
-  /// Takes what is newer of others' knowledge; true if anything was.
+  /// Merges received votes and returns whether any was new.
   mutating func merge(_ others: [PaxosNodeID: PaxosVote]) -> Bool {
     var isNew = false
     for (elector, theirs) in others {
@@ -96,7 +88,7 @@ struct PaxosElection: Sendable {
     return isNew
   }
 
-  /// Votes on what is known; true if our vote is another one now.
+  /// Runs one Paxos step and returns whether our vote changed.
   mutating func decide() -> Bool {
     let before = votes[me]
     var mine = before ?? PaxosVote()
@@ -123,10 +115,10 @@ struct PaxosElection: Sendable {
     return mine != before
   }
 
-  /// What is agreed; nil as long as nothing is.
+  /// The chosen peers, or nil without consensus.
   ///
-  /// A quorum has to have accepted the same proposal. Weave is content with the same origin, which
-  /// two values can have reached; whoever waits for a vote more gets the same ring later.
+  /// A quorum must have accepted the same proposal. Weave Net requires only the same origin, which
+  /// two values can both satisfy; the stricter rule reaches the same ring slightly later.
   var result: [PeerName]? {
     var counts: [PaxosProposal: Int] = [:]
     for vote in votes.values where vote.accepted.round > 0 {

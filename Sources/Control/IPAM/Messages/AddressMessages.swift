@@ -3,33 +3,31 @@
 internal import Gob
 internal import Inet
 
-/// How a message travels.
+/// How an IPAM gossip message was delivered.
 public enum GossipDeliveryMode: Sendable, Hashable {
   /// From neighbour to neighbour.
   case gossip
-  /// From one peer to all others.
   case broadcast
-  /// From one peer to us alone.
   case unicast
 }
 
-/// The first byte of what is said to one peer; a router of Weave Net endures no others.
+/// The first byte of an IPAM unicast. Weave Net routers tolerate no other values.
 enum UnicastKind: UInt8 {
-  /// A peer wants space of a range.
+  /// A request for address space within a range.
   case request = 0
-  /// The state of a peer.
+  /// The sender's full IPAM state.
   case state = 1
-  /// A peer has no space of a range to give.
+  /// The sender has no free space in the requested range.
   case refusal = 2
 }
 
-/// What a peer knows.
+/// A peer's full IPAM state, as gossiped.
 struct IPAMGossipState: Equatable {
-  /// Seconds since 1970; nobody looks at it.
+  /// The sender's clock in Unix seconds; ignored on receipt.
   var time = 0
-  /// Every peer that takes part, with what people call it.
+  /// The nicknames of all peers that run IPAM.
   var nicknames: [PeerName: String] = [:]
-  /// Before there is a ring, the votes; nil from those who have none.
+  /// The Paxos votes; nil from observers and once a ring exists.
   var votes: [PaxosNodeID: PaxosVote]?
   var ring: AddressRing?
 }
@@ -38,7 +36,7 @@ extension AddressRange {
   private static let type = GobType.structure(
     name: "Range", fields: [GobField("Start", .uint), GobField("End", .uint)])
 
-  /// As it travels behind a unicast's kind.
+  /// The gob encoding, as sent after a `UnicastKind` byte.
   var gob: [UInt8] {
     var encoder = GobEncoder()
     encoder.encode(
@@ -58,9 +56,9 @@ extension AddressRange {
   }
 }
 
-/// Turns what is wrong with a stream into an error of this module.
+/// Gob decoding helpers that convert `GobError` to `AddressError`.
 enum GobReader {
-  /// The one structure of a stream.
+  /// Decodes the first value of a stream as a struct.
   static func structure(_ gob: [UInt8], _ what: String) throws(AddressError) -> GobStructure {
     try reading { () throws(GobError) in
       var decoder = GobDecoder(gob)

@@ -4,7 +4,7 @@ internal import Gob
 internal import Inet
 
 extension IPAMGossipState {
-  /// Reads what another router knows, within `IPAMMessageLimits`.
+  /// Decodes a peer's state, enforcing `IPAMMessageLimits`.
   init(gob: [UInt8]) throws(AddressError) {
     let state = try GobReader.structure(gob, "a state")
     let parts = try GobReader.reading { () throws(GobError) in
@@ -147,8 +147,7 @@ extension IPAMGossipState {
 }
 
 extension AddressRing {
-  /// Gives the universe's start a token of its own, which old rings lack: there the last entry goes
-  /// on after the universe's end.
+  /// Adds a token at the start of the allocation range to old rings, whose last entry wraps around.
   mutating func closeCircle() {
     if let first = entries.first, let last = entries.last, first.token != allocationRange.start {
       entries.insert(

@@ -4,7 +4,7 @@ internal import Gob
 internal import Inet
 
 extension IPAMGossipState {
-  /// The state as Go writes it, for a router whose own ring or name is `name`.
+  /// Encodes the state as Weave Net does, with `name` as the sender.
   func gob(from name: PeerName) -> [UInt8] {
     var fields: [GobStructure.Field] = [
       .init(name: "Now", value: .int(Int64(time))),
@@ -63,7 +63,7 @@ extension IPAMGossipState {
     ])
   }
 
-  // The types as Weave Net names them. Readers match the names of fields.
+  // Weave Net's gob types. Decoders match on field names.
   private static let elector = GobType.structure(
     name: "", fields: [GobField("Name", .uint), GobField("UID", .uint)])
   private static let proposal = GobType.structure(

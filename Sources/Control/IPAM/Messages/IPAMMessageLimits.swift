@@ -1,19 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What a peer may say at most; more is refused.
+/// Limits on received IPAM messages.
 enum IPAMMessageLimits {
-  /// Tokens of a ring, and peers that divided it.
+  /// The maximum number of ring entries.
   static let entryCount = 65_536
-  /// Versions of an entry: one change each millisecond for 24 days.
-  ///
-  /// Ours go on from there.
+  /// The highest ring entry version, enough for one change per millisecond for 24 days.
   static let version: UInt32 = 0x8000_0000
-  /// Rounds of an election.
+  /// The highest Paxos round.
   static let round: UInt64 = 0xFFFF_FFFF
-  /// Runs of peers that vote.
+  /// The maximum number of Paxos participants.
   static let electorCount = 4096
-  /// Peers that somebody knows a nickname of.
+  /// The maximum number of peers in a list.
   static let peerCount = 4096
-  /// Bytes of a nickname.
+  /// The maximum nickname length in bytes.
   static let nicknameLength = 256
 }

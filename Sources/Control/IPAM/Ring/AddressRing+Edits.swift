@@ -2,12 +2,11 @@
 
 internal import Inet
 
-// What an owner does to the ring. Others find out by versions: whatever changes an entry's owner or
-// its end moves that entry's version on, so that whoever knows the version knows the tokens too.
+// Local edits to the ring. Changing an entry's owner or end increments its version, so a peer that
+// has the version also has the new tokens.
 extension AddressRing {
-  /// Gives a part of the universe, none of it in use, to a peer.
-  ///
-  /// `free` counts what remains free in what is not given.
+  /// Donates an unallocated range to a peer. `free` counts the free addresses of the remaining
+  /// parts.
   mutating func grant(
     _ range: AddressRange, to peer: PeerName, free: (AddressRange) -> UInt32
   ) {
@@ -33,8 +32,7 @@ extension AddressRing {
       RingEntry(range.start, peer, free: min(next, range.end) - range.start), at: first + 1)
   }
 
-  /// Puts a range under a peer's name although others may think that it is theirs; nothing of it
-  /// counts as free.
+  /// Forcibly assigns a possibly disputed range to a peer, with a free count of 0.
   mutating func assign(_ range: AddressRange, to peer: PeerName, above version: UInt32 = 0) {
     let before = self
     grant(range, to: peer) { rest in
@@ -48,12 +46,11 @@ extension AddressRing {
     }
   }
 
-  /// How far versions jump when a range changes hands without its owner, and when an owner leaves.
+  /// The version increment when ranges are reclaimed or their owner leaves.
   static let leap: UInt32 = 100
 
-  /// Hands over all that a peer owns, except for some ranges.
-  ///
-  /// The versions jump, as that peer may have changed something that has not come around yet.
+  /// Transfers all of a peer's ranges except `kept`. Versions jump by `step` to supersede that
+  /// peer's updates that are still in transit.
   mutating func transfer(
     from peer: PeerName, to heir: PeerName, step: UInt32 = leap, except kept: [AddressRange] = []
   ) {

@@ -3,12 +3,11 @@
 internal import Inet
 
 extension AddressRing {
-  /// This ring with all that is newer in another copy of it.
+  /// Returns this ring merged with a peer's copy.
   ///
-  /// The rules are Weave's, with three differences. What Weave refuses because addresses are in use
-  /// is taken, and the caller holds on to those addresses. What a copy says about tokens that are
-  /// new to us is passed over where it is older than what we know: it tells of a past that was
-  /// overruled. And two peers who own the same thing by the same version agree at once.
+  /// The rules are Weave Net's, with three differences. Updates that take away allocated addresses
+  /// are accepted, and the caller wins those addresses back. Unknown tokens that follow an outdated
+  /// entry are ignored. Equal versions with different owners are resolved immediately.
   func merging(_ other: AddressRing, for me: PeerName) -> AddressRing {
     var merged: [RingEntry] = []
     merged.reserveCapacity(entries.count)
@@ -40,30 +39,30 @@ extension AddressRing {
     return ring
   }
 
-  /// Of two statements about one token the one that holds.
+  /// Chooses between two entries for the same token.
   private static func newer(
     _ mine: RingEntry, _ theirs: RingEntry, for me: PeerName
   ) -> RingEntry {
     var mine = mine
     if theirs.version > mine.version {
       guard mine.peer == me, theirs.peer == me else { return theirs }
-      // Others remember more about us than we do.
+      // The peer has a newer version of our own entry; supersede it.
       mine.version = theirs.version
       mine.advance()
       return mine
     }
     guard theirs.version == mine.version, theirs.peer != mine.peer else { return mine }
     if mine.peer == me {
-      // By name alone: what is free changes meanwhile, and then both might give way, or neither.
+      // Break the tie by name only: free counts change, so both or neither might yield.
       guard me < theirs.peer else { return theirs }
       mine.advance()
       return mine
     }
-    // What we gave away comes back by a higher version only.
+    // A donated range returns to us only with a higher version.
     return theirs.peer != me && theirs.free > mine.free ? theirs : mine
   }
 
-  /// No entry has more free addresses than addresses: tokens between may have come from elsewhere.
+  /// Clamps free counts to entry sizes, which shrink when merged tokens split an entry.
   mutating func limitFree() {
     for index in entries.indices where entries[index].free > range(at: index).count {
       entries[index].free = range(at: index).count

@@ -2,21 +2,18 @@
 
 internal import Inet
 
-/// Which peer owns which part of the range.
-///
-/// Every peer has a copy. Only the owner of a part changes it, by giving some of it away, so copies
-/// that differ can be merged.
+/// The replicated map of which peer owns each part of the allocation range. Only the owner modifies
+/// a part, so diverging copies can be merged.
 struct AddressRing: Sendable, Equatable {
-  /// The whole range, the same on all peers.
   let allocationRange: AddressRange
-  /// Tokens in ascending order, the first at the universe's start; empty before there is a ring.
+  /// The entries sorted by token, beginning at the start of the range; empty until a ring exists.
   var entries: [RingEntry] = []
   /// The peers that the range was first divided among, in ascending order.
   var seeds: [PeerName] = []
 
   init(allocationRange: AddressRange) { self.allocationRange = allocationRange }
 
-  /// Divides the universe among peers: halves of it for halves of the list, down to single peers.
+  /// Divides the allocation range among peers by recursive halving.
   init(allocationRange: AddressRange, dividedAmong peers: [PeerName]) {
     self.allocationRange = allocationRange
     seeds = Set(peers).sorted()
@@ -37,14 +34,13 @@ struct AddressRing: Sendable, Equatable {
 
   var isEmpty: Bool { entries.isEmpty }
 
-  /// The addresses of the entry at an index.
   func range(at index: Int) -> AddressRange {
     let next = index + 1
     return AddressRange(
       entries[index].token, next < entries.count ? entries[next].token : allocationRange.end)
   }
 
-  /// The entry that an address belongs to; nil outside of the universe or without a ring.
+  /// Returns the index of the entry that contains an address, if any.
   func index(covering address: UInt32) -> Int? {
     guard !isEmpty, allocationRange.contains(address) else { return nil }
     var (low, high) = (0, entries.count)
@@ -57,7 +53,7 @@ struct AddressRing: Sendable, Equatable {
 
   func owner(of address: UInt32) -> PeerName? { index(covering: address).map { entries[$0].peer } }
 
-  /// Whether this copy has all of some entries, or newer ones in their place.
+  /// Whether this ring has all the given entries at the same or a newer version.
   func knows(_ others: [RingEntry]) -> Bool {
     others.allSatisfy { other in
       guard let index = index(covering: other.token) else { return false }
@@ -65,7 +61,7 @@ struct AddressRing: Sendable, Equatable {
     }
   }
 
-  /// What a peer owns, neighbouring entries joined.
+  /// Returns a peer's ranges, with adjacent entries coalesced.
   func ranges(of peer: PeerName) -> [AddressRange] {
     var ranges: [AddressRange] = []
     for index in entries.indices where entries[index].peer == peer {
@@ -79,15 +75,14 @@ struct AddressRing: Sendable, Equatable {
     return ranges
   }
 
-  /// All who own something.
   var owners: Set<PeerName> { Set(entries.map(\.peer)) }
 
-  /// How many addresses were not free when their owners last said so.
+  /// The number of addresses in use, as last advertised by their owners.
   var usedCount: UInt64 {
     entries.indices.reduce(0) { $0 + UInt64(range(at: $1).count - entries[$1].free) }
   }
 
-  /// How much others said is free in their parts of a range, none of them without anything.
+  /// Returns the other peers that advertise free space overlapping `range`, with their free counts.
   func donors(of range: AddressRange, except me: PeerName) -> [PeerName: UInt64] {
     var free: [PeerName: UInt64] = [:]
     for index in entries.indices

@@ -2,18 +2,16 @@
 
 public import Inet
 
-/// A token of the ring: from here up to the next one, addresses belong to a peer.
+/// A ring entry: `peer` owns the addresses from `token` up to the next entry's token.
 public struct RingEntry: Hashable, Sendable, Codable {
-  /// The first address, as a number.
+  /// The first IPv4 address of the entry.
   public var token: UInt32
-  /// The owner.
   public var peer: PeerName
-  /// Grows with each change; of two statements the one with the higher version holds.
+  /// Incremented on every change; the higher version wins a merge.
   public var version: UInt32
-  /// How many addresses the owner could give out when it last said so.
+  /// The number of free addresses, as last advertised by the owner.
   public var free: UInt32
 
-  /// Puts an entry together.
   public init(_ token: UInt32, _ peer: PeerName, version: UInt32 = 0, free: UInt32 = 0) {
     self.token = token
     self.peer = peer
@@ -21,7 +19,7 @@ public struct RingEntry: Hashable, Sendable, Codable {
     self.free = free
   }
 
-  /// Moves the version on, but never to where other peers would refuse it.
+  /// Increments the version, saturating at the highest that peers accept.
   mutating func advance(by step: UInt32 = 1) {
     let limit = IPAMMessageLimits.version
     version = version < limit - step ? version + step : limit

@@ -2,28 +2,24 @@
 
 public import Inet
 
-/// Addresses in a row, as numbers: from `start` up to, but without, `end`.
-///
-/// 255.255.255.255 is in no range, since no host may have it.
+/// A half-open range of IPv4 addresses. It cannot include 255.255.255.255.
 public struct AddressRange: Hashable, Sendable, Codable {
-  /// The first address.
   public var start: UInt32
-  /// The one after the last.
   public var end: UInt32
 
-  /// Describes the addresses from `start` up to, but without, `end`; none if that is not above.
+  /// Creates `start..<end`, which is empty if `end` is not above `start`.
   public init(_ start: UInt32, _ end: UInt32) {
     self.start = start
     self.end = max(start, end)
   }
 
-  /// All addresses of a subnet, its own and its broadcast address included.
+  /// Covers a subnet, including its network and broadcast addresses.
   public init(_ subnet: IPv4Prefix) {
     let last = subnet.broadcast.bits
     self.init(subnet.network.bits, last == .max ? last : last + 1)
   }
 
-  /// Those that hosts of a subnet may have: all but the first and the last.
+  /// Covers a subnet, excluding its network and broadcast addresses.
   init(hostsOf subnet: IPv4Prefix) {
     let (first, last) = (subnet.network.bits, subnet.broadcast.bits)
     self.init(first == last ? first : first + 1, last)
@@ -31,10 +27,8 @@ public struct AddressRange: Hashable, Sendable, Codable {
 
   init(single address: UInt32) { self.init(address, address == .max ? address : address + 1) }
 
-  /// How many there are.
   public var count: UInt32 { end - start }
 
-  /// Whether there are none.
   public var isEmpty: Bool { start == end }
 
   func contains(_ address: UInt32) -> Bool { start <= address && address < end }
@@ -43,7 +37,7 @@ public struct AddressRange: Hashable, Sendable, Codable {
     AddressRange(max(start, other.start), min(end, other.end))
   }
 
-  /// The largest subnet in it, the lowest if there are several.
+  /// The largest CIDR block within the range; the lowest one on a tie.
   var largestSubnet: AddressRange {
     guard !isEmpty else { return self }
     for bit in (0...(31 - count.leadingZeroBitCount)).reversed() {
@@ -56,7 +50,7 @@ public struct AddressRange: Hashable, Sendable, Codable {
 }
 
 extension AddressRange: CustomStringConvertible {
-  /// The subnet, if it is one; otherwise the first and the last address.
+  /// CIDR notation if possible, otherwise `first-last`.
   public var description: String {
     guard !isEmpty else { return "no address" }
     let length = count.leadingZeroBitCount + 1
@@ -69,9 +63,9 @@ extension AddressRange: CustomStringConvertible {
   }
 }
 
-/// Sets of addresses as ranges in ascending order that neither overlap nor touch.
+/// Set operations on sorted ranges that neither overlap nor touch.
 extension [AddressRange] {
-  /// Puts ranges in any order into the form that the other functions need.
+  /// Sorts and coalesces the ranges, as the other operations require.
   func joined() -> [AddressRange] {
     var joined: [AddressRange] = []
     for range in self.filter({ !$0.isEmpty }).sorted(by: { $0.start < $1.start }) {
@@ -122,6 +116,5 @@ extension [AddressRange] {
     return low < count && self[low].start <= address
   }
 
-  /// How many addresses there are.
   var addressCount: UInt64 { reduce(0) { $0 + UInt64($1.count) } }
 }

@@ -2,42 +2,41 @@
 
 public import Inet
 
-/// An address with its subnet's length, and who has it.
+/// An allocated IPv4 address and its owner.
 public struct AllocatedAddress: Hashable, Sendable, Codable {
-  /// The address, as its interface has it.
+  /// The address with its subnet's prefix length.
   public var prefix: IPv4Prefix
-  /// A container's identifier, or another word for what has the address.
+  /// The ID of the container or other owner.
   public var holder: String
 
-  /// Pairs an address with its holder.
   public init(_ prefix: IPv4Prefix, holder: String) {
     self.prefix = prefix
     self.holder = holder
   }
 }
 
-/// Who has which address on this host, within the range and outside of it.
+/// This host's allocated addresses, including those outside the allocation range.
 struct AllocationTable: Sendable {
   private var byAddress: [UInt32: AllocatedAddress] = [:]
   /// The addresses of each holder, in ascending order.
   private var byHolder: [String: [UInt32]] = [:]
-  /// How many addresses are held in each subnet, by its first address and length.
+  /// The number of allocations in each subnet.
   private var countBySubnet: [IPv4Prefix: Int] = [:]
-  /// All addresses that are given out; set before anything is held.
+  /// The cluster's allocation range. Set it before the first `insert`.
   var allocationRange = AddressRange(0, 0)
-  /// How many of them are held here.
+  /// The number of allocations within `allocationRange`.
   private(set) var activeCount = 0
 
   var count: Int { byAddress.count }
 
-  /// Everything, in the order of addresses.
+  /// All allocations, sorted by address.
   var all: [AllocatedAddress] {
     byAddress.values.sorted { $0.prefix.address < $1.prefix.address }
   }
 
   subscript(address: UInt32) -> AllocatedAddress? { byAddress[address] }
 
-  /// Records an address, which nobody else has; a known one gets another subnet.
+  /// Adds an allocation or updates its prefix length. The address must have no other holder.
   mutating func insert(_ held: AllocatedAddress) {
     let address = held.prefix.address.bits
     count(1, in: held.prefix)
@@ -63,30 +62,30 @@ struct AllocationTable: Sendable {
   }
 
   private mutating func count(_ change: Int, in prefix: IPv4Prefix) {
-    // One of a single address is no network.
+    // A /31 or /32 does not count as a subnet.
     guard prefix.length <= 30 else { return }
     let subnet = IPv4Prefix(prefix.network, clamping: prefix.length)
     let count: Int = countBySubnet[subnet, default: 0] + change
     countBySubnet[subnet] = count == 0 ? nil : count
   }
 
-  /// The subnets in use that lie within one and are smaller, as ranges.
+  /// Returns the subnets in use that are strictly contained in `outer`.
   func subnets(within outer: IPv4Prefix) -> [AddressRange] {
     countBySubnet.keys.filter { $0.length > outer.length && outer.contains($0.address) }
       .map { AddressRange($0) }.joined()
   }
 
-  /// What somebody has, in the order of addresses.
+  /// Returns a holder's addresses, sorted.
   func addresses(of holder: String) -> [IPv4Prefix] {
     (byHolder[holder] ?? []).compactMap { byAddress[$0]?.prefix }
   }
 
-  /// The lowest address that somebody has in a subnet.
+  /// Returns a holder's lowest address in a subnet.
   func address(of holder: String, in subnet: IPv4Prefix) -> IPv4Prefix? {
     addresses(of: holder).first { $0.length == subnet.length && subnet.contains($0.address) }
   }
 
-  /// What is held of a range, as ranges.
+  /// Returns the allocated parts of a range.
   func ranges(in range: AddressRange) -> [AddressRange] {
     guard !range.isEmpty, !byAddress.isEmpty else { return [] }
     let held: [UInt32] =

@@ -1,11 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The addresses that may be given out next, as ranges in ascending order.
-///
-/// The ranges lie in pieces of limited length, so that a change moves a few kilobytes however many
-/// addresses are held.
+/// The set of free addresses, as sorted ranges. They are stored in bounded chunks, so an update
+/// moves at most a few kilobytes.
 struct FreeSpace: Sendable {
-  /// Each has ranges in it; they are in order, within a piece and from piece to piece.
+  /// Non-empty chunks of ranges, sorted within and across chunks.
   private var pieces: [[AddressRange]] = []
 
   private static let pieceLengthMax = 256
@@ -18,9 +16,9 @@ struct FreeSpace: Sendable {
   /// All ranges, for tests and reports.
   var ranges: [AddressRange] { Array(pieces.joined()) }
 
-  // MARK: Looking
+  // MARK: Queries
 
-  /// The first range that ends after an address; beyond the last piece if there is none.
+  /// Finds the first range that ends after `address`, or else the end position.
   private func place(endingAfter address: UInt32) -> Position {
     var (low, high) = (0, pieces.count)
     while low < high {
@@ -46,7 +44,6 @@ struct FreeSpace: Sendable {
     return place.piece < pieces.count && pieces[place.piece][place.index].start <= address
   }
 
-  /// The lowest free address of a range.
   func lowest(in range: AddressRange) -> UInt32? {
     guard !range.isEmpty else { return nil }
     let place = place(endingAfter: range.start)
@@ -55,7 +52,7 @@ struct FreeSpace: Sendable {
     return address < range.end ? address : nil
   }
 
-  /// Calls `body` with what is free of a range, in ascending order.
+  /// Calls `body` with each free part of `range`, in ascending order.
   private func forEach(in range: AddressRange, _ body: (AddressRange) -> Void) {
     guard !range.isEmpty else { return }
     var place = place(endingAfter: range.start)
@@ -70,15 +67,14 @@ struct FreeSpace: Sendable {
     }
   }
 
-  /// How many addresses of a range are free.
   func count(in range: AddressRange) -> UInt32 {
     var count: UInt32 = 0
     forEach(in: range) { count += $0.count }
     return count
   }
 
-  /// What another peer gets that asks for space of a range: the largest free subnet, but only its
-  /// upper half if it is more than half of all that is free there.
+  /// Chooses the space to donate to a peer: the largest free CIDR block in `range`, or its upper
+  /// half if it exceeds half of the free space there.
   func donation(in range: AddressRange) -> AddressRange? {
     var largest = AddressRange(0, 0)
     forEach(in: range) { free in
@@ -91,9 +87,9 @@ struct FreeSpace: Sendable {
     return largest
   }
 
-  // MARK: Changing
+  // MARK: Updates
 
-  /// Makes addresses free, none of which is free yet.
+  /// Marks a range as free. No part of it may be free already.
   mutating func insert(_ range: AddressRange) {
     guard !range.isEmpty else { return }
     let place = place(endingAfter: range.start)
@@ -113,7 +109,7 @@ struct FreeSpace: Sendable {
     }
   }
 
-  /// Makes addresses taken, whether they were free or not.
+  /// Marks a range as not free, whatever its current state.
   mutating func remove(_ range: AddressRange) {
     while !range.isEmpty {
       let place = place(endingAfter: range.start)

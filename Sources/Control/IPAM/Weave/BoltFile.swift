@@ -1,21 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A database of BoltDB, format 2, as a machine with the low byte first writes it; only read.
-///
-/// It is a tree of pages. The first two say where its root is, and the later sound one counts.
+/// A read-only parser for little-endian BoltDB files, format version 2. The newer valid one of the
+/// two meta pages locates the root.
 struct BoltFile {
   private typealias Bytes = ArraySlice<UInt8>
 
-  /// Of a page's header, of each element after it, and of a bucket's header.
+  /// The size in bytes of a page header, a page element and a bucket header alike.
   private static let headerLength: Int = 16
-  /// A router has a handful; pages that lead in a circle have no end of them.
+  /// Bounds the traversal of a cyclic page tree. Real files have only a few elements.
   private static let elementCountMax: Int = 1024
 
   private let bytes: Bytes
   private let pageLength: Int
   private let root: Int
 
-  /// Finds the root.
   init(_ file: [UInt8]) throws(WeaveDataError) {
     bytes = file[...]
     var best: (transaction: Int, pageLength: Int, root: Int)?
@@ -32,24 +30,24 @@ struct BoltFile {
     (pageLength, root) = (best.pageLength, best.root)
   }
 
-  /// What a bucket at the top holds, by key.
+  /// Returns the key-value pairs of a top-level bucket.
   func values(in name: String) throws(WeaveDataError) -> [String: ArraySlice<UInt8>] {
     guard let bucket = try leaves(below: try page(root))[name] else {
       throw WeaveDataError("it is the database of another program")
     }
-    // A small bucket has its one page with it.
+    // A small bucket stores its page inline.
     let number: Int = try bucket.number(0, 8)
     return try leaves(below: number == 0 ? bucket.dropFirst(Self.headerLength) : page(number))
   }
 
-  /// Whether it has the mark, the format and its sum (FNV-1a).
+  /// Checks a meta page's magic number, version and FNV-1a checksum.
   private static func isSound(_ meta: Bytes) -> Bool {
     var sum: UInt64 = 0xCBF2_9CE4_8422_2325
     for byte in meta.prefix(56) { sum = (sum ^ UInt64(byte)) &* 0x100_0000_01B3 }
     return meta.starts(with: [0xED, 0xDA, 0x0C, 0xED, 2, 0, 0, 0]) && meta.suffix(8).whole == sum
   }
 
-  /// From a page on to the end of the file, as it may run over into the next ones.
+  /// Returns the bytes from a page to the end of the file, as pages may overflow.
   private func page(_ number: Int) throws(WeaveDataError) -> Bytes {
     guard number < bytes.count / pageLength else { throw .cutShort }
     return bytes.dropFirst(number * pageLength)

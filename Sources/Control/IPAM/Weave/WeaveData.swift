@@ -3,20 +3,20 @@
 internal import Gob
 public import Inet
 
-/// What a router of Weave Net has kept in its file.
+/// The state read from a Weave Net router's database, for migration.
 public struct WeaveData: Sendable, Equatable {
-  /// Its name; nil if it gave out no addresses.
+  /// The router's peer name, or nil if it did not run IPAM.
   public private(set) var name: PeerName?
-  /// Whom it dialled, as typed.
+  /// The configured peer addresses, as entered by the user.
   public private(set) var peers: [String] = []
-  /// What its ring divides; nil without one.
+  /// The IPAM allocation range, or nil without a ring.
   public private(set) var range: IPv4Prefix?
-  /// The ring, as an allocator saves it.
+  /// The address ring, converted to Weft's persistent rows.
   public private(set) var ring: [RingChange] = []
-  /// Addresses that stay when containers end, with their holders.
+  /// Allocations that do not belong to containers, with their holder IDs.
   public private(set) var reserved: [IPv4Prefix: String] = [:]
 
-  /// Reads the bytes of the file.
+  /// Parses the contents of the database file.
   public init(file: [UInt8]) throws(WeaveDataError) {
     let values: [String: ArraySlice<UInt8>] = try BoltFile(file).values(in: "top")
     guard values["version"]?.first == 1 else { throw WeaveDataError("its version is not 1") }
@@ -61,9 +61,8 @@ public struct WeaveData: Sendable, Equatable {
   }
 }
 
-/// Why a file is not that of a router.
+/// An error in reading a Weave Net database.
 public struct WeaveDataError: Error, Equatable, CustomStringConvertible {
-  /// What is wrong with it.
   public let description: String
 
   static let cutShort = WeaveDataError("it is truncated")
