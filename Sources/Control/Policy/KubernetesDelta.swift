@@ -2,33 +2,30 @@
 
 package import APICore
 
-/// The body of `PATCH /kubernetes`: the objects of a `KubernetesState` that have changed.
+/// The body of `PATCH /kubernetes`: the changed objects of a `KubernetesState`.
 ///
-/// Each is whole, under its name; nil removes it. Without any it says that the sender still
-/// watches the cluster.
+/// Each value replaces the whole object, and nil deletes it. An empty delta is a keepalive.
 package struct KubernetesDelta: Codable, Equatable, Sendable {
-  /// The revision of the state that it changes; the result has the next number.
+  /// The base revision. Applying the delta increments it.
   package var revision: UInt64 = 0
-  /// By `namespace/name`.
+  /// Keyed by `namespace/name`.
   package var pods: [String: Workload?] = [:]
-  /// Their labels.
+  /// The labels of each changed namespace.
   package var namespaces: [String: [String: String]?] = [:]
-  /// By `namespace/name`.
+  /// Keyed by `namespace/name`.
   package var policies: [String: NetworkPolicy?] = [:]
-  /// By `namespace/name`.
+  /// Keyed by `namespace/name`.
   package var services: [String: KubernetesService?] = [:]
-  /// Nil if it is as it was.
+  /// Nil if unchanged.
   package var node: KubernetesState.Node?
 
-  /// Changes nothing.
   package init() {}
 
-  /// Whether it changes nothing.
   package var isEmpty: Bool {
     pods.isEmpty && namespaces.isEmpty && policies.isEmpty && services.isEmpty && node == nil
   }
 
-  /// Throws if an object is not under its own name.
+  /// Throws if a key is invalid or differs from its object's name.
   package func check() throws(RequestError) {
     let names: [(key: String, own: String?)] =
       pods.map { ($0, $1?.fullName) } + policies.map { ($0, $1?.fullName) }
@@ -41,10 +38,10 @@ package struct KubernetesDelta: Codable, Equatable, Sendable {
 }
 
 extension KubernetesState {
-  /// Bytes of an object's name with its namespace; Kubernetes gives 317 at most.
+  /// The maximum length of `namespace/name` in bytes. Kubernetes allows 317.
   private static let nameLengthMax: Int = 512
 
-  /// Throws if an object has a name that it cannot be kept by.
+  /// Throws if an object's name is empty or too long.
   package func check() throws(RequestError) {
     try Self.check(
       names: pods.map(\.fullName) + policies.map(\.fullName) + services.map(\.name)

@@ -2,20 +2,17 @@
 
 package import Inet
 
-/// A Service of Kubernetes with its endpoints.
+/// A Kubernetes Service with its endpoints.
 package struct KubernetesService: Codable, Equatable, Sendable {
-  /// One of its ports.
   package struct Port: Codable, Equatable, Sendable {
-    /// What it is a port of.
     package var transport: PortTransport
-    /// At the cluster IP and the external addresses.
+    /// The port on the cluster IP and the external IPs.
     package var port: UInt16
-    /// At every address of each node.
+    /// The port on every node address.
     package var nodePort: UInt16?
-    /// Those that are ready, or are terminating and still serve.
+    /// The endpoints that are ready, or terminating but still serving.
     package var endpoints: [Endpoint]
 
-    /// Describes a port.
     package init(
       transport: PortTransport, port: UInt16, nodePort: UInt16? = nil, endpoints: [Endpoint]
     ) {
@@ -25,16 +22,15 @@ package struct KubernetesService: Codable, Equatable, Sendable {
       self.endpoints = endpoints
     }
 
-    /// Who gets new connections under the policy `Local`: this node's ready endpoints, and without
-    /// any its terminating ones.
+    /// The backends under traffic policy `Local`: this node's ready endpoints, or else its
+    /// terminating ones.
     package var localServers: [Endpoint] {
       let ready = endpoints.filter { $0.isLocal && $0.isReady }
       return ready.isEmpty ? endpoints.filter { $0.isLocal && $0.isTerminating } : ready
     }
 
-    /// The same under the policy `Cluster`, at a node in a zone.
-    ///
-    /// Hints of a kind count if all ready endpoints have some, and one is for this node.
+    /// Returns the backends under traffic policy `Cluster`. Node or zone hints apply only if all
+    /// ready endpoints have them and at least one matches.
     package func servers(in zone: String?) -> [Endpoint] {
       let ready = endpoints.filter(\.isReady)
       let byNode: [Bool] = ready.compactMap(\.isForThisNode)
@@ -51,24 +47,20 @@ package struct KubernetesService: Codable, Equatable, Sendable {
     }
   }
 
-  /// One who answers; it may be outside of the overlay, as the API server is.
+  /// A Service backend. It may be outside the overlay, like the API server.
   package struct Endpoint: Codable, Equatable, Sendable {
-    /// Where it listens.
     package var address: SocketAddress
-    /// Whether it wants new connections.
     package var isReady: Bool
-    /// Whether it is about to end.
     package var isTerminating: Bool
-    /// Whether it is on this node.
+    /// Whether the endpoint is on this node.
     package var isLocal: Bool
-    /// Whether its hints name this node; nil if they name no node.
+    /// Whether the endpoint's node hints include this node; nil without such hints.
     package var isForThisNode: Bool?
-    /// The zones that its hints name; nil if they name none.
+    /// The endpoint's zone hints, if any.
     package var zones: [String]?
-    /// In an `IPv6Settings`, where it listens; `address` has only the port then.
+    /// The address of an IPv6 endpoint, for which `address` supplies only the port.
     package var ipv6: IPv6Address?
 
-    /// Describes an endpoint.
     package init(
       _ address: SocketAddress, isReady: Bool = true, isTerminating: Bool = false,
       isLocal: Bool = false
@@ -90,32 +82,28 @@ package struct KubernetesService: Codable, Equatable, Sendable {
 
   /// `loadBalancerSourceRanges`.
   package struct SourceRanges: Codable, Equatable, Sendable {
-    /// Those of the load balancer.
+    /// The load balancer's addresses.
     package var addresses: [IPv4Address]
-    /// Who may connect there.
+    /// The client subnets allowed to connect.
     package var sources: [IPv4Prefix]
 
-    /// Pairs them.
     package init(of addresses: [IPv4Address], to sources: [IPv4Prefix]) {
       self.addresses = addresses
       self.sources = sources
     }
   }
 
-  /// What is different for IPv6.
+  /// The IPv6 addresses and endpoints of a Service.
   package struct IPv6Settings: Codable, Equatable, Sendable {
-    /// What pods connect to.
     package var clusterIP: IPv6Address
-    /// Its ports, with the endpoints of this family.
+    /// The Service's ports with their IPv6 endpoints.
     package var ports: [Port]
-    /// As those of the Service.
     package var externalIPs: [IPv6Address] = []
-    /// The addresses that are for `sources` only.
+    /// The load balancer addresses that only `sources` may connect to.
     package var restricted: [IPv6Address] = []
-    /// Who may connect there.
+    /// The client subnets allowed to connect to `restricted`.
     package var sources: [IPv6Prefix] = []
 
-    /// A plain one.
     package init(clusterIP: IPv6Address, ports: [Port]) {
       self.clusterIP = clusterIP
       self.ports = ports
@@ -130,28 +118,26 @@ package struct KubernetesService: Codable, Equatable, Sendable {
 
   /// `namespace/name`.
   package var name: String
-  /// Nil if it has no cluster IP of IPv6.
+  /// Nil without an IPv6 cluster IP.
   package var ipv6: IPv6Settings?
-  /// What pods connect to; 0.0.0.0, and it has no ports, if it is there in IPv6 only.
+  /// 0.0.0.0 for an IPv6-only Service, whose `ports` is empty.
   package var clusterIP: IPv4Address
-  /// Its ports.
   package var ports: [Port]
-  /// Its external IPs, and those of its load balancer, that are for everybody.
+  /// The external and load balancer IPs without a source restriction.
   package var externalIPs: [IPv4Address] = []
-  /// Its addresses that are for some clients only; nil if none is.
+  /// The addresses restricted by `loadBalancerSourceRanges`, if any.
   package var restriction: SourceRanges?
   /// `sessionAffinity: ClientIP`.
   package var hasAffinity: Bool = false
-  /// Its timeout; nil: the usual one.
+  /// The session affinity timeout; nil for the default.
   package var affinitySeconds: Int?
-  /// Where its load balancer asks each node whether that has endpoints; nil if it does not.
+  /// The `healthCheckNodePort`, on which load balancers probe for local endpoints.
   package var healthPort: UInt16?
-  /// `internalTrafficPolicy: Local`: the cluster IP leads to this node's endpoints only.
+  /// `internalTrafficPolicy: Local`.
   package var isInternalLocal: Bool = false
-  /// `externalTrafficPolicy: Local`: the same for what comes from outside.
+  /// `externalTrafficPolicy: Local`.
   package var isExternalLocal: Bool = false
 
-  /// A plain service.
   package init(name: String, clusterIP: IPv4Address, ports: [Port]) {
     self.name = name
     self.clusterIP = clusterIP

@@ -2,14 +2,12 @@
 
 import Inet
 
-/// A Service of Kubernetes, as one node knows it.
+/// One node's view of a Kubernetes Service.
 package struct KubernetesServiceReport: Codable, Equatable, Sendable {
-  /// What the API server says.
   package let kubernetes: KubernetesService
-  /// The pods among its endpoints, as `namespace/name` by address.
+  /// Maps endpoint addresses to pods, as `namespace/name`.
   package let pods: [String: String]
 
-  /// Describes a Service.
   package init(_ service: KubernetesService, pods: [String: String]) {
     kubernetes = service
     self.pods = pods
@@ -17,7 +15,7 @@ package struct KubernetesServiceReport: Codable, Equatable, Sendable {
 }
 
 extension KubernetesService {
-  /// How many addresses are ready at some port, in the family that has more of them.
+  /// Counts the distinct ready endpoint addresses in the IP family that has more.
   package func readyCount(where counts: (Endpoint) -> Bool = { _ in true }) -> Int {
     func count(_ ports: [Port]) -> Int {
       let ready: [Endpoint] = ports.flatMap(\.endpoints).filter { $0.isReady && counts($0) }
@@ -26,11 +24,11 @@ extension KubernetesService {
     return max(count(ports), count(ipv6?.ports ?? []))
   }
 
-  /// False for one that is there in IPv6 only.
+  /// False for an IPv6-only Service.
   package var hasIPv4: Bool { clusterIP.bits != 0 }
 }
 
 extension KubernetesService.Endpoint {
-  /// Its address of either family, without the port.
+  /// The IPv4 or IPv6 address, without the port.
   package var host: String { ipv6?.description ?? address.address.description }
 }

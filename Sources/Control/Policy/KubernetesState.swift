@@ -2,22 +2,18 @@
 
 package import Inet
 
-/// The body of `PUT /kubernetes`: all that one node has to know of its cluster.
-///
-/// Each replaces the one before. Lists are sorted, so equal clusters give equal values.
+/// The body of `PUT /kubernetes`: the full cluster state that one node needs. Lists are sorted, so
+/// equal states compare equal.
 package struct KubernetesState: Codable, Equatable, Sendable {
-  /// What is known of the node itself.
   package struct Node: Codable, Equatable, Sendable {
-    /// Its label `topology.kubernetes.io/zone`.
+    /// The node's `topology.kubernetes.io/zone` label.
     package var zone: String?
-    /// Its internal and external addresses.
+    /// The node's internal and external IPv4 addresses.
     package var addresses: [IPv4Address]
-    /// Those of IPv6; nil if it has none.
     package var ipv6Addresses: [IPv6Address]?
-    /// Whether it is being deleted, or the cluster's autoscaler is about to do that.
+    /// Whether the node is being deleted or is marked for deletion by the cluster autoscaler.
     package var isLeaving: Bool
 
-    /// Describes a node.
     package init(zone: String? = nil, addresses: [IPv4Address] = [], isLeaving: Bool = false) {
       self.zone = zone
       self.addresses = addresses
@@ -31,27 +27,24 @@ package struct KubernetesState: Codable, Equatable, Sendable {
     }
   }
 
-  /// Bytes of the longest body: room for 150,000 pods, which Kubernetes is made for.
+  /// The maximum body size in bytes, enough for Kubernetes' limit of 150,000 pods.
   package static let lengthMax: Int = 64 << 20
 
-  /// Pods that have a node, also before they have an address.
-  ///
-  /// Not those that have ended or are on their host's network. No address comes twice.
+  /// All scheduled pods except finished and host-network ones. Addresses are unique and may still
+  /// be missing.
   package var pods: [Workload] = []
   /// The labels of each namespace.
   package var namespaces: [String: [String: String]] = [:]
-  /// As the API server has checked them.
+  /// The NetworkPolicies, already validated by the API server.
   package var policies: [NetworkPolicy] = []
-  /// Those with a cluster IP.
+  /// The Services that have a cluster IP.
   package var services: [KubernetesService] = []
-  /// Whether Weft serves node ports, external addresses and the host's own connections, too.
+  /// Whether Weft replaces kube-proxy for node ports, external IPs and host connections.
   package var replacesProxy: Bool = false
-  /// Nil if the sender does not say.
   package var node: Node?
-  /// What the next `KubernetesDelta` calls this state; nil if its sender makes none.
+  /// The base revision for the next `KubernetesDelta`; nil if the sender uses no deltas.
   package var revision: UInt64?
 
-  /// An empty cluster.
   package init() {}
 
   private enum CodingKeys: String, CodingKey {

@@ -4,11 +4,10 @@ package import APICore
 import FoundationEssentials
 import Inet
 
-/// What the API server would refuse is refused here, and so are keys that it would drop.
+/// Validation that matches the API server's, but also rejects unknown keys.
 extension NetworkPolicy {
-  /// Reads what somebody has written; the error names the field like `spec.ingress[0].from`.
-  ///
-  /// `apiVersion` and `kind` may be left out.
+  /// Validates and decodes a user-written policy. Errors name the field, such as
+  /// `spec.ingress[0].from`. `apiVersion` and `kind` are optional.
   package init(checking value: JSONValue) throws(RequestError) {
     try PolicyField(value: value, path: "").checkPolicy()
     guard let policy = try? JSONCoding.decode(Self.self, from: JSONCoding.compact(value)) else {
@@ -18,20 +17,19 @@ extension NetworkPolicy {
     self = policy
   }
 
-  /// Refuses a decoded policy that has a value which means nothing.
+  /// Validates an already decoded policy.
   package func check() throws(RequestError) {
     _ = try Self(
       checking: (try? JSONCoding.decode(JSONValue.self, from: JSONCoding.compact(self))) ?? .null)
   }
 }
 
-/// A value and the way to it.
+/// A JSON value with its field path, for validation errors.
 private struct PolicyField {
   let value: JSONValue
   let path: String
 
   var isGiven: Bool { value != .null }
-  /// Itself if it is there.
   var given: PolicyField? { isGiven ? self : nil }
 
   subscript(key: String) -> PolicyField {
@@ -60,7 +58,7 @@ private struct PolicyField {
     return error("is \(what)", accepted)
   }
 
-  /// It is a mapping with no other keys than these.
+  /// Throws unless the value is a mapping with only these keys.
   func expect(keys: [String], ignoring ignored: [String] = []) throws(RequestError) {
     let names = keys.joined(separator: ", ")
     guard case .object(let members) = value else { throw unusable("a mapping with \(names)") }
@@ -69,7 +67,7 @@ private struct PolicyField {
     }
   }
 
-  /// It is text that passes a test.
+  /// Throws unless the value is a string that satisfies `test`.
   func expect(_ accepted: String, _ test: (String) -> Bool) throws(RequestError) {
     guard let text = value.string, test(text) else { throw unusable(accepted) }
   }
@@ -78,7 +76,7 @@ private struct PolicyField {
     try expect(words.joined(separator: " or ")) { words.contains($0) }
   }
 
-  /// None if it is not there.
+  /// Returns the list's items; empty if the field is absent.
   func items() throws(RequestError) -> [PolicyField] {
     guard isGiven else { return [] }
     guard case .list(let items) = value else { throw unusable("a list") }
@@ -139,7 +137,7 @@ extension PolicyField {
       }
       for one in values { try one.checkLabelValue() }
     }
-    // Nobody could tell whether that is all or none.
+    // An empty list is ambiguous: it could select everything or nothing.
     for key in extensions where self[key].value.elements.isEmpty {
       guard case .object(let members) = value, members[key] != nil else { continue }
       throw self[key].unusable("a list of one or more")
@@ -214,7 +212,7 @@ extension PolicyField {
 }
 
 extension String {
-  /// Whether it is small letters and digits, with some signs between them.
+  /// Whether the string is lower-case alphanumeric, with `signs` allowed except at the ends.
   fileprivate func isName(upTo length: Int, with signs: String) -> Bool {
     let isPlain = { (byte: UInt8) in 48...57 ~= byte || 97...122 ~= byte }
     return utf8.count <= length && isPlain(utf8.first ?? 0) && isPlain(utf8.last ?? 0)

@@ -2,129 +2,112 @@
 
 package import APICore
 
-/// Who may talk to whom: `NetworkPolicy` of `networking.k8s.io/v1`, with the same JSON.
+/// A Kubernetes `networking.k8s.io/v1` NetworkPolicy, with the same JSON.
 ///
-/// Decoding takes all that a later Kubernetes may send; a value that is not understood admits
-/// nobody. What people write goes through `PolicyFile` or `init(checking:)`.
+/// Decoding is lenient for forward compatibility, and unknown values allow no traffic. Validate
+/// user input with `PolicyFile` or `init(checking:)`.
 package struct NetworkPolicy: Codable, Hashable, Sendable {
-  /// What it is called.
   package struct Metadata: Codable, Hashable, Sendable {
-    /// No other policy of the namespace has it.
     package var name: String
-    /// Nil: `default`.
+    /// Nil means `default`.
     package var namespace: String?
   }
 
-  /// What it says.
   package struct Spec: Codable, Hashable, Sendable {
-    /// Whom of its namespace it is about; nil: all.
+    /// The workloads that the policy applies to; nil selects the whole namespace.
     package var podSelector: LabelSelector?
-    /// The directions that it isolates them in.
+    /// The directions in which the selected workloads are isolated.
     package var policyTypes: [String]?
-    /// Connections that they accept.
     package var ingress: [Rule]?
-    /// Connections that they may open.
     package var egress: [Rule]?
   }
 
-  /// Connections that are admitted; a list that is empty or missing does not restrict them.
+  /// An allow rule. An empty or missing list matches everything.
   package struct Rule: Codable, Hashable, Sendable {
-    /// Clients, in a rule of ingress.
+    /// The sources of an ingress rule.
     package var from: [Peer]?
-    /// Servers, in a rule of egress.
+    /// The destinations of an egress rule.
     package var to: [Peer]?
-    /// Ports of the server.
+    /// The destination ports.
     package var ports: [Port]?
   }
 
-  /// Some at the other end: a block, or those that both selectors choose.
+  /// The remote end of a rule: an IP block, or the workloads that match both selectors.
   package struct Peer: Codable, Hashable, Sendable {
-    /// Nil: all of the namespaces.
+    /// Nil selects all pods in the selected namespaces.
     package var podSelector: LabelSelector?
-    /// Nil: the policy's own namespace.
+    /// Nil selects the policy's own namespace.
     package var namespaceSelector: LabelSelector?
-    /// Addresses, whoever has them.
     package var ipBlock: IPBlock?
   }
 
-  /// A subnet with holes, of either family.
+  /// An IPv4 or IPv6 CIDR block with exceptions.
   package struct IPBlock: Codable, Hashable, Sendable {
-    /// The subnet.
     package var cidr: String
-    /// The holes.
     package var except: [String]?
   }
 
-  /// Ports of one protocol.
+  /// A port or port range of one protocol.
   package struct Port: Codable, Hashable, Sendable {
-    /// Nil: TCP.
+    /// Nil means TCP.
     package var `protocol`: String?
-    /// A number, or what the server calls one; nil: all.
+    /// A port number or named port; nil matches all ports.
     package var port: JSONValue?
-    /// The last of a range.
+    /// The inclusive end of a port range.
     package var endPort: Int?
 
-    /// The protocol; nil if it is not known.
+    /// The parsed protocol, or nil if it is unknown.
     package var transport: PortTransport? { PortTransport(rawValue: self.protocol ?? "TCP") }
   }
 
-  /// Which end of a connection a subject is.
+  /// The direction of a connection, relative to the selected workload.
   package enum Direction: String, CaseIterable, Sendable {
-    /// The server.
     case ingress = "Ingress"
-    /// The client.
     case egress = "Egress"
   }
 
-  /// Where policies and workloads are that name no namespace.
+  /// The namespace of policies and workloads that specify none.
   package static let defaultNamespace: String = "default"
 
-  /// What it is called.
   package var metadata: Metadata
-  /// What it says.
   package var spec: Spec
 
-  /// Its name in its namespace.
   package var name: String { metadata.name }
-  /// Where its subjects are.
   package var namespace: String { metadata.namespace ?? Self.defaultNamespace }
   /// `namespace/name`.
   package var fullName: String { "\(namespace)/\(name)" }
 
-  /// Whether its subjects have only those connections in a direction that some policy admits.
+  /// Whether the policy makes a direction default-deny for the workloads that it selects.
   package func isolates(_ direction: Direction) -> Bool {
     if let types = spec.policyTypes, !types.isEmpty { return types.contains(direction.rawValue) }
     return direction == .ingress || !rules(.egress).isEmpty
   }
 
-  /// The rules of a direction; they count only if it isolates in it.
+  /// Returns a direction's rules, which apply only if `isolates` is true for it.
   package func rules(_ direction: Direction) -> [Rule] {
     (direction == .ingress ? spec.ingress : spec.egress) ?? []
   }
 }
 
-/// Chooses those that meet all of its conditions; without any, everybody.
+/// A Kubernetes label selector. All conditions must match; an empty selector matches everything.
 package struct LabelSelector: Codable, Hashable, Sendable, CustomStringConvertible {
   /// A condition for one label.
   package struct Expression: Codable, Hashable, Sendable {
-    /// The label.
     package var key: String
     /// `In`, `NotIn`, `Exists` or `DoesNotExist`.
     package var `operator`: String
-    /// For the first two.
+    /// The operands of `In` and `NotIn`.
     package var values: [String]?
   }
 
-  /// Labels with their values.
   package var matchLabels: [String: String]?
-  /// Other conditions for labels.
   package var matchExpressions: [Expression]?
-  /// Weft's own: one of these names, in any case; a `*` at the end stands for any rest.
+  /// A Weft extension: matches any of these workload names, ignoring case. A trailing `*` is a
+  /// wildcard.
   package var matchNames: [String]?
-  /// Weft's own, for subjects: an address in one of these subnets.
+  /// A Weft extension for `spec.podSelector`: matches workloads with an address in these subnets.
   package var matchSubnets: [String]?
 
-  /// For a cell of a table.
   package var description: String {
     var parts = (matchLabels ?? [:]).map { "\($0.key)=\($0.value)" }.sorted()
     for one in matchExpressions ?? [] {
@@ -137,7 +120,7 @@ package struct LabelSelector: Codable, Hashable, Sendable, CustomStringConvertib
 }
 
 extension NetworkPolicy {
-  /// One that isolates all of a namespace in a direction, and admits nobody.
+  /// Creates a default-deny policy for one direction of a namespace.
   package init(closing direction: Direction, in namespace: String) {
     metadata = Metadata(name: "all-\(direction)", namespace: namespace)
     spec = Spec(policyTypes: [direction.rawValue])

@@ -2,12 +2,12 @@
 
 package import APICore
 
-/// Policies as people write them, and as `kubectl get` prints them: YAML or JSON.
+/// Parses YAML or JSON policy files, including the output of `kubectl get`.
 package enum PolicyFile {
-  /// Bytes of the longest file.
+  /// The maximum file size in bytes.
   package static let lengthMax: Int = 4 << 20
 
-  /// All policies of a file, checked; an error begins with `name`, line and column.
+  /// Parses and validates all policies in a file. Errors begin with `name`, line and column.
   package static func read(
     _ bytes: some Collection<UInt8>, name: String
   ) throws(RequestError) -> [NetworkPolicy] {

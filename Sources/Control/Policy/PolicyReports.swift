@@ -2,26 +2,23 @@
 
 package import Inet
 
-/// A policy, and how many it is about.
+/// A policy with its origin and the number of containers that it selects.
 package struct PolicyReport: Codable, Equatable, Sendable {
-  /// Who keeps a policy.
+  /// How a policy was applied.
   package enum Source: String, Codable, Sendable {
     /// `weft policy apply`.
     case weft
-    /// `weft policy apply --report-only`: it refuses nothing.
+    /// `weft policy apply --report-only`: not enforced.
     case reportOnly = "report-only"
-    /// The API server.
+    /// The Kubernetes API server.
     case kubernetes
   }
 
-  /// What it says.
   package let policy: NetworkPolicy
-  /// Who keeps it.
   package let source: Source
-  /// Containers of all hosts that it chooses.
+  /// The number of selected containers across all hosts.
   package let subjects: Int
 
-  /// Describes a policy.
   package init(_ policy: NetworkPolicy, source: Source, subjects: Int) {
     self.policy = policy
     self.source = source
@@ -29,24 +26,20 @@ package struct PolicyReport: Codable, Equatable, Sendable {
   }
 }
 
-/// What would become of one connection that a `PolicyTestRequest` may mean.
+/// The policy verdict for one connection that matches a `PolicyTestRequest`.
 package struct PolicyTestResult: Codable, Equatable, Sendable {
-  /// The client.
   package let from: IPv4Address
-  /// The server.
   package let to: SocketAddress
-  /// What policies say.
   package let verdict: PolicyVerdict
-  /// The client as `namespace/name`, if it is a pod of Kubernetes.
+  /// The source pod as `namespace/name`, if any.
   package var fromPod: String?
-  /// The same for the server.
+  /// The destination pod as `namespace/name`, if any.
   package var toPod: String?
-  /// The client, if the question was about IPv6; `from` is 0.0.0.0 for one that is outside.
+  /// The source address of an IPv6 test. `from` is 0.0.0.0 if it is outside the cluster.
   package var fromIPv6: IPv6Address?
-  /// The same for the server.
+  /// The destination address of an IPv6 test.
   package var toIPv6: IPv6Address?
 
-  /// Describes a connection.
   package init(from: IPv4Address, to: SocketAddress, verdict: PolicyVerdict) {
     self.from = from
     self.to = to

@@ -2,13 +2,10 @@
 
 package import APICore
 
-/// The body of `POST /policies/test`: ask what would become of a connection.
+/// The body of `POST /policies/test`, which asks whether policies would allow a connection.
 package struct PolicyTestRequest: StrictRequest {
-  /// Who opens it.
   package var from: String
-  /// To whom.
   package var to: String
-  /// At which port.
   package var port: String
 
   /// Every JSON key and what it accepts.
@@ -18,14 +15,13 @@ package struct PolicyTestRequest: StrictRequest {
     ("port", "a port like 80, 53/udp, 9/sctp or icmp"),
   ]
 
-  /// A request as the user gave it.
   package init(from: String, to: String, port: String) {
     self.from = from
     self.to = to
     self.port = port
   }
 
-  /// Decodes a request; a key that is no field is refused with a `RequestError`.
+  /// Throws `RequestError` for unknown keys.
   package init(from decoder: any Decoder) throws {
     try Self.rejectUnknownFields(decoder)
     let values = try decoder.container(keyedBy: CodingKeys.self)
@@ -34,7 +30,7 @@ package struct PolicyTestRequest: StrictRequest {
     port = try values.decode(String.self, forKey: .port)
   }
 
-  /// The numbers of its protocol and port.
+  /// Parses `port` into an IP protocol number and a port number.
   package func numbers() throws(RequestError) -> (transport: UInt8, port: UInt16) {
     let parts = port.uppercased().split(separator: "/", maxSplits: 1).map(String.init)
     if parts == ["ICMP"] { return (1, 0) }

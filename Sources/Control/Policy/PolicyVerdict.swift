@@ -1,30 +1,28 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What policies say to one connection, at both of its ends.
+/// The policy decision for a connection, at both of its ends.
 package struct PolicyVerdict: Codable, Equatable, Sendable {
-  /// What they say at one end.
+  /// The policy decision at one end of a connection.
   package struct DirectionVerdict: Codable, Equatable, Sendable {
-    /// Whether it passes there.
+    /// Whether this end allows the connection.
     package var admits: Bool
-    /// The rule that decides; nil if no policy isolates this end.
+    /// The deciding rule; nil if no policy isolates this end.
     package var rule: String?
 
-    /// Pairs them.
     package init(admits: Bool, rule: String?) {
       self.admits = admits
       self.rule = rule
     }
   }
 
-  /// At the client.
+  /// The decision at the source.
   package var egress: DirectionVerdict
-  /// At the server.
+  /// The decision at the destination.
   package var ingress: DirectionVerdict
 
-  /// Whether the connection comes about.
+  /// Whether both ends allow the connection.
   package var admits: Bool { egress.admits && ingress.admits }
 
-  /// Pairs the ends.
   package init(egress: DirectionVerdict, ingress: DirectionVerdict) {
     self.egress = egress
     self.ingress = ingress

@@ -2,16 +2,13 @@
 
 package import Inet
 
-/// A protocol that has ports, as Kubernetes spells it.
+/// A transport protocol. Raw values are Kubernetes' spellings.
 package enum PortTransport: String, Codable, CaseIterable, Sendable {
-  /// RFC 9293.
   case tcp = "TCP"
-  /// RFC 768.
   case udp = "UDP"
-  /// RFC 9260.
   case sctp = "SCTP"
 
-  /// Its number in a header of IPv4.
+  /// The IP protocol number.
   package var number: UInt8 {
     switch self {
     case .tcp: 6
@@ -21,18 +18,14 @@ package enum PortTransport: String, Codable, CaseIterable, Sendable {
   }
 }
 
-/// A pod or a container, as policies see it.
+/// A pod or container that policies can select.
 package struct Workload: Codable, Hashable, Sendable {
-  /// A port that rules can name.
+  /// A named container port.
   package struct Port: Codable, Hashable, Sendable {
-    /// What they call it.
     package var name: String
-    /// What it is a port of.
     package var transport: PortTransport
-    /// Its number.
     package var port: UInt16
 
-    /// Names a port.
     package init(name: String, transport: PortTransport = .tcp, port: UInt16) {
       self.name = name
       self.transport = transport
@@ -40,21 +33,18 @@ package struct Workload: Codable, Hashable, Sendable {
     }
   }
 
-  /// All that `matchNames` finds it by, such as `db` and `db.weave.local`; a pod has one.
+  /// The names matched by `matchNames`, such as `db` and `db.weave.local`. A pod has one.
   package var names: [String]
-  /// Whose policies are about it.
   package var namespace: String
-  /// What selectors look at.
   package var labels: [String: String]
-  /// None for a pod that the kubelet has not yet reported on.
+  /// Empty until the kubelet reports the pod's address.
   package var addresses: [IPv4Address]
-  /// Its ports that have names.
+  /// The named ports.
   package var ports: [Port]
 
-  /// `namespace/name`, by its first name.
+  /// `namespace/name`, using the first name.
   package var fullName: String { "\(namespace)/\(names.first ?? "")" }
 
-  /// Describes a workload.
   package init(
     names: [String] = [], namespace: String = NetworkPolicy.defaultNamespace,
     labels: [String: String] = [:], addresses: [IPv4Address] = [], ports: [Port] = []

@@ -3,11 +3,11 @@
 import Inet
 import Policy
 
-/// Addresses as ranges in ascending order, of which no two touch.
+/// A set of IPv4 addresses as sorted ranges that neither overlap nor touch.
 typealias AddressRanges = [ClosedRange<IPv4Address>]
 
 extension [ClosedRange<IPv4Address>] {
-  /// The union of any ranges.
+  /// Sorts and coalesces ranges.
   static func merged(_ ranges: Self) -> Self {
     var result: Self = []
     for range in ranges.sorted(by: { $0.lowerBound < $1.lowerBound }) {
@@ -20,7 +20,7 @@ extension [ClosedRange<IPv4Address>] {
     return result
   }
 
-  /// A subnet without its holes; nothing if one of them is not understood.
+  /// The IPv4 block minus its exceptions; empty if any CIDR is invalid.
   init(block: NetworkPolicy.IPBlock) {
     self = []
     let holes = (block.except ?? []).compactMap { IPv4Prefix($0) }
@@ -37,7 +37,7 @@ extension [ClosedRange<IPv4Address>] {
     append(next...whole.broadcast)
   }
 
-  /// Whether an address is one of them, by bisection.
+  /// Tests membership by binary search.
   func covers(_ address: IPv4Address) -> Bool {
     var (low, high) = (0, count)
     while low < high {
@@ -49,7 +49,7 @@ extension [ClosedRange<IPv4Address>] {
 }
 
 extension [ClosedRange<IPv6Address>] {
-  /// A subnet of IPv6 without its holes; nothing if one of them is not understood.
+  /// The IPv6 block minus its exceptions; empty if any CIDR is invalid.
   init(ipv6Block block: NetworkPolicy.IPBlock) {
     self = []
     let holes: [IPv6Prefix] = (block.except ?? []).compactMap { IPv6Prefix($0) }
@@ -75,7 +75,7 @@ extension IPv6Prefix {
 }
 
 extension ClusterPrefix {
-  /// The addresses of IPv4 whose addresses of IPv6 are in some ranges.
+  /// Returns the IPv4 addresses whose IPv6 counterparts under this prefix lie in `ranges`.
   func embedded(in ranges: [ClosedRange<IPv6Address>]) -> AddressRanges {
     let all: ClosedRange<IPv6Address> = base...address(of: IPv4Address(bits: .max))
     return .merged(

@@ -5,11 +5,11 @@ package import Inet
 package import Policy
 package import Routing
 
-/// Makes filters from one state of policies and workloads.
+/// Compiles a set of network policies into port filters.
 ///
-/// A policy is compiled when a workload first needs it, and once: a host pays only for those that
-/// are about its own ports, and their filters share its rules. A policy that `RuleLimits` leave no
-/// room for, the largest first, still isolates its subjects and admits nobody.
+/// Policies are compiled lazily and cached, so a host pays only for those that select its
+/// workloads, and filters share rules. If `RuleLimits` are exceeded, the largest policies fail
+/// closed: they still isolate but allow nothing.
 package struct PolicyCompiler: Sendable {
   private typealias Direction = NetworkPolicy.Direction
 
@@ -18,50 +18,46 @@ package struct PolicyCompiler: Sendable {
     let direction: Direction
   }
 
-  /// One direction of a policy.
+  /// The compiled rules of one direction of a policy.
   private struct CompiledRules {
-    /// The ports of its subjects that it names.
+    /// The named ports that the ingress rules refer to.
     let portNames: Set<String>
-    /// By those ports of a subject.
+    /// The rules for each resolution of the named ports.
     var variants: [[Workload.Port]: [RuleGroup]] = [:]
-    /// Those of all variants.
+    /// The distinct rule groups of all variants.
     var groups: Set<RuleGroup> = []
     var entryCount: Int = 0
   }
 
-  /// The rule that lets a workload's own host in, as Kubernetes demands for its probes.
+  /// The name of the rule that allows ingress from the local host, as Kubernetes probes require.
   package static let hostRule: String = "own host"
-  /// Policies that the name of a refusal lists.
+  /// The maximum number of policies listed in a deny rule's name.
   private static let namedCountMax: Int = 3
 
-  /// What it keeps to.
   package var limits = RuleLimits()
-  /// By an address of a node, those from which its own connections come on the overlay.
-  ///
-  /// A block of ingress that has the former admits the latter, as for the API server's webhooks.
+  /// Maps each node IP to the node's overlay source addresses. An ingress `ipBlock` that covers the
+  /// node IP allows these too, as API server webhooks need.
   package var nodes: [IPv4Address: [IPv4Address]] = [:]
-  /// The same by their addresses of IPv6.
+  /// Maps each node's IPv6 address to its overlay source addresses, like `nodes`.
   package var ipv6Nodes: [IPv6Address: [IPv4Address]] = [:]
-  /// Nil if workloads have no addresses of IPv6; IPv6 blocks then match only off the overlay.
+  /// The IPv6 prefix of workloads. If nil, IPv6 blocks match only off the overlay.
   package var prefix: ClusterPrefix?
-  /// Groups of earlier filters; they stand in for equal ones, which makes comparing filters cheap.
+  /// Rule groups from earlier compilations, reused so that unchanged filters compare by identity.
   package var earlier: Set<RuleGroup> = []
-  /// The policies that there is no room for, by `namespace/name`.
-  ///
-  /// When it grows, filters that were made before may still have their rules.
+  /// The policies that exceed the limits, as `namespace/name`. Filters compiled earlier may still
+  /// contain their rules.
   package var omitted: Set<String> = []
-  /// The first address of each workload whose rules were cut at `RuleLimits.ruleCountMax`.
+  /// The first address of each workload whose rules were truncated at `RuleLimits.ruleCountMax`.
   package private(set) var overlong: Set<IPv4Address> = []
-  /// With what selectors have chosen so far.
+  /// The workloads of all hosts, with cached selector results.
   package private(set) var workloadIndex: WorkloadIndex
 
   private let policies: [NetworkPolicy]
   private let byNamespace: [String: [Int]]
   private var compiled: [CacheKey: CompiledRules] = [:]
-  /// Of all that is compiled.
+  /// The total entry count of all compiled rules.
   private var entryCount: Int = 0
 
-  /// Takes the policies, and who there is on all hosts.
   package init(policies: [NetworkPolicy], workloadIndex: WorkloadIndex) {
     self.policies = policies
     self.workloadIndex = workloadIndex
@@ -69,16 +65,14 @@ package struct PolicyCompiler: Sendable {
       .mapValues { $0.sorted { policies[$0].name < policies[$1].name } }
   }
 
-  /// The same with a census of its own.
   package init(
     policies: [NetworkPolicy], workloads: [Workload], namespaces: [String: [String: String]] = [:]
   ) {
     self.init(policies: policies, workloadIndex: WorkloadIndex(workloads, namespaces: namespaces))
   }
 
-  /// The filter of a workload, which need not be a known one; empty if no policy is about it.
-  ///
-  /// Connections from the addresses `host` are always admitted.
+  /// Returns the filter for a workload, which need not be indexed; empty if no policy selects it.
+  /// Ingress from `host` is always allowed.
   package mutating func filter(of workload: Workload, host: [IPv4Address] = []) -> PortFilter {
     let own = (byNamespace[workload.namespace] ?? []).filter { policies[$0].selects(workload) }
     var ingress = rules(.ingress, of: workload, by: own)
@@ -89,7 +83,7 @@ package struct PolicyCompiler: Sendable {
     return PortFilter(sharing: ingress, rules(.egress, of: workload, by: own))
   }
 
-  /// Whether a policy is within the limits for one, whoever its subjects are.
+  /// Whether a policy is within the per-policy limits.
   package mutating func fits(_ policy: NetworkPolicy) -> Bool {
     Direction.allCases.filter(policy.isolates).allSatisfy { direction in
       policy.rules(direction).count <= limits.ruleCountMax
@@ -119,7 +113,7 @@ package struct PolicyCompiler: Sendable {
     return RuleList(groups: list + RuleGroup.groups(of: [FilterRule(name, admits: false)]))
   }
 
-  /// What a policy admits for one of its subjects; nothing if it is omitted.
+  /// Returns a policy's allow rules for a workload; empty if the policy is omitted.
   private mutating func groups(at place: CacheKey, of workload: Workload) -> [RuleGroup] {
     let policy: NetworkPolicy = policies[place.policy]
     guard omitted.isEmpty || !omitted.contains(policy.fullName) else { return [] }
@@ -162,14 +156,13 @@ package struct PolicyCompiler: Sendable {
     }
   }
 
-  /// One direction of a policy, for subjects with the ports `named`.
-  ///
-  /// Nil as soon as it is found to have more entries than a policy may have.
+  /// Compiles one direction of a policy for workloads with the ports `named`. Returns nil if it
+  /// exceeds the per-policy limit.
   private mutating func compile(
     _ policy: NetworkPolicy, _ direction: Direction, for named: [Workload.Port]
   ) -> [RuleGroup]? {
     var (groups, room): ([RuleGroup], Int) = ([], limits.policyEntryCountMax)
-    // The rules of the next group, and their lists of peers, which are the bulk of them.
+    // The rules of the current group, and their peer lists, which dominate the size.
     var (rules, lists, held): ([FilterRule], Set<AddressRanges>, Int) = ([], [], 0)
     func close() {
       for group in RuleGroup.groups(of: rules) {
@@ -199,7 +192,7 @@ package struct PolicyCompiler: Sendable {
     return room >= 0 ? groups : nil
   }
 
-  /// What a rule means for all of its subjects: everything but the names of their own ports.
+  /// Compiles a rule, except for named ingress ports, which depend on the workload.
   private mutating func compile(
     _ rule: NetworkPolicy.Rule, number index: Int, of policy: NetworkPolicy, _ direction: Direction
   ) -> [FilterRule] {
@@ -213,7 +206,7 @@ package struct PolicyCompiler: Sendable {
       return compile(rule, called: name, with: given, of: policy, direction)
         + (ranges.isEmpty ? [] : [ipv6])
     }
-    // A selector chooses both addresses of a workload, and a block those of its own family.
+    // Selectors match both IP families; a block matches only its own.
     let selectors: [NetworkPolicy.Peer] = given.filter { $0.ipBlock == nil }
     var list: [FilterRule] =
       selectors.isEmpty ? [] : compile(rule, called: name, with: selectors, of: policy, direction)
@@ -239,7 +232,7 @@ package struct PolicyCompiler: Sendable {
     return list
   }
 
-  /// The same for some of its peers.
+  /// Compiles a rule for a subset of its peers.
   private mutating func compile(
     _ rule: NetworkPolicy.Rule, called name: String, with given: [NetworkPolicy.Peer],
     of policy: NetworkPolicy, _ direction: Direction
@@ -257,8 +250,8 @@ package struct PolicyCompiler: Sendable {
       }
   }
 
-  /// Who among some peers has the ports that a rule of egress names; a name may stand for another
-  /// number at each server.
+  /// Resolves an egress rule's named ports, returning each port number with the destinations that
+  /// use it.
   private func servers(
     of rule: NetworkPolicy.Rule, among peers: AddressRanges?, _ direction: Direction
   ) -> [(FilterRule.Ports, AddressRanges)] {
@@ -276,7 +269,7 @@ package struct PolicyCompiler: Sendable {
 }
 
 extension PolicyVerdict.DirectionVerdict {
-  /// What a list of rules says to a connection with a peer.
+  /// Evaluates rules for a connection with an IPv4 peer.
   package init(
     by rules: some Sequence<FilterRule>, peer: IPv4Address, transport: UInt8, port: UInt16
   ) {
@@ -287,7 +280,7 @@ extension PolicyVerdict.DirectionVerdict {
     self.init(admits: rule?.admits ?? true, rule: rule?.name)
   }
 
-  /// The same for IPv6.
+  /// Evaluates rules for a connection with an IPv6 peer.
   package init(
     by rules: some Sequence<FilterRule>, peer: IPv6Address, in prefix: ClusterPrefix,
     transport: UInt8, port: UInt16
@@ -305,24 +298,24 @@ extension PolicyVerdict.DirectionVerdict {
 }
 
 extension NetworkPolicy {
-  /// Whether a workload is one of its subjects.
+  /// Whether the policy applies to a workload.
   package func selects(_ workload: Workload) -> Bool {
     workload.namespace == namespace && spec.podSelector?.chooses(workload) != false
   }
 
-  /// The ports of its subjects that its rules of ingress name.
+  /// The named ports that the ingress rules refer to.
   fileprivate var portNames: Set<String> {
     Set(rules(.ingress).flatMap { $0.ports ?? [] }.compactMap { $0.port?.string })
   }
 }
 
 extension NetworkPolicy.Rule {
-  /// Its ports that are numbers; nil if it is for all.
+  /// The rule's numeric ports, or nil if it matches all ports.
   fileprivate var numbered: [FilterRule.Ports]? {
     ports?.isEmpty == false ? ports?.compactMap(\.numbered) : nil
   }
 
-  /// Those of a server's ports that it names.
+  /// Resolves the rule's named ports against a workload's ports.
   fileprivate func ports(among named: [Workload.Port]) -> [FilterRule.Ports] {
     named
       .filter { own in
@@ -333,7 +326,7 @@ extension NetworkPolicy.Rule {
 }
 
 extension NetworkPolicy.Port {
-  /// Nil for a name, and for what is not understood.
+  /// The numeric port range; nil for a named or invalid port.
   fileprivate var numbered: FilterRule.Ports? {
     guard let transport else { return nil }
     guard let port else { return .init(transport: transport.number, range: 0...UInt16.max) }

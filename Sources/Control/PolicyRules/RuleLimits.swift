@@ -1,16 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What the rules of one host may take; entries are those of `RuleGroup.entryCount`.
-///
-/// Policies only admit, so what is left out opens nothing.
+/// Size limits for a host's compiled policies, with entries as in `RuleGroup.entryCount`. Policies
+/// only allow traffic, so omitting rules fails closed.
 package struct RuleLimits: Sendable {
-  /// Rules of policies for one direction of one workload.
+  /// The maximum number of rules per workload and direction.
   package var ruleCountMax: Int = 4096
-  /// Entries of one direction of one policy.
+  /// The maximum number of entries per policy and direction.
   package var policyEntryCountMax: Int = 1 << 18
-  /// Entries of all policies that are about the host's workloads.
+  /// The maximum number of entries across all policies that select local workloads.
   package var entryCountMax: Int = 1 << 20
 
-  /// Those of every host.
   package init() {}
 }

@@ -3,9 +3,8 @@
 package import Inet
 package import Policy
 
-/// Who has each address, indexed so that a selector looks only at those that it may choose.
-///
-/// It remembers what selectors have chosen until a change concerns them.
+/// Workloads indexed by address, namespace, label and port name. Selector results are cached until
+/// a change affects them.
 package struct WorkloadIndex: Sendable {
   private struct Label: Hashable {
     let key: String
@@ -14,34 +13,33 @@ package struct WorkloadIndex: Sendable {
 
   private struct SelectorQuery: Hashable {
     let peer: NetworkPolicy.Peer
-    /// Nil where the answer is the same from every namespace.
+    /// The policy's namespace; nil if the result does not depend on it.
     let home: String?
   }
 
   private var workloads: [IPv4Address: Workload] = [:]
-  /// The labels of namespaces, as far as they are known.
+  /// The known labels of each namespace.
   private var labels: [String: [String: String]] = [:]
-  /// Those with a workload, each as a workload for selectors to look at.
+  /// The non-empty namespaces, represented as workloads so that selectors can match them.
   private var namespaces: [String: Workload] = [:]
   private var byNamespace: [String: Set<IPv4Address>] = [:]
   private var byLabel: [Label: Set<IPv4Address>] = [:]
   private var byPortName: [String: Set<IPv4Address>] = [:]
   private var answers: [SelectorQuery: AddressRanges] = [:]
-  /// `answers` and their ranges.
+  /// The cache size: results plus their ranges.
   private var keptCount: Int = 0
   private static let keptCountMax: Int = 1 << 20
-  /// Changes from which on all answers are forgotten, as that is quicker than to check each.
+  /// The batch size from which clearing the cache is faster than selective invalidation.
   private static let changeCountMax: Int = 256
 
-  /// Takes the workloads of all hosts, and the labels of namespaces.
-  ///
-  /// Each namespace has the label `kubernetes.io/metadata.name`, also one that is not listed.
+  /// Indexes the workloads of all hosts. Every namespace, listed or not, gets the label
+  /// `kubernetes.io/metadata.name`.
   package init(_ workloads: [Workload] = [], namespaces: [String: [String: String]] = [:]) {
     labels = namespaces
     set(workloads.flatMap { one in one.addresses.map { ($0, one) } })
   }
 
-  /// Says who has some addresses now; nil: nobody.
+  /// Sets the workload at each address; nil removes it.
   package mutating func set(_ holders: [(address: IPv4Address, workload: Workload?)]) {
     let changes = holders.filter { workloads[$0.address] != $0.workload }
     if changes.count >= Self.changeCountMax { forget() }
@@ -57,7 +55,7 @@ package struct WorkloadIndex: Sendable {
     }
   }
 
-  /// Says which labels a namespace has now; nil: it is not listed.
+  /// Sets a namespace's labels; nil removes them.
   package mutating func set(labels new: [String: String]?, of name: String) {
     labels[name] = new
     guard namespaces[name] != nil else { return }
@@ -87,7 +85,7 @@ package struct WorkloadIndex: Sendable {
     namespaces[name] = byNamespace[name] == nil ? nil : namespaces[name] ?? namespace(name)
   }
 
-  /// Forgets the answers that a workload of the index is, or would be, a part of.
+  /// Invalidates the cached results of selectors that match a workload.
   private mutating func forget(about workload: Workload) {
     guard !answers.isEmpty, let place = namespaces[workload.namespace] else { return }
     forget { question in
@@ -103,7 +101,7 @@ package struct WorkloadIndex: Sendable {
     }
   }
 
-  /// The addresses that peers of a policy in the namespace `home` stand for.
+  /// Resolves the peers of a policy in namespace `home` to addresses.
   mutating func addresses(of peers: [NetworkPolicy.Peer], from home: String) -> AddressRanges {
     var (all, merged): (AddressRanges, Int) = ([], 0)
     for peer in peers {
@@ -115,7 +113,7 @@ package struct WorkloadIndex: Sendable {
       }
       guard peers.count > 1 else { return answer }
       all += answer
-      // Many selectors may choose the same workloads.
+      // Merge periodically, as many selectors may match the same workloads.
       guard all.count > 2 * merged + 1024 else { continue }
       all = .merged(all)
       merged = all.count
@@ -125,7 +123,8 @@ package struct WorkloadIndex: Sendable {
 
   private mutating func forget() { (answers, keptCount) = ([:], 0) }
 
-  /// Each number that a port's name stands for among peers, and at whom; nil: among all.
+  /// Resolves a named port among `peers` (nil for all), returning each port number with its
+  /// addresses.
   func servers(
     of name: String, _ transport: PortTransport, among peers: AddressRanges?
   ) -> [(UInt16, AddressRanges)] {
@@ -141,7 +140,7 @@ package struct WorkloadIndex: Sendable {
 
   private func find(_ peer: NetworkPolicy.Peer, from home: String) -> AddressRanges {
     if let block = peer.ipBlock { return AddressRanges(block: block) }
-    // A kind of peer that a later Kubernetes has.
+    // An unknown peer type from a newer Kubernetes matches nothing.
     guard peer.podSelector != nil || peer.namespaceSelector != nil else { return [] }
     let places: Set<String> = Set(
       peer.namespaceSelector.map { namespaces.values.filter($0.chooses).map(\.namespace) } ?? [home]
@@ -161,7 +160,7 @@ package struct WorkloadIndex: Sendable {
 }
 
 extension LabelSelector {
-  /// Whether a workload meets all conditions.
+  /// Whether the selector matches a workload.
   func chooses(_ workload: Workload) -> Bool {
     guard matchLabels?.allSatisfy({ workload.labels[$0.key] == $0.value }) != false,
       matchExpressions?.allSatisfy({ $0.holds(for: workload.labels[$0.key]) }) != false,

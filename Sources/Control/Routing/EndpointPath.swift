@@ -4,9 +4,8 @@ public import Forwarding
 public import Inet
 public import Wire
 
-/// How outer packets reach an endpoint whose next hop is resolved.
-///
-/// To a peer of the mesh that is no neighbour, this is the path to the neighbour on the way there.
+/// The resolved underlay path and encapsulation for a tunnel endpoint. For a peer that is not a
+/// neighbour, it leads to the relaying neighbour.
 public struct EndpointPath: Sendable, Equatable {
   /// Our MAC address on the underlay.
   public var sourceMAC: MACAddress
@@ -18,35 +17,32 @@ public struct EndpointPath: Sendable, Equatable {
   public var destination: UnderlayAddress
   /// The UDP port on which the endpoint expects VXLAN.
   public var destinationPort: UInt16
-  /// The network identifier the endpoint expects (RFC 7348, section 5).
-  ///
-  /// Of a path to a peer of the mesh it means nothing: there it follows from the short numbers.
+  /// The VNI (RFC 7348, section 5). Ignored for mesh peers, whose VNI is derived from short IDs.
   public var network: VirtualNetwork
   /// Longest inner frame in bytes, with its Ethernet header, that fits the underlay's MTU.
   public var innerLengthMax: Int
-  /// The underlay port to send through; nil: the one that the endpoint was added with.
+  /// The underlay port to send through; nil for the endpoint's default.
   public var underlayPort: PortIndex?
-  /// Where the key is that frames are sealed with (`FrameKeys`); nil if they are not.
+  /// The transmit key's index in `FrameKeys`; nil if unencrypted.
   public var sealing: UInt16?
-  /// What sleeve needs besides; nil if frames travel as VXLAN.
+  /// Nil if the path uses VXLAN.
   public var sleeve: Sleeve?
-  /// What outer headers of VXLAN and ESP get of a packet's traffic class.
+  /// The inner traffic class bits copied to the outer VXLAN or ESP packet.
   public var copiedClass: TrafficClass.CopiedBits = .ecn
 
-  /// What a path by sleeve needs besides.
+  /// The additional parameters of a sleeve path.
   public struct Sleeve: Sendable, Equatable {
-    /// Our UDP port, from which datagrams are sent.
+    /// The local UDP port.
     public var sourcePort: UInt16
-    /// Longest UDP payload that the underlay carries in one piece.
+    /// The largest UDP payload that needs no fragmentation.
     public var datagramLengthMax: Int
-    /// The kernel's sockets, for datagrams that the underlay may fragment.
+    /// The socket-backed port for datagrams that the kernel must fragment.
     public var fragmentPort: PortIndex
-    /// Whether longer datagrams may be sent, for the underlay to fragment.
+    /// Whether larger datagrams may be sent as IP fragments.
     public var mayFragment: Bool
-    /// Whether frames end at the next hop, which finishes checksums of those that come sealed.
+    /// Whether the next hop is the destination and accepts encrypted frames with partial checksums.
     public var finishesChecksums: Bool = false
 
-    /// Describes the rest of a path.
     public init(
       sourcePort: UInt16, datagramLengthMax: Int, fragmentPort: PortIndex,
       mayFragment: Bool
@@ -58,7 +54,6 @@ public struct EndpointPath: Sendable, Equatable {
     }
   }
 
-  /// Describes a path.
   public init(
     sourceMAC: MACAddress, destinationMAC: MACAddress, source: UnderlayAddress,
     destination: UnderlayAddress, destinationPort: UInt16, network: VirtualNetwork,
@@ -73,12 +68,12 @@ public struct EndpointPath: Sendable, Equatable {
     self.innerLengthMax = innerLengthMax
   }
 
-  /// Its addresses as IPv6 has them.
+  /// The source and destination as IPv6 or IPv4-mapped addresses.
   public var ipv6: IPv6AddressPair {
     IPv6AddressPair(source: source.mapped, destination: destination.mapped)
   }
 
-  /// Its outer headers, in the family of the destination.
+  /// Builds the outer headers for the destination's address family.
   public func template(network: VirtualNetwork) -> VXLANTemplate {
     guard let address: IPv4Address = destination.ipv4 else {
       return VXLANTemplate(
@@ -91,9 +86,7 @@ public struct EndpointPath: Sendable, Equatable {
       destinationPort: destinationPort, network: network, copied: copiedClass)
   }
 
-  /// The snapshot's form of the path.
-  ///
-  /// A length that no outer packet can have becomes the nearest one that it can.
+  /// Converts the path to its snapshot record, clamping the length limit to a valid range.
   func record(port: PortIndex, network: VirtualNetwork) -> EndpointRecord {
     let template: VXLANTemplate = template(network: network)
     let length = min(
@@ -101,7 +94,7 @@ public struct EndpointPath: Sendable, Equatable {
     var record = EndpointRecord(
       template: template, innerLengthMax: UInt32(length), port: underlayPort ?? port)
     record.sealing = sealing ?? EndpointRecord.noKey
-    // So that one comparison, which VXLAN needs anyway, finds the frames that are not for it.
+    // A zero limit lets the MTU check divert everything but plain IPv4 VXLAN at no extra cost.
     if sealing != nil || sleeve != nil || template.isIPv6 { record.innerLengthMax = 0 }
     if template.isIPv6 { record.ipv6 = ipv6 }
     guard let sleeve else { return record }

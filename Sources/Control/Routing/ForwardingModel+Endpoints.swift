@@ -3,56 +3,53 @@
 public import Forwarding
 public import Inet
 
-/// What tells the packets of one configured endpoint from those of another.
+/// The source address and VNI that identify a configured VTEP's packets.
 struct EndpointSource: Equatable {
   let address: UnderlayAddress
   let network: VirtualNetwork
 }
 
 extension ForwardingModel {
-  /// An endpoint and what is known of the path to it.
+  /// A configured VTEP, mesh peer or neighbour link, with its path.
   struct Endpoint {
-    /// Nil of a peer, whose packets come from neighbours.
+    /// Set only for a configured VTEP.
     let source: EndpointSource?
     let underlayPort: PortIndex
-    /// The short number of a peer that has one.
     var shortID: ShortID?
-    /// Of a peer, the neighbours that its floods are passed on to.
+    /// For a peer, the neighbours to which its floods are relayed.
     var broadcast: [EndpointIndex] = []
-    /// What a peer, or the neighbour of a link, is called.
+    /// The name of the peer or of the link's neighbour.
     var name = PeerName.unknown
-    /// Which overlay it is a link of; nil if it is no link.
+    /// The overlay, if this endpoint is a neighbour link.
     var link: Overlay?
-    /// Of a link: what is taken from it.
+    /// The receive state of a neighbour link.
     var reception = LinkReceiveState()
     var isPeer: Bool { source == nil && link == nil }
-    /// What the snapshot finds it by; nil of configured endpoints.
+    /// The snapshot lookup key; nil for a configured VTEP.
     var key: UInt64? {
       guard source == nil, name != .unknown else { return nil }
       return link.map { SnapshotKey.link(name, $0) } ?? SnapshotKey.peer(name)
     }
     var reached: EndpointPath?
-    /// The port that its packets leave by.
+    /// The underlay port that packets are sent through.
     var portInUse: PortIndex { reached?.underlayPort ?? underlayPort }
-    /// Nil as long as it is there.
+    /// Nil unless the endpoint has been removed.
     var removal: RemovalPhase?
   }
 
-  /// How far an endpoint's removal has come.
+  /// The stages of reclaiming a removed endpoint's index.
   enum RemovalPhase: Equatable {
-    /// The published snapshot may still name it.
+    /// The published snapshot may still refer to the endpoint.
     case pending
-    /// No snapshot names it from this generation on.
+    /// Snapshots from this generation on do not refer to the endpoint.
     case published(generation: UInt64)
-    /// Its index may be given out again.
+    /// The index can be reused.
     case complete
   }
 
-  /// Adds an endpoint that sends from `address` with `network`, to which floods go.
-  ///
-  /// It is unresolved until `setEndpoint(_:reached:)`. Indices are 0, 1, 2 and so on, but first
-  /// those that `reuseEndpoints(_:)` gave back. Returns nil if there is an endpoint with this
-  /// address and network, or no room for another.
+  /// Adds a configured VTEP, which receives floods and is unresolved until
+  /// `setEndpoint(_:reached:)`. Returns the lowest free index, or nil for a duplicate or a full
+  /// table.
   public mutating func addEndpoint(
     address: UnderlayAddress, network: VirtualNetwork, underlayPort: PortIndex
   ) -> EndpointIndex? {
@@ -65,8 +62,7 @@ extension ForwardingModel {
       hasPages(keyPages + 1)
     else { return nil }
     isChanged = true
-    // If the second change is refused, the record is one that no source and no flood list names,
-    // and the next endpoint overwrites it.
+    // If the second write fails, the record is unreferenced and the next endpoint overwrites it.
     guard writer.setEndpoint(.unresolved(port: underlayPort), at: index),
       writer.setSource(address, network, endpoint: index)
     else { return nil }
@@ -77,26 +73,26 @@ extension ForwardingModel {
     return index
   }
 
-  /// The index of the next endpoint; nil if there are too many.
+  /// The lowest free endpoint index, if any.
   var freeIndex: EndpointIndex? {
     let reused = endpoints.firstIndex { $0.removal == .complete }
     return UInt16(exactly: reused ?? endpoints.count).map { EndpointIndex($0) }
   }
 
-  /// Stations may be behind the endpoint at `index`, a free one, from now on.
+  /// Stores an endpoint at a free index and enables MAC learning on it.
   mutating func enter(_ endpoint: Endpoint, at index: EndpointIndex) {
     let place = Int(index.number)
     if place < endpoints.count { endpoints[place] = endpoint } else { endpoints.append(endpoint) }
     macTable.add(location(of: index))
   }
 
-  /// Where stations behind an endpoint are.
+  /// Returns an endpoint's location in the MAC table.
   private func location(of endpoint: EndpointIndex) -> Location {
     let isPeer = endpoints[Int(endpoint.number)].isPeer
     return isPeer ? Location(peer: endpoint) : Location(endpoint)
   }
 
-  /// Says how an endpoint is reached; nil if its next hop is not resolved.
+  /// Sets an endpoint's path; nil if its next hop is unresolved.
   public mutating func setEndpoint(_ endpoint: EndpointIndex, reached: EndpointPath?) {
     let index = Int(endpoint.number)
     precondition(exists(endpoint), "an endpoint that addEndpoint returned")
@@ -109,16 +105,13 @@ extension ForwardingModel {
 
   // MARK: Removal
 
-  /// Forgets an endpoint and every station behind it: nothing is sent there any more, and what
-  /// comes from there is refused.
-  ///
-  /// Its index is not given out again before `reuseEndpoints(_:)`.
+  /// Removes an endpoint and its MAC entries. Its index stays reserved until `reuseEndpoints(_:)`.
   public mutating func removeEndpoint(_ endpoint: EndpointIndex) {
     let index = Int(endpoint.number)
     precondition(exists(endpoint), "an endpoint that addEndpoint returned")
     endpoints[index].removal = .pending
     endpoints[index].reached = nil
-    // The record stays in its place and leads nowhere, for a station that is still left over.
+    // Keep an unresolved record for MAC entries that are still in the snapshot.
     updateRecord(of: endpoint)
     if let source = endpoints[index].source {
       leftoverSources.append(source)
@@ -133,11 +126,10 @@ extension ForwardingModel {
     for mac in macTable.remove(location(of: endpoint)) { forget(mac) }
   }
 
-  /// Removed endpoints that no worker finds in its snapshot any more.
+  /// The removed endpoints that are in no worker's snapshot any more.
   ///
-  /// Hints that name them may still be on their way up. Take all hints there are, which refuses
-  /// these, and then hand the endpoints to `reuseEndpoints(_:)`: otherwise a hint about a station
-  /// behind an endpoint that is gone would be taken for one about its successor's.
+  /// Drain the MAC learning events before passing these to `reuseEndpoints(_:)`, or a stale event
+  /// could be attributed to a new endpoint with the same index.
   public var vanishedEndpoints: [EndpointIndex] {
     let oldest = writer.oldestRead
     return endpoints.indices.filter {
@@ -149,8 +141,7 @@ extension ForwardingModel {
     }.map { EndpointIndex(UInt16($0)) }
   }
 
-  /// Lets the indices of `vanished` be given out again; to be called when every hint that was
-  /// there after `vanishedEndpoints` named them has been taken.
+  /// Frees the indices from `vanishedEndpoints`. Drain the MAC learning events first.
   public mutating func reuseEndpoints(_ vanished: [EndpointIndex]) {
     for endpoint in vanished {
       guard case .published? = endpoints[Int(endpoint.number)].removal else { continue }
@@ -158,7 +149,7 @@ extension ForwardingModel {
     }
   }
 
-  /// Every removal so far is in the published snapshot.
+  /// Marks all pending endpoint removals as published.
   mutating func recordRemovals() {
     for index in endpoints.indices where endpoints[index].removal == .pending {
       endpoints[index].removal = .published(generation: generation)
@@ -171,13 +162,13 @@ extension ForwardingModel {
 
   // MARK: Snapshot
 
-  /// Keys in the snapshot's table of sources.
+  /// The number of keys in the snapshot's source table.
   var sourceCount: Int {
     endpoints.count { $0.removal == nil && $0.source != nil } + leftoverSources.count
       + mesh.writtenNeighbours.count + mesh.writtenNames.count
   }
 
-  /// The endpoint's record in the snapshot is behind what is known.
+  /// Marks an endpoint's snapshot record as dirty.
   mutating func updateRecord(of endpoint: EndpointIndex) {
     if endpoints[Int(endpoint.number)].source == nil {
       mesh.recordPeer(endpoint)
@@ -195,7 +186,7 @@ extension ForwardingModel {
     }
   }
 
-  /// What the snapshot is to say of the path to an endpoint.
+  /// Builds an endpoint's snapshot record.
   func record(of index: EndpointIndex) -> EndpointRecord {
     let endpoint = endpoints[Int(index.number)]
     var record = EndpointRecord.unresolved(port: endpoint.underlayPort)
@@ -213,7 +204,7 @@ extension ForwardingModel {
     return record
   }
 
-  /// What packets to an endpoint carry; nil if it is a peer and a short number is missing.
+  /// Returns the VNI for an endpoint, or nil if a required short ID is missing.
   private func network(of endpoint: Endpoint, _ path: EndpointPath) -> VirtualNetwork? {
     guard endpoint.source == nil else { return path.network }
     if path.sleeve != nil { return VirtualNetwork(bits: 0) }
@@ -221,7 +212,7 @@ extension ForwardingModel {
     return VirtualNetwork(from: own, to: peer)
   }
 
-  /// Takes the sources of removed endpoints out of the snapshot, as far as pages allow.
+  /// Deletes removed endpoints' sources from the snapshot while free pages last.
   mutating func removeLeftoverSources() {
     while let source = leftoverSources.last {
       guard hasLastPages(PageUsageEstimate.change) else { return }

@@ -5,37 +5,37 @@ public import Inet
 internal import Tables
 
 extension ForwardingModel {
-  /// What the mesh is, and how far the snapshot is behind it.
+  /// The desired mesh state and the parts not yet written to the snapshot.
   struct Mesh {
     var shortID: ShortID?
-    /// 0 without a mesh.
+    /// The mesh's VXLAN port; 0 without a mesh.
     var port: UInt16 = 0
     var sleevePort: UInt16 = 0
     var name = PeerName.unknown
     var otherPorts: [UInt16] = []
-    /// Peers that own floods go to.
+    /// The peers that receive locally originated floods.
     var flood: Set<EndpointIndex> = []
-    /// Where packets may come from, and whether they have to be sealed.
+    /// The accepted source addresses, and whether each requires encryption.
     var neighbours: [UnderlayAddress: Bool] = [:]
     /// The neighbours in the snapshot.
     var writtenNeighbours: [UnderlayAddress: Bool] = [:]
-    /// Whether the two differ.
+    /// Whether `neighbours` differs from `writtenNeighbours`.
     var areNeighboursPending = false
-    /// Keys of peers and links, as they are to be and as they are in the snapshot.
+    /// The desired lookup keys of peers and links.
     var names: [UInt64: EndpointIndex] = [:]
     var writtenNames: [UInt64: EndpointIndex] = [:]
-    /// Keys in which the two differ.
+    /// The keys in which `names` and `writtenNames` differ.
     var pendingNames: Set<UInt64> = []
-    /// Peers whose records are behind.
+    /// The peers whose snapshot records are dirty.
     var pendingPeers: Set<EndpointIndex> = []
-    /// Pages that a publication of all peers takes at most.
+    /// The snapshot pages reserved for rewriting all peers.
     var reservedPageCount = 0
-    /// Whether the snapshot's peers, or port and own number, are behind.
+    /// Whether the peer table, ports or local short ID need writing.
     var isPending = false
-    /// Peers that are there, and the neighbours that their floods are passed on to, one by one.
+    /// The number of live peers; `listedCount` is the total length of their relay lists.
     var peerCount = 0
     var listedCount = 0
-    /// Numbers in the lists of the snapshot.
+    /// The total length of the relay lists in the snapshot.
     var writtenRelayCount = 0
 
     var isWritten: Bool { !isPending && !areNeighboursPending && pendingNames.isEmpty }
@@ -46,12 +46,10 @@ extension ForwardingModel {
     }
   }
 
-  // MARK: What exists
+  // MARK: Peers and links
 
-  /// Says what we are called in the mesh, and at which UDP port its packets arrive; nil and 0
-  /// without a mesh.
-  ///
-  /// As long as we have no short number nothing is sent to peers and nothing is taken from them.
+  /// Sets this host's mesh identity and UDP ports; pass nil and 0 without a mesh. VXLAN traffic
+  /// with peers requires a short ID.
   public mutating func setMesh(
     shortID: ShortID?, port: UInt16, sleevePort: UInt16 = 0, name: PeerName = .unknown,
     otherPorts: [UInt16] = []
@@ -72,20 +70,16 @@ extension ForwardingModel {
     reservePages()
   }
 
-  /// Adds a peer of the mesh, without a short number and without a way there.
-  ///
-  /// It is an endpoint like those of `addEndpoint`, and is removed like one; stations behind it are
-  /// at `Location(peer:)`. Returns nil if there is no room for another.
+  /// Adds a mesh peer as an endpoint without a short ID or path. Its MAC entries use
+  /// `Location(peer:)`. Returns nil if the table is full.
   public mutating func addPeer(
     named name: PeerName = .unknown, underlayPort: PortIndex
   ) -> EndpointIndex? {
     addNamed(Endpoint(source: nil, underlayPort: underlayPort, name: name))
   }
 
-  /// Adds a link to a neighbour by an overlay, without a way there.
-  ///
-  /// Nothing is forwarded over it: it says how what the two ends tell each other travels, and whose
-  /// datagrams are taken. It is removed like an endpoint. Returns nil if there is no room.
+  /// Adds an unresolved link to a neighbour as an endpoint. Links are used for control frames and
+  /// for accepting datagrams, not as forwarding targets. Returns nil if the table is full.
   public mutating func addLink(
     to name: PeerName, by overlay: Overlay, underlayPort: PortIndex
   ) -> EndpointIndex? {
@@ -110,8 +104,8 @@ extension ForwardingModel {
     return index
   }
 
-  /// Says what the short number of a link's neighbour is, how the link reaches it, nil if it does
-  /// not, and what is taken from it; without `receives`, what comes in clear, if it is reached.
+  /// Updates a neighbour link. If `receives` is nil, the link accepts unencrypted packets whenever
+  /// it has a path.
   public mutating func setLink(
     _ link: EndpointIndex, shortID: ShortID?, path: EndpointPath?, receives: LinkReceiveState? = nil
   ) {
@@ -136,19 +130,18 @@ extension ForwardingModel {
     mesh.recordPeer(link)
   }
 
-  /// An endpoint that had this key is gone.
+  /// Removes a lookup key if it still refers to `endpoint`.
   mutating func forget(_ key: UInt64, of endpoint: EndpointIndex) {
-    // Its successor may be there already.
+    // A new endpoint may already have the key.
     guard mesh.names[key] == endpoint else { return }
     mesh.names[key] = nil
     mesh.pendingNames.insert(key)
   }
 
-  /// Says what a peer's short number is, how the neighbour is reached that its frames go to, and
-  /// which neighbours its floods are passed on to.
+  /// Sets a peer's short ID, next-hop path and flood relay list.
   ///
-  /// Of peers with the same number that with the lowest index has it. Endpoints in `broadcast` that
-  /// are no peers, or not any more, are left out.
+  /// The lowest index wins a duplicate short ID. Elements of `broadcast` that are not live peers
+  /// are ignored.
   public mutating func setPeer(
     _ peer: EndpointIndex, shortID: ShortID?, path: EndpointPath?, broadcast: [EndpointIndex]
   ) {
@@ -166,7 +159,7 @@ extension ForwardingModel {
     reservePages()
   }
 
-  /// Takes a peer that is gone out of every list, or its successor would be in them.
+  /// Removes a peer from all flood lists before its index can be reused.
   mutating func unlist(_ peer: EndpointIndex) {
     mesh.flood.remove(peer)
     mesh.peerCount -= 1
@@ -180,7 +173,7 @@ extension ForwardingModel {
     reservePages()
   }
 
-  /// Says which peers the floods of our own stations go to: neighbours.
+  /// Sets the neighbours that receive locally originated floods.
   public mutating func setMeshFlood(_ neighbours: [EndpointIndex]) {
     let flood = Set(neighbours.filter { exists($0) && isPeer($0) })
     guard mesh.flood != flood else { return }
@@ -188,24 +181,22 @@ extension ForwardingModel {
     isFloodPending = true
   }
 
-  /// Says from which addresses packets of the mesh are taken, and whether only sealed ones; others
-  /// are nobody's.
+  /// Sets the source addresses accepted for mesh packets, and whether each requires encryption.
   public mutating func setNeighbours(_ addresses: [UnderlayAddress: Bool]) {
     mesh.neighbours = addresses
     mesh.areNeighboursPending = addresses != mesh.writtenNeighbours
   }
 
-  /// Peers whose floods end here, because the lists of all of them together have no room for
-  /// theirs.
+  /// The number of peers whose floods are not relayed because the relay table is full.
   public var peersWithoutList: Int { peerTable().leftOutCount }
 
   // MARK: Snapshot
 
-  /// The peers as the snapshot has them.
+  /// The peer table in snapshot form.
   private struct PeerTable {
-    /// By short number; empty if there is no peer.
+    /// Indexed by short ID; empty without peers.
     var entries: [PeerEntry] = []
-    /// Lists, equal ones once.
+    /// The concatenated, deduplicated flood relay lists.
     var relays: [UInt16] = []
     var leftOutCount = 0
   }
@@ -232,7 +223,7 @@ extension ForwardingModel {
     return table
   }
 
-  /// Keeps pages back for a publication of all peers.
+  /// Reserves enough snapshot pages to rewrite all peers.
   private mutating func reservePages() {
     guard mesh.isPending || mesh.peerCount > 0 else { return mesh.reservedPageCount = 0 }
     mesh.reservedPageCount = pageCount(
@@ -250,8 +241,8 @@ extension ForwardingModel {
     MappedMemory.pageLength / MemoryLayout<EndpointRecord>.stride
   }
 
-  /// Writes all that is known of peers at once, so that no snapshot mixes two states of the mesh;
-  /// if there are no pages for that, nothing of it.
+  /// Writes all pending peer changes, or none if pages are short, so that no snapshot mixes two
+  /// mesh states.
   mutating func writeMesh() {
     guard mesh.isPending else { return }
     let table = peerTable()
@@ -273,7 +264,7 @@ extension ForwardingModel {
     reservePages()
   }
 
-  /// Writes the keys of peers and links that changed, as far as pages allow.
+  /// Writes the changed lookup keys while free pages last.
   mutating func writeNames() {
     for key in mesh.pendingNames.sorted() {
       let wanted = mesh.names[key]
@@ -294,7 +285,7 @@ extension ForwardingModel {
     }
   }
 
-  /// Takes neighbours out of the snapshot and puts others in, as far as pages allow.
+  /// Writes the changed neighbour addresses while free pages last.
   mutating func writeNeighbours() {
     guard mesh.areNeighboursPending else { return }
     for address in mesh.writtenNeighbours.keys where mesh.neighbours[address] == nil {

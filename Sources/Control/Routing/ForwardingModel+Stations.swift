@@ -4,10 +4,10 @@ public import Forwarding
 public import Inet
 
 extension ForwardingModel {
-  /// Stations that are known.
+  /// The number of MAC table entries.
   public var stationCount: Int { macTable.entries.count }
 
-  /// Every known station, in order of the addresses.
+  /// Returns all MAC table entries, sorted by address.
   public func stations(nowSeconds: UInt64) -> [MACEntrySummary] {
     macTable.entries.sorted { $0.key.bits < $1.key.bits }.map { mac, entry in
       MACEntrySummary(
@@ -16,26 +16,24 @@ extension ForwardingModel {
     }
   }
 
-  /// Stations that are known behind a port or an endpoint.
+  /// Returns the number of MAC addresses learned on a port or endpoint.
   public func stationCount(at location: Location) -> Int {
     macTable.stationCount(at: location) ?? 0
   }
 
-  /// Where a station is; nil if it is not known.
+  /// Returns the port or endpoint on which a MAC address was learned.
   public func location(of mac: MACAddress) -> Location? { macTable.entries[mac]?.location }
 
-  /// Stations that came, moved or went since the last call, each with where it is now; the first
-  /// call gives all.
+  /// Returns the MAC entries added, moved or removed since the last call. The first call returns
+  /// all.
   public mutating func takeChangedStations() -> [(mac: MACAddress, location: Location?)] {
     let changed = macTable.changed ?? Set(macTable.entries.keys)
     macTable.changed = []
     return changed.map { ($0, macTable.entries[$0]?.location) }
   }
 
-  /// Takes a worker's word for where a station is: learns it, moves it, or notes that it was seen.
-  ///
-  /// A hint about a location that was removed in between, about no station's address, or beyond a
-  /// limit changes nothing and is counted as refused.
+  /// Adds, moves or refreshes a MAC entry. Events with a removed location or an invalid address, or
+  /// over a limit, are counted as refused.
   public mutating func learn(_ hint: MACLearnEvent, nowSeconds: UInt64) {
     let mac = MACAddress(bits: hint.mac)
     let known = macTable.entries[mac]
@@ -60,9 +58,8 @@ extension ForwardingModel {
     if known == nil { counts.learned += 1 } else { counts.moved += 1 }
   }
 
-  /// Whether a location with `count` stations may have one more, which is new or has moved there.
-  ///
-  /// Written as one expression, it has the compiler copy the whole model (`Routing.learn`).
+  /// Whether a location with `count` MAC entries may learn another. Do not merge this into one
+  /// expression: the compiler then copies the whole model (`Routing.learn`).
   private func hasRoom(at location: Location, count: Int, isNew: Bool) -> Bool {
     let (total, capacity): (Int, Int) = (
       macTable.entries.count - (isNew ? 0 : 1), macTable.capacity
@@ -71,8 +68,8 @@ extension ForwardingModel {
     return shares?.admits(at: location, count: count, total: total, capacity: capacity) != false
   }
 
-  /// Takes the workers' seen marks, and forgets every station that was not seen for
-  /// `Options.ageSecondsMax`, or sooner where there is no room; due once a minute.
+  /// Ages the MAC table using the workers' activity marks, faster on locations at their quota. Call
+  /// once a minute.
   public mutating func sweep(nowSeconds: UInt64) {
     let (memory, crowded, usual) = (memory, crowded, options.ageSecondsMax)
     let short: UInt64 = min(shares?.crowdedAgeSeconds ?? usual, usual)
@@ -88,8 +85,8 @@ extension ForwardingModel {
     }
   }
 
-  /// Writes a new or moved station into snapshot and book; false, with both as they were, if there
-  /// is no entry number or no page for it.
+  /// Writes a MAC entry to the snapshot and the table. Returns false, changing neither, if entry
+  /// numbers or pages have run out.
   private mutating func store(
     _ mac: MACAddress, at location: Location, known: MACTable.Entry?, nowSeconds: UInt64
   ) -> Bool {
@@ -105,21 +102,21 @@ extension ForwardingModel {
       return false
     }
     stationPages.track(count: writer.stationCount)
-    // A mark left by the number's last station would make this one look busier than it is.
+    // Clear the activity mark left by the entry number's previous user.
     if known == nil { _ = memory.takeMark(entry: number) }
     macTable.store(
       mac, MACTable.Entry(location: location, number: number, seenSeconds: nowSeconds))
     return true
   }
 
-  /// Forgets a station; in the snapshot it stays a leftover if there are no pages now.
+  /// Removes a MAC entry, deferring its removal from the snapshot if pages are short.
   mutating func forget(_ mac: MACAddress) {
     guard let number = macTable.remove(mac) else { return }
     macTable.leaveOver(mac, number: number)
     removeLeftover(mac)
   }
 
-  /// Takes the leftovers out of the snapshot, as far as pages allow.
+  /// Performs deferred MAC removals while free pages last.
   mutating func removeLeftovers() {
     guard !macTable.leftovers.isEmpty else { return }
     for mac in macTable.leftovers.keys.sorted(by: { $0.bits < $1.bits }) {

@@ -3,13 +3,12 @@
 public import Forwarding
 public import Inet
 
-/// The containers of each VLAN by their hardware addresses, under the VLAN's uplink.
+/// For each VLAN uplink, the member ports by MAC address.
 public typealias VLANTable = [PortIndex: [MACAddress: PortIndex]]
 
 extension ForwardingModel {
-  /// These VLANs exist from the next commit on, and no others.
-  ///
-  /// Nothing is learned there: whoever is no container is behind the uplink.
+  /// Replaces all VLANs at the next commit. VLANs do no MAC learning; unknown addresses go to the
+  /// uplink.
   public mutating func setVLANs(_ table: VLANTable) {
     var wanted: [UInt64: PortIndex] = [:]
     for (uplink, members) in table {
@@ -20,7 +19,7 @@ extension ForwardingModel {
         wanted[SnapshotKey.member(at: UInt16(place), of: uplink)] = member.value
       }
     }
-    // They share a table with the names of peers, and are written with those.
+    // VLAN keys share the lookup table of peer names.
     for key in mesh.names.keys.filter(SnapshotKey.isOfVLAN) + wanted.keys {
       let value = wanted[key].map { EndpointIndex($0.number) }
       guard mesh.names[key] != value else { continue }

@@ -4,60 +4,52 @@ public import Forwarding
 public import Inet
 public import Tables
 
-/// Where every station is and how every endpoint is reached: the truth behind the snapshot.
+/// The authoritative MAC table and endpoint paths, from which snapshots are built.
 ///
-/// Changes go into the pending snapshot; `commit()` publishes them at once. New stations, moves and
-/// new endpoints are refused while the snapshot's memory is short of pages, and some pages are kept
-/// back for what must not fail: removals, paths of endpoints, flood lists and the mesh. Those stay
-/// pending over as many commits as they need; peers of the mesh change all at once or not yet. One
-/// model exists for a memory.
+/// `commit()` publishes pending changes atomically. When snapshot pages are short, MAC learning and
+/// new endpoints are rejected. Removals, paths, flood lists and mesh changes use reserved pages and
+/// stay pending until they fit; mesh peers are always updated together. Use one model per
+/// `SnapshotMemory`.
 public struct ForwardingModel: ~Copyable {
-  /// Limits of a model.
   public struct Options: Sendable {
-    /// Stations at most; `SnapshotMemory.entryCountMax` bounds them too.
+    /// The MAC table capacity, also bounded by `SnapshotMemory.entryCountMax`.
     public var stationCountMax = 131_072
-    /// Stations at most behind one port or one endpoint.
+    /// The maximum number of MAC entries per port or endpoint.
     public var stationCountPerLocationMax = 65_536
-    /// A sweep forgets a station that was not seen for this many seconds.
+    /// The MAC ageing time.
     public var ageSecondsMax: UInt64 = 600
 
-    /// The limits that suit most hosts.
     public init() {}
   }
 
-  /// What happened to stations since the model was made.
+  /// Cumulative MAC learning counters.
   public struct Counts: Sendable, Equatable {
-    /// Stations that were new.
     public var learned: UInt64 = 0
-    /// Stations found at another location than before.
+    /// MAC addresses that moved to another port or endpoint.
     public var moved: UInt64 = 0
-    /// Stations forgotten because nobody saw them for too long.
+    /// MAC entries that aged out.
     public var aged: UInt64 = 0
-    /// Hints that changed nothing: a limit reached, pages short, a location that does not exist
-    /// (any more), or not a station's address.
+    /// Learning events rejected for a limit, lack of pages, an unknown location or an invalid
+    /// address.
     public var refused: UInt64 = 0
 
-    /// Nothing happened yet.
     public init() {}
   }
 
-  /// A station as the status shows it.
+  /// A MAC table entry for status output.
   public struct MACEntrySummary: Sendable, Equatable {
-    /// The station's address.
     public let mac: MACAddress
-    /// Where it is.
     public let location: Location
-    /// Seconds since it was seen, as far as the last sweep and hint know.
+    /// The time since a sweep or learning event last saw the address.
     public let ageSeconds: UInt64
   }
 
-  /// What happened to stations so far.
   public internal(set) var counts = Counts()
   /// Filters, frontends and their connections.
   public let tracker: ConnectionTracker
-  /// How the room for stations is divided; nil: who comes first gets it.
+  /// The MAC table quotas; nil means first come, first served.
   public var shares: MACTableQuotas?
-  /// Where stations were refused for want of room, until a sweep finds room there again.
+  /// The locations that hit a MAC limit, until a sweep finds capacity again.
   public internal(set) var crowded: Set<Location> = []
 
   let options: Options
@@ -68,29 +60,25 @@ public struct ForwardingModel: ~Copyable {
   /// Whether the pending snapshot differs from the published one.
   var isChanged = false
 
-  /// Ports that exist, and whether floods go to them.
+  /// All ports, and whether each receives floods.
   private var ports: [PortIndex: Bool] = [:]
-  /// By index; those that were removed keep their place.
+  /// Indexed by `EndpointIndex`, including removed endpoints.
   var endpoints: [Endpoint] = []
   var sourcePages = PageUsageEstimate()
-  /// Whether the snapshot's flood lists are behind `ports` and `endpoints`.
+  /// Whether the snapshot's flood lists are dirty.
   var isFloodPending = false
-  /// Endpoints whose records in the snapshot are behind `endpoints`.
+  /// The endpoints whose snapshot records are dirty.
   var pendingEndpoints: Set<EndpointIndex> = []
   /// Sources of removed endpoints that are still in the snapshot.
   var leftoverSources: [EndpointSource] = []
   var mesh = Mesh()
-  /// What the snapshot is still to say of isolated ports.
+  /// Port isolation rules not yet written to the snapshot.
   var pendingGuards: CompiledIsolationRules?
 
-  /// Publishes an empty snapshot in `memory`.
+  /// Publishes an empty snapshot in `memory`, which must have no other writer. The random `seed`
+  /// protects against hash flooding.
   ///
-  /// - Parameters:
-  ///   - memory: Where workers read the snapshots; nobody else writes into it.
-  ///   - seed: A random number; makes the tables' hashes unpredictable from outside.
-  ///   - options: The limits.
-  /// - Throws: `MemoryError` if `memory` has not even the pages for that, for flood lists and for
-  ///   changing them: 11 in all.
+  /// - Throws: `MemoryError` if `memory` has fewer than 11 pages.
   public init(memory: SnapshotMemory, seed: UInt64, options: Options) throws(MemoryError) {
     let writer = try SnapshotWriter(memory: memory, seed: seed)
     guard writer.freePageCount > 2 + PageUsageEstimate.change else {
@@ -99,7 +87,7 @@ public struct ForwardingModel: ~Copyable {
     self.init(writer, memory: memory, seed: seed, options: options)
   }
 
-  // Apart from what throws, as that of `SnapshotWriter`.
+  // Separate from the throwing initialiser, as in `SnapshotWriter`.
   private init(
     _ writer: consuming SnapshotWriter, memory: SnapshotMemory, seed: UInt64, options: Options
   ) {
@@ -119,27 +107,20 @@ public struct ForwardingModel: ~Copyable {
   /// The oldest generation that a worker may still read.
   public var oldestRead: UInt64 { writer.oldestRead }
 
-  /// Pages free for further changes.
   public var freePageCount: Int { writer.freePageCount }
 
-  /// Pages that wait until every worker that is awake has read a newer snapshot.
+  /// The number of pages that can be reclaimed once all active workers read a newer snapshot.
   public var retiredPageCount: Int { writer.retiredPageCount }
 
   // MARK: Ports
 
-  /// Stations may be behind `port` from now on.
-  ///
-  /// For a port that exists already, changes only
-  /// whether floods go to it.
+  /// Adds a port and enables MAC learning on it, or updates whether it receives floods.
   public mutating func addPort(_ port: PortIndex, receivesFloods: Bool) {
     if ports.updateValue(receivesFloods, forKey: port) != receivesFloods { isFloodPending = true }
     macTable.add(Location(port))
   }
 
-  /// Forgets the port and every station behind it.
-  ///
-  /// Endpoints that are reached through it are
-  /// unresolved until they are set again.
+  /// Removes a port and its MAC entries. Endpoints reached through it become unresolved.
   public mutating func removePort(_ port: PortIndex) {
     guard let receivesFloods = ports.removeValue(forKey: port) else { return }
     if receivesFloods { isFloodPending = true }
@@ -153,11 +134,8 @@ public struct ForwardingModel: ~Copyable {
 
   // MARK: Publication
 
-  /// Publishes what changed, if anything did, with one publication, and takes back the pages that
-  /// no worker can see any more.
-  ///
-  /// Returns whether every change is published. If not, memory is short until workers read a newer
-  /// snapshot: what is pending is tried again by the next commit.
+  /// Publishes pending changes as one snapshot and reclaims unreferenced pages. Returns false if
+  /// some changes did not fit; the next commit retries them.
   public mutating func commit() -> Bool {
     writer.reclaim()
     writeGuards()
@@ -180,14 +158,14 @@ public struct ForwardingModel: ~Copyable {
     return isComplete
   }
 
-  /// Whether a change that can be refused may take `count` pages: behind it there must be room for
-  /// the flood lists, all of the mesh, a root, and one of the changes that must not fail.
+  /// Whether an optional change may use `count` pages and still leave enough for the flood lists,
+  /// the mesh, a root and one mandatory change.
   func hasPages(_ count: Int) -> Bool {
     let kept = floodPageCount + mesh.reservedPageCount + PageUsageEstimate.change + 2
     return writer.freePageCount >= count + kept
   }
 
-  /// Whether a change that must not fail may take `count` pages now: a root must still fit.
+  /// Whether a mandatory change may use `count` pages, leaving one for the root.
   func hasLastPages(_ count: Int) -> Bool { writer.freePageCount > count }
 
   private var floodPageCount: Int {

@@ -3,16 +3,13 @@
 public import Forwarding
 public import Inet
 
-/// Which ports are isolated, and what that means; workers and the kernel's programs go by it.
+/// The anti-spoofing and subnet isolation rules enforced by workers and the BPF fast path.
 public struct IsolationRules: Equatable, Sendable {
-  /// Who is behind an isolated port.
+  /// The source addresses permitted on an isolated port.
   public struct Identity: Equatable, Sendable {
-    /// Its only hardware address.
     public let mac: MACAddress
-    /// Its addresses, each with its subnet.
     public let addresses: [IPv4Prefix]
 
-    /// Pairs them.
     public init(mac: MACAddress, addresses: [IPv4Prefix]) {
       self.mac = mac
       self.addresses = addresses
@@ -21,22 +18,21 @@ public struct IsolationRules: Equatable, Sendable {
 
   /// The isolated ports.
   public var ports: [PortIndex: Identity] = [:]
-  /// Senders in these reach only those that share a subnet with them.
+  /// Senders in these subnets can reach only containers that share a subnet with them.
   public var subnets: [IPv4Prefix] = []
-  /// Where their addresses of IPv6 may be, beside the link-local one of their MAC address.
+  /// The IPv6 source prefixes permitted in addition to the MAC-derived link-local address.
   public var ipv6Prefixes: [IPv6Subnet] = []
-  /// Nil if containers have no addresses of IPv6.
+  /// The IPv6 prefix of containers; nil without IPv6.
   public var prefix: ClusterPrefix?
-  /// What they may send beside IPv4, ARP and IPv6; nil: everything.
+  /// The EtherTypes permitted in addition to IPv4, ARP and IPv6; nil permits all.
   public var etherTypes: [UInt16]?
-  /// The port whose frames reach all of them.
+  /// The port whose frames may reach all isolated ports.
   public var gateway: PortIndex?
 
-  /// Nothing is isolated.
   public init() {}
 }
 
-/// `IsolationRules` as a snapshot has them.
+/// `IsolationRules` in snapshot form.
 final class CompiledIsolationRules {
   private(set) var guards: [PortIsolation] = []
   private(set) var patterns: [BitPattern] = []
@@ -64,7 +60,7 @@ final class CompiledIsolationRules {
     }
   }
 
-  /// Pages that they take at most: each holds more than 128 of either.
+  /// An upper bound on the snapshot pages needed; a page holds over 128 records of either kind.
   var pageCount: Int { (guards.count + patterns.count) / 128 + 2 }
 
   private func list(_ more: [BitPattern]) -> PatternList {
@@ -78,7 +74,7 @@ final class CompiledIsolationRules {
 }
 
 extension ForwardingModel {
-  /// These ports are isolated from the next commit on, and no others.
+  /// Replaces the isolation rules at the next commit.
   public mutating func setIsolation(_ rules: IsolationRules) {
     pendingGuards = CompiledIsolationRules(rules)
   }

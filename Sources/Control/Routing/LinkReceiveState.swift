@@ -1,20 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What is taken from a neighbour over one link.
+/// The receive side of a link to a neighbour.
 public struct LinkReceiveState: Sendable, Equatable {
-  /// Whether anything is, also as long as nothing can be sent.
+  /// Whether packets are accepted, which may be true before the link can send.
   public var isReceiving = false
-  /// Where the key is that opens it (`FrameKeys`); nil if it comes in clear.
+  /// The receive key's index in `FrameKeys`; nil if unencrypted.
   public var opening: UInt16?
-  /// Where the key before that one is, as long as packets sealed with it may come.
+  /// The previous receive key's index, during a rekey.
   public var previousReceiveKey: UInt16?
-  /// By VXLAN: the SPIs of these keys.
+  /// The ESP SPIs of the receive keys; VXLAN only.
   public var identifiers: [UInt32] = []
 
-  /// Nothing is taken.
   public init() {}
 
-  /// Says what is taken.
   public init(
     isReceiving: Bool, opening: UInt16? = nil, previousReceiveKey: UInt16? = nil,
     identifiers: [UInt32] = []

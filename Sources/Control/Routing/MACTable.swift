@@ -3,59 +3,54 @@
 internal import Forwarding
 internal import Inet
 
-/// Where every station is, when it was last seen, and under which entry number.
+/// The control plane's MAC table: location, last-seen time and entry number per address.
 ///
-/// Entry numbers index the workers' seen marks, so they are dense and used again. A station that is
-/// forgotten here may still be in the snapshot, because taking it out needs pages too: it is then a
-/// leftover and keeps its number. The stations of the snapshot are always the known ones and the
-/// leftovers together.
+/// Entry numbers index the workers' activity marks, so they are dense and reused. Deleting from the
+/// snapshot needs pages, so a removed address may remain there as a leftover that keeps its number.
+/// The snapshot always holds exactly `entries` plus `leftovers`.
 struct MACTable {
-  /// What is known of a station.
   struct Entry {
     var location: Location
     let number: UInt32
     var seenSeconds: UInt64
   }
 
-  /// Stations by address.
   private(set) var entries: [MACAddress: Entry] = [:]
-  /// Entry numbers of stations that are forgotten but still in the snapshot.
+  /// The entry numbers of removed addresses that are still in the snapshot.
   private(set) var leftovers: [MACAddress: UInt32] = [:]
-  /// Stations that came, moved or went since somebody emptied this; nil while nobody follows.
+  /// The addresses added, moved or removed since this set was cleared; nil disables tracking.
   var changed: Set<MACAddress>?
-  /// Stations at each location that exists.
+  /// The entry count of each registered location.
   private var countsByLocation: [Location: Int] = [:]
 
-  /// Stations at most.
   let capacity: Int
   private var freeNumbers: [UInt32] = []
-  /// Numbers at or above this one were never given out.
+  /// The lowest entry number never allocated.
   private var untouchedNumber: UInt32 = 0
 
-  /// An empty book with entry numbers below `capacity`.
   init(capacity: Int) {
     self.capacity = min(max(capacity, 0), Int(UInt32.max))
   }
 
   // MARK: Locations
 
-  /// Stations at a location, or nil if there is no such location.
+  /// Returns a location's entry count, or nil if it is not registered.
   func stationCount(at location: Location) -> Int? { countsByLocation[location] }
 
-  /// From now on stations may be there.
+  /// Registers a port or endpoint for learning.
   mutating func add(_ location: Location) {
     if countsByLocation[location] == nil { countsByLocation[location] = 0 }
   }
 
-  /// From now on no station may be there; returns those to forget, in order of their addresses.
+  /// Unregisters a location and returns its sorted addresses, which the caller must remove.
   mutating func remove(_ location: Location) -> [MACAddress] {
     guard let count = countsByLocation.removeValue(forKey: location), count > 0 else { return [] }
     return entries.filter { $0.value.location == location }.keys.sorted { $0.bits < $1.bits }
   }
 
-  // MARK: Numbers
+  // MARK: Entry numbers
 
-  /// A number for a station that is not known: that of its leftover, or a free one, or nil.
+  /// Allocates an entry number, reusing the address's leftover one. Returns nil if none is free.
   mutating func takeNumber(for mac: MACAddress) -> UInt32? {
     if let number = leftovers.removeValue(forKey: mac) { return number }
     if let number = freeNumbers.popLast() { return number }
@@ -64,33 +59,34 @@ struct MACTable {
     return untouchedNumber
   }
 
-  /// The number belongs to no station of the snapshot any more.
+  /// Frees an entry number that the snapshot no longer uses.
   mutating func release(_ number: UInt32) { freeNumbers.append(number) }
 
-  /// The station is not known, but still in the snapshot with this number.
+  /// Records a removed address that is still in the snapshot.
   mutating func leaveOver(_ mac: MACAddress, number: UInt32) { leftovers[mac] = number }
 
-  /// The leftover is out of the snapshot.
+  /// Frees a leftover's entry number after its deletion from the snapshot.
   mutating func removeLeftover(_ mac: MACAddress) {
     if let number = leftovers.removeValue(forKey: mac) { release(number) }
   }
 
-  // MARK: Stations
+  // MARK: Entries
 
-  /// Stores a station at a location that exists, or moves it there.
+  /// Inserts or moves an entry. Its location must be registered.
   mutating func store(_ mac: MACAddress, _ entry: Entry) {
     if let old = entries.updateValue(entry, forKey: mac) { count(old.location, by: -1) }
     count(entry.location, by: 1)
     changed?.insert(mac)
   }
 
-  /// The station was seen where it is.
+  /// Updates an entry's last-seen time.
   mutating func refresh(_ mac: MACAddress, nowSeconds: UInt64) {
     guard let seen = entries[mac]?.seenSeconds else { return }
     entries[mac]?.seenSeconds = max(seen, nowSeconds)
   }
 
-  /// Forgets a station and returns its number, which the caller releases or leaves over.
+  /// Removes an entry and returns its number, which the caller must pass to `release` or
+  /// `leaveOver`.
   mutating func remove(_ mac: MACAddress) -> UInt32? {
     guard let entry = entries.removeValue(forKey: mac) else { return nil }
     count(entry.location, by: -1)
@@ -98,8 +94,7 @@ struct MACTable {
     return entry.number
   }
 
-  /// Refreshes the stations whose mark `takeMark` finds, and returns those not seen for
-  /// the `ageSecondsMax` of their location, in order of their addresses.
+  /// Refreshes entries with an activity mark and returns the expired addresses, sorted.
   mutating func sweep(
     nowSeconds: UInt64, ageSecondsMax: (Location) -> UInt64, takeMark: (UInt32) -> Bool
   ) -> [MACAddress] {
@@ -114,14 +109,14 @@ struct MACTable {
     return aged.sorted { $0.bits < $1.bits }
   }
 
-  /// Seconds since a station was seen; 0 if the time handed in went backwards.
+  /// Returns the seconds since an entry was last seen, clamped at 0.
   static func age(_ entry: Entry, nowSeconds: UInt64) -> UInt64 {
     nowSeconds > entry.seenSeconds ? nowSeconds - entry.seenSeconds : 0
   }
 
-  /// A location that was removed has no count to keep.
+  /// Adjusts a location's entry count, unless it has been unregistered.
   private mutating func count(_ location: Location, by change: Int) {
-    // By its index, as a change in place by its key allocates.
+    // Mutating by key would allocate.
     guard let index = countsByLocation.index(forKey: location) else { return }
     countsByLocation.values[index] += change
   }

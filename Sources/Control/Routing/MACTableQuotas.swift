@@ -2,20 +2,18 @@
 
 internal import Forwarding
 
-/// How ports and endpoints divide the MAC table, so that none keeps the others' stations out.
+/// Quotas that keep one port or endpoint from filling the MAC table.
 public struct MACTableQuotas: Sendable {
-  /// Stations behind one port at most.
+  /// The maximum number of MAC entries per port.
   public var portCountMax: Int = 8192
-  /// The last quarter of the table is for locations that have fewer stations than this.
+  /// The last quarter of the table is reserved for locations with fewer entries than this.
   public var modestCount: Int = 256
-  /// Where stations are refused, a sweep forgets those that were not seen for this many seconds.
+  /// The shorter ageing time of locations at their quota.
   public var crowdedAgeSeconds: UInt64 = 30
 
-  /// The shares that suit most hosts.
   public init() {}
 
-  /// Whether a location with `count` stations may have one more, when a table for `capacity` holds
-  /// `total`.
+  /// Whether a location with `count` entries may add one while the table holds `total`.
   func admits(at location: Location, count: Int, total: Int, capacity: Int) -> Bool {
     (location.isEndpoint || count < portCountMax)
       && (count < modestCount || total < capacity - capacity / 4)

@@ -2,26 +2,25 @@
 
 internal import Tables
 
-/// How many pages a change of a paged table may take, so that it can be refused beforehand.
+/// Predicts the pages that a paged table update needs, so that it can be rejected in advance.
 ///
-/// Follows `PagedTable`: a change copies a leaf and a directory; a table whose leaves are half full
-/// doubles them first. It follows the count of keys alone, so it may expect a doubling too many
-/// only if the table refused one, and never one too few.
+/// An update copies a leaf and a directory, and a half-full table doubles first. The estimate may
+/// be too high but never too low.
 struct PageUsageEstimate {
-  /// Keys at which the table doubles.
+  /// The key count at which the table doubles.
   private var keyCountBeforeGrowth = PagedTableHeader.slotsPerLeaf / 2
 
-  /// Pages for changing or removing a key.
+  /// The pages needed to update or remove a key.
   static let change = 2
 
-  /// Pages for one more key in a table of `count`.
+  /// Returns the pages needed to insert into a table of `count` keys.
   func adding(to count: Int) -> Int {
     guard count >= keyCountBeforeGrowth else { return PageUsageEstimate.change }
     let leaves = 2 * keyCountBeforeGrowth / (PagedTableHeader.slotsPerLeaf / 2)
     return PageUsageEstimate.change + leaves + leaves / PagedTableHeader.leavesPerDirectory + 2
   }
 
-  /// The table has `count` keys now.
+  /// Records the table's current key count.
   mutating func track(count: Int) {
     while count > keyCountBeforeGrowth { keyCountBeforeGrowth *= 2 }
   }

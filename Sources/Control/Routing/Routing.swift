@@ -1,17 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Decides where frames go, and keeps what the workers see in step with the decision.
+// Maintains the forwarding state and publishes it to the workers as snapshots.
 //
-// The control plane tells the `ForwardingModel` what exists (ports of this host, endpoints of the
-// overlay, configured or peers of the mesh, and the `EndpointPath` to each) and hands it the hints
-// that workers send about stations. The model keeps a `MACTable` of where every station is and
-// when it was last seen, writes each change into the pending snapshot, and publishes all of them
-// at once when asked to `commit()`. Nothing here looks at a clock or waits: the time is an
-// argument, and what does not fit is refused and counted, or stays pending until a later commit
-// finds room.
+// The control plane gives `ForwardingModel` the local ports, the remote endpoints with their
+// `EndpointPath`s, and the workers' MAC learning events. The model keeps a `MACTable` and publishes
+// all changes atomically on `commit()`. Nothing here blocks or reads a clock. Changes that do not
+// fit are rejected and counted, or stay pending for a later commit.
 //
-// `MACTableQuotas` divide the room for stations among ports and endpoints.
-// `IsolationRules` say what ports may send and receive; a snapshot has them as `PortIsolation`s.
-// `PortFilter`s, whose `RuleList`s share `RuleGroup`s, and `Frontend`s are compiled into a
-// `FilterTableBuilder` of `Classifier`s and a `FrontendTableBuilder`; the `ConnectionTracker` keeps
-// that and the table of connections, which it ages.
+// `MACTableQuotas` limits MAC learning. `IsolationRules` become `PortIsolation` records.
+// `FilterTableBuilder` compiles `PortFilter`s (`RuleList`, `RuleGroup`) into `Classifier`s, and
+// `Frontend`s through `FrontendTableBuilder`. `ConnectionTracker` owns the result and the conntrack
+// table.

@@ -1,22 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A file as people save it, made into what libyaml takes; lines and columns stay as they are.
+/// A user's file normalised for libyaml, with lines and columns preserved.
 ///
-/// No value that counts has blanks of any kind, or anything but ASCII, so none is changed by that.
+/// Meaningful policy values are ASCII without whitespace, so normalisation does not alter them.
 struct NormalisedYAML {
-  /// How much higher libyaml sees `@`, `%` and the backtick, which may begin no plain scalar:
-  /// among the characters for private use.
+  /// The offset that maps `@`, `%` and the backtick to private-use characters, as they cannot start
+  /// a plain scalar.
   private static let placeholder: UInt32 = 0xE000
 
-  /// UTF-8, with line feeds between lines and spaces for all blanks.
+  /// UTF-8 with LF line endings, and with tabs and no-break spaces replaced by spaces.
   private(set) var bytes: [UInt8] = []
-  /// The lines that a tabulator indents, which only flow style allows.
+  /// The lines indented with tabs, which only flow style allows.
   private(set) var tabbedLines: Set<Int> = []
-  /// Where `loosenColons` has put blanks: their columns in `bytes`, by line.
+  /// The columns at which `loosenColons` inserted spaces, by line.
   private var insertions: [Int: [Int]] = [:]
   private var hasPlaceholders: Bool = false
 
-  /// Takes UTF-8, or UTF-16 with its mark as PowerShell writes it, with any line ends.
+  /// Accepts UTF-8, or UTF-16 with a byte order mark (as from PowerShell), with any line endings.
   init(_ file: [UInt8]) throws(YAMLError) {
     var decoded = String(decoding: file, as: UTF8.self)
     if file.starts(with: [0xFF, 0xFE]) || file.starts(with: [0xFE, 0xFF]) {
@@ -48,7 +48,8 @@ struct NormalisedYAML {
     }
   }
 
-  /// What stands for a character that is not printable ASCII; nil if no text has it.
+  /// Returns the bytes for a scalar outside printable ASCII, or nil for a forbidden control
+  /// character.
   private static func replacement(_ scalar: UInt32) -> [UInt8]? {
     switch scalar {
     case 0x09: [0x09]
@@ -56,7 +57,7 @@ struct NormalisedYAML {
     case 0xFEFF: []
     // No-break spaces, copied from a web page.
     case 0xA0, 0x202F: [0x20]
-    // libyaml refuses some, and ends lines at others: what looks like a comment would count.
+    // libyaml rejects some of these and treats others as line breaks, which would end a comment.
     case 0x7F...0x9F, 0x2028, 0x2029, 0xFFFE, 0xFFFF, placeholder..<placeholder + 0x80:
       Array("\u{FFFD}".utf8)
     default: Unicode.Scalar(scalar).map { Array($0.utf8) }
@@ -73,12 +74,12 @@ struct NormalisedYAML {
     if line.count == 3 || line.count > 3 && line[3] <= 0x20,
       line.starts(with: "---".utf8) || line.starts(with: "...".utf8)
     {
-      // After `...` libyaml would ask for `---` all the same.
+      // libyaml would require `---` after `...` anyway.
       line.replaceSubrange(..<3, with: "---".utf8)
       (start, isInDocument) = (3, false)
     }
     if let first = line[start...].firstIndex(where: { $0 > 0x20 }), line[first] != 0x23 {
-      // Directives say nothing that a policy needs.
+      // Ignore directives.
       if !isInDocument, first == 0, line[0] == UInt8(ascii: "%") { return }
       if !isInDocument, "`/".utf8.contains(line[first]) {
         throw YAMLError(
@@ -102,7 +103,7 @@ struct NormalisedYAML {
     }
   }
 
-  /// JSON writes a character beyond U+FFFF as two escapes, each of which libyaml refuses.
+  /// Replaces a JSON surrogate escape, which libyaml rejects, with U+FFFD.
   private static func replaceSurrogate(at index: Int, in line: inout [UInt8]) {
     guard index + 5 <= line.count, line[index] == UInt8(ascii: "u"),
       let unit = UInt16(String(decoding: line[index + 1..<index + 5], as: UTF8.self), radix: 16),
@@ -111,7 +112,7 @@ struct NormalisedYAML {
     line.replaceSubrange(index + 1..<index + 5, with: "FFFD".utf8)
   }
 
-  /// A scalar with the characters of the file.
+  /// Maps placeholders in a scalar back to the original characters.
   func restored(_ scalar: String) -> String {
     guard hasPlaceholders, scalar.utf8.contains(0xEE) else { return scalar }
     let scalars = scalar.unicodeScalars.map { (one: Unicode.Scalar) -> Unicode.Scalar in
@@ -121,15 +122,15 @@ struct NormalisedYAML {
     return String(String.UnicodeScalarView(scalars))
   }
 
-  // MARK: Places
+  // MARK: Positions
 
-  /// A place with its index in `bytes`.
+  /// A line and column with its offset in `bytes`.
   struct Cursor {
     var place = YAMLPosition(line: 1, column: 1)
     var index: Int = 0
   }
 
-  /// Moves a cursor on to a place; takes as long as the way is.
+  /// Moves a cursor forward to a position, in linear time.
   func advance(_ cursor: inout Cursor, to place: YAMLPosition) {
     while cursor.index < bytes.count, cursor.place < place { step(&cursor) }
   }
@@ -141,9 +142,8 @@ struct NormalisedYAML {
     if byte == 0x0A { cursor.place = YAMLPosition(line: cursor.place.line + 1, column: 1) }
   }
 
-  /// Puts a blank between each colon and a bracket or comma after it, from a place on.
-  ///
-  /// YAML 1.2 needs none in `{ports:[]}`, but libyaml does.
+  /// Inserts a space between each colon and a following bracket or comma. YAML 1.2 allows
+  /// `{ports:[]}`, but libyaml does not.
   mutating func loosenColons(from start: Cursor) {
     var (cursor, loose): (Cursor, [UInt8]) = (start, Array(bytes[..<start.index]))
     while cursor.index < bytes.count {
@@ -160,7 +160,7 @@ struct NormalisedYAML {
     bytes = loose
   }
 
-  /// Where a place of `bytes` is in the file.
+  /// Maps a position in `bytes` back to the original file.
   func original(_ place: YAMLPosition) -> YAMLPosition {
     let count: Int = insertions[place.line]?.count { $0 < place.column } ?? 0
     return YAMLPosition(line: place.line, column: place.column - count)

@@ -1,20 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// One step through a YAML file.
+/// A libyaml parser event.
 struct YAMLEvent {
   enum Kind {
-    /// Of the file, or of a document.
+    /// The start of the stream or of a document.
     case beginning
-    /// A plain one has neither quotes nor `|` or `>`.
+    /// A plain scalar has no quotes and no `|` or `>` indicator.
     case scalar(String, isPlain: Bool)
     case alias(String)
-    /// Its items follow; flow style is that with brackets.
+    /// The start of a sequence. Flow style uses brackets.
     case list(isFlow: Bool)
-    /// Its keys and values follow, in turns.
+    /// The start of a mapping, followed by alternating keys and values.
     case mapping(isFlow: Bool)
-    /// Of a list or a mapping.
+    /// The end of a sequence or mapping.
     case end
-    /// Its place is that of what follows the document.
+    /// Positioned at the first token after the document.
     case documentEnd
     case streamEnd
   }
@@ -25,19 +25,19 @@ struct YAMLEvent {
   var tag: String?
 }
 
-/// Why a text is no YAML, in libyaml's words.
+/// A syntax error reported by libyaml.
 struct YAMLSyntaxError: Error {
   let problem: String
   let place: YAMLPosition
-  /// What was being read, like `while parsing a flow mapping`; may be empty.
+  /// The construct being parsed, such as `while parsing a flow mapping`; may be empty.
   let context: String
-  /// Where that begins.
+  /// The start of the construct named by `context`.
   let contextPlace: YAMLPosition
 
   /// Whether a bracket or a comma follows the colon of a key in flow style, as in `{ports:[]}`.
   var isTightColon: Bool { problem == "found unexpected ':'" }
 
-  /// The mistakes that people make most in words of ours, all others in libyaml's.
+  /// The error for users, with common libyaml messages reworded.
   var explained: YAMLError {
     let line: Int = contextPlace.line
     switch (context, problem) {

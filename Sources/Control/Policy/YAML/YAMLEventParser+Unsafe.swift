@@ -2,21 +2,20 @@
 
 internal import CYAML
 
-/// What libyaml finds in a text, one event after the other.
+/// A wrapper around libyaml's event parser.
 ///
-/// Proof of safety: the value owns the parser and its input, which stay where they are until it
-/// goes. libyaml is given no more bytes than it has room for. The texts of an event are copied
-/// before it is deleted, and only the member of its union that its type names is read.
+/// Proof of safety: the value owns the parser and its input, whose addresses are stable until
+/// deinit. The read callback never exceeds libyaml's buffer size. An event's strings are copied
+/// before it is deleted, and only the union member for its type is read.
 @safe
 struct YAMLEventParser: ~Copyable {
-  /// What is not read yet.
   private typealias Input = ArraySlice<UInt8>
 
   private let parser: UnsafeMutablePointer<yaml_parser_t>
   private let input: UnsafeMutablePointer<Input>
   private let origin: YAMLPosition
 
-  /// Reads UTF-8 that begins at `origin` of its file.
+  /// Parses UTF-8 text that starts at position `origin` in its file.
   init(_ text: ArraySlice<UInt8>, at origin: YAMLPosition) {
     self.origin = origin
     unsafe parser = .allocate(capacity: 1)
@@ -29,7 +28,8 @@ struct YAMLEventParser: ~Copyable {
       parser,
       { data, buffer, size, count in
         guard let input = unsafe data?.assumingMemoryBound(to: Input.self) else { return 0 }
-        // libyaml decodes all that it gets at once, and a parser may be for one short document.
+        // Feed small chunks: libyaml decodes eagerly, and this parser may read only one short
+        // document.
         let piece: Input = unsafe input.pointee.prefix(min(size, 512))
         _ = unsafe UnsafeMutableBufferPointer(start: buffer, count: size).initialize(from: piece)
         unsafe input.pointee = input.pointee[piece.endIndex...]
@@ -45,7 +45,7 @@ struct YAMLEventParser: ~Copyable {
     unsafe input.deallocate()
   }
 
-  /// The next event; none is to be asked for after an error.
+  /// Returns the next event. Must not be called after an error.
   mutating func next() throws(YAMLSyntaxError) -> YAMLEvent {
     var raw = unsafe yaml_event_t()
     guard unsafe yaml_parser_parse(parser, &raw) == 1 else {

@@ -2,7 +2,7 @@
 
 import APICore
 
-/// Where something stands in a file; both count from 1, and columns are characters.
+/// A 1-based line and column, with columns counted in characters.
 struct YAMLPosition: Comparable {
   var line: Int
   var column: Int
@@ -12,7 +12,7 @@ struct YAMLPosition: Comparable {
   }
 }
 
-/// A value of a YAML file, and where it stands.
+/// A YAML value with its source position.
 struct YAMLNode {
   enum Content {
     case scalar(JSONValue)
@@ -20,11 +20,11 @@ struct YAMLNode {
     case mapping([String: YAMLNode])
   }
 
-  /// For a member of a mapping that of its key.
+  /// The source position; for a mapping value, that of its key.
   var place: YAMLPosition
   var content: Content
 
-  /// The same without places.
+  /// The value without source positions.
   var value: JSONValue {
     switch content {
     case .scalar(let value): value
@@ -42,7 +42,7 @@ struct YAMLNode {
     }
   }
 
-  /// The place of a field like `spec.ingress[0]`, or of as much of it as there is.
+  /// Returns the position of a path such as `spec.ingress[0]`, or of its deepest existing ancestor.
   func place(of field: String) -> YAMLPosition {
     var node = self
     for step in field.split(whereSeparator: { ".[]".contains($0) }) {
@@ -53,7 +53,7 @@ struct YAMLNode {
   }
 }
 
-/// A mistake in a file, and what to give instead.
+/// An error in a YAML file, with a description of the accepted input.
 struct YAMLError: Error {
   let place: YAMLPosition
   let message: String
@@ -67,7 +67,7 @@ struct YAMLError: Error {
 }
 
 extension String {
-  /// Somebody's word for a message: short, in quotes, and with all that is not ASCII spelt out.
+  /// The string truncated, quoted and ASCII-escaped for an error message.
   var cited: String {
     "'\(unicodeScalars.prefix(64).map { $0.escaped(asASCII: true) }.joined())'"
   }

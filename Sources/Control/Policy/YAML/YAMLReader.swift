@@ -2,48 +2,47 @@
 
 import APICore
 
-/// Makes the documents of a file of libyaml's events
-/// (`docs/internals/decisions/020-yaml-reader.md`).
-///
-/// An alias counts against the limits with all that it stands for.
+/// Builds documents from libyaml events (`docs/internals/decisions/020-yaml-reader.md`). Aliases
+/// count against the limits at their expanded size.
 struct YAMLReader: ~Copyable {
-  /// Lists and mappings inside each other at most; a policy in a list needs 12.
+  /// The maximum nesting depth. A policy in a list needs 12.
   static let depthMax: Int = 32
-  /// Values of a file at most, as two bytes may become 600; a policy has some 30.
+  /// The maximum number of values per file, as 2 bytes of input can take 600 of memory. A policy
+  /// has about 30.
   static let valueCountMax: Int = 200_000
-  /// Bytes of text that all aliases of a file stand for at most.
+  /// The maximum total size of alias expansions, in bytes.
   static let aliasLengthMax: Int = 4 << 20
 
-  /// What was read of the file so far, with aliases written out.
+  /// The size of parsed content, with aliases expanded.
   private struct Size {
     var valueCount: Int = 0
     /// Bytes of keys and scalars.
     var length: Int = 0
-    /// Those of them that aliases stand for.
+    /// The part of `length` that comes from aliases.
     var aliasLength: Int = 0
   }
 
-  /// A value, and what an alias of it costs.
+  /// A parsed node with the cost of expanding an alias to it.
   private struct Value {
     var node: YAMLNode
-    /// A scalar as it is written, which is what counts of a key.
+    /// A scalar's literal text, used when it is a key.
     var text: String?
     var isMergeKey: Bool = false
-    /// Levels of lists and mappings in it.
+    /// The nesting depth of the value.
     var height: Int = 0
     var size = Size()
   }
 
   private(set) var text: NormalisedYAML
   private var events: YAMLEventParser
-  /// At or before the last event.
+  /// A position at or before the last event.
   private var cursor = NormalisedYAML.Cursor()
   private var size = Size()
-  /// Those of the document whose values are complete, so that none can contain itself.
+  /// The current document's anchors. Only complete values are added, which prevents cycles.
   private var anchors: [String: Value] = [:]
   private var syntaxError: YAMLSyntaxError?
 
-  // In two steps: where one throws, Swift 6.2 destroys the properties' first values twice.
+  // Two initialisers, because Swift 6.2 destroys default property values twice when one throws.
   init(_ file: [UInt8]) throws(YAMLError) { self.init(text: try NormalisedYAML(file)) }
 
   private init(text: NormalisedYAML) {
@@ -51,7 +50,7 @@ struct YAMLReader: ~Copyable {
     events = YAMLEventParser(text.bytes[...], at: cursor.place)
   }
 
-  /// All documents that are not empty; places are those of `text.bytes`.
+  /// Parses all non-empty documents. Positions refer to `text.bytes`.
   mutating func documents() throws(YAMLError) -> [YAMLNode] {
     do { return try allDocuments() } catch {
       guard let syntaxError, syntaxError.isTightColon else { throw error }
@@ -74,7 +73,7 @@ struct YAMLReader: ~Copyable {
       }
       documents.append(try value(first, depth: 0, isInFlow: false).node)
       guard case .mapping(isFlow: true) = first.kind else { continue }
-      // jq prints one object after another, which in YAML are as many files.
+      // Accept concatenated JSON objects, as printed by jq, by restarting the parser.
       let end: YAMLPosition = try next().place
       text.advance(&cursor, to: end)
       if text.bytes[cursor.index...].first == UInt8(ascii: "{") {
@@ -98,7 +97,7 @@ struct YAMLReader: ~Copyable {
 
   // MARK: Values
 
-  /// The value that begins with an event, inside of `depth` lists and mappings.
+  /// Parses the value that starts with `event`, at nesting level `depth`.
   private mutating func value(
     _ event: YAMLEvent, depth: Int, isInFlow: Bool, isKey: Bool = false
   ) throws(YAMLError) -> Value {
@@ -178,7 +177,8 @@ struct YAMLReader: ~Copyable {
       isMergeKey: isPlain && scalar == "<<")
   }
 
-  /// What versions of YAML disagree about, like `no` and `010`, stays text.
+  /// Resolves a plain scalar. Values on which YAML versions disagree, such as `no` and `010`, stay
+  /// strings.
   private static func value(ofPlain text: String) -> JSONValue {
     switch text {
     case "", "~", "null", "Null", "NULL": .null
@@ -189,7 +189,7 @@ struct YAMLReader: ~Copyable {
 
   // MARK: Lists and mappings
 
-  /// The event with which the next item or key begins; nil after the last.
+  /// Returns the first event of the next item or key, or nil at the end of the collection.
   private mutating func nextInside() throws(YAMLError) -> YAMLEvent? {
     let event: YAMLEvent = try next()
     if case .end = event.kind { return nil }
@@ -247,19 +247,18 @@ struct YAMLReader: ~Copyable {
       "a word, or a template's output instead")
   }
 
-  /// Whether a key in flow style has not even a colon, as in `{app:web}` or `{ports}`.
-  ///
-  /// To YAML its value is null, with which a rule might admit more than was meant.
+  /// Whether a flow mapping key has no value indicator, as in `{app:web}` or `{ports}`. YAML reads
+  /// that as null, which could widen a rule.
   private mutating func isMissing(_ value: YAMLEvent) -> Bool {
     guard case .scalar("", isPlain: true) = value.kind, value.anchor == nil, value.tag == nil else {
       return false
     }
-    // Its place is that of the comma or bracket after it.
+    // An empty value is positioned at the following comma or bracket.
     text.advance(&cursor, to: value.place)
     return text.bytes[..<cursor.index].last { $0 > 0x20 } != UInt8(ascii: ":")
   }
 
-  /// Adds what follows `<<`: a mapping's own keys count most, then those of earlier mappings.
+  /// Applies a `<<` merge key. The mapping's own keys take precedence, then earlier sources.
   private static func merge(
     _ merged: YAMLNode, into members: inout [String: YAMLNode]
   ) throws(YAMLError) {

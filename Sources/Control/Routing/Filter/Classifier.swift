@@ -2,9 +2,9 @@
 
 internal import Inet
 
-/// Some rules as `FilterTables` reads them.
+/// A bit-vector packet classifier for a list of rules, in the layout of `FilterTables`.
 struct Classifier {
-  /// Where a list of ranges begins (+1) or ends (−1).
+  /// A sweep-line event at the start (+1) or end (−1) of a range.
   private struct RangeBoundary<Position> {
     let position: Position
     let list: Int32
@@ -12,14 +12,14 @@ struct Classifier {
   }
 
   private(set) var words: [UInt64] = []
-  /// Words of a set, which has a bit for each rule.
+  /// The number of words in a rule bitmap.
   private let setLength: Int
-  /// All different sets but the empty one, one after the other.
+  /// The distinct non-empty rule bitmaps, concatenated.
   private var sets: [UInt64] = []
-  /// Where each is among them.
+  /// The offset of each bitmap in `sets`.
   private var places: [[UInt64]: Int] = [:]
 
-  /// Compiles rules; `decision` is 0 for one that admits, and else its number.
+  /// Compiles rules. `decision` returns 0 for an allow rule and the rule ID for a deny rule.
   init(_ rules: [FilterRule], decision: (FilterRule) -> UInt64) {
     setLength = (rules.count + 63) / 64
     let addresses = ranges(of: rules.map(\.peers)) { $0.lowerBound.bits...$0.upperBound.bits }
@@ -46,9 +46,8 @@ struct Classifier {
     words += sets
   }
 
-  /// From 0 on, each range's beginning and the place of its set among `sets`; nil if it is empty.
-  ///
-  /// A rule without a list matches everywhere.
+  /// Partitions a field's value space into intervals, each with the offset of its rule bitmap (nil
+  /// if empty). A nil list matches every value.
   private mutating func ranges<Item: Hashable, Position: FixedWidthInteger>(
     of lists: [[Item]?], numbers: (Item) -> ClosedRange<Position>
   ) -> [(first: Position, set: Int?)] {
@@ -87,11 +86,11 @@ struct Classifier {
   }
 }
 
-/// Two numbers of 32 bits in a word.
+/// Packs two 32-bit values into one word.
 func pair(_ upper: Int, _ lower: Int) -> UInt64 { UInt64(upper) << 32 | UInt64(lower) }
 
 extension FilterRule.Ports {
-  /// Each with the protocol above it.
+  /// The range as classifier keys: `protocol << 16 | port`.
   fileprivate var numbers: ClosedRange<UInt32> {
     let base: UInt32 = UInt32(transport) << 16
     return (base + UInt32(range.lowerBound))...(base + UInt32(range.upperBound))

@@ -4,64 +4,60 @@ public import Forwarding
 public import Inet
 internal import Tables
 
-/// What the kernel's programs have to know beside the table of connections.
+/// The parameters that the BPF fast path needs to use the conntrack table.
 public struct ConntrackParameters: Equatable, Sendable {
-  /// That of the table.
+  /// The conntrack table's hash seed.
   public internal(set) var seed: UInt64 = 0
-  /// That of the rules.
+  /// The version of the filter rules.
   public internal(set) var version: UInt64 = 0
   /// The ports that have rules.
   public internal(set) var ports: Set<PortIndex> = []
   /// Frontends and their replicas, by `FilterTables.key`.
   public internal(set) var targets: Set<UInt64> = []
 
-  /// Nil if IPv6 is not tracked.
+  /// The IPv6 prefix of containers; nil if IPv6 is not tracked.
   public internal(set) var prefix: ClusterPrefix?
 
-  /// Nothing is tracked.
   public init() {}
 }
 
-/// The control plane's side of the filter stage: compiles, ages connections, collects refusals.
-///
-/// It takes no memory before there is a filter or a frontend.
+/// The control plane side of the filter stage: compiles rules and frontends, expires conntrack
+/// entries and collects denials. It uses no memory until a filter or frontend exists.
 public final class ConnectionTracker {
-  /// Frames that one rule has refused.
+  /// The count of frames denied by one rule.
   public struct RuleDenials: Sendable {
-    /// The rule's name.
     public let rule: String
-    /// How many.
     public let count: UInt64
-    /// One of them; its local end opened the connection.
+    /// One denied connection, with the initiator as its local end.
     public let sample: ConnectionKey
-    /// For IPv6 its addresses, as far as the table has them.
+    /// The full addresses of an IPv6 sample, where still known.
     public let ipv6: (client: IPv6Address?, server: IPv6Address?)?
   }
 
-  /// Where the table is kept; a predecessor's connections that are there go on.
+  /// The conntrack table's backing memory. Entries left there by the old daemon are kept.
   public var place: WordMemory.Backing = .process
-  /// What goes with the rules that were compiled last.
+  /// The fast path parameters for the most recently compiled rules.
   public private(set) var terms = ConntrackParameters()
-  /// Entries after the last sweep.
+  /// The number of conntrack entries after the last sweep.
   public var entryCount: Int { sweeper.entryCount }
-  /// Who had no room for a new connection at the last sweep, in sentences.
+  /// Warnings about conntrack quotas that were exhausted at the last sweep.
   public var quotaProblems: [String] { sweeper.problems }
-  /// Why the table is not at its place.
+  /// The warning to show if the table could not be mapped at `place`.
   private var placeProblem: String?
 
   var filters: [PortIndex: PortFilter] = [:] { didSet { isPending = true } }
   var frontends: [Frontend] = [] { didSet { isPending = true } }
-  /// Whether these are not compiled yet.
+  /// Whether any changes await compilation.
   private(set) var isPending: Bool = false
 
   private let seed: UInt64
   var image = FilterTableBuilder()
   private var memory: WordMemory?
-  /// For when the table cannot be had at its place; only addresses until it is used.
+  /// A private fallback table, which takes only address space until used.
   private var spare: WordMemory? = try? ConntrackTable.memory()
   private var occupants: [PortIndex: IsolationRules.Identity] = [:]
   private var sweeper = ConntrackSweeper()
-  /// What is entered with the next rules.
+  /// Existing connections to insert when the rules are next compiled.
   private var running: [PortIndex: [ExistingConnection]] = [:]
 
   init(seed: UInt64) { self.seed = seed }
@@ -71,22 +67,23 @@ public final class ConnectionTracker {
     !filters.isEmpty || !frontends.isEmpty || !image.returnPaths.servers.isEmpty
   }
 
-  /// Has IPv6 be tracked from the next commit on, or with nil no longer.
+  /// Sets the IPv6 prefix for the next commit; nil disables IPv6 tracking.
   public func setPrefix(_ prefix: ClusterPrefix?) {
     if prefix != image.prefix { (image.prefix, isPending) = (prefix, true) }
   }
 
-  /// These hold from the next commit on.
+  /// Sets the return paths for the next commit.
   public func setReturnPaths(_ paths: ReturnPaths) {
     if paths != image.returnPaths { (image.returnPaths, isPending) = (paths, true) }
   }
 
-  /// What is not as it should be, after a commit.
+  /// A warning if changes are still pending after a commit or the table cannot be shared.
   public var problem: String? {
     isPending ? "policy and service changes are not applied yet: free some memory" : placeProblem
   }
 
-  /// Says who is behind a port; connections of addresses that have left it end.
+  /// Sets the container behind a port, and deletes the connections of addresses that it no longer
+  /// has.
   public func setOccupant(_ new: IsolationRules.Identity?, of port: PortIndex) {
     let old = occupants[port]
     occupants[port] = new
@@ -101,7 +98,7 @@ public final class ConnectionTracker {
     }
   }
 
-  /// The names of the rules that refuse, by their numbers.
+  /// The names of the deny rules, by rule ID.
   public var ruleNames: [UInt16: String] {
     var names = Dictionary(image.numbers.map { ($0.value, $0.key) }) { $1 }
     names[FilterTableBuilder.sharedNumber] = "other rules"
@@ -142,8 +139,8 @@ public final class ConnectionTracker {
 
   private func openTable() -> WordMemory? {
     do { memory = try ConntrackTable.memory(in: place) } catch {
-      // Without a table no rule would hold. The kernel finds nothing in its own one, and leaves
-      // all frames of ports with rules to the workers.
+      // Rules need a table, so fall back to a private one. The fast path then misses and punts all
+      // frames of filtered ports to the workers.
       placeProblem =
         "the conntrack table cannot be shared, so services may fail and connections will not "
         + "survive a restart: \(error); free some memory or disk space, and restart weftd"
@@ -157,7 +154,7 @@ public final class ConnectionTracker {
     return memory
   }
 
-  /// What was refused since the last call, by the rules' names.
+  /// Returns the denials since the last call, sorted by rule name.
   public func takeDenials() -> [RuleDenials] {
     guard let memory else { return [] }
     return ruleNames.compactMap { number, name in
@@ -171,15 +168,15 @@ public final class ConnectionTracker {
     }.sorted { $0.rule < $1.rule }
   }
 
-  /// Removes connections that were silent for too long, and makes room if hardly any is left;
-  /// `seconds` have passed since the last call.
+  /// Expires idle connections and evicts entries if the table is nearly full. `seconds` is the time
+  /// since the last call.
   public func sweep(seconds: Int32 = 1) {
     guard let memory, isActive || entryCount > 0 else { return }
     sweeper.sweep(ConntrackTable(memory.words), seconds: seconds, occupants: occupants)
   }
 
-  /// Has a port's connections that ran before its first filter be entered with the next commit,
-  /// so that rules judge them by who opened them.
+  /// Imports connections that predate a port's first filter at the next commit, so that rules see
+  /// their true direction.
   public func adopt(_ connections: [ExistingConnection], at port: PortIndex) {
     running[port] = connections
   }
@@ -188,7 +185,7 @@ public final class ConnectionTracker {
     typealias Flag = ConntrackEntry.Flag
     for (port, connections) in running {
       let own: Set<IPv4Address> = Set(occupants[port]?.addresses.map(\.address) ?? [])
-      // Of the rules before, so that the next frame is judged.
+      // Use the previous rule version, so that the next frame is evaluated.
       let stamp: UInt64 = FilterTables.stamp(of: port, version: table.version &- 1)
       for found in connections {
         guard let one = shortened(found, at: port, in: table), own.contains(one.key.local.address)
@@ -209,7 +206,8 @@ public final class ConnectionTracker {
     running = [:]
   }
 
-  /// With the key that frames of IPv6 have; nil if they have none.
+  /// Converts an IPv6 connection to its key with 32-bit addresses. Returns nil if that is
+  /// impossible.
   private func shortened(
     _ one: ExistingConnection, at port: PortIndex, in table: ConntrackTable
   ) -> ExistingConnection? {
@@ -228,18 +226,18 @@ public final class ConnectionTracker {
 }
 
 extension ForwardingModel {
-  /// These ports are filtered from the next commit on, and no others.
+  /// Replaces all port filters at the next commit.
   public mutating func setFilters(_ filters: [PortIndex: PortFilter]) {
     let wanted = filters.filter { $0.value != PortFilter() }
     if wanted != tracker.filters { tracker.filters = wanted }
   }
 
-  /// These are the frontends from the next commit on.
+  /// Replaces all service frontends at the next commit.
   public mutating func setFrontends(_ frontends: [Frontend]) {
     if frontends != tracker.frontends { tracker.frontends = frontends }
   }
 
-  /// Compiles what has changed of both, as a commit does.
+  /// Compiles pending filter and frontend changes. Also called by `commit`.
   public mutating func compileFilter() {
     guard tracker.isPending else { return }
     tracker.write(to: &writer)

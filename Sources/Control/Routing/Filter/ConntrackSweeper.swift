@@ -3,29 +3,29 @@
 internal import Forwarding
 internal import Inet
 
-/// Goes through the table of connections: ages entries, takes room back from those who have the
-/// most when hardly any is left, and finds who has used a share up.
+/// The conntrack garbage collector: expires entries, evicts from the heaviest users when the table
+/// is nearly full, and reports exhausted quotas.
 struct ConntrackSweeper {
   private typealias Mark = ConntrackEntry.Mark
   private typealias ChargedAccounts = ConntrackQuotas.ChargedAccounts
 
-  /// Entries after the last sweep.
+  /// The number of conntrack entries after the last sweep.
   private(set) var entryCount: Int = 0
-  /// Who had no room for a new connection then, in sentences.
+  /// Warnings about quotas that were exhausted at the last sweep.
   private(set) var problems: [String] = []
-  /// The aliases that frontends have, which stay without a connection.
+  /// The 32-bit aliases of IPv6 addresses used by frontends, which never expire.
   var pinned: Set<IPv4Address> = []
-  /// By slot: seconds since a frame was seen.
+  /// The idle time of each conntrack slot.
   private var idleSeconds: [Int32] = []
 
-  /// Entries of one account from which on its own end sooner.
+  /// The entry count above which a quota account gets shorter timeouts.
   private static let crowdedCount: Int = ConntrackTable.slotCount / 16
-  /// Entries that are kept free for those who have few.
+  /// The number of entries kept free for light users.
   private static let reserve: Int = ConntrackQuotas.capacity / 16
-  /// Holders that are named at most.
+  /// The maximum number of quota warnings.
   private static let problemCountMax: Int = 3
 
-  /// `seconds` have passed since the last call.
+  /// Scans the whole table. `seconds` is the time since the last call.
   mutating func sweep(
     _ table: ConntrackTable, seconds: Int32, occupants: [PortIndex: IsolationRules.Identity]
   ) {
@@ -55,7 +55,7 @@ struct ConntrackSweeper {
         for end in [one.key.local, one.key.remote, one.translation.remote]
         where end.address.bits >= ConntrackTable.aliasBase { used.insert(end.address) }
       }
-      // With a margin, as whoever is at the limit gets below it whenever an entry ends.
+      // Use a margin, as an account at its limit dips below it whenever an entry expires.
       let holder: ChargedAccounts = shares.holder(of: slot)
       guard !shares.hasRoom(for: holder, margin: shares.freeCount / 32) else { continue }
       let isOpener: Bool = shares.count(of: holder.opener) * 4 >= shares.count(of: holder.acceptor)
@@ -65,7 +65,7 @@ struct ConntrackSweeper {
       if used.contains(IPv4Address(bits: ConntrackTable.aliasBase | UInt32(alias.slot))) {
         idleSeconds[alias.slot] = 0
       } else if let now = table.connection(in: alias.slot), now.key == alias.key {
-        // A worker may have given it a connection behind the scan, and has marked it then.
+        // Re-read the alias: a worker may have used and marked it during the scan.
         age(now, in: table, by: seconds)
       }
       if table.isTaken(alias.slot) { entryCount += 1 }
@@ -91,7 +91,7 @@ struct ConntrackSweeper {
     of account: UInt16, with sample: ConntrackEntry, _ shares: ConntrackQuotas,
     _ occupants: [PortIndex: IsolationRules.Identity]
   ) -> String {
-    // By the port, as a container may send from any address.
+    // Identify the container by port, as it can spoof its address.
     let sender = occupants.first { ChargedAccounts(openedAt: $0.key).opener == account }?.value
     let holder: ChargedAccounts = shares.holder(of: sample.slot)
     let address: IPv4Address =
@@ -124,8 +124,8 @@ struct ConntrackSweeper {
     table.remove(one)
   }
 
-  /// Seconds of silence that end a connection; fewer for who has many, so that the entries of
-  /// others last as long as ever.
+  /// Returns an entry's idle timeout in seconds. Heavy users get shorter ones, so that others keep
+  /// theirs.
   private static func lifetime(
     of one: ConntrackEntry, marks: UInt64, _ shares: ConntrackQuotas
   ) -> Int32 {
@@ -146,13 +146,10 @@ struct ConntrackSweeper {
     return marks & Mark.closed == 0 ? 86_400 : 3600
   }
 
-  // MARK: Making room
+  // MARK: Eviction
 
-  /// Removes entries of the largest accounts until the reserve is free, but none of an account with
-  /// `equalShare` or fewer.
-  ///
-  /// Limits alone would leave nothing after a dozen containers that each took what they could and
-  /// fell silent.
+  /// Evicts entries of the largest accounts until the reserve is free, sparing accounts at or below
+  /// `equalShare`. With quotas alone, a dozen idle containers could hold the whole table.
   private mutating func makeRoom(in table: ConntrackTable, sparing equalShare: Int) {
     let shares: ConntrackQuotas = table.shares
     let missing: Int = Self.reserve - shares.freeCount
@@ -165,11 +162,11 @@ struct ConntrackSweeper {
     func isAbove(_ holder: ChargedAccounts) -> Bool {
       max(shares.count(of: holder.opener), shares.count(of: holder.acceptor)) > level
     }
-    // Unanswered ones go first, then those of the largest openers, then the longest silent.
+    // Evict unreplied entries first, then those of the heaviest initiators, then the longest idle.
     var candidates: [(rank: (Int, Int, Int32), entry: ConntrackEntry)] = []
     for slot in 0..<ConntrackTable.slotCount
     where table.isTaken(slot) && isAbove(shares.holder(of: slot)) {
-      // An alias goes once its connections have.
+      // An alias expires after its connections.
       guard let one = table.connection(in: slot), one.aliased == nil else { continue }
       let marks: UInt64 = one.marks | (table.partner(of: one)?.marks ?? 0)
       let opened: Int = shares.count(of: shares.holder(of: slot).opener)
@@ -186,7 +183,7 @@ struct ConntrackSweeper {
 }
 
 extension ConntrackTable {
-  /// Who has the entry of a connection at a port.
+  /// Returns the quota accounts charged for a connection at a port.
   func holder(
     of key: ConnectionKey, isOpenedHere: Bool, at port: PortIndex
   ) -> ConntrackQuotas.ChargedAccounts {

@@ -3,17 +3,16 @@
 internal import Forwarding
 internal import Inet
 
-/// Makes the words of `FilterTables`; compiles only what it has not compiled the time before.
-///
-/// Equal groups of rules and equal tables of Maglev are in it once.
+/// Incrementally builds the memory image that `FilterTables` reads. Identical rule groups and
+/// Maglev tables are stored once.
 struct FilterTableBuilder {
-  /// Words that are put together only in the memory that workers read.
+  /// The sections of an image, concatenated only when copied to shared memory.
   private struct PendingWords {
     var head: [UInt64]
     var pieces: [[UInt64]] = []
     var count: Int
 
-    /// Returns their place.
+    /// Appends a section and returns its word offset.
     mutating func append(_ words: [UInt64]) -> Int {
       defer { count += words.count }
       pieces.append(words)
@@ -21,41 +20,40 @@ struct FilterTableBuilder {
     }
   }
 
-  /// For rules for which no other number is left.
+  /// The rule ID shared by all deny rules once IDs run out.
   static let sharedNumber = UInt16(ConntrackTable.ruleCount - 1)
 
-  /// Words of all tables of Maglev together: 32 MiB.
+  /// The total size limit of Maglev tables in words: 32 MiB.
   var maglevWordCountMax: Int = 4 << 20
-  /// Gives memory for a number of words.
+  /// Allocates an image of the given number of words.
   var allocate: (Int) -> WordMemory? = { try? WordMemory(count: $0) }
 
-  /// What the next image is to have beside filters and frontends.
   var returnPaths = ReturnPaths()
-  /// Nil if containers have no addresses of IPv6.
+  /// The IPv6 prefix of containers; nil without IPv6.
   var prefix: ClusterPrefix?
 
-  /// By the name of each rule that refuses; those without one share the last number.
+  /// The ID of each deny rule, by name. Missing rules use `sharedNumber`.
   private(set) var numbers: [String: UInt16] = [:]
   /// Frontends and return paths.
   private(set) var targets = FrontendTableBuilder()
-  /// Whether memory was short, so that the last image is not what was asked for.
+  /// Whether the last image is a deny-all fallback after an allocation failure.
   private(set) var isMakeshift: Bool = false
 
   private var classifiers: [[RuleGroup]: [UInt64]] = [:]
-  /// The filters of the last image that was what was asked for.
+  /// The filters of the last complete image.
   private var written: [PortIndex: PortFilter] = [:]
-  /// Numbers go round, so that what workers still count is not put down to another rule.
+  /// The last rule ID assigned. IDs rotate, so that late counts are not attributed to a new rule.
   private var lastNumber: UInt16 = 0
 
-  /// The next image; nil if the last one is to stay.
+  /// Builds the next image, or returns nil to keep the current one.
   ///
-  /// Without memory for it the last one stays only if no filter is new or has changed. Otherwise
-  /// all directions that have rules are closed, which takes next to none.
+  /// If allocation fails and any filter has changed, it fails closed with a minimal image that
+  /// denies every filtered direction.
   mutating func memory(
     of filters: [PortIndex: PortFilter], at stations: [PortIndex: MACAddress], _ wanted: [Frontend],
     version: UInt64
   ) -> WordMemory? {
-    // In steps, so that the targets seldom move.
+    // Round up, so that the frontend section rarely moves.
     let headLength: Int =
       FilterTables.HeaderOffset.ports.rawValue + Self.portCount(for: filters) * 2
     let start: Int = (headLength + 127) / 128 * 128
@@ -78,7 +76,7 @@ struct FilterTableBuilder {
     return write(closed, stations, version)
   }
 
-  /// No image is in use any more.
+  /// Drops the cached state once no image is in use.
   mutating func clear() {
     (classifiers, written, targets, isMakeshift) = ([:], [:], FrontendTableBuilder(), false)
   }
@@ -116,7 +114,7 @@ struct FilterTableBuilder {
       for (index, word) in piece.enumerated() { words[place + index] = word }
       place += piece.count
     }
-    // Not always the same replica has the first turn, as changes may be as many as connections.
+    // Vary the round-robin start, or frequent rebuilds would favour the first replica.
     for place in targets.turnPlaces { words[place] = version }
     return memory
   }
@@ -131,7 +129,7 @@ struct FilterTableBuilder {
     func decision(_ rule: FilterRule) -> UInt64 {
       rule.admits ? 0 : UInt64(numbers[rule.name] ?? Self.sharedNumber)
     }
-    // By the first group of each run, with its decision for what has no ends.
+    // By each run's first group: its offset, and its verdict for frames without a connection key.
     var starts: [RuleGroup: (place: Int, other: UInt64?)] = [:]
     classifiers = [:]
     for run in runs {
@@ -153,10 +151,8 @@ struct FilterTableBuilder {
     }
   }
 
-  /// What is to be one classifier each; every group is in one of them.
-  ///
-  /// Groups that only ever come one after the other are joined, so that many small policies cost a
-  /// new connection few searches.
+  /// Partitions the rule groups into classifiers. Groups that always appear consecutively are
+  /// merged, so many small policies need few lookups.
   private static func runs(of lists: Set<RuleList>) -> [[RuleGroup]] {
     var next: [RuleGroup: Set<RuleGroup?>] = [:]
     var previous: [RuleGroup: Set<RuleGroup?>] = [:]
@@ -195,7 +191,7 @@ struct FilterTableBuilder {
 }
 
 extension ConnectionTracker {
-  /// What workers do not have as it was asked for, and what to do.
+  /// Warnings about filters or services degraded for lack of memory.
   public var imageProblems: [String] {
     let closed: String =
       "containers restricted by policies are blocked because there is no memory for their rules; "

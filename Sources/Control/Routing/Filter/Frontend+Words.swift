@@ -4,14 +4,14 @@ internal import Forwarding
 internal import Inet
 
 extension Frontend {
-  /// As `ConnectionKey.transport`.
+  /// The protocol, encoded as in `ConnectionKey.transport`.
   var transport: UInt8 {
     let number: UInt8 = isUDP ? 17 : 6
     return ipv6 == nil ? number : IPv6Transport.of(number)
   }
 
-  /// With the addresses that keys have for those outside of the cluster's prefix; nil if `shorten`
-  /// has none for one.
+  /// Replaces external IPv6 addresses with their 32-bit conntrack aliases. Returns nil if `shorten`
+  /// fails for any.
   func shortened(by shorten: (IPv6Address) -> IPv4Address?) -> Frontend? {
     guard let ipv6, !ipv6.isEmpty else { return self }
     let known: [IPv4Address: IPv4Address] = ipv6.compactMapValues(shorten)
@@ -27,9 +27,8 @@ extension Frontend {
     return copy
   }
 
-  /// As `FilterTables` reads it; the order of `replicas` does not matter.
-  ///
-  /// If it chooses by a hash, the word at `tableWord` is left for the place of the table.
+  /// The frontend in the layout of `FilterTables`, independent of replica order. For hashing
+  /// algorithms the caller fills in `tableWord`.
   var compiled: (words: [UInt64], table: MaglevTable?) {
     let all = replicas.sorted { $0.key < $1.key }.prefix(Self.replicaCountMax)
     let unit = max(all.reduce(0) { Self.divisor($0, Int($1.weight)) }, 1)
@@ -39,7 +38,7 @@ extension Frontend {
       words.append(one.mac.bits << 16 | UInt64(one.address.port))
       total += Int(one.weight) / unit
     }
-    // Steps of the golden section come to each point once a round, and spread a heavy one's turns.
+    // A coprime golden-ratio stride visits each slot once per round and interleaves heavy replicas.
     var stride = max(total * 382 / 1000, 1)
     while total > 0, Self.divisor(total, stride) != 1 { stride += 1 }
     let way: FilterTables.Algorithm =
@@ -57,10 +56,10 @@ extension Frontend {
     return (words + [0] + clientWords, hashes ? MaglevTable(all) : nil)
   }
 
-  /// The index of the word after its replicas.
+  /// The index of the word that locates the Maglev table.
   var tableWord: Int { 3 + min(replicas.count, Self.replicaCountMax) * 2 }
 
-  /// Of ranges that begin at one address the last counts.
+  /// The allowed clients, encoded as sorted range starts. The last of equal starts wins.
   private var clientWords: [UInt64] {
     guard !clients.isEmpty else { return [] }
     var (ranges, end): ([UInt64], Int) = ([0], 0)
@@ -73,7 +72,7 @@ extension Frontend {
     return [UInt64(ranges.count)] + ranges
   }
 
-  /// The greatest one that both have.
+  /// Returns the greatest common divisor.
   private static func divisor(_ one: Int, _ other: Int) -> Int {
     other == 0 ? one : divisor(other, one % other)
   }

@@ -2,32 +2,28 @@
 
 public import Inet
 
-/// An address and port that stands for replicas, for all stations of this host.
-///
-/// A connection is translated at its client's port, so the replica sees the client's address.
+/// A service address and port, load-balanced across replicas for all local clients. Translation
+/// happens at the client's port, so replicas see the client's address.
 public struct Frontend: Hashable, Sendable {
-  /// How a new connection finds its replica; all go by weights.
+  /// The load-balancing algorithm. All of them honour weights.
   public enum Algorithm: Hashable, Sendable {
-    /// In turn, on each host.
+    /// Round robin, independently on each host.
     case roundRobin
-    /// By chance.
     case random
-    /// By the client's address and port, the same on each host (Maglev, NSDI 2016).
+    /// A consistent hash of the client's address and port (Maglev, NSDI 2016).
     case connectionHash
-    /// The same by the client's address alone.
+    /// A consistent hash of the client's address.
     case clientHash
   }
 
-  /// One who answers.
+  /// A service backend.
   public struct Replica: Hashable, Sendable {
-    /// Where it listens.
     public let address: SocketAddress
-    /// Its own hardware address, or that of the router before it.
+    /// The MAC address of the replica or of its next-hop router.
     public let mac: MACAddress
-    /// Its share of new connections; with 0 it only keeps those that it has.
+    /// The relative share of new connections; 0 drains the replica.
     public let weight: UInt16
 
-    /// Describes a replica.
     public init(_ address: SocketAddress, mac: MACAddress, weight: UInt16 = 1) {
       self.address = address
       self.mac = mac
@@ -35,29 +31,26 @@ public struct Frontend: Hashable, Sendable {
     }
   }
 
-  /// Replicas of one frontend at most; further ones get no connections.
+  /// The maximum number of replicas per frontend; the rest get no connections.
   public static let replicaCountMax: Int = 1024
 
-  /// What clients connect to.
+  /// The virtual address and port.
   public let address: SocketAddress
-  /// Whether it is one of UDP, and not of TCP.
   public let isUDP: Bool
-  /// How a replica is found.
   public let choice: Algorithm
-  /// Without one, clients are told that the port is unreachable.
-  ///
-  /// Connections of TCP stay with a replica that leaves; those of UDP go to another one.
+  /// The backends. If empty, clients get ICMP port unreachable. TCP connections stay with a removed
+  /// replica; UDP flows move to another.
   public let replicas: [Replica]
-  /// Whether workers answer ARP for the address; false if it is a station's own, too.
+  /// Whether workers answer ARP for the address; false if an interface also owns it.
   public let answersARP: Bool
-  /// For how many seconds after its last new connection a client keeps its replica; 0: not at all.
+  /// The session affinity timeout, counted from a client's last new connection; 0 disables it.
   public let affinitySeconds: Int
-  /// Who it is there for, everybody if empty; the frames of others pass as they are.
+  /// The client subnets served; empty means all. Other clients' frames pass untranslated.
   public let clients: [IPv4Prefix]
-  /// Nil for one of IPv4; else its addresses stand for those in the cluster's prefix, or for these.
+  /// Nil for IPv4. An IPv6 frontend's addresses are looked up in this map, or else embedded in the
+  /// cluster prefix.
   public var ipv6: [IPv4Address: IPv6Address]?
 
-  /// Describes a frontend.
   public init(
     _ address: SocketAddress, isUDP: Bool, choice: Algorithm, replicas: [Replica],
     answersARP: Bool = true, affinitySeconds: Int = 0, clients: [IPv4Prefix] = []

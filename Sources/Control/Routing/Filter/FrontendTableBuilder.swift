@@ -3,41 +3,41 @@
 internal import Forwarding
 internal import Inet
 
-/// The words of `FilterTables` for frontends and return paths, and the hash table that finds them.
+/// Builds the frontend and return path section of `FilterTables`, with its hash index.
 ///
-/// It is kept from one image to the next. What has changed is appended, and what that replaces lies
-/// unused until it is half of all.
+/// Changes are appended, and the section is rebuilt once half of it is garbage.
 struct FrontendTableBuilder {
-  /// The place of `words` in an image.
+  /// The offset of `words` in the image.
   private(set) var start: Int = 0
-  /// Frontends, their tables of Maglev, and return paths.
+  /// The encoded frontends, Maglev tables and return paths.
   private(set) var words: [UInt64] = []
-  /// The hash table, two words for each slot; at most half of them are taken.
+  /// The hash index: two words per slot, with a load factor of at most 1/2.
   private(set) var slots: [UInt64] = []
-  /// Those in it, by `FilterTables.key`.
+  /// The keys in the hash index, as made by `FilterTables.key`.
   private(set) var keys: Set<UInt64> = []
-  /// Frontends for whose table of Maglev there was no room.
+  /// The frontends whose Maglev table exceeded the size limit.
   private(set) var withoutTable: [SocketAddress] = []
 
   private var frontends: [UInt64: Frontend] = [:]
   private var paths = ReturnPaths()
-  /// Where the words of a frontend or return path are in an image.
+  /// The word range of each frontend or return path in the image.
   private var places: [UInt64: Range<Int>] = [:]
-  /// How many frontends need a key that leads nowhere: of a replica, or for ARP.
+  /// Reference counts of the replica and ARP keys, which have no record.
   private var uses: [UInt64: Int32] = [:]
   private var tables: [MaglevTable: Range<Int>] = [:]
   private var unusedCount: Int = 0
 
-  /// The places of the words that count the connections of frontends.
+  /// The offsets of the frontends' round-robin counters.
   var turnPlaces: [Int] { frontends.keys.compactMap { places[$0].map { $0.lowerBound + 2 } } }
 
-  /// Becomes these, for an image in which it begins at `start`; tables of Maglev get `room` words.
+  /// Updates the section, located at `start`, to these frontends and paths. Maglev tables may use
+  /// `room` words.
   mutating func track(_ wanted: [Frontend], _ paths: ReturnPaths, at start: Int, room: Int) {
     let byKey = Dictionary(wanted.lazy.map { ($0.key, $0) }) { $1 }
     var gone: [Frontend] = frontends.values.filter { byKey[$0.key] != $0 }
     var new: [Frontend] = wanted.filter { frontends[$0.key] != $0 && byKey[$0.key] == $0 }
     let old: FrontendTableBuilder?
-    // Tables of Maglev are shared, and have their room in the order of the frontends.
+    // Also rebuild if Maglev tables change, as they are shared and budgeted in frontend order.
     if start != self.start || unusedCount * 2 > words.count
       || (gone + new).contains(where: \.hashes)
     {
@@ -106,7 +106,7 @@ struct FrontendTableBuilder {
 
   private var mask: Int { slots.count / 2 - 1 }
 
-  /// Where a key is, or would be put.
+  /// Returns a key's slot, or the empty slot for inserting it.
   private func slot(of key: UInt64) -> Int {
     var slot: Int = FilterTables.home(of: key) & mask
     while slots[slot * 2] != key, slots[slot * 2] != 0 { slot = (slot + 1) & mask }
@@ -134,7 +134,7 @@ struct FrontendTableBuilder {
     put(key, UInt64(place))
   }
 
-  /// A search ends at an empty slot, so the keys behind it are put in again.
+  /// Empties a slot and reinserts the rest of its probe sequence.
   private mutating func clear(_ first: Int) {
     (slots[first * 2], slots[first * 2 + 1]) = (0, 0)
     var slot: Int = (first + 1) & mask
@@ -150,10 +150,10 @@ struct FrontendTableBuilder {
 extension Frontend {
   fileprivate var key: UInt64 { FilterTables.key(of: address, transport: transport) }
 
-  /// Whether it may have a table of Maglev.
+  /// Whether the algorithm uses a Maglev table.
   fileprivate var hashes: Bool { choice == .connectionHash || choice == .clientHash }
 
-  /// Those of its replicas, and the one by which ARP is answered.
+  /// The hash index keys of the replicas and of the ARP responder.
   fileprivate var furtherKeys: [UInt64] {
     replicas.map { FilterTables.key(of: $0.address, transport: transport) }
       + (answersARP

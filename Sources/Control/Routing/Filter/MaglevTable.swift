@@ -3,27 +3,25 @@
 internal import Forwarding
 internal import Inet
 
-/// Which replica each value of a hash leads to (Maglev, NSDI 2016).
-///
-/// It follows from addresses and weights without ports, so that a client has one replica for all
-/// ports of a service, and these share one table.
+/// A Maglev consistent hashing table (NSDI 2016). It ignores ports, so all ports of a service share
+/// one table and map a client to the same replica.
 struct MaglevTable: Hashable {
   private let keys: [UInt64]
   private let weights: [Int]
 
-  /// For replicas in the order of their numbers; one at least has a weight.
+  /// `replicas` must be in index order, with at least one non-zero weight.
   init(_ replicas: ArraySlice<Frontend.Replica>) {
     keys = replicas.map { UInt64($0.address.address.bits) }
     weights = replicas.map { Int($0.weight) }
   }
 
-  /// Bits of an entry: as few as number the replicas and divide a word.
+  /// Bits per entry: the smallest power of two that can index the replicas.
   var width: Int { [1, 2, 4, 8].first { keys.count <= 1 << $0 } ?? 16 }
 
   /// The length of `words`.
   var wordCount: Int { (FilterTables.maglevLength * width + 63) / 64 }
 
-  /// Replicas take entries in turns that go by weight, each in an order of its own (section 3.4).
+  /// The packed table, populated by weighted turns over each replica's permutation (section 3.4).
   var words: [UInt64] {
     let (length, width, heaviest) = (FilterTables.maglevLength, width, weights.max() ?? 1)
     let skips: [Int] = keys.map { FilterTables.home(of: ~$0) % (length - 1) + 1 }

@@ -2,56 +2,52 @@
 
 public import Inet
 
-/// Which connections a port may open and accept.
+/// The stateful ingress and egress rules of a port.
 ///
-/// The first rule of a list that matches decides. What none matches passes, so a list that is to
-/// refuse the rest ends with a rule that says so. Answers of an admitted connection always pass.
+/// The first matching rule decides, and the default is to allow. Replies on allowed connections
+/// always pass.
 public struct PortFilter: Hashable, Sendable {
-  /// For connections that others open.
   public var ingress: RuleList
-  /// For those that the port's station opens; one to a service counts as one to its replica.
+  /// Rules for outgoing connections. Service traffic is matched against the chosen replica.
   public var egress: RuleList
 
-  /// Pairs the lists.
   public init(ingress: [FilterRule] = [], egress: [FilterRule] = []) {
     self.init(sharing: RuleList(ingress), RuleList(egress))
   }
 
-  /// Pairs lists whose groups other ports may have, too.
+  /// Creates a filter from lists whose rule groups may be shared with other ports.
   public init(sharing ingress: RuleList, _ egress: RuleList) {
     self.ingress = ingress
     self.egress = egress
   }
 }
 
-/// Some connections, and whether they are admitted.
+/// A rule that allows or denies connections by remote address and destination port.
 public struct FilterRule: Hashable, Sendable {
-  /// Ports that a connection is opened to.
+  /// A protocol and a destination port range.
   public struct Ports: Hashable, Sendable {
-    /// The protocol's number in IPv4; all but TCP, UDP and SCTP have only port 0.
+    /// The IP protocol number. Protocols other than TCP, UDP and SCTP use port 0.
     public let transport: UInt8
-    /// The first and the last.
     public let range: ClosedRange<UInt16>
 
-    /// Pairs them.
     public init(transport: UInt8, range: ClosedRange<UInt16>) {
       self.transport = transport
       self.range = range
     }
   }
 
-  /// What counters, traces and the log call it; several may have one name.
+  /// The name shown in counters, traces and logs; not necessarily unique.
   public let name: String
-  /// False: it refuses.
+  /// True to allow, false to deny.
   public let admits: Bool
-  /// Addresses at the other end; nil: anybody.
+  /// The remote IPv4 addresses; nil matches all.
   public let peers: [ClosedRange<IPv4Address>]?
-  /// Those of IPv6; nil: the ones that stand for `peers` in the cluster's prefix, or anybody.
+  /// The remote IPv6 addresses; nil derives them from `peers` through the cluster prefix.
   public let ipv6Peers: [ClosedRange<IPv6Address>]?
-  /// Nil: every protocol and port.
+  /// Nil matches every protocol and port.
   public let ports: [Ports]?
 
-  /// Describes a rule; only one with neither `peers` nor `ports` matches what has no ends.
+  /// Only a rule without `peers` and `ports` matches frames that have no connection key.
   public init(
     _ name: String, admits: Bool, peers: [ClosedRange<IPv4Address>]? = nil,
     ipv6Peers: [ClosedRange<IPv6Address>]? = nil, ports: [Ports]? = nil

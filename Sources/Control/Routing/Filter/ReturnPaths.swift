@@ -3,20 +3,18 @@
 internal import Forwarding
 public import Inet
 
-/// What it takes to answer a connection through the host that has passed it on.
-///
-/// That host, the gateway, then needs no source NAT, and the server's rules see the client.
+/// The state for sending replies back through the gateway host that forwarded a connection. This
+/// avoids source NAT, so policies see the real client.
 public struct ReturnPaths: Equatable, Sendable {
-  /// By the addresses of this host's containers: the clients that each has a route to through its
-  /// port; for others it sees the gateway.
+  /// For each local container, the client prefix that it routes through its port. Other clients
+  /// appear as the gateway.
   public var servers: [IPv4Address: IPv4Prefix] = [:]
-  /// The addresses of hosts on the overlay, by the hardware address of their weft0.
+  /// The overlay addresses of each host, keyed by the MAC address of its weft0.
   public var gateways: [MACAddress: [IPv4Address]] = [:]
 
-  /// None.
   public init() {}
 
-  /// As `FilterTables` reads them, by their keys.
+  /// The keyed records in the layout of `FilterTables`.
   var compiled: [(key: UInt64, words: [UInt64])] {
     guard !servers.isEmpty else { return [] }
     return servers.map { address, clients in
