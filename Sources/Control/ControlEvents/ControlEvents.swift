@@ -2,21 +2,19 @@
 
 package import Mesh
 
-// How the parts of the control plane communicate. A `Component` receives each `Event`, and puts a
-// `Message` into an `EventOutbox` to broadcast an event, send a request to one part, or start an
-// `Effect`. `Dependencies` holds the dependencies that all parts share.
+// Messaging between control plane components. A `Component` receives each `Event`, and puts a
+// `Message` into an `EventOutbox` to broadcast an event, send a request to one component, or start
+// an `Effect`. `Dependencies` holds the services that all components share.
 
-/// A part of the control plane: an object with private state and one purpose.
+/// A control plane component with private state and a single responsibility.
 ///
-/// It calls no other part, and none reads its state. What others need to know goes into the
-/// outbox; what it knows of them it has heard. `Dispatcher` has the list of all parts, and the
-/// order in which they hear each event.
+/// Components communicate only through the outbox; they never call each other or read each other's
+/// state. `Dispatcher` owns them and defines the event delivery order.
 package protocol Component: AnyObject {
-  /// Hears an event; does and tells what follows from it.
   func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox)
-  /// When it wants to hear `Event.due`; nil: not by itself.
+  /// When the component next needs `Event.due`, if at all.
   var deadline: MeshInstant? { get }
-  /// The channels of gossip that it owns.
+  /// The gossip channels that the component owns.
   static var channels: [GossipChannel] { get }
 }
 
@@ -27,9 +25,9 @@ extension Component {
 }
 
 extension MeshInstant {
-  /// The time since the clock's zero, as the modules count it that know nothing of the mesh.
+  /// The time since the clock's epoch, for modules that do not import `Mesh`.
   package var time: Duration { .nanoseconds(Int64(clamping: nanoseconds)) }
 
-  /// Whole seconds of the clock; never 0, which the tables take for unknown.
+  /// Whole seconds since the clock's epoch. Never 0, which the tables treat as unknown.
   package var seconds: UInt64 { max(1, nanoseconds / 1_000_000_000) }
 }

@@ -9,16 +9,16 @@ package import Logging
 package import Mesh
 package import Reports
 
-/// What parts work with and none of them owns: the host's network, the data plane, the log.
+/// The injected services that components share: host networking, data plane, logger and clocks.
 package struct Dependencies: Sendable {
   package let host: any HostNetworking
   package let engine: any ForwardingEngine
   package let logger: Logger
-  /// The clock of whoever has to wait within a request.
+  /// The monotonic clock.
   package let clock: @Sendable () -> MeshInstant
-  /// Seconds since 1970, which may jump; for what peers want to hear.
+  /// Unix time in seconds, for timestamps sent to peers. May jump.
   package let wallClock: @Sendable () -> Int
-  /// Nil if the overlay has no addresses of IPv6.
+  /// The overlay's IPv6 prefix, or nil without IPv6.
   package var prefix: ClusterPrefix?
 
   package init(
@@ -34,8 +34,7 @@ package struct Dependencies: Sendable {
     self.prefix = prefix
   }
 
-  /// Opens the data plane's port on the host end of a veth, for packets of up to `mtu` bytes or, if
-  /// that is nil, of the host end's MTU.
+  /// Opens a data plane port on a host-side veth. `mtu` defaults to the link's MTU.
   package func openPort(
     _ port: PortIndex, on link: Link, mtu: Int? = nil, choosingModeBy source: PortModeSource,
     isRetry: Bool = false, vlan: VLAN? = nil
@@ -51,7 +50,7 @@ package struct Dependencies: Sendable {
     do { try engine.openPort(request) } catch { throw .engine(error) }
   }
 
-  /// Opens the data plane's port for clients of memif, for packets of up to `mtu` bytes.
+  /// Opens a data plane port for memif clients.
   package func openPort(
     _ port: PortIndex, named name: String, at socket: MemifSocket, mtu: Int
   ) throws(ControlPlaneError) {
@@ -59,7 +58,7 @@ package struct Dependencies: Sendable {
     try openPort(port, named: name, by: .memif(listener: socket.descriptor), mtu: mtu)
   }
 
-  /// The same for a device of DPDK.
+  /// Opens a data plane port on a DPDK device.
   package func openPort(
     _ port: PortIndex, named name: String, _ device: DPDKDevice, mtu: Int
   ) throws(ControlPlaneError) {
@@ -77,24 +76,24 @@ package struct Dependencies: Sendable {
     do { try engine.openPort(request) } catch { throw .engine(error) }
   }
 
-  /// Removes the file of a memif port's socket, if it has one and is closed.
+  /// Deletes the socket file of a closed memif port, unless the socket is abstract.
   package func removeSocket(_ name: String?) {
     if let name, !MemifSocket.isAbstract(name) { host.removeSocketFile(at: name) }
   }
 
-  /// What tells the container of a request from all others (`AttachmentRecord.container`).
+  /// Returns the unique ID of a request's container (`AttachmentRecord.container`).
   package func container(of request: AttachRequest.Validated) throws(ControlPlaneError) -> UInt64 {
     let path = request.namespace.networkNamespacePath
     guard request.hasNamespace else { return AttachmentRecord.container(ofSocket: path) }
     do { return try host.containerNamespace(at: path) } catch { throw .host(error) }
   }
 
-  /// Has whoever opens a port count its queues once more.
+  /// Returns a callback that rereads the link's queue counts.
   package func recount(_ link: Link) -> @Sendable () -> QueueCounts? {
     { [host] in try? host.queues(of: link) }
   }
 
-  /// Closes a port; what cannot be taken down is logged.
+  /// Closes a port and logs any teardown failures.
   package func closePort(_ port: PortIndex, keepsProgram: Bool = false) {
     for failure in engine.closePort(port, keepsProgram: keepsProgram) {
       logger.error("port", metadata: ["port": "\(port.number)", "problem": "\(failure)"])
@@ -103,7 +102,7 @@ package struct Dependencies: Sendable {
 }
 
 extension DPDKPort {
-  /// With `wantsTSO` vhost-user offers that to its guest, unless its arguments speak of it.
+  /// `wantsTSO` offers TSO to a vhost-user guest, unless the device arguments set `tso`.
   package init(_ device: DPDKDevice, wantsTSO: Bool) {
     let more: String = wantsTSO && device.isVhost && device["tso"] == nil ? ",tso=1" : ""
     self.init(name: device.name, devargs: device.description + more, isVhost: device.isVhost)
@@ -111,10 +110,9 @@ extension DPDKPort {
   }
 }
 
-/// What the configuration makes bad on purpose, for the ports of one part.
+/// Applies the configured fault injection to one component's current and future ports.
 ///
-/// Holds for ports that are open and for those that will be. Each port whose faults change is
-/// logged as a warning while they are on, because nobody should forget that they are.
+/// Enabling or changing faults logs a warning, so that they are not left on by accident.
 package struct PortFaultInjection {
   private let dependencies: Dependencies
   private var faults: [FaultInjectionRule]
@@ -124,11 +122,9 @@ package struct PortFaultInjection {
     self.dependencies = dependencies
   }
 
-  /// These hold from now on, and no others.
   package mutating func set(_ faults: [FaultInjectionRule]) { self.faults = faults }
 
-  /// Gives an open port what is configured for `name`, if it has other faults; the log calls the
-  /// port `interface`.
+  /// Applies the faults configured for `name` to an open port. `interface` is used for logging.
   package func apply(to port: PortIndex, configuredAs name: String?, interface: String) {
     guard let status = dependencies.engine.status(of: port) else { return }
     let settings = faults.first { $0.interface == name }?.settings
@@ -149,7 +145,7 @@ package struct PortFaultInjection {
 }
 
 extension ContainerNamespace {
-  /// Where the kernel shows the namespace.
+  /// The file system path of the network namespace.
   package var networkNamespacePath: String {
     switch self {
     case .path(let path): path

@@ -9,92 +9,90 @@ package import Mesh
 package import Reports
 package import Routing
 
-/// A fact that several parts need. Input for a single part is a request in `Message`, or a call.
+/// A notification broadcast to all components. For a single recipient, use a request in `Message`.
 package indirect enum Event {
-  // MARK: From outside
+  // MARK: External events
 
-  /// The configuration was read; at the start, and again at each reload.
+  /// The configuration was loaded or reloaded.
   case configured(ControlPlaneOptions)
-  /// Ports are to be made bad on purpose as these say, and no others.
+  /// Replaces the fault injection rules.
   case faults([FaultInjectionRule])
-  /// A second has passed.
   case second
-  /// A minute has passed.
   case minute
-  /// Some part's deadline is reached.
+  /// A component's deadline has been reached.
   case due
-  /// Somebody changed the host's network.
+  /// Netlink reported changes to the host's network.
   case hostChanged([NetworkEvent])
-  /// Something changed inside of containers.
+  /// Netlink reported changes in container namespaces.
   case containersChanged(Set<ContainerEvent>)
-  /// Workers have something to tell: hints, or frames for the control plane.
+  /// Workers have queued MAC learning events or punted frames.
   case workersReported
-  /// What came of `Effect.enforce`.
+  /// The result of `Effect.enforce`.
   case enforced(FirewallSyncResult)
 
   // MARK: From the underlay
 
-  /// What it leaves for others to know has changed.
+  /// The underlay's MTU or address family changed.
   case underlay(UnderlayProperties)
-  /// How the hosts are reached that somebody wants to reach.
+  /// The current underlay path to each requested host.
   case ways([UnderlayAddress: UnderlayPath])
 
-  // MARK: From whoever has a port
+  // MARK: Ports
 
-  /// A port is open; stations may be behind it.
+  /// A data plane port was opened and can be forwarded to.
   case portOpened(PortIndex, receivesFloods: Bool)
-  /// No snapshot sends there any more; who has the port closes it now.
+  /// No snapshot refers to the port any more, so its owner can close it.
   case portClosing(PortIndex)
 
-  /// The host has these addresses on the overlay, whoever gave it them.
+  /// All of the host's overlay addresses, including manually assigned ones.
   case overlayAddresses([IPv4Address])
-  /// The hardware address of weft0.
+  /// The MAC address of weft0.
   case hostStation(MACAddress?)
 
   // MARK: From containers
 
-  /// A container is on the switch, or has other addresses.
+  /// A container was attached, or its addresses changed.
   case attached(AttachmentReport)
-  /// A container is gone, because somebody wanted it so or by itself.
+  /// A container was detached on request (`isWanted`) or disappeared.
   case detached(AttachmentReport, isWanted: Bool)
 
-  // MARK: For isolation, and from it
+  // MARK: Isolation
 
-  /// Who is behind a port, or with nil nobody; told before a frame of theirs can pass.
+  /// The container at a port, or nil once it is gone. Emitted before its frames can be forwarded.
   case occupant(PortIndex, AttachedContainer?)
-  /// These ports are isolated, and no others.
+  /// Replaces the port isolation rules.
   case isolation(IsolationRules)
 
-  // MARK: About the cluster
+  // MARK: Cluster state
 
-  /// It is known who the container at a port is.
+  /// The labels and pod name of the container at a port were set.
   case introduced(PortIndex, ContainerIdentity)
-  /// The addresses of all services, by their names.
+  /// The addresses of all services, keyed by name.
   case serviceAddresses([String: IPv4Prefix])
 
   // MARK: From policies
 
-  /// These ports are filtered, and no others.
+  /// Replaces the policy filters of all ports.
   case filters([PortIndex: PortFilter])
 
-  // MARK: From addresses
+  // MARK: From IPAM
 
-  /// The host itself was given these addresses on the overlay, and no others.
+  /// All overlay addresses that IPAM has allocated to the host itself.
   case hostAddresses([IPv4Prefix])
 
-  // MARK: From the mesh, for owners of channels (`GossipChannel`)
+  // MARK: Gossip and membership
 
-  /// A message came on a channel.
+  /// A gossip message was received.
   case heard(GossipMessage)
-  /// The owner of a channel is to say all that it knows and the audience lacks.
+  /// Asks a gossip channel's owner to send the state that the recipients lack.
   case stateWanted(GossipChannel, by: GossipRecipients)
-  /// The owner of a channel is to answer by `MeshRequest.digest`, in any case.
+  /// Asks a gossip channel's owner for its digest. It must reply with `MeshRequest.digest`.
   case digestWanted(GossipChannel)
-  /// These peers are there, though perhaps only by name.
+  /// Peers joined the topology. Only their names may be known so far.
   case peersFound([PeerName])
-  /// These peers are gone: whatever is kept about them is to be forgotten.
+  /// Peers left the topology, and their state should be discarded.
   case peersForgotten([PeerName])
-  /// The daemons of these peers are gone, but their containers are reached; `peersFound` or
-  /// `peersForgotten` follows.
+  /// The peers' daemons are down but their containers remain reachable. Followed by `peersFound` or
+  /// `peersForgotten`.
   case peersRestarting([PeerName])
 }

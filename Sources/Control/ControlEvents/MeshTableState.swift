@@ -5,11 +5,10 @@ package import Forwarding
 package import Inet
 package import Routing
 
-/// What the forwarding tables are to say of the mesh.
+/// The mesh state to be written to the forwarding tables.
 package struct MeshTableState {
-  /// A link to a neighbour: by one overlay.
+  /// A link to a neighbour over one overlay (VXLAN or sleeve).
   package struct Link {
-    /// Which link it is.
     package struct Name: Hashable {
       package let peer: PeerName
       package let overlay: Overlay
@@ -21,11 +20,10 @@ package struct MeshTableState {
     }
 
     package var name: Name
-    /// The neighbour's short number, if it has one.
     package var shortID: ShortID?
-    /// How it is reached; nil if it is not.
+    /// Nil if the neighbour is unreachable.
     package var path: EndpointPath?
-    /// What is taken from it.
+    /// Which packets are accepted on the link.
     package var receives: LinkReceiveState
 
     package init(
@@ -38,22 +36,21 @@ package struct MeshTableState {
     }
   }
 
-  /// A peer that stations can be behind.
+  /// A remote host that MAC addresses can be learned from.
   package struct Peer {
     package var name: PeerName
-    /// Its short number, if it has one.
     package var shortID: ShortID?
-    /// The way to the neighbour that its frames go to; nil if there is none.
+    /// The path to the next-hop neighbour, if any.
     package var path: EndpointPath?
-    /// The neighbours that its floods are passed on to.
+    /// The neighbours to which this peer's broadcasts are relayed.
     package var broadcast: [PeerName]
-    /// Whether there is a route to it, and whether that is a connection of ours.
+    /// Whether the mesh has a direct or relayed route to the peer.
     package var hasRoute: Bool
     package var isNeighbour: Bool
-    /// As in `MeshForwarding.Neighbour`.
+    /// See `MeshForwarding.Neighbour`.
     package var isFrameByFrame: Bool = false
     package var outlivesDaemon: Bool = false
-    /// Whether it is not in the mesh, but about to be again.
+    /// Whether the peer is absent but expected to rejoin shortly.
     package var isAwaited: Bool = false
 
     package init(
@@ -73,20 +70,18 @@ package struct MeshTableState {
     }
   }
 
-  /// Our name.
   package var name: PeerName
-  /// Our short number, if we have one.
   package var shortID: ShortID?
-  /// The UDP port where VXLAN of peers arrives, and the one of sleeve.
+  /// The local UDP port for VXLAN from peers.
   package var vxlanPort: UInt16
   package var sleevePort: UInt16
-  /// Further ones of VXLAN.
+  /// Additional VXLAN ports.
   package var otherPorts: [UInt16]
-  /// Where packets come from, and whether they have to be sealed.
+  /// The accepted underlay source addresses, and whether each must use encryption.
   package var sources: [UnderlayAddress: Bool]
   package var links: [Link]
   package var peers: [Peer]
-  /// The neighbours that our own floods go to.
+  /// The neighbours that receive locally originated floods.
   package var flood: [PeerName]
 
   package init(
@@ -105,10 +100,10 @@ package struct MeshTableState {
     self.flood = flood
   }
 
-  /// Adds those of these peers that are missing, without a way there.
+  /// Adds routeless entries for absent peers that are expected to return.
   ///
-  /// Frames to their stations are then dropped. Flooded to every port, they would keep the workers
-  /// from the heartbeats by which those peers come back.
+  /// Frames to their MAC addresses are then dropped. Flooding them could overload the workers and
+  /// delay the heartbeats that the peers need to reconnect.
   package mutating func keepStations(behind awaited: [PeerName]) {
     guard !awaited.isEmpty else { return }
     let present: Set<PeerName> = Set(peers.map(\.name))
@@ -118,9 +113,8 @@ package struct MeshTableState {
   }
 }
 
-/// A configured endpoint, and how it is reached.
+/// A statically configured VTEP and the path to it.
 package struct EndpointRoute {
-  /// What tells endpoints apart.
   package struct Name: Hashable {
     package let address: UnderlayAddress
     package let network: VirtualNetwork
@@ -132,7 +126,7 @@ package struct EndpointRoute {
   }
 
   package var name: Name
-  /// Nil if it is not reached at present.
+  /// Nil while the VTEP is unreachable.
   package var path: EndpointPath?
 
   package init(name: Name, path: EndpointPath? = nil) {

@@ -15,11 +15,11 @@ package import Transport
 /// An entry in the dispatcher's queue. Events, requests and effects share one queue, so they are
 /// processed in the order in which they were sent.
 package indirect enum Message {
-  /// Delivered to all parts.
+  /// Delivered to all components.
   case event(Event)
   case effect(Effect)
 
-  // Each of the following is delivered to one part.
+  // Each of the following is delivered to one component.
   case underlay(UnderlayRequest)
   case hostPort(HostPortRequest)
   case containers(AttachmentsRequest)
@@ -34,7 +34,7 @@ package indirect enum Message {
   case onVLAN(PortIndex, VLANMember)
   /// From `IsolationController` to itself, to compute the rules once for all changes in the queue.
   case isolationDue
-  /// For `ClusterComponents`: the directory has a new view.
+  /// For `ClusterComponents`: the replicator has built a new view.
   case clusterViewChanged
   /// For `SourceIPPreserver`: whether a container routes all traffic through the port. Initially
   /// false.
@@ -44,156 +44,152 @@ package indirect enum Message {
 }
 
 package indirect enum UnderlayRequest {
-  /// Policies of the host's own IPsec may have changed.
+  /// The host's IPsec policies may have changed.
   case ipsecChanged
-  /// These are all the hosts that somebody wants to reach.
+  /// Replaces the set of hosts for which a client needs next hops.
   case reach(Set<UnderlayAddress>, for: NextHopClient)
-  /// UDP ports at which frames of peers arrive, beside the mesh's own.
+  /// Additional UDP ports on which peers' frames arrive.
   case meshPorts([UInt16])
-  /// The ESP packets that are for us.
+  /// The inbound security associations whose ESP packets belong to Weft.
   case encryptedPackets(Set<SecurityAssociation>)
 }
 
 package indirect enum HostPortRequest {
-  /// The host itself is to have these addresses on the overlay, as it had when weftd stopped.
+  /// Restores the host's overlay addresses from the previous run.
   case exposed([IPv4Prefix])
-  /// The segment is to be asked who has these addresses.
+  /// Sends ARP probes for these addresses.
   case askFor([IPv4Address])
 }
 
 package indirect enum AttachmentsRequest {
-  /// Containers are to be looked at.
+  /// Rechecks the interfaces of these containers.
   case recheck([PortIndex])
-  /// Somebody else on the segment says that it has addresses.
+  /// ARP packets on the overlay claimed these addresses.
   case claims(Set<ARPClaim>)
-  /// So it is, and that one is not the container itself.
+  /// A confirmed address conflict: the claim did not come from the container itself.
   case rival(ARPClaim)
 }
 
 package indirect enum MeshRequest {
-  /// Something came from the mesh's sockets, or from a router.
+  /// Input from the mesh's sockets, or an ICMP error.
   case mesh(MeshInput)
-  /// The resolver has answered; no address: it knows none.
+  /// The result of resolving a peer's hostname; empty on failure.
   case nameAnswered(String, [UnderlayAddress])
-  /// Peers may be reached that were not: there is an address, a route or a carrier.
+  /// An address, route or carrier appeared, so unreachable peers are worth retrying.
   case reachable
-  /// Whether the underlay's program knows which sealed packets are ours.
+  /// Whether the underlay's BPF program has the current security associations.
   case encryptedPacketsKnown(Bool)
-  /// The generation of the published snapshot, nil while changes wait for room, and the oldest one
-  /// that a worker may still read.
+  /// The published snapshot generation (nil while changes are pending), and the oldest one that a
+  /// worker may still read.
   case readers(published: UInt64?, oldest: UInt64)
-  /// Heartbeats and tests to be sent, over links that the published snapshot has.
+  /// Heartbeats and MTU probes to send over links in the published snapshot.
   case probes([OverlayProbe])
-  /// The owner of a channel says something.
   case sendGossip(GossipChannel, [UInt8], to: GossipRecipients)
-  /// The digest of all that the owner of a channel knows.
+  /// The digest of a gossip channel's full state.
   case digest(GossipChannel, GossipDigest)
-  /// The owner of a channel says that no peer can mean a message, and why.
+  /// Rejects a gossip message as a protocol violation.
   case refuse(GossipMessage, problem: String)
 }
 
 package indirect enum DNSControlRequest {
-  /// The container behind a host interface is in the namespace that has this number here; told
-  /// before `attached`.
+  /// The netns ID of the container behind a host interface. Sent before `Event.attached`.
   case inNamespace(Int32, behind: String)
-  /// Somebody wants to know what names on the overlay stand for.
+  /// Subscribes to the addresses of these overlay DNS names.
   case namesWanted(Set<String>)
 }
 
 package indirect enum FailClosedRequest {
-  /// Whether the store lacks a change of the policies that could not be written.
+  /// Whether a policy change could not be written to the store.
   case policiesUnsaved(Bool)
-  /// Policies restrict these of them, in these directions.
+  /// Policies again restrict these fail-closed ports in the given directions.
   case rulesKnown([PortIndex: Set<FilterDirection>])
-  /// Whether policies may hold that are not known here; `held` is the answer.
+  /// Whether unknown policies may be in force. Answered by `ReplicatorRequest.held`.
   case policiesInDoubt(Bool)
 }
 
 package indirect enum ReplicatorRequest {
-  /// Names of this host have come or gone.
+  /// Local DNS records were added or removed.
   case named([NameEntry])
-  /// What this host has found of all replicas that it checks.
+  /// The results of all health checks that this host runs.
   case health(ReplicaHealth)
-  /// What the API server says now.
+  /// The full state from the Kubernetes API server.
   case kubernetes(KubernetesState)
-  /// What has changed of that, and the bytes that it came in.
+  /// An incremental Kubernetes update and its encoded size in bytes.
   case kubernetesChanged(KubernetesDelta, length: Int)
-  /// These ports stay closed in these directions, as their rules cannot be known; no others do.
+  /// Replaces the ports and directions that fail closed because their rules are unknown.
   case held([PortIndex: Set<FilterDirection>])
-  /// The policies of the store are older than those that held when weftd stopped.
+  /// The stored policies are older than those enforced when weftd stopped.
   case policiesOutdated
-  /// Hosts are to tell of their containers, also without a policy or service.
+  /// Makes hosts announce their containers even without a policy or service.
   case membersWanted
-  /// All that changes the view of the cluster at present has been heard.
+  /// Rebuilds the cluster view once for all changes queued so far.
   case directoryDue
 }
 
 package indirect enum FirewallRequest {
-  /// Containers on Docker's bridges ask the host for names at this address, or with nil none does.
+  /// The host address that serves DNS to containers on Docker bridges, if any.
   case bridgesResolver(IPv4Address?)
-  /// The packet filter is to lead into services here, and nowhere else.
+  /// Replaces the service frontends implemented in nftables.
   case hostFrontends([ServiceFrontend])
-  /// These containers can answer through this host without source NAT; nil: it hides all clients.
+  /// The backends that can reply through this host without source NAT. Nil masquerades all clients.
   case servers(FirewallRules.NoSNATBackends?)
-  /// These addresses, in order, are to see the clients that come from outside, and no others.
+  /// Replaces the sorted pod addresses for which external clients are not masqueraded.
   case localPods([IPv4Address])
-  /// What they stand for, each in the order of addresses.
+  /// The sorted addresses of the names in `DNSControlRequest.namesWanted`.
   case namesKnown([String: [IPv4Address]])
 }
 
 package indirect enum ForwardingRequest {
-  /// A port is about to be closed: nothing is to be sent there any more.
+  /// Stops forwarding to a port that is about to be closed.
   case portLeft(PortIndex)
-  /// These VLANs have containers, and no others.
+  /// Replaces the table of VLANs that have containers.
   case vlans(VLANTable)
-  /// The configured endpoints, and how each is reached.
+  /// Replaces the static VTEPs and their paths.
   case endpoints([EndpointRoute])
-  /// What the forwarding tables are to say of the mesh.
   case meshState(MeshTableState)
-  /// These connections run in the container at a port, which is getting its first rules.
+  /// The established connections of a container that is about to get its first filter.
   case running(PortIndex, [ExistingConnection])
-  /// These addresses stand for replicas, and no others.
+  /// Replaces the data plane's service frontends.
   case frontends([Frontend])
-  /// Answers can go back by these gateways, and by no others.
+  /// Replaces the gateways through which replies to external clients may return.
   case returnPaths(ReturnPaths)
-  /// A predecessor's programs know these stations.
+  /// MAC table entries read from the old daemon's BPF maps.
   case stationsInherited([MACAddress: InheritedFastPathState.MACLocation])
-  /// An address of the container at a port is claimed by somebody else.
+  /// An ARP packet claimed an address of the container at `holder`.
   case claimed(ARPClaim, holder: PortIndex)
-  /// Somebody wants to know which snapshots are in use.
+  /// Requests a `MeshRequest.readers` reply with the snapshot generations in use.
   case readersWanted
 }
 
-/// Who wants to reach hosts.
+/// A consumer of next-hop resolution.
 package enum NextHopClient: Hashable {
-  /// The endpoints of the configuration.
+  /// Statically configured VTEPs.
   case endpoint
   /// The mesh's neighbours.
   case neighbour
 }
 
-/// What whoever runs this is to do beside it, as it may take long.
+/// Potentially blocking work, which `ControlPlane` runs off its queue.
 package indirect enum Effect {
-  /// Ask the resolver for these names; the answers are `MeshRequest.nameAnswered`.
+  /// Resolves hostnames. Results arrive as `MeshRequest.nameAnswered`.
   case lookUp([String])
-  /// Hear what routers say of packets from these UDP ports.
+  /// Listens for ICMP path MTU errors about packets from these UDP ports.
   case watchPathMTU(Set<UInt16>)
-  /// Make these changes durable, all or none; what comes of it is `IPAMController.saveFinished` if
-  /// that `isAwaited`.
+  /// Persists changes atomically. If `isAwaited`, the result goes to `IPAMController.saveFinished`.
   case save([StoreChange], isAwaited: Bool)
-  /// Tell who asked for an address, by the request's number.
+  /// Completes the address allocation request with this ID.
   case grant(UInt64, Result<AddressGrant, ControlPlaneError>)
-  /// Have the packet filter hold these rules; what comes of it is `Event.enforced`.
+  /// Installs firewall rules. The result arrives as `Event.enforced`.
   case enforce(FirewallRules)
-  /// Check a replica; what comes of it is `HealthChecker.checkFinished`.
+  /// Probes a replica. The result goes to `HealthChecker.checkFinished`.
   case check(String, HealthProbe)
-  /// Answer health checks; what comes of it is `NodeHealthController.setTakenPorts`.
+  /// Serves health check responses. Bind failures go to `NodeHealthController.setTakenPorts`.
   case answerChecks([UInt16: HealthResponse])
-  /// Give the host an address in a subnet.
+  /// Assigns the host an address in a subnet.
   case expose(IPv4Prefix)
 }
 
-/// The queue of messages that parts have sent and the dispatcher has not delivered yet.
+/// The queue of messages that components have sent and the dispatcher has yet to deliver.
 package struct EventOutbox {
   private var messages: [Message] = []
   private var afterPublishing: [Message] = []
@@ -205,7 +201,7 @@ package struct EventOutbox {
   /// Holds a message back until the snapshot with all earlier changes is published.
   package mutating func sendOncePublished(_ message: Message) { afterPublishing.append(message) }
 
-  /// Broadcasts an event to all parts.
+  /// Broadcasts an event to all components.
   package mutating func emit(_ event: Event) { send(.event(event)) }
 
   package mutating func perform(_ effect: Effect) { send(.effect(effect)) }

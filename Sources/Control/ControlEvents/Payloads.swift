@@ -6,16 +6,15 @@ package import Mesh
 package import Reports
 package import Routing
 
-// Values that parts in different modules exchange.
+// Values exchanged by components in different modules.
 
-/// What others need to know of the underlay.
+/// The underlay properties that other components depend on.
 package struct UnderlayProperties: Equatable {
-  /// What containers get that are attached now, in bytes.
+  /// The MTU for newly attached containers.
   package var overlayMTU: Int
-  /// What the interface to the other hosts carries, in bytes; nil if none is configured or it is
-  /// missing.
+  /// The underlay interface's MTU, or nil if the interface is unconfigured or missing.
   package var outerMTU: Int?
-  /// As `MeshInput.onlyFamily`.
+  /// See `MeshInput.onlyFamily`.
   package var onlyFamily: AddressFamily?
 
   package init(overlayMTU: Int, outerMTU: Int? = nil, onlyFamily: AddressFamily? = nil) {
@@ -27,14 +26,13 @@ package struct UnderlayProperties: Equatable {
 
 /// How outer packets reach a host.
 package enum UnderlayPath: Equatable {
-  /// From our own frames, through the underlay's AF_XDP sockets.
+  /// The data plane builds the outer headers and sends on the underlay port.
   case direct(NextHop)
-  /// By the kernel, through UDP sockets; the text says why not directly.
+  /// Through kernel UDP sockets, with the reason why the direct path is unusable.
   case kernel(SocketRoute, because: String)
-  /// Not at all, and why.
+  /// The host is unreachable.
   case none(because: String)
 
-  /// The largest packet that fits, in bytes.
   package var mtu: Int? {
     switch self {
     case .direct(let hop): hop.mtu
@@ -43,13 +41,13 @@ package enum UnderlayPath: Equatable {
     }
   }
 
-  /// The longest inner frame that an outer packet of `mtu` bytes carries as VXLAN in ESP.
+  /// Returns the longest inner frame that fits in a VXLAN-in-ESP packet of `mtu` bytes.
   ///
-  /// Around it are IPv4, ESP's header, IV and tag; in the text UDP and VXLAN headers and the
-  /// trailer's two bytes, all of that a multiple of four.
+  /// The IPv4 header, ESP header, IV and tag take 52 bytes. The payload, padded to a multiple of
+  /// four, includes 18 bytes of UDP header, VXLAN header and ESP trailer.
   package static func encryptedFrameLengthMax(mtu: Int) -> Int { max(0, ((mtu - 52) & ~3) - 18) }
 
-  /// Whether packets can take it.
+  /// Whether the host is reachable.
   package var isOpen: Bool {
     if case .none = self { false } else { true }
   }
@@ -57,7 +55,7 @@ package enum UnderlayPath: Equatable {
 
 /// The UDP ports of the mesh.
 package enum MeshPorts {
-  /// The port where VXLAN of peers arrives: one above the mesh's own.
+  /// Returns the VXLAN port that goes with a mesh port.
   package static func vxlan(_ port: UInt16) -> UInt16 { port &+ 1 }
 }
 
@@ -72,11 +70,11 @@ package struct VLANMember {
   }
 }
 
-/// Who a container is, beside its names; the names of its fields are stored.
+/// A container's labels and pod name, as matched by policies. The field names are persisted.
 package struct ContainerIdentity: Codable, Equatable {
-  /// Nil until somebody has said.
+  /// Nil until the labels are known.
   package var labels: [String: String]?
-  /// What Kubernetes calls it, `namespace/name`.
+  /// The Kubernetes pod, as `namespace/name`.
   package var pod: String?
 
   package init(labels: [String: String]? = nil, pod: String? = nil) {
@@ -84,22 +82,22 @@ package struct ContainerIdentity: Codable, Equatable {
     self.pod = pod
   }
 
-  /// That of a container about which there is nothing to say; it is not stored.
+  /// A container known to have no labels. This default is not persisted.
   package static let plain = ContainerIdentity(labels: [:])
 }
 
-/// Whether replicas have passed their checks, by `BalancedService.key(of:)`.
+/// Whether each replica is healthy, keyed by `BalancedService.key(of:)`.
 package typealias ReplicaHealth = [String: Bool]
 
-/// One of the two lists of a `PortFilter`; the words are stored.
+/// The raw values are persisted.
 package enum FilterDirection: String, Codable, CaseIterable {
   case ingress, egress
 }
 
-/// A container at a port.
+/// The addresses and isolation setting of the container at a port.
 package struct AttachedContainer: Equatable {
   package let identity: IsolationRules.Identity
-  /// What was chosen when it was attached; nil if nothing was.
+  /// The isolation requested at attach time, or nil for the default.
   package let isIsolated: Bool?
 
   package init(mac: MACAddress, addresses: [IPv4Prefix], isIsolated: Bool?) {
@@ -108,10 +106,10 @@ package struct AttachedContainer: Equatable {
   }
 }
 
-/// An address for somebody who asked.
+/// The result of an address allocation.
 package struct AddressGrant: Equatable {
   package let address: IPv4Prefix
-  /// Whether the holder did not have it before.
+  /// False if the owner already held the address.
   package let isNew: Bool
 
   package init(address: IPv4Prefix, isNew: Bool) {
@@ -121,7 +119,7 @@ package struct AddressGrant: Equatable {
 }
 
 extension BalancedService {
-  /// Whether it has the name or the port of an export or import.
+  /// Whether the service's name or a published port conflicts with an export or import.
   package func collides(with other: ServiceRequest) -> Bool {
     name == other.name
       || publish.contains { $0.port == other.port && $0.isUDP == (other.transport == .udp) }

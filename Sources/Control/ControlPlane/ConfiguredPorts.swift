@@ -8,23 +8,20 @@ internal import Inet
 internal import Logging
 internal import Reports
 
-/// The `[[port]]` sections of the configuration: which of them are attached as they say, and what
-/// is to be done about the others.
+/// Reconciles the configuration's `[[port]]` sections with the current attachments.
 ///
-/// Their attachments say in their records that they are the file's, so that one whose section was
-/// removed while weftd did not run goes at the next start.
+/// Their attachment records are flagged as configured, so a port whose section was removed while
+/// weftd was down is detached at the next start.
 struct ConfiguredPorts {
-  /// What tells one port from another: its namespace or socket, and its interface there.
+  /// Identifies a port by its namespace or socket path and its interface name.
   struct Key: Hashable {
     let path: String
     let interface: String
   }
 
-  /// One section.
   struct Port: Equatable {
-    /// As it was written, with a hardware address unless it is a veth.
+    /// The section as written. Non-veth ports always have a MAC address filled in.
     let request: AttachRequest
-    /// The same, checked.
     let valid: AttachRequest.Validated
 
     var key: Key {
@@ -33,14 +30,14 @@ struct ConfiguredPorts {
         interface: valid.interface ?? AttachSpecification.defaultInterfaceName)
     }
 
-    /// Whether other hosts may have to agree to its addresses first.
+    /// Whether address allocation may have to wait for other hosts.
     var mayWait: Bool { !valid.subnets.isEmpty }
 
-    /// Whether an attachment is all that the section says, as far as a record tells.
+    /// Whether an attachment record matches this section.
     func fits(_ record: AttachmentRecord) -> Bool {
       let found: [IPv4Prefix] = record.addresses.filter { !valid.addresses.contains($0) }
       let subnets: Set<IPv4Prefix> = Set(found.map { IPv4Prefix($0.network, clamping: $0.length) })
-      // An address that was found isolates by itself, and a VLAN knows no isolation.
+      // Allocated addresses imply isolation by default. VLAN ports are never isolated.
       let isIsolated: Bool? = valid.vlan == nil ? valid.isIsolated ?? (mayWait ? true : nil) : nil
       return record.memif == valid.memif && record.isDPDK == (valid.dpdk != nil)
         && valid.mac ?? record.mac == record.mac
@@ -50,7 +47,7 @@ struct ConfiguredPorts {
         && valid.subnets.allSatisfy { $0.map(subnets.contains) ?? true }
     }
 
-    /// Whether another section differs in what no record has, and what needs a new interface.
+    /// Whether `other` differs in a setting that records omit and that needs a new interface.
     fileprivate func needsNewInterface(for other: Port) -> Bool {
       valid.gateway != other.valid.gateway || valid.vlan != other.valid.vlan
         || valid.hasMulticastRoute != other.valid.hasMulticastRoute
@@ -58,37 +55,38 @@ struct ConfiguredPorts {
     }
   }
 
-  /// What is to be done, in this order.
+  /// The reconciliation steps, in execution order.
   struct Plan: Equatable {
-    /// Attachments that no section wants as they are.
+    /// Attachments that match no section.
     var detach: [PortIndex] = []
-    /// Attachments that stay, and get their section's names and labels.
+    /// Attachments whose names and labels need updating.
     var introduce: [PortIndex: Port] = [:]
     /// Sections without an attachment.
     var attach: [Port] = []
   }
 
-  /// Plans that leave a port out after it has failed: a try may make an interface and write to the
+  /// The number of plans that skip a failed port. Each attempt may create an interface and write to
   /// disk.
   private static let pauseCount: Int = 9
 
   private var wanted: [Port] = []
-  /// The sections as they were when they were last carried out.
+  /// The sections as last applied.
   private var done: [Key: Port] = [:]
   private var failures: [Key: String] = [:]
-  /// How many more plans leave a port out.
+  /// The remaining backoff of each failed port, in plans.
   private var pauses: [Key: Int] = [:]
-  /// Whether something has happened that may need a new plan.
+  /// Whether reconciliation is needed.
   private(set) var isDue: Bool = true
-  /// Whether a plan is being carried out.
+  /// Whether a plan is being applied.
   var isBusy: Bool = false
 
-  /// These are the sections from now on; `host` tells this host from others with the same ones.
+  /// Replaces the desired ports. `host` makes derived MAC addresses unique across hosts.
   mutating func adopt(_ requests: [AttachRequest], host: String) {
     wanted = requests.compactMap { request in
       var request: AttachRequest = request
       if let place = request.memif ?? request.dpdk?.name, request.mac == nil {
-        // The client or guest has it in its own configuration, so it has to outlast weftd.
+        // The client or guest configures this MAC address too, so it must be stable across
+        // restarts.
         let words: [String] =
           [host, request.netns ?? "", place] + request.addresses.map { "\($0)" }
         request.mac = .station(derivedFrom: words.joined(separator: " "))
@@ -103,15 +101,14 @@ struct ConfiguredPorts {
     (pauses, isDue) = ([:], true)
   }
 
-  /// Notes how many of the file's attachments there are; one that has gone is due again.
+  /// Schedules reconciliation if the number of configured attachments is not as desired.
   mutating func record(attachedCount: Int) {
     if attachedCount != wanted.count { isDue = true }
   }
 
-  /// Whether the file has no port.
   var isEmpty: Bool { wanted.isEmpty }
 
-  /// Whether the file still has a section as it is.
+  /// Whether the configuration still contains the section unchanged.
   func wants(_ port: Port) -> Bool { wanted.contains(port) }
 
   /// Compares the sections with the records of all attachments.
@@ -136,7 +133,7 @@ struct ConfiguredPorts {
     return plan
   }
 
-  /// A section was carried out, or could not be because of an error; whether that is news.
+  /// Records the result of applying a section. Returns whether its error state changed.
   @discardableResult
   mutating func record(_ port: Port, failure: ControlPlaneError?) -> Bool {
     done[port.key] = failure == nil ? port : nil
@@ -144,25 +141,25 @@ struct ConfiguredPorts {
     case nil, .host(.namespaceMissing)?, .host(.notANetworkNamespace)?, .addressAwaited?: break
     default: pauses[port.key] = Self.pauseCount
     }
-    // The file may have changed while an address was waited for.
+    // The configuration may have been reloaded while waiting for an address.
     let problem: String? = wants(port) ? failure?.description : nil
     defer { failures[port.key] = problem }
     return failures[port.key] != problem
   }
 
-  /// Why ports are not attached, a sentence each.
+  /// An error message for each port that is not attached.
   var problems: [String] {
     failures.map { "the [[port]] \(ContainerNamespace.label($0.path)) is not attached: \($1)" }
       .sorted()
   }
 }
 
-// Carries out what `ConfiguredPorts` plans, by the steps that a request takes.
+// Applies `ConfiguredPorts` plans through the same code as API requests.
 extension ControlPlane {
-  /// Attaches and detaches until the ports are those of the file.
+  /// Attaches and detaches ports to match the configuration.
   ///
-  /// Unless it `mayWait` for other hosts, ports whose addresses are to be found are left for
-  /// later. So is what fails, such as a port whose namespace is not there yet.
+  /// Unless `mayWait`, ports that need address allocation are deferred. Failures, such as a missing
+  /// namespace, are retried later.
   func syncPorts(mayWait: Bool) async {
     guard !ports.isBusy, !isStopping else { return }
     ports.isBusy = true
@@ -196,7 +193,7 @@ extension ControlPlane {
     }
   }
 
-  /// Begins to follow the file's ports if there is something to do; due each second.
+  /// Starts `syncPorts` if needed. Called every second.
   func reconcilePorts() {
     guard !ports.isBusy, ports.isDue || !ports.isEmpty else { return }
     ports.record(
@@ -204,7 +201,7 @@ extension ControlPlane {
     if ports.isDue { Task { await syncPorts(mayWait: true) } }
   }
 
-  /// Gives an attachment its section's names and labels, and takes others away.
+  /// Replaces an attachment's names and labels with those of its section.
   private func introduce(_ port: ConfiguredPorts.Port, at index: PortIndex) {
     ports.record(port, failure: nil)
     guard !isStopping, port.valid.vlan == nil, let report = dispatcher.containers.report(of: index)

@@ -7,23 +7,22 @@ internal import Logging
 internal import MeshControl
 package import Store
 
-/// The store, and what the control plane has found of it.
+/// The store writer and its error state.
 struct StoreState {
   /// Nil without a mesh, or if the store cannot be read.
   let writer: StoreWriter?
-  /// Requests that wait for nothing but the disk, by their numbers in `ControlPlane.waiting`.
+  /// IDs of the requests in `ControlPlane.waiting` that wait only for a disk write.
   var waiters: Set<UInt64> = []
-  /// What was logged last.
+  /// The last logged error.
   fileprivate var failure: StoreError?
-  /// What `FailClosedRequest.policiesUnsaved` said last.
+  /// The last value sent in `FailClosedRequest.policiesUnsaved`.
   fileprivate var lacksPolicies: Bool = false
-  /// Whether something was to be kept without a writer.
+  /// Whether changes were discarded because there is no writer.
   fileprivate var hasDropped: Bool = false
   fileprivate var secondsToRetry: Int = 0
 
   init(_ writer: StoreWriter?) { self.writer = writer }
 
-  /// What is wrong, and what to do.
   var problems: [String] {
     guard let condition = writer?.condition else { return [] }
     let behind = condition.failure.map {
@@ -36,13 +35,14 @@ struct StoreState {
   }
 }
 
-// A change holds whether or not the disk takes it: a full disk is no reason to leave a container
-// open. So a request does all of its steps first, by `change`, and waits for the disk last.
+// Changes take effect even if they cannot be persisted: a full disk must not leave a container
+// unprotected. A request therefore applies all of its steps with `change` and waits for the disk
+// last.
 extension ControlPlane {
-  /// Seconds from a write that has failed to the next try.
+  /// The delay before a failed write is retried.
   private static let retrySeconds: Int = 2
 
-  /// Runs a change and does what is left to do after it; nobody waits for the disk.
+  /// Applies a change and runs its effects without waiting for the disk.
   func change<Value>(
     _ body: () throws(ControlPlaneError) -> Value
   ) throws(ControlPlaneError)
@@ -53,8 +53,8 @@ extension ControlPlane {
     return try body()
   }
 
-  /// The same, but returns once it is on the disk with all earlier changes; for a request's last
-  /// step, as `ControlPlaneError.notSaved` says that all is done.
+  /// Like `change`, but waits until this and all earlier changes are durable. Use it as a request's
+  /// last step, because `ControlPlaneError.notSaved` implies that the change was applied.
   func keep<Value: Sendable>(
     _ body: () throws(ControlPlaneError) -> Value
   ) async throws(ControlPlaneError) -> Value {
@@ -66,7 +66,7 @@ extension ControlPlane {
       guard storeState.hasDropped else { return value }
       throw .notSaved("the store could not be opened; `weft status` says why")
     }
-    // Also without changes: the same may have been wanted before, and not be written yet.
+    // Flush even without changes: an identical earlier request may not have been written yet.
     let result = await withCheckedContinuation { continuation in
       writer.save(changes, areLasting: true) { continuation.resume(returning: $0) }
     }
@@ -75,19 +75,18 @@ extension ControlPlane {
     throw .notSaved(error.description)
   }
 
-  /// Like `keep`, for a single call into a part.
+  /// Like `keep`, for a single call into a component.
   func commit<Value: Sendable>(
     _ body: (inout EventOutbox) throws(ControlPlaneError) -> Value
   ) async throws(ControlPlaneError) -> Value {
     try await keep { () throws(ControlPlaneError) in try dispatcher.run(body) }
   }
 
-  /// Makes a change durable for somebody who keeps records beside the control plane.
+  /// Persists a record on behalf of code outside the control plane.
   package func keep(record: StoreChange) async throws(ControlPlaneError) {
     try await commit { $0.save([record]) }
   }
 
-  /// Does all that is to be done, except for writing what nobody waits for, which it returns.
   private func takeChanges() -> [StoreChange] {
     var changes: [StoreChange] = []
     for effect in dispatcher.takeEffects() {
@@ -96,19 +95,19 @@ extension ControlPlane {
     return changes
   }
 
-  /// Has changes written, by whoever may wait for the disk.
+  /// Queues changes for the store writer.
   func save(_ changes: [StoreChange], isAwaited: Bool) {
     guard let writer = storeState.writer else { return drop(changes) }
     writer.save(changes, areLasting: !isAwaited) {
       [weak self, logger = dependencies.logger] result in
       switch result {
       case .success:
-        // On this thread, if nothing else is on the queue: somebody waits, and waking another one
-        // takes a fifth of the time that the disk takes.
+        // Run inline if the queue is idle: a request is waiting, and waking another thread adds a
+        // fifth to the write latency.
         if isAwaited, let self {
           self.executor.queue.sync { self.assumeIsolated { $0.saveFinished(problem: nil) } }
         }
-      // It may be told before `save` returns, and so on the actor's queue.
+      // A failure may be reported synchronously on the actor's queue, so `sync` would deadlock.
       case .failure(let error):
         if case .invalid = error { logger.error("not saved", metadata: ["problem": "\(error)"]) }
         self?.enqueue {
@@ -123,14 +122,14 @@ extension ControlPlane {
     notify { $0.addresses?.saveFinished(problem: problem, at: dependencies.clock(), &$1) }
   }
 
-  /// There is no writer for these changes; without a mesh nothing is promised to last.
+  /// Discards changes when there is no writer. Without a mesh, persistence is not expected.
   private func drop(_ changes: [StoreChange]) {
     guard dispatcher.options.mesh != nil, !changes.isEmpty else { return }
     storeState.hasDropped = true
     for case .record(let key, _) in changes where key.isOfPolicies { record(lacksPolicies: true) }
   }
 
-  /// Has what failed written again when it is time; called each second.
+  /// Retries failed writes when due. Called every second.
   func retryStore() {
     checkStore()
     guard storeState.failure != nil else { return }
@@ -140,7 +139,7 @@ extension ControlPlane {
     storeState.writer?.retry()
   }
 
-  /// Tells the log, the parts and those who wait how the store stands.
+  /// Propagates the store's error state to the log, the components and waiting requests.
   private func checkStore() {
     guard let condition = storeState.writer?.condition else { return }
     if condition.failure != storeState.failure {

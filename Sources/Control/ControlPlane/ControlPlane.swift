@@ -17,11 +17,11 @@ package import Routing
 package import Store
 package import Transport
 @_exported import ControlTypes
-// Decides where frames go, and is the one place that does.
+// Makes all forwarding decisions for a host.
 //
-// `ControlPlane` is an actor with its own executor. It serialises API requests, hints from workers,
-// netlink notifications and mesh messages, and passes them through `Dispatcher` to the parts in
-// `HostControl`, `MeshControl` and `ClusterControl`. `Requests/` has the methods for the API.
+// `ControlPlane` is an actor with its own executor. It serialises API requests, MAC learning
+// events, netlink notifications and mesh messages, and passes them through `Dispatcher` to the
+// components in `HostControl`, `MeshControl` and `ClusterControl`. `Requests/` has the API methods.
 
 /// The control plane of one host.
 package actor ControlPlane {
@@ -32,46 +32,41 @@ package actor ControlPlane {
   private let beginning: StartupParameters
   private var monitors: HostMonitors
   private var listening = EventSources()
-  /// Nil if it is left alone.
+  /// Nil if Weft does not manage the firewall.
   let packetFilter: (any PacketFilter)?
   private(set) var isStopping = false
-  /// Whether it stops, but keeps its sessions alive for a successor that starts.
+  /// Whether the daemon is handing over and only keeps its mesh sessions alive.
   private var isRetired: Bool = false
   var isTracing = false
-  /// Who waits for an address.
+  /// Requests waiting for an address allocation.
   var waiting: AllocationWaiters = [:]
-  /// The ports that the configuration asks for.
   var ports = ConfiguredPorts()
 
-  /// What wakes the actor between its start and its end.
+  /// The dispatch sources and listeners that wake the actor.
   private struct EventSources {
     var sources: [any DispatchSourceProtocol] = []
     var timer: DeadlineTimer?
-    /// Hears what routers say of packets that are too long; nil if it may not, or without a mesh.
+    /// Receives ICMP path MTU errors. Nil without the privilege or without a mesh.
     var watcher: PathMTUWatcher?
-    /// Nil until a load balancer may ask.
     var health: HealthServer?
   }
 
-  /// What the start needs.
   private struct StartupParameters {
     let random: any RandomNumberGenerator & Sendable
     let openTransport: TransportFactory
     let time: MeshInstant
-    /// Whom the mesh was to be connected with when weftd stopped.
+    /// The peer targets saved by the previous run.
     let targets: StoredTargets
   }
 
-  /// When it was made.
   var startedAt: MeshInstant { beginning.time }
 
-  /// Stations the forwarding tables hold at most.
+  /// The capacity of the MAC table.
   package static let stationCountMax: Int = ForwardingController.stationCountMax
 
-  /// A control plane that has touched nothing yet; `start()` does.
+  /// Creates a control plane from `saved` state. The host is not modified until `start()`.
   ///
-  /// It begins with what was `saved`, and keeps in `store` what has to be there after a crash; it
-  /// needs one if it gives out addresses. `wallClock` tells the seconds since 1970.
+  /// Address allocation requires a `store`. `wallClock` returns Unix time in seconds.
   package init(
     options: ControlPlaneOptions, host: any HostNetworking, engine: any ForwardingEngine,
     model: consuming ForwardingModel, store: StoreWriter? = nil,
@@ -95,10 +90,10 @@ package actor ControlPlane {
 
   // MARK: Start and stop
 
-  /// Takes the host's network up, and listens to it.
+  /// Configures the host's network and starts monitoring it. Rolls back on failure.
   ///
-  /// If it throws, everything it made is taken down again and the host is as before. A
-  /// `predecessor` is relieved of each task when this one can do it.
+  /// During a handover, each task is taken from `predecessor` as soon as this daemon is ready for
+  /// it.
   package func start(
     beside predecessor: (any DrainingDaemon)? = nil
   ) async throws(ControlPlaneError) {
@@ -121,13 +116,13 @@ package actor ControlPlane {
     ports.adopt(dispatcher.options.config.ports, host: dispatcher.options.identity)
     await syncPorts(mayWait: false)
     guard let predecessor, dispatcher.names != nil else { return }
-    // It knows the names of other hosts, which take us a moment to hear.
+    // Let the old daemon serve DNS until we have received the other hosts' records.
     while dispatcher.names?.isComplete == false { try? await Task.sleep(for: .milliseconds(10)) }
     answerNames(at: predecessor.takeNameSockets())
     settle()
   }
 
-  /// Starts the server that answers queries for names; without it all the rest works.
+  /// Starts the DNS server. Failure is not fatal.
   private func answerNames(at inherited: DNSSockets? = nil) {
     guard let options = dispatcher.options.names, let table = dispatcher.names?.table else {
       return
@@ -145,8 +140,8 @@ package actor ControlPlane {
     }
   }
 
-  /// Takes everything down, in the opposite order; containers as the configuration says, unless a
-  /// successor `isWaiting` for them.
+  /// Shuts down in reverse order. Attachments are kept if so configured or if a new daemon is
+  /// waiting.
   package func stop(forSuccessor isWaiting: Bool = false) async {
     let keepsAttachments = dispatcher.options.config.attachments.onStop == .keep || isWaiting
     await end(
@@ -155,7 +150,7 @@ package actor ControlPlane {
         && (!dispatcher.containers.isEmpty || dispatcher.hostPort.wasReused))
   }
 
-  /// Gives a start up that cannot serve: what it made goes, what it found stays as it was.
+  /// Rolls back a failed start, leaving pre-existing interfaces in place.
   package func abandon() async {
     await end(keepsAttachments: true, keepsHostPair: dispatcher.hostPort.wasReused)
   }
@@ -165,7 +160,7 @@ package actor ControlPlane {
     rejectRequests()
     stopListening()
     dispatcher.stop(keepsAttachments: keepsAttachments, keepsHostPair: keepsHostPair)
-    // A look that removes the table may still be under way, and would end with the process.
+    // A sync that removes the table may still be running and would be cut short by the exit.
     let mayHaveRules: Bool = dispatcher.firewall.map { $0.hasRules || $0.isChecking } ?? false
     if !keepsHostPair, mayHaveRules, let packetFilter {
       await withCheckedContinuation { continuation in
@@ -191,7 +186,7 @@ package actor ControlPlane {
 
   private func closeStore() async {
     guard let store = storeState.writer else { return }
-    // Elsewhere, as what is still written is told on this actor's queue.
+    // Close on another queue, because pending writes complete on the actor's queue.
     await withCheckedContinuation { continuation in
       DispatchQueue.global().async {
         store.close()
@@ -203,33 +198,33 @@ package actor ControlPlane {
     }
   }
 
-  // MARK: Handing over
+  // MARK: Handover
 
-  /// Leaves the store, the host's ports and all decisions to a successor; frames and queries for
-  /// names are served as before.
+  /// Releases the store, listening ports and control to the new daemon. Forwarding and DNS
+  /// continue.
   package func retire() async {
     rejectRequests()
     isRetired = true
-    // The first is that of the workers' reports, which has the neighbours' heartbeats.
+    // Keep the first source, the worker reports, which delivers the neighbours' heartbeats.
     for source in listening.sources.dropFirst() { source.cancel() }
     dispatcher.retire()
     await closeStore()
   }
 
-  /// Closes the mesh's sessions, once the successor's programs have all frames.
+  /// Closes the mesh sessions once the new daemon's BPF programs receive all frames.
   package func endSessions() { dispatcher.leaveMesh() }
 
-  /// Takes no more queries for names, and gives the sockets at which they wait.
+  /// Stops serving DNS and returns the sockets for the new daemon.
   package func yieldNameSockets() -> DNSSockets? { dispatcher.names?.yield() }
 
-  /// Ends what has gone on since `retire()`.
+  /// Stops the services that `retire()` left running.
   package func finishDraining() {
     isRetired = false
     stopListening()
     dispatcher.finishDraining()
   }
 
-  /// Takes over what can be changed while frames pass (`Dispatcher.reload`).
+  /// Applies the settings that can change at run time (see `Dispatcher.reload`).
   package func reload(_ wanted: ControlPlaneOptions) async {
     guard !isStopping else { return }
     dispatcher.reload(wanted)
@@ -240,7 +235,7 @@ package actor ControlPlane {
 
   // MARK: Events
 
-  /// Listens to workers, to the kernel and to the clock; all of it on the actor's own queue.
+  /// Sets up the worker, netlink and timer event sources on the actor's queue.
   private func watch() {
     let queue = executor.queue
     let timer = DeadlineTimer(on: queue) { [weak self] in
@@ -310,14 +305,14 @@ package actor ControlPlane {
     settle()
   }
 
-  /// Calls into a part unless the daemon is stopping.
+  /// Calls into a component unless the daemon is stopping.
   func notify(_ body: (Dispatcher, inout EventOutbox) -> Void) {
     guard !isStopping else { return }
     dispatcher.run { body(dispatcher, &$0) }
     settle()
   }
 
-  /// Does what is left to do after events: effects, and a timer for the parts' next deadline.
+  /// Runs pending effects and rearms the deadline timer.
   func settle() {
     for effect in dispatcher.takeEffects() { run(effect) }
     listening.timer?.set(dispatcher.deadline, now: dependencies.clock())
@@ -352,12 +347,12 @@ package actor ControlPlane {
     }
   }
 
-  /// Runs something on the actor's queue, after what is there.
+  /// Runs `body` asynchronously on the actor's queue, in FIFO order.
   nonisolated func enqueue(_ body: @escaping @Sendable (isolated ControlPlane) -> Void) {
     executor.queue.async { self.assumeIsolated(body) }
   }
 
-  /// Has the resolver asked for names, on threads that may wait.
+  /// Resolves hostnames on background threads.
   private func lookUp(_ names: [String]) {
     let host = dependencies.host
     for name in names {
@@ -368,7 +363,7 @@ package actor ControlPlane {
     }
   }
 
-  /// Listens to routers; without the privilege to do so, paths are found out by tests alone.
+  /// Listens for ICMP errors. Without the privilege, path MTU discovery relies on probes alone.
   private func watchPathMTU(_ ports: Set<UInt16>) {
     guard dispatcher.options.mesh != nil else { return }
     if let watcher = listening.watcher { return watcher.setPorts(ports) }
@@ -384,7 +379,7 @@ package actor ControlPlane {
   }
 }
 
-/// Opens the mesh's sockets at an address; what arrives goes to the closure.
+/// Opens the mesh sockets at an address and passes their input to the closure.
 package typealias TransportFactory =
   @Sendable (UnderlaySocketAddress, @escaping @Sendable (MeshInput) -> Void) throws ->
   any MeshTransport

@@ -12,9 +12,8 @@ internal import MeshControl
 package import Reports
 internal import Routing
 
-// What people see, put together from what each part says of itself.
+// Assembles status reports from the components.
 extension Dispatcher {
-  /// Everything there is to know at once.
   func statusReport(startedAt start: MeshInstant) -> StatusReport {
     let now = dependencies.clock()
     let workers = dependencies.engine.workers()
@@ -62,12 +61,11 @@ extension Dispatcher {
     return report
   }
 
-  /// Every attachment, by host interface in order of attaching.
+  /// Returns all attachments in the order in which they were attached.
   func attachmentReports() -> [AttachmentReport] {
     containers.ports.compactMap { attachmentReport(of: $0) }
   }
 
-  /// The attachment at a port; nil if there is none.
   func attachmentReport(of port: PortIndex) -> AttachmentReport? {
     var report = containers.report(of: port)
     report?.pod = pod(at: port)
@@ -78,12 +76,10 @@ extension Dispatcher {
     return report
   }
 
-  /// Where every known station is.
   func macReports() -> [MACReport] {
     tables.macReports(at: dependencies.clock()) { interfaceName(of: $0) }
   }
 
-  /// What people see of the mesh; nil if there is none.
   func meshReport() -> MeshReport? {
     guard var report = peers?.report(at: dependencies.clock(), isKnown: { tables.knows($0) }) else {
       return nil
@@ -103,7 +99,7 @@ extension Dispatcher {
     PeerReference(name: peer, nickname: peers?.nickname(of: peer) ?? "")
   }
 
-  /// The names of what records of a trace know by number.
+  /// Display names for the indices in trace records.
   var traceNames: TraceLabels {
     var ports: [PortIndex: TraceLabels.Port] = [:]
     for port in ownPorts + containers.ports + vlans.ports {
@@ -124,7 +120,7 @@ extension Dispatcher {
       rules: tables.ruleNames, kubernetes: cluster.directory.kubernetesNames)
   }
 
-  /// Where a station is, for people.
+  /// Describes the location of a MAC address for use in messages.
   func place(of mac: MACAddress) -> String {
     if let own = containers.place(of: mac) { return "which is \(own)" }
     guard let location = tables.location(of: mac, at: dependencies.clock()) else {
@@ -178,7 +174,6 @@ extension Dispatcher {
 }
 
 extension PortIndex {
-  /// What is behind it.
   fileprivate var kind: PortReport.Kind {
     switch self {
     case .host: .host
@@ -226,13 +221,12 @@ extension FrameReport {
 }
 
 extension FrameAccounting {
-  /// The account of no worker.
   fileprivate static var none: FrameAccounting {
     FrameAccounting(values: Array(repeating: 0, count: WorkerCounter.blockCount))
   }
 }
 
-// What the engine tells, in the words of reports.
+// Conversions from data plane statistics to reports.
 
 extension KernelDropReport {
   init(_ drops: KernelDrops) {
@@ -261,7 +255,7 @@ extension MemoryBudgetReport {
   }
 }
 
-/// How busy each worker was between the last two looks, a second apart.
+/// Each worker's utilisation between the last two samples, taken a second apart.
 struct WorkerLoads {
   private struct Load {
     var busyTicks: UInt64 = 0
@@ -271,7 +265,6 @@ struct WorkerLoads {
 
   private var loads: [Load] = []
 
-  /// Looks at all workers.
   mutating func measure(_ workers: [WorkerStatus]) {
     if loads.count != workers.count { loads = workers.map { _ in Load() } }
     for (index, worker) in workers.enumerated() {
@@ -285,29 +278,25 @@ struct WorkerLoads {
     }
   }
 
-  /// A worker's busy share of its time; 0 if it was not looked at yet.
+  /// Returns a worker's utilisation, or 0 before it has been sampled.
   func percent(of worker: Int) -> Double { worker < loads.count ? loads[worker].percent : 0 }
 }
 
-// Requests for what people see.
 extension ControlPlane {
-  /// Everything there is to know at once.
   package func statusReport() -> StatusReport {
     var report = dispatcher.statusReport(startedAt: startedAt)
     report.problems += ports.problems + storeState.problems
     return report
   }
 
-  /// Every attachment, by host interface in order of attaching.
+  /// Returns all attachments in the order in which they were attached.
   package func attachmentReports() -> [AttachmentReport] { dispatcher.attachmentReports() }
 
-  /// Where every known station is.
   package func macReports() -> [MACReport] { dispatcher.macReports() }
 
-  /// What people see of the mesh; nil if there is none.
   package func meshReport() -> MeshReport? { dispatcher.meshReport() }
 
-  /// How frames of each peer are encrypted with whom encrypted ones are exchanged.
+  /// Returns the encryption status of each peer with an encrypted link.
   package func securityReports() -> [PeerName: EncryptionReport] {
     dispatcher.peers?.securityReports(at: dependencies.clock()) ?? [:]
   }

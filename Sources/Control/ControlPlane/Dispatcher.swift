@@ -15,20 +15,20 @@ internal import Routing
 internal import Store
 internal import Transport
 
-/// Owns the parts, delivers their messages in order, and publishes one snapshot when none is left.
+/// Owns the components, delivers their messages in order, and publishes one snapshot when the queue
+/// is empty.
 ///
 /// The dispatcher uses no threads or real clocks, so that tests can simulate whole hosts.
 final class Dispatcher {
   let dependencies: Dependencies
-  /// What the configuration said at the start.
+  /// The startup options, with reloadable settings updated.
   private(set) var options: ControlPlaneOptions
-  /// How busy the workers were in the last second.
   private(set) var loads = WorkerLoads()
   private var effects: [Effect] = []
-  /// Whether a successor has the host, and only the mesh's sessions are kept alive.
+  /// Whether a new daemon has taken over and only the mesh sessions are kept alive.
   private var isRetired: Bool = false
 
-  // The parts, in the order in which they hear of things. Tables come last: they publish.
+  // The components, in event delivery order. `tables` is last because it publishes.
   let underlay: UnderlayController
   let hostPort: HostPortController
   let containers: AttachmentController
@@ -37,17 +37,17 @@ final class Dispatcher {
   let endpoints: VTEPController
   /// Nil without a mesh in the configuration.
   private(set) var peers: MeshController?
-  /// Nil if this host gives out no addresses.
+  /// Nil if IPAM is disabled.
   private(set) var addresses: IPAMController?
-  /// Nil if containers have no names.
+  /// Nil if DNS is disabled.
   private(set) var names: DNSController?
   let cluster: ClusterComponents
-  /// Nil if the packet filter is left alone.
+  /// Nil if Weft does not manage the firewall.
   private(set) var firewall: FirewallController?
   let secondaryInterfaces: SecondaryInterfaces
   let tables: ForwardingController
 
-  /// Parts that have touched nothing yet; `start` does.
+  /// Creates the components. The host is not modified until `start`.
   init(
     _ options: ControlPlaneOptions, model: consuming ForwardingModel,
     saved: ControlPlane.SavedState,
@@ -71,7 +71,7 @@ final class Dispatcher {
     if let names = options.names, let mesh = options.mesh, let name = mesh.name {
       self.names = DNSController(
         names, name: name,
-        // Who has divided the range with others is dialled by them, if it does not dial.
+        // A host with a saved IPAM ring expects inbound connections even if it has no targets.
         hasNeighbours: !mesh.targets.isEmpty || !saved.targets.wanted.isEmpty
           || !saved.addresses.rows.isEmpty,
         defaultSubnet: options.allocation?.settings.defaultSubnet, saved: saved.names,
@@ -129,7 +129,6 @@ final class Dispatcher {
     }
   }
 
-  /// The channels of gossip that parts own.
   private var channels: Set<GossipChannel> {
     Set(
       UnderlayController.channels + HostPortController.channels + AttachmentController.channels
@@ -139,7 +138,7 @@ final class Dispatcher {
         + ClusterStateReplicator.channels + ForwardingController.channels)
   }
 
-  /// When the parts want to hear `Event.due`; nil: not by themselves.
+  /// The earliest time at which a component needs `Event.due`.
   var deadline: MeshInstant? {
     guard !isRetired else { return peers?.deadline }
     return [peers?.deadline, addresses?.deadline, names?.deadline, cluster.directory.deadline]
@@ -151,7 +150,7 @@ final class Dispatcher {
 
   func send(_ message: Message) { run { $0.send(message) } }
 
-  /// Calls into parts and then delivers the messages that they sent, even if `body` throws.
+  /// Calls into components and then delivers their messages, even if `body` throws.
   func run<Value, Failure: Error>(
     _ body: (inout EventOutbox) throws(Failure) -> Value
   ) throws(Failure) -> Value {
@@ -160,7 +159,7 @@ final class Dispatcher {
     return try body(&outbox)
   }
 
-  /// Brings what a part had to say to an end.
+  /// Delivers messages and publishes snapshots until the outbox is empty.
   func pass(_ outbox: inout EventOutbox) {
     let now = dependencies.clock()
     repeat {
@@ -170,22 +169,20 @@ final class Dispatcher {
     secondaryInterfaces.reconcile(containers.all)
   }
 
-  /// What is to be done since the last call.
+  /// Returns and clears the pending effects.
   func takeEffects() -> [Effect] {
     defer { effects = [] }
     return isRetired ? [] : effects
   }
 
-  /// Notes how busy the workers were since the last call.
   func measureLoads() { loads.measure(dependencies.engine.workers()) }
 
   // MARK: Start and stop
 
-  /// Takes the host's network up: the host's own interface, the way to the others, what a
-  /// predecessor left, endpoints, the mesh.
+  /// Brings up weft0, the underlay, existing attachments, VTEPs and the mesh, in that order.
   ///
-  /// What of the underlay is not there yet, as at boot, is waited for. `targets` are whom the mesh
-  /// was to be connected with when weftd stopped. A `predecessor` carries frames meanwhile.
+  /// An underlay that is not ready, as at boot, is picked up later. `targets` are the saved peer
+  /// targets. During a handover, `predecessor` keeps forwarding meanwhile.
   func start(
     after targets: StoredTargets, beside predecessor: (any DrainingDaemon)? = nil,
     random: any RandomNumberGenerator & Sendable,
@@ -210,14 +207,14 @@ final class Dispatcher {
       send(.tables(.stationsInherited(table.inheritedStations)))
       table.takeOver()
     }
-    // Peers would take a second session of our name for that of another host.
+    // Peers would treat a second session under our name as a name collision.
     predecessor?.endSessions()
     joinMesh(after: targets)
-    // Hardware addresses that a predecessor asked for go now.
+    // Release the neighbour entries that the old daemon requested.
     pass(.minute)
   }
 
-  /// Opens the mesh's sockets, and dials nobody yet.
+  /// Opens the mesh sockets without dialling any peer.
   func openMesh(
     _ mesh: Configuration.Mesh, name: PeerName,
     random: any RandomNumberGenerator & Sendable,
@@ -245,15 +242,15 @@ final class Dispatcher {
     run { peers?.inherit(&$0) }
   }
 
-  /// Dials whom the mesh is to be connected with.
+  /// Dials the configured and saved peer targets.
   func joinMesh(after targets: StoredTargets) {
     run { peers?.begin(after: targets, at: dependencies.clock(), &$0) }
   }
 
-  /// Takes over what can be changed while frames pass: endpoints, the mesh's peers, passwords and
-  /// age of keys, the MTU of containers attached from now on, what a stop does with attachments.
+  /// Applies the reloadable settings: VTEPs, peers, passwords, key lifetime, the MTU of new
+  /// containers and the stop behaviour.
   ///
-  /// Endpoints that stay as they are lose no frame; all changes are in one snapshot.
+  /// All changes go into one snapshot, and unchanged VTEPs lose no frames.
   func reload(_ wanted: ControlPlaneOptions) {
     options.config.adopt(wanted.config)
     var outbox = EventOutbox()
@@ -262,9 +259,9 @@ final class Dispatcher {
     pass(&outbox)
   }
 
-  /// Leaves to a successor all that no two daemons can have at once.
+  /// Releases exclusive resources to the new daemon.
   ///
-  /// Workers, sessions and the server of names go on, by what holds now.
+  /// Workers, mesh sessions and the DNS server continue with their current state.
   func retire() {
     isRetired = true
     peers?.retire()
@@ -277,13 +274,12 @@ final class Dispatcher {
     vlans.end()
   }
 
-  /// Closes the mesh's sessions.
   func leaveMesh() {
     peers?.end()
     peers = nil
   }
 
-  /// Ends what `retire` has left running, and changes nothing of the host.
+  /// Stops what `retire` left running, without modifying the host.
   func finishDraining() {
     names?.end()
     leaveMesh()
@@ -291,7 +287,7 @@ final class Dispatcher {
     dependencies.logger.info("stopped", metadata: ["attachments": "handed over"])
   }
 
-  /// Takes everything down, in the opposite order; each step is done whatever happens to others.
+  /// Shuts down in reverse order. A failed step is logged and does not prevent the others.
   func stop(keepsAttachments: Bool, keepsHostPair: Bool) {
     peers?.sendGoodbye()
     names?.end()

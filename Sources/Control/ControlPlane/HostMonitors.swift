@@ -6,32 +6,29 @@ internal import HostNetwork
 internal import Logging
 internal import Mesh
 
-/// The kernel's news of the host and of containers.
+/// The netlink monitors for the host, containers and IPsec policies.
 struct HostMonitors: ~Copyable {
   private var host: NetworkMonitor
   private var containers: ContainerMonitor
   /// Nil on a kernel without IPsec.
   private var ipsec: IPsecMonitor?
 
-  /// Begins to listen in the calling thread's network namespace.
+  /// Subscribes in the calling thread's network namespace.
   init() throws(HostNetworkError) {
     self.init(host: try NetworkMonitor(), containers: try ContainerMonitor())
   }
 
-  // Apart from what throws, as that of `SnapshotWriter`.
+  // Separate from the throwing initialiser, as in `SnapshotWriter`.
   private init(host: consuming NetworkMonitor, containers: consuming ContainerMonitor) {
     self.host = host
     self.containers = containers
     ipsec = try? IPsecMonitor()
   }
 
-  /// Readable when there are events of the host.
   var hostDescriptor: Int32 { host.descriptor }
 
-  /// Readable when there are events of containers.
   var containerDescriptor: Int32 { containers.descriptor }
 
-  /// Readable when policies of IPsec have changed.
   var ipsecDescriptor: Int32? {
     switch ipsec {
     case .some(let monitor): return monitor.descriptor
@@ -39,10 +36,9 @@ struct HostMonitors: ~Copyable {
     }
   }
 
-  /// Takes that news.
   mutating func drainIPsec() { ipsec?.drain() }
 
-  /// What happened to the host since the last call; if that is not known, anything may have.
+  /// Returns the pending host events, or `.overflow` on error to force a resync.
   mutating func hostEvents(_ logger: Logger) -> [NetworkEvent] {
     do {
       return try host.drain()
@@ -52,7 +48,7 @@ struct HostMonitors: ~Copyable {
     }
   }
 
-  /// What happened to containers since the last call.
+  /// Returns the pending container events, or `.overflow` on error to force a resync.
   mutating func containerEvents(_ logger: Logger) -> Set<ContainerEvent> {
     do {
       return try containers.drain()
@@ -63,13 +59,12 @@ struct HostMonitors: ~Copyable {
   }
 }
 
-/// Fires once at a moment that can be changed as long as it has not come.
+/// A one-shot timer that can be rescheduled until it expires.
 final class DeadlineTimer {
   private let source: any DispatchSourceTimer
-  /// Nil once it has fired.
+  /// Nil while the timer is not armed.
   private var deadline: MeshInstant?
 
-  /// A timer that is set to nothing; `body` runs on `queue`.
   init(on queue: DispatchQueue, _ body: @escaping @Sendable () -> Void) {
     source = DispatchSource.makeTimerSource(queue: queue)
     source.setEventHandler { [weak self] in
@@ -79,14 +74,15 @@ final class DeadlineTimer {
     source.activate()
   }
 
-  /// Sets it to a moment; nil: to none.
+  /// Arms the timer, or disarms it if `deadline` is nil.
   func set(_ deadline: MeshInstant?, now: MeshInstant) {
     guard let deadline else {
       if self.deadline != nil { source.schedule(deadline: .distantFuture) }
       self.deadline = nil
       return
     }
-    // One that is due waits for the queue. To set it again takes that back, on a busy one for ever.
+    // Rescheduling an expired timer cancels its queued event, which would starve it on a busy
+    // queue.
     if let waiting = self.deadline, waiting == deadline || waiting <= now { return }
     self.deadline = deadline
     let wait = max(.zero, now.duration(to: deadline)) / .nanoseconds(1)

@@ -10,26 +10,24 @@ package import Reports
 package import Store
 
 extension ControlPlane {
-  /// What was there when weftd stopped.
+  /// The state persisted by the previous run.
   package struct SavedState: Sendable {
-    /// Who has which address.
     var addresses = SavedAddresses()
-    /// Whom the mesh is to be connected with.
+    /// The peers to dial.
     var targets = StoredTargets(configured: [], wanted: [])
-    /// The names of containers.
     var names = SavedDNSState()
-    /// Services, and which addresses of the host do not masquerade.
+    /// Exports, imports, published ports and masquerade exemptions.
     var firewall = SavedFirewall()
-    /// Policies, labels and the services of all hosts.
+    /// Policies, labels and cluster-wide services.
     var cluster = SavedCluster()
 
-    /// Nothing, as on a new host; or as nothing can be read.
+    /// Creates an empty state. `isKnown` is false if the store could not be read.
     package init(isKnown: Bool = true) { names.isKnown = isKnown }
 
-    /// Notes why nothing is kept from now on, for the status.
+    /// Records the store error for the status.
     package mutating func recordFailure(_ error: StoreError) { cluster.failure = error.description }
 
-    /// Takes what the store at `path` holds.
+    /// Decodes the contents of the store at `path`.
     package init(_ stored: StoredState, from path: String) throws(StoreError) {
       addresses = try SavedAddresses(stored, from: path)
       targets = stored.targets
@@ -41,13 +39,13 @@ extension ControlPlane {
 }
 
 extension WeaveData {
-  /// What a new store begins with, on a host with these containers and addresses of its own.
+  /// Returns the changes that seed a new store with Weave Net's IPAM ring and the addresses in use.
   package func inheritance(
     containers: [AttachmentReport], exposed: [IPv4Prefix]
   ) -> [StoreChange] {
     guard let range, !ring.isEmpty else { return [] }
     let leases = AddressLeases([], at: MeshInstant(nanoseconds: 0))
-    // Of two holders of an address the later one counts.
+    // For a duplicate address, the later entry wins.
     var held: [(IPv4Prefix, String)] = reserved.map {
       ($0, $1 == "weave:expose" ? AddressOwnerReport.host : $1)
     }

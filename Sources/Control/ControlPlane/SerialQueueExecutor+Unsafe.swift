@@ -2,12 +2,12 @@
 
 internal import Dispatch
 
-/// Runs an actor on a dispatch queue of its own, on which event sources can fire as well.
+/// Runs an actor on a dedicated dispatch queue that dispatch sources can also target.
 ///
-/// Proof of safety: a job is run once, by the queue, which holds it; the executor outlives the
-/// actor that refers to it unowned, because the actor holds it.
+/// Proof of safety: the queue owns each job and runs it exactly once. The actor retains the
+/// executor, so the actor's unowned reference to it stays valid.
 final class SerialQueueExecutor: SerialExecutor {
-  /// The queue; what runs on it is isolated to the actor.
+  /// Code running on this queue is isolated to the actor.
   let queue: DispatchQueue
 
   init(label: String) { queue = DispatchQueue(label: label) }

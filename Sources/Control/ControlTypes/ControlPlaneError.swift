@@ -6,54 +6,45 @@ package import HostNetwork
 package import IPAM
 package import Reports
 
-/// The control plane could not do what it was asked to; says what to change.
+/// A failed control plane request. The description tells the user how to fix it.
 package enum ControlPlaneError: Error, Equatable, CustomStringConvertible {
-  /// The underlay cannot go through AF_XDP, as the configuration has it, for this reason.
+  /// The configuration requires AF_XDP, but the underlay does not support it.
   case underlayUnfit(String)
-  /// The request contradicts itself.
+  /// The request is invalid.
   case request(RequestError)
-  /// There is no such attachment.
   case notAttached(String)
-  /// It is attached already.
   case alreadyAttached(String)
-  /// Somebody else on the overlay has the address.
+  /// The address is already in use on the overlay.
   case addressTaken(ARPClaim, String)
-  /// This host gives out no addresses, for this reason.
+  /// IPAM is disabled, for the given reason.
   case noAllocation(String)
-  /// The address cannot be given, or what was asked of the range cannot be done.
+  /// The address allocator rejected the operation.
   case address(AddressError)
-  /// There is no address yet; says what for the request waited.
+  /// Allocation did not complete. The string says what it was waiting for.
   case addressAwaited(String)
-  /// A name that no container can have, or one too many.
+  /// A DNS name is invalid or exceeds a limit.
   case name(NameError)
-  /// This host keeps no names.
+  /// DNS is disabled.
   case noNames
-  /// There is no service of this name.
   case noService(String)
-  /// There is no policy of this name, or it is one of Kubernetes.
+  /// The policy does not exist or is managed by Kubernetes.
   case noPolicy(String)
-  /// Somebody has a service's name or port.
+  /// A service's name, address or port is taken, or a size limit is exceeded.
   case serviceInTheWay(String)
-  /// The packet filter does nothing for us, for this reason.
+  /// The firewall is disabled or not working, for the given reason.
   case noFirewall(String)
-  /// It is done, but would not survive a crash, for this reason.
+  /// The change was applied but could not be persisted.
   case notSaved(String)
-  /// The host's network refused.
   case host(HostNetworkError)
-  /// The data plane refused.
   case engine(EngineFailure)
-  /// The forwarding tables are full.
   case tablesFull
   /// The mesh's sockets cannot be opened.
   case mesh(String)
-  /// Somebody else's trace is under way.
+  /// Another trace is running.
   case tracing
-  /// The configuration has no mesh.
   case noMesh
-  /// Weftd is stopping.
   case stopping
 
-  /// One sentence: what failed and what is accepted.
   package var description: String {
     switch self {
     case .underlayUnfit(let reason):
@@ -89,7 +80,7 @@ package enum ControlPlaneError: Error, Equatable, CustomStringConvertible {
 }
 
 extension [String] {
-  /// The first few as one text for a problem, and how many more there are; nil without any.
+  /// The first eight elements joined with commas, plus a count of the rest. Nil if empty.
   package var abridged: String? {
     let shown: ArraySlice<String> = prefix(8)
     let rest: String = count > shown.count ? " and \(count - shown.count) more" : ""

@@ -44,15 +44,12 @@ package struct ControlPlaneOptions: Sendable {
 
 /// The address allocator's settings, derived from `[ipam]`.
 package struct AllocationOptions: Sendable, Equatable {
-  /// The range, and how it is divided.
   package var settings: AddressAllocator.Settings
-  /// Why this host gives out none all the same; nil if it does.
+  /// Why allocation is disabled despite being configured, if it is.
   package var blocker: String?
-  /// Whether the range may be somebody else's network; a store that fails later changes nothing
-  /// about that.
+  /// Whether the range may overlap another network. Unlike `blocker`, unaffected by store failures.
   package let isRangeInDoubt: Bool
 
-  /// Puts options together.
   package init(settings: AddressAllocator.Settings, blocker: String? = nil) {
     self.settings = settings
     self.blocker = blocker

@@ -3,20 +3,20 @@
 internal import HostNetwork
 package import Reports
 
-/// What Docker calls a container's connection with a network, and the interfaces that belong to it.
+/// A Docker network endpoint and the names of its veth pair.
 ///
-/// Their names follow from the endpoint's identifier, so that it is found again after a restart.
+/// The names derive from the endpoint ID, so the interfaces can be found after a restart.
 package struct DockerEndpoint: Hashable, Sendable {
   private let number: UInt32
-  /// Whether a swarm's manager holds its address, on whichever host that is.
+  /// Whether the address was allocated by a swarm manager, possibly on another host.
   private let isSwarms: Bool
 
-  /// What the container's end is called before Docker moves it and after, less the numbers.
+  /// The name prefixes of the container-side veth before and after Docker moves it.
   private typealias Prefixes = (before: String, after: String)
   private static let usual: Prefixes = ("weftc", AttachSpecification.defaultInterfaceName)
   private static let swarms: Prefixes = ("wefts", "ethws")
 
-  /// Reads an identifier, which is hexadecimal and long; nil if it is none.
+  /// Parses an endpoint ID. Returns nil unless it starts with eight hex digits.
   package init?(_ identifier: String, isSwarms: Bool = false) {
     self.isSwarms = isSwarms
     let digits = identifier.prefix(8)
@@ -24,19 +24,18 @@ package struct DockerEndpoint: Hashable, Sendable {
     self.number = number
   }
 
-  /// The host's end of the pair.
+  /// The name of the host-side veth.
   package var hostEnd: String { AttachmentListing.hostEndName(number) }
 
-  /// The container's end, as it is called until Docker gives it another name.
+  /// The name of the container-side veth until Docker renames it.
   package var containerEnd: String { prefixes.before + hostEnd.suffix(8) }
 
-  /// What Docker is to call it then, with a number behind it.
+  /// The interface name prefix inside the container. Docker appends a number.
   package var interfacePrefix: String { prefixes.after }
 
   private var prefixes: Prefixes { isSwarms ? Self.swarms : Self.usual }
 
-  /// Whether Docker has moved an interface into a namespace, or is about to: both have names of
-  /// Docker's making then.
+  /// Whether the namespace path and interface name follow the naming of a Docker endpoint.
   package static func isBehind(namespace: String, interface: String) -> Bool {
     let parts = namespace.split(separator: "/").suffix(2)
     return parts.first == "netns"
@@ -44,12 +43,11 @@ package struct DockerEndpoint: Hashable, Sendable {
       && (fits(interface, usual) || fits(interface, swarms))
   }
 
-  /// The same of an attachment.
   package static func isBehind(_ report: AttachmentReport) -> Bool {
     isBehind(namespace: report.netns, interface: report.interface)
   }
 
-  /// Whether a swarm's manager holds the address of an attachment, so that nobody claims it.
+  /// Whether a swarm manager allocated the attachment's address, which must then not be claimed.
   package static func isSwarms(_ report: AttachmentReport) -> Bool {
     isBehind(report) && fits(report.interface, swarms)
   }
@@ -62,7 +60,8 @@ package struct DockerEndpoint: Hashable, Sendable {
 }
 
 extension AttachmentReport {
-  /// Whether it is a container of Docker: then whoever asked for its addresses gives them back.
+  /// Whether this is a Docker container. Its addresses are released by the client that allocated
+  /// them.
   package var isDockers: Bool {
     DockerEndpoint.isBehind(self) || DockerName.container(linkedBy: netns) != nil
   }

@@ -3,27 +3,26 @@
 package import Forwarding
 package import Inet
 
-/// A predecessor that decides nothing any more, but serves frames and names until it is relieved.
+/// The old daemon during a handover. It keeps forwarding and serving DNS until relieved.
 ///
-/// Both calls wait for its answer, and return without one if it has ended.
+/// Both methods block until the daemon responds or exits.
 package protocol DrainingDaemon: Sendable {
-  /// Who is behind the locations in its kernel's table, which names only those it has a path to.
+  /// The peer at each location. The old BPF maps name only peers that have a fast path tunnel.
   var peers: [Location: PeerName] { get }
-  /// Has it close its sessions with peers.
+  /// Makes the old daemon close its mesh sessions.
   func endSessions()
-  /// Has it take no more queries for names; nil if it took none.
+  /// Makes the old daemon stop serving DNS and returns its sockets, if it had any.
   func takeNameSockets() -> DNSSockets?
 }
 
-/// The descriptors of UDP sockets at which queries for names arrive, which their receiver closes.
+/// The DNS server's UDP socket descriptors, passed during a handover. The receiver must close them.
 package struct DNSSockets: Sendable {
-  /// Those in the host's network namespace.
   package var ofHost: [Int32] = []
-  /// Those in that of the resolver's interface.
+  /// The sockets in the resolver interface's network namespace.
   package var ofResolver: [Int32] = []
-  /// That namespace; nil if there is none.
+  /// The descriptor of the resolver's network namespace, if any.
   package var namespace: Int32?
-  /// The containers that it has routes to.
+  /// The containers to which the resolver's namespace has routes.
   package var clients: Set<IPv4Address> = []
 
   package init() {}

@@ -5,61 +5,61 @@ package import Inet
 package import Reports
 package import Routing
 
-/// The table by which the kernel carries frames past the engine: the forwarding model's second
-/// reader.
+/// The BPF maps that let the kernel forward frames without the workers. They mirror the forwarding
+/// model.
 ///
-/// What cannot be entered is left out, and so stays with the engine.
+/// Entries that cannot be installed are skipped, and the workers handle their traffic.
 package protocol FastPathTable: Sendable {
-  /// Has a station be at a location, or with nil be unknown.
+  /// Sets a MAC table entry, or removes it if `location` is nil.
   func setStation(_ mac: MACAddress, at location: Location?)
-  /// Has these paths to other hosts, and no others.
+  /// Replaces the tunnels to other hosts.
   func setPaths(_ paths: [Location: FastPathTunnel])
-  /// Has it carry only what these rules pass; `before` are those that it has.
+  /// Updates the isolation rules. `before` must be the installed rules.
   func setIsolation(_ rules: IsolationRules, insteadOf before: IsolationRules)
-  /// Has it carry only connections that are admitted on these terms; `before` are those it has.
+  /// Updates the conntrack parameters. `before` must be the installed parameters.
   func setTracking(_ terms: ConntrackParameters, insteadOf before: ConntrackParameters)
-  /// Where it reads the table of connections.
+  /// The memory of the conntrack table that the BPF programs read.
   var connectionPlace: WordMemory.Backing { get }
-  /// Has it carry what it can, or leave all frames to the workers.
+  /// Enables kernel forwarding, or punts all frames to the workers.
   func setCarrying(_ isCarrying: Bool)
-  /// Whether the workers beside it send many datagrams as one GSO packet.
+  /// Whether the workers send with UDP GSO.
   var sendsUDPGSO: Bool { get }
-  /// Why it carries no frames of other hosts; nil if it does where it has a path.
+  /// Why traffic from other hosts cannot use the fast path, or nil if it can.
   var blocker: String? { get }
-  /// Whether a frame of a station was carried since the last call.
+  /// Returns whether the kernel forwarded a frame from `mac` since the last call. Used for ageing.
   func takeMark(of mac: MACAddress) -> Bool
-  /// Has the table hold for so long after it was last renewed, also without this process.
+  /// Sets how long the maps stay valid after the last renewal, even if this process exits.
   func setLease(seconds: Int)
-  /// Renews the lease, and mends what others took away; due each second.
+  /// Renews the lease and repairs external changes. Must be called every second.
   func renew()
-  /// What a predecessor's table says; nil if none carries frames, and after `takeOver()`.
+  /// The state of the old daemon's maps. Nil if none is forwarding, and after `takeOver()`.
   var inheritance: InheritedFastPathState? { get }
-  /// Where stations are by that table, as far as their ports are open under the same numbers.
+  /// The old daemon's MAC table. Local entries are limited to ports reopened under the same index.
   var inheritedStations: [MACAddress: InheritedFastPathState.MACLocation] { get }
-  /// Has frames go by this table from now on, where they went by a predecessor's.
+  /// Switches forwarding from the old daemon's programs and maps to these.
   func takeOver()
-  /// Leaves the host's UDP ports to a successor, and has the table outlast the engine's stop.
+  /// Releases the host's UDP ports to the new daemon and keeps the maps active after the engine
+  /// stops.
   func retire()
-  /// What others have put before its programs, a sentence each.
+  /// Status messages, such as about third-party tc programs that run before Weft's.
   var problems: [String] { get }
-  /// Which containers lose frames at present for want of a larger share of the punt path.
+  /// Status messages about containers that exceed their punt path quota.
   var quotaProblems: [String] { get }
-  /// What people see.
   var report: FastPathReport { get }
 }
 
-/// How frames are exchanged with another host in plain VXLAN, directly over the underlay.
+/// An unencrypted VXLAN tunnel to another host, directly over the underlay.
 package struct FastPathTunnel: Equatable, Sendable {
-  /// The path there, with the network identifier of what is sent.
+  /// The transmit path, including its VNI.
   package let outbound: EndpointPath
-  /// The network identifier of what comes from there.
+  /// The VNI of received packets.
   package let arrivingNetwork: VirtualNetwork
-  /// Our UDP port at which that arrives.
+  /// The local UDP port of received packets.
   package let arrivingPort: UInt16
-  /// Who is there, if it keeps its path to us through a restart.
+  /// The remote peer, if it keeps the tunnel up while this daemon restarts.
   package var peer: PeerName?
 
-  /// Nil if the path needs the engine.
+  /// Returns nil if the path needs the workers.
   package init?(_ path: EndpointPath?, arriving network: VirtualNetwork, at port: UInt16) {
     guard let path, path.underlayPort == .underlay, path.sealing == nil, path.sleeve == nil else {
       return nil
@@ -70,19 +70,18 @@ package struct FastPathTunnel: Equatable, Sendable {
   }
 }
 
-/// What the kernel's table of a predecessor says, which still carries frames.
+/// State read from the old daemon's BPF maps, which are still forwarding.
 package struct InheritedFastPathState: Sendable {
-  /// A peer that the kernel has a path to, and that keeps its path to us through a restart.
+  /// A peer with a fast path tunnel that stays up across our restart.
   package struct Neighbour: Sendable {
     package let name: PeerName
-    /// Where its packets arrive, and where ours go.
     package let local: UnderlaySocketAddress
     package let remote: UnderlaySocketAddress
-    /// That of our packets, made of both short numbers.
+    /// The transmit VNI, composed of both peers' short IDs.
     package let network: VirtualNetwork
-    /// Bytes of the longest inner frame.
+    /// The maximum inner frame length in bytes.
     package let frameLengthMax: Int
-    /// As in `MeshForwarding.Neighbour`.
+    /// See `MeshForwarding.Neighbour`.
     package let losesMarks: Bool
 
     package init(
@@ -95,17 +94,16 @@ package struct InheritedFastPathState: Sendable {
     }
   }
 
-  /// Where a station is.
   package enum MACLocation: Sendable {
     case port(PortIndex)
     case peer(PeerName)
     case endpoint(UnderlayAddress, VirtualNetwork)
   }
 
-  /// By the index of their interfaces.
+  /// Keyed by ifindex.
   package let ports: [UInt32: PortIndex]
   package var neighbours: [Neighbour] = []
-  /// All whom stations may be behind, also those that only workers reach; none after a crash.
+  /// All peers in the MAC table, including those without a tunnel. Empty after a crash.
   package var peers: [PeerName] = []
 
   package init(ports: [UInt32: PortIndex]) { self.ports = ports }

@@ -5,68 +5,66 @@ package import Inet
 package import Sealing
 package import Watching
 
-/// The data plane, as the control plane knows it.
-///
-/// Calls block for as long as workers need to answer.
+/// The control plane's interface to the data plane. Calls block until the workers respond.
 package protocol ForwardingEngine: Sendable {
-  /// Readable after new hints; `clearLearnEventFD()` before taking them.
+  /// Readable when MAC learning events are pending. Call `clearLearnEventFD()` before draining
+  /// them.
   var learnEventFD: Int32 { get }
-  /// Workers, and so the queues of an interface that we make.
+  /// The number of workers, which is also the queue count of new interfaces.
   var workerCount: Int { get }
   /// The longest frame the data plane can hold.
   var frameLengthMax: Int { get }
-  /// The longest frame that comes in from the outer network by the fastest way there is.
+  /// The longest frame that the fastest underlay receive path accepts.
   var underlayFrameLengthMax: Int { get }
-  /// By what the kernel carries frames past the workers; nil if it carries none.
+  /// The kernel fast path, if there is one.
   var kernelTable: (any FastPathTable)? { get }
 
   func clearLearnEventFD()
   func takeLearnEvents(_ body: (MACLearnEvent) -> Void)
-  /// Takes every report of frames that neighbours sent for the control plane.
+  /// Drains the heartbeats and MTU probes received from neighbours.
   func takeControlFrames(_ body: (ControlFrame) -> Void)
-  /// Has frames sent over links to neighbours, in order; false if too many wait to be sent.
+  /// Queues control frames for neighbours, in order. Returns false if the queue is full.
   func order(_ orders: [ControlFrameRequest]) -> Bool
-  /// Keeps a key; nil if there are too many.
+  /// Installs an encryption key and returns its slot, or nil if the key table is full.
   func addKey(_ key: FrameKey) -> UInt16?
-  /// Forgets a key that no snapshot in use names any more.
+  /// Frees a key slot. No snapshot in use may refer to it.
   func removeKey(_ place: UInt16)
-  /// What was done with a key.
+  /// Returns a key's packet counters.
   func counts(ofKey place: UInt16) -> KeyCounts
   func openPort(_ request: PortRequest) throws(EngineFailure)
   func openSockets(_ request: SocketPortRequest) throws(EngineFailure)
-  /// Has an open port of sockets receive from one more UDP port, or from one less.
+  /// Adds a listening UDP port to an open socket port.
   func addUDPPort(_ udpPort: UInt16, port: PortIndex) throws(EngineFailure)
   func removeUDPPort(_ udpPort: UInt16, port: PortIndex) throws(EngineFailure)
-  /// Gives what could not be done; all the rest was. A container's port drops all frames from then
-  /// on if `keepsProgram`.
+  /// Closes a port and returns any teardown failures. With `keepsProgram`, a container's BPF
+  /// program stays attached and drops all frames.
   func closePort(_ port: PortIndex, keepsProgram: Bool) -> [EngineFailure]
   func setOverlayAddresses(
     _ addresses: [UnderlaySocketAddress], port: PortIndex) throws(EngineFailure)
-  /// Says which ESP packets are for us, instead of those before.
+  /// Replaces the security associations whose ESP packets the port receives.
   func setSecurityAssociations(
     _ associations: Set<SecurityAssociation>, port: PortIndex
   ) throws(EngineFailure)
-  /// Makes an open port bad on purpose, or good again with nil.
+  /// Sets fault injection on an open port, or disables it if nil.
   func setFaults(_ settings: FaultSettings?, port: PortIndex) throws(EngineFailure)
   func status(of port: PortIndex) -> PortStatus?
   func workers() -> [WorkerStatus]
-  /// What it holds and may hold.
+  /// Returns the data plane's memory use and limits.
   func budget() -> MemoryBudget
-  /// The clock of `TraceRecord.ticks`, now.
+  /// The current time on the `TraceRecord.ticks` clock.
   var ticks: UInt64 { get }
-  /// Has every worker record the next `count` frames that pass `filter`, 1 to 1000.
+  /// Makes each worker record the next `count` (1 to 1000) frames that match `filter`.
   func startTrace(_ filter: TraceFilter, count: Int) throws(EngineFailure)
-  /// Takes every record there is.
   func takeTrace(_ body: (TraceRecord) -> Void)
-  /// Records lost since the start, because nobody took those before.
+  /// The total number of trace records lost because they were not drained in time.
   var traceLostCount: UInt64 { get }
   func stopTrace()
-  /// Has workers and kernel record this from now on, and nothing else.
+  /// Replaces the flow monitoring and capture targets of the workers and the kernel.
   func watch(_ watch: MonitorTargets) throws(EngineFailure)
-  /// Frames that the kernel could not capture, as its ring was full, since the start.
+  /// The total number of captured frames lost because the kernel's ring was full.
   var captureLostCount: UInt64 { get }
-  /// Ends the data plane. Containers' ports keep dropping if `keepsPrograms`, until a successor
-  /// takes them over. Gives what could not be done; all the rest was.
+  /// Stops the data plane and returns any teardown failures. With `keepsPrograms`, container ports
+  /// drop all frames until a new daemon takes over.
   func stop(keepsPrograms: Bool) -> [EngineFailure]
 }
 
@@ -79,10 +77,10 @@ extension ForwardingEngine {
 extension PortIndex {
   /// The host's own port, on the other end of weft0.
   package static let host = PortIndex(0)
-  /// The interface to the other hosts, through AF_XDP.
+  /// The interface to the other hosts.
   package static let underlay = PortIndex(1)
   /// The kernel's UDP sockets.
   package static let sockets = PortIndex(2000)
-  /// Ports that containers may have; above 2000 are only `uplinks`.
+  /// The port numbers available to containers. Those above 2000 are `uplinks`.
   package static let containers: Range<UInt16> = 2..<2000
 }

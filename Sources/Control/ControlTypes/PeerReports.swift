@@ -5,12 +5,12 @@ package import Mesh
 package import Reports
 package import Sealing
 
-// What the API tells of the mesh, made from what the mesh says of itself.
+// Conversions from `MeshReport` to API reports.
 
 extension ConnectionReport {
-  /// Every connection, then every other peer that is known.
+  /// Returns all connections, followed by the known peers without one.
   ///
-  /// `security` has the peers with whom encrypted frames are exchanged.
+  /// `security` has an entry for each peer with an encrypted link.
   package static func all(
     in mesh: MeshReport, security: [PeerName: EncryptionReport] = [:]
   ) -> [ConnectionReport] {
@@ -34,7 +34,7 @@ extension ConnectionReport {
       underlayReason: connection.underlayReason,
       encrypted: attributes.isEmpty
         ? connection.isEncrypted : attributes["encrypted"] == "true",
-      // An address of a peer may be listed beside the connection with it.
+      // A connected peer may also be listed as a dial target, which has no overlay.
       security: connection.overlay == nil ? nil : connection.peer.flatMap { security[$0] },
       mtu: attributes["mtu"].flatMap { Int($0) }, via: connection.peer.flatMap(ways.relay),
       problem: connection.problem,
@@ -42,7 +42,7 @@ extension ConnectionReport {
     silent = connection.isSilent ? true : nil
   }
 
-  /// A peer without a connection of ours.
+  /// Describes a peer that is not directly connected.
   private init(_ peer: PeerName, _ ways: PeerRouteLookup) {
     let relay = ways.relay(to: peer)
     self.init(
@@ -66,7 +66,7 @@ extension ConnectionReport.State {
   }
 }
 
-/// Nicknames and ways of frames by peer.
+/// Looks up peers' nicknames and next hops.
 private struct PeerRouteLookup {
   private let nicknames: [PeerName: String]
   private let hops: [PeerName: PeerName]
@@ -80,7 +80,7 @@ private struct PeerRouteLookup {
     PeerReference(name: peer, nickname: nicknames[peer] ?? nickname)
   }
 
-  /// The neighbour that passes frames on to `peer`; nil if they go there directly or not at all.
+  /// Returns the neighbour that relays frames to `peer`, or nil if it is direct or unreachable.
   func relay(to peer: PeerName) -> PeerReference? {
     guard let hop = hops[peer], hop != peer, hop != .unknown else { return nil }
     return reference(to: hop)
@@ -88,7 +88,7 @@ private struct PeerRouteLookup {
 }
 
 extension MeshPeerReport {
-  /// Everybody, ourselves first.
+  /// Returns all peers, the local one first.
   package static func all(in mesh: MeshReport) -> [MeshPeerReport] {
     let nicknames = Dictionary(mesh.peers.map { ($0.name, $0.nickname) }) { first, _ in first }
     return mesh.peers.map { peer in
@@ -107,7 +107,6 @@ extension MeshPeerReport {
 }
 
 extension MeshSummaryReport {
-  /// Counts what there is in a mesh.
   package init(_ mesh: MeshReport) {
     self.init(
       peer: PeerReference(
@@ -120,7 +119,7 @@ extension MeshSummaryReport {
 }
 
 extension EncryptionReport {
-  /// Describes the encryption of a connection; `counts` are those of all its keys so far.
+  /// `counts` is the total over all keys that the connection has used.
   package init(
     suite: CipherSuite, layout: FrameKey.Layout, keyAgeSeconds: Int, counts: KeyCounts
   ) {

@@ -4,49 +4,49 @@ internal import FoundationEssentials
 internal import Reports
 package import Store
 
-/// What records of the store are about; the words are stored.
+/// The kinds of records in the store. The raw values are persisted.
 package enum StoreRecordKind: String, Sendable {
-  /// A `ServiceRequest`, by its name.
+  /// A `ServiceRequest`, keyed by name.
   case service
-  /// `false`, by an address of the host that was exposed without masquerade.
+  /// `false`, keyed by a host address that was exposed without masquerading.
   case masquerade
-  /// A `PublishedPorts.Record`, by the hardware address of a container of this host.
+  /// A `PublishedPorts.Record`, keyed by container MAC address.
   case publishedPorts = "published ports"
-  /// A network of Docker, by its identifier.
+  /// A Docker network, keyed by ID.
   case dockerNetwork = "docker network"
-  /// What a container of Docker is to have at each start, by its short identifier.
+  /// The settings to reapply whenever a Docker container starts, keyed by short ID.
   case dockerContainer = "docker container"
-  /// `ResolverOptions`, by the hardware address of a container of this host.
+  /// `ResolverOptions`, keyed by container MAC address.
   case resolver
-  /// A `GlobalDNSName`, by its key.
+  /// A `GlobalDNSName`.
   case commonName = "common name"
-  /// A `ReplicatedRecord`, by its key.
+  /// A `ReplicatedRecord`.
   case document
-  /// The same for a policy that only reports; an earlier version could not read it among those.
+  /// A report-only `ReplicatedRecord`. Separate from `document`, where older versions would fail on
+  /// it.
   case reportOnlyPolicy = "report-only policy"
-  /// A `ContainerIdentity`, by the hardware address of a container of this host.
+  /// A `ContainerIdentity`, keyed by container MAC address.
   case labels
-  /// The directions in which a container is restricted by what the store has, by its hardware
-  /// address.
+  /// The directions in which the stored policies restrict a container, keyed by MAC address.
   case restriction
-  /// The head of `KubernetesRecords`.
+  /// The head record of `KubernetesRecords`.
   case kubernetes
-  /// A `Workload` of Kubernetes, by `namespace/name`.
+  /// A `Workload`, keyed by `namespace/name`.
   case pod = "kubernetes pod"
-  /// The labels of a namespace, by its name.
+  /// A namespace's labels, keyed by name.
   case namespace = "kubernetes namespace"
-  /// A `NetworkPolicy` of Kubernetes, by `namespace/name`.
+  /// A `NetworkPolicy`, keyed by `namespace/name`.
   case clusterPolicy = "kubernetes policy"
-  /// A `KubernetesService`, by `namespace/name`.
+  /// A `KubernetesService`, keyed by `namespace/name`.
   case clusterService = "kubernetes service"
-  /// `Tombstones.clock`.
+  /// The running time by which tombstones age (`Tombstones.clock`).
   case clock
-  /// What the host is called in the mesh, and by what it is known again.
+  /// The host's peer name and the data that ties it to this machine.
   case identity
 }
 
 extension StoredState {
-  /// All records of a kind, by name; one that means nothing is an error of the store at `path`.
+  /// Decodes all records of a kind, keyed by name. Throws `damaged` if one is invalid.
   package func records<Value: Decodable>(
     _ kind: StoreRecordKind, from path: String
   ) throws(StoreError) -> [String: Value] {
@@ -61,9 +61,10 @@ extension StoredState {
 }
 
 extension StoreChange {
-  /// Writes a record, or with nil removes it.
+  /// Writes a record, or deletes it if `value` is nil.
   package init(_ kind: StoreRecordKind, _ name: String, _ value: (some Encodable)?) {
-    // The store refuses an empty text, so that what cannot be written is not taken for removed.
+    // An encoding failure yields an empty string, which the store rejects instead of deleting the
+    // record.
     let json = value.map {
       String(decoding: (try? JSONCoding.compact($0)) ?? Data(), as: UTF8.self)
     }

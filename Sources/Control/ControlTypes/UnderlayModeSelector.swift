@@ -5,27 +5,26 @@ package import HostNetwork
 package import Inet
 package import Reports
 
-/// Whether the interface to the other hosts gets a program, or is used through UDP sockets.
+/// Decides whether the underlay interface gets a BPF program or is used through UDP sockets.
 package enum UnderlayModeSelector {
-  /// What decides about an interface, before anything is tried on it.
+  /// The interface properties that the decision depends on.
   package struct Interface: Equatable {
     package let name: String
-    /// What made it, in the kernel's word; nil for hardware.
+    /// The kernel's link kind, or nil for a physical interface.
     package var kind: String?
     package var isEthernet = true
     package var isLoopback = false
 
-    /// Whether a program gets all frames one by one in native mode only.
+    /// Whether XDP must run in native mode.
     ///
-    /// Sockets send many datagrams as one frame, which is cut by what it leaves through. A veth
-    /// pair hands it over uncut, for nobody to read, unless it has a program in native mode.
+    /// A veth pair delivers UDP GSO packets unsegmented, and so unreadable, unless it has a native
+    /// XDP program.
     package var needsNative: Bool { kind == "veth" }
   }
 
-  /// Why an interface, nil if none is configured, is not to get a program; nil if that is to be
-  /// tried.
+  /// Returns why the interface should not get a BPF program, or nil if attaching should be tried.
   ///
-  /// That is one of tc if the host `hasFastPath`, else one of XDP.
+  /// The program is tc if `hasFastPath`, and XDP otherwise.
   package static func blocker(
     mode: UnderlayMode, interface: Interface?, hasFastPath: Bool = false
   ) -> String? {
@@ -35,8 +34,8 @@ package enum UnderlayModeSelector {
     guard interface.isEthernet else {
       return "\(interface.name) is \(interface.kind.map(noun(of:)) ?? "not an Ethernet interface")"
     }
-    // One that others see through has an XDP program in the wrong place: what leaves and arrives
-    // below it, or beside it, would pass by. Whoever asks for it can have it.
+    // On a stacked device, traffic of lower or sibling devices would bypass XDP. An explicit mode
+    // overrides this check.
     guard mode == .automatic, let kind = interface.kind, !plainKinds.contains(kind) else {
       return nil
     }
@@ -44,9 +43,9 @@ package enum UnderlayModeSelector {
     return "\(interface.name) is \(noun(of: kind))"
   }
 
-  /// Kinds that are as good as hardware.
+  /// Link kinds treated like physical interfaces.
   private static let plainKinds: Set = ["veth"]
-  /// Kinds on top of others, at whose own ingress tc sees all that is for their addresses.
+  /// Stacked link kinds whose tc ingress hook sees all traffic for their addresses.
   private static let stackedKinds: Set = ["bridge", "bond", "vlan"]
 
   private static func noun(of kind: String) -> String {
@@ -64,37 +63,34 @@ package enum UnderlayModeSelector {
 }
 
 extension UnderlayModeSelector {
-  /// Why an interface cannot go through AF_XDP, whoever asks for it; nil if that can be tried.
+  /// Returns why a link cannot use AF_XDP even when requested explicitly, or nil if it may.
   package static func blocker(toXDPOn link: Link) -> String? {
     blocker(mode: .xdp, interface: link.facts)
   }
 }
 
 extension Link {
-  /// What decides whether it is used through AF_XDP.
+  /// The properties that determine the underlay mode.
   package var facts: UnderlayModeSelector.Interface {
     UnderlayModeSelector.Interface(
       name: name, kind: kind, isEthernet: isEthernet, isLoopback: isLoopback)
   }
 }
 
-/// An underlay that the kernel does not see, and its tap.
+/// The settings of a memif or DPDK underlay, which the host reaches through a tap device.
 package struct UserspaceUnderlay: Equatable, Sendable {
-  /// What its frames come and go by.
   package enum Port: Equatable, Sendable {
-    /// The client that connects at the socket with this path.
+    /// The path of the memif socket.
     case memif(String)
     case dpdk(DPDKDevice)
   }
 
   package let port: Port
-  /// This host's address in the outer network.
+  /// This host's underlay address.
   package let address: UnderlayPrefix
-  /// This host's hardware address there; nil: that of a NIC, else `02:00` and the four bytes of
-  /// `address`, or of a hash of one of IPv6, which stays the same over restarts and is unique
-  /// where the address is.
+  /// This host's underlay MAC address. Defaults to the NIC's, or else to `02:00` followed by the
+  /// IPv4 address or a hash of the IPv6 address, which is stable across restarts.
   package let mac: MACAddress?
-  /// The longest outer packet, in bytes.
   package let mtu: Int
 
   /// Returns nil unless the mode is `memif` or `dpdk`.
@@ -104,7 +100,7 @@ package struct UserspaceUnderlay: Equatable, Sendable {
     (self.port, self.address, mac, mtu) = (port, address, underlay.mac, underlay.mtu)
   }
 
-  /// What the tap is made with; a NIC's address is known only when that is open.
+  /// The tap's initial MAC address. A NIC's address is known only once the device is open.
   package var firstMAC: MACAddress {
     mac ?? MACAddress(bits: 0x0200_0000_0000 | UInt64(address.address.digest))
   }
@@ -112,7 +108,7 @@ package struct UserspaceUnderlay: Equatable, Sendable {
   /// The path of memif's socket; nil for DPDK.
   package var socket: String? { if case .memif(let path) = port { path } else { nil } }
 
-  /// What is wrong while its link is down.
+  /// The status message to show while the link is down.
   package var linkProblem: String {
     switch port {
     case .memif(let path): "the underlay has no client; connect one to \(path)"
@@ -122,5 +118,5 @@ package struct UserspaceUnderlay: Equatable, Sendable {
   }
 }
 
-/// An interface of the host; the mesh has links of its own.
+/// A host network interface, as opposed to a mesh link.
 package typealias Link = HostNetwork.Link

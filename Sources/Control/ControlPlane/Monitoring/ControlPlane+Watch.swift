@@ -10,28 +10,27 @@ internal import Mesh
 internal import MeshControl
 package import Watching
 
-// What whoever records flows and captures frames needs of the control plane.
+// Support for flow monitoring and packet capture.
 extension ControlPlane {
-  /// Who writes into a watch: so many workers, and perhaps the kernel.
+  /// The producers of flow and capture data: the workers and, optionally, the kernel fast path.
   package nonisolated var watchers: (workerCount: Int, hasKernel: Bool) {
     (dependencies.engine.workerCount, dependencies.engine.kernelTable != nil)
   }
 
-  /// Frames that the kernel could not capture, as its ring was full, since the start.
+  /// The total number of captured frames lost because the kernel's ring was full.
   package nonisolated var captureLostCount: UInt64 { dependencies.engine.captureLostCount }
 
-  /// Whether some policy only reports what it would refuse.
   package var hasReportOnlyPolicies: Bool {
     !dispatcher.cluster.directory.currentView.reportOnlyPolicies.isEmpty
   }
 
-  /// Has the data plane record this from now on, and nothing else.
+  /// Replaces the data plane's flow monitoring and capture targets.
   package func watch(_ watch: MonitorTargets) throws(ControlPlaneError) {
     guard !isStopping else { throw .stopping }
     do { try dependencies.engine.watch(watch) } catch { throw .engine(error) }
   }
 
-  /// What things are called now; hosts tell of their containers for as long as somebody asks.
+  /// Returns the current labels for flows. Each call keeps hosts announcing their containers.
   package func flowLabels() -> FlowLabels {
     send(.directory(.membersWanted))
     let view: ClusterView = dispatcher.cluster.directory.currentView
@@ -47,7 +46,7 @@ extension ControlPlane {
       nicknames: nicknames, hostName: options.mesh?.nickname ?? options.hostName)
   }
 
-  /// The same, but only after hosts that had not told of their containers have had time to.
+  /// Like `flowLabels()`, but first gives other hosts time to announce their containers.
   package func completeFlowLabels() async -> FlowLabels {
     try? await wakeDirectory()
     return flowLabels()

@@ -6,36 +6,32 @@ package import Inet
 package import Policy
 package import Reports
 
-/// What people call the addresses, locations and rules that the data plane records, at one moment.
+/// A snapshot of the display names for the addresses, locations and rule IDs in flow records.
 package struct FlowLabels: Sendable {
-  /// Whose an address is.
+  /// The container, pod or host that owns an overlay address.
   package struct AddressOwner: Sendable {
-    /// Who it is to policies; nil for a host, and while that is not known.
+    /// The policy identity. Nil for a host or an unidentified container.
     package var workload: Workload?
-    /// Its first name, or what `weft ps` calls it; a pod as `namespace/name`.
+    /// The pod's `namespace/name`, the first DNS name, or the name shown by `weft ps`.
     package var name: String?
-    /// The host that it is, or is on; nil if only Kubernetes knows of it.
+    /// The owner's host. Nil if the owner is known only from Kubernetes.
     package var peer: PeerName?
-    /// Whether it is a host's own.
+    /// Whether the address belongs to a host itself.
     package var isHost: Bool = false
-    /// Whether that host is this one.
+    /// Whether the owner is on this host.
     package var isLocal: Bool = false
   }
 
   let view: ClusterView
   let names: TraceLabels
   let namePort: UInt16?
-  /// The peers that have a location.
+  /// The peer at each endpoint index.
   let peers: [EndpointIndex: PeerName]
-  /// What people call each peer, this host too.
   package let nicknames: [PeerName: String]
-  /// What they call this host.
   package let hostName: String
 
-  /// Whether some policy only reports what it would refuse.
   package var hasReportOnlyPolicies: Bool { !view.reportOnlyPolicies.isEmpty }
 
-  /// Whether every address and location means the same in both.
   package func isSame(as other: FlowLabels) -> Bool {
     view == other.view && names.ports == other.names.ports && peers == other.peers
       && nicknames == other.nicknames
@@ -43,14 +39,14 @@ package struct FlowLabels: Sendable {
 
   // MARK: Addresses
 
-  /// Nil if no host of Weft, and no pod, has it.
+  /// Returns nil if the address belongs to no known host, container or pod.
   package func owner(of address: IPv4Address) -> AddressOwner? {
     let pod: String? = names.kubernetes.pod(at: address)
     guard let member = view.containerEntries[address]?.member else {
       if let home = view.homes.first(where: { $0.hostRecord.addresses.contains(address) }) {
         return AddressOwner(peer: home.peer, isHost: true, isLocal: home.isLocal)
       }
-      // A container whose labels are not known yet is in no roster.
+      // A container with unknown labels is not in any host record yet.
       guard let port = view.ports.first(where: { $0.value.addresses.contains(address) }) else {
         return pod.map { AddressOwner(workload: view.workload(at: address), name: $0) }
       }
@@ -67,20 +63,19 @@ package struct FlowLabels: Sendable {
       isLocal: home?.isLocal == true)
   }
 
-  /// The addresses of the container's interface that has one, with their subnets; none if these
-  /// are not known.
+  /// Returns all prefixes of the container interface that has `address`; empty if unknown.
   package func subnets(at address: IPv4Address) -> [IPv4Prefix] {
     guard let member: ContainerRecord = view.containerEntries[address]?.member else { return [] }
     return zip(member.addresses, member.lengths ?? []).map { IPv4Prefix($0, clamping: $1) }
   }
 
-  /// The service of Weft or Kubernetes that has an address.
+  /// Returns the name of the Weft or Kubernetes service at an address.
   package func service(at address: IPv4Address) -> String? {
     view.services.first { $0.prefix?.address == address }?.name
       ?? view.kubernetes?.serviceName(at: address)
   }
 
-  /// What somebody means by an address, a name, a pod or a container of this host.
+  /// Resolves a user-supplied address, DNS name, pod name or local container name.
   package func addresses(called text: String) -> [IPv4Address] {
     if let address = IPv4Address(text) { return [address] }
     let name: String = view.short(text)
@@ -93,27 +88,26 @@ package struct FlowLabels: Sendable {
 
   // MARK: Locations and rules
 
-  /// The name of a rule that refuses, by its number.
+  /// Returns the name of a deny rule.
   package func rule(_ number: UInt16) -> String? { names.rules[number] }
 
-  /// What `weft ps` calls the container behind a port; nil if there is none.
+  /// Returns the name that `weft ps` shows for the container at a port.
   package func label(of port: PortIndex) -> String? {
     guard let named = names.ports[port], named.kind == .container else { return nil }
     return named.pod ?? named.netns.map { ContainerNamespace.label($0) }
   }
 
-  /// The same for IPv6.
   package func service(at address: IPv6Address) -> String? {
     if let own: IPv4Address = view.prefix?.embedded(in: address) { return service(at: own) }
     return view.kubernetes?.services.first { $0.ipv6?.clusterIP == address }?.name
   }
 
-  /// The address of IPv4 of who has one of IPv6; 0.0.0.0 outside of the cluster's prefix.
+  /// Returns the IPv4 address embedded in an IPv6 address, or 0.0.0.0 outside the cluster prefix.
   package func embedded(in address: IPv6Address) -> IPv4Address {
     view.prefix?.embedded(in: address) ?? IPv4Address(bits: 0)
   }
 
-  /// The other host that is at a location; nil for a port.
+  /// Returns the name of the remote host at a location, or nil for a local port.
   package func host(at location: Location) -> String? {
     guard location.isEndpoint else { return nil }
     if let peer = peers[location.endpoint] { return nicknames[peer] ?? "\(peer)" }
@@ -129,7 +123,7 @@ package struct FlowLabels: Sendable {
     return (name ?? names.text(location), names.text(location))
   }
 
-  /// The ports that somebody means by an interface, or by a container's name, address or pod.
+  /// Resolves an interface name, or a container's name, address or pod, to local ports.
   package func locations(ofPort text: String) throws(RequestError) -> [Location] {
     let (name, address): (String, IPv4Address?) = (view.short(text), IPv4Address(text))
     let named: [PortIndex] = names.ports.keys.filter { port in
@@ -147,7 +141,7 @@ package struct FlowLabels: Sendable {
     return ports.sorted { $0.number < $1.number }.map { Location($0) }
   }
 
-  /// The hosts that somebody means by a peer's name or nickname, or an endpoint's address.
+  /// Resolves a peer name, nickname or VTEP address to remote hosts.
   package func locations(ofPeer text: String) throws(RequestError) -> [Location] {
     let found: [Location] =
       peers.filter { nicknames[$0.value] == text || $0.value == PeerName(text) }
@@ -164,11 +158,11 @@ package struct FlowLabels: Sendable {
   }
 }
 
-/// Says what the policies of a `FlowLabels` make of connections.
+/// Evaluates observed flows against the policies in a `FlowLabels` snapshot.
 package struct FlowPolicyEvaluator {
   private var evaluator: PolicyEvaluator
 
-  /// Of those in force, and if it `hasReportOnly` as if those were applied, too.
+  /// With `hasReportOnly`, report-only policies are treated as enforced.
   package init(_ flowLabels: FlowLabels, hasReportOnly: Bool) {
     var view: ClusterView = flowLabels.view
     if hasReportOnly {
@@ -179,7 +173,7 @@ package struct FlowPolicyEvaluator {
     evaluator = PolicyEvaluator(view, namePort: flowLabels.namePort)
   }
 
-  /// What the filters at both ends say.
+  /// Returns the combined verdict of the client's egress and the server's ingress filter.
   package mutating func verdict(
     from client: IPv4Address, to server: SocketAddress, transport: UInt8,
     ipv6: (client: IPv6Address?, server: IPv6Address?)

@@ -11,25 +11,24 @@ internal import Mesh
 internal import MeshControl
 package import Reports
 
-// Addresses for whoever asks: a request that has to wait for another host waits here, and holds up
-// nobody.
+// Address allocation requests. A request that needs another host suspends without blocking the
+// actor.
 extension ControlPlane {
-  /// The answers to requests for addresses, by number.
+  /// The continuations of pending allocation requests, keyed by request ID.
   typealias AllocationWaiters = [UInt64: CheckedContinuation<
     Result<AddressGrant, ControlPlaneError>, Never
   >]
 
-  /// How long a container that was given a certain address waits until its owner agrees.
+  /// How long a claim for a specific address waits for the peer that owns its range.
   private static let claimTimeout = Duration.seconds(2)
   /// How many allocated addresses may turn out to be in use before a request fails.
   private static let asideCountMax = 64
-  /// How many may wait for an address: each has a connection to the API, which has room for some
-  /// more.
+  /// Each waiting request holds an API connection, so this stays below the API's connection limit.
   private static let waitingCountMax = 200
 
-  /// Waits for an address; nil stands for endless patience.
+  /// Allocates or claims an address. A nil `timeout` waits indefinitely.
   ///
-  /// A claim waits only while its owner can be expected to answer.
+  /// With a timeout, a claim fails at once unless the owning peer can be expected to respond.
   private func obtain(
     _ wish: AddressArgument, for holder: String, timeout: Duration?
   ) async throws(ControlPlaneError) -> AddressGrant {
@@ -43,7 +42,7 @@ extension ControlPlane {
     }
   }
 
-  /// Waits for the answer to a request that `body` makes.
+  /// Suspends until the request that `body` submits is completed.
   private func answer(
     to number: UInt64, _ body: (UInt64) -> Void
   ) async throws(ControlPlaneError) -> AddressGrant {
@@ -86,7 +85,7 @@ extension ControlPlane {
     continuation.resume(returning: .failure(.addressAwaited(reason)))
   }
 
-  /// Claims addresses and gets others; if one of them cannot be had it is none.
+  /// Claims `addresses` and allocates one address from each subnet. Rolls back if any fails.
   private func obtain(
     _ addresses: [IPv4Prefix], _ subnets: [IPv4Prefix?], for holder: String, timeout: Duration
   ) async throws(ControlPlaneError) -> [AddressGrant] {
@@ -106,11 +105,11 @@ extension ControlPlane {
     }
   }
 
-  /// Claims an address that somebody typed.
+  /// Claims a user-specified address.
   ///
-  /// If its owner cannot be asked now, or keeps it for somebody who may have gone, it is used all
-  /// the same, as without allocation: whoever uses it answers for it. The part `IPAMController`
-  /// claims it again for as long as a container has it, and the status says so.
+  /// If the owning peer is unreachable or holds a possibly stale lease, the address is used anyway
+  /// and only ARP detects conflicts. `IPAMController` retries the claim while a container has the
+  /// address, and reports this in the status.
   private func claim(
     _ prefix: IPv4Prefix, for holder: String
   ) async throws(ControlPlaneError) -> AddressGrant {
@@ -131,16 +130,16 @@ extension ControlPlane {
     settle()
   }
 
-  // MARK: The host
+  // MARK: Host addresses
 
-  /// Gives the host itself addresses on the overlay, and a name for them if there is one; returns
-  /// them, also those that it had.
+  /// Assigns overlay addresses and an optional DNS name to the host. Returns the requested
+  /// addresses, including any that it already had.
   package func expose(_ request: ExposeRequest) async throws(ControlPlaneError) -> [IPv4Prefix] {
     let exposed: [IPv4Prefix] = try await giveHost(request)
     return try await keep { exposed }
   }
 
-  /// The same as a step of a request, which waits for the disk later.
+  /// Like `expose(_:)`, without waiting for the disk.
   func giveHost(_ request: ExposeRequest) async throws(ControlPlaneError) -> [IPv4Prefix] {
     let (arguments, hostname) = (request.addresses, request.hostname)
     let wanted: (addresses: [IPv4Prefix], subnets: [IPv4Prefix?])
@@ -168,10 +167,9 @@ extension ControlPlane {
     return exposed
   }
 
-  /// Gets addresses and does something with them; `body` is also told which of them were found and
-  /// not typed.
+  /// Obtains addresses and calls `body` with all of them and with the dynamically allocated subset.
   ///
-  /// If one of these turns out to be somebody's, others are tried. If it fails all go back.
+  /// Retries if an allocated address turns out to be in use. Releases new addresses on failure.
   func use<Value: Sendable>(
     _ addresses: [IPv4Prefix], _ subnets: [IPv4Prefix?], for holder: String, timeout: Duration,
     _ body: ([IPv4Prefix], [IPv4Prefix]) async throws(ControlPlaneError) -> Value
@@ -196,7 +194,7 @@ extension ControlPlane {
     throw .stopping
   }
 
-  /// Takes addresses from the host itself, all if none is named; returns which.
+  /// Removes the given overlay addresses from the host, or all if empty. Returns those removed.
   package func hide(_ addresses: [IPv4Prefix]) async throws(ControlPlaneError) -> [IPv4Prefix] {
     let hidden = Result { () throws(ControlPlaneError) in try dispatcher.hide(addresses) }
     settle()
@@ -204,15 +202,14 @@ extension ControlPlane {
     return try hidden.get()
   }
 
-  /// The host itself as if it were a container; nil while weft0 is missing.
+  /// Describes weft0 as an attachment. Returns nil while weft0 is missing.
   package func hostAttachment() -> AttachmentReport? { dispatcher.hostPort.attachment }
 
-  // MARK: Others
+  // MARK: IPAM API
 
-  /// Gives a holder an address of a subnet, of the default one if that is nil; the one that it has
-  /// there, if it has one.
+  /// Allocates an address in a subnet (nil for the default), or returns the holder's existing one.
   ///
-  /// Waits for as long as it takes; a task that is cancelled leaves nothing.
+  /// Waits indefinitely. Cancellation leaks no address.
   package func allocate(
     _ subnet: IPv4Prefix?, for holder: String
   ) async throws(ControlPlaneError) -> IPv4Prefix {
@@ -220,7 +217,8 @@ extension ControlPlane {
     return try await finish(obtain(wish, for: holder, timeout: nil), for: holder)
   }
 
-  /// Has an address be a holder's, who may use it already; outside of the range it is only noted.
+  /// Claims a specific address, which the holder may already be using. An address outside the
+  /// allocation range is only recorded.
   package func claim(
     _ address: IPv4Prefix, holder: String
   ) async throws(ControlPlaneError) {
@@ -228,7 +226,7 @@ extension ControlPlane {
     _ = try await finish(obtain(wish, for: holder, timeout: nil), for: holder)
   }
 
-  /// If whoever asked has gone meanwhile, the address goes back.
+  /// Returns the granted address, or releases it and throws if the task was cancelled.
   private func finish(
     _ grant: AddressGrant, for holder: String
   ) throws(ControlPlaneError) -> IPv4Prefix {
@@ -237,7 +235,7 @@ extension ControlPlane {
     throw .addressAwaited("the client disconnected")
   }
 
-  /// Takes an address back, or all of a holder's; returns which, once that is durable.
+  /// Releases one address, or all of the holder's if nil. Returns them once the change is durable.
   package func release(
     _ address: IPv4Address?, of holder: String
   ) async throws(ControlPlaneError) -> [IPv4Prefix] {
@@ -253,7 +251,7 @@ extension ControlPlane {
     return released
   }
 
-  /// Returns once the range is divided among hosts.
+  /// Waits until the IPAM ring has been established.
   package func prime() async throws(ControlPlaneError) {
     try dispatcher.withAddresses { $0.establish(at: $1, &$2) }
     settle()
@@ -265,10 +263,10 @@ extension ControlPlane {
     }
   }
 
-  /// Hands all addresses of this host over to others and gives out no more; returns to whom once
-  /// all know, or after some seconds.
+  /// Transfers this host's address ranges to a peer and stops allocating.
   ///
-  /// Nil if there is nobody. If it `isForced`, containers are detached first.
+  /// Returns that peer, or nil if there is none, after waiting up to 5 s for the transfer to
+  /// propagate. `isForced` detaches all containers first.
   package func leaveRing(isForced: Bool) async throws(ControlPlaneError) -> PeerReference? {
     let heir = try change { () throws(ControlPlaneError) in
       if isForced { try dispatcher.takeAllAddressesBack() }
@@ -280,7 +278,7 @@ extension ControlPlane {
     return heir
   }
 
-  /// Takes over the addresses of a host that is gone for good, by its name or nickname.
+  /// Takes over the address ranges of a permanently removed peer, given its name or nickname.
   package func takeOver(_ peer: String) throws(ControlPlaneError) -> TakeoverReport {
     defer { settle() }
     let (name, count) = try dispatcher.withAddresses {
@@ -290,21 +288,19 @@ extension ControlPlane {
     return TakeoverReport(peer: dispatcher.reference(to: name), count: count)
   }
 
-  /// How addresses are given out; nil without a mesh, or if the configuration wants none.
+  /// Returns the IPAM status, or nil if IPAM is not configured.
   package func allocationReport() -> AllocationReport? { dispatcher.allocationReport() }
 
-  /// What one holder has.
   package func addresses(of holder: String) -> [IPv4Prefix] {
     dispatcher.addresses?.addresses(of: holder) ?? []
   }
 
-  /// Who has which addresses on this host.
   package func holderReports() -> [AddressOwnerReport] { dispatcher.addresses?.holders ?? [] }
 }
 
-// Requests about addresses. Whoever asks for one may have to wait: `Effect.grant` is the answer.
+// Address requests. Allocations complete asynchronously through `Effect.grant`.
 extension Dispatcher {
-  /// The number of a request to come; throws if this host gives out no addresses.
+  /// Returns a new allocation request ID. Throws if IPAM is disabled.
   func numberForAddress() throws(ControlPlaneError) -> UInt64 {
     guard let number = addresses?.nextNumber() else {
       throw .noAllocation(options.allocationBlocker)
@@ -322,7 +318,7 @@ extension Dispatcher {
     }
   }
 
-  /// Whoever asked wants no address any more; says what the request waited for.
+  /// Cancels an allocation request and returns the reason why it was waiting.
   func cancel(_ number: UInt64) -> String {
     let reason = try? withAddresses { (addresses, now, outbox) in
       addresses.cancel(number, at: now, &outbox)
@@ -330,7 +326,7 @@ extension Dispatcher {
     return reason.flatMap(\.self) ?? "weftd is stopping"
   }
 
-  /// Takes an address back, or all of a holder's; returns which.
+  /// Releases one address, or all of the holder's if nil, and returns those released.
   func release(
     _ address: IPv4Address?, of holder: String, telling number: UInt64? = nil
   ) throws(ControlPlaneError) -> [IPv4Prefix] {
@@ -339,14 +335,14 @@ extension Dispatcher {
     }
   }
 
-  /// Finds out whether containers that have addresses of a request are still there.
+  /// Checks that the containers currently holding the requested addresses still exist.
   func checkHolders(of request: AttachRequest.Validated) {
     let ports = request.addresses.compactMap { containers.all.holder(of: $0.address)?.port }
     if !ports.isEmpty { send(.containers(.recheck(ports))) }
   }
 
-  /// Detaches all containers from the overlay, and releases what others than the host and services
-  /// hold; nothing is done if one of them is a port of the configuration.
+  /// Detaches all overlay containers and releases all addresses except those of the host and
+  /// services. Throws without changes if any container is a configured `[[port]]`.
   func takeAllAddressesBack() throws(ControlPlaneError) {
     let ports = containers.ports.filter { containers.all[$0]?.vlan == nil }
     for port in ports { try containers.all.checkChangeable(port) }
@@ -357,7 +353,7 @@ extension Dispatcher {
     }
   }
 
-  /// Hands all addresses over to others and gives out no more; nil if nobody is there.
+  /// Transfers this host's address ranges and stops allocating. Returns the receiving peer, if any.
   func leaveRing() throws(ControlPlaneError) -> PeerReference? {
     try containers.checkNoneIsOnOverlay()
     try addresses?.checkOnlyHostHolds()
@@ -369,7 +365,7 @@ extension Dispatcher {
     return reference(to: heir)
   }
 
-  /// By what the addresses of the interface are kept that a request is about.
+  /// Returns the IPAM owner ID for the interface that a request refers to.
   func holder(of request: AttachRequest.Validated) -> String {
     let path = request.namespace.networkNamespacePath
     let namespace = try? dependencies.container(of: request)
@@ -382,19 +378,19 @@ extension Dispatcher {
       netns: path, interface: request.interface ?? AttachSpecification.defaultInterfaceName)
   }
 
-  // MARK: The host itself
+  // MARK: Host addresses
 
-  /// Gives the host itself addresses on the overlay, unless it has them.
+  /// Adds overlay addresses to weft0 after checking for conflicts.
   func expose(_ prefixes: [IPv4Prefix]) throws(ControlPlaneError) {
     let wanted = prefixes.filter { !hostPort.addresses.contains($0.address) }
     try containers.checkNoneHas(wanted)
     if !wanted.isEmpty { try checkAnswers(to: sendQuery(wanted.map(\.address)), except: nil) }
     defer { pass(.hostAddresses(hostPort.exposedAddresses)) }
-    // Those that it has already are kept for it from now on.
+    // Include addresses that weft0 already has, so that they are managed from now on.
     try hostPort.expose(prefixes)
   }
 
-  /// Takes addresses from the host itself, all if none is named; returns which.
+  /// Removes the given overlay addresses from the host, or all if empty. Returns those removed.
   func hide(_ prefixes: [IPv4Prefix]) throws(ControlPlaneError) -> [IPv4Prefix] {
     let hidden = try hostPort.hide(prefixes)
     pass(.hostAddresses(hostPort.exposedAddresses))
@@ -406,7 +402,7 @@ extension Dispatcher {
 
   // MARK: Reports
 
-  /// How addresses are given out; nil without a mesh, or if the configuration wants none.
+  /// Returns the IPAM status, or nil if IPAM is not configured.
   func allocationReport() -> AllocationReport? {
     addresses?.report(at: dependencies.clock()) ?? options.reportWithoutAllocation
   }

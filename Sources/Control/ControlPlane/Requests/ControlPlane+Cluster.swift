@@ -13,11 +13,11 @@ package import Policy
 package import Reports
 internal import Store
 
-// Policies, labels and the services of all hosts. What is done holds here and is on the disk when
-// the answer comes; other hosts have it a moment later.
+// Policy, label and cluster service requests. Changes are applied locally and persisted before
+// returning; replication is asynchronous.
 extension ControlPlane {
-  /// Has hosts tell of their containers if they do not, so that a first policy refuses nobody for
-  /// being unknown; routers of Weave Net never answer.
+  /// Activates replication and waits up to 1 s for all host records, so that the first policy does
+  /// not deny containers that are not yet known. Weave Net peers never respond.
   func wakeDirectory() async throws(ControlPlaneError) {
     if isStopping { throw .stopping }
     guard dispatcher.options.mesh != nil else { throw .noMesh }
@@ -31,12 +31,11 @@ extension ControlPlane {
 
   // MARK: Policies
 
-  /// All policies.
   package func policyReports() -> [PolicyReport] { dispatcher.cluster.policies.reports }
 
-  /// Has policies hold, all or none, in the place of those with their names.
+  /// Atomically creates or replaces policies.
   ///
-  /// If they are `reportOnly` they refuse nothing, and leave those in force alone.
+  /// `reportOnly` policies deny nothing and do not replace enforced ones.
   package func apply(
     _ policies: [NetworkPolicy], reportOnly: Bool = false
   ) async throws(ControlPlaneError) -> [PolicyReport] {
@@ -46,7 +45,7 @@ extension ControlPlane {
     let names: Set<String> = Set(bodies.keys)
     try await keep { () throws(ControlPlaneError) in
       try dispatcher.write(reportOnly ? .reportOnly : .policy, bodies)
-      // They have served their purpose.
+      // Enforcing a policy removes its report-only version.
       let tried: [PolicyReport] = dispatcher.cluster.policies.reports(
         of: .reportOnly, called: names)
       guard !reportOnly, !tried.isEmpty else { return }
@@ -56,9 +55,9 @@ extension ControlPlane {
     return dispatcher.cluster.policies.reports(of: reportOnly ? .reportOnly : .weft, called: names)
   }
 
-  /// Removes a policy, by `namespace/name`; returns what it was.
+  /// Removes a policy by `namespace/name` and returns it.
   ///
-  /// Of two with that name it is the one in force, unless the other is asked for by `reportOnly`.
+  /// If both an enforced and a report-only version exist, `reportOnly` selects which.
   package func removePolicy(
     _ name: String, reportOnly: Bool = false
   ) async throws(ControlPlaneError) -> PolicyReport {
@@ -71,7 +70,7 @@ extension ControlPlane {
     return found
   }
 
-  /// What would become of a connection.
+  /// Evaluates a hypothetical connection against the policies.
   package func test(
     _ question: PolicyTestRequest
   ) async throws(ControlPlaneError) -> [PolicyTestResult] {
@@ -81,12 +80,12 @@ extension ControlPlane {
 
   // MARK: Kubernetes
 
-  /// Replaces what is known of Kubernetes.
+  /// Replaces the cached Kubernetes state.
   package func set(_ state: KubernetesState) async throws(ControlPlaneError) {
     try await keep { dispatcher.send(.directory(.kubernetes(state))) }
   }
 
-  /// Changes it, by a request of `length` bytes; false if that is about another revision.
+  /// Applies a Kubernetes delta of `length` bytes. Returns false on a revision mismatch.
   package func apply(_ change: KubernetesDelta, length: Int) async throws(ControlPlaneError) -> Bool
   {
     guard dispatcher.cluster.directory.kubernetesRevision == change.revision else { return false }
@@ -94,15 +93,15 @@ extension ControlPlane {
     return true
   }
 
-  /// Its Services, by name; they are put together beside the queue, as they may be many.
+  /// Returns the Services sorted by name. The list may be large, so it is built off the actor.
   package nonisolated func kubernetesServices() async -> [KubernetesServiceReport] {
     await kubernetesNames().services
   }
 
   private func kubernetesNames() -> KubernetesNames { dispatcher.cluster.directory.kubernetesNames }
 
-  /// Returns when a new pod sees its clients from outside, after 10 s at most: until then they
-  /// would pass for its node.
+  /// Waits up to 10 s until the firewall stops masquerading external clients of a new pod. Until
+  /// then policies would mistake them for the node.
   func awaitPacketFilter(for report: AttachmentReport) async {
     for _ in 0..<2000 {
       let isPending = report.addresses.contains {
@@ -115,13 +114,13 @@ extension ControlPlane {
 
   // MARK: Labels
 
-  /// Changes the labels of a container; returns all that it has.
+  /// Updates a container's labels and returns the resulting set.
   package func label(_ request: LabelRequest) async throws(ControlPlaneError) -> [String: String] {
     if request.labels.isEmpty, request.remove.isEmpty { return try dispatcher.label(request) }
     return try await keep { () throws(ControlPlaneError) in try dispatcher.label(request) }
   }
 
-  /// Says which labels the container of Docker has that some paths lead to.
+  /// Sets the labels of the Docker container with these namespace paths.
   package func introduce(_ namespaces: [String], labels: [String: String]) {
     guard !isStopping else { return }
     for port in dispatcher.containers.ports(inNamespaces: namespaces) {
@@ -132,15 +131,13 @@ extension ControlPlane {
 
   // MARK: Services
 
-  /// All services of the cluster, by name.
   package func balancedServices() -> [BalancedServiceReport] { dispatcher.cluster.balancer.reports }
 
-  /// One of them.
   package func balancedService(_ name: String) throws(ControlPlaneError) -> BalancedServiceReport {
     try dispatcher.cluster.balancer.service(called: name)
   }
 
-  /// Makes a service, or replaces the one of its name; the same one may be made again.
+  /// Creates or updates a service. Creating an identical service again succeeds.
   package func set(
     _ service: BalancedService, isNew: Bool
   ) async throws(ControlPlaneError) -> BalancedServiceReport {
@@ -171,7 +168,7 @@ extension ControlPlane {
     }
   }
 
-  /// Removes a service; returns what it was.
+  /// Removes a load-balanced service and returns it.
   package func removeBalanced(
     _ name: String
   ) async throws(ControlPlaneError) -> BalancedServiceReport {
@@ -182,7 +179,8 @@ extension ControlPlane {
     return report
   }
 
-  /// Gives the host an address that a service needs; the status says so until it has one.
+  /// Assigns the host an address in a service's subnet. The status reports it as missing until
+  /// then.
   func expose(forServicesIn subnet: IPv4Prefix) async {
     do { _ = try await giveHost(ExposeRequest(addresses: [.subnet(subnet)])) } catch {
       dependencies.logger.warning("not exposed", metadata: ["problem": "\(error)"])
@@ -190,14 +188,12 @@ extension ControlPlane {
   }
 }
 
-// Requests about policies, labels and the services of all hosts.
 extension Dispatcher {
-  /// What is wrong with them.
   var clusterProblems: [String] {
     cluster.problems(at: dependencies.clock(), hasFirewall: firewall != nil)
   }
 
-  /// Gives documents new bodies on all hosts (`ClusterStateReplicator.write`).
+  /// Writes replicated records (see `ClusterStateReplicator.write`).
   func write(
     _ kind: ReplicatedRecord.Kind, _ bodies: [String: String]
   ) throws(ControlPlaneError) {
@@ -205,17 +201,17 @@ extension Dispatcher {
     }
   }
 
-  /// Says who a container is that was just attached; those of Docker wait for its word.
+  /// Sets a newly attached container's identity. Docker containers get theirs from Docker later.
   func introduce(_ report: AttachmentReport, as request: AttachRequest) {
     guard !report.isDockers else { return }
-    // All its interfaces have the same labels, or a further one would be a way around policies.
+    // All interfaces share the labels; otherwise an extra interface could bypass policies.
     let ports: [PortIndex] = containers.ports(ofContainerBehind: report.hostInterface)
     let containerIdentity: ContainerIdentity = cluster.directory.containerIdentity(
       for: request, at: ports)
     for port in ports { pass(.introduced(port, containerIdentity)) }
   }
 
-  /// Changes the labels of a container, at each of its interfaces; returns all that it has.
+  /// Updates the labels on all of a container's interfaces and returns the resulting set.
   func label(_ request: LabelRequest) throws(ControlPlaneError) -> [String: String] {
     let ports = try containers.ports(called: request.container, among: cluster.directory.members)
     guard !request.labels.isEmpty || !request.remove.isEmpty else {
@@ -228,17 +224,17 @@ extension Dispatcher {
     return labels
   }
 
-  /// Throws if a service is in the way of another one, of the cluster or of this host.
+  /// Throws if the service conflicts with a cluster-wide or host-local service.
   func check(_ service: BalancedService) throws(ControlPlaneError) {
     try cluster.balancer.check(service)
     try firewall?.checkRoom(for: service)
   }
 
-  /// Makes a service with the address that was found for it.
+  /// Creates a service at its allocated address.
   func create(_ service: BalancedService, at prefix: IPv4Prefix) throws(ControlPlaneError) {
     var made: BalancedService = service
     made.address = .address(prefix)
-    // Somebody may have been quicker while the address was waited for.
+    // A concurrent request may have created the service during allocation.
     if (try? cluster.balancer.service(called: made.name)) != nil {
       return try replace(made, mayDiffer: false)
     }
@@ -247,13 +243,13 @@ extension Dispatcher {
     try write(.service, [made.name: ReplicatedRecord.body(made)])
   }
 
-  /// Puts a service in the place of the one of its name (`LoadBalancerController.replacement`).
+  /// Updates an existing service (see `LoadBalancerController.replacement`).
   func replace(_ service: BalancedService, mayDiffer: Bool) throws(ControlPlaneError) {
     let next: BalancedService = try cluster.balancer.replacement(service, mayDiffer: mayDiffer)
     try write(.service, [next.name: ReplicatedRecord.body(next)])
   }
 
-  /// Throws if this host has an address, or anybody answers for it.
+  /// Throws if the address is used locally or an ARP probe for it is answered.
   private func checkUnused(_ address: IPv4Address) throws(ControlPlaneError) {
     let own = hostPort.addresses.contains(address) ? hostPort.mac : nil
     if let mac = containers.all.holder(of: address)?.interface.record.mac ?? own {
@@ -266,7 +262,8 @@ extension Dispatcher {
 }
 
 extension AttachmentController {
-  /// The ports on the overlay of the one container that has this namespace, address or name.
+  /// Returns the overlay ports of the container with this namespace, address or name. Throws unless
+  /// exactly one container matches.
   fileprivate func ports(
     called text: String, among members: [PortIndex: ContainerRecord]
   ) throws(ControlPlaneError) -> [PortIndex] {

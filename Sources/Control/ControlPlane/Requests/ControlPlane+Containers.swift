@@ -6,15 +6,13 @@ internal import Inet
 internal import Logging
 package import Reports
 
-// Requests about containers.
 extension ControlPlane {
-  /// How often an address may be answered for before that counts, but for the last time.
+  /// How often an attach is retried after an ARP probe finds a requested address in use.
   private static let answerTrialCount = 3
 
-  /// Gives a container an interface on the overlay, or more addresses on the one it has: those that
-  /// were asked for, or some of the subnets that were.
+  /// Attaches a container to the overlay, or adds addresses to its existing interface.
   ///
-  /// When this returns the container can send and be reached. If it throws, nothing has changed.
+  /// On return the container has connectivity. If this throws, nothing has changed.
   package func attach(
     _ request: AttachRequest
   ) async throws(ControlPlaneError) -> AttachmentReport {
@@ -29,7 +27,8 @@ extension ControlPlane {
     return report
   }
 
-  /// The same without names and labels; what is granted comes in the order in which it was `asked`.
+  /// Attaches without setting names or labels. Granted addresses are reported in the order of
+  /// `asked`.
   func attach(
     _ valid: AttachRequest.Validated, asked: [AddressArgument]
   ) async throws(ControlPlaneError) -> AttachmentReport {
@@ -38,7 +37,7 @@ extension ControlPlane {
       defer { settle() }
       return try dispatcher.addInterface(valid, to: vlan)
     }
-    // Before an address is taken and written down for it.
+    // Check that the namespace exists before allocating and persisting an address.
     if valid.isConfigured { _ = try dependencies.container(of: valid) }
     dispatcher.checkHolders(of: valid)
     let holder = dispatcher.holder(of: valid)
@@ -59,7 +58,7 @@ extension ControlPlane {
           case .addressTaken(let claim, _)
           where trial < ControlPlane.answerTrialCount
             && !allocated.contains { $0.address == claim.address }:
-            // Whoever answered may be a container that is just being removed, here or elsewhere.
+            // The reply may have come from a local or remote container that is being removed.
             try? await Task.sleep(for: .milliseconds(250))
             continue
           case .alreadyAttached, .addressTaken:
@@ -73,8 +72,8 @@ extension ControlPlane {
     }
   }
 
-  /// Takes addresses from a container, and its interface with the last of them; returns what was
-  /// taken.
+  /// Removes addresses from a container, and the interface with the last one. Returns the removed
+  /// attachments.
   package func detach(_ request: DetachRequest) throws(ControlPlaneError) -> [AttachmentReport] {
     defer { settle() }
     let taken = try dispatcher.detach(request)

@@ -8,11 +8,11 @@ package import Inet
 internal import MeshControl
 package import Reports
 
-// What Docker asks of a network.
+// Requests from the Docker network driver.
 extension ControlPlane {
-  /// Makes the interface of an endpoint, for Docker to move it into its container.
+  /// Creates an endpoint's interface for Docker to move into the container.
   ///
-  /// The request's namespace is where that will be; an `mtu` may be less than the overlay's.
+  /// The request names the future namespace. `mtu` may be lower than the overlay MTU.
   package func join(
     _ endpoint: DockerEndpoint, _ request: AttachRequest, mtu: Int? = nil
   ) throws(ControlPlaneError) {
@@ -26,22 +26,22 @@ extension ControlPlane {
     }
   }
 
-  /// The host's own addresses on the overlay, and the domain of names; nil if none are kept.
+  /// Returns the host's overlay addresses and the DNS domain, or nil if DNS is disabled.
   package func nameService() -> (addresses: [IPv4Prefix], domain: String)? {
     dispatcher.options.names.map { (dispatcher.hostPort.exposedAddresses, "\($0.zone.domain)") }
   }
 
-  /// Throws for the first name that no container can have.
+  /// Throws for the first invalid hostname.
   package func checkNames(_ hostnames: [String]) throws(ControlPlaneError) {
     try dispatcher.checkNames(hostnames)
   }
 
-  /// Throws if no container could be put on a VLAN now.
+  /// Throws if containers cannot currently be attached to the VLAN.
   package func check(_ vlan: VLAN) throws(ControlPlaneError) {
     _ = try dispatcher.vlans.parent(of: vlan)
   }
 
-  /// Whether one of the host's interfaces has an address whose subnet reaches into this one.
+  /// Whether the subnet overlaps that of any host interface address.
   package func hasRoute(into subnet: IPv4Prefix) -> Bool {
     let own = (try? dependencies.host.addresses(of: nil)) ?? []
     return own.contains { $0.contains(subnet.network) || subnet.contains($0.network) }
@@ -57,23 +57,22 @@ extension ControlPlane {
 
 // Containers whose interfaces Docker moves.
 extension Dispatcher {
-  /// Makes the interface of an endpoint, which is on the switch already and waits for its
-  /// container; nothing happens if it is there.
+  /// Creates an endpoint's interface and connects it to the switch, unless it exists.
   ///
-  /// If the request names an interface, that is made in the container at once.
+  /// If the request names an interface, it is created directly in the container.
   func join(
     _ endpoint: DockerEndpoint, _ request: AttachRequest.Validated, mtu: Int?
   ) throws(ControlPlaneError) {
     guard containers.port(behind: endpoint.hostEnd) == nil else { return }
     if let vlan = request.vlan { return _ = try addInterface(request, to: vlan, for: endpoint) }
-    // It is in no namespace yet, so that all others are others.
+    // There is no namespace yet, so use an ID that matches no container.
     try containers.all.check(request, in: .max)
     if let own = request.addresses.first(where: { hostPort.addresses.contains($0.address) }) {
       throw .alreadyAttached("\(own.address) is in use: this host has it itself, on weft0")
     }
     let preparation = try containers.prepare(request, for: endpoint, mtu: mtu)
     let port = try finish(preparation, for: request)
-    // Who is not told asks in time.
+    // Best effort: neighbours that miss the gratuitous ARP resolve the address later.
     if request.interface != nil { try? containers.announce(port) }
   }
 }

@@ -8,10 +8,10 @@ internal import Logging
 internal import MeshControl
 package import Reports
 
-// Names for whoever asks: what is done is on the disk when the answer comes.
+// DNS requests. Changes are persisted before returning.
 extension ControlPlane {
-  /// Gives a container names and labels once it is attached; that it has no name is no reason to
-  /// take it down.
+  /// Sets an attached container's names and labels. A failure is logged and does not undo the
+  /// attach.
   func introduce(_ report: AttachmentReport, as request: AttachRequest) async {
     do throws(ControlPlaneError) {
       try await keep { () throws(ControlPlaneError) in
@@ -22,7 +22,7 @@ extension ControlPlane {
         dispatcher.introduce(report, as: request)
       }
     } catch .notSaved {
-      // It has them; the status says that they are not stored yet.
+      // Applied but not yet persisted, which the status reports.
     } catch {
       dependencies.logger.warning(
         "no name", metadata: ["interface": "\(report.hostInterface)", "problem": "\(error)"])
@@ -30,9 +30,9 @@ extension ControlPlane {
     await awaitPacketFilter(for: report)
   }
 
-  /// Gives a container, or a machine that is none, a name for some addresses; returns what it has.
+  /// Adds DNS records for a container or external machine and returns them.
   ///
-  /// If it `isCommon`, all networks hear the short name, and else only that of each address.
+  /// If `isCommon`, the short name resolves on all networks, not only on that of each address.
   package func addNames(
     _ request: NameRequest, isCommon: Bool = true
   ) async throws(ControlPlaneError) -> [DNSEntryReport] {
@@ -41,7 +41,7 @@ extension ControlPlane {
     }
   }
 
-  /// Notes what Docker says of the container that some paths lead to.
+  /// Records Docker's resolver settings for the container with these namespace paths.
   package func record(_ verdict: ResolverOptions, inNamespaces paths: [String]) {
     guard !isStopping else { return }
     let containers: AttachmentController = dispatcher.containers
@@ -49,34 +49,34 @@ extension ControlPlane {
       verdict, behind: containers.ports(inNamespaces: paths).map(containers.interfaceName(of:)))
   }
 
-  /// Notes the servers in Docker's settings, and whether containers on its bridges ask us.
+  /// Records Docker's configured DNS servers, and whether containers on its bridges query weftd.
   package func recordDocker(servers: [IPv4Address], isAskedOnHost: Bool) {
     notify { $0.names?.recordDocker(servers: servers, isAskedOnHost: isAskedOnHost, &$1) }
   }
 
-  /// Takes names from this host that fit all that a request says; returns their number.
+  /// Removes the local DNS records that match the request and returns their count.
   package func removeNames(_ request: NameRequest) async throws(ControlPlaneError) -> Int {
     try await commit { outbox throws(ControlPlaneError) in
       try dispatcher.requireNames().remove(request, &outbox)
     }
   }
 
-  /// Chooses how a name is balanced on all hosts.
+  /// Sets a name's DNS load-balancing mode on all hosts.
   package func balance(_ request: BalanceRequest) async throws(ControlPlaneError) {
     try await commit { outbox throws(ControlPlaneError) in
       try dispatcher.requireNames().balance(request, &outbox)
     }
   }
 
-  /// The addresses of a name, or the name of an address; empty if there is none.
+  /// Performs a forward or reverse lookup in the overlay's DNS table.
   package func lookUp(_ text: String) throws(ControlPlaneError) -> [String] {
     try dispatcher.requireNames().lookUp(text)
   }
 
-  /// How names are served, without the names themselves; nil if none are kept.
+  /// Returns the DNS status without records, or nil if DNS is disabled.
   package func namesOverview() -> DNSStatusReport? { dispatcher.names?.report }
 
-  /// All names, and if `withRemoved` those that were removed lately; nil if none are kept.
+  /// Returns the DNS status with all records and, optionally, tombstones. Nil if DNS is disabled.
   package func namesReport(withRemoved: Bool) -> DNSStatusReport? {
     dispatcher.names?.report(withRemoved: withRemoved, origin: dispatcher.reference(to:))
   }
@@ -88,13 +88,13 @@ extension Dispatcher {
     return names
   }
 
-  /// Throws for the first name that no container can have, and if names are not kept at all.
+  /// Throws if a hostname is invalid, or if any is given while DNS is disabled.
   func checkNames(_ hostnames: [String]) throws(ControlPlaneError) {
     guard !hostnames.isEmpty else { return }
     _ = try requireNames().hostnames(hostnames)
   }
 
-  /// Gives a container that was just attached its names (`DNSController.give`), if names are kept.
+  /// Registers a newly attached container's names, if DNS is enabled.
   func giveNames(
     _ typed: [String]?, to report: AttachmentReport, isReplacing: Bool = false
   ) throws(ControlPlaneError) {
@@ -104,8 +104,7 @@ extension Dispatcher {
     }
   }
 
-  /// Gives a container, or a machine that is none, a name for some addresses; if it `isCommon`, all
-  /// networks hear the short name.
+  /// Adds DNS records. If `isCommon`, the short name resolves on all networks.
   func addNames(
     _ request: NameRequest, isCommon: Bool = true
   ) throws(ControlPlaneError) -> [DNSEntryReport] {

@@ -7,18 +7,16 @@ package import Inet
 internal import Mesh
 internal import MeshControl
 
-// Requests about peers.
 extension ControlPlane {
-  /// The peers that stations can be behind.
+  /// The peer behind each remote location in the MAC table.
   package var peerLocations: [Location: PeerName] {
     Dictionary(dispatcher.tables.names.peers.map { (Location(peer: $0.key), $0.value) }) { $1 }
   }
 
-  /// Has neighbours say which of their links are silent, for the reports of the next seconds.
+  /// Asks neighbours which of their links miss heartbeats. Replies appear in subsequent reports.
   package func requestSilentLinks() { send(.peers(.mesh(.silentLinksWanted))) }
 
-  /// Is connected to these peers from now on, as well as to those before or, with `isReplacing`,
-  /// instead of them; each is one that `PeerTarget` reads.
+  /// Adds to or replaces the peers to dial. Each target is in `PeerTarget` syntax.
   package func connect(_ targets: [String], isReplacing: Bool) throws(ControlPlaneError) {
     if isStopping { throw .stopping }
     guard let peers = dispatcher.peers else { throw .noMesh }
@@ -28,7 +26,7 @@ extension ControlPlane {
     settle()
   }
 
-  /// Dials these peers no more; what is connected stays so.
+  /// Stops dialling these peers. Existing connections stay open.
   package func forget(_ targets: [String]) throws(ControlPlaneError) {
     if isStopping { throw .stopping }
     guard let peers = dispatcher.peers else { throw .noMesh }

@@ -9,13 +9,12 @@ internal import Inet
 internal import MeshControl
 package import Reports
 
-// Ports of the host that lead elsewhere. What is done is on the disk and in the packet filter when
-// the answer comes.
+// Exported and imported services. Changes are persisted and installed in the firewall before
+// returning.
 extension ControlPlane {
-  /// All services, by name.
   package func serviceReports() -> [ServiceReport] { dispatcher.firewall?.services ?? [] }
 
-  /// Has a port lead to a target; the host gets an address on the overlay if it has none.
+  /// Forwards a host port to a target. Assigns the host an overlay address if it has none.
   package func add(_ request: ServiceRequest) async throws(ControlPlaneError) -> ServiceReport {
     let service = try await resolved(request)
     try requireFirewall().check(service)
@@ -31,14 +30,14 @@ extension ControlPlane {
     return try working(service.name)
   }
 
-  /// Has new connections of a service go to another target; those that run stay where they are.
+  /// Redirects a service's new connections to another target. Existing connections are unaffected.
   package func bind(
     _ name: String, to target: ServiceTarget
   ) async throws(ControlPlaneError) -> ServiceReport {
     var request = try service(called: name).service
     request.target = target
     let target = try await resolved(request).target
-    // It may have been removed while the resolver was asked.
+    // The service may have been removed during name resolution.
     var service = try service(called: name).service
     service.target = target
     try await changeFirewall { firewall, outbox in firewall.set(service, called: name, &outbox) }
@@ -46,7 +45,7 @@ extension ControlPlane {
     return try working(name)
   }
 
-  /// Closes a service's port; returns what it was.
+  /// Removes an export or import and returns it.
   package func removeService(_ name: String) async throws(ControlPlaneError) -> ServiceReport {
     let report = try service(called: name)
     try await changeFirewall { firewall, outbox in firewall.set(nil, called: name, &outbox) }
@@ -67,15 +66,14 @@ extension ControlPlane {
     return try service(called: name)
   }
 
-  /// Throws if a rule for a port would take a program's clients away, such as the operator from
-  /// sshd.
+  /// Throws if a host process, such as sshd, uses the port: a NAT rule would divert its clients.
   func checkNoProgramHas(port: UInt16, isUDP: Bool) throws(ControlPlaneError) {
     guard packetFilter?.isTaken(port: port, isUDP: isUDP) == true else { return }
     throw .serviceInTheWay(
       "another process is using port \(port) on this host (see `ss -lntup`); choose another port")
   }
 
-  /// An import with the address that its target has now; an export follows its target's name.
+  /// Resolves an import's target once. An export keeps the name and follows DNS changes.
   private func resolved(_ request: ServiceRequest) async throws(ControlPlaneError) -> ServiceRequest
   {
     let name = request.target.host
@@ -98,7 +96,7 @@ extension ControlPlane {
     return service
   }
 
-  /// Lets containers find each import by its name, at the host's addresses.
+  /// Registers each import's name in DNS with the host's overlay addresses.
   func nameImports() throws(ControlPlaneError) {
     let names = dispatcher.firewall?.importNames ?? []
     guard dispatcher.names != nil, !names.isEmpty else { return }
@@ -117,7 +115,7 @@ extension ControlPlane {
     return firewall
   }
 
-  /// Changes what is wanted of the packet filter; returns when that holds or has failed.
+  /// Changes the desired firewall state and waits until it has been applied or has failed.
   func changeFirewall(
     _ body: (FirewallController, inout EventOutbox) throws(ControlPlaneError) -> Void
   ) async throws(ControlPlaneError) {
@@ -129,7 +127,7 @@ extension ControlPlane {
     await awaitPacketFilter()
   }
 
-  /// Returns when the packet filter has done what it was told, after 10 s at most.
+  /// Waits up to 10 s for the running firewall sync to finish.
   func awaitPacketFilter() async {
     for _ in 0..<2000 {
       guard dispatcher.firewall?.isChecking == true, !isStopping,
@@ -139,12 +137,12 @@ extension ControlPlane {
   }
 }
 
-// The steps of an attach that publishes ports.
+// Port publishing during an attach.
 //
-// Unlike an export it may take a port that a program of the host has: podman holds each of them
-// open, so that nobody else does.
+// Unlike an export, a published port may be bound by a host process: podman binds each one to
+// reserve it.
 extension ControlPlane {
-  /// Throws if the ports of a request cannot be published for the container of a namespace.
+  /// Throws if the requested ports cannot be published for this container.
   func checkPorts(
     of request: AttachRequest, in namespace: ContainerNamespace
   )
@@ -155,9 +153,9 @@ extension ControlPlane {
     try dispatcher.cluster.balancer.checkRoom(for: bindings)
   }
 
-  /// Publishes them for a container that was just attached; returns when the rules are written.
+  /// Publishes a newly attached container's ports and waits for the rules.
   ///
-  /// If they cannot be, the status says so and it is tried again.
+  /// Failures are reported in the status and retried.
   func publishPorts(of request: AttachRequest, for report: AttachmentReport) async {
     guard let bindings = request.ports, !bindings.isEmpty,
       let port = dispatcher.containers.port(behind: report.hostInterface)

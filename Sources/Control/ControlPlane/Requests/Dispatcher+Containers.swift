@@ -9,14 +9,12 @@ internal import Mesh
 internal import MeshControl
 internal import Reports
 
-// Requests that take several steps. Each step ends with a published snapshot before the next one
-// begins.
+// Multi-step container requests. Each step publishes a snapshot before the next begins.
 extension Dispatcher {
-  /// Gives a container an interface on the overlay, or another address on the one it has.
+  /// Attaches a container to the overlay, or adds addresses to its existing interface.
   ///
-  /// When this returns the container can send and be reached. If it throws, nothing has changed.
-  /// Of the addresses those that were `allocated` may be there already. With `isRetry` somebody has
-  /// answered for one of them a moment ago.
+  /// On return the container has connectivity. If this throws, nothing has changed. Addresses in
+  /// `allocated` may already be assigned. `isRetry` means that the last attempt found a conflict.
   func attach(
     _ request: AttachRequest.Validated, allocated: [IPv4Prefix] = [], isRetry: Bool
   ) throws(ControlPlaneError) -> AttachmentReport {
@@ -46,16 +44,18 @@ extension Dispatcher {
       try checkAnswers(to: sendQuery(addresses), except: containers.report(of: port)?.mac)
       try containers.add(valid.addresses, at: port, &outbox)
       pass(&outbox)
-      // Only now may it speak for them; who is not told asks in time.
+      // Isolation now allows the gratuitous ARP. Best effort: neighbours can resolve the address
+      // later.
       try? containers.announce(port)
       return try attached(port)
     }
-    // A file may have hundreds of ports, and a rival of theirs is found and told of later.
+    // Skip the ARP probe for configured ports: there may be hundreds, and conflicts are reported
+    // later.
     let question = valid.isConfigured && allocated.isEmpty ? sendQuery([]) : sendQuery(addresses)
     if isRetry { try checkAnswers(to: question, except: valid.mac) }
     let preparation = try containers.prepare(valid)
     do throws(ControlPlaneError) {
-      // Making the pair took about as long as answers may take.
+      // Creating the veth pair has used up most of the ARP probe's timeout.
       try checkAnswers(to: question, except: preparation.mac)
     } catch {
       containers.discard(preparation)
@@ -72,7 +72,7 @@ extension Dispatcher {
     return try attached(port)
   }
 
-  /// Brings a prepared container onto the switch; what it may send is published before.
+  /// Connects a prepared interface to the switch, after publishing the rules that restrict it.
   func finish(
     _ preparation: InterfaceFactory.PendingInterface, for request: AttachRequest.Validated
   ) throws(ControlPlaneError) -> PortIndex {
@@ -98,9 +98,8 @@ extension Dispatcher {
     return report
   }
 
-  /// Takes addresses from a container, and its interface with the last of them.
-  ///
-  /// No addresses means all. Returns what was taken.
+  /// Removes addresses from a container (all if none is given), and the interface with the last
+  /// one. Returns the removed attachments.
   func detach(
     _ request: DetachRequest
   ) throws(ControlPlaneError) -> [AttachmentReport] {
@@ -121,7 +120,7 @@ extension Dispatcher {
     return taken
   }
 
-  /// Takes addresses from the container at a port, all if none is named; returns what was taken.
+  /// Removes addresses from the container at a port, or all if empty, and reports those removed.
   func detach(
     _ addresses: [IPv4Prefix], at port: PortIndex
   ) throws(ControlPlaneError) -> AttachmentReport? {
@@ -132,7 +131,7 @@ extension Dispatcher {
     return report
   }
 
-  // MARK: Addresses that somebody else has
+  // MARK: Address conflicts
 
   func sendQuery(_ addresses: [IPv4Address]) -> HostPortController.AddressProbe {
     hostPort.sendQuery(
@@ -140,12 +139,12 @@ extension Dispatcher {
       isAnybodyThere: !addresses.isEmpty && (!endpoints.isEmpty || peers?.isAlone == false))
   }
 
-  /// Throws if somebody other than `mac` answers for an address.
+  /// Throws if a MAC address other than `mac` answered the ARP probe.
   func checkAnswers(
     to question: HostPortController.AddressProbe, except mac: MACAddress?
   ) throws(ControlPlaneError) {
     guard let claim = hostPort.answer(to: question, except: mac) else { return }
-    // It may have been heard for the first time just now.
+    // Process learning events first, as the responder's location may only just have been seen.
     pass(.workersReported)
     throw .addressTaken(
       claim,
@@ -155,15 +154,16 @@ extension Dispatcher {
 }
 
 extension Dispatcher {
-  /// Gives a container an interface on a VLAN, or more addresses on the one it has.
+  /// Attaches a container to a VLAN, or adds addresses to its existing interface.
   ///
-  /// That of an endpoint waits for Docker to move it. If this throws, nothing has changed.
+  /// A Docker endpoint's interface stays on the host for Docker to move. If this throws, nothing
+  /// has changed.
   func addInterface(
     _ wanted: AttachRequest.Validated, to vlan: VLAN, for endpoint: DockerEndpoint? = nil
   ) throws(ControlPlaneError) -> AttachmentReport {
     let parent = try vlans.parent(of: vlan)
     var request = wanted
-    // It may have several names.
+    // Use the parent's primary name, as the request may give an altname.
     request.vlan?.parent = parent.name
     var namespace = UInt64.max
     if endpoint == nil {
@@ -192,7 +192,7 @@ extension Dispatcher {
       let preparation = try containers.prepare(request, for: endpoint, mtu: mtu)
       port = try finish(preparation, for: request)
     }
-    // Who is not told asks in time.
+    // Best effort: neighbours that miss the gratuitous ARP resolve the address later.
     if endpoint == nil { try? containers.announce(port) }
     var report = try attached(port)
     report.granted = request.addresses

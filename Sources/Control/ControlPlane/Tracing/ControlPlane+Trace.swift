@@ -6,12 +6,10 @@ internal import Inet
 internal import Logging
 package import Reports
 
-// Requests to follow frames.
 extension ControlPlane {
-  /// Follows the next frames; returns when there are enough of them or the time is over.
+  /// Traces frames until the requested count or the timeout is reached.
   ///
-  /// A task that is cancelled gets what there is by then. Whatever the end, no worker records any
-  /// more.
+  /// Cancellation returns the frames so far. Workers always stop recording before this returns.
   package func trace(_ request: TraceRequest) async throws(ControlPlaneError) -> TraceReport {
     guard !isStopping else { throw .stopping }
     let order: TraceRequest.Validated
@@ -42,7 +40,7 @@ extension ControlPlane {
     let end = began + .seconds(order.seconds)
     while !recording.isComplete, clock.now < end {
       guard (try? await clock.sleep(for: .milliseconds(20))) != nil else { break }
-      // Somebody may have stopped the engine while we slept; then it takes no commands.
+      // The engine may have been stopped during the sleep and would not accept commands.
       guard !isStopping else { throw .stopping }
       takeTrace(into: &recording)
     }
@@ -53,7 +51,7 @@ extension ControlPlane {
   }
 
   private func takeTrace(into recording: inout TraceRecording) {
-    // Names are looked up now: in the end a port may be gone.
+    // Resolve names now, as a port may be gone by the end of the trace.
     let names = dispatcher.traceNames
     dependencies.engine.takeTrace { recording.add($0, names: names) }
   }

@@ -3,9 +3,9 @@
 internal import Inet
 internal import Wire
 
-/// What a frame is, in a few words, from as many of its first bytes as were recorded.
+/// Formats a one-line summary of a possibly truncated frame.
 ///
-/// The bytes are anybody's. What is not there is left out, whatever the headers claim.
+/// The bytes are untrusted. Missing fields are omitted, regardless of what the headers claim.
 enum FrameSummary {
   /// `IPv4 10.32.0.1 > 10.32.0.2 UDP 1000 > 53`, or nil if there is no Ethernet header.
   ///
@@ -13,24 +13,23 @@ enum FrameSummary {
   static func text(_ bytes: [UInt8], length: Int) -> String? {
     let known = min(bytes.count, length)
     guard known >= EthernetHeader.length else { return nil }
-    // The views check lengths against what is there, so the frame gets its length back. What was
-    // not recorded is zeros, and `known` keeps them from being read.
+    // Header views validate lengths, so pad the frame back to its original length. `known` keeps
+    // the padding from being read.
     let frame = TruncatedFrame(
       bytes: bytes.prefix(known) + [UInt8](repeating: 0, count: min(length, 65_535) - known),
       known: known)
     return frame.network(at: typeOffset)
   }
 
-  /// Of the EtherType in a frame.
   private static let typeOffset = 12
 }
 
-/// A frame of which only the first `known` bytes mean something.
+/// A frame of which only the first `known` bytes were captured.
 private struct TruncatedFrame {
   let bytes: [UInt8]
   let known: Int
 
-  /// Names what follows the EtherType at `offset`, after at most two VLAN tags.
+  /// Describes the payload after the EtherType at `offset`, skipping up to two VLAN tags.
   func network(at offset: Int, tags: Int = 0) -> String {
     guard offset + 2 <= known else { return "cut off" }
     let type = EtherType(rawValue: bytes.span.loadUInt16(at: offset))
@@ -86,15 +85,14 @@ private struct TruncatedFrame {
 
   private func ipv6(at start: Int) -> String {
     guard start + 40 <= known, bytes[start] >> 4 == 6 else { return ", malformed or truncated" }
-    // Behind it is the padding of a short frame.
+    // Exclude Ethernet padding.
     let end = min(known, start + 40 + Int(bytes.span.loadUInt16(at: start + 4)))
     let source = TruncatedFrame.ipv6Text(bytes[(start + 8)..<(start + 24)])
     let destination = TruncatedFrame.ipv6Text(bytes[(start + 24)..<(start + 40)])
     return " \(source) > \(destination) " + ipv6Payload(bytes[start + 6], at: start + 40, end: end)
   }
 
-  /// What comes behind the extension headers that all begin alike (RFC 8200, section 4), at most
-  /// as many of them as a packet should have.
+  /// Describes the payload after up to four generic extension headers (RFC 8200, section 4).
   private func ipv6Payload(
     _ number: UInt8, at start: Int, end: Int, behind count: Int = 0
   ) -> String {
@@ -107,7 +105,7 @@ private struct TruncatedFrame {
     return ipv6Payload(bytes[start], at: start + length, end: end, behind: count + 1)
   }
 
-  /// The protocol above IP, with ports where it has some and they are there.
+  /// Describes the transport protocol, with TCP or UDP ports if they were captured.
   private func transport(_ number: UInt8, at start: Int, end: Int) -> String {
     let name = TruncatedFrame.protocolName(number)
     guard number == IPProtocol.tcp || number == IPProtocol.udp, start + 4 <= end else {
@@ -128,7 +126,7 @@ private struct TruncatedFrame {
     }
   }
 
-  /// The address as RFC 5952 writes it: lower case, the longest run of two or more zeros left out.
+  /// Formats an IPv6 address according to RFC 5952.
   private static func ipv6Text(_ octets: ArraySlice<UInt8>) -> String {
     let words = stride(from: octets.startIndex, to: octets.endIndex, by: 2).map {
       UInt16(octets[$0]) << 8 | UInt16(octets[$0 + 1])

@@ -6,19 +6,17 @@ internal import Inet
 internal import Reports
 internal import Wire
 
-/// The names of what records know by number, at one moment.
+/// A snapshot of the display names for the indices in trace records.
 struct TraceLabels: Sendable {
-  /// A port.
   struct Port: Sendable, Equatable {
     var interface: String
     var kind: PortReport.Kind
     /// A container's network namespace.
     var netns: String?
-    /// Its pod of Kubernetes.
+    /// The Kubernetes pod name.
     var pod: String?
   }
 
-  /// An endpoint.
   struct Endpoint: Sendable, Equatable {
     var address: UnderlayAddress
     var network: VirtualNetwork
@@ -29,26 +27,25 @@ struct TraceLabels: Sendable {
   var endpoints: [EndpointIndex: Endpoint]
   /// Names of the mesh's peers.
   var peers: [EndpointIndex: String] = [:]
-  /// Those that are reached by sleeve.
+  /// The peers reached over sleeve.
   var sleevePeers: Set<EndpointIndex> = []
-  /// Rules that refuse.
+  /// The names of deny rules, keyed by ID.
   var rules: [UInt16: String] = [:]
-  /// Pods and Services.
   var kubernetes = KubernetesNames()
 
-  /// `weft-1a2b (c1)`; a port that is gone by now has only its number.
+  /// Formats a port as `weft-1a2b (c1)`, or by number if it no longer exists.
   func text(_ port: PortIndex) -> String {
     guard let named = ports[port] else { return "port \(port.number)" }
     if let pod = named.pod { return "\(named.interface) (\(pod))" }
     return TraceLabels.text(named.interface, named.kind, named.netns)
   }
 
-  /// The number of an uplink's VLAN; nil for other ports.
+  /// Returns an uplink's VLAN ID, or nil for other ports.
   func vlan(at port: PortIndex) -> UInt16? {
     ports[port].flatMap { $0.kind == .uplink ? VLAN($0.interface)?.number : nil }
   }
 
-  /// A port for people: its interface, and what is behind it in brackets.
+  /// Formats a port as its interface name, followed by its owner in parentheses.
   static func text(_ interface: String, _ kind: PortReport.Kind, _ netns: String?) -> String {
     switch kind {
     case .host: "\(interface) (host)"
@@ -57,7 +54,7 @@ struct TraceLabels: Sendable {
     }
   }
 
-  /// Where a station is: `endpoint 192.0.2.2, VNI 42` or `port weft-1a2b (c1)`.
+  /// Formats a location as `endpoint 192.0.2.2, VNI 42` or `port weft-1a2b (c1)`.
   func text(_ location: Location) -> String {
     guard location.isEndpoint else { return "port \(text(location.port))" }
     if let peer = peers[location.endpoint] { return "peer \(peer)" }
@@ -68,12 +65,12 @@ struct TraceLabels: Sendable {
   }
 }
 
-/// A record told in words.
+/// Renders a trace record as readable pipeline steps.
 struct TraceFormatter {
   let record: TraceRecord
   let names: TraceLabels
 
-  /// The report of the frame, which was drawn `milliseconds` after the trace began.
+  /// Builds the report for a frame received `milliseconds` after the trace started.
   func frame(milliseconds: Double) -> TraceReport.Frame {
     let port = names.ports[record.port]
     let end: TraceReport.Frame.Outcome =
@@ -88,7 +85,7 @@ struct TraceFormatter {
     return frame
   }
 
-  /// The frame's beginning as received.
+  /// The captured prefix of the frame, as received.
   private var bytes: [UInt8] {
     (0..<min(Int(record.byteCount), TraceRecord.byteCountMax)).map { record.bytes[$0] }
   }
@@ -121,7 +118,7 @@ struct TraceFormatter {
     return steps
   }
 
-  /// Who sent the outer packet, as far as it says so.
+  /// Describes the outer headers and their sender.
   private var opened: String {
     let isOpen = record.drop == nil || record.dropStage != .open
     if isOpen && record.origin.isPeer && record.innerOffset == 0 {
@@ -141,7 +138,7 @@ struct TraceFormatter {
     }
   }
 
-  /// Who sent a packet of ESP and by which key; nil if it is something else.
+  /// Describes an ESP packet's source and SPI. Returns nil for other packets.
   private func openedBySecurity(_ whole: [UInt8], isOpen: Bool) -> String? {
     let overIPv6: ParsedIPv6? = ParsedIPv6(whole.span, frameLength: whole.count)
     let opening: ESPParseResult = overIPv6?.security(whole.span) ?? parseESP(whole.span)
@@ -159,10 +156,10 @@ struct TraceFormatter {
     return "\(header.source) > \(header.destination)  \(summary)"
   }
 
-  /// Source and destination of a packet of IPv4; nil unless one is a pod or a Service.
+  /// The names of the IPv4 source and destination. Nil unless one is a pod or a Service.
   private var ends: String? {
     let inner: [UInt8] = Array(bytes.dropFirst(Int(record.innerOffset)))
-    // The addresses are the last of the 20 bytes that every header has.
+    // The addresses end the fixed 20-byte header.
     let end: Int = EthernetHeader.length + 20
     guard inner.count >= end, inner.span.loadUInt16(at: 12) == EtherType.ipv4.rawValue
     else { return nil }
@@ -217,7 +214,6 @@ struct TraceFormatter {
 }
 
 extension TraceStage {
-  /// The stage as people call it.
   fileprivate var label: String { self == .lookUp ? "look up" : "\(self)" }
 
   fileprivate func isAtOrAfter(_ other: TraceStage) -> Bool { rawValue >= other.rawValue }

@@ -3,37 +3,35 @@
 internal import Forwarding
 internal import Reports
 
-/// A trace under way: the records so far, and the clock to place them in time.
+/// Collects and timestamps the records of a running trace.
 struct TraceRecording {
   private let count: Int
   private let beginning: UInt64
   private let lostBefore: UInt64
   private var frames: [(ticks: UInt64, frame: TraceReport.Frame)] = []
 
-  /// A trace of `count` frames that begins now, when the workers' clock says `ticks`.
+  /// Starts a trace of `count` frames at worker clock time `ticks`.
   init(count: Int, ticks: UInt64, lostBefore: UInt64) {
     self.count = count
     beginning = ticks
     self.lostBefore = lostBefore
   }
 
-  /// Whether there are as many frames as were asked for.
   var isComplete: Bool { frames.count >= count }
 
-  /// Adds what a worker recorded.
   mutating func add(_ record: TraceRecord, names: TraceLabels) {
     let story = TraceFormatter(record: record, names: names)
     frames.append((record.ticks, story.frame(milliseconds: 0)))
   }
 
-  /// The first `count` frames in the order of time.
+  /// Returns the first `count` frames in chronological order.
   ///
-  /// The workers' clock ticks at a constant rate that nobody tells, so the trace measures it: it
-  /// took `duration` until the clock said `ticks`. `lost` is the count of lost records by then.
+  /// The worker clock's rate is unknown, so it is calibrated from `ticks` and the elapsed
+  /// `duration`. `lost` is the cumulative count of lost records.
   func report(ticks: UInt64, after duration: Duration, lost: UInt64) -> TraceReport {
     let passed = Double(ticks >= beginning ? ticks - beginning : 0)
     let perTick = passed > 0 ? duration / .milliseconds(1) / passed : 0
-    // Each worker records as many as were asked for of all.
+    // Each worker records up to `count` frames, so there may be too many.
     let first = frames.enumerated().sorted {
       ($0.element.ticks, $0.offset) < ($1.element.ticks, $1.offset)
     }.prefix(count)
@@ -48,8 +46,7 @@ struct TraceRecording {
 }
 
 extension TraceLabels {
-  /// The port that a person calls `name`: by its interface, or by the pod or namespace behind it
-  /// as `weft ps` shows it or as a path.
+  /// Resolves an interface name, pod name, or namespace name or path to a port.
   func port(named name: String) throws(RequestError) -> PortIndex {
     let exact = ports.filter { $0.value.interface == name }
     let matching =
