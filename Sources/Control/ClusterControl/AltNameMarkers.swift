@@ -4,24 +4,23 @@ internal import ControlEvents
 internal import HostNetwork
 internal import Reports
 
-/// What the kernel remembers of a container beside its record, for a start without the right store.
+/// Per-container policy state kept in the kernel, so that it survives the loss of the store.
 ///
-/// A mark is an alternative name of the host's end of its pair. Unlike a new version of the alias,
-/// it does not keep an earlier weftd from serving the container. Names are unique on a host, so
-/// each has the interface's number:
+/// Each marker is an altname of the host-side veth. Unlike a new alias format, altnames do not stop
+/// an older weftd from serving the container. Altnames are unique per host, so each includes the
+/// ifindex:
 ///
-///     weft-restricted-ingress-17     policies restrict it in that direction
-///     weft-unsaved-17                the store lacks a change of the policies
-///     weft-labels-17-1/1-app=db      its labels, in pieces; `@namespace/name` is its pod
-///     weft-labels-17                 it has labels, which are not here
+///     weft-restricted-ingress-17     policies restrict this direction
+///     weft-unsaved-17                a policy change has not been stored
+///     weft-labels-17-1/1-app=db      labels, in chunks; `@namespace/name` is the pod
+///     weft-labels-17                 labels exist but are not encoded here
 struct AltNameMarkers {
-  /// Bytes of labels in one name, of which the kernel takes 127 (ALTIFNAMSIZ).
+  /// Label bytes per altname. The kernel limits an altname to 127 bytes (ALTIFNAMSIZ).
   private static let pieceLength: Int = 96
-  /// Names with labels at most: each message about the interface has all of them.
+  /// Limits the label altnames, because every netlink message about the link includes them all.
   private static let pieceCountMax: Int = 8
 
   let interface: InterfaceIndex
-  /// Those that the interface has.
   private(set) var names: Set<String>
 
   init(_ interface: InterfaceIndex, names: [String]) {
@@ -29,25 +28,23 @@ struct AltNameMarkers {
     self.names = Set(names)
   }
 
-  /// The mark of a direction.
   func name(of direction: FilterDirection) -> String {
     "weft-restricted-\(direction.rawValue)-\(interface.rawValue)"
   }
 
-  /// The mark for policies that the store lacks.
+  /// The marker for a policy change that has not been stored.
   var unsavedName: String { "weft-unsaved-\(interface.rawValue)" }
 
   private var labelStem: String { "weft-labels-\(interface.rawValue)" }
 
-  /// The directions that are marked, in the order in which they are stored.
+  /// The directions marked as restricted, in storage order.
   var directions: [FilterDirection] {
     FilterDirection.allCases.filter { names.contains(name(of: $0)) }
   }
 
-  /// Those of the marks that are about labels.
   var labelNames: Set<String> { names.filter { $0 == labelStem || $0.hasPrefix(labelStem + "-") } }
 
-  /// The marks for a badge; unless it `isSpelled` they only say that there are labels.
+  /// Encodes an identity as altnames. Unless `isSpelled`, only the existence of labels is recorded.
   func names(of containerIdentity: ContainerIdentity, isSpelled: Bool) -> Set<String> {
     let words: [String] =
       (containerIdentity.pod.map { ["@\($0)"] } ?? [])
@@ -64,10 +61,10 @@ struct AltNameMarkers {
       })
   }
 
-  /// Who the marks say it is; nil if they say nothing.
+  /// The identity decoded from the altnames, or nil if there are no label markers.
   ///
-  /// New names are given before old ones go. So a change that was cut short leaves too many
-  /// pieces or too few, and labels that are not known.
+  /// New altnames are added before old ones are removed, so an interrupted update leaves the wrong
+  /// number of chunks and decodes as unknown labels.
   var containerIdentity: ContainerIdentity? {
     let all: Set<String> = labelNames
     guard !all.isEmpty else { return nil }
@@ -82,7 +79,7 @@ struct AltNameMarkers {
     return ContainerIdentity(labels: try? Labels.read(words), pod: pod.map(String.init))
   }
 
-  /// Gives the interface marks, and then takes others away.
+  /// Updates the interface's altnames, adding before removing.
   mutating func change(
     adding: Set<String>, removing: Set<String>, on host: any HostNetworking
   ) throws(HostNetworkError) {

@@ -6,20 +6,20 @@ internal import Logging
 internal import Policy
 internal import Reports
 
-/// Writes a line to the log for each change of a policy or service: who made it, and what it is.
+/// Logs each policy or service change with its author and definition.
 struct ClusterAuditLog {
-  /// Bytes of a definition that a line has at most.
+  /// Definitions are truncated to this many bytes.
   private static let definitionLengthMax: Int = 2048
-  /// Documents of which it is remembered that they were told of as overruled.
+  /// The capacity of `overruled`.
   private static let overruledCountMax: Int = 1024
 
   private let logger: Logger
-  /// Their versions by key; they are heard again until their hosts know better.
+  /// Versions of superseded records already logged, by key. Peers resend them until they converge.
   private var overruled: [String: Int] = [:]
 
   init(_ logger: Logger) { self.logger = logger }
 
-  /// A document has taken the place of another one, or of none.
+  /// Logs the creation, update or removal of a record.
   func record(_ new: ReplicatedRecord, after old: ReplicatedRecord?) {
     let old: ReplicatedRecord? = old?.isRemoval == true ? nil : old
     guard new.kind != .host, new.body != old?.body ?? "" else { return }
@@ -31,7 +31,7 @@ struct ClusterAuditLog {
     if let old { warnIfTwins(kept: new, lost: old) }
   }
 
-  /// A document was heard that the known one replaces.
+  /// Checks a received record that lost to the local version for a service name conflict.
   mutating func record(overruled lost: ReplicatedRecord, by kept: ReplicatedRecord) {
     guard lost.kind == .service, lost != kept, overruled[lost.key] != lost.version else { return }
     if overruled.count >= Self.overruledCountMax { overruled = [:] }
@@ -39,7 +39,7 @@ struct ClusterAuditLog {
     warnIfTwins(kept: kept, lost: lost)
   }
 
-  /// Kubernetes has other policies than before, or the same.
+  /// Logs the Kubernetes policies that differ between two states.
   func record(
     kubernetes new: ShardedDictionary<String, NetworkPolicy>,
     after old: ShardedDictionary<String, NetworkPolicy>
@@ -52,7 +52,8 @@ struct ClusterAuditLog {
     }
   }
 
-  /// No change gives a service another address, so two with different ones were made apart.
+  /// Warns about two services created independently under one name. Updates never change a
+  /// service's address, so differing addresses identify this case.
   private func warnIfTwins(kept: ReplicatedRecord, lost: ReplicatedRecord) {
     guard kept.kind == .service, let staying = kept.value(BalancedService.self)?.prefix,
       let going = lost.value(BalancedService.self)?.prefix, staying != going

@@ -8,23 +8,20 @@ package import Policy
 package import Reports
 package import Store
 
-/// What was known of the cluster when weftd stopped.
+/// The cluster state loaded from the store at startup.
 package struct SavedCluster {
-  /// The name of the record of `clock`.
   static let clockName: String = "removals"
 
-  /// By key.
   var documents: [String: ReplicatedRecord] = [:]
-  /// By hardware address.
+  /// Keyed by MAC address.
   var containerIdentities: [String: ContainerIdentity] = [:]
-  /// By hardware address.
+  /// The directions restricted by policy, keyed by MAC address.
   var restrictions: [String: [FilterDirection]] = [:]
   var kubernetes: KubernetesObjects?
-  /// What the store has of them.
   var records = KubernetesRecords()
-  /// What `Tombstones.clock` said lately.
+  /// The last stored value of `Tombstones.clock`.
   var clock: Int = 0
-  /// Why the store cannot be read; nil if it can.
+  /// The error from reading the store, if any.
   package var failure: String?
 
   package init() {}
@@ -40,7 +37,7 @@ package struct SavedCluster {
   }
 }
 
-/// The parts for what holds on all hosts, in the order in which they hear of things.
+/// The policy and service components, in event delivery order.
 package final class ClusterComponents {
   package let restrictions: FailClosedController
   package let directory: ClusterStateReplicator
@@ -72,12 +69,12 @@ package final class ClusterComponents {
     checks.handle(event, at: now, &outbox)
   }
 
-  /// Passes the directory's current view to the parts that derive their state from it.
+  /// Passes the current cluster view to the components that derive their state from it.
   package func applyView(at now: MeshInstant, _ outbox: inout EventOutbox) {
     let view: ClusterView = directory.currentView
     let services: [BalancedServiceReport] = view.replicas()
     policies.apply(view, at: now, &outbox)
-    // Before the balancer: the packet filter has to know a server before it leads anybody there.
+    // Before the balancer: the firewall must know a backend before traffic is directed to it.
     sources.apply(view, &outbox)
     addresses.apply(view, &outbox)
     balancer.apply(view, services, &outbox)
@@ -85,7 +82,7 @@ package final class ClusterComponents {
     checks.apply(view, services, &outbox)
   }
 
-  /// Nil without a policy or service, unless it is a node of Kubernetes.
+  /// Nil if there are no policies or services and this host is not a Kubernetes node.
   package var report: ClusterReport? {
     let kubernetes: ClusterReport.Kubernetes? = directory.kubernetesReport
     guard policies.count + balancer.count > 0 || kubernetes != nil else { return nil }
@@ -96,13 +93,12 @@ package final class ClusterComponents {
     return report
   }
 
-  /// What is wrong with them.
   package func problems(at now: MeshInstant, hasFirewall: Bool) -> [String] {
     restrictions.problems + directory.problems + policies.problems(at: now)
       + balancer.problems(hasFirewall: hasFirewall) + health.problems
   }
 
-  /// What would become of a connection.
+  /// Evaluates a hypothetical connection against the policies.
   package func answers(
     to question: PolicyTestRequest
   ) throws(ControlPlaneError) -> [PolicyTestResult] {

@@ -12,38 +12,37 @@ internal import Policy
 package import Reports
 internal import Store
 
-/// What all hosts know alike: policies, services and each other's containers.
+/// Replicates policies, services and container lists between hosts by gossip.
 ///
-/// All of it is stored, so a start goes on where the last run ended before it has heard anybody.
-/// While there is no policy and no service it sleeps: it says nothing, and makes no view.
+/// The state is persisted, so it applies after a restart before any peer connects. Without policies
+/// or services the replicator is idle: it sends nothing and builds no view.
 package final class ClusterStateReplicator: Component {
-  /// Only Weft's hosts know it.
+  /// A Weft extension, unknown to Weave Net peers.
   static let channel = GossipChannel("weft-directory")
   package static let channels: [GossipChannel] = [channel]
 
-  /// Seconds from one record of `Tombstones.clock` to the next; a restart loses what is between.
+  /// The interval for persisting `Tombstones.clock`. A restart loses up to this much.
   private static let clockSeconds: Int = 3600
 
-  /// What is to be done, and when.
   private struct PendingWork {
-    /// Whether `ReplicatorRequest.directoryDue` is on its way.
+    /// Whether a `ReplicatorRequest.directoryDue` is queued.
     var isDue: Bool = false
-    /// Whether the last view had something in it.
+    /// Whether the last view was non-empty.
     var wasAwake: Bool = false
-    /// Seconds for which it stays awake without a policy or service.
+    /// Seconds left to stay active without any policy or service.
     var vigil: Int = 0
-    /// Seconds for which the status says that something found no room.
+    /// Seconds left to report an exceeded size limit in the status.
     var overflow: Int = 0
-    /// The last document with an impossible version, and for how many seconds the status names it.
+    /// The last invalid-version error, and the seconds left to report it in the status.
     var refusal: (problem: String, seconds: Int) = ("", 0)
-    /// What `FailClosedRequest.policiesInDoubt` said last.
+    /// The last value sent in `FailClosedRequest.policiesInDoubt`.
     var wasInDoubt: Bool = false
-    /// When `Tombstones.clock` was 0, in seconds of the host's monotonic clock.
+    /// The monotonic time, in seconds, at which `Tombstones.clock` was 0.
     var clockZero: Int = 0
-    /// What the store has of that clock.
+    /// The last stored value of `Tombstones.clock`.
     var storedClock: Int = 0
     var hostRecord = Throttle()
-    /// For what other hosts change.
+    /// Rate-limits view rebuilds caused by remote changes.
     var view = Throttle()
   }
 
@@ -54,9 +53,9 @@ package final class ClusterStateReplicator: Component {
   private var log: ClusterAuditLog
   private var localContainers: LocalContainers
   private var membership: MeshMembership
-  /// What of a view is this host's own.
+  /// The local host's contribution to the view.
   private var base = ClusterView()
-  /// The last view that was told.
+  /// The last published view.
   private var view = ClusterView()
   private var records: KubernetesRecords
   private var feed = KubernetesSyncState()
@@ -129,7 +128,7 @@ package final class ClusterStateReplicator: Component {
     renew(&outbox)
   }
 
-  /// Changes what is known of Kubernetes, and has that stored; false if it is no news.
+  /// Updates and persists the Kubernetes objects. Returns false if nothing changed.
   private func changeKubernetes(
     _ outbox: inout EventOutbox, by change: (inout KubernetesObjects) -> Void
   ) -> Bool {
@@ -144,7 +143,7 @@ package final class ClusterStateReplicator: Component {
     return true
   }
 
-  /// Hears what is no change of this host, and so may wait for others of its kind.
+  /// Handles remote and timer events, whose view updates may be batched.
   private func track(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
     switch event {
     case .heard(let message) where message.channel == Self.channel: handle(message, &outbox)
@@ -154,7 +153,8 @@ package final class ClusterStateReplicator: Component {
         documents.lacked(by: audience, withHosts: isReported, turn: turn), to: audience, &outbox)
     case .digestWanted(Self.channel):
       let digest: GossipDigest = documents.digest(withHosts: isReported)
-      // Policies that may be outdated are trusted again only once a neighbour has told its own.
+      // Force a digest mismatch: possibly stale policies are trusted only after a neighbour sends
+      // its own.
       outbox.send(
         .peers(.digest(Self.channel, base.isOutdated ? digest.unlikeOthers(than: name) : digest)))
     case .peersFound(let peers), .peersRestarting(let peers): record(peers, arePresent: true)
@@ -172,9 +172,9 @@ package final class ClusterStateReplicator: Component {
     runPacedUpdates(at: now, &outbox)
   }
 
-  /// Rebuilds the view and announces the roster, if they changed and their rate limits allow it.
+  /// Rebuilds the view and announces the host record, if they changed and the rate limits allow.
   private func runPacedUpdates(at now: MeshInstant, _ outbox: inout EventOutbox) {
-    // The more there is, the longer each turn takes.
+    // Updates cost more in larger clusters, so the interval scales with size.
     if pendingWork.view.take(at: now, pause: .milliseconds(10 + documents.hostRecords.count)) {
       renew(&outbox)
     }
@@ -185,8 +185,8 @@ package final class ClusterStateReplicator: Component {
     }
   }
 
-  /// Whether a host's roster is passed on; that of one that is gone would be brought back to those
-  /// who have forgotten it.
+  /// Whether to gossip a host's record. Departed hosts are excluded so that peers that have evicted
+  /// their records do not relearn them.
   private func isReported(_ host: PeerName) -> Bool {
     host == name || membership.present.contains(host)
   }
@@ -208,21 +208,21 @@ package final class ClusterStateReplicator: Component {
         continue
       }
       passed.append(one)
-      // A broadcast comes straight from its writer.
+      // A broadcast was just sent by its writer, so its age is 0.
       if let kept = take(one, age: message.way == .broadcast ? 0 : age) { news.append(kept) }
     }
     if base.isOutdated, message.way != .broadcast, passed.contains(where: { $0.kind == .policy }) {
       base.isOutdated = false
       pendingWork.view.isWanted = true
     }
-    // Those further down a broadcast's tree may not have heard what we have.
+    // Peers further down the broadcast tree may lack records that we already have.
     sendGossip(message.way == .broadcast ? passed : news, to: message.onward, &outbox)
     guard !news.isEmpty else { return }
     store(news, &outbox)
     pendingWork.view.isWanted = true
   }
 
-  /// Keeps a document that was heard if it is news; returns it as it is to be stored.
+  /// Merges a received record. Returns the record to persist, or nil if it was not accepted.
   private func take(_ heard: ReplicatedRecord, age: Int?) -> ReplicatedRecord? {
     var (one, known): (ReplicatedRecord, ReplicatedRecord?) = (heard, documents.all[heard.key])
     guard documents.isNew(one) else {
@@ -242,7 +242,8 @@ package final class ClusterStateReplicator: Component {
     return one
   }
 
-  /// Its host stays a peer: it may only be passing it on.
+  /// Reports a record with an invalid version. The sender stays connected, as it may only be
+  /// relaying.
   private func refuse(_ document: ReplicatedRecord) {
     let problem: String =
       "the \(document.key) of \(document.writer) has the invalid version \(document.version), and "
@@ -253,19 +254,19 @@ package final class ClusterStateReplicator: Component {
     pendingWork.refusal = (problem, 60)
   }
 
-  /// Has documents stored that were just kept, without the removals that go for them.
+  /// Persists newly accepted records and evicts tombstones over the limit.
   private func store(_ kept: [ReplicatedRecord], _ outbox: inout EventOutbox) {
     let surplus: [String] = documents.removals.takeSurplus()
     outbox.save(kept.map { StoreChange(.of(document: $0.key), $0.key, $0) } + drop(surplus))
   }
 
-  /// Forgets documents; returns what has the store do the same.
+  /// Removes records from memory and returns the matching store deletions.
   private func drop(_ keys: [String]) -> [StoreChange] {
     for key in keys { documents.drop(key) }
     return keys.map { StoreChange(.of(document: $0), $0, ReplicatedRecord?.none) }
   }
 
-  /// Rosters go first, so that no policy refuses somebody for being unknown.
+  /// Sends host records first, so that no policy denies a container that is not yet known.
   private func sendGossip(
     _ some: [ReplicatedRecord], to audience: GossipRecipients, _ outbox: inout EventOutbox
   ) {
@@ -290,9 +291,9 @@ package final class ClusterStateReplicator: Component {
     if !gone.isEmpty { renew(&outbox) }
   }
 
-  // MARK: The view
+  // MARK: Cluster view
 
-  /// Has a view made before the next snapshot.
+  /// Schedules a view rebuild before the next snapshot.
   private func renew(_ outbox: inout EventOutbox) {
     guard localContainers.isComplete, !pendingWork.isDue,
       isAwake || pendingWork.wasAwake || documents.hostRecords[name] != nil
@@ -304,14 +305,14 @@ package final class ClusterStateReplicator: Component {
   private func emitView(_ outbox: inout EventOutbox) {
     (pendingWork.isDue, pendingWork.view.isWanted, pendingWork.wasAwake) = (false, false, isAwake)
     guard isInDoubt == pendingWork.wasInDoubt else {
-      // The view is made upon the answer, so that none opens a container for a moment.
+      // Defer the view until the reply, so that no container is briefly unrestricted.
       (pendingWork.wasInDoubt, pendingWork.wasAwake) = (isInDoubt, true)
       return outbox.send(.restrictions(.policiesInDoubt(isInDoubt)))
     }
     guard isAwake else {
-      // It is not kept true any more, so nobody may go by it later.
+      // Withdraw the host record, which would go stale while idle.
       pendingWork.hostRecord.isWanted = false
-      // It takes less room than the roster did.
+      // Cannot overflow: a tombstone is smaller than the record it replaces.
       try? write(.host, ["\(name)": ""], &outbox)
       view = ClusterView()
       return outbox.send(.clusterViewChanged)
@@ -335,7 +336,7 @@ package final class ClusterStateReplicator: Component {
       .init(hostRecord: base.own, isLocal: true, isReachable: true, peer: name)
     ]
     let others = documents.hostRecords.filter { $0.key != name }.sorted { $0.key < $1.key }
-    // The addresses of a host that is gone may be those of other containers by now.
+    // Present hosts take precedence: a departed host's addresses may have been reassigned.
     for isPresent in [true, false] {
       for (peer, hostRecord) in others where membership.present.contains(peer) == isPresent {
         let isReachable: Bool = membership.isReachable(peer)
@@ -349,14 +350,14 @@ package final class ClusterStateReplicator: Component {
 
   // MARK: Requests
 
-  /// Has hosts tell of their containers for a minute, also without a policy or service.
+  /// Makes hosts announce their containers for a minute, even without a policy or service.
   package func wake(_ audience: GossipRecipients, _ outbox: inout EventOutbox) {
     pendingWork.vigil = 60
     outbox.send(.peers(.sendGossip(Self.channel, [], to: audience)))
     renew(&outbox)
   }
 
-  /// Gives documents new bodies by name, all or none; an empty one removes its document.
+  /// Atomically writes record bodies, keyed by name. An empty body deletes the record.
   package func write(
     _ kind: ReplicatedRecord.Kind, _ bodies: [String: String], _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) {
@@ -374,7 +375,7 @@ package final class ClusterStateReplicator: Component {
         some first
         """)
     }
-    // Those that shrink go first, so that there is room at each step.
+    // Apply shrinking records first, so that every step fits the size limit.
     for draft in drafts.sorted(by: { documents.growth($0) < documents.growth($1) }) {
       log.record(draft, after: documents.all[draft.key])
       _ = documents.put(draft)
@@ -389,38 +390,35 @@ package final class ClusterStateReplicator: Component {
 // MARK: - Reports
 
 extension ClusterStateReplicator {
-  /// Whether anybody needs to know of containers.
+  /// Whether any feature currently needs container information to be replicated.
   package var isAwake: Bool {
     pendingWork.vigil > 0 || base.kubernetes != nil || !documents.policies.isEmpty
       || !documents.services.isEmpty || !base.held.isEmpty || isInDoubt
       || !documents.reportOnlyPolicies.isEmpty
   }
 
-  /// Whether policies may hold that are not known here.
+  /// Whether policies may be in force that this host does not know.
   private var isInDoubt: Bool { base.isOutdated || documents.lacksPolicies }
 
-  /// Whether every host of the mesh has told of its containers.
+  /// Whether a host record has been received from every peer.
   package var hasHeardAll: Bool {
     membership.present.allSatisfy { documents.hostRecords[$0] != nil }
   }
 
-  /// This host's containers.
   package var members: [PortIndex: ContainerRecord] { localContainers.members(base.short) }
 
-  /// The last view that was told.
   package var currentView: ClusterView { view }
 
-  /// What pods and Services are called.
   package var kubernetesNames: KubernetesNames { KubernetesNames(view) }
 
-  /// The pod of Kubernetes behind a port, as `namespace/name`.
+  /// The Kubernetes pod attached to a port, as `namespace/name`.
   package func pod(at port: PortIndex) -> String? {
     guard let objects = base.kubernetes else { return nil }
     return localContainers.containerIdentity(at: port).pod
       ?? base.ports[port]?.addresses.first.flatMap { objects.pod(at: $0)?.fullName }
   }
 
-  /// What the next change of Kubernetes has to name; nil: only a whole state is taken.
+  /// The revision that the next Kubernetes delta must carry, or nil if a full state is required.
   package var kubernetesRevision: UInt64? { feed.revision }
 
   /// Nil outside of Kubernetes.
@@ -432,12 +430,10 @@ extension ClusterStateReplicator {
       isListed: feed.hasBegun, ageSeconds: silence.map { UInt64(clamping: $0.components.seconds) })
   }
 
-  /// Who is behind a port.
   package func containerIdentity(at port: PortIndex) -> ContainerIdentity {
     localContainers.containerIdentity(at: port)
   }
 
-  /// What is wrong, and what to do.
   package var problems: [String] {
     let full = "the cluster has too many policies, services or labels; remove some"
     return (pendingWork.overflow > 0 ? [full] : []) + [kubernetesReport?.problem].compactMap(\.self)
@@ -448,9 +444,9 @@ extension ClusterStateReplicator {
   }
 }
 
-// What requests about labels mean. The ports are always those of one container.
+// Label requests. In each, `ports` are the ports of a single container.
 extension ClusterStateReplicator {
-  /// Who a container is that was just attached: what the request says, and else what is known.
+  /// Returns a newly attached container's identity. Values in the request override known ones.
   package func containerIdentity(
     for request: AttachRequest, at ports: [PortIndex]
   ) -> ContainerIdentity {
@@ -462,14 +458,13 @@ extension ClusterStateReplicator {
     return ContainerIdentity(labels: Labels.usable(labels), pod: pod)
   }
 
-  /// All labels of a container.
   package func labels(at ports: [PortIndex]) -> [String: String] {
     var labels: [String: String] = [:]
     for port in ports { labels.merge(containerIdentity(at: port).labels ?? [:]) { $1 } }
     return labels
   }
 
-  /// Changes the labels of a container; returns all that it has then.
+  /// Updates a container's labels and returns the resulting set.
   package func label(
     _ request: LabelRequest, at ports: [PortIndex], isDockers: Bool, _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) -> [String: String] {

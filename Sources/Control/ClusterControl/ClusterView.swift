@@ -6,89 +6,86 @@ package import Inet
 package import Policy
 package import Reports
 
-/// A container's interface, as hosts tell each other of it; the names of its fields are stored.
+/// A container interface as replicated between hosts. The field names are persisted.
 package struct ContainerRecord: Codable, Equatable {
   package let mac: MACAddress
   package let addresses: [IPv4Address]
-  /// In small letters, without the domain.
+  /// DNS names, lowercased and without the domain.
   package var names: [String] = []
-  /// Nil until it is known who it is.
+  /// Nil until the container's identity is known.
   package var labels: [String: String]?
-  /// What Kubernetes calls it, `namespace/name`.
+  /// The Kubernetes pod, as `namespace/name`.
   package var pod: String?
-  /// Those of the subnets of `addresses`; nil if its host is of an earlier version.
+  /// The prefix lengths of `addresses`. Nil if the host runs an older version.
   package var lengths: [UInt8]?
 }
 
-/// What a host says of itself; the names of its fields are stored.
+/// The state that a host announces about itself. The field names are persisted.
 package struct HostRecord: Codable, Equatable {
-  /// Its own, on the overlay.
+  /// The host's own overlay addresses.
   package var addresses: [IPv4Address] = []
   package var members: [ContainerRecord] = []
   package var health: ReplicaHealth = [:]
-  /// True for a node of Kubernetes; elsewhere podman, too, calls its containers pods.
+  /// True on a Kubernetes node. Distinguishes Kubernetes pods from podman pods.
   var isNode: Bool?
-  /// The addresses that Kubernetes knows such a node by.
+  /// The addresses of the Kubernetes Node object.
   var nodeAddresses: [IPv4Address]?
-  /// Those of IPv6.
   var nodeIPv6Addresses: [IPv6Address]?
-  /// The hardware address of its weft0, if it has `firewall.keep_source`.
+  /// The MAC address of the host's weft0, if `firewall.keep_source` is set.
   package var gateway: MACAddress?
 }
 
-/// All that policies and services follow from; empty while there are none.
+/// The cluster state from which policy filters and service frontends are computed. Empty while
+/// there are no policies or services.
 package struct ClusterView: Equatable {
-  /// A host of the mesh.
   package struct HostEntry: Equatable {
     package let hostRecord: HostRecord
     package let isLocal: Bool
-    /// Whether it is in the mesh.
+    /// Whether the host is reachable through the mesh.
     let isReachable: Bool
     package var peer: PeerName = .unknown
   }
 
-  /// A container of any host.
+  /// A local or remote container, with the record of its host.
   package struct ContainerEntry: Equatable {
     package let member: ContainerRecord
-    /// What its host says.
     package let home: HostRecord
     package let isLocal: Bool
-    /// Whether its host is in the mesh.
+    /// Whether the container's host is reachable through the mesh.
     let isReachable: Bool
   }
 
-  /// In the order of their names.
+  /// Sorted by name.
   package var policies: [NetworkPolicy] = []
-  /// Those that refuse nothing, in the same order.
+  /// Policies that report violations without denying traffic, sorted by name.
   package var reportOnlyPolicies: [NetworkPolicy] = []
-  /// In the order of their names.
+  /// Sorted by name.
   package var services: [BalancedService] = []
   /// Nil outside of Kubernetes.
   package var kubernetes: KubernetesObjects?
   /// This host's containers.
   package var ports: [PortIndex: ContainerRecord] = [:]
-  /// Those of them that stay closed in some directions, as their rules cannot be known.
+  /// Local ports that fail closed in the given directions because their rules are unknown.
   package var held: [PortIndex: Set<FilterDirection>] = [:]
-  /// Whether the policies may admit more than those that held before; they then open none of those.
+  /// Whether the policies may be stale and too permissive. If so, they unblock no port in `held`.
   var isOutdated: Bool = false
-  /// What this host says.
   var own = HostRecord()
-  /// Nil if containers have no addresses of IPv6.
+  /// The IPv6 prefix of container addresses, or nil without IPv6.
   package var prefix: ClusterPrefix?
-  /// What follows a short name, such as `.weave.local`.
+  /// The DNS domain suffix, such as `.weave.local`.
   var suffix: String = ""
-  /// Those of the last `indexContainers`.
+  /// The hosts last passed to `indexContainers`.
   package private(set) var homes: [HostEntry] = []
   package private(set) var containerEntries: ShardedDictionary<IPv4Address, ContainerEntry> =
     ShardedDictionary()
 
-  /// Has the containers of hosts be the inhabitants; an address is of the first that has it.
+  /// Indexes the hosts' containers by address. On a conflict the first host wins.
   ///
-  /// What is as in an earlier view stays shared with it.
+  /// Unchanged entries share storage with `earlier`.
   mutating func indexContainers(_ homes: [HostEntry], after earlier: ClusterView = ClusterView()) {
     (self.homes, containerEntries) = (homes, earlier.containerEntries)
     guard homes != earlier.homes else { return }
-    // Those before and behind the hosts that differ have kept their order.
+    // Skip the common prefix and suffix of the two host lists.
     let start: Int = zip(homes, earlier.homes).prefix { $0 == $1 }.count
     let (new, old) = (homes[start...], earlier.homes[start...])
     let end: Int = zip(new.reversed(), old.reversed()).prefix { $0 == $1 }.count
@@ -116,15 +113,15 @@ package struct ClusterView: Equatable {
 // MARK: - Replicas
 
 extension BalancedService {
-  /// By what the health of a replica is kept.
+  /// Returns a replica's key in `ReplicaHealth`.
   func key(of replica: IPv4Address) -> String { "\(name) \(replica)" }
 }
 
 extension ClusterView {
-  /// The replicas of each service, in the order of their addresses.
+  /// Returns the replicas of each service, sorted by address.
   func replicas() -> [BalancedServiceReport] {
     guard !services.isEmpty else { return [] }
-    // By name and by `key=value`, so that no service goes through all containers.
+    // Index by name and `key=value` to avoid scanning all containers per service.
     var index: [String: Set<IPv4Address>] = [:]
     for address in containerEntries.keys {
       guard let member = containerEntries[address]?.member, let labels = member.labels else {
@@ -148,7 +145,7 @@ extension ClusterView {
     }
   }
 
-  /// A name in small letters, without the domain.
+  /// Lowercases a DNS name and strips the domain.
   package func short(_ name: String) -> String {
     let text = name.lowercased().dropLast(name.hasSuffix(".") ? 1 : 0)
     return String(text.dropLast(text.hasSuffix(suffix) ? suffix.count : 0))

@@ -12,76 +12,71 @@ internal import Routing
 internal import Store
 
 extension PortFilter {
-  /// Those in which it has rules.
+  /// The directions in which the filter has rules.
   var directions: Set<FilterDirection> {
     Set((ingress.isEmpty ? [] : [FilterDirection.ingress]) + (egress.isEmpty ? [] : [.egress]))
   }
 }
 
-/// Keeps what was restricted closed while its rules cannot be known.
+/// Blocks the traffic of previously restricted containers while their policy rules are unknown.
 ///
-/// Each direction in which a container is restricted is noted twice: by one of its
-/// `AltNameMarkers`, which the kernel keeps as long as the attachment, and by a record in the
-/// store, behind the policies and labels that it follows from. A mark without its record at the
-/// start means that the store is not the one that knew them. The container is held closed in that
-/// direction until a policy restricts it there again: policies only add to what is admitted, so
-/// some of them admit no more than all did.
+/// Each restricted direction is recorded twice: in `AltNameMarkers`, which last as long as the
+/// attachment, and in the store, after the policies and labels that cause it. A marker without a
+/// store record at startup means that the store was lost or replaced. That direction is then
+/// blocked until a policy restricts it again. This is safe because policies are additive: a subset
+/// never allows more than the full set.
 ///
-/// While policies are in doubt every marked direction is held, and no mark of one is removed.
+/// While the policy set may be incomplete, every marked direction is blocked and keeps its marker.
 package final class FailClosedController: Component {
-  /// Containers whose marks are removed in a second at most: some kernels wait for an RCU grace
-  /// period at each.
+  /// Limits marker removal, in containers: some kernels wait for an RCU grace period each time.
   private static let removalsPerSecond: Int = 16
-  /// Containers that the status names at most.
+  /// The maximum number of containers listed in the status.
   private static let namedCountMax: Int = 8
 
-  /// A container of this host.
   private struct TrackedContainer {
-    /// Its hardware address, as the name of its records.
+    /// The MAC address, used as the store key.
     let key: String
-    /// For people.
+    /// The address shown in messages.
     var address: String
-    /// The host's end of its pair, once it has one.
+    /// The name of the host-side veth, once it exists.
     var hostEnd: String?
-    /// Whether Docker keeps its labels.
+    /// Whether Docker manages the container's labels.
     var isDockers: Bool = false
-    /// Nil until they are read.
+    /// Nil until read from the kernel.
     var marks: AltNameMarkers?
-    /// Nil until it is known.
     var containerIdentity: ContainerIdentity?
     /// The directions whose rules the store has lost.
     var lost: Set<FilterDirection> = []
-    /// Those of its filter.
+    /// The directions restricted by the current filter.
     var filtered: Set<FilterDirection> = []
-    /// Those in which policies have restricted it while it had lost rules.
+    /// The directions that policies restricted again while rules were lost.
     var ruled: Set<FilterDirection> = []
-    /// Whether it may have marks that are to go.
+    /// Whether obsolete markers may remain.
     var hasSurplus: Bool = false
-    /// Why its marks are not as they should be.
+    /// The last error from reading or updating the markers.
     var failure: String?
   }
 
-  /// What is known of the policies as a whole.
   private struct PolicySyncState {
-    /// Whether the store lacks a change of them.
+    /// Whether a policy change has not been stored.
     var isUnsaved: Bool = false
-    /// Whether some may hold that are not known.
+    /// Whether unknown policies may be in force.
     var isInDoubt: Bool = false
-    /// Whether that is because the store was behind at the start.
+    /// Whether `isInDoubt` is due to a stale store at startup.
     var isOutdated: Bool = false
   }
 
   private let dependencies: Dependencies
-  /// Why the store cannot be read, unless the part for addresses says so.
+  /// The store read error, unless `IPAMController` reports it.
   private let storeFailure: String?
   private var subjects: [PortIndex: TrackedContainer] = [:]
   private var ports: [MACAddress: PortIndex] = [:]
-  /// What the store has, by hardware address.
+  /// The persisted restrictions, keyed by MAC address.
   private var stored: [String: [FilterDirection]]
-  /// The badges that the store had at the start; nil once all that a predecessor left is told.
+  /// The identities loaded at startup. Nil once all existing attachments have been restored.
   private var inherited: [String: ContainerIdentity]?
   private var policies = PolicySyncState()
-  /// What `ReplicatorRequest.held` said last.
+  /// The last value sent in `ReplicatorRequest.held`.
   private var lastEmitted: [PortIndex: Set<FilterDirection>] = [:]
 
   init(_ options: ControlPlaneOptions, saved: SavedCluster, _ dependencies: Dependencies) {
@@ -169,7 +164,7 @@ package final class FailClosedController: Component {
     mark(port, &outbox)
   }
 
-  /// Compares what a predecessor left with the store, and forgets those that ended meanwhile.
+  /// Reconciles restored attachments with the store and deletes the records of exited containers.
   private func complete(_ outbox: inout EventOutbox) {
     guard let containerIdentities = inherited else { return }
     inherited = nil
@@ -194,15 +189,15 @@ package final class FailClosedController: Component {
     }
   }
 
-  /// Goes by the marks of a container where the store says nothing of it; by the store it
-  /// `isPlain`.
+  /// Recovers state missing from the store from a container's markers. `isPlain` means that the
+  /// store has no identity for the container.
   private func recall(_ port: PortIndex, isPlain: Bool, _ outbox: inout EventOutbox) {
     guard var subject = subjects[port] else { return }
-    // Marks that cannot be read may be any.
+    // If the markers are unreadable, assume that every direction was restricted.
     let unread: [FilterDirection] = subject.failure == nil ? [] : FilterDirection.allCases
     subject.lost = Set(subject.marks?.directions ?? unread).subtracting(stored[subject.key] ?? [])
     if subject.containerIdentity == nil {
-      // That a store which has lost its rules has no badge of it says nothing.
+      // If the store lost the rules, a missing identity does not imply an unlabelled container.
       let containerIdentity: ContainerIdentity =
         subject.marks?.containerIdentity
         ?? (isPlain && subject.lost.isEmpty ? .plain : ContainerIdentity())
@@ -213,7 +208,7 @@ package final class FailClosedController: Component {
     mark(port, &outbox)
   }
 
-  /// Tries again what has failed, and removes some marks that are not true any more.
+  /// Retries failed marker updates and removes a batch of obsolete markers.
   private func catchUp(_ outbox: inout EventOutbox) {
     let due = subjects.filter { $1.failure != nil || $1.hasSurplus && !policies.isInDoubt }
     for port in due.keys.sorted(by: { $0.number < $1.number }).prefix(Self.removalsPerSecond) {
@@ -230,7 +225,7 @@ package final class FailClosedController: Component {
     }
   }
 
-  // MARK: Marks and records
+  // MARK: Markers and store records
 
   private func readMarks(of port: PortIndex) {
     guard let name = subjects[port]?.hostEnd else { return }
@@ -243,10 +238,10 @@ package final class FailClosedController: Component {
     }
   }
 
-  /// Has the marks of a container follow its filter and its labels, and its record the marks.
+  /// Syncs a container's markers with its filter and labels, and its store record with the markers.
   ///
-  /// One that has lost rules gets no record, and new marks only where a policy restricts it: that
-  /// it is closed for want of its labels must not keep it so with the store that it had.
+  /// A container with lost rules gets no record, and new markers only where a policy restricts it.
+  /// Otherwise a block caused by missing labels would outlast restoring the original store.
   private func mark(_ port: PortIndex, mayRemove: Bool = false, _ outbox: inout EventOutbox) {
     guard inherited == nil, var subject = subjects[port], var marks = subject.marks else { return }
     let directions: Set<FilterDirection> =
@@ -262,7 +257,7 @@ package final class FailClosedController: Component {
       let host: any HostNetworking = dependencies.host
       try marks.change(adding: wanted, removing: mayRemove ? surplus : [], on: host)
       if let containerIdentity = subject.containerIdentity {
-        // Most containers have no labels and no policy, and need no mark.
+        // Most containers have no labels and no policy, and need no marker.
         let isNeeded: Bool = containerIdentity != .plain || !marks.directions.isEmpty
         try marks.change(
           adding: isNeeded ? marks.names(of: containerIdentity, isSpelled: !subject.isDockers) : [],
@@ -290,7 +285,6 @@ package final class FailClosedController: Component {
 // MARK: - Reports
 
 extension FailClosedController {
-  /// What is wrong, and what to do.
   package var problems: [String] {
     let failed = subjects.values.filter { $0.failure != nil }.min { $0.key < $1.key }
     let unmarked = failed.map {
@@ -321,7 +315,7 @@ extension FailClosedController {
     return [lost, doubted].compactMap(\.self)
   }
 
-  /// The addresses of some, for people; nil of none.
+  /// Formats container addresses for a message. Returns nil if there are none.
   private static func list(_ some: [TrackedContainer]) -> String? {
     guard !some.isEmpty else { return nil }
     let named = some.map(\.address).sorted().prefix(namedCountMax).joined(separator: ", ")

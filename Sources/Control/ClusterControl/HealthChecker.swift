@@ -7,27 +7,27 @@ package import Mesh
 internal import Reports
 internal import Transport
 
-/// Finds out which replicas are healthy: this host's, and those that are no containers.
+/// Health-checks service replicas that are local containers or external addresses.
 package final class HealthChecker: Component {
-  /// Probes that are under way at most; the others wait, the longest first.
+  /// The maximum number of concurrent probes. Further probes queue, most overdue first.
   private static let openCountMax: Int = 256
 
   private struct CheckedReplica {
     let service: BalancedService
     let server: SocketAddress
-    /// In seconds of `HealthChecker.time`.
+    /// The time of the next probe, on the `HealthChecker.time` clock.
     var next: Int
     var failureCount: Int
   }
 
   private let logger: Logger
   private var checkedReplicas: [String: CheckedReplica] = [:]
-  /// Nil until the first view, which has that of the last run.
+  /// Nil until the first view supplies the previous run's results.
   private var health: ReplicaHealth?
   private var open: Set<String> = []
-  /// Who is due, the last one first.
+  /// Keys of the replicas due for a probe, dequeued from the end.
   private var queue: [String] = []
-  /// Seconds that were heard.
+  /// The number of one-second ticks so far.
   private var time: Int = 0
 
   init(_ dependencies: Dependencies) { logger = dependencies.logger }

@@ -3,7 +3,7 @@
 package import Inet
 package import Policy
 
-/// What people call the addresses of a cluster: pods and Services, as `namespace/name`.
+/// Maps cluster addresses to pod and Service names, as `namespace/name`.
 package struct KubernetesNames: Sendable {
   private let containerEntries: ShardedDictionary<IPv4Address, ClusterView.ContainerEntry>
   private let objects: KubernetesObjects?
@@ -15,16 +15,15 @@ package struct KubernetesNames: Sendable {
 
   /// The pod at an address; nil outside of Kubernetes.
   package func pod(at address: IPv4Address) -> String? {
-    // A host knows sooner than the API server who has an address.
+    // Hosts learn of address assignments before the API server does.
     objects.flatMap { containerEntries[address]?.member.pod ?? $0.pod(at: address)?.fullName }
   }
 
-  /// The pod at an address, or `Service` and the name of the one whose cluster IP it is.
+  /// Returns a display name for a pod address or a Service's cluster IP.
   package func title(of address: IPv4Address) -> String? {
     pod(at: address) ?? objects?.serviceName(at: address).map { "Service \($0)" }
   }
 
-  /// All Services, by name.
   package var services: [KubernetesServiceReport] {
     (objects?.services.sorted ?? []).map { service in
       var pods: [String: String] = [:]

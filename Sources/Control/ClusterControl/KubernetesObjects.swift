@@ -3,33 +3,31 @@
 package import Inet
 package import Policy
 
-/// What a node knows of its Kubernetes: a `KubernetesState`, kept so that a change costs little.
+/// The node's cache of Kubernetes objects: a `KubernetesState` indexed for incremental updates.
 package struct KubernetesObjects: Equatable, Sendable {
-  /// By `namespace/name`.
+  /// Keyed by `namespace/name`.
   private(set) var pods: ShardedDictionary<String, Workload> = ShardedDictionary()
   /// The labels of each namespace.
   private(set) var namespaces: ShardedDictionary<String, [String: String]> = ShardedDictionary()
-  /// By `namespace/name`.
+  /// Keyed by `namespace/name`.
   package private(set) var policies: ShardedDictionary<String, NetworkPolicy> = ShardedDictionary()
-  /// By `namespace/name`.
+  /// Keyed by `namespace/name`.
   package private(set) var services: ShardedDictionary<String, KubernetesService> =
     ShardedDictionary()
-  /// Whether Weft does the work of kube-proxy.
+  /// Whether Weft replaces kube-proxy.
   private(set) var replacesProxy: Bool = false
-  /// Nil if weft-kube does not say.
+  /// Nil if weft-kube does not report the node.
   private(set) var node: KubernetesState.Node?
 
   private var podNames: ShardedDictionary<IPv4Address, String> = ShardedDictionary()
-  /// By cluster IP.
+  /// Keyed by cluster IP.
   private var serviceNames: ShardedDictionary<IPv4Address, String> = ShardedDictionary()
 
-  /// An empty cluster.
   init() {}
 
-  /// The objects of a state.
   init(_ state: KubernetesState) { replace(by: state) }
 
-  /// Becomes a state; what is the same in it stays shared with earlier copies.
+  /// Replaces all objects. Unchanged ones keep sharing storage with earlier copies.
   mutating func replace(by state: KubernetesState) {
     var change = KubernetesDelta()
     change.pods = Self.replacing(pods, by: state.pods.map { ($0.fullName, $0) })
@@ -40,7 +38,6 @@ package struct KubernetesObjects: Equatable, Sendable {
     (replacesProxy, node) = (state.replacesProxy, state.node)
   }
 
-  /// Takes in a change.
   mutating func apply(_ change: KubernetesDelta) {
     Self.apply(change.pods, to: &pods, indexedIn: &podNames) { $0.addresses }
     Self.apply(change.services, to: &services, indexedIn: &serviceNames) {
@@ -51,25 +48,23 @@ package struct KubernetesObjects: Equatable, Sendable {
     node = change.node ?? node
   }
 
-  /// The same with the Services of an earlier copy, to find out whether anything else differs.
+  /// Returns a copy with the Services of `other`, for comparisons that ignore Services.
   func withServices(of other: KubernetesObjects) -> KubernetesObjects {
     var copy: KubernetesObjects = self
     (copy.services, copy.serviceNames) = (other.services, other.serviceNames)
     return copy
   }
 
-  /// The pod whose status shows an address.
+  /// Returns the pod whose status lists the address.
   package func pod(at address: IPv4Address) -> Workload? { podNames[address].flatMap { pods[$0] } }
 
-  /// Whether the status of a pod shows an address.
   func hasPod(at address: IPv4Address) -> Bool { podNames[address] != nil }
 
-  /// The addresses that have gone to another pod, or to none, since an earlier copy.
+  /// Returns the addresses that were assigned, reassigned or released since `old`.
   func podAddresses(changedSince old: KubernetesObjects) -> [IPv4Address] {
     podNames.changes(since: old.podNames)
   }
 
-  /// The name of the Service that has a cluster IP.
   package func serviceName(at address: IPv4Address) -> String? { serviceNames[address] }
 
   private static func replacing<Value>(

@@ -3,19 +3,18 @@
 internal import Inet
 internal import Policy
 
-/// The plans of all Services of Kubernetes, each made anew only when something about it changes.
+/// Caches the load-balancing plan of each Kubernetes Service until its inputs change.
 struct KubernetesPlanCache {
-  /// One of them.
   struct Entry {
     /// `namespace/name`.
     let name: String
-    /// What it takes of `ServicePlan.entryCountMax`.
+    /// The Service's cost against `ServicePlan.entryCountMax`.
     let entryCount: Int
-    /// Nil until it is asked for.
+    /// Computed lazily.
     fileprivate var plan: KubernetesServicePlan?
   }
 
-  /// In the order of their names.
+  /// Sorted by name.
   private(set) var entries: [Entry] = []
 
   private var objects = KubernetesObjects()
@@ -27,7 +26,8 @@ struct KubernetesPlanCache {
   /// The names of the Services that have an endpoint at an address.
   private var users: [IPv4Address: [String]] = [:]
 
-  /// `gateway` is weft0, behind which all endpoints are that are no containers.
+  /// Invalidates the plans affected by a new view. `gateway` is the MAC address of weft0, the next
+  /// hop for endpoints that are not containers.
   mutating func track(
     _ view: ClusterView, gateway: MACAddress?, localAddresses: Set<UnderlayAddress>
   ) {
@@ -60,11 +60,11 @@ struct KubernetesPlanCache {
     for name in names.sorted() { renew(name) }
   }
 
-  /// The plan of an entry; it is not made for a Service that there is no room for.
+  /// Returns an entry's plan, computed on demand so that Services over the limit cost nothing.
   mutating func plan(at index: Int) -> KubernetesServicePlan? {
     if let plan = entries[index].plan { return plan }
     guard let service = objects.services[entries[index].name] else { return nil }
-    // The host of a pod may tell nothing, as one of an earlier version does.
+    // A pod's host may not announce it, for example if it runs an older version.
     let station: (IPv4Address) -> MACAddress? = { [containerEntries, objects, gateway] in
       containerEntries[$0]?.member.mac ?? (objects.hasPod(at: $0) ? nil : gateway)
     }

@@ -4,27 +4,24 @@ internal import ControlTypes
 internal import Policy
 internal import Store
 
-/// How the store has `KubernetesObjects`: a record for each, and a head.
+/// Persists `KubernetesObjects` as one record per object plus a head record.
 ///
-/// The head is where earlier versions keep the whole `KubernetesState`, and they can read it. It
-/// shows them no pods, and a policy that isolates all in each namespace and direction that some
-/// policy is about. So after a downgrade those pods are closed until weft-kube has listed the
-/// cluster.
+/// Older versions read the head as the whole `KubernetesState`. It contains no pods, and a deny-all
+/// policy for each namespace and direction that any policy covers. After a downgrade those pods
+/// therefore fail closed until weft-kube has listed the cluster.
 struct KubernetesRecords {
-  /// The name of the head.
   private static let headName: String = "state"
-  /// The revision of a head, which no earlier version writes.
+  /// The revision that identifies a head record. Older versions never write it.
   private static let headMark: UInt64 = 1
 
-  /// The records of objects that are there; nil without a cluster.
+  /// The objects currently in the store, or nil outside Kubernetes.
   private var written: KubernetesObjects?
   /// Nil until it is written in this run.
   private var head: KubernetesState?
 
-  /// A store without a cluster.
   init() {}
 
-  /// Reads a store; returns what it knows of a cluster, too.
+  /// Loads the stored Kubernetes objects, if any.
   static func read(
     _ stored: StoredState, from path: String
   ) throws(StoreError) -> (KubernetesObjects?, KubernetesRecords) {
@@ -37,11 +34,11 @@ struct KubernetesRecords {
     state.services = try values(.clusterService, in: stored, from: path)
     var records = KubernetesRecords()
     records.written = KubernetesObjects(state)
-    // An earlier version has written since, and left the other records as they were.
+    // Without `headMark`, an older version rewrote the head and the other records are stale.
     return (head.revision == headMark ? records.written : KubernetesObjects(head), records)
   }
 
-  /// What makes the store have these objects.
+  /// Returns the store changes needed to persist `new`.
   mutating func changes(for new: KubernetesObjects) -> [StoreChange] {
     let old: KubernetesObjects = written ?? KubernetesObjects()
     var changes: [StoreChange] = Self.changes(.pod, old.pods, new.pods)

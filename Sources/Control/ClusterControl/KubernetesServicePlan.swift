@@ -5,46 +5,44 @@ internal import Inet
 internal import Policy
 internal import Routing
 
-/// What one node does for one Service of Kubernetes, which is what kube-proxy would do.
+/// The frontends that implement one Kubernetes Service on this node, with kube-proxy semantics.
 struct KubernetesServicePlan {
-  /// What a plan depends on beside the Service and the stations of its endpoints.
+  /// The node properties that a plan depends on.
   struct Node: Equatable {
-    /// Whether Weft serves node ports, and what does not come from pods.
+    /// Whether Weft also serves node ports and clients other than pods.
     var replacesProxy: Bool = false
-    /// Its label `topology.kubernetes.io/zone`.
+    /// The node's `topology.kubernetes.io/zone` label.
     var zone: String?
-    /// Those of its interfaces.
+    /// The addresses of the node's interfaces.
     var addresses: Set<IPv4Address> = []
-    /// Those of IPv6, if pods have such.
     var ipv6Addresses: Set<IPv6Address> = []
-    /// Nil if pods have no addresses of IPv6.
+    /// The IPv6 prefix of pod addresses, or nil without IPv6.
     var prefix: ClusterPrefix?
   }
 
-  /// The timeout of affinity that Kubernetes has by default.
   private static let defaultAffinitySeconds: Int = 10_800
 
-  /// For pods.
+  /// Data plane frontends, used by pods.
   private(set) var frontends: [Frontend] = []
-  /// For the packet filter.
+  /// Frontends implemented in nftables.
   private(set) var hostFrontends: [ServiceFrontend] = []
 
   private let service: KubernetesService
   private let node: Node
 
-  /// `station` says to whom frames for an endpoint are sent; nil if that is not known.
+  /// `station` returns the destination MAC address for an endpoint, or nil if unknown.
   init(_ service: KubernetesService, on node: Node, station: (IPv4Address) -> MACAddress?) {
     self.service = service
     self.node = node
     for port in service.ports {
       let all: [KubernetesService.Endpoint] = port.servers(in: node.zone)
       let inner: [KubernetesService.Endpoint] = service.isInternalLocal ? port.localServers : all
-      // A program such as NodeLocal DNSCache stands in for a Service by taking its address.
+      // Software such as NodeLocal DNSCache intercepts a Service by assigning its address locally.
       if !node.addresses.contains(service.clusterIP) {
         addFrontend(at: service.clusterIP, port, to: inner, station)
       }
       for address in service.externalIPs { addFrontend(at: address, port, to: all, station) }
-      // Without a pod among its sources, the packet filter refuses them all.
+      // With no allowed sources, leave it to the firewall to reject all pods.
       let clients: [IPv4Prefix] = service.restriction?.sources ?? []
       for address in service.restriction?.addresses ?? [] where !clients.isEmpty {
         addFrontend(at: address, port, to: all, for: clients, station)
@@ -53,7 +51,7 @@ struct KubernetesServicePlan {
     }
   }
 
-  /// Adds the same for the Service's part in IPv6.
+  /// Adds the Service's IPv6 frontends.
   mutating func addIPv6(
     _ placeholders: inout PlaceholderAddresses, station: (IPv4Address) -> MACAddress?
   ) {
@@ -89,7 +87,7 @@ struct KubernetesServicePlan {
       ? min(max(service.affinitySeconds ?? Self.defaultAffinitySeconds, 1), 86_400) : nil
   }
 
-  /// What gets no frontend is left to the packet filter.
+  /// Adds a data plane frontend if possible. Otherwise the traffic falls through to nftables.
   private mutating func addFrontend(
     at address: IPv4Address, _ port: KubernetesService.Port,
     to servers: [KubernetesService.Endpoint],
@@ -98,7 +96,7 @@ struct KubernetesServicePlan {
     var replicas: [Frontend.Replica] = servers.compactMap { one in
       station(one.address.address).map { Frontend.Replica(one.address, mac: $0) }
     }
-    // A frontend without replicas refuses, which is right only if there is no endpoint anywhere.
+    // An empty frontend rejects connections, which is right only if there is no endpoint anywhere.
     guard port.transport != .sctp, !replicas.isEmpty || port.endpoints.isEmpty else { return }
     for one in port.keepers(beside: servers) {
       guard let mac = station(one.address) else { continue }
@@ -149,7 +147,8 @@ struct KubernetesServicePlan {
     }
   }
 
-  /// A node that has the balancer's address itself asks from that one.
+  /// Returns the allowed source ranges. If they include the node, the load balancer address is
+  /// added, because a node that owns that address uses it as its source.
   private func sources(of address: IPv4Address) -> [IPv4Prefix] {
     let ranges: [IPv4Prefix] = service.restriction?.sources ?? []
     let hasNode: Bool = ranges.contains { node.addresses.contains(where: $0.contains) }
@@ -162,9 +161,9 @@ struct KubernetesServicePlan {
 }
 
 extension KubernetesService.Port {
-  /// The other endpoints, which keep their flows of UDP as long as they serve.
+  /// Returns the endpoints that get no new flows but keep their existing UDP flows.
   ///
-  /// One that gets no new ones gives way to those that do where a frontend has no room for all.
+  /// They are dropped first if the frontend would exceed its replica limit.
   fileprivate func keepers(beside servers: [KubernetesService.Endpoint]) -> [SocketAddress] {
     guard transport == .udp, endpoints.count > servers.count else { return [] }
     let chosen: Set<SocketAddress> = Set(servers.map(\.address))
@@ -174,7 +173,7 @@ extension KubernetesService.Port {
 }
 
 extension KubernetesService {
-  /// What it takes of `ServicePlan.entryCountMax`.
+  /// The Service's cost against `ServicePlan.entryCountMax`.
   var entryCount: Int {
     Self.entryCount(of: ports, at: 1 + externalIPs.count + (restriction?.addresses.count ?? 0))
       + (ipv6.map {

@@ -3,25 +3,25 @@
 internal import Mesh
 internal import Policy
 
-/// How far weft-kube has told of its cluster in this run.
+/// The progress of synchronisation with weft-kube since startup.
 struct KubernetesSyncState {
-  /// What the next `KubernetesDelta` has to name; nil: the whole state has to come.
+  /// The revision that the next `KubernetesDelta` must carry, or nil if a full state is required.
   private(set) var revision: UInt64?
-  /// When weft-kube last said that it watches the cluster; earlier versions never do.
+  /// The time of the last weft-kube keepalive. Older versions send none.
   private(set) var receivedAt: MeshInstant?
-  /// Whether a whole state has come.
+  /// Whether a full state has been received.
   private(set) var hasBegun: Bool = false
-  /// Bytes of changes that may still come.
+  /// Bytes of deltas still accepted before a full state is required.
   private var room: Int = 0
 
-  /// A whole state has come; after as many bytes of changes as it may have the next one has to,
-  /// which bounds what is kept.
+  /// Records a full state. Another is required after `KubernetesState.lengthMax` bytes of deltas,
+  /// which bounds memory use.
   mutating func begin(at revision: UInt64?, now: MeshInstant) {
     (self.revision, room, hasBegun) = (revision, KubernetesState.lengthMax, true)
     receivedAt = revision == nil ? nil : now
   }
 
-  /// A change of so many bytes has come.
+  /// Records a delta of `length` bytes.
   mutating func advance(by change: KubernetesDelta, length: Int, now: MeshInstant) {
     if change.isEmpty { receivedAt = now } else { room -= length }
     revision = room > 0 ? revision.map { $0 &+ 1 } : nil

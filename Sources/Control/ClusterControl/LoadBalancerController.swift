@@ -9,9 +9,8 @@ internal import Policy
 package import Reports
 internal import Routing
 
-/// Which addresses and ports stand for replicas.
-///
-/// Owns the frontends and entrances. They follow from the view of the cluster (`ServicePlan`).
+/// Computes the service frontends for the data plane and the firewall from the cluster view (see
+/// `ServicePlan`).
 package final class LoadBalancerController: Component {
   private var view = ClusterView()
   private var services: [BalancedServiceReport] = []
@@ -20,7 +19,7 @@ package final class LoadBalancerController: Component {
   private var plan = ServicePlan(ClusterView(), [], gateway: nil)
   private var foreign = KubernetesPlanCache()
   private var addresses: [String: IPv4Prefix] = [:]
-  /// Subnets in which the host has asked for an address in this minute.
+  /// Subnets in which a host address was already requested this minute.
   private var asked: Set<IPv4Prefix> = []
 
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
@@ -62,10 +61,10 @@ package final class LoadBalancerController: Component {
   }
 }
 
-// MARK: - Room
+// MARK: - Capacity
 
 extension LoadBalancerController {
-  /// Throws if a service, in the place of the one of its name, would leave another or itself out.
+  /// Throws if adding or replacing the service would exceed `ServicePlan.entryCountMax`.
   func checkEntries(of service: BalancedService) throws(ControlPlaneError) {
     let known: BalancedServiceReport? = services.first { $0.service.name == service.name }
     var alone: ClusterView = view
@@ -84,16 +83,14 @@ extension LoadBalancerController {
 // MARK: - Reports
 
 extension LoadBalancerController {
-  /// Weft's own services, by name.
+  /// The non-Kubernetes services, sorted by name.
   package var reports: [BalancedServiceReport] { services }
 
-  /// How many there are, with those of Kubernetes.
+  /// The number of services, including Kubernetes Services.
   package var count: Int { services.count + (view.kubernetes?.services.count ?? 0) }
 
-  /// What the data plane was told.
   var frontends: [Frontend] { plan.frontends }
 
-  /// What is wrong, and what to do.
   package func problems(hasFirewall: Bool) -> [String] {
     let unexposed = plan.unexposed.map {
       "the service \($0) needs a host address in \($1); add one with `weft expose`"
@@ -117,7 +114,6 @@ extension LoadBalancerController {
 // MARK: - Requests
 
 extension LoadBalancerController {
-  /// The service of a name.
   package func service(called name: String) throws(ControlPlaneError) -> BalancedServiceReport {
     guard let found = reports.first(where: { $0.service.name == name }) else {
       throw .noService(name)
@@ -125,8 +121,7 @@ extension LoadBalancerController {
     return found
   }
 
-  /// Throws if another service has the address or a published port of this one, or there is no
-  /// room.
+  /// Throws if the service's address or a published port is taken, or the entry limit is exceeded.
   package func check(_ service: BalancedService) throws(ControlPlaneError) {
     try checkEntries(of: service)
     for other in reports.map(\.service) where other.name != service.name {
@@ -140,7 +135,7 @@ extension LoadBalancerController {
     }
   }
 
-  /// Throws if a service has the name or the port of an export or import.
+  /// Throws if an export or import conflicts with the name or port of a load-balanced service.
   package func checkRoom(for service: ServiceRequest) throws(ControlPlaneError) {
     for other in reports.map(\.service) where other.collides(with: service) {
       throw .serviceInTheWay(
@@ -148,7 +143,7 @@ extension LoadBalancerController {
     }
   }
 
-  /// Throws if a service has published one of the ports that a container is to have.
+  /// Throws if a container's port binding conflicts with a port published by a service.
   package func checkRoom(for bindings: [PortBinding]) throws(ControlPlaneError) {
     for other in reports.map(\.service) {
       for one in other.publish {
@@ -161,9 +156,9 @@ extension LoadBalancerController {
     }
   }
 
-  /// What is to take the place of the service of this name, whose address stays.
+  /// Returns the updated definition of an existing service, keeping its address.
   ///
-  /// Throws if it wants another address or, unless it `mayDiffer`, anything else.
+  /// Throws if the address differs or, unless `mayDiffer`, if anything else does.
   package func replacement(
     _ service: BalancedService, mayDiffer: Bool
   ) throws(ControlPlaneError) -> BalancedService {

@@ -14,10 +14,10 @@ internal import Store
 struct LocalContainers {
   private var identities: [PortIndex: IsolationRules.Identity] = [:]
   private var containerIdentities: [PortIndex: ContainerIdentity] = [:]
-  /// What the store has, by hardware address.
+  /// The persisted identities, keyed by MAC address.
   private var stored: [String: ContainerIdentity]
   private var names: [IPv4Address: Set<StoredName>] = [:]
-  /// Whether all that a predecessor left has been told.
+  /// Whether all attachments from the previous run have been restored.
   private(set) var isComplete: Bool = false
 
   init(containerIdentities: [String: ContainerIdentity], names: [StoredName]) {
@@ -25,9 +25,10 @@ struct LocalContainers {
     for name in names { self.names[name.address, default: []].insert(name) }
   }
 
-  /// Somebody is behind a port, or with nil nobody; false if that is no news.
+  /// Records the container at a port, or its removal if nil. Returns false if nothing changed.
   ///
-  /// If it `isGuarded`, a newcomer is unknown also after a crash.
+  /// With `isGuarded`, a new container is persisted as unidentified, so it fails closed after a
+  /// crash.
   mutating func record(
     _ identity: IsolationRules.Identity?, at port: PortIndex, isGuarded: Bool,
     _ outbox: inout EventOutbox
@@ -42,7 +43,7 @@ struct LocalContainers {
     return true
   }
 
-  /// A name of this host has come or gone.
+  /// Records the addition or removal of a local DNS name.
   mutating func record(_ entry: NameEntry) {
     let name = StoredName(
       hostname: entry.hostname, container: entry.container, address: entry.address)
@@ -51,7 +52,6 @@ struct LocalContainers {
     names[entry.address] = known.isEmpty ? nil : known
   }
 
-  /// Says who is behind a port.
   mutating func set(
     _ containerIdentity: ContainerIdentity?, at port: PortIndex, _ outbox: inout EventOutbox
   ) {
@@ -60,7 +60,7 @@ struct LocalContainers {
     store(containerIdentity == .plain ? nil : containerIdentity, as: "\(identity.mac)", &outbox)
   }
 
-  /// Forgets those that ended while weftd did not run.
+  /// Ends restoration and deletes the records of containers that exited while weftd was down.
   mutating func complete(_ outbox: inout EventOutbox) {
     isComplete = true
     guard !stored.isEmpty else { return }
@@ -68,9 +68,9 @@ struct LocalContainers {
     for key in stored.keys where !present.contains(key) { store(nil, as: key, &outbox) }
   }
 
-  /// Finds out by their addresses which pods those of some ports are that are unknown.
+  /// Identifies unknown containers as pods by their addresses.
   ///
-  /// They are no newcomers, whose address the API server may still show for an earlier pod.
+  /// Not for new containers: the API server may still list their address under an earlier pod.
   mutating func recognise(
     _ ports: some Sequence<PortIndex>, among objects: KubernetesObjects, _ outbox: inout EventOutbox
   ) {
@@ -90,12 +90,11 @@ struct LocalContainers {
     outbox.save([StoreChange(.labels, key, containerIdentity)])
   }
 
-  /// Who is behind a port.
   func containerIdentity(at port: PortIndex) -> ContainerIdentity {
     containerIdentities[port] ?? ContainerIdentity()
   }
 
-  /// All of them, with names as `short` makes them.
+  /// Returns a record for each container, with DNS names normalised by `short`.
   func members(_ short: (String) -> String) -> [PortIndex: ContainerRecord] {
     identities.reduce(into: [:]) { members, one in
       let addresses = one.value.addresses.map(\.address)

@@ -3,11 +3,11 @@
 internal import Inet
 internal import Mesh
 
-/// Which hosts are in the mesh, and for how long the others are remembered.
+/// Tracks which hosts are in the mesh and when departed hosts expire.
 struct MeshMembership {
-  /// How long the containers of a host that has left keep what policies give them.
+  /// How long policies keep matching the containers of a departed host.
   private static let memory: Duration = .seconds(600)
-  /// How long a start takes all hosts to be where they were.
+  /// The grace period after startup during which all hosts are assumed reachable.
   private static let trust: Duration = .seconds(10)
 
   private(set) var present: Set<PeerName> = []
@@ -16,7 +16,6 @@ struct MeshMembership {
 
   init(at now: MeshInstant) { trustEnd = now.advanced(by: Self.trust) }
 
-  /// Hosts have come or left.
   mutating func record(_ peers: [PeerName], arePresent: Bool) {
     if arePresent { present.formUnion(peers) } else { present.subtract(peers) }
     for peer in peers { missed[peer] = nil }
@@ -25,14 +24,14 @@ struct MeshMembership {
   /// Whether frames can be expected to reach a host.
   func isReachable(_ peer: PeerName) -> Bool { trustEnd != nil || present.contains(peer) }
 
-  /// Returns whether the trust of the start has ended just now.
+  /// Returns true, once, when the startup grace period ends.
   mutating func endTrust(at now: MeshInstant) -> Bool {
     guard trustEnd.map({ $0 <= now }) == true else { return false }
     trustEnd = nil
     return true
   }
 
-  /// Those of some hosts that have been missed for too long.
+  /// Returns the peers that have been absent for longer than the retention time.
   mutating func lost(of peers: [PeerName], at now: MeshInstant) -> [PeerName] {
     let absent = peers.filter { !present.contains($0) }
     missed = Dictionary(uniqueKeysWithValues: absent.map { ($0, missed[$0] ?? now) })
@@ -40,16 +39,14 @@ struct MeshMembership {
   }
 }
 
-/// Lets something happen at once, and all that is wanted in the pause after it together.
+/// A leading-edge rate limiter: runs the first request at once and coalesces later ones.
 struct Throttle {
   private var next = MeshInstant(nanoseconds: 0)
-  /// Whether it has yet to happen.
   var isWanted: Bool = false
 
-  /// When it is to happen.
   var deadline: MeshInstant? { isWanted ? next : nil }
 
-  /// Whether it is to happen now.
+  /// Returns true, and starts the next interval, if a pending request may run now.
   mutating func take(at now: MeshInstant, pause: Duration) -> Bool {
     guard isWanted, next <= now else { return false }
     (isWanted, next) = (false, now.advanced(by: pause))

@@ -5,9 +5,9 @@ internal import HostNetwork
 internal import Inet
 internal import Mesh
 
-/// Which addresses the interfaces of a node of Kubernetes have; Services depend on that.
+/// Tracks the interface addresses of a Kubernetes node, which Service plans depend on.
 final class NodeAddressMonitor: Component {
-  /// Where kube-proxy with IPVS puts the addresses of all Services, for which nobody stands in.
+  /// kube-proxy in IPVS mode assigns all Service addresses here. They do not count as local.
   private static let ipvsInterface: String = "kube-ipvs0"
 
   private let host: any HostNetworking
@@ -46,7 +46,7 @@ final class NodeAddressMonitor: Component {
     }
   }
 
-  /// An address counts if some other interface than that of IPVS has it.
+  /// Returns the addresses of all interfaces except the IPVS one.
   private func read() throws(HostNetworkError) -> Set<UnderlayAddress> {
     var counts: [UnderlayAddress: Int] = [:]
     for one in try host.underlayAddresses(of: nil) { counts[one.address, default: 0] += 1 }

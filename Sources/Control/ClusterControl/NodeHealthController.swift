@@ -9,11 +9,11 @@ internal import Policy
 internal import Reports
 internal import Transport
 
-/// What a node without kube-proxy tells load balancers that ask whether to send it connections.
+/// Answers the health checks of external load balancers on a node without kube-proxy.
 ///
-/// Ports and answers are those of kube-proxy.
+/// Ports and responses match those of kube-proxy.
 package final class NodeHealthController: Component {
-  /// Where they ask for Services with `externalTrafficPolicy: Cluster`.
+  /// The health check port for Services with `externalTrafficPolicy: Cluster`.
   private static let nodePort: UInt16 = 10256
 
   /// A Service with `healthCheckNodePort`, and its ready endpoints on this node.
@@ -22,13 +22,13 @@ package final class NodeHealthController: Component {
     let count: Int
   }
 
-  /// Nil unless this node does the work of kube-proxy.
+  /// Nil unless this node replaces kube-proxy.
   private var checks: [UInt16: Check]?
   private var isLeaving: Bool = false
-  /// Whether the packet filter has its rules, as far as is known.
+  /// Whether the last firewall sync succeeded.
   private var isWorking: Bool = true
   private var lastEmitted: [UInt16: HealthResponse] = [:]
-  /// Ports that a program has; they are tried again each second.
+  /// Ports in use by another process. Binding is retried every second.
   private var taken: [UInt16] = []
 
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
@@ -84,7 +84,6 @@ package final class NodeHealthController: Component {
     return all
   }
 
-  /// What is wrong, and what to do.
   package var problems: [String] {
     let ports: String? = taken.map(\.description).abridged
     return [ports].compactMap(\.self).map {

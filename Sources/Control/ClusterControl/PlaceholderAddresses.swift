@@ -3,13 +3,13 @@
 internal import Inet
 internal import Policy
 
-/// Addresses from 240.0.0.0 on that stand for those of IPv6 outside of the cluster's prefix, so
-/// that one plan serves the Services of both families.
+/// Maps IPv6 addresses outside the cluster prefix to placeholders in 240.0.0.0/4, so that the IPv4
+/// planning code serves both families.
 ///
-/// They follow from the addresses, as the packet filter's chains are called by them and outlast a
-/// restart. No frame has one.
+/// Placeholders are derived by hashing, because nftables chains are named after them and outlive a
+/// restart. They never appear in packets.
 struct PlaceholderAddresses {
-  /// With more, most are of Services that have gone.
+  /// The size at which the map is reset, as most entries then belong to deleted Services.
   static let countMax: Int = 1 << 20
 
   private(set) var addresses: [IPv4Address: IPv6Address] = [:]
@@ -28,7 +28,7 @@ struct PlaceholderAddresses {
     }
   }
 
-  /// The part of a Service that is in IPv6, as if it were one in IPv4; nil if it has none.
+  /// Returns a Service's IPv6 configuration expressed as an IPv4 Service, or nil if it has none.
   mutating func part(of service: KubernetesService, in prefix: ClusterPrefix) -> KubernetesService?
   {
     guard let part: KubernetesService.IPv6Settings = service.ipv6 else { return nil }

@@ -11,26 +11,24 @@ internal import PolicyRules
 package import Reports
 internal import Routing
 
-/// Which connections each container may open and accept.
-///
-/// Owns the filters. They follow from the view of the cluster alone.
+/// Compiles the network policies of the cluster view into a filter for each local container.
 package final class PolicyController: Component {
-  /// Connections that one question is answered for at most.
+  /// The maximum number of connections evaluated by one policy test.
   private static let answerCountMax: Int = 1024
 
-  /// Where this host answers queries for names; nil if it does not.
+  /// The local DNS port, or nil if DNS is disabled.
   private let namePort: UInt16?
-  /// A view has it only while there is a policy or a service.
+  /// Kept separately, because the view is empty without policies or services.
   private let prefix: ClusterPrefix?
   private var view = ClusterView()
   /// Empty while there is no policy.
   private var workloadTracker = WorkloadTracker()
   private var lastEmitted: [PortIndex: PortFilter] = [:]
-  /// Since when containers have been closed because it is not known who they are.
+  /// When each container was first blocked for having an unknown identity.
   private var unknown: [PortIndex: MeshInstant] = [:]
-  /// The policies that there is no room for, by `namespace/name`.
+  /// The policies that exceed the rule capacity, as `namespace/name`.
   private var omitted: Set<String> = []
-  /// The containers that have more rules than they may, by their first addresses.
+  /// The first address of each container that exceeds the rule limit.
   private var overlong: Set<IPv4Address> = []
   private let limits: RuleLimits
 
@@ -39,7 +37,7 @@ package final class PolicyController: Component {
     self.limits = limits
   }
 
-  /// For the last view, or one that has other policies.
+  /// `view` may differ from the current view only in its policies.
   private func evaluator(of view: ClusterView) -> PolicyEvaluator {
     var evaluator = PolicyEvaluator(
       view, namePort: namePort, workloadIndex: isActive ? workloadTracker.workloadIndex : nil)
@@ -56,7 +54,7 @@ package final class PolicyController: Component {
     var unchanged: ClusterView = self.view
     self.view = view
     unchanged.kubernetes = view.kubernetes.flatMap { unchanged.kubernetes?.withServices(of: $0) }
-    // Most changes of a cluster are those of endpoints.
+    // Most cluster updates change only endpoints, which do not affect filters.
     if view.kubernetes != nil, view.held.isEmpty, view == unchanged { return }
     var filters: [PortIndex: PortFilter] = [:]
     let before = unknown
@@ -89,10 +87,10 @@ package final class PolicyController: Component {
 // MARK: - Requests
 
 extension PolicyController {
-  /// Throws if there is no room for policies, in the place of those with their names.
+  /// Throws if adding or replacing the policies would exceed this host's rule limits.
   ///
-  /// What other hosts have room for only they know. Where there is too little already, a change is
-  /// taken that makes it no worse.
+  /// Other hosts' limits are not checked. If a limit is already exceeded, changes that make it no
+  /// worse are accepted.
   package func checkRoom(for new: [NetworkPolicy]) throws(RequestError) {
     let names: Set<String> = Set(new.map(\.fullName))
     var next: ClusterView = view
@@ -124,13 +122,11 @@ extension PolicyController {
 // MARK: - Reports
 
 extension PolicyController {
-  /// How many there are.
   package var count: Int { view.policies.count + (view.kubernetes?.policies.count ?? 0) }
 
-  /// Containers of this host that have a filter.
+  /// The number of local containers that have a filter.
   var restrictedCount: Int { lastEmitted.count }
 
-  /// All policies.
   package var reports: [PolicyReport] {
     let workloads = Dictionary(grouping: view.workloads, by: \.namespace)
     func report(_ policy: NetworkPolicy, _ source: PolicyReport.Source) -> PolicyReport {
@@ -142,13 +138,11 @@ extension PolicyController {
       + (view.kubernetes?.policies.sorted ?? []).map { report($0, .kubernetes) }
   }
 
-  /// Those of a source, by `namespace/name`.
   package func reports(of source: PolicyReport.Source, called names: Set<String>) -> [PolicyReport]
   {
     reports.filter { $0.source == source && names.contains($0.policy.fullName) }
   }
 
-  /// What is wrong, and what to do.
   package func problems(at now: MeshInstant) -> [String] {
     func title(_ port: PortIndex) -> String {
       "the container \(view.ports[port]?.addresses.first?.description ?? "without an address")"
@@ -173,7 +167,7 @@ extension PolicyController {
     return (closed + [long, large].compactMap(\.self) + (blind ?? [])).sorted()
   }
 
-  /// What would become of each connection that a question may mean.
+  /// Evaluates the policies for each connection that a test request matches.
   func answers(
     to question: PolicyTestRequest, frontends: [Frontend]
   ) throws(RequestError) -> [PolicyTestResult] {
@@ -235,15 +229,15 @@ extension PolicyController {
     }
   }
 
-  /// The address of a service of Weft, or of a Service of Kubernetes.
+  /// Returns the address of the named Weft or Kubernetes service.
   private func service(called text: String) -> IPv4Address? {
     let name: String = view.short(text)
     if let own = view.services.first(where: { $0.name == name })?.prefix { return own.address }
     return clusterService(called: name)?.clusterIP
   }
 
-  /// The part in IPv6 of the Service that has this cluster IP, or this name and no other part;
-  /// with `isPreferred` also of one that has both.
+  /// Looks up a Service's IPv6 settings by cluster IP or name. A dual-stack Service matches by name
+  /// only if `isPreferred`.
   private func ipv6Part(called text: String, isPreferred: Bool) -> KubernetesService.IPv6Settings? {
     if let address: IPv6Address = IPv6Address(text) {
       return view.kubernetes?.services.first { $0.ipv6?.clusterIP == address }?.ipv6
@@ -254,7 +248,7 @@ extension PolicyController {
     return isPreferred || !service.hasIPv4 ? service.ipv6 : nil
   }
 
-  /// By `service/namespace/name`, or by `namespace/name` if no pod is called so.
+  /// Looks up `service/namespace/name`, or `namespace/name` if no pod has that name.
   private func clusterService(called name: String) -> KubernetesService? {
     guard let objects = view.kubernetes, objects.pods[name] == nil else { return nil }
     let parts: [Substring] = name.split(separator: "/")
@@ -270,7 +264,7 @@ extension PolicyController {
     }?.name
   }
 
-  /// Who serves a port of a cluster IP, for a client on any node; nil at other addresses.
+  /// Returns the endpoints behind a cluster IP and port, or nil if `target` is not a cluster IP.
   private func endpoints(behind target: SocketAddress, transport: UInt8) -> [SocketAddress]? {
     guard let objects = view.kubernetes, let name = objects.serviceName(at: target.address)
     else { return nil }

@@ -8,16 +8,15 @@ package import PolicyRules
 internal import Reports
 internal import Routing
 
-/// What the policies of one view mean for containers: the compiler's rules, and Weft's own.
+/// Builds container filters for one cluster view from the compiled policies and built-in rules.
 package struct PolicyEvaluator {
   private let view: ClusterView
   private let namePort: UInt16?
   private let policies: [NetworkPolicy]
-  /// Has what was compiled so far, and what there was no room for.
+  /// Caches compiled rules and records the policies that did not fit.
   var compiler: PolicyCompiler
 
-  /// `namePort` is where hosts answer queries for names; without the view's `workloadIndex` it
-  /// makes one.
+  /// `namePort` is the hosts' DNS port. If `workloadIndex` is nil, it is built from the view.
   package init(_ view: ClusterView, namePort: UInt16?, workloadIndex: WorkloadIndex? = nil) {
     self.view = view
     self.namePort = namePort
@@ -28,7 +27,7 @@ package struct PolicyEvaluator {
       policies: policies, workloadIndex: workloadIndex ?? workloadTracker.workloadIndex)
     compiler.prefix = view.prefix
     for home in view.homes where home.isReachable {
-      // Those of a node that has just gone may be a pod's by now.
+      // A recently removed node's address may already belong to a pod.
       let own: [IPv4Address] = home.hostRecord.addresses.filter { view.containerEntries[$0] == nil }
       for address in home.hostRecord.nodeAddresses ?? [] {
         compiler.nodes[address, default: []] += own
@@ -39,9 +38,9 @@ package struct PolicyEvaluator {
     }
   }
 
-  /// The filter of a container whose host has the addresses `host`.
+  /// Returns the filter for a container whose host has the addresses `host`.
   ///
-  /// It is closed in those of the directions `held` in which no policy restricts it.
+  /// Directions in `held` are blocked unless a policy restricts them.
   mutating func filter(
     of member: ContainerRecord, host: [IPv4Address], held: Set<FilterDirection> = []
   ) -> PortFilter {
@@ -53,7 +52,8 @@ package struct PolicyEvaluator {
     let outdated: Set<FilterDirection> = view.isOutdated ? held : []
     if filter.ingress.isEmpty || outdated.contains(.ingress) { filter.ingress = fallback.ingress }
     if filter.egress.isEmpty || outdated.contains(.egress) { filter.egress = fallback.egress }
-    // Pods ask other pods, and Kubernetes has no such exception.
+    // Allow DNS to the host, except in Kubernetes, which has no such exemption and runs DNS in
+    // pods.
     if let namePort, !filter.egress.isEmpty, view.kubernetes == nil {
       let ports = [PortTransport.udp, .tcp].map {
         FilterRule.Ports(transport: $0.number, range: namePort...namePort)
@@ -68,10 +68,10 @@ package struct PolicyEvaluator {
     return filter
   }
 
-  /// The filters of this host's containers, without those that are empty.
+  /// Returns the non-empty filters of the local containers.
   mutating func filters() -> [PortIndex: PortFilter] {
     var filters: [PortIndex: PortFilter] = [:]
-    // In order, so that the same policies are omitted each time.
+    // Sorted, so that the same policies are omitted each time.
     var left = view.ports.sorted { $0.key.number < $1.key.number }[...]
     var stale: [(key: PortIndex, value: ContainerRecord)] = []
     var done: [(key: PortIndex, value: ContainerRecord)] = []
@@ -81,19 +81,19 @@ package struct PolicyEvaluator {
       if filter != PortFilter() { filters[one.key] = filter }
       done.append(one)
       guard compiler.omitted.count > count else { continue }
-      // They may have the rules of a policy that is omitted now.
+      // Recompile earlier filters, which may contain rules of the policy just omitted.
       stale += done
       (filters, done) = ([:], [])
     }
     return filters
   }
 
-  /// The directions in which policies restrict a container; none while it is not known who it is.
+  /// Returns the directions in which policies restrict a container; empty if it is unidentified.
   mutating func restrictedDirections(of member: ContainerRecord) -> Set<FilterDirection> {
     view.workload(of: member).map { compiler.filter(of: $0).directions } ?? []
   }
 
-  /// The directions in which some policy may turn out to be about a container.
+  /// Returns the directions in which a policy could select an unidentified container.
   private func possibleDirections(of member: ContainerRecord) -> Set<FilterDirection> {
     let possible = policies.filter { member.pod?.hasPrefix("\($0.namespace)/") ?? true }
     var directions: Set<FilterDirection> = []
@@ -102,7 +102,7 @@ package struct PolicyEvaluator {
     return directions
   }
 
-  /// Refuses all in some directions by a rule with a name, except what the own host opens.
+  /// Returns a filter that denies all traffic in `directions`, except ingress from the local host.
   private static func closed(
     _ directions: Set<FilterDirection>, as name: String, but host: [ClosedRange<IPv4Address>]
   ) -> PortFilter {
@@ -113,7 +113,7 @@ package struct PolicyEvaluator {
       egress: directions.contains(.egress) ? [refusal] : [])
   }
 
-  /// What somebody means in a field of a question.
+  /// Resolves an address or workload name from a policy test request.
   func addresses(of text: String, field: String) throws(RequestError) -> [IPv4Address] {
     if let address = IPv4Address(text) { return [address] }
     if let other: IPv6Address = IPv6Address(text) {
@@ -134,8 +134,8 @@ package struct PolicyEvaluator {
     return found.flatMap(\.addresses).sorted()
   }
 
-  /// What the filters at both ends say to a connection; `typed` are addresses of IPv6 that were
-  /// asked about, and make it one of that family.
+  /// Evaluates the client's egress and the server's ingress filter for a connection. If `typed` has
+  /// an address, the connection is evaluated as IPv6.
   package mutating func answer(
     from client: IPv4Address, to server: SocketAddress, transport: UInt8,
     typed: (client: IPv6Address?, server: IPv6Address?) = (nil, nil)
@@ -153,7 +153,7 @@ package struct PolicyEvaluator {
       return view.kubernetes?.pod(at: address).map { compiler.filter(of: $0) } ?? PortFilter()
     }
     let port = server.port
-    // What a node sends into the overlay comes from its address there.
+    // A node's traffic enters the overlay with its overlay address as the source.
     let seen: IPv4Address = compiler.nodes[client]?.first ?? client
     let verdict = PolicyVerdict(
       egress: .init(by: ends[0].egress, peer: server.address, transport: transport, port: port),

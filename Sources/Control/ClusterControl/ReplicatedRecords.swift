@@ -8,50 +8,48 @@ internal import Policy
 internal import Reports
 package import Store
 
-/// One thing that all hosts know; the names of its fields are stored.
+/// A versioned entry of the replicated cluster state. The field names are persisted.
 ///
-/// On the wire it is a line, `kind name version writer body`, so that only news cost decoding.
+/// The wire format is one line, `kind name version writer body`, so only new bodies need decoding.
 package struct ReplicatedRecord: Codable, Equatable {
-  /// What its body is.
   package enum Kind: String, Codable {
-    /// A `NetworkPolicy`, by its namespace and name.
+    /// A `NetworkPolicy`, named `namespace/name`.
     case policy
-    /// The same, which only reports what it would refuse; hosts that do not know it pass it over.
+    /// A policy that only reports what it would deny. Older hosts ignore this kind.
     case reportOnly = "report-only-policy"
-    /// A `BalancedService`, by its name.
+    /// A `BalancedService`.
     case service
-    /// A `HostRecord`, by the name of its host.
+    /// A `HostRecord`, named after its peer.
     case host
   }
 
-  /// The highest version; a removal may have one more, so that everything can be removed.
+  /// A tombstone may exceed this version by one, so that every record can be deleted.
   static let versionMax: Int = 1 << 52
-  /// The kind of a line that has the age of the removals after it in the place of a version.
+  /// A pseudo-record whose version field holds the age of the tombstones that follow it.
   private static let ageKind: String = "age"
 
   let kind: Kind
   let name: String
-  /// Milliseconds since 1970 by its writer's clock, and more than the version before.
+  /// The writer's Unix time in milliseconds, raised if needed to exceed the previous version.
   var version: Int
   let writer: PeerName
-  /// JSON on one line; empty if it was removed.
+  /// Single-line JSON; empty for a tombstone.
   package let body: String
-  /// When a removal was made, by this host's `Tombstones.clock`; it is not on the wire.
+  /// The deletion time on the local `Tombstones.clock`. Not sent to peers.
   var removedAt: Int?
 
-  /// Whether it says that there is no such thing any more.
+  /// Whether the record is a tombstone.
   var isRemoval: Bool { body.isEmpty }
-  /// Whether a writer can have given it its version.
+  /// Whether the version is in the valid range.
   var hasPossibleVersion: Bool { 0...Self.versionMax + (isRemoval ? 1 : 0) ~= version }
-  /// What no other one has.
   var key: String { "\(kind.rawValue) \(name)" }
-  /// About how many bytes it takes.
+  /// The approximate size in bytes.
   var size: Int { 64 + name.utf8.count + body.utf8.count }
 
-  /// Its bucket in the digest, which follows from the key alone.
+  /// The gossip digest bucket, which depends only on the key.
   var bucket: UInt8 { keyHash.bucket }
 
-  /// Stands for it in the digest.
+  /// The record's hash in the gossip digest.
   var hash: UInt64 {
     var hash: GossipHash = keyHash
     hash.add(UInt64(truncatingIfNeeded: version))
@@ -66,22 +64,22 @@ package struct ReplicatedRecord: Codable, Equatable {
     return hash
   }
 
-  /// Of two with one key every host keeps the same.
+  /// Last-writer-wins ordering, with a tie-break that all hosts agree on.
   func replaces(_ other: ReplicatedRecord) -> Bool {
     (version, writer, body) > (other.version, other.writer, other.body)
   }
 
-  /// Nil if it was removed, or cannot be read.
+  /// Decodes the body. Returns nil for a tombstone or an invalid body.
   func value<Value: Decodable>(_ type: Value.Type) -> Value? {
     try? JSONCoding.decode(type, from: Data(body.utf8))
   }
 
-  /// The body for a value; one that cannot be written is unreadable, and no removal.
+  /// Encodes a record body. A failure yields `null`, so that it is not mistaken for a tombstone.
   package static func body(_ value: some Encodable) -> String {
     (try? JSONCoding.compact(value)).map { String(decoding: $0, as: UTF8.self) } ?? "null"
   }
 
-  /// One message; it tells for how many seconds removals have been known, as far as `age` does.
+  /// Encodes records as a gossip message. `age` supplies tombstone ages in seconds.
   static func payload(
     _ documents: [ReplicatedRecord], age: (ReplicatedRecord) -> Int? = { _ in nil }
   ) -> [UInt8] {
@@ -97,12 +95,12 @@ package struct ReplicatedRecord: Codable, Equatable {
     return Array((lines + aged.sorted { $0.key < $1.key }.flatMap(\.value)).joined().utf8)
   }
 
-  /// Those of a message, without kinds of later versions; nil if it is none.
+  /// Parses a gossip message, skipping unknown kinds. Returns nil if it is malformed.
   static func read(_ payload: [UInt8]) -> [ReplicatedRecord]? {
     read(withAges: payload)?.map(\.document)
   }
 
-  /// The same, each with the age that is told of it.
+  /// Like `read(_:)`, but also returns tombstone ages.
   static func read(withAges payload: [UInt8]) -> [(document: ReplicatedRecord, age: Int?)]? {
     var documents: [(document: ReplicatedRecord, age: Int?)] = []
     var (age, rest): (Int?, ArraySlice<UInt8>) = (nil, payload[...])
@@ -126,46 +124,43 @@ package struct ReplicatedRecord: Codable, Equatable {
   }
 }
 
-/// The newest of each document, and what they say.
+/// The latest version of each replicated record, with its decoded value.
 struct ReplicatedRecords {
-  /// Bytes of all policies and services.
+  /// The limit for all policies and services, in bytes.
   static let ruleSizeMax: Int = 4 << 20
-  /// Bytes of policies that only report, which may not take the room of one that is in force.
+  /// A separate byte limit for report-only policies, so that they cannot displace enforced ones.
   static let reportOnlySizeMax: Int = 1 << 20
-  /// Bytes of all rosters: 300 hosts with 110 containers of 500 bytes.
+  /// The byte limit for host records: 300 hosts with 110 containers of 500 bytes each.
   static let hostRecordSizeMax: Int = 16 << 20
-  /// Bytes of the rosters that are told at once; with all other documents and an answer about names
-  /// they fit into what may wait for a neighbour.
+  /// The bytes of host records sent at once. Together with all other records and a DNS state
+  /// message, this fits a neighbour's send queue.
   static let sentHostRecordSizeMax: Int = 6 << 20
 
-  /// By key.
   private(set) var all: [String: ReplicatedRecord] = [:]
   private(set) var policies: [String: NetworkPolicy] = [:]
   private(set) var reportOnlyPolicies: [String: NetworkPolicy] = [:]
   private(set) var services: [String: BalancedService] = [:]
   private(set) var hostRecords: [PeerName: HostRecord] = [:]
-  /// The keys of those that are kept and passed on, and mean nothing here.
+  /// Keys of records that cannot be decoded here. They are still stored and relayed.
   private(set) var unreadable: Set<String> = []
-  /// The keys of policies that have no effect, as a later version of them found no room.
+  /// Keys of policies that are disabled because their newer version did not fit.
   private var superseded: Set<String> = []
-  /// Which of them say that a policy or service is gone.
   var removals = Tombstones()
-  /// The digest of all but rosters.
+  /// The digest of all records except host records.
   private var ruleDigest = GossipDigest()
-  /// The same without removals, and with a mark in each bucket: a host that has few removals
-  /// differs from it everywhere, and so is told all of them.
+  /// `ruleDigest` without tombstones and with a sentinel in each bucket. It differs in every bucket
+  /// from that of a host with few tombstones, which is therefore sent all of them.
   private var crowdedDigest: GossipDigest = (UInt8.min...UInt8.max)
     .reduce(into: GossipDigest()) { $0.insert(1, into: $1) }
-  /// What each host's roster adds to that.
+  /// Each host record's contribution to the digest.
   private var hostRecordHashes: [PeerName: (hash: UInt64, bucket: UInt8)] = [:]
-  /// Bytes that are left by `ReplicatedRecord.Kind.account`.
+  /// The remaining bytes per `ReplicatedRecord.Kind.account`.
   private var room: [ReplicatedRecord.Kind: Int] = [
     .host: hostRecordSizeMax, .policy: ruleSizeMax, .reportOnly: reportOnlySizeMax,
   ]
 
-  /// Begins with what was stored.
-  ///
-  /// One with an impossible version still holds, but gives way to any other of its name.
+  /// Loads stored records. A record with an invalid version stays in effect, but loses to any
+  /// update.
   init(_ stored: [ReplicatedRecord] = [], clock: Int = 0) {
     let known = stored.map { one in
       var one = one
@@ -175,18 +170,18 @@ struct ReplicatedRecords {
     }
     removals.clock = max(clock, known.compactMap(\.removedAt).max() ?? 0)
     for var one in known.sorted(by: { ($0.version, $0.name) < ($1.version, $1.name) }) {
-      // Earlier versions stored no time.
+      // Older versions stored no deletion time.
       one.removedAt = one.removedAt ?? 0
       if !put(one), one.kind == .policy { superseded.insert(one.key) }
     }
   }
 
-  /// Whether there are policies that have no effect here.
+  /// Whether any policy is not enforced because it is unreadable or did not fit.
   var lacksPolicies: Bool {
     !superseded.isEmpty || unreadable.contains { all[$0]?.kind == .policy }
   }
 
-  /// The digest of all policies and services, and of the rosters of some hosts.
+  /// Returns the digest of all policies and services and of the selected host records.
   func digest(withHosts isReported: (PeerName) -> Bool) -> GossipDigest {
     var digest: GossipDigest = removals.isCrowded ? crowdedDigest : ruleDigest
     for (host, one) in hostRecordHashes where isReported(host) {
@@ -195,9 +190,10 @@ struct ReplicatedRecords {
     return digest
   }
 
-  /// Those of these documents that an audience lacks, by key.
+  /// Returns the records that the recipients lack, sorted by key.
   ///
-  /// Of too many rosters, those from a bucket on that `turn` chooses: the others come next time.
+  /// If the host records exceed `sentHostRecordSizeMax`, `turn` selects the first bucket to send,
+  /// and later rounds send the rest.
   func lacked(
     by audience: GossipRecipients, withHosts isReported: (PeerName) -> Bool, turn: UInt8
   )
@@ -218,12 +214,11 @@ struct ReplicatedRecords {
     return lastEmitted.map { ($0.key, $0) }.sorted { $0.0 < $1.0 }.map(\.1)
   }
 
-  /// Whether it is newer than what is known.
   func isNew(_ document: ReplicatedRecord) -> Bool {
     all[document.key].map(document.replaces) ?? true
   }
 
-  /// The next version of a document; `wallClock` is in seconds since 1970.
+  /// Builds the next version of a record. `wallClock` is Unix time in seconds.
   func draft(
     _ kind: ReplicatedRecord.Kind, _ name: String, _ body: String, by writer: PeerName,
     wallClock: Int
@@ -235,21 +230,21 @@ struct ReplicatedRecords {
       removedAt: body.isEmpty && kind != .host ? removals.clock : nil)
   }
 
-  /// Bytes that a document takes of the room of its kind.
+  /// Returns the bytes that a record counts against its kind's quota.
   private static func weight(_ document: ReplicatedRecord?) -> Int {
     guard let document, document.kind == .host || !document.isRemoval else { return 0 }
     return document.size
   }
 
-  /// Bytes that a document takes more than the one that it replaces.
+  /// Returns the size increase in bytes over the current version of the record.
   func growth(_ document: ReplicatedRecord) -> Int {
     Self.weight(document) - Self.weight(all[document.key])
   }
 
-  /// Bytes that are left for a kind.
+  /// Returns the remaining quota for a record kind, in bytes.
   func room(for kind: ReplicatedRecord.Kind) -> Int { room[kind.account, default: 0] }
 
-  /// Keeps a document; false if there is no room, which changes nothing.
+  /// Inserts or replaces a record. Returns false, changing nothing, if the quota would be exceeded.
   mutating func put(_ document: ReplicatedRecord) -> Bool {
     guard growth(document) <= room(for: document.kind) else { return false }
     let key: String = document.key
@@ -271,9 +266,8 @@ struct ReplicatedRecords {
     return true
   }
 
-  /// Takes a policy out of effect whose next version found no room, as it may admit too much.
-  ///
-  /// Returns whether there was one.
+  /// Disables a policy whose update did not fit, as the old version may be too permissive. Returns
+  /// whether it was active.
   mutating func leaveOut(_ document: ReplicatedRecord) -> Bool {
     guard document.kind == .policy, policies.removeValue(forKey: document.name) != nil else {
       return false
@@ -282,7 +276,7 @@ struct ReplicatedRecords {
     return true
   }
 
-  /// Forgets a document without a trace.
+  /// Removes a record without leaving a tombstone.
   mutating func drop(_ key: String) {
     superseded.remove(key)
     guard let document = all.removeValue(forKey: key) else { return }
@@ -328,19 +322,19 @@ struct ReplicatedRecords {
 }
 
 extension ReplicatedRecord.Kind {
-  /// The kind whose room it takes.
+  /// The kind whose size quota this kind uses.
   fileprivate var account: ReplicatedRecord.Kind { self == .service ? .policy : self }
 }
 
 extension StoreRecordKind {
-  /// That of the `ReplicatedRecord` with a key.
+  /// Returns the store kind for a `ReplicatedRecord` key.
   static func of(document key: String) -> StoreRecordKind {
     key.hasPrefix("\(ReplicatedRecord.Kind.reportOnly.rawValue) ") ? .reportOnlyPolicy : .document
   }
 }
 
 extension RecordKey {
-  /// Whether policies are in its record.
+  /// Whether the stored record affects policy enforcement.
   package var isOfPolicies: Bool {
     [.kubernetes, .pod, .namespace, .clusterPolicy].contains(StoreRecordKind(rawValue: kind))
       || kind == StoreRecordKind.document.rawValue

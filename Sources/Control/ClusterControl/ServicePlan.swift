@@ -8,42 +8,41 @@ internal import Policy
 internal import Reports
 internal import Routing
 
-/// What one host does for the services of a view.
+/// The frontends that one host needs for the services in a cluster view.
 struct ServicePlan {
   private typealias Weights = [IPv4Address: UInt16]
 
-  /// Entries of all services: one for each address and port, and one for each replica behind it.
+  /// The limit across all services, counting each frontend and each replica behind it.
   static let entryCountMax: Int = 1 << 19
 
-  /// For containers, and for what the host sends by weft0.
+  /// Data plane frontends, for containers and for host traffic through weft0.
   private(set) var frontends: [Frontend] = []
-  /// For the packet filter.
+  /// Frontends implemented in nftables.
   private(set) var hostFrontends: [ServiceFrontend] = []
-  /// The addresses of this node's pods, in order; the packet filter hides no outsider from them.
+  /// The sorted addresses of local pods. External traffic to them is not masqueraded.
   private(set) var localPods: [IPv4Address] = []
-  /// The services for which the host needs an address that it has not, with their subnets.
+  /// The services that need a host address that is missing, with their subnets.
   private(set) var unexposed: [String: IPv4Prefix] = [:]
-  /// The services that have lost an address or port to another one, made at the same time.
+  /// The services that lost an address or port conflict with a concurrently created service.
   private(set) var rivals: Set<String> = []
-  /// The services that there is no room for, the largest first; they are not served here.
+  /// The services left inactive to stay within `entryCountMax`, largest first.
   private(set) var omitted: [String] = []
-  /// Entries of the others.
+  /// The entries used by active services.
   private(set) var entryCount: Int = 0
 
   private let view: ClusterView
-  /// That of weft0, behind which all replicas are that are no containers.
+  /// The MAC address of weft0, the next hop for replicas that are not containers.
   private let gateway: MACAddress?
-  /// Whether replicas are to be judged by the clients of published ports.
+  /// Whether published ports preserve the client address for policy checks.
   private var keepsSource: Bool { view.own.gateway != nil }
   private var taken: (frontends: Set<FrontendKey>, hostFrontends: Set<FrontendKey>) = ([], [])
 
-  /// What only one service can have.
+  /// Identifies a frontend for conflict detection.
   private struct FrontendKey: Hashable {
     let key: ServiceFrontend.Key
     let isIPv6: Bool
   }
 
-  /// From nothing.
   init(
     _ view: ClusterView, _ services: [BalancedServiceReport], gateway: MACAddress?,
     localAddresses: Set<UnderlayAddress> = []
@@ -53,7 +52,7 @@ struct ServicePlan {
     self.init(view, services, gateway: gateway, foreign: &foreign)
   }
 
-  /// With plans for Kubernetes that have followed the view.
+  /// `foreign` must already be up to date with `view`.
   init(
     _ view: ClusterView, _ services: [BalancedServiceReport], gateway: MACAddress?,
     foreign: inout KubernetesPlanCache
@@ -73,7 +72,7 @@ struct ServicePlan {
     let left: Set<String> = Set(omitted)
     for report in services where !left.contains(report.service.name) { add(report) }
     localPods = view.ports.filter { port, member in
-      // One that is held may be a pod: that was lost with its rules.
+      // A fail-closed container may be a pod whose identity was lost with its rules.
       if view.held[port]?.contains(.ingress) == true { return true }
       if view.kubernetes != nil, member.pod != nil { return true }
       return member.addresses.contains { view.kubernetes?.hasPod(at: $0) == true }
@@ -95,7 +94,7 @@ struct ServicePlan {
   }
 
   private mutating func add(_ entrance: ServiceFrontend, of name: String) {
-    // Weft's own are there in both families.
+    // Non-Kubernetes services occupy the port in both address families.
     let families: [Bool] = entrance.isOfKubernetes ? [entrance.ipv6 != nil] : [false, true]
     let isFree: Bool = families.allSatisfy {
       taken.hostFrontends.insert(FrontendKey(key: entrance.key, isIPv6: $0)).inserted
@@ -109,9 +108,9 @@ struct ServicePlan {
     }
   }
 
-  // MARK: Weft's own
+  // MARK: Non-Kubernetes services
 
-  /// Who gets new connections: those in the best state that there is.
+  /// Returns the replicas that get new connections: those in the healthiest non-empty state.
   private static func serving(_ replicas: [BalancedServiceReport.Replica]) -> Weights {
     for state in [BalancedServiceReport.State.up, .unchecked, .unreachable] {
       let found = replicas.filter { $0.state == state && $0.weight > 0 }
@@ -124,7 +123,7 @@ struct ServicePlan {
     let service = report.service
     guard let prefix = service.prefix else { return }
     let weights = Self.serving(report.replicas)
-    // Those that are being drained keep their flows of UDP.
+    // Draining replicas keep their UDP flows.
     let listed = report.replicas.filter { weights[$0.address] != nil || $0.state == .up }
     for port in service.ports {
       let replicas = listed.compactMap {
@@ -135,7 +134,7 @@ struct ServicePlan {
         choice: service.balance.choices.engine, replicas: replicas)
       add(frontend, of: service.name)
       guard view.prefix != nil else { continue }
-      // A machine outside has no address in the prefix.
+      // External replicas have no address in the cluster's IPv6 prefix.
       var other = Frontend(
         frontend.address, isUDP: port.isUDP, choice: frontend.choice,
         replicas: replicas.filter { prefix.contains($0.address.address) })
@@ -144,8 +143,8 @@ struct ServicePlan {
     }
     let local = report.replicas.filter { view.containerEntries[$0.address]?.isLocal == true }
     let hasOutsider = report.replicas.contains { view.containerEntries[$0.address] == nil }
-    // The host would not take its own packets back from weft0, to route them to an outsider. And it
-    // has to know the replica to know whether that needs source NAT.
+    // Let nftables pick the replica where needed: the host would not accept its own packets back
+    // from weft0 to route them to an external replica, and source NAT depends on the replica.
     let direct =
       service.mode == .host ? Self.serving(local) : hasOutsider || keepsSource ? weights : nil
     for published in service.publish {
@@ -167,7 +166,7 @@ struct ServicePlan {
 }
 
 extension BalancedServiceReport {
-  /// What it takes of `ServicePlan.entryCountMax`.
+  /// The service's cost against `ServicePlan.entryCountMax`.
   var entryCount: Int { (service.ports.count + service.publish.count) * (1 + replicas.count) }
 }
 

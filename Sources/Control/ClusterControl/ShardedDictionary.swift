@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A dictionary whose copies share what neither has changed, as a sequence of its values.
+/// A dictionary split into 256 copy-on-write shards. Iteration yields the values, unordered.
 ///
-/// Parts keep the last view of the cluster, so a change to a plain dictionary would copy all of
-/// it, and finding the change would compare all of it. Here both take one of 256 shards.
+/// Components retain the previous cluster view, so a plain dictionary would be copied and compared
+/// in full on every change. Here both operations touch only one shard.
 package struct ShardedDictionary<Key: Hashable & Sendable, Value: Equatable & Sendable>: Equatable,
   Sendable,
   Sequence
@@ -11,10 +11,9 @@ package struct ShardedDictionary<Key: Hashable & Sendable, Value: Equatable & Se
   private static var shardCount: Int { 256 }
 
   private var shards: [[Key: Value]] = Array(repeating: [:], count: Self.shardCount)
-  /// Values in all.
   package private(set) var count: Int = 0
 
-  /// Storing the value that is there changes nothing.
+  /// Assigning an equal value does not copy the shard.
   package subscript(key: Key) -> Value? {
     get { shards[Self.shard(of: key)][key] }
     set {
@@ -26,13 +25,12 @@ package struct ShardedDictionary<Key: Hashable & Sendable, Value: Equatable & Se
     }
   }
 
-  /// In no order.
   package var keys: [Key] { shards.flatMap(\.keys) }
 
-  /// The keys whose values are not those of an earlier copy, in no order.
+  /// Returns the keys added, changed or removed since `old`, unordered.
   func changes(since old: ShardedDictionary) -> [Key] {
     var keys: [Key] = []
-    // Dictionaries with the same storage are equal without a look at it.
+    // Shards that share storage compare equal in constant time.
     for (now, before) in zip(shards, old.shards) where now != before {
       for (key, value) in now where before[key] != value { keys.append(key) }
       for key in before.keys where now[key] == nil { keys.append(key) }
@@ -40,7 +38,6 @@ package struct ShardedDictionary<Key: Hashable & Sendable, Value: Equatable & Se
     return keys
   }
 
-  /// Goes through the values in no order.
   package func makeIterator() -> FlattenSequence<[Dictionary<Key, Value>.Values]>.Iterator {
     shards.map(\.values).joined().makeIterator()
   }
@@ -49,6 +46,6 @@ package struct ShardedDictionary<Key: Hashable & Sendable, Value: Equatable & Se
 }
 
 extension ShardedDictionary where Key: Comparable {
-  /// The values in the order of their keys.
+  /// The values, sorted by key.
   package var sorted: [Value] { shards.joined().sorted { $0.key < $1.key }.map(\.value) }
 }

@@ -7,22 +7,22 @@ internal import Inet
 package import Mesh
 internal import Routing
 
-/// Has policies judge the clients of ports that hosts pass on (`firewall.keep_source`).
+/// Preserves client addresses on forwarded ports, so that policies apply to the real client
+/// (`firewall.keep_source`).
 ///
-/// It takes both ends: the packet filter of the host that a connection enters leaves its source
-/// alone, and the port of the container that gets it sends the answers back there. Hosts that do
-/// this say so by `HostRecord.gateway`.
+/// Both ends must cooperate: the ingress host skips source NAT, and the backend's port sends
+/// replies back through that host. Hosts advertise support in `HostRecord.gateway`.
 package final class SourceIPPreserver: Component {
-  /// Nil unless this host takes part, and the directory is awake.
+  /// Nil unless the feature is enabled and the replicator is active.
   private var view: ClusterView?
   private var subnets: [PortIndex: [IPv4Prefix]] = [:]
-  /// The containers that send all that they send by their ports.
+  /// The ports whose containers route all traffic through them.
   private var routed: Set<PortIndex> = []
   private var paths = ReturnPaths()
   private var servers: FirewallRules.NoSNATBackends?
 
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
-    // A view follows.
+    // The view update that follows this event recomputes the paths.
     guard case .occupant(let port, let occupant) = event else { return }
     subnets[port] = occupant?.identity.addresses
     if occupant == nil { routed.remove(port) }
@@ -47,7 +47,7 @@ package final class SourceIPPreserver: Component {
     paths = found
   }
 
-  /// Looks only at what differs from the last view.
+  /// Incrementally updates the backends that need no source NAT.
   private func servers(in new: ClusterView) -> FirewallRules.NoSNATBackends {
     var found: FirewallRules.NoSNATBackends = servers ?? FirewallRules.NoSNATBackends()
     let local: Set<IPv4Address> = Set(new.ports.values.flatMap(\.addresses))

@@ -1,20 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Which removals of policies and services are remembered (tombstones), and how old they are.
+/// Tracks the tombstones of deleted policies and services.
 ///
-/// They have room of their own, in which the oldest goes first. They age by the seconds for which
-/// weftd has run, so no wall clock has a say in it.
+/// Tombstones have their own quota and are evicted oldest first. They age with weftd's running
+/// time, independently of wall clocks.
 struct Tombstones {
-  /// Bytes of all, as `ReplicatedRecord.size` counts them.
+  /// The quota in bytes, as counted by `ReplicatedRecord.size`.
   static let sizeMax: Int = 2 << 20
-  /// Seconds for which one is remembered.
+  /// The retention time in seconds.
   static let ageMax: Int = 90 * 86_400
 
   private struct Entry {
     let size: Int
-    /// When it was made, by `clock`.
+    /// The deletion time on `clock`.
     let time: Int
-    /// Counts them in the order in which they came.
+    /// The insertion sequence number.
     let number: Int
   }
 
@@ -23,18 +23,16 @@ struct Tombstones {
   private var entries: [String: Entry] = [:]
   private var size: Int = 0
   private var lastNumber: Int = 0
-  /// When the youngest was made that went for want of room.
+  /// The deletion time of the newest tombstone evicted for lack of space.
   private var horizon: Int?
 
-  /// Whether none is remembered.
   var isEmpty: Bool { entries.isEmpty }
 
-  /// Whether some may have gone for want of room: then no two hosts need have the same ones.
+  /// Whether tombstones may have been evicted, so that hosts may hold different sets.
   ///
-  /// It is less than `takeSurplus` leaves, so all hosts come to the same answer.
+  /// The threshold is below the level that `takeSurplus` leaves, so all hosts agree on this value.
   var isCrowded: Bool { size > Self.sizeMax / 4 * 3 }
 
-  /// Remembers one that was made at a time of `clock`.
   mutating func add(_ key: String, size: Int, at time: Int) {
     remove(key)
     lastNumber += 1
@@ -42,18 +40,18 @@ struct Tombstones {
     self.size += size
   }
 
-  /// Forgets one.
   mutating func remove(_ key: String) { size -= entries.removeValue(forKey: key)?.size ?? 0 }
 
-  /// Whether one of an age in seconds is worth its room; nil is an age that nobody tells.
+  /// Whether to accept a received tombstone of `age` seconds (nil if unknown).
   ///
-  /// Else what was forgotten would come back from those who have not forgotten it yet, for ever.
+  /// Prevents evicted tombstones from being relearned endlessly from peers.
   func wants(age: Int?) -> Bool {
     guard let age else { return horizon == nil }
     return age < Self.ageMax && horizon.map { clock - age > $0 } ?? true
   }
 
-  /// The age of one in seconds, rounded up by an hour at most, so that many have the same.
+  /// Returns a tombstone's age in seconds, rounded up by at most an hour so that ages can be
+  /// grouped.
   func age(of key: String) -> Int? {
     guard let entry = entries[key] else { return nil }
     let exact: Int = max(0, clock - entry.time)
@@ -61,10 +59,10 @@ struct Tombstones {
     return (exact + step - 1) / step * step
   }
 
-  /// The keys of those whose time is over.
   var expired: [String] { entries.filter { clock - $1.time >= Self.ageMax }.keys.sorted() }
 
-  /// The keys of the oldest if there are too many; an eighth of the room at once, for one sort.
+  /// Evicts the oldest tombstones when over quota and returns their keys. Frees an eighth of the
+  /// quota to amortise the sort.
   mutating func takeSurplus() -> [String] {
     guard size > Self.sizeMax else { return [] }
     var keys: [String] = []

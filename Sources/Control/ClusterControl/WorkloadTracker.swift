@@ -4,18 +4,17 @@ package import Inet
 package import Policy
 internal import PolicyRules
 
-/// Who the containers and pods of all hosts are to policies, from one view to the next.
+/// Incrementally maintains the index of containers and pods that policies select from.
 struct WorkloadTracker {
-  /// Of the last view that it has followed.
   var workloadIndex = WorkloadIndex()
 
   private var view = ClusterView()
-  /// Where hosts say that each pod is, by `namespace/name`.
+  /// The addresses that hosts report for each pod, keyed by `namespace/name`.
   private var places: [String: [IPv4Address]] = [:]
 
-  /// Looks again at the addresses that something has changed about.
+  /// Reindexes the addresses affected by changes since the last view.
   mutating func track(_ new: ClusterView) {
-    // These say who everybody is.
+    // These settings affect every workload, so start over.
     if new.suffix != view.suffix || (new.kubernetes == nil) != (view.kubernetes == nil) {
       self = WorkloadTracker()
     }
@@ -43,7 +42,7 @@ struct WorkloadTracker {
         changed += [earlier, objects].flatMap { $0.pods[name]?.addresses ?? [] }
       }
     }
-    // A workload is chosen with all of its addresses.
+    // Selectors match whole workloads, so reindex all of their addresses.
     var all: Set<IPv4Address> = Set(changed)
     for address in all {
       all.formUnion(old.containerEntries[address]?.member.addresses ?? [])
@@ -55,7 +54,7 @@ struct WorkloadTracker {
 }
 
 extension ClusterView {
-  /// Containers and pods of all hosts; no address comes twice.
+  /// The containers and pods of all hosts, without duplicate addresses.
   package var workloads: [Workload] {
     Set(containerEntries.keys + (kubernetes?.pods.flatMap(\.addresses) ?? [])).compactMap {
       address in
@@ -63,9 +62,9 @@ extension ClusterView {
     }
   }
 
-  /// Who has an address, with all that are theirs; nil while that is not known.
+  /// Returns the workload that owns an address, or nil if unknown.
   package func workload(at address: IPv4Address) -> Workload? {
-    // A host knows sooner than the API server who has an address.
+    // Hosts learn of address assignments before the API server does.
     guard let one = containerEntries[address] else {
       guard var pod = kubernetes?.pod(at: address) else { return nil }
       if pod.addresses.count > 1 { pod.addresses.removeAll { containerEntries[$0] != nil } }
@@ -78,7 +77,7 @@ extension ClusterView {
     return found
   }
 
-  /// Who a container is; nil while that is not known.
+  /// Returns a container's policy identity, or nil if not yet known.
   package func workload(of member: ContainerRecord) -> Workload? {
     guard let labels = member.labels else { return nil }
     if var pod = pod(of: member) {
@@ -91,12 +90,13 @@ extension ClusterView {
       addresses: member.addresses)
   }
 
-  /// A host outside of Kubernetes knows no labels of pods, which would so pass a `NotIn`.
+  /// Whether the entry is a pod seen from a non-Kubernetes host. Its labels are unknown there, so
+  /// it would wrongly match `NotIn`.
   func isForeignPod(_ one: ContainerEntry) -> Bool {
     kubernetes == nil && one.home.isNode == true && one.member.pod != nil
   }
 
-  /// One that an earlier version attached is known by its address alone.
+  /// Falls back to the address for containers attached by an older version.
   private func pod(of member: ContainerRecord) -> Workload? {
     if let name = member.pod { return kubernetes?.pods[name] }
     return member.addresses.first.flatMap { kubernetes?.pod(at: $0) }

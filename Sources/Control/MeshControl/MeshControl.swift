@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// The parts of the control plane that talk to other hosts: `VTEPController` (static VTEPs),
+// The control plane components that communicate with other hosts: `VTEPController` (static VTEPs),
 // `MeshController` (mesh sessions, paths and keys), `IPAMController` (IP address allocation) and
 // `DNSController` (DNS records).

@@ -10,33 +10,32 @@ internal import Logging
 package import Mesh
 package import Reports
 
-/// The containers on the switch, and the port of each.
+/// Manages the containers attached to the switch and their ports (indices 2 and up).
 ///
-/// Owns the ports from 2 on. What others do to the interfaces is followed by comparing: upon any
-/// event that may concern one, and slowly without one, what is there is compared with its record
-/// (`InterfaceDrift`), and what is missing is done.
+/// Each interface is reconciled with its record (`InterfaceDrift`) on any relevant event, and
+/// periodically in case an event was missed.
 package final class AttachmentController: Component {
-  /// Containers that are looked at in a second without a reason, one after the other.
+  /// The number of containers reconciled per second by the round-robin background check.
   private static let checksPerSecond = 8
 
   private let dependencies: Dependencies
-  /// Those of the file as it was at the start, for ports that are taken over.
+  /// The DPDK devices configured at startup, for restoring their ports.
   private let devices: [DPDKDevice]
-  /// Nil if containers have no names.
+  /// The prefix that containers route to the DNS resolver, or nil if DNS is disabled.
   private let resolver: IPv4Prefix?
   private var maker: InterfaceFactory
   private var faults: PortFaultInjection
   private var overlayMTU = 0
   private var attachments: [PortIndex: ContainerAttachment] = [:]
-  /// Where the slow look at all containers goes on.
+  /// The port number at which the background check resumes.
   private var nextCheck: UInt16 = 0
   private var conflicts = AddressConflicts()
-  /// Why a pair that was to be detached is still there, by port.
+  /// Errors from deleting the veth pairs of detached containers.
   private var refusals: [PortIndex: HostNetworkError] = [:]
   private var losses = LossCounts()
   private var firstFilters = ExistingConnectionScanner()
 
-  /// What was taken from us since the start.
+  /// Attachments and addresses removed externally since startup.
   private struct LossCounts {
     var attachments: UInt64 = 0
     var addresses: UInt64 = 0
@@ -104,7 +103,7 @@ package final class AttachmentController: Component {
       to: port, configuredAs: FaultInjectionRule.containers, interface: interfaceName(of: port))
   }
 
-  /// Routes that cannot be read, as the namespace's path is gone, count as none.
+  /// Refreshes a container's routes. If its namespace path is gone, they count as empty.
   private func readRoutes(_ port: PortIndex, _ outbox: inout EventOutbox) {
     guard let attachment = attachments[port], attachment.departure == nil else { return }
     let routes = (try? dependencies.host.routes(of: attachment.interface)) ?? ContainerRoutes()
@@ -116,10 +115,9 @@ package final class AttachmentController: Component {
 
   // MARK: Start
 
-  /// Serves again what a predecessor that died, or was told to keep its attachments, left behind,
-  /// and removes what it left half made.
+  /// Restores the previous daemon's attachments and deletes incomplete ones.
   ///
-  /// Throws if it cannot be listed: to go on would be to forget their labels and addresses.
+  /// Throws if they cannot be listed, because continuing would discard their labels and addresses.
   package func takeOver(_ outbox: inout EventOutbox) throws(ControlPlaneError) {
     let logger = dependencies.logger
     let listing: AttachmentListing
@@ -131,7 +129,7 @@ package final class AttachmentController: Component {
     } catch {
       logger.error("cannot remove incomplete interfaces", metadata: ["problem": "\(error)"])
     }
-    // A predecessor's programs, and its entries of conntrack, know ports by their numbers.
+    // Keep port indices, which the old BPF programs and conntrack entries refer to.
     let known: [UInt32: PortIndex] = dependencies.engine.kernelTable?.inheritance?.ports ?? [:]
     let numbered: [(interface: ContainerInterface, port: PortIndex?)] = listing.attachments.map {
       ($0, known[UInt32($0.hostEndIndex.rawValue)])
@@ -164,16 +162,15 @@ package final class AttachmentController: Component {
     }
     attachments[attachment.port]?.offloads = .unknown
     attachment.lead(to: resolver, dependencies)
-    // Its port opens when a snapshot says what it may send.
+    // Open the port only after its isolation rules are published.
     outbox.sendOncePublished(.containers(.recheck([attachment.port])))
   }
 
-  // MARK: Following
+  // MARK: Reconciliation
 
-  /// Looks at some containers that nothing was heard of, in case that something was missed, and at
-  /// those that have trouble.
+  /// Reconciles the next few containers, in case an event was missed, and all that have a problem.
   private func checkEnvironment(at now: MeshInstant, _ outbox: inout EventOutbox) {
-    // Ports are given out lowest first, so a window of numbers has about as many of them.
+    // Ports are allocated lowest first, so a window of port numbers is mostly occupied.
     let count = AttachmentController.checksPerSecond
     let window =
       attachments.count <= count ? PortIndex.containers : nextCheck..<nextCheck + UInt16(count)
@@ -194,12 +191,12 @@ package final class AttachmentController: Component {
     }
   }
 
-  /// Looks at a container and does what follows from how it is found.
+  /// Inspects a container's interface and acts on its state.
   private func reconcile(
     at port: PortIndex, at now: MeshInstant, _ outbox: inout EventOutbox
   ) {
     guard let attachment = attachments[port] else { return }
-    // What could not be deleted is tried again.
+    // Retry a failed deletion.
     if let departure = attachment.departure { return leave(port, departure, &outbox) }
     do {
       switch try dependencies.host.inspect(attachment.interface) {
@@ -216,7 +213,7 @@ package final class AttachmentController: Component {
     }
   }
 
-  /// Keeps the port of an interface open that somebody else is to move into its container.
+  /// Keeps the port open while the runtime has yet to move the interface into its container.
   private func wait(
     _ attachment: ContainerAttachment, on hostEnd: Link, at now: MeshInstant,
     _ outbox: inout EventOutbox
@@ -228,7 +225,7 @@ package final class AttachmentController: Component {
     attachments[attachment.port] = attachment
   }
 
-  /// An interface has come to its container.
+  /// Completes an attachment whose interface has been moved into its container.
   private func arrive(
     _ attachment: ContainerAttachment, _ presence: ContainerLinkState.LinkDetails,
     at now: MeshInstant,
@@ -245,9 +242,9 @@ package final class AttachmentController: Component {
     attachments[attachment.port] = attachment
     dependencies.logger.info("attached", metadata: attachment.metadata)
     attachment.emit(&outbox)
-    // Who cannot be told, as the namespace's path is hidden from us, asks in time.
+    // Best effort: the namespace path may be inaccessible, and neighbours can still use ARP.
     try? dependencies.host.announce(attachment.interface, nil)
-    // It may have been given further addresses just now.
+    // `adopt` may just have added addresses.
     var presence = presence
     presence.addresses = attachment.interface.record.addresses
     track(attachment, presence, at: now, &outbox)
@@ -287,10 +284,10 @@ package final class AttachmentController: Component {
       "container", metadata: attachment.metadata.merging(["problem": "\(error)"]) { $1 })
   }
 
-  // MARK: Leaving
+  // MARK: Removal
 
-  /// Takes a container off the switch: first nothing is sent there any more, then the port is
-  /// closed, and the pair deleted, whose frames are dropped in between.
+  /// Starts removing a container: stops forwarding to it, closes its port, then deletes the veth
+  /// pair. Its frames are dropped in between.
   private func leave(
     _ port: PortIndex, _ departure: ContainerAttachment.CloseAction, _ outbox: inout EventOutbox
   ) {
@@ -334,7 +331,7 @@ package final class AttachmentController: Component {
     outbox.emit(.detached(attachment.report, isWanted: departure == .detach))
   }
 
-  /// If a pair cannot be deleted the attachment stays, to be looked at again.
+  /// Keeps an attachment whose veth pair could not be deleted, to be rechecked later.
   private func keep(_ attachment: ContainerAttachment, _ error: HostNetworkError) {
     var kept = attachment
     kept.problem = "\(attachment.interface.hostEnd) cannot be deleted: \(error)"
@@ -353,7 +350,7 @@ package final class AttachmentController: Component {
       "container lost", metadata: attachment.metadata.merging(["reason": "\(reason)"]) { $1 })
   }
 
-  // MARK: Addresses that are used twice
+  // MARK: Address conflicts
 
   private func record(_ claim: ARPClaim, at now: MeshInstant) {
     guard let holder = attachments.holder(of: claim.address) else { return }
@@ -367,7 +364,7 @@ package final class AttachmentController: Component {
 
   // MARK: Requests
 
-  /// Gives a container more addresses; if that fails it has none of them.
+  /// Adds addresses to a container, rolling back on failure.
   package func add(
     _ addresses: [IPv4Prefix], at port: PortIndex, _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) {
@@ -389,7 +386,7 @@ package final class AttachmentController: Component {
     attachment.emit(&outbox)
   }
 
-  /// Makes a container's pair and opens its port while both ends are down.
+  /// Creates a container's veth pair and opens its port while both ends are down.
   package func prepare(
     _ request: AttachRequest.Validated, for endpoint: DockerEndpoint? = nil, mtu: Int? = nil
   ) throws(ControlPlaneError) -> InterfaceFactory.PendingInterface {
@@ -399,12 +396,12 @@ package final class AttachmentController: Component {
       request, at: port, mtu: request.vlan == nil ? min(wanted, overlayMTU) : wanted, for: endpoint)
   }
 
-  /// Gives a prepared pair up.
+  /// Undoes `prepare`.
   package func discard(_ preparation: InterfaceFactory.PendingInterface) {
     maker.discard(preparation)
   }
 
-  /// Brings both ends up, and the container onto the switch.
+  /// Brings a prepared interface up and connects it to the switch.
   package func finish(
     _ preparation: InterfaceFactory.PendingInterface, _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) -> PortIndex {
@@ -417,16 +414,16 @@ package final class AttachmentController: Component {
     return port
   }
 
-  /// Tells the segment where a container's addresses are, now that it can be reached.
+  /// Sends gratuitous ARP for a container's addresses.
   package func announce(_ port: PortIndex) throws(ControlPlaneError) {
     guard let attachment = attachments[port] else { return }
     do { try dependencies.host.announce(attachment.interface, nil) } catch { throw .host(error) }
     dependencies.logger.info("attached", metadata: attachment.metadata)
   }
 
-  /// Takes addresses from a container, and begins to take it off the switch with the last of them.
+  /// Removes addresses from a container (all if empty), and starts detaching it if none remain.
   ///
-  /// No addresses means all. Returns what is taken, nil if it has none of them.
+  /// Reports the removed addresses, or returns nil if none matched.
   package func detach(
     _ addresses: [IPv4Prefix], at port: PortIndex, _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) -> AttachmentReport? {
@@ -435,7 +432,7 @@ package final class AttachmentController: Component {
     let wanted =
       addresses.isEmpty
       ? held : held.filter { one in addresses.contains { $0.address == one.address } }
-    // One whose addresses somebody took away is detached as well.
+    // A container that has lost all its addresses can still be detached.
     guard !wanted.isEmpty || addresses.isEmpty else { return nil }
     var report = attachment.report
     report.addresses = wanted
@@ -456,12 +453,12 @@ package final class AttachmentController: Component {
     return report
   }
 
-  /// Throws why a container is still on the switch that was to be taken off it.
+  /// Throws the error that prevented a detach from completing, if any.
   package func confirmDetached(_ port: PortIndex) throws(ControlPlaneError) {
     if let refusal = refusals.removeValue(forKey: port) { throw .host(refusal) }
   }
 
-  /// Closes the ports that no two daemons can have at once: all but those with a filter of tc.
+  /// Closes the ports that two daemons cannot share: all except those with a tc filter.
   package func closeExclusivePorts() {
     for (port, attachment) in attachments where attachment.isOpen {
       let hasFilter: Bool =
@@ -471,7 +468,7 @@ package final class AttachmentController: Component {
     }
   }
 
-  /// Closes all ports and deletes the pairs, whatever fails; gives what is left behind.
+  /// Closes all ports and deletes their veth pairs. Continues after errors and returns them.
   package func removeAll() -> [(what: String, problem: String)] {
     var left: [(String, String)] = []
     for attachment in attachments.values.sorted(by: { $0.port.number < $1.port.number }) {
@@ -493,34 +490,30 @@ package final class AttachmentController: Component {
 // MARK: - Reports
 
 extension AttachmentController {
-  /// Whether there is none.
   package var isEmpty: Bool { attachments.isEmpty }
 
-  /// The ports of all containers, in order.
   package var ports: [PortIndex] { attachments.keys.sorted { $0.number < $1.number } }
 
-  /// All of them, by port.
   package var all: [PortIndex: ContainerAttachment] { attachments }
 
-  /// The longest packet that some container may send on the overlay.
+  /// The largest MTU of any overlay container.
   package var longestMTU: Int { attachments.values.filter { $0.vlan == nil }.map(\.mtu).max() ?? 0 }
 
-  /// What was lost since the start: attachments, and addresses.
+  /// Attachments and addresses removed externally since startup.
   package var lossCounts: (attachments: UInt64, addresses: UInt64) {
     (losses.attachments, losses.addresses)
   }
 
-  /// The port of a host's end; nil if there is none.
+  /// Returns the port of the named host-side veth.
   package func port(behind hostEnd: String) -> PortIndex? {
     attachments.values.first { $0.interface.hostEnd == hostEnd }?.port
   }
 
-  /// The host's end of a container's pair.
+  /// Returns the name of a port's host-side veth.
   package func interfaceName(of port: PortIndex) -> String {
     attachments[port]?.interface.hostEnd ?? ""
   }
 
-  /// A container's namespace.
   package func namespacePath(of port: PortIndex) -> String? {
     attachments[port]?.interface.record.namespacePath
   }
@@ -535,12 +528,12 @@ extension AttachmentController {
     return report
   }
 
-  /// A container by its hardware address, for people.
+  /// Describes the container with this MAC address for use in messages.
   package func place(of mac: MACAddress) -> String? {
     attachments.values.first { $0.interface.record.mac == mac }?.place
   }
 
-  /// Addresses that somebody else uses, too: who of ours has each, and who else.
+  /// The current address conflicts, each with the local owner and the conflicting MAC address.
   package var rivals: [(address: IPv4Address, holder: String, mac: MACAddress)] {
     conflicts.rivals.sorted { $0.key.bits < $1.key.bits }.compactMap { address, rival in
       attachments.holder(of: address).map { (address, $0.place, rival.mac) }
@@ -551,19 +544,19 @@ extension AttachmentController {
 // MARK: - Requests
 
 extension AttachmentController {
-  /// The ports of the container that has this host interface, without those of Docker.
+  /// Returns all non-Docker ports of the container that has this host-side veth.
   package func ports(ofContainerBehind hostEnd: String) -> [PortIndex] {
     let own: ContainerAttachment? = port(behind: hostEnd).flatMap { all[$0] }
     guard let namespace = own?.interface.record.container else { return [] }
     return Array(all.filter { $1.matches(namespace) && !$1.isDockers }.keys)
   }
 
-  /// The ports of the containers that some paths lead to.
+  /// Returns the ports of the containers with these namespace paths.
   package func ports(inNamespaces paths: [String]) -> [PortIndex] {
     all.compactMap { paths.contains($1.interface.record.namespacePath) ? $0 : nil }
   }
 
-  /// Throws if a container is attached otherwise than to a VLAN.
+  /// Throws if any container is attached to the overlay rather than a VLAN.
   package func checkNoneIsOnOverlay() throws(ControlPlaneError) {
     guard all.values.allSatisfy({ $0.vlan != nil }) else {
       throw .alreadyAttached(

@@ -7,20 +7,19 @@ package import HostNetwork
 package import Inet
 package import Reports
 
-/// Attachments by port: who has what, and whether more would get into conflict with it.
+/// Lookups and conflict checks on the attachment table.
 extension [PortIndex: ContainerAttachment] {
-  /// The lowest port nobody uses.
   var freePort: PortIndex? {
     PortIndex.containers.lazy.map { PortIndex($0) }.first { self[$0] == nil }
   }
 
-  /// A container's port; nil if it has no such interface.
+  /// Returns the port of a container's interface. `namespace` is an `AttachmentRecord.container`.
   package func port(in namespace: UInt64, interface: String?, on vlan: VLAN? = nil) -> PortIndex? {
     values.first { $0.matches(namespace, meantBy: interface) && $0.vlan == vlan }?.port
   }
 
-  /// Ports of containers that a new interface, or new addresses, could get into conflict with: they
-  /// may be on their way out without our having heard of it.
+  /// Returns the ports that could conflict with a request. Callers recheck them first, because
+  /// their containers may have exited unnoticed.
   package func ports(
     concernedBy request: AttachRequest.Validated, in namespace: UInt64
   ) -> [PortIndex] {
@@ -31,8 +30,7 @@ extension [PortIndex: ContainerAttachment] {
     }.map(\.port)
   }
 
-  /// Throws if a container of this host has one of the addresses, or the interface's hardware
-  /// address.
+  /// Throws if another local container has one of the requested IP or MAC addresses.
   package func check(
     _ request: AttachRequest.Validated, in namespace: UInt64
   ) throws(ControlPlaneError) {
@@ -52,8 +50,8 @@ extension [PortIndex: ContainerAttachment] {
     }
   }
 
-  /// Throws if an address was found for a container that another one of this host has, or the host
-  /// itself: then another address will do.
+  /// Throws the retryable `addressTaken` if the host or another local container has an allocated
+  /// address.
   package func check(
     allocated: [IPv4Prefix], for request: AttachRequest.Validated, in namespace: UInt64,
     host: (addresses: [IPv4Address], mac: MACAddress?)
@@ -70,7 +68,7 @@ extension [PortIndex: ContainerAttachment] {
     }
   }
 
-  /// Throws if a request is for the interface at a port, and wants it to be what it is not.
+  /// Throws if a request is incompatible with the existing attachment at `port`.
   package func check(
     _ request: AttachRequest.Validated, fits port: PortIndex, isIsolated: Bool
   ) throws(ControlPlaneError) {
@@ -98,7 +96,7 @@ extension [PortIndex: ContainerAttachment] {
     }
   }
 
-  /// Throws if the configuration file says what a port is to be.
+  /// Throws if the port is managed by the configuration file.
   package func checkChangeable(_ port: PortIndex) throws(ControlPlaneError) {
     guard let known = self[port], known.interface.record.isConfigured else { return }
     throw .alreadyAttached(
@@ -116,8 +114,8 @@ extension [PortIndex: ContainerAttachment] {
         + " detach it first")
   }
 
-  /// What a request is to take at each port of a namespace, where none means all; throws if it is
-  /// about no port, or about one of the file.
+  /// Resolves a detach request to ports and addresses, where an empty list means all. Throws if
+  /// nothing matches or a port is managed by the configuration file.
   package func addresses(
     meantBy request: DetachRequest, in inode: UInt64?, at namespace: ContainerNamespace,
     defaultSubnet: IPv4Prefix?
@@ -139,14 +137,15 @@ extension [PortIndex: ContainerAttachment] {
     }
   }
 
-  /// The attachments in a namespace, in the order of attaching; `inode` is nil if it is gone.
+  /// Returns the sorted ports in a namespace. Matches by `path` if the namespace is gone (nil
+  /// `inode`).
   private func ports(in inode: UInt64?, path: String) -> [PortIndex] {
     values.filter { attachment in
       inode.map { attachment.matches($0) } ?? (attachment.interface.record.namespacePath == path)
     }.map(\.port).sorted { $0.number < $1.number }
   }
 
-  /// Those that news of the host's network are about.
+  /// Returns the ports affected by a host netlink event.
   package func ports(concernedBy event: NetworkEvent) -> [PortIndex] {
     let changed: InterfaceIndex
     switch event {
@@ -166,7 +165,8 @@ extension [PortIndex: ContainerAttachment] {
       .map(\.port)
   }
 
-  /// Those whose routes may have changed; an interface that goes down loses them without a word.
+  /// Returns the ports whose routes may have changed. A link that goes down loses its routes
+  /// without a route notification.
   package func ports(reroutedBy event: ContainerEvent) -> [PortIndex] {
     guard case .rerouted(let namespace) = event else { return ports(concernedBy: event) }
     return values.filter { $0.interface.peer?.namespace == namespace }.map(\.port)

@@ -9,57 +9,56 @@ internal import Logging
 internal import Mesh
 package import Reports
 
-/// A container's interface and the port it hangs on.
+/// A container's interface and the state of its data plane port.
 package struct ContainerAttachment {
-  /// What happens once nothing is sent to the port any more.
+  /// The action to take once no snapshot forwards to the port.
   enum CloseAction: Equatable {
-    /// The port is opened again, as its program or its length of frames is another one.
+    /// Reopen the port, because its BPF program or MTU changed.
     case reopen
-    /// The pair is gone already.
+    /// The veth pair no longer exists.
     case gone
-    /// The pair is deleted, as somebody wants it so.
+    /// Delete the veth pair on request.
     case detach
-    /// The pair is deleted, as the container's end is in a namespace that nobody attached.
+    /// Delete the veth pair, because the container end was moved to another namespace.
     case moved
-    /// The pair is deleted, as only our own socket keeps the container's namespace alive.
+    /// Delete the veth pair, because only our memif socket keeps the namespace alive.
     case abandoned
   }
 
-  /// What is known of the offloads of the container's end.
+  /// The offload settings of the container-side veth.
   enum OffloadState {
-    /// They suit its port.
+    /// The offloads match the port's driver.
     case fitting
-    /// They are as an earlier daemon has left them.
+    /// The offloads were inherited from a previous daemon.
     case unknown
-    /// They could not be switched off, and the log says so.
+    /// Disabling the offloads failed, which has been logged.
     case unreachable
   }
 
-  /// Seconds for which a port is not opened again when its MTU changes once more.
+  /// The minimum interval between reopening a port for MTU changes.
   private static let mtuPauseSeconds: UInt64 = 10
 
   package var interface: ContainerInterface
   package let port: PortIndex
-  /// Its device if that is one of DPDK, and the configuration file still names it.
+  /// The DPDK device, if this is a DPDK port that is still configured.
   var device: DPDKDevice?
-  /// Whether the data plane serves it.
+  /// Whether the data plane port is open.
   var isOpen = false
   var offloads: OffloadState = .fitting
-  /// Why no frame passes; nil if they do.
+  /// Why the attachment is not forwarding, or nil if it is.
   var problem: String?
-  /// Nil as long as it stays.
+  /// Set while the port is being closed.
   var departure: CloseAction?
-  /// The longest packet that both ends carry, as they were found last.
+  /// The effective MTU of the veth pair, as last observed.
   var mtu = 0
-  /// The one by which the data plane limits its frames.
+  /// The MTU that the data plane enforces.
   var servedMTU = 0
-  /// As they were found last.
   var routes = ContainerRoutes()
-  /// Addresses that somebody took off it.
+  /// The number of addresses removed externally.
   private(set) var lostCount = 0
-  /// When the port may be opened again for another one.
+  /// The earliest time, in seconds, to reopen the port for another MTU change.
   private var mtuPauseEnd: UInt64 = 0
-  /// The hardware address that a container on a VLAN was found with last.
+  /// The MAC address that a VLAN container has set for itself, if any.
   private var ownMAC: MACAddress?
 
   init(_ interface: ContainerInterface, at port: PortIndex) {
@@ -67,17 +66,17 @@ package struct ContainerAttachment {
     self.port = port
   }
 
-  /// Whether the port has to be opened again because the MTU of one of its ends has changed.
+  /// Whether the port must be reopened for a new MTU.
   ///
-  /// Not again for some seconds: containers change their own as they like, and it takes a moment.
+  /// Rate-limited, because reopening is slow and containers can change their MTU at will.
   private mutating func hasOtherMTU(at seconds: UInt64) -> Bool {
     guard mtu != servedMTU, seconds >= mtuPauseEnd else { return false }
     mtuPauseEnd = seconds + ContainerAttachment.mtuPauseSeconds
     return true
   }
 
-  /// Makes sure that the port is open, has our program or its socket, and takes frames as long as
-  /// both ends carry; says why it is not open.
+  /// Opens the port, or reopens it if its program, socket or MTU changed. Returns an error message
+  /// if it cannot be opened.
   mutating func serve(
     on hostEnd: Link, at now: MeshInstant, _ dependencies: Dependencies, _ outbox: inout EventOutbox
   ) -> String? {
@@ -101,7 +100,8 @@ package struct ContainerAttachment {
     return nil
   }
 
-  /// Whether frames still come to the open port; a client that is connected needs no file.
+  /// Whether the open port still has its program or socket. A connected memif client needs no
+  /// socket file.
   private func isIntact(on hostEnd: Link, _ dependencies: Dependencies) -> Bool {
     let engine = dependencies.engine
     guard !interface.record.isDPDK else { return true }
@@ -130,19 +130,19 @@ package struct ContainerAttachment {
     try dependencies.openPort(port, named: hostEnd.name, at: socket, mtu: mtu)
   }
 
-  /// Whether it is worth a look that nothing gives reason for.
+  /// Whether the attachment needs polling.
   ///
-  /// Of a pair with both ends on the host the kernel tells every change, but not of a file.
+  /// Netlink reports all changes to a veth pair in the host namespace, but not to a socket file.
   func mayChangeUnheard(_ dependencies: Dependencies) -> Bool {
     let record = interface.record
     return record.hasNamespace || !isOpen
       || !record.isDPDK && !dependencies.host.hasSocketFile(at: record.namespacePath)
   }
 
-  /// Whether a memif port's container has ended, as far as that can be told.
+  /// Whether a memif port's container appears to have exited.
   ///
-  /// An abstract socket keeps its namespace alive, and so the pair. The container counts as ended
-  /// when its path leads there no more and no client is connected.
+  /// An abstract socket keeps the namespace, and so the veth pair, alive. The container counts as
+  /// exited once its path no longer refers to that namespace and no client is connected.
   func isAbandoned(_ dependencies: Dependencies) -> Bool {
     guard let memif, MemifSocket.isAbstract(memif) else { return false }
     let record = interface.record
@@ -158,8 +158,7 @@ package struct ContainerAttachment {
     return dependencies.engine.status(of: port)?.isLinkUp != true
   }
 
-  /// Switches offloads off that a predecessor may have left, as soon as the engine reads the pair
-  /// itself; a port without an XDP program is on the fast path, which takes them.
+  /// Disables inherited offloads if the port uses AF_XDP. The fast path supports them.
   mutating func finishFrames(_ dependencies: Dependencies) {
     guard offloads != .fitting, isOpen, interface.record.isVeth,
       dependencies.engine.status(of: port)?.programIdentifier != 0
@@ -176,10 +175,9 @@ package struct ContainerAttachment {
     }
   }
 
-  /// Gives the container its route to the resolver and its IPv6 side, which go whenever its
-  /// interface is down.
+  /// Restores the container's resolver route and IPv6 configuration, which a link-down removes.
   ///
-  /// That fails if its path is gone; it then has the route from before, or from Docker.
+  /// Fails if the namespace path is gone, leaving any route set earlier or by Docker.
   func lead(to resolver: IPv4Prefix?, _ dependencies: Dependencies) {
     guard vlan == nil, interface.record.isVeth, !interface.record.isAwaited else { return }
     var interface: ContainerInterface = interface
@@ -187,7 +185,7 @@ package struct ContainerAttachment {
     mirror(dependencies)
   }
 
-  /// Has its addresses of IPv6 follow those of IPv4.
+  /// Syncs the container's IPv6 addresses with its IPv4 addresses.
   func mirror(_ dependencies: Dependencies) {
     guard dependencies.prefix != nil else { return }
     var interface: ContainerInterface = interface
@@ -197,7 +195,8 @@ package struct ContainerAttachment {
     }
   }
 
-  /// Keeps the record true; says what of it cannot be recorded.
+  /// Updates the attachment record to match the interface. Returns a message if a rename cannot be
+  /// recorded.
   mutating func record(_ findings: InterfaceDrift, _ dependencies: Dependencies) -> String? {
     let (host, logger) = (dependencies.host, dependencies.logger)
     var problem: String?
@@ -229,14 +228,14 @@ package struct ContainerAttachment {
   /// The socket of a memif port; nil for a veth.
   package var memif: String? { interface.record.memif }
 
-  /// Tells if a container on a VLAN has given itself another hardware address.
+  /// Reports a VLAN container's change of MAC address.
   mutating func track(_ mac: MACAddress?, _ outbox: inout EventOutbox) {
     guard vlan != nil, mac != ownMAC ?? interface.record.mac else { return }
     ownMAC = mac
     emit(&outbox)
   }
 
-  /// Tells that it is there, or has other addresses.
+  /// Announces the attachment and its current addresses to other components.
   func emit(_ outbox: inout EventOutbox) {
     let record = interface.record
     if let vlan {
@@ -251,29 +250,29 @@ package struct ContainerAttachment {
     outbox.emit(.attached(report))
   }
 
-  /// Whether it is in a namespace, by an interface of a name, if one is given.
+  /// Whether the attachment is in this namespace and, if given, has this interface name.
   func matches(_ inode: UInt64, _ name: String? = nil) -> Bool {
     interface.record.container == inode
       && (name == nil || name == interface.record.containerInterface)
   }
 
-  /// Whether a request for a namespace is about it; one that names no interface means a veth.
+  /// Whether a request refers to this attachment. Without an interface name, only a veth matches.
   func matches(_ inode: UInt64, meantBy name: String?) -> Bool {
     matches(inode, name) && (name != nil || interface.record.isVeth)
   }
 
-  /// Whether the container was given an address on a VLAN, or else on the overlay.
+  /// Whether the container has the address on a VLAN or, if nil, on the overlay.
   func has(_ address: IPv4Address, on network: VLAN? = nil) -> Bool {
     vlan == network && interface.record.addresses.contains { $0.address == address }
   }
 
-  /// Whether Docker moved the interface into its container, and back when that ends.
+  /// Whether Docker moves the interface into the container, and back out when it exits.
   package var isDockers: Bool {
     DockerEndpoint.isBehind(
       namespace: interface.record.namespacePath, interface: interface.record.containerInterface)
   }
 
-  /// Where it is, for people.
+  /// A description of the attachment for use in messages.
   package var place: String {
     let record = interface.record
     if let dpdk = report.dpdk { return "the DPDK port \(dpdk.device)" }
@@ -294,7 +293,7 @@ package struct ContainerAttachment {
     return report
   }
 
-  /// The same with its addresses of IPv6, if it has room for them.
+  /// Returns the report with IPv6 addresses, if the MTU is large enough for IPv6.
   package func report(in prefix: ClusterPrefix?) -> AttachmentReport {
     var report: AttachmentReport = report
     if vlan == nil, mtu >= ClusterPrefix.mtuMin { report.mirror(in: prefix) }

@@ -5,17 +5,16 @@ internal import Forwarding
 internal import HostNetwork
 internal import Logging
 
-/// Finds the connections that run in a container when it gets its first rules.
+/// Reads a container's established connections when it gets its first policy filter.
 ///
-/// Nothing was tracked until then, and a frame in the middle of a connection does not tell who
-/// opened it.
+/// They were not tracked until then, and a mid-stream packet does not identify the initiator.
 struct ExistingConnectionScanner {
-  /// False in the first second: a predecessor's table has the connections of its containers, and
-  /// asking hundreds of them would hold up the start.
+  /// False for the first second: the inherited conntrack table covers existing containers, and
+  /// scanning hundreds would delay startup.
   var isAsking: Bool = false
   private var filtered: Set<PortIndex> = []
 
-  /// These ports have rules from now on.
+  /// Takes the current set of filtered ports and scans those that are new.
   mutating func track(
     _ ports: Set<PortIndex>, _ attachments: [PortIndex: ContainerAttachment],
     _ dependencies: Dependencies,

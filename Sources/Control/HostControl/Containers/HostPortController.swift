@@ -10,20 +10,19 @@ internal import Logging
 package import Mesh
 package import Reports
 
-/// The host's own interface on the overlay, weft0, and the port behind it.
+/// Manages weft0, the host's own overlay interface, and its port.
 ///
-/// Owns the port `host`. As weft0 is on the segment of all containers, it is also where others are
-/// asked for their addresses, and heard.
+/// weft0 shares a segment with all containers, so it also sends ARP probes and detects address
+/// conflicts.
 package final class HostPortController: Component {
-  /// A question for addresses that are about to be used.
+  /// A pending ARP probe for addresses that are about to be assigned.
   package struct AddressProbe {
-    /// The addresses.
     let addresses: [IPv4Address]
-    /// Until when answers are waited for.
+    /// The deadline for replies.
     let until: MeshInstant
   }
 
-  /// How long an answer may take; an attachment is made meanwhile.
+  /// The ARP probe timeout, which overlaps with creating the interface.
   private static let timeout = Duration.milliseconds(50)
 
   private let dependencies: Dependencies
@@ -32,11 +31,11 @@ package final class HostPortController: Component {
   private var overlayMTU = 0
   private var pair: HostVethPair?
   private var problem: String?
-  /// Addresses that the host was given and gets again whenever weft0 is made anew.
+  /// The addresses assigned by Weft, restored whenever weft0 is recreated.
   private var exposed: [IPv4Prefix] = []
-  /// The addresses of weft0 that others know of.
+  /// The last value sent in `Event.overlayAddresses`.
   private var reportedAddresses: [IPv4Address] = []
-  /// Hears who has which address; nil while weft0 is missing.
+  /// Nil while weft0 is missing.
   private var listener: (any ARPListener)?
 
   package init(
@@ -48,13 +47,13 @@ package final class HostPortController: Component {
     faults = PortFaultInjection(options.config.faults, dependencies)
   }
 
-  /// Opens the port, on a pair that is made if it is not there.
+  /// Opens the host port, creating the weft0 veth pair if needed.
   package func open(overlayMTU: Int, _ outbox: inout EventOutbox) throws(ControlPlaneError) {
     self.overlayMTU = overlayMTU
     try open(&outbox)
   }
 
-  /// Deletes the pair.
+  /// Deletes the weft0 veth pair.
   package func remove() throws(HostNetworkError) {
     if pair != nil { try dependencies.host.removeHostPair() }
     pair = nil
@@ -102,7 +101,7 @@ package final class HostPortController: Component {
     }
   }
 
-  /// Compares the port with what is there now, and does what is missing.
+  /// Restores the port if its veth pair or BPF program is gone.
   private func track(_ outbox: inout EventOutbox) {
     let found = pair.flatMap { (try? dependencies.host.link(at: $0.switchEnd.index)) ?? nil }
     let status = dependencies.engine.status(of: .host)
@@ -135,7 +134,7 @@ package final class HostPortController: Component {
       options.keepsOffloads = dependencies.engine.kernelTable != nil
       found = try dependencies.host.makeHostPair(options)
       pair = found
-      // A pair that was there may carry frames of the host already.
+      // Skip the self-test on an existing pair, which may already carry traffic.
       sender = found.wasReused ? nil : try dependencies.host.testFrameSender(of: found)
     } catch {
       throw .host(error)
@@ -157,7 +156,7 @@ package final class HostPortController: Component {
 
   // MARK: Addresses
 
-  /// Gives the host addresses, for as long as weftd serves it.
+  /// Adds addresses to weft0 and keeps them assigned.
   package func expose(_ prefixes: [IPv4Prefix]) throws(ControlPlaneError) {
     guard let end = pair?.host else { throw .host(.interfaceMissing(name: "weft0")) }
     for prefix in prefixes where !addresses.contains(prefix.address) {
@@ -167,7 +166,7 @@ package final class HostPortController: Component {
     exposed += prefixes.filter { !exposed.contains($0) }
   }
 
-  /// Takes addresses from the host, all that it was given if none is named; returns which.
+  /// Removes exposed addresses from weft0, or all of them if empty. Returns those removed.
   package func hide(_ prefixes: [IPv4Prefix]) throws(ControlPlaneError) -> [IPv4Prefix] {
     let hidden =
       prefixes.isEmpty
@@ -187,7 +186,7 @@ package final class HostPortController: Component {
     return hidden
   }
 
-  /// The host as if it were a container; nil while weft0 is missing.
+  /// weft0 described as an attachment, or nil while it is missing.
   package var attachment: AttachmentReport? {
     guard let pair, let mac = pair.host.mac else { return nil }
     var report = AttachmentReport(
@@ -197,14 +196,14 @@ package final class HostPortController: Component {
     return report
   }
 
-  /// Gives the host again what it had.
+  /// Restores previously exposed addresses and logs any failure.
   private func exposeAgain(_ prefixes: [IPv4Prefix]) {
     do throws(ControlPlaneError) { try expose(prefixes) } catch {
       dependencies.logger.error("not exposed", metadata: ["problem": "\(error)"])
     }
   }
 
-  /// Tells others if the host has other addresses than they know.
+  /// Emits `Event.overlayAddresses` if the addresses of weft0 changed.
   private func emitAddresses(_ outbox: inout EventOutbox) {
     let addresses = addresses
     guard addresses != reportedAddresses else { return }
@@ -222,10 +221,10 @@ package final class HostPortController: Component {
     }
   }
 
-  /// Asks everybody on the overlay for addresses; there is nothing to wait for if nobody `exists`.
+  /// Sends ARP probes. Without remote hosts (`isAnybodyThere` is false), the timeout is zero.
   package func sendQuery(_ addresses: [IPv4Address], isAnybodyThere: Bool) -> AddressProbe {
     listen()
-    // What was said before is no answer.
+    // Discard claims received before the probe.
     _ = listener?.claims(waitingFor: 0)
     for address in addresses { try? listener?.sendQuery(address) }
     let timeout = listener != nil && isAnybodyThere ? HostPortController.timeout : .zero
@@ -233,10 +232,10 @@ package final class HostPortController: Component {
       addresses: addresses, until: dependencies.clock().advanced(by: timeout))
   }
 
-  /// Who other than `mac` has answered by now, or does in what is left of the time.
+  /// Blocks until the probe's deadline and returns the first reply not from `mac`.
   package func answer(to question: AddressProbe, except mac: MACAddress?) -> ARPClaim? {
     guard let listener else { return nil }
-    // The first question, or its answer, may have been lost.
+    // Resend, in case the first probe or its reply was lost.
     for address in question.addresses { try? listener.sendQuery(address) }
     var left = Duration.zero
     repeat {
@@ -255,7 +254,7 @@ extension HostPortController {
   /// Why the port is not open; nil if it is.
   package var report: String? { problem }
 
-  /// Why containers get no addresses of IPv6 although there is a prefix; nil if they do.
+  /// A status message if IPv6 is configured but the overlay MTU is too small for it.
   package var ipv6Problem: String? {
     guard dependencies.prefix != nil, 1..<ClusterPrefix.mtuMin ~= overlayMTU else { return nil }
     return
@@ -263,19 +262,17 @@ extension HostPortController {
       + "overlay has \(overlayMTU); raise overlay.mtu or remove ipam.ipv6_prefix"
   }
 
-  /// The name of the host's end, or nothing while there is none.
   package var interfaceName: String { pair?.host.name ?? "" }
 
-  /// Whether the pair was there before this process.
+  /// Whether weft0 existed before this daemon started.
   package var wasReused: Bool { pair?.wasReused == true }
 
-  /// What it was given.
+  /// The addresses that Weft has assigned to weft0.
   package var exposedAddresses: [IPv4Prefix] { exposed }
 
-  /// The hardware address of the host's end; nil while there is none.
   package var mac: MACAddress? { pair?.host.mac }
 
-  /// The host's own addresses on the overlay.
+  /// All IPv4 addresses of weft0, read from the kernel.
   package var addresses: [IPv4Address] {
     guard let index = pair?.host.index else { return [] }
     return (try? dependencies.host.addresses(of: index).map(\.address)) ?? []

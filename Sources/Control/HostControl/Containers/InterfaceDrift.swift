@@ -3,21 +3,21 @@
 internal import HostNetwork
 internal import Inet
 
-/// In what a container's interface differs from its record.
+/// The differences between a container's interface and its attachment record.
 struct InterfaceDrift: Equatable {
   /// The interface's new name in the container.
   var newName: String?
-  /// Addresses that the container had been given and has no more.
+  /// Recorded addresses that the interface no longer has.
   var lostAddresses: [IPv4Prefix] = []
-  /// Why no frame passes, and what to do; nil if they do.
+  /// A status message if either end is down.
   var problem: String?
-  /// The longest packet that both ends carry.
+  /// The effective MTU of the veth pair.
   var mtu: Int
 
-  /// What a container may lower it to: less would have us cut packets into crumbs.
+  /// The lowest container MTU honoured. Smaller values would force excessive segmentation.
   static let mtuMin = 576
 
-  /// What the kernel says of the two ends.
+  /// The kernel's state of both veth ends.
   struct VethState: Equatable {
     var hostEnd: String
     var isHostEndUp: Bool
@@ -33,7 +33,7 @@ struct InterfaceDrift: Equatable {
     if record.hasNamespace, ends.containerEnd != record.containerInterface {
       newName = ends.containerEnd
     }
-    // Any other pair is down, and only shows addresses that its client has.
+    // A memif or DPDK port's veth pair stays down, and its addresses are only informational.
     guard record.isVeth else { return }
     lostAddresses = record.addresses.filter { !ends.addresses.contains($0) }
     if !ends.isHostEndUp {

@@ -7,7 +7,7 @@ internal import HostNetwork
 package import Inet
 internal import Reports
 
-/// Makes containers' interfaces, each with an open port before anything can pass.
+/// Creates container interfaces, opening each data plane port before traffic can flow.
 package struct InterfaceFactory {
   private let dependencies: Dependencies
   private var random: any RandomNumberGenerator & Sendable
@@ -17,25 +17,24 @@ package struct InterfaceFactory {
     self.dependencies = dependencies
   }
 
-  /// A container's pair that is still down, with an open port or the socket for one.
+  /// A veth pair that is still down, with its open port or memif socket.
   package struct PendingInterface {
     package let port: PortIndex
     fileprivate let container: any PreparedContainer
     fileprivate let mtu: Int
-    /// Its hardware address.
     package let mac: MACAddress
     /// Nil for a veth.
     fileprivate var socket: MemifSocket?
-    /// Nil unless it is a port of DPDK.
+    /// Nil unless this is a DPDK port.
     fileprivate var device: DPDKDevice?
   }
 
-  /// Makes a container's pair and opens its port while both ends are down, so that there is no
-  /// moment at which the host would take the container's frames.
+  /// Creates a veth pair and opens its port while both ends are down, so that the host stack never
+  /// receives the container's frames.
   ///
-  /// Opening has both up for the moment of a self test, with a program that hands frames to it. The
-  /// container's end waits here if Docker is to move it. A memif port only gets its socket, as a
-  /// client would send at once, and a device of DPDK stays closed.
+  /// The self-test brings both ends up briefly, with a program that captures the frames. For
+  /// Docker, the container end stays on the host. A memif port gets only its socket, because a
+  /// client would send immediately, and a DPDK device stays closed.
   mutating func prepare(
     _ request: AttachRequest.Validated, at port: PortIndex, mtu: Int,
     for endpoint: DockerEndpoint? = nil
@@ -101,7 +100,7 @@ package struct InterfaceFactory {
     }
   }
 
-  /// Gives a prepared pair up.
+  /// Undoes `prepare`.
   func discard(_ preparation: PendingInterface) {
     if let socket = preparation.socket {
       socket.withdraw()
@@ -111,7 +110,7 @@ package struct InterfaceFactory {
     preparation.container.discard()
   }
 
-  /// Brings both ends up, or lets a client or a guest connect; what it may send is published.
+  /// Brings the veth pair up, or opens the memif or DPDK port. Its rules must already be published.
   func finish(_ preparation: PendingInterface) throws(ControlPlaneError) -> ContainerAttachment {
     let (port, name) = (preparation.port, preparation.container.hostEnd.name)
     do throws(ControlPlaneError) {

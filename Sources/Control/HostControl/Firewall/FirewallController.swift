@@ -12,13 +12,12 @@ package import Reports
 internal import Routing
 package import Store
 
-/// What was wanted of the packet filter when weftd stopped.
+/// The firewall settings that persist across restarts.
 package struct SavedFirewall {
-  /// By name.
   var services: [String: ServiceRequest] = [:]
-  /// By the text of an address of the host; one that is not here masquerades.
+  /// Keyed by host address. The default is to masquerade.
   var masquerades: [String: Bool] = [:]
-  /// By the hardware address of a container.
+  /// Keyed by container MAC address.
   var published: [String: PublishedPorts.Record] = [:]
 
   package init() {}
@@ -30,13 +29,12 @@ package struct SavedFirewall {
   }
 }
 
-/// What the host forwards between the overlay and the rest of the world.
+/// Manages the nftables rules for traffic between the overlay and external networks.
 ///
-/// Owns the services and the published ports. The rules follow from them and from the host's
-/// addresses on the overlay. It has the packet filter compared with them at each change and every
-/// few seconds, as other programs flush it.
+/// The rules derive from services, published ports and the host's overlay addresses. They are
+/// synced on every change and every few seconds, because other software may flush them.
 package final class FirewallController: Component {
-  /// Seconds from one look at the packet filter to the next.
+  /// The interval between periodic syncs.
   private static let checkSeconds: Int = 5
 
   private let logger: Logger
@@ -46,20 +44,20 @@ package final class FirewallController: Component {
   private var wanted: SavedFirewall
   private var published: PublishedPorts
   private var exposed: [IPv4Prefix] = []
-  /// Nil unless containers on Docker's bridges ask the resolver.
+  /// Nil unless containers on Docker bridges use Weft's resolver.
   private var bridgesResolver: IPv4Address?
-  /// Where isolated containers may be.
+  /// The subnets that may contain isolated containers.
   private var isolated: [IPv4Prefix] = []
-  /// What the names of services' targets stand for.
+  /// The resolved addresses of service target names.
   private var targets: [String: [IPv4Address]] = [:]
-  /// Where it leads into the services of all hosts.
+  /// The frontends of cluster-wide services.
   private var hostFrontends: [ServiceFrontend] = []
   private var servers: FirewallRules.NoSNATBackends?
-  /// This node's pods, and those that the packet filter is known to have.
+  /// The addresses of local pods, as desired and as installed in nftables.
   private var pods: (wanted: [IPv4Address], enforced: [IPv4Address]) = ([], [])
-  /// What the packet filter was told last; nil while a predecessor's rules may be there.
+  /// The rules last submitted. Nil while the old daemon's rules may still be installed.
   private var lastEmitted: FirewallRules? = FirewallRules()
-  /// Looks that have not ended.
+  /// The number of syncs in progress.
   private var openCount: Int = 0
   private var secondsToCheck: Int = FirewallController.checkSeconds
   private var findings = FirewallSyncResult()
@@ -74,8 +72,8 @@ package final class FirewallController: Component {
     published = PublishedPorts(saved: saved.published)
   }
 
-  /// A predecessor's rules may be there: they stay until the first look, by when the host has its
-  /// addresses again and has heard the names of others.
+  /// Keeps the old daemon's rules until the first sync, by which time the host's addresses and
+  /// remote DNS names are known again.
   package func takeOver() { lastEmitted = nil }
 
   // MARK: Events
@@ -88,7 +86,7 @@ package final class FirewallController: Component {
     case .isolation(let rules): isolated = rules.subnets
     case .occupant(let port, let occupant):
       guard published.record(occupant, at: port, &outbox) else { return }
-    // It comes after the containers that a predecessor left.
+    // This event follows the restoration of existing attachments.
     case .configured: return published.forgetAbsent(&outbox)
     case .second:
       requestTargets(&outbox)
@@ -108,7 +106,7 @@ package final class FirewallController: Component {
     case .bridgesResolver(let address): bridgesResolver = address
     case .hostFrontends(let all):
       hostFrontends = all
-      // They may change faster than they can be written.
+      // Coalesce updates, which may arrive faster than they can be installed.
       guard openCount == 0 else { return }
     case .servers(let all):
       servers = all
@@ -121,7 +119,7 @@ package final class FirewallController: Component {
     if let lastEmitted, lastEmitted != rules { reconcile(&outbox) }
   }
 
-  /// Has the packet filter compared with the rules, and mended.
+  /// Starts a sync of nftables with the desired rules.
   package func reconcile(_ outbox: inout EventOutbox) {
     let rules = rules
     lastEmitted = rules
@@ -133,7 +131,7 @@ package final class FirewallController: Component {
   private func requestTargets(_ outbox: inout EventOutbox) {
     let names = Set(wanted.services.values.map(\.target.host)).filter { IPv4Address($0) == nil }
     if !names.isEmpty { outbox.send(.names(.namesWanted(names))) }
-    // Only their own hosts know whether targets can answer without source NAT.
+    // Host records are needed to know whether targets can reply without source NAT.
     if keepsSource, wanted.services.values.contains(where: { $0.direction == .export }) {
       outbox.send(.directory(.membersWanted))
     }
@@ -175,7 +173,7 @@ package final class FirewallController: Component {
 
   // MARK: Requests
 
-  /// Chooses whether addresses of the host masquerade, from the next look on.
+  /// Sets masquerading for host addresses, effective at the next sync.
   package func setMasquerade(_ isOn: Bool, of prefixes: [IPv4Prefix], _ outbox: inout EventOutbox) {
     let value: Bool? = isOn ? nil : false
     for name in prefixes.map({ "\($0.address)" }) where wanted.masquerades[name] != value {
@@ -184,7 +182,7 @@ package final class FirewallController: Component {
     }
   }
 
-  /// Throws if a service is in another one's way; the same one may be asked for again.
+  /// Throws if a service conflicts with another or exceeds the limit. An identical one is accepted.
   package func check(_ service: ServiceRequest) throws(ControlPlaneError) {
     guard wanted.services[service.name] != service else { return }
     guard wanted.services[service.name] == nil else {
@@ -215,14 +213,14 @@ package final class FirewallController: Component {
     try published.check(bindings, for: netns)
   }
 
-  /// Has ports lead to the container at a port from the next look on, until it is detached.
+  /// Publishes a container's ports from the next sync until it is detached.
   package func publish(
     _ record: PublishedPorts.Record, at port: PortIndex, _ outbox: inout EventOutbox
   ) {
     published.set(record, at: port, &outbox)
   }
 
-  /// Has a service be so from the next look on, or with nil be gone.
+  /// Sets a service, or removes it if nil, effective at the next sync.
   package func set(_ service: ServiceRequest?, called name: String, _ outbox: inout EventOutbox) {
     wanted.services[name] = service
     outbox.save([StoreChange(.service, name, service)])
@@ -233,22 +231,22 @@ package final class FirewallController: Component {
 // MARK: - Reports
 
 extension FirewallController {
-  /// Whether the packet filter may have something of ours.
+  /// Whether Weft may have rules installed.
   package var hasRules: Bool { lastEmitted != FirewallRules() }
 
-  /// Whether the packet filter has been told all that is wanted.
+  /// Whether the current rules have been submitted for installation.
   package var isReported: Bool { lastEmitted == rules }
 
-  /// Whether a look has not ended.
+  /// Whether a sync is in progress.
   package var isChecking: Bool { openCount > 0 }
 
-  /// Whether a pod of this node has an address for which the rules are still to be written.
+  /// Whether the rules for a local pod's address have yet to be installed.
   package func isPending(pod address: IPv4Address) -> Bool {
     (lastEmitted == nil || isChecking) && pods.wanted.contains(address)
       && !pods.enforced.contains(address)
   }
 
-  /// Why the rules do not hold; nil if they do.
+  /// A status message if the rules could not be installed.
   package var failure: String? {
     findings.failure.map {
       "the host cannot forward container traffic: \($0); use a kernel with nftables and NAT, or "
@@ -256,7 +254,7 @@ extension FirewallController {
     }
   }
 
-  /// All services, by name.
+  /// All exports and imports, sorted by name.
   package var services: [ServiceReport] {
     wanted.services.values.sorted { $0.name < $1.name }.map { service in
       let host = service.target.host
@@ -265,7 +263,6 @@ extension FirewallController {
     }
   }
 
-  /// What is wrong, and what to do.
   package var problems: [String] {
     let unreached = services.compactMap { report -> String? in
       let service = report.service
@@ -286,12 +283,11 @@ extension FirewallController {
 // MARK: - Requests
 
 extension FirewallController {
-  /// The names of all imports, in order.
+  /// The sorted names of all imported services.
   package var importNames: [String] {
     services.map(\.service).filter { $0.direction == .import }.map(\.name)
   }
 
-  /// The service of a name.
   package func service(called name: String) throws(ControlPlaneError) -> ServiceReport {
     guard let report = services.first(where: { $0.service.name == name }) else {
       throw .noService(name)
@@ -299,13 +295,13 @@ extension FirewallController {
     return report
   }
 
-  /// Throws if the rules do not hold, and so the service of this name does not work.
+  /// Throws an error about the named service if the rules could not be installed.
   package func checkWorks(for name: String) throws(ControlPlaneError) {
     guard let failure else { return }
     throw .noFirewall("\(failure). The service is kept until `weft service rm \(name)`")
   }
 
-  /// Throws if an export or import has the name or a port of a service of all hosts.
+  /// Throws if a cluster-wide service conflicts with the name or port of an export or import.
   package func checkRoom(for service: BalancedService) throws(ControlPlaneError) {
     for other in services where service.collides(with: other.service) {
       throw .serviceInTheWay(

@@ -9,19 +9,20 @@ package import Reports
 internal import Routing
 internal import Store
 
-/// The ports of this host that lead to its containers; they go with their attachments.
+/// The host ports forwarded to local containers. They are removed with the attachment.
 ///
-/// A container on several networks may publish the same ports on each. They lead to the interface
-/// that was first, which also has the default route, and to the next one when that is detached.
+/// A container on several networks may publish the same ports on each. The first interface, which
+/// also has the default route, receives the traffic until it is detached.
 package struct PublishedPorts {
-  /// What one interface has published; the names of its fields are stored.
+  /// The ports published for one interface. The field names are persisted.
   package struct Record: Codable, Equatable {
-    /// The container's namespace.
+    /// The container's network namespace path.
     package let netns: String
     let bindings: [PortBinding]
-    /// Whether its default route leads to this host.
+    /// Whether the container's default route is through this host, so that source NAT is
+    /// unnecessary.
     let keepsSource: Bool
-    /// Higher than that of all that were there before.
+    /// The publication order. The lowest rank takes precedence.
     var rank: Int = 0
 
     package init(netns: String, bindings: [PortBinding], keepsSource: Bool) {
@@ -31,16 +32,16 @@ package struct PublishedPorts {
     }
   }
 
-  /// Bindings of one host at most: each is a rule that new connections pass.
+  /// The limit per host. Each binding is a rule that new connections must traverse.
   private static let countMax: Int = 4096
 
-  /// By the hardware address of the interface.
+  /// Keyed by the interface's MAC address.
   private var records: [String: Record]
   private var occupants: [PortIndex: (key: String, address: IPv4Address?)] = [:]
 
   init(saved: [String: Record]) { records = saved }
 
-  /// Somebody is behind a port, or with nil nobody; false if no rule depends on that.
+  /// Records the container at a port, or its removal if nil. Returns whether rules are affected.
   mutating func record(
     _ occupant: AttachedContainer?, at port: PortIndex, _ outbox: inout EventOutbox
   ) -> Bool {
@@ -53,13 +54,13 @@ package struct PublishedPorts {
     return true
   }
 
-  /// Forgets those that ended while weftd did not run.
+  /// Deletes the records of containers that exited while weftd was down.
   mutating func forgetAbsent(_ outbox: inout EventOutbox) {
     let present: Set<String> = Set(occupants.values.map(\.key))
     for key in records.keys where !present.contains(key) { store(nil, as: key, &outbox) }
   }
 
-  /// Has the container at a port publish these ports, and no others.
+  /// Replaces the published ports of the container at `port`.
   mutating func set(_ record: Record, at port: PortIndex, _ outbox: inout EventOutbox) {
     guard let key = occupants[port]?.key else { return }
     var ranked: Record = record
@@ -72,7 +73,7 @@ package struct PublishedPorts {
     outbox.save([StoreChange(.publishedPorts, key, record)])
   }
 
-  /// Throws if a container other than that of `netns` has one of these ports, or there is no room.
+  /// Throws if a container outside `netns` publishes one of these ports, or the limit is exceeded.
   func check(_ bindings: [PortBinding], for netns: String?) throws(ControlPlaneError) {
     for record in records.values where record.netns != netns {
       for taken in record.bindings where bindings.contains(where: taken.overlaps) {
@@ -85,7 +86,7 @@ package struct PublishedPorts {
     }
   }
 
-  /// Those that are there with an address, the first one first.
+  /// The records of attached containers that have an address, ordered by rank.
   private var served: [(record: Record, address: IPv4Address)] {
     guard !records.isEmpty else { return [] }
     return occupants.values.compactMap { key, address in
@@ -93,7 +94,7 @@ package struct PublishedPorts {
     }.sorted { $0.record.rank < $1.record.rank }
   }
 
-  /// For the packet filter of a host with these addresses on the overlay, in their order.
+  /// Returns the forwarding entries reachable from the host's overlay addresses, ordered by rank.
   func publications(from exposed: [IPv4Prefix]) -> [PublishedPort] {
     served.flatMap { record, address -> [PublishedPort] in
       let near: [IPv4Prefix] = exposed.filter { $0.contains(address) }
@@ -104,7 +105,7 @@ package struct PublishedPorts {
     }
   }
 
-  /// Which lead nowhere from such a host, and what to do.
+  /// Returns a status message for each container in a subnet where the host has no address.
   func problems(from exposed: [IPv4Prefix]) -> [String] {
     served.filter { one in !exposed.contains { $0.contains(one.address) } }.map {
       "ports are published for \($0.address), and this host has no address in its subnet; run"
@@ -114,7 +115,7 @@ package struct PublishedPorts {
 }
 
 extension PortBinding {
-  /// The port that an export or import takes.
+  /// The binding occupied by an export or import.
   init(_ service: ServiceRequest) {
     self.init(
       hostPort: service.port, port: service.target.port,

@@ -9,21 +9,19 @@ internal import Inet
 package import Mesh
 internal import Routing
 
-/// Which containers are kept to their own addresses and subnets.
-///
-/// Owns the rules for that. They follow from who is behind each port and from the configuration.
+/// Computes the rules that confine containers to their own addresses and subnets, from the
+/// attachments and the configuration.
 package final class IsolationController: Component {
-  /// Subnets that a worker goes through for a frame at most; with more every sender counts as being
-  /// in one.
+  /// Bounds a worker's per-frame subnet scan. A longer list collapses to 0.0.0.0/0.
   private static let subnetCountMax: Int = 1024
 
   private var options: Configuration.Isolation
-  /// What hosts give out; nil if the range may be somebody else's network.
+  /// The IPAM range, or nil if it may overlap another network.
   private let range: IPv4Prefix?
   private let prefix: ClusterPrefix?
   private var occupants: [PortIndex: AttachedContainer] = [:]
   private var lastEmitted = IsolationRules()
-  /// Whether `Message.isolationDue` is on its way: a start takes hundreds over at once.
+  /// Whether a `Message.isolationDue` is queued. Startup restores hundreds of containers at once.
   private var isDue: Bool = false
 
   package init(_ options: ControlPlaneOptions) {
@@ -55,7 +53,7 @@ package final class IsolationController: Component {
     rules.ports = occupants.compactMapValues {
       $0.isIsolated ?? (options.scope == .all) ? $0.identity : nil
     }
-    // Also without a port, as the host is not to route between other hosts' containers.
+    // Needed even without isolated ports: the host must not route between remote containers.
     rules.subnets = subnets(
       rules.ports.isEmpty ? [] : occupants.values.flatMap(\.identity.addresses))
     rules.ipv6Prefixes = options.ipv6Prefixes
@@ -64,8 +62,7 @@ package final class IsolationController: Component {
     return rules
   }
 
-  /// The subnets of the configuration and of these addresses, without those that are within
-  /// another.
+  /// Returns the configured subnets and those of `addresses`, omitting nested ones.
   private func subnets(_ addresses: [IPv4Prefix]) -> [IPv4Prefix] {
     let all = addresses + options.subnets + [range].compactMap(\.self)
     let known = Set(all.map { IPv4Prefix($0.network, clamping: $0.length) })
@@ -78,6 +75,5 @@ package final class IsolationController: Component {
       ? [IPv4Prefix(IPv4Address(bits: 0), clamping: 0)] : widest
   }
 
-  /// Whether the container at a port is isolated.
   package func isIsolated(_ port: PortIndex) -> Bool { lastEmitted.ports[port] != nil }
 }

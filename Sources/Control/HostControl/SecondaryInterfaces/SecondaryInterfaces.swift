@@ -25,7 +25,8 @@ package final class SecondaryInterfaces: Component {
   private struct Namespace {
     var ports: [PortIndex] = []
     var interfaces: [ContainerInterface] = []
-    /// Whether it has had a secondary interface, or Docker can add one while weftd is down.
+    /// Whether the namespace has had a secondary interface, or Docker can add one while weftd is
+    /// down.
     var isMultihomed: Bool = false
     var secondaryAddresses: [UnderlayAddress] = []
     /// Nil if unknown, as after a restart.

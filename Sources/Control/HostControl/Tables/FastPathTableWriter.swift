@@ -7,25 +7,25 @@ internal import Inet
 internal import Routing
 internal import Wire
 
-/// Keeps a `FastPathTable` from ever saying what the published snapshot does not.
+/// Updates a `FastPathTable` so that it never contradicts the published snapshot.
 struct FastPathTableWriter {
-  /// The UDP port at which packets of configured endpoints arrive.
+  /// The local UDP port for packets from static VTEPs.
   var vxlanPort: UInt16 = 0
 
   private let table: any FastPathTable
   private var toEndpoints: [Location: FastPathTunnel] = [:]
   private var toPeers: [Location: FastPathTunnel] = [:]
-  /// What the table has.
+  /// The tunnels currently installed.
   private var written: [Location: FastPathTunnel] = [:]
   private var arePathsPending: Bool = false
-  /// Stations that are out of the table until the snapshot has them.
+  /// MAC entries withheld from the kernel until a snapshot contains them.
   private var pending: [MACAddress: Location] = [:]
   private var isolation = IsolationRules()
   private var tracking = ConntrackParameters()
 
   init(_ table: any FastPathTable) { self.table = table }
 
-  /// These are the configured endpoints.
+  /// Stages the tunnels to static VTEPs.
   mutating func track(_ routes: [EndpointRoute], at indices: [EndpointRoute.Name: EndpointIndex]) {
     toEndpoints = [:]
     arePathsPending = true
@@ -36,9 +36,10 @@ struct FastPathTableWriter {
     }
   }
 
-  /// This is the mesh; what is relayed stays with the engine.
+  /// Stages the tunnels to direct neighbours.
   ///
-  /// So do hosts that send frame by frame: workers join those, and so answer far fewer.
+  /// Relayed peers are left to the workers. So are peers that send without GSO: the workers
+  /// coalesce their frames, which results in far fewer ACKs.
   mutating func track(_ meshState: MeshTableState, at indices: [PeerName: EndpointIndex]) {
     toPeers = [:]
     arePathsPending = true
@@ -58,25 +59,26 @@ struct FastPathTableWriter {
     }
   }
 
-  /// These ports are isolated; at once, as what the kernel does not carry is the engine's.
+  /// Applies isolation rules immediately. This is safe because frames that fail them are punted.
   mutating func track(_ rules: IsolationRules) {
     table.setIsolation(rules, insteadOf: isolation)
     isolation = rules
   }
 
-  /// These are the next snapshot's terms: each connection goes to a worker to be judged anew.
+  /// Applies the next snapshot's conntrack parameters, which makes workers re-evaluate each
+  /// connection.
   mutating func track(_ terms: ConntrackParameters) {
     guard terms.version != tracking.version else { return }
     table.setTracking(terms, insteadOf: tracking)
     tracking = terms
   }
 
-  /// Whether the table has a path there.
+  /// Whether a tunnel to the location is installed.
   func leads(to location: Location) -> Bool { written[location] != nil }
 
   private var wanted: [Location: FastPathTunnel] { toEndpoints.merging(toPeers) { $1 } }
 
-  /// Takes out whatever has changed; before a snapshot is published.
+  /// Removes changed entries from the kernel. Call before publishing a snapshot.
   mutating func withdraw(_ stations: [(mac: MACAddress, location: Location?)]) {
     for (mac, location) in stations {
       table.setStation(mac, at: nil)
@@ -85,7 +87,7 @@ struct FastPathTableWriter {
     if arePathsPending { write(wanted.filter { written[$0.key] == $0.value }) }
   }
 
-  /// Enters it as it is now; when a snapshot has all of it.
+  /// Installs the staged entries. Call after publishing a snapshot.
   mutating func enter() {
     if arePathsPending { write(wanted) }
     arePathsPending = false

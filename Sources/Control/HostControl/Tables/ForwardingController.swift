@@ -11,29 +11,29 @@ package import Mesh
 package import Reports
 package import Routing
 
-/// The forwarding tables: where every station is, and how every port, endpoint and peer is reached.
+/// Maintains the forwarding tables: MAC addresses, ports, VTEPs and peers.
 ///
-/// Alone writes the forwarding model and publishes it, once after each event however much changed.
-/// It hears what is to be so, and makes the difference; it also learns from the workers' hints.
+/// It is the only writer of the forwarding model. It applies desired state from other components
+/// and MAC learning events from workers, and publishes once per event.
 package final class ForwardingController: Component {
   private var model: ForwardingModel
   private let dependencies: Dependencies
-  /// Whether workers can read all that the model says.
+  /// Whether the latest snapshot contains all changes to the model.
   private var isPublished = true
   private var lastSnapshot: (generation: UInt64, at: MeshInstant)?
   private var endpoints: [EndpointRoute.Name: EndpointIndex] = [:]
   private var peers: [PeerName: EndpointIndex] = [:]
   private var links: [MeshTableState.Link.Name: EndpointIndex] = [:]
-  /// What there was no room for; tried again each second.
+  /// Retried every second.
   private var leftOver = DeferredUpdates()
   /// Nil without a fast path.
   private var kernel: FastPathTableWriter?
   private var refusals = PolicyDenialLog()
   private var isHeld: Bool = false
-  /// The hardware address that each container was given.
+  /// The MAC address assigned to each container.
   private var occupants: [PortIndex: MACAddress] = [:]
 
-  /// What was to be so when there was no room for it.
+  /// Desired state that did not fit in the tables.
   private struct DeferredUpdates {
     var endpoints: [EndpointRoute]?
     var meshState: MeshTableState?
@@ -47,11 +47,11 @@ package final class ForwardingController: Component {
     kernel = dependencies.engine.kernelTable.map { FastPathTableWriter($0) }
   }
 
-  /// Publishes nothing until the configuration is told: ports that are taken over pass frames
-  /// before their rules are known, which are to reach nobody.
+  /// Suspends publishing until `Event.configured`, so that restored ports cannot forward before
+  /// their rules are known.
   package func hold() { isHeld = true }
 
-  /// Publishes what changed.
+  /// Publishes pending changes to the workers and the kernel fast path.
   package func publish() {
     guard !isHeld else { return }
     model.compileFilter()
@@ -75,8 +75,7 @@ package final class ForwardingController: Component {
     case .portOpened(let port, let receivesFloods):
       model.addPort(port, receivesFloods: receivesFloods)
       if receivesFloods { learnOccupants([port], at: now) }
-    // Who has the port has closed it. Stations that were seen behind it until now are refused, as
-    // nothing has its index yet.
+    // Drain the closed port's learning events, which are rejected while its index is unused.
     case .portClosing: learn(at: now)
     case .workersReported: learn(at: now)
     case .isolation(let rules):
@@ -118,9 +117,9 @@ package final class ForwardingController: Component {
     case .returnPaths(let paths): model.tracker.setReturnPaths(paths)
     case .stationsInherited(let stations): learn(stations, at: now)
     case .claimed(let claim, let holder):
-      // It may have been heard for the first time just now.
+      // The claimant's location may only just have been seen.
       learn(at: now)
-      // A container may have given itself another hardware address.
+      // A claim from the holder's own port only means that it changed its MAC address.
       if location(of: claim.mac, at: now) != Location(holder) {
         outbox.send(.containers(.rival(claim)))
       }
@@ -130,14 +129,14 @@ package final class ForwardingController: Component {
     }
   }
 
-  /// Learns what the workers saw.
+  /// Applies the workers' pending MAC learning events.
   private func learn(at now: MeshInstant) {
     var hints: [MACLearnEvent] = []
     dependencies.engine.takeLearnEvents { hints.append($0) }
     for hint in hints { model.learn(hint, nowSeconds: now.seconds) }
   }
 
-  /// Learns what a predecessor knew, as far as its places are there.
+  /// Imports the old daemon's MAC entries whose locations still exist.
   private func learn(
     _ stations: [MACAddress: InheritedFastPathState.MACLocation], at now: MeshInstant
   ) {
@@ -154,8 +153,8 @@ package final class ForwardingController: Component {
     }
   }
 
-  /// Enters containers without a hint while somebody floods the table, whose hints crowd theirs out
-  /// of the rings.
+  /// Inserts containers' MAC addresses directly during a MAC flood, which would crowd their
+  /// learning events out of the rings.
   private func learnOccupants(_ ports: [PortIndex], at now: MeshInstant) {
     guard !model.crowded.isEmpty else { return }
     for port in ports {
@@ -164,7 +163,7 @@ package final class ForwardingController: Component {
     }
   }
 
-  /// Forgets stations that neither the workers nor the kernel have seen for long.
+  /// Ages out MAC entries that neither the workers nor the kernel have seen recently.
   private func sweep(at now: MeshInstant) {
     if let table = dependencies.engine.kernelTable {
       for station in stations(at: now) where table.takeMark(of: station.mac) {
@@ -175,10 +174,9 @@ package final class ForwardingController: Component {
     model.sweep(nowSeconds: now.seconds)
   }
 
-  /// Makes the indices of endpoints that were removed long enough ago available again.
+  /// Recycles the indices of removed endpoints after their grace period.
   ///
-  /// The order matters: hints that mean the former owner of an index have been taken, and refused,
-  /// before another endpoint can get it.
+  /// Learning events are drained first, so that none is attributed to an index's next owner.
   private func recoverIndices(at now: MeshInstant) {
     let vanished = model.vanishedEndpoints
     guard !vanished.isEmpty else { return }
@@ -186,7 +184,7 @@ package final class ForwardingController: Component {
     model.reuseEndpoints(vanished)
   }
 
-  // MARK: Configured endpoints
+  // MARK: Static VTEPs
 
   private func track(_ routes: [EndpointRoute], at now: MeshInstant) {
     recoverIndices(at: now)
@@ -246,8 +244,8 @@ package final class ForwardingController: Component {
     kernel?.track(meshState, at: peers)
   }
 
-  /// Adds peers that frames can come from, neighbours first, as who is far away may be invented;
-  /// false if there is no room for all.
+  /// Adds new peers, neighbours first because distant ones may be forged. Returns false if the
+  /// table is full.
   private func add(_ wanted: [MeshTableState.Peer]) -> Bool {
     let new = wanted.filter {
       peers[$0.name] == nil && ($0.shortID != nil || $0.hasRoute || $0.isAwaited)
@@ -294,13 +292,13 @@ package final class ForwardingController: Component {
 // MARK: - Reports
 
 extension ForwardingController {
-  /// Who is behind the indices that stations and records of traces name.
+  /// Resolves the endpoint indices in MAC entries and trace records.
   package struct EndpointLookup {
     package var endpoints: [EndpointIndex: EndpointRoute.Name]
     package var peers: [EndpointIndex: PeerName]
   }
 
-  /// Stations the tables hold at most.
+  /// The capacity of the MAC table.
   package static let stationCountMax = 131_072
 
   package var names: EndpointLookup {
@@ -309,26 +307,24 @@ extension ForwardingController {
       peers: Dictionary(peers.map { ($0.value, $0.key) }) { $1 })
   }
 
-  /// Whether there was no room for some configured endpoint.
+  /// Whether a configured VTEP did not fit in the tables.
   package var isShortOfEndpoints: Bool { leftOver.endpoints != nil }
 
   /// Pages that are free for further snapshots.
   var freePageCount: Int { model.freePageCount }
 
-  /// Whether frames of a peer can be taken and sent.
+  /// Whether the peer has a forwarding table entry.
   package func knows(_ peer: PeerName) -> Bool { peers[peer] != nil }
 
-  /// Whether the kernel's table has a way to a peer.
+  /// Whether the kernel fast path has a tunnel to the peer.
   func hasKernelWay(to peer: PeerName) -> Bool {
     peers[peer].flatMap { kernel?.leads(to: Location(peer: $0)) } ?? false
   }
 
-  /// Every station that is known.
   func stations(at now: MeshInstant) -> [ForwardingModel.MACEntrySummary] {
     model.stations(nowSeconds: now.seconds)
   }
 
-  /// Where a station is; nil if nobody knows.
   package func location(of station: MACAddress, at now: MeshInstant) -> Location? {
     model.location(of: station)
   }
@@ -342,7 +338,7 @@ extension ForwardingController {
     return report
   }
 
-  /// What has used up its share of a table; `place` tells people where a location is.
+  /// Returns status messages about exhausted table quotas. `place` formats a location.
   package func problems(place: (Location) -> String) -> [String] {
     let counts = model.crowded.map { (count: model.stationCount(at: $0), bits: $0.bits) }
     let full: [String] = counts.filter { $0.count > 0 }.sorted(by: >).map {
@@ -355,10 +351,10 @@ extension ForwardingController {
     return [stations].compactMap(\.self) + model.tracker.imageProblems
   }
 
-  /// The names of the rules that records of traces know by number.
+  /// Rule names, keyed by the IDs in trace records.
   package var ruleNames: [UInt16: String] { model.tracker.ruleNames }
 
-  /// Who has used up a share of the conntrack table or of the punt path.
+  /// Status messages about exhausted conntrack or punt path quotas.
   package var quotaProblems: [String] {
     model.tracker.quotaProblems + (dependencies.engine.kernelTable?.quotaProblems ?? [])
   }
@@ -381,7 +377,6 @@ extension ForwardingController {
 }
 
 extension ForwardingController {
-  /// Where every known station is.
   package func macReports(at now: MeshInstant, interfaceName: (PortIndex) -> String) -> [MACReport]
   {
     let names = self.names
@@ -401,7 +396,7 @@ extension ForwardingController {
     }
   }
 
-  /// Says of each direct connection whether the kernel carries its frames, and else why not.
+  /// Annotates each direct connection with whether it uses the kernel fast path, and if not, why.
   package func recordKernelWays(in report: inout MeshReport, blocker: String?) {
     for (place, connection) in report.connections.enumerated() where connection.underlay == "xdp" {
       let hasWay = connection.peer.map { hasKernelWay(to: $0) } ?? false

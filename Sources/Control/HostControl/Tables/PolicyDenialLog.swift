@@ -7,17 +7,17 @@ internal import Logging
 internal import Mesh
 internal import Routing
 
-/// Adds up the frames that rules refuse, and writes samples of them to the log.
+/// Counts the frames denied by policy rules and logs rate-limited samples.
 struct PolicyDenialLog {
-  /// Frames by the rule's name, for as long as there is such a rule.
+  /// Denied frames per rule name, for existing rules.
   private(set) var totals: [String: UInt64] = [:]
-  /// Each line that is less than `pauseSeconds` old, by its rule.
+  /// The lines logged within the last `pauseSeconds`, keyed by rule.
   private var recent: [String: (second: UInt64, client: IPv4Address)] = [:]
 
   private static let pauseSeconds: UInt64 = 10
-  /// Lines within that time at most.
+  /// The maximum number of lines per `pauseSeconds`.
   private static let lineCountMax: Int = 20
-  /// Those of them about one client, so that one that tries everybody hides nobody else.
+  /// The per-client limit, so that one scanning client cannot hide the others.
   private static let clientLineCountMax: Int = 5
   private static let protocols: [UInt8: String] = [
     1: "icmp", 6: "tcp", 17: "udp", 58: "icmpv6", 132: "sctp",

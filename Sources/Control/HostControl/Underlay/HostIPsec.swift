@@ -3,27 +3,25 @@
 internal import HostNetwork
 internal import Inet
 
-/// What the host's own IPsec asks of outer packets.
+/// Applies the host's IPsec (xfrm) policies to underlay path selection.
 ///
-/// What is sent or taken directly passes the kernel's stack by, and so its policies. Hosts that one
-/// is for are left to the kernel's sockets.
+/// The direct path bypasses the kernel stack and its policies, so hosts covered by a policy are
+/// reached through kernel sockets.
 struct HostIPsec: Equatable {
-  /// Why a host is reached through sockets, for people.
   private static let reason: String = "this host has an IPsec policy for it (ip xfrm policy)"
 
-  /// Bytes that ESP adds at most: a tunnel's IPv4 and UDP, header, IV, padding, trailer and ICV.
+  /// The maximum ESP overhead in bytes: tunnel IPv4 and UDP, header, IV, padding, trailer and ICV.
   private static let overheadMax: Int = 20 + 8 + 8 + 16 + 15 + 2 + 32
 
-  /// In the order in which they decide.
+  /// In priority order.
   private var policies: [IPsecPolicy] = []
-  /// Why they are not known; nil if they are.
+  /// The error from reading the policies, if any.
   private(set) var failure: String?
   /// The addresses of the underlay's interface.
   var addresses: [UnderlayAddress] = []
   /// UDP ports of outer packets, at either end.
   var ports: Set<UInt16> = []
 
-  /// Asks the kernel anew.
   mutating func read(from host: any HostNetworking) {
     do {
       (policies, failure) = (try host.ipsecPolicies(), nil)
@@ -38,7 +36,7 @@ struct HostIPsec: Equatable {
       ?? (protects(host, isInbound: false) || protects(host, isInbound: true) ? Self.reason : nil)
   }
 
-  /// A route to a host, less the room that ESP may take on it.
+  /// Reduces a route's MTU by the ESP overhead if a policy applies.
   func narrowing(_ route: SocketRoute, to host: UnderlayAddress) -> SocketRoute {
     guard protects(host, isInbound: false) else { return route }
     return SocketRoute(
@@ -46,8 +44,8 @@ struct HostIPsec: Equatable {
       mtu: route.mtu - Self.overheadMax - host.extraHeaderLength)
   }
 
-  /// Whether the sockets have to receive what comes from a host: the kernel has to judge it, or a
-  /// policy goes by our source port, which they have only while no tunnel socket has it.
+  /// Whether a host's packets must be received through the UDP sockets: either the kernel must
+  /// check them, or a policy matches our source port, which a tunnel socket would take over.
   func needsSockets(for host: UnderlayAddress) -> Bool {
     failure != nil || protects(host, isInbound: true)
       || protects(host, isInbound: false) && policies.contains(where: \.namesSourcePort)

@@ -6,15 +6,15 @@ internal import HostNetwork
 internal import Inet
 internal import Logging
 
-/// How each host that somebody wants to reach is reached, as the kernel says.
+/// Resolves and caches the underlay path to each requested host, using the kernel's routes.
 struct NextHops {
   private let dependencies: Dependencies
   private var wanted: [NextHopClient: Set<UnderlayAddress>] = [:]
-  /// The hosts or routers whose hardware addresses the kernel was asked to keep, by destination.
+  /// The next hop of each destination, whose neighbour entry the kernel keeps resolved.
   private var neighbours: [UnderlayAddress: UnderlayAddress] = [:]
-  /// All that is wanted, and the way there.
+  /// The current path to each requested host.
   private(set) var known: [UnderlayAddress: UnderlayPath] = [:]
-  /// Holds for ways that are found from now on.
+  /// Changes affect only paths resolved afterwards.
   var ipsec = HostIPsec()
 
   init(_ dependencies: Dependencies) { self.dependencies = dependencies }
@@ -22,11 +22,10 @@ struct NextHops {
   /// Whether some host cannot be reached at present.
   var isIncomplete: Bool { known.values.contains { !$0.isOpen } }
 
-  /// Somebody wants to reach these hosts, and no others any more; who is new is asked for.
+  /// Replaces a client's set of hosts and resolves the new ones. Returns whether any host was
+  /// dropped.
   ///
-  /// - `link`: the interface that frames can be sent by directly; nil if there is none.
-  /// - `refusal`: why nothing is sent directly then.
-  /// - Returns: whether some host is not wanted any more.
+  /// `link` is the interface for direct transmission. If it is nil, `refusal` says why.
   mutating func want(
     _ addresses: Set<UnderlayAddress>, for destination: NextHopClient, over link: Link?,
     refusal: String
@@ -43,15 +42,14 @@ struct NextHops {
     return hasLeft
   }
 
-  /// Asks for all of them again; whether anything is different now.
+  /// Resolves all hosts again. Returns whether any path changed.
   mutating func refresh(over link: Link?, refusal: String) -> Bool {
     let before = known
     for address in before.keys { find(address, over: link, refusal: refusal) }
     return known != before
   }
 
-  /// Has the kernel forget hardware addresses that nobody needs any more, and those that a
-  /// predecessor asked for and we do not.
+  /// Releases the neighbour entries that are no longer needed, including those of an old daemon.
   func forgetOthers(on link: Link?) {
     do {
       try dependencies.host.forgetNeighbours(except: Set(neighbours.values), on: link?.index)
@@ -66,9 +64,8 @@ struct NextHops {
     neighbours[address] = neighbour
   }
 
-  /// How packets reach a host now: directly if its route leaves by the interface and the next hop's
-  /// hardware address is known; as the kernel sends them if it leaves elsewhere, or IPsec wants
-  /// them.
+  /// Selects the direct path if the route uses `link` and the next hop is resolved, or kernel
+  /// sockets if it uses another interface or IPsec applies.
   private func way(
     to address: UnderlayAddress, over link: Link?, refusal: String
   ) -> (way: UnderlayPath, neighbour: UnderlayAddress?) {
@@ -83,13 +80,13 @@ struct NextHops {
       case .resolved(let hop): return (.direct(hop), neighbour)
       case .unresolved(let why):
         reason = why.description
-        // The kernel would not get there either.
+        // Kernel sockets would fail for the same reason.
         if why.isTransient { return (.none(because: reason), neighbour) }
       }
     }
     do {
       var route = try dependencies.host.socketRoute(to: address)
-      // The mesh measures its paths; nobody does that for an endpoint.
+      // The mesh probes its path MTUs, but static VTEPs have no probing.
       if wanted[.endpoint]?.contains(address) == true {
         route = route.map { ipsec.narrowing($0, to: address) }
       }
@@ -118,7 +115,7 @@ struct NextHops {
 }
 
 extension NextHopState.Reason {
-  /// Whether the way is the underlay's, and only does not work at the moment.
+  /// Whether the failure is temporary, so that falling back to sockets would not help.
   fileprivate var isTransient: Bool {
     switch self {
     case .asking, .silent, .interfaceDown, .noRoute: true

@@ -5,33 +5,33 @@ internal import Forwarding
 internal import HostNetwork
 internal import Mesh
 
-/// The MTU of containers: as configured, or else what VXLAN leaves of the underlay's.
+/// The container MTU: the configured value, or the underlay MTU minus the VXLAN overhead.
 ///
-/// It changes only when something asks for it, so that the status tells if containers that are
-/// there have more than an underlay leaves.
+/// It is recomputed only on request, so that the status can warn when existing containers exceed
+/// what the underlay supports.
 struct OverlayMTU {
-  /// What containers get that are attached now, in bytes.
+  /// The MTU for newly attached containers.
   private(set) var value = 0
-  /// Whether it is to be settled as soon as the underlay is in use.
+  /// Whether to recompute the MTU once the underlay is in use.
   private var isDue = false
 
-  /// The family of the interface's addresses, if they are all of one.
+  /// The underlay's address family, if it is single-stack.
   var onlyFamily: AddressFamily?
 
-  /// Whether there has to be room for outer headers of IPv6.
+  /// Whether to allow for IPv6 outer headers.
   func isForIPv6(_ settings: UnderlaySettings) -> Bool { settings.namesIPv6 || onlyFamily == .ipv6 }
 
-  /// It is to be settled anew.
+  /// Schedules a recomputation.
   mutating func invalidate() { isDue = true }
 
-  /// Settles it over an interface, if that is due.
+  /// Recomputes the MTU if it was invalidated.
   mutating func settleIfDue(
     over link: Link?, _ settings: UnderlaySettings, _ engine: any ForwardingEngine
   ) {
     if isDue { settle(over: link, settings, engine) }
   }
 
-  /// Settles it over an interface, the usual one if that is nil.
+  /// Computes the MTU from the underlay link, or from the default MTU if `link` is nil.
   mutating func settle(
     over link: Link?, _ settings: UnderlaySettings, _ engine: any ForwardingEngine
   ) {

@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// How long an interface is left alone whose port could not be opened, or never stayed open: 1, 2,
-/// 4 … 60 seconds.
+/// Exponential backoff (1 to 60 s) for an underlay port that fails to open or keeps flapping.
 ///
-/// Each try attaches a program and takes it off again, which resets some NICs.
+/// Each attempt attaches and detaches a BPF program, which resets some NICs.
 struct ReopenBackoff {
   static let secondsMax: UInt64 = 60
-  /// What was open for so long is opened again at once when it is interrupted.
+  /// A port that stayed open this long is reopened without delay.
   static let steadySeconds: UInt64 = 10
-  /// So many interruptions in a row that came sooner can be somebody's work on the interface.
+  /// The consecutive early interruptions tolerated, as an operator may be reconfiguring the
+  /// interface.
   static let soonCountMax = 5
 
-  /// The interface that the last tries were made on.
+  /// The ifindex of the last attempt.
   private var index: Int32?
   private var seconds: UInt64 = 0
   private var end: UInt64 = 0
@@ -19,12 +19,11 @@ struct ReopenBackoff {
   private var openedAt: UInt64?
   /// Interruptions in a row that came soon after the port was opened.
   private var soonCount = 0
-  /// Interruptions since the start.
   private(set) var interruptionCount: UInt64 = 0
-  /// Whether the last try failed.
+  /// Whether the last attempt failed.
   private(set) var isRetry = false
 
-  /// Ends when what is there changes for real: another interface, or the same after it was down.
+  /// Resets the backoff if the interface was replaced or is down.
   mutating func record(index: Int32?, isUp: Bool) {
     if index != self.index || !isUp { stop() }
     self.index = index
@@ -32,13 +31,12 @@ struct ReopenBackoff {
 
   func isOver(at now: UInt64) -> Bool { now >= end }
 
-  /// Begins, twice as long as the one before, as the port could not be opened.
+  /// Records a failed attempt and doubles the delay.
   mutating func begin(at now: UInt64) {
     isRetry = true
     wait(from: now)
   }
 
-  /// The port was opened on the interface with this index.
   mutating func recordOpening(of index: Int32, at now: UInt64) {
     self.index = index
     isRetry = false
@@ -47,10 +45,10 @@ struct ReopenBackoff {
     if soonCount <= ReopenBackoff.soonCountMax { seconds = 0 }
   }
 
-  /// The port was closed because of what happened to the interface.
+  /// Records that an interface change closed the port.
   ///
-  /// It may be opened again at once, unless that never lasted: then opening it may be the very
-  /// reason.
+  /// Backs off only after repeated early interruptions, which opening the port may itself be
+  /// causing.
   mutating func recordInterruption(at now: UInt64) {
     interruptionCount += 1
     let wasSteady = openedAt.map { now >= $0 + ReopenBackoff.steadySeconds } ?? true

@@ -6,17 +6,16 @@ internal import Forwarding
 internal import Inet
 internal import Logging
 
-/// The kernel's UDP sockets, at which it gives us what no program redirects, such as fragments that
-/// it put together, and through which it sends what we do not send directly.
+/// Manages the underlay's kernel UDP sockets. They receive packets that no BPF program redirects,
+/// such as reassembled fragments, and send those that cannot take the direct path.
 struct UDPSockets {
-  /// What became of the data plane's port for them.
   enum Change {
     case opened, closed
   }
 
   private let dependencies: Dependencies
   private let address: UnderlayAddress
-  /// Why a port's socket could not be opened or closed, as far as it was logged.
+  /// The last logged error for each UDP port.
   private var failures: [UInt16: String] = [:]
   /// The UDP ports whose sockets are open.
   private(set) var ports: [UInt16] = []
@@ -26,7 +25,7 @@ struct UDPSockets {
     self.dependencies = dependencies
   }
 
-  /// Opens the sockets, if there is anything for them.
+  /// Opens the data plane's socket port, unless `wanted` is empty.
   mutating func open(_ wanted: [UInt16]) throws(ControlPlaneError) -> Change? {
     guard !wanted.isEmpty else { return nil }
     do {
@@ -39,10 +38,9 @@ struct UDPSockets {
     return .opened
   }
 
-  /// Opens sockets at ports that are wanted now, and closes those that are not.
+  /// Opens and closes sockets to match `wanted`.
   ///
-  /// A port that somebody else has is gone without, and tried again by the next call: what comes
-  /// there is not ours.
+  /// A port in use by another process is skipped and retried on the next call.
   mutating func track(_ wanted: [UInt16]) -> Change? {
     guard wanted != ports else { return nil }
     guard !wanted.isEmpty else {
@@ -74,7 +72,7 @@ struct UDPSockets {
     return nil
   }
 
-  /// Changes the sockets of a port; says whether that was done, and in the log why not, once.
+  /// Runs `body` and returns whether it succeeded. Logs each distinct error once per port.
   @discardableResult
   private mutating func changing<Failure: Error & CustomStringConvertible>(
     _ port: UInt16, _ body: (inout UDPSockets) throws(Failure) -> Void

@@ -9,19 +9,19 @@ internal import Inet
 package import Mesh
 package import Reports
 
-/// The way to the other hosts: the interface, which is used through AF_XDP where it can carry that,
-/// the kernel's sockets, and how each host is reached.
+/// Manages the underlay: its interface, the kernel UDP sockets and the path to each remote host.
 ///
-/// Owns the ports `underlay` and `sockets`. What may have been missed is looked at once a second.
+/// Owns the `underlay` and `sockets` ports, and reconciles every second in case an event was
+/// missed.
 package final class UnderlayController: Component {
   private let dependencies: Dependencies
   private var settings: UnderlaySettings
   private var interface: UnderlayInterface
   private var sockets: UDPSockets
   private var ways: NextHops
-  /// UDP ports of peers, beside the mesh's own.
+  /// Additional UDP ports used by peers.
   private var meshPorts: [UInt16] = []
-  /// The UDP ports that were wanted when it was last told who is to know of them.
+  /// The UDP ports last passed to the interface and the path MTU watcher.
   private var reportedPorts: [UInt16]
   private var lastEmitted: UnderlayProperties?
   private var faults: PortFaultInjection
@@ -36,10 +36,10 @@ package final class UnderlayController: Component {
     faults = PortFaultInjection(options.config.faults, dependencies)
   }
 
-  /// Finds the interface; the MTU of containers follows from it.
+  /// Looks up the underlay interface and derives the container MTU from it.
   package func find() throws(ControlPlaneError) -> Link? { try interface.find() }
 
-  /// Begins to use the interface, or to wait until it is there and up, and opens the sockets.
+  /// Opens the UDP sockets and, if the interface is present and up, the underlay port.
   package func begin(
     on found: Link?, at now: MeshInstant, _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) {
@@ -50,7 +50,7 @@ package final class UnderlayController: Component {
     emitProperties(&outbox)
   }
 
-  /// Has the kernel forget every hardware address that it was asked to keep; the port is closed.
+  /// Releases the managed neighbour entries and the tap. The port must already be closed.
   package func end() throws(HostNetworkError) {
     defer { interface.end() }
     try dependencies.host.forgetNeighbours(except: [], on: nil)
@@ -83,7 +83,7 @@ package final class UnderlayController: Component {
     case .minute: ways.forgetOthers(on: interface.link)
     case .portClosing(.underlay):
       dependencies.closePort(.underlay)
-      // What interrupted it may be over, and something else be there.
+      // The interface may already be usable again, or have been replaced.
       track(at: now, &outbox)
     case .portClosing(.sockets): dependencies.closePort(.sockets)
     default: break
@@ -110,10 +110,10 @@ package final class UnderlayController: Component {
     }
   }
 
-  /// What is to be looked at after changes of the host's network, once however many there were.
+  /// The checks that a batch of netlink events requires.
   private struct PendingChecks {
     var interface = false
-    /// Whether hosts may be reached that were not.
+    /// Whether previously unreachable hosts may now be reachable.
     var ways = false
 
     init(_ events: [NetworkEvent], link: Link?, name: String?) {
@@ -124,12 +124,13 @@ package final class UnderlayController: Component {
         case .linkChanged(let changed):
           let isOurs = changed.isNamed(name)
           if isOurs || changed.index == link?.index { interface = true }
-          // A new bridge says that it has a carrier, and tells only by such news of its first port.
+          // A new bridge always reports a carrier, so its first port shows up only as a link
+          // change.
           if isOurs, changed.hasCarrier { ways = true }
         case .addressChanged(let address, let presence):
-          // While the port is closed nobody knows which interface it will be open on.
+          // While the port is closed its ifindex is unknown, so any interface may be relevant.
           if link.map({ $0.index == address.interface }) ?? true { interface = true }
-          // One without a subnet brings a way by a route only; hosts have many for containers.
+          // A /32 address adds no connected route, and container hosts have many of them.
           if presence == .present, address.prefix.length < 32 { ways = true }
         case .routeChanged(let route, .present) where route.isDefault: ways = true
         case .ipv6Changed(let index, let isNewWay):
@@ -145,7 +146,7 @@ package final class UnderlayController: Component {
   private func track(at now: MeshInstant, _ outbox: inout EventOutbox) {
     let wasOpen = interface.link != nil
     interface.track(at: now, &outbox)
-    // What goes through AF_XDP and what through sockets has changed.
+    // Hosts switch between the direct path and sockets.
     if wasOpen != (interface.link != nil) { refreshWays(&outbox) }
     emitProperties(&outbox)
   }
@@ -157,10 +158,9 @@ package final class UnderlayController: Component {
     outbox.emit(.underlay(facts))
   }
 
-  // MARK: What comes in
+  // MARK: Receiving
 
-  /// Has packets come to the ports that are wanted now, if they are others than before, and tries
-  /// those again that somebody else had.
+  /// Updates the receiving UDP ports and retries those that were in use.
   private func syncPorts(_ outbox: inout EventOutbox) {
     let ports = settings.udpPorts(besides: meshPorts)
     record(sockets.track(ports), &outbox)
@@ -189,7 +189,7 @@ package final class UnderlayController: Component {
     faults.apply(to: port, configuredAs: settings.interface, interface: interfaceName(of: port))
   }
 
-  // MARK: What goes out
+  // MARK: Sending
 
   private func want(
     _ hosts: Set<UnderlayAddress>, for destination: NextHopClient, _ outbox: inout EventOutbox
@@ -206,9 +206,10 @@ package final class UnderlayController: Component {
     outbox.emit(.ways(ways.known))
   }
 
-  // MARK: The host's own IPsec
+  // MARK: Host IPsec
 
-  /// Compares its policies, read anew if `isRead`, with our addresses and ports as they are now.
+  /// Re-evaluates the IPsec policies for the current addresses and ports. `isRead` reloads them
+  /// first.
   private func syncIPsec(isRead: Bool, _ outbox: inout EventOutbox) {
     let before = ways.ipsec
     if isRead { ways.ipsec.read(from: dependencies.host) }
@@ -219,7 +220,8 @@ package final class UnderlayController: Component {
     refreshWays(&outbox)
   }
 
-  /// The port's program takes packets whoever sent them, so one host with a policy decides for all.
+  /// The BPF program does not check senders, so a policy for one host moves all reception to
+  /// sockets.
   private func syncReception() {
     let ipsec = ways.ipsec
     let judged = ways.known.keys.filter { ipsec.needsSockets(for: $0) }.min()
@@ -231,31 +233,28 @@ package final class UnderlayController: Component {
 // MARK: - Reports
 
 extension UnderlayController {
-  /// What others need to know now.
   package var facts: UnderlayProperties {
     UnderlayProperties(
       overlayMTU: interface.overlayMTU, outerMTU: interface.outerMTU,
       onlyFamily: interface.onlyFamily)
   }
 
-  /// What containers get that are attached now, in bytes.
+  /// The MTU for newly attached containers.
   package var overlayMTU: Int { interface.overlayMTU }
 
-  /// The UDP ports whose sockets are open.
   var socketPorts: [UInt16] { sockets.ports }
 
-  /// Times that the interface could not be used for a while.
+  /// How often an interface change has closed the underlay port.
   package var interruptionCount: UInt64 { interface.interruptionCount }
 
-  /// The name of one of its ports.
   package func interfaceName(of port: PortIndex) -> String {
     port == .sockets ? "UDP sockets" : interface.link?.name ?? settings.interface ?? ""
   }
 
-  /// Why nothing goes through AF_XDP now; nil if the port is open.
+  /// Why the underlay port is closed, or nil if it is open.
   var refusalReason: String? { interface.refusalReason }
 
-  /// How it is now, and what is wrong, a sentence each, for containers with up to `longestMTU`.
+  /// Returns the underlay status and problems. `longestMTU` is the largest container MTU.
   package func report(longestMTU: Int) -> (underlay: UnderlayReport, problems: [String]) {
     let (report, problems) = interface.report(longestMTU: longestMTU)
     return (report, problems + [ways.ipsec.failure].compactMap(\.self))

@@ -10,13 +10,14 @@ internal import Logging
 internal import Mesh
 package import Reports
 
-/// The interface to the other hosts and the port on it, which is used where it can carry a program.
+/// The underlay interface and its data plane port, which is opened if a BPF program can be
+/// attached.
 ///
-/// What others do to the interface is followed by comparing: what is there with what is in use.
+/// External changes are handled by reconciling the kernel's link state with the state in use.
 struct UnderlayInterface {
   private let dependencies: Dependencies
   private var settings: UnderlaySettings
-  /// The interface that the port is open on; nil while it is open on none.
+  /// Nil while the port is closed.
   private(set) var link: Link?
   private var addresses = Addresses() {
     didSet {
@@ -27,33 +28,32 @@ struct UnderlayInterface {
   private var refusal = OpenFailure()
   private var pause = ReopenBackoff()
   private var mtu = OverlayMTU()
-  /// The UDP ports that outer packets for us come to.
+  /// The local UDP ports for tunnel packets.
   private var ports: [UInt16] = []
-  /// Why the kernel's sockets get all of them although the port is open; nil if they do not.
+  /// Why tunnel packets are received through kernel sockets although the port is open, if they are.
   private var receptionBlocker: String?
-  /// The ESP packets that are for us.
+  /// The inbound security associations.
   private var encryptedPackets: Set<SecurityAssociation> = []
-  /// Whether the port's program knows them.
+  /// Whether the port's BPF program has the current security associations.
   private(set) var areEncryptedPacketsKnown = true
-  /// The interface itself, if the kernel does not see the underlay.
+  /// The tap that represents a memif or DPDK underlay to the kernel.
   private var tap: Tap?
 
-  /// The interface's own addresses.
   private struct Addresses {
     var prefixes: [UnderlayPrefix] = []
-    /// Whether there was none since the start, as at boot.
+    /// Whether the interface has had no address since startup, as during boot.
     var areAwaited = false
-    /// Whether the interface was up and had a carrier and an address when it was last looked at.
+    /// Whether the interface was up with a carrier and an address at the last check.
     var wereUsable = false
-    /// Why packets to them are not handed over; nil if they are.
+    /// The error from passing the addresses to the BPF program, if any.
     var problem: String?
   }
 
   /// Why the port is not open.
   private struct OpenFailure {
-    /// Why the kernel's sockets do its work; nil if they do not.
+    /// The reason for falling back to kernel sockets, if they are used.
     var socketReason: String?
-    /// What is wrong; nil if nothing is.
+    /// The error to report in the status, if any.
     var problem: String?
   }
 
@@ -65,7 +65,7 @@ struct UnderlayInterface {
 
   // MARK: Start
 
-  /// Finds the interface; the MTU of containers follows from it.
+  /// Looks up the interface and derives the container MTU from it.
   mutating func find() throws(ControlPlaneError) -> Link? {
     let found: Link?
     do {
@@ -83,18 +83,18 @@ struct UnderlayInterface {
     return found
   }
 
-  /// Begins to use it, or to wait until it is there and up.
+  /// Opens the port if the interface is present and up. Otherwise `track` opens it later.
   mutating func begin(
     on found: Link?, at now: MeshInstant, _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) {
     if let name = settings.interface, found == nil { return recordMissing(name) }
-    // What is down may come up, but what cannot go through AF_XDP never will.
+    // Wait for a link that is down, but fail at once if it can never support the required AF_XDP.
     let isUnfit = found.flatMap { UnderlayModeSelector.blocker(toXDPOn: $0) } != nil
     guard found?.isUp != false || settings.mode == .xdp && isUnfit else { return }
     try open(found, at: now, &outbox)
   }
 
-  /// Makes the interface that stands for the underlay, in the place of one that is gone.
+  /// Creates or recreates the tap of a memif or DPDK underlay.
   private mutating func makeTap() throws(HostNetworkError) {
     guard let tapped = settings.tapped, let name = settings.interface else { return }
     tap = nil
@@ -102,13 +102,13 @@ struct UnderlayInterface {
       Tap.Options(name: name, address: tapped.address, mac: tapped.firstMAC, mtu: tapped.mtu))
   }
 
-  /// Removes what stands for an underlay that is closed.
+  /// Removes the tap and the memif socket after the port has been closed.
   mutating func end() {
     guard tap.take() != nil else { return }
     dependencies.removeSocket(settings.tapped?.socket)
   }
 
-  /// Takes over what a reload can change.
+  /// Applies reloaded settings.
   mutating func adopt(_ settings: UnderlaySettings) {
     if (settings.overlayMTU, settings.namesIPv6) != (
       self.settings.overlayMTU, self.settings.namesIPv6
@@ -120,9 +120,9 @@ struct UnderlayInterface {
     mtu.settleIfDue(over: configuredLink, settings, dependencies.engine)
   }
 
-  // MARK: Following it
+  // MARK: Reconciliation
 
-  /// Compares the interface in use with what is there now, and does what is missing.
+  /// Reconciles the port with the interface's current state.
   mutating func track(at now: MeshInstant, _ outbox: inout EventOutbox) {
     guard let name = settings.interface else { return }
     let found: Link?
@@ -134,7 +134,7 @@ struct UnderlayInterface {
       return close(because: interruption, at: now, &outbox)
     }
     if settings.tapped != nil, found == nil || tap == nil {
-      // The kernel tells of the new one, which is used then.
+      // The netlink event for the new tap triggers the next step.
       do { try makeTap() } catch { record(problem: error.description) }
       return
     }
@@ -142,7 +142,7 @@ struct UnderlayInterface {
     recordArrival(of: found, &outbox)
   }
 
-  /// Uses what has the interface's name now.
+  /// Adopts the link that currently has the configured name.
   private mutating func use(
     _ found: Link?, named name: String, at now: MeshInstant, _ outbox: inout EventOutbox
   ) {
@@ -168,8 +168,8 @@ struct UnderlayInterface {
     }
   }
 
-  /// Begins to use an interface, nil if none is configured: by a program if it can carry one and
-  /// the configuration allows it, else through the kernel's sockets.
+  /// Opens the port with a BPF program if the link and the configuration allow it, and otherwise
+  /// falls back to kernel sockets. `found` is nil if no interface is configured.
   private mutating func open(
     _ found: Link?, at now: MeshInstant, _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) {
@@ -238,8 +238,8 @@ struct UnderlayInterface {
       ])
   }
 
-  /// Gives the tap the hardware address of the NIC that it stands for, as switches and clouds may
-  /// take no other; the port is closed if that fails.
+  /// Gives the tap the NIC's MAC address, as switches and clouds may reject others. Closes the port
+  /// on failure.
   private func withOwnMAC(_ found: Link) throws(ControlPlaneError) -> Link {
     guard let tap, let mac = dependencies.engine.status(of: .underlay)?.mac, mac != found.mac else {
       return found
@@ -253,7 +253,7 @@ struct UnderlayInterface {
     }
   }
 
-  /// Has the kernel's sockets do what the port would.
+  /// Falls back to kernel sockets and logs the reason once.
   private mutating func useSockets(because reason: String, over found: Link?) {
     refusal.problem = nil
     mtu.settleIfDue(over: found, settings, dependencies.engine)
@@ -278,7 +278,7 @@ struct UnderlayInterface {
     outbox.sendOncePublished(.event(.portClosing(.underlay)))
   }
 
-  /// Says why an interface is left alone, unless that was said when it could not be opened.
+  /// Reports that the port is in backoff, unless an error has already been reported.
   private mutating func recordPause(of found: Link) {
     guard refusal.socketReason == nil, refusal.problem == nil else { return }
     let reason = "AF_XDP on \(found.name) repeatedly failed right after starting"
@@ -300,10 +300,10 @@ struct UnderlayInterface {
     dependencies.logger.error("underlay", metadata: ["problem": "\(problem)"])
   }
 
-  /// Does what is due when the interface comes, or comes back: peers are dialled at once.
+  /// Redials peers when the interface becomes usable.
   ///
-  /// With its first address the MTU of containers is settled anew: who gives it one late, as at
-  /// boot, may have changed its MTU as well.
+  /// Its first address also recomputes the container MTU, because late configuration, as at boot,
+  /// may have changed the link MTU too.
   private mutating func recordArrival(of found: Link?, _ outbox: inout EventOutbox) {
     let wasUsable = addresses.wereUsable
     addresses.wereUsable = isUsable(found)
@@ -319,55 +319,53 @@ struct UnderlayInterface {
     found.map { $0.isUp && $0.hasCarrier && !addresses.prefixes.isEmpty } == true && !lacksLink
   }
 
-  /// Whether the kernel does not see it, and nobody is at its other end.
+  /// Whether a memif or DPDK underlay has no link.
   private var lacksLink: Bool {
     settings.tapped != nil && dependencies.engine.status(of: .underlay)?.isLinkUp == false
   }
 
-  // MARK: What comes in
+  // MARK: Receiving
 
-  /// Outer packets for us come to these UDP ports from now on.
+  /// Sets the local UDP ports for tunnel packets.
   mutating func setPorts(_ ports: [UInt16]) {
     self.ports = ports
     emitAddresses()
   }
 
-  /// For a reason, the port leaves them to the kernel's sockets from now on; with nil it takes
-  /// them.
+  /// Moves reception to the kernel sockets for `reason`, or back to the port if nil.
   mutating func setReceptionBlocker(_ reason: String?) {
     let isNew = (reason == nil) != (receptionBlocker == nil)
     receptionBlocker = reason
     if isNew { emitAddresses() }
   }
 
-  /// Its own addresses.
   var ownAddresses: [UnderlayAddress] { addresses.prefixes.map(\.address) }
 
-  /// The family in which other hosts can be dialled, if not in both.
+  /// The only address family in which hosts can be dialled, or nil for both.
   var onlyFamily: AddressFamily? {
     settings.socketAddress.isAny ? mtu.onlyFamily : settings.socketAddress.family
   }
 
-  /// Where the port takes outer packets.
+  /// The addresses and ports at which the BPF program intercepts tunnel packets.
   private var overlayAddresses: [UnderlaySocketAddress] {
     receptionBlocker == nil ? settings.overlayAddresses(addresses.prefixes, ports: ports) : []
   }
 
-  /// These ESP packets are for us from now on.
+  /// Replaces the inbound security associations.
   mutating func setEncryptedPackets(_ associations: Set<SecurityAssociation>) {
     encryptedPackets = associations
     emitEncryptedPackets()
   }
 
   private mutating func readAddresses(of found: Link) {
-    // It may be gone by now, which the next event tells.
+    // If the link has just disappeared, the next event handles that.
     guard let prefixes = try? dependencies.host.underlayAddresses(of: found.index) else { return }
     guard prefixes != addresses.prefixes || addresses.problem != nil else { return }
     addresses.prefixes = prefixes
     emitAddresses()
   }
 
-  /// Has the port's program hand over what is for us now.
+  /// Passes the current addresses and ports to the BPF program.
   private mutating func emitAddresses() {
     let before = addresses.problem
     addresses.problem = nil
@@ -384,10 +382,10 @@ struct UnderlayInterface {
     }
   }
 
-  /// Has the port's program hand over the ESP packets that there are keys for.
+  /// Passes the inbound security associations to the BPF program.
   mutating func emitEncryptedPackets() {
     let wereKnown = areEncryptedPacketsKnown
-    // Whoever opens the port tells them at once.
+    // A closed port receives them when it is opened.
     areEncryptedPacketsKnown = true
     guard link != nil else { return }
     do throws(EngineFailure) {
@@ -405,15 +403,15 @@ struct UnderlayInterface {
 // MARK: - Reports
 
 extension UnderlayInterface {
-  /// What containers get that are attached now, in bytes.
+  /// The MTU for newly attached containers.
   var overlayMTU: Int { mtu.value }
 
-  /// Times that it could not be used for a while.
+  /// How often an interface change has closed the port.
   var interruptionCount: UInt64 { pause.interruptionCount }
 
-  /// What it carries, in bytes; nil if none is configured or it is missing.
+  /// The usable underlay MTU, or nil if the interface is unconfigured or missing.
   var outerMTU: Int? {
-    // Before Linux 6.6 AF_XDP takes less than a large MTU allows.
+    // Before Linux 6.6, AF_XDP cannot receive frames as long as a jumbo MTU allows.
     let lengthMax = dependencies.engine.underlayFrameLengthMax - UnderlayLinkState.headerLength
     return link.map { min($0.mtu, lengthMax) } ?? configuredLink?.mtu
   }
@@ -424,20 +422,19 @@ extension UnderlayInterface {
       ?? "there is no underlay interface"
   }
 
-  /// The interface the configuration names as it is now; nil if it names none or there is none.
+  /// The configured interface, read from the kernel. Nil if unconfigured or missing.
   private var configuredLink: Link? {
     settings.interface.flatMap { (try? dependencies.host.link(named: $0)) ?? nil }
   }
 
-  /// Why nothing goes through AF_XDP now, so that other hosts are reached through the kernel's
-  /// sockets if at all; nil if the port is open.
+  /// Why the port is closed, leaving only kernel sockets, or nil if it is open.
   var refusalReason: String? {
     guard link == nil else { return nil }
     return refusal.socketReason ?? refusal.problem
       ?? "\(settings.interface ?? "the interface") is down"
   }
 
-  /// How it is now, and what is wrong, a sentence each, for containers with up to `longestMTU`.
+  /// Returns the underlay status and problems. `longestMTU` is the largest container MTU.
   func report(longestMTU: Int) -> (underlay: UnderlayReport, problems: [String]) {
     let found = configuredLink
     let status = dependencies.engine.status(of: .underlay)
@@ -480,7 +477,7 @@ extension UnderlayInterface {
     return (own + [link]).compactMap(\.self) + (present ?? [])
   }
 
-  /// Who has the addresses and the traffic of an interface; nil if that is itself.
+  /// Returns the link's master, such as a bridge or bond, if it has one.
   private func owner(of link: Link) -> MasterInterface? {
     guard let index = link.masterIndex,
       let master = (try? dependencies.host.link(at: index)) ?? nil
@@ -491,7 +488,7 @@ extension UnderlayInterface {
   private var conditionInUse: UnderlayLinkState? {
     link.map {
       var condition = condition($0)
-      // A client's or a NIC's queues are not the tap's.
+      // The tap's queues are unrelated to those of the memif client or NIC.
       guard settings.tapped == nil else { return condition }
       let status = dependencies.engine.status(of: .underlay)
       condition.program = status.flatMap { $0.programIdentifier > 0 ? $0.programIdentifier : nil }
@@ -502,7 +499,7 @@ extension UnderlayInterface {
 
   private func conditionWithQueues(_ link: Link) -> UnderlayLinkState {
     var condition = condition(link)
-    // If it is gone by now, the next event tells.
+    // If the link has just disappeared, the next event handles that.
     condition.queues = try? dependencies.host.queues(of: link)
     return condition
   }

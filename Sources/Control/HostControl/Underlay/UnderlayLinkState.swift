@@ -8,23 +8,21 @@ internal import HostNetwork
 internal import Inet
 internal import Wire
 
-/// What is to be known of the underlay's interface to tell whether it still is the one in use, and
-/// what is wrong with it.
+/// A snapshot of the underlay link, used to detect changes and diagnose problems.
 struct UnderlayLinkState: Equatable {
   let name: String
   var index: Int32
   var mtu: Int
-  /// The kernel's number of its XDP program.
+  /// The ID of the attached XDP program.
   var program: UInt32?
-  /// Queues that it uses; nil if nobody knows.
+  /// The active queue counts, if known.
   var queues: QueueCounts?
   var isUp = true
   var hasCarrier = true
-  /// Who has the addresses and the traffic, if it is a port of something.
+  /// The bridge or bond of which the link is a port.
   var owner: MasterInterface?
 
-  /// Why a port that was opened on this interface has to be closed, seeing what is there `now`; nil
-  /// if it can stay.
+  /// Returns why the change to state `now` requires closing the port, or nil if it does not.
   func interruption(by now: UnderlayLinkState?) -> String? {
     guard let now else { return "interface \(name) is gone" }
     guard now.index == index else { return "another interface is named \(name) now" }
@@ -40,10 +38,9 @@ struct UnderlayLinkState: Equatable {
       "the number of TX queues of \(name) changed from \(before.transmit) to \(queues.transmit)"
   }
 
-  /// What keeps traffic from passing, and what to do about it; a sentence each.
+  /// Returns a status message for each link, address or MTU problem.
   ///
-  /// Containers have at most `overlayMTU`, and what they send is sealed if `isEncrypted`, and has
-  /// outer headers of IPv6 if `isIPv6`.
+  /// `overlayMTU` is the largest container MTU. `isEncrypted` and `isIPv6` determine the overhead.
   func problems(
     addresses: [UnderlayPrefix], overlayMTU: Int, isEncrypted: Bool = false, isIPv6: Bool = false
   ) -> [String] {
@@ -70,11 +67,10 @@ struct UnderlayLinkState: Equatable {
     return problems
   }
 
-  /// The MTU that containers get, never negative: as `wanted`, as far as the longest frame leaves
-  /// room for it, or else what VXLAN, or VXLAN in ESP, leaves of the underlay's `mtu`, the usual
-  /// one if that is nil.
+  /// Returns the container MTU: `wanted`, capped by the maximum frame length, or else the underlay
+  /// `mtu` (default 1500) minus the tunnel overhead. Never negative.
   ///
-  /// More than VXLAN leaves is for whom it helps that large packets travel in several pieces.
+  /// `wanted` may exceed what the underlay fits, for users who prefer fragmenting large packets.
   static func overlayMTU(
     wanted: Int?, mtu: Int?, frameLengthMax: Int, isEncrypted: Bool = false, isIPv6: Bool = false
   ) -> Int {
@@ -84,23 +80,22 @@ struct UnderlayLinkState: Equatable {
         - (isIPv6 ? IPv6AddressPair.extraLength : 0), isEncrypted: isEncrypted)
   }
 
-  /// What is left of an underlay's MTU for a container's packet, never negative.
+  /// Returns an underlay MTU minus the tunnel overhead, at least 0.
   private static func room(in mtu: Int, isEncrypted: Bool) -> Int {
     guard isEncrypted else { return max(0, mtu - outerLength) }
     let byVXLAN = UnderlayPath.encryptedFrameLengthMax(mtu: mtu) - headerLength
     return max(0, min(byVXLAN, mtu - encryptedSleeveLength))
   }
 
-  /// Bytes that the outer headers take at most.
+  /// Returns the maximum tunnel overhead in bytes.
   private static func outerLength(isEncrypted: Bool) -> Int { isEncrypted ? 87 : outerLength }
 
-  /// Bytes that sealed sleeve adds to a container's packet.
+  /// The overhead of encrypted sleeve in bytes.
   private static let encryptedSleeveLength = 86
 
-  /// The MTU of an interface that nobody has changed.
   static let defaultMTU = 1500
 
-  /// Bytes of an Ethernet header, and of the VLAN tag that a container may put into it.
+  /// The length of an untagged Ethernet header.
   static let headerLength = 14
   static let tagLength = 4
 

@@ -7,24 +7,22 @@ internal import HostNetwork
 internal import Inet
 internal import Reports
 
-/// What the configuration says about the way to the other hosts.
+/// The underlay-related settings from the configuration.
 struct UnderlaySettings {
-  /// The interface; nil: all are reached through the kernel's sockets.
+  /// If nil, all hosts are reached through kernel sockets.
   let interface: String?
-  /// How it may be used.
   let mode: UnderlayMode
-  /// Nil unless a tap stands for it.
+  /// Nil unless the underlay is memif or DPDK.
   let tapped: UserspaceUnderlay?
-  /// Whether frames to other hosts are sealed.
   let isEncrypted: Bool
-  /// What containers get, in bytes; nil: what the underlay's MTU leaves.
+  /// The configured container MTU, or nil to derive it from the underlay.
   private(set) var overlayMTU: Int?
-  /// Whether an address of IPv6 is named: to listen at, of a peer or of an endpoint.
+  /// Whether the listen address, a peer or a VTEP is configured with an IPv6 address.
   private(set) var namesIPv6: Bool
   let vxlanPort: UInt16
   private let meshPort: UInt16?
   private let listenAddress: UnderlayAddress
-  /// The UDP ports that configured endpoints receive at.
+  /// The destination UDP ports of static VTEPs.
   private var endpointPorts: Set<UInt16>
 
   init(_ options: ControlPlaneOptions) {
@@ -40,31 +38,31 @@ struct UnderlaySettings {
     endpointPorts = Set(options.config.vteps.map(\.port))
   }
 
-  /// Takes over what a reload can change.
+  /// Applies the reloadable settings.
   mutating func adopt(_ options: ControlPlaneOptions) {
     overlayMTU = options.config.overlay.mtu
     namesIPv6 = options.namesIPv6
     endpointPorts = Set(options.config.vteps.map(\.port))
   }
 
-  /// The address that sockets are bound to; 0.0.0.0: all.
+  /// The sockets' bind address; 0.0.0.0 for all.
   var socketAddress: UnderlayAddress { listenAddress }
 
-  /// The UDP ports that outer packets for us are sent to, with those that peers use besides; from
-  /// the first of them goes VXLAN.
+  /// Returns the local UDP ports for tunnel packets, followed by `others`. VXLAN is sent from the
+  /// first.
   func udpPorts(besides others: [UInt16]) -> [UInt16] {
     var ports = meshPort.map { [MeshPorts.vxlan($0), $0] } ?? []
-    // Somebody else may have it, as long as nothing of ours comes there.
+    // Without static VTEPs, leave the standard VXLAN port to other software.
     if !endpointPorts.isEmpty { ports.append(vxlanPort) }
     return ports + others
   }
 
-  /// The same with the ports of other hosts; a peer has sleeve one below its VXLAN.
+  /// Returns the local and remote tunnel ports. A peer's sleeve port is one below its VXLAN port.
   func udpPortsOfBothEnds(besides others: [UInt16]) -> Set<UInt16> {
     endpointPorts.union(udpPorts(besides: others) + others.map { $0 &- 1 })
   }
 
-  /// Where outer packets for us arrive, of the addresses that there are.
+  /// Returns the combinations of local address and port that receive tunnel packets.
   func overlayAddresses(_ addresses: [UnderlayPrefix], ports: [UInt16]) -> [UnderlaySocketAddress] {
     ports.flatMap { port in
       addresses.map(\.address)
@@ -73,9 +71,9 @@ struct UnderlaySettings {
     }
   }
 
-  /// That the address which the mesh is to receive at is not among those of the host; nil if it is.
+  /// Returns a status message if the host lacks the mesh listen address.
   ///
-  /// The sockets are bound to it all the same, and work as soon as it comes.
+  /// The sockets are bound regardless, and work as soon as the address appears.
   func listenProblem(_ host: any HostNetworking) -> String? {
     // Every host has all of 127.0.0.0/8.
     guard !listenAddress.isAny, !listenAddress.isLoopback,

@@ -9,9 +9,9 @@ package import Mesh
 internal import Reports
 internal import Routing
 
-/// The VLANs that have containers on this host.
+/// Manages the uplinks of the VLANs that have local containers.
 ///
-/// Owns their uplinks. Nothing is stored for them: each container's record names its VLAN.
+/// Nothing is persisted, because each attachment record names its VLAN.
 package final class VLANController: Component {
   private let dependencies: Dependencies
   private var uplinks: [VLAN: VLANUplink] = [:]
@@ -26,7 +26,8 @@ package final class VLANController: Component {
       if uplinks[vlan]?.members.isEmpty == true { uplinks[vlan] = nil }
       emit(&outbox)
     case .hostChanged(let events):
-      // One that was in another namespace may be back with its number, but without our sockets.
+      // A parent moved to another namespace may return with the same ifindex but without our
+      // sockets.
       for case .linkRemoved(_, let name) in events {
         for vlan in Array(uplinks.keys) where vlan.parent == name { uplinks[vlan]?.close() }
       }
@@ -59,10 +60,10 @@ package final class VLANController: Component {
     return PortIndex.uplinks.map { PortIndex($0) }.first { !used.contains($0) }
   }
 
-  /// Leaves all parents as they were found; the engine has stopped.
+  /// Restores all parent interfaces. The engine must have stopped.
   package func end() { uplinks = [:] }
 
-  /// The parent of a VLAN that is to get a container; throws if it cannot.
+  /// Returns a VLAN's parent link. Throws if it is unsuitable or the VLAN limit is reached.
   package func parent(of vlan: VLAN) throws(ControlPlaneError) -> Link {
     let link = try VLANUplink.parent(of: vlan, dependencies)
     let isKnown = uplinks.keys.contains { $0.number == vlan.number && $0.parent == link.name }
@@ -73,20 +74,18 @@ package final class VLANController: Component {
     return link
   }
 
-  /// Whether a container has an address now, which it may have given itself.
+  /// Whether a container on the VLAN currently uses this MAC address, even if self-assigned.
   package func has(_ mac: MACAddress, on vlan: VLAN?) -> Bool {
     vlan.flatMap { uplinks[$0]?.members[mac] } != nil
   }
 
-  /// The uplinks, in order.
   package var ports: [PortIndex] { uplinks.values.map(\.port).sorted { $0.number < $1.number } }
 
-  /// `eth1.100`; nil if the port is no uplink.
+  /// Returns an uplink's name, such as `eth1.100`, or nil for other ports.
   package func name(of port: PortIndex) -> String? {
     uplinks.first { $1.port == port }?.key.description
   }
 
-  /// What keeps frames from the wire, and what to do.
   package var problems: [String] {
     var texts: Set<String> = []
     for (vlan, uplink) in uplinks {

@@ -8,18 +8,18 @@ internal import Inet
 internal import Logging
 internal import Reports
 
-/// One VLAN's containers, and its port at the parent, which may go and come.
+/// One VLAN's members and its data plane port on the parent interface, which may come and go.
 struct VLANUplink {
   let port: PortIndex
-  /// The address that each container has; two may have given themselves the same.
+  /// Each container's MAC address. Self-assigned ones may be duplicates.
   private(set) var claims: [PortIndex: MACAddress] = [:]
-  /// Who is served at each address.
+  /// The port that receives the traffic for each MAC address.
   private(set) var members: [MACAddress: PortIndex] = [:]
-  /// What is wrong, and what to do; nil if nothing is.
+  /// The current status message, if any.
   private(set) var problem: String?
   private let vlan: VLAN
   private let dependencies: Dependencies
-  /// The parent as it was when the port was opened; nil while that is closed.
+  /// The parent's state when the port was opened. Nil while it is closed.
   private var served: (link: Link, reception: VLANReceiveFilter)?
 
   init(_ vlan: VLAN, at port: PortIndex, _ dependencies: Dependencies) {
@@ -30,12 +30,12 @@ struct VLANUplink {
 
   var isOpen: Bool { served != nil }
 
-  /// The claims that are not served, in the order of ports.
+  /// The containers whose MAC address is taken by another, sorted by port.
   var waiting: [(key: PortIndex, value: MACAddress)] {
     claims.filter { members[$1] != $0 }.sorted { $0.key.number < $1.key.number }
   }
 
-  /// The interface of a VLAN; throws if there is none that can carry it.
+  /// Returns a VLAN's parent link. Throws if it is missing or unsuitable.
   static func parent(of vlan: VLAN, _ dependencies: Dependencies) throws(ControlPlaneError) -> Link
   {
     func refusal(_ text: String) -> ControlPlaneError {
@@ -54,9 +54,10 @@ struct VLANUplink {
     return link
   }
 
-  /// The container at a port has this address, or with nil is gone; the last one closes the port.
+  /// Sets a member's MAC address, or removes the member if nil. Removing the last closes the
+  /// uplink.
   ///
-  /// If another one has that address, it is off the VLAN until that ends.
+  /// A member with a duplicate address gets no traffic until the address is free.
   mutating func set(_ mac: MACAddress?, at member: PortIndex) {
     guard claims[member] != mac else { return }
     claims[member] = mac
@@ -65,7 +66,7 @@ struct VLANUplink {
     if members.isEmpty { close() } else { reconcile() }
   }
 
-  /// Whether news may be about the parent, or about the interface for which it takes the tag.
+  /// Whether an event may affect the parent or the helper interface that registers the VLAN tag.
   func isConcerned(by event: NetworkEvent) -> Bool {
     switch event {
     case .linkChanged(let link): link.isNamed(vlan.parent) || link.index == served?.link.index
@@ -74,7 +75,7 @@ struct VLANUplink {
     }
   }
 
-  /// Compares the parent with what is served, and does what is missing.
+  /// Opens, reopens or closes the port to match the parent's current state.
   mutating func reconcile() {
     let before = problem
     do {
@@ -88,7 +89,7 @@ struct VLANUplink {
       "VLAN", metadata: ["uplink": "\(vlan)", "problem": "\(problem ?? "none any more")"])
   }
 
-  /// Says what is wrong although the parent is there.
+  /// Opens the port and updates the receive filter. Returns a status message for any problem.
   private mutating func serve(_ link: Link) throws(ControlPlaneError) -> String? {
     let name = link.name
     if !link.isUp || link.index != served?.link.index || link.mtu != served?.link.mtu { close() }
@@ -123,7 +124,7 @@ struct VLANUplink {
     served = (link, reception)
   }
 
-  /// What snapshots still send there is dropped and counted.
+  /// Closes the port. Frames still forwarded to it are dropped and counted.
   mutating func close() {
     if served != nil { dependencies.closePort(port) }
     served = nil

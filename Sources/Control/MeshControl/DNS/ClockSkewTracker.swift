@@ -3,24 +3,23 @@
 internal import DNS
 internal import Inet
 
-/// Neighbours whose names are not taken, as their clocks are too far from ours.
+/// Tracks the neighbours whose DNS records are rejected because of clock skew.
 ///
-/// While a clock is wrong the digests differ, and each pull renews the entry. Once it is right they
-/// may agree without a further message, so an entry that is not renewed goes.
+/// While the skew lasts, digests differ and each pull renews the entry. No message signals
+/// recovery, so entries expire unless renewed.
 struct ClockSkewTracker {
   private var entries: [PeerName: (problem: String, isRenewed: Bool)] = [:]
 
-  /// A sentence for each.
   var problems: [String] { entries.sorted { $0.key < $1.key }.map(\.value.problem) }
 
-  /// Returns whether that is news.
+  /// Returns true if the peer was not already listed.
   mutating func record(_ error: NameError, of peer: PeerName) -> Bool {
     entries.updateValue(("\(peer): \(error)", true), forKey: peer) == nil
   }
 
   mutating func forget(_ peer: PeerName) { entries[peer] = nil }
 
-  /// Due each minute.
+  /// Expires entries not renewed since the last call. Must be called every minute.
   mutating func age() {
     entries = entries.filter(\.value.isRenewed).mapValues { ($0.problem, false) }
   }

@@ -11,11 +11,10 @@ package import NameServer
 package import Reports
 internal import Store
 
-/// Keeps the names of containers, here and on other hosts, and hands them to the server that
-/// answers queries.
+/// Maintains the DNS records of local and remote containers and publishes them to the DNS server.
 ///
-/// `NameRegistry` (module DNS) agrees with other hosts; this part brings it what happens. The
-/// server answers from the table that it was given last, and never waits for this part.
+/// It feeds events to `NameRegistry`, which replicates the records. The server answers from the
+/// last published table and never blocks on this component.
 package final class DNSController: Component {
   package static let channels = NameGossipChannel.allCases.map { GossipChannel($0.rawValue) }
 
@@ -23,25 +22,24 @@ package final class DNSController: Component {
   private let options: DNSOptions
   private var registry: NameRegistry
   private var digests = DNSGossipDigests()
-  /// Nil until it was started, and in a played world.
+  /// Nil until started, and in simulations.
   private var server: NameServer?
   private var condition = DNSServerStatus()
   private var exchange: InitialSyncTimer
   private var namedContainers = NamedContainers()
   private var resolverClients: ResolverClients
-  /// What `resolverClients` said last.
+  /// The last profiles from `resolverClients`.
   private var clients = DNSClientProfiles()
   private var places: ResolverBindings
   private var common: Set<GlobalDNSName> = []
-  /// Peers whose names are not taken, as their clocks differ too much, with the reason.
   private var clockSkew = ClockSkewTracker()
   /// The host's own addresses on the overlay.
   private var overlayAddresses: [IPv4Address] = []
 
-  /// Begins with what was saved, for a host of this name.
+  /// Restores the saved records for the peer `name`.
   ///
-  /// A host that `hasNeighbours` to hear from does not say of a name that it does not exist before
-  /// it has heard one, for a few seconds.
+  /// With `hasNeighbours`, NXDOMAIN is withheld for a few seconds until a neighbour's records
+  /// arrive.
   package init(
     _ options: DNSOptions, name: PeerName, hasNeighbours: Bool,
     defaultSubnet: IPv4Prefix?, saved: SavedDNSState, random: any RandomNumberGenerator & Sendable,
@@ -82,32 +80,32 @@ package final class DNSController: Component {
     }
   }
 
-  /// Seconds since 1970.
+  /// Unix time in seconds.
   private var wallClock: Int64 { Int64(dependencies.wallClock()) }
 
-  /// What the server is to answer with when it starts.
+  /// The current DNS table, for starting the server.
   package var table: NameTable { registry.table }
 
-  /// Whether the names of other hosts were heard, or are waited for no longer.
+  /// Whether the initial sync with other hosts has finished or timed out.
   package var isComplete: Bool { registry.isComplete }
 
-  /// Waits for the names of other hosts from now on: taking containers over may have taken long.
+  /// Restarts the initial sync timeout, because restoring containers may have used it up.
   package func awaitNeighbours() {
     guard !registry.isComplete else { return }
     exchange = InitialSyncTimer(at: dependencies.clock().time, hasNeighbours: true)
   }
 
-  /// The server runs; it is this part's from now on.
+  /// Takes ownership of the running DNS server.
   package func begin(_ server: NameServer, after inherited: DNSSockets? = nil) {
     self.server = server
-    // Queries may wait at inherited sockets, and each is to be answered as its sender's.
+    // Publish client profiles first, because inherited sockets may already have queued queries.
     publish()
     places.begin(server, after: inherited)
     places.track()
     listen()
   }
 
-  /// Leaves the sockets to a successor; queries that other servers were asked are still answered.
+  /// Hands the sockets to a new daemon. Queries already forwarded upstream are still answered.
   package func yield() -> DNSSockets? {
     guard let server else { return nil }
     var sockets: DNSSockets = places.yield()
@@ -115,7 +113,7 @@ package final class DNSController: Component {
     return sockets
   }
 
-  /// Hands the server the names, and who hears which.
+  /// Publishes the records and client profiles to the server.
   private func publish() {
     guard let server else { return }
     let changed: DNSClientProfiles? = resolverClients.takeClients()
@@ -123,17 +121,15 @@ package final class DNSController: Component {
     var table: NameTable = registry.table
     table.clients = clients
     server.publish(table)
-    // Only now, or a newcomer would be answered as somebody else.
+    // Add routes after publishing, or a new client could be answered with the wrong profile.
     if changed != nil { places.serve(resolverClients.addresses) }
   }
 
-  /// The server cannot be started.
   package func recordFailure(_ error: NameServerError) {
     condition.recordFailure(error.description)
     dependencies.logger.error("cannot serve DNS", metadata: ["problem": "\(error)"])
   }
 
-  /// Ends the server.
   package func end() {
     places.end()
     server?.stop()
@@ -221,7 +217,7 @@ package final class DNSController: Component {
       guard case .clock = error else {
         return outbox.send(.peers(.refuse(message, problem: error.description)))
       }
-      // Frames still pass: that is worth more than names.
+      // Keep the connection: forwarding matters more than DNS.
       if clockSkew.record(error, of: message.neighbour) {
         dependencies.logger.warning("DNS records rejected", metadata: ["problem": "\(error)"])
       }
@@ -231,7 +227,7 @@ package final class DNSController: Component {
     if channel == .names { exchange.handle(at: now.time) }
   }
 
-  /// Tells everybody what this host has changed, has it written down, and publishes it.
+  /// Gossips, persists and publishes pending local changes.
   private func settle(_ outbox: inout EventOutbox) {
     let news = registry.takeUpdates(wallClock: wallClock)
     var gossipPayloads: [NameGossipPayload] = news.gossipPayloads
@@ -264,7 +260,7 @@ package final class DNSController: Component {
     outbox.save([StoreChange(.commonName, name.key, isCommon ? name : nil)])
   }
 
-  /// Takes the names of addresses that somebody has no more.
+  /// Records a container's addresses and removes the DNS records of those that it has lost.
   private func track(
     _ container: String, _ prefixes: [IPv4Prefix], behind interface: String
   ) {
@@ -273,7 +269,7 @@ package final class DNSController: Component {
     }
   }
 
-  /// Takes the names of a container that has ended; another one may be in its place already.
+  /// Removes a detached container's records. Its ID or addresses may already have been reused.
   private func forget(_ report: AttachmentReport) {
     if let container = namedContainers.recordEnd(behind: report.hostInterface) {
       let gone: [IPv4Address?] =
@@ -282,14 +278,14 @@ package final class DNSController: Component {
         registry.remove(container: container, address: address, wallClock: wallClock)
       }
     }
-    // Docker's have the identifiers that Docker gave them.
+    // Docker containers' records are keyed by Docker ID, so remove them by address.
     guard report.isDockers else { return }
     for prefix in report.addresses where !namedContainers.hasAddress(prefix.address) {
       registry.remove(address: prefix.address, wallClock: wallClock)
     }
   }
 
-  /// Takes the host's own names of addresses that it did not get again.
+  /// Removes the host's records for addresses that it no longer has.
   private func removeHostNames() {
     for address in registry.addresses(ofContainer: AddressOwnerReport.host)
     where !overlayAddresses.contains(address) {
@@ -297,7 +293,7 @@ package final class DNSController: Component {
     }
   }
 
-  /// Takes the names of containers that ended while weftd did not run.
+  /// Removes the records of containers that exited while weftd was down.
   private func removeStaleNames() {
     for container in registry.containers {
       let isGone =
@@ -310,7 +306,7 @@ package final class DNSController: Component {
     moveIntoDomain()
   }
 
-  /// Gives names of another domain, which the configuration had before, the one of now.
+  /// Moves records from a previously configured domain into the current one.
   private func moveIntoDomain() {
     let domain = options.zone.domain
     for container in registry.containers {
@@ -337,12 +333,12 @@ package final class DNSController: Component {
 
   private static let anyAddress = IPv4Address(bits: 0)
 
-  /// Whether the configuration has queries answered at all addresses.
+  /// Whether the server is configured to listen on 0.0.0.0.
   private var isEverywhere: Bool { options.config.addresses.contains(DNSController.anyAddress) }
 
   // MARK: Requests
 
-  /// Names as somebody typed them, with the domain; throws for the first that cannot be one.
+  /// Converts user-supplied names to fully qualified ones. Throws for the first invalid name.
   package func hostnames(_ typed: [String]) throws(ControlPlaneError) -> [String] {
     try typed.map { (text) throws(ControlPlaneError) in
       let domain = options.zone.domain
@@ -359,15 +355,14 @@ package final class DNSController: Component {
     }
   }
 
-  /// The identifier of a container that somebody typed; nil stands for machines that are none.
+  /// Resolves a user-supplied container name to its ID. Nil stands for an external machine.
   package func container(called text: String?) -> String {
     text.map(namedContainers.container(called:)) ?? NameEntry.outsideContainer
   }
 
-  /// By what the names of an attachment are kept.
+  /// Returns the container ID under which an attachment's records are stored.
   ///
-  /// An interface may have been renamed before weftd was restarted: then it is known by where it is
-  /// and what it has.
+  /// An interface renamed before a restart is matched by namespace and address instead.
   package func container(of report: AttachmentReport) -> String {
     let usual = namedContainers.identifier(of: report)
     let addresses = Set(report.addresses.map(\.address))
@@ -380,28 +375,26 @@ package final class DNSController: Component {
     } ?? usual
   }
 
-  /// The addresses that a container has now.
   package func addresses(of container: String) -> [IPv4Address] {
     namedContainers.addresses(of: container)
   }
 
-  /// The names that a container has now.
   package func hostnames(of container: String) -> [String] { registry.hostnames(of: container) }
 
-  /// Notes what a runtime has chosen for a container's interface.
+  /// Sets the resolver options that the runtime requested for a container interface.
   package func choose(_ options: ResolverOptions, for mac: MACAddress, _ outbox: inout EventOutbox)
   {
     resolverClients.choose(options, for: mac, &outbox)
     publish()
   }
 
-  /// Notes what Docker says of the container behind some host interfaces.
+  /// Records Docker's resolver settings for the container behind these host interfaces.
   package func record(_ verdict: ResolverOptions, behind interfaces: [String]) {
     for interface in interfaces { resolverClients.record(verdict, behind: interface) }
     publish()
   }
 
-  /// Notes the servers in Docker's settings, and whether containers on its bridges ask us.
+  /// Records Docker's configured DNS servers, and whether containers on its bridges query weftd.
   package func recordDocker(
     servers: [IPv4Address], isAskedOnHost: Bool, _ outbox: inout EventOutbox
   ) {
@@ -413,22 +406,22 @@ package final class DNSController: Component {
     outbox.send(.firewall(.bridgesResolver(isAskedOnHost ? DNSStatusReport.resolverAddress : nil)))
   }
 
-  /// Gives a container a name for each of some addresses; returns what it has of that.
+  /// Adds a record for each address and returns the entries.
   ///
-  /// If it `isCommon`, all networks hear the short name.
+  /// If `isCommon`, the short name resolves on all networks.
   package func add(
     _ hostname: String, _ addresses: [IPv4Address], for container: String, isCommon: Bool,
     _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) -> [NameEntry] {
     defer { settle(&outbox) }
-    // Docker tells of a container a moment after its start, and it may have ended by then.
+    // Docker's start event arrives with a delay, and the container may have exited since.
     guard !DockerName.isIdentifier(container) || addresses.allSatisfy(namedContainers.hasAddress)
     else {
       throw .notAttached(String(container.prefix(12)))
     }
     do throws(NameError) {
       for address in addresses { try registry.add(hostname, address, for: container) }
-      // The entries of these two say so themselves.
+      // Names of external machines and of the host are implicitly global.
       if isCommon, container != NameEntry.outsideContainer, container != AddressOwnerReport.host {
         for entry in registry.entries(of: hostname) where addresses.contains(entry.address) {
           try setCommon(true, GlobalDNSName(entry), &outbox)
@@ -442,7 +435,7 @@ package final class DNSController: Component {
     }
   }
 
-  /// Takes names from this host that fit all that is given; returns their number.
+  /// Removes the local records that match all non-nil arguments and returns their count.
   package func remove(
     _ hostname: String?, _ address: IPv4Address?, of container: String?, _ outbox: inout EventOutbox
   ) -> Int {
@@ -451,7 +444,7 @@ package final class DNSController: Component {
       container: container, hostname: hostname, address: address, wallClock: wallClock)
   }
 
-  /// Chooses how a name is balanced, or how much its addresses count; nil and 1 as usual.
+  /// Sets a name's balancing policy, unless nil, and the weights of its addresses (default 1).
   package func balance(
     _ hostname: String, _ balancing: BalancingPolicy?, _ weights: [IPv4Address: UInt16],
     _ outbox: inout EventOutbox
@@ -483,10 +476,10 @@ package final class DNSController: Component {
 // MARK: - Reports
 
 extension DNSController {
-  /// All entries, those of removed names included.
+  /// All records, including tombstones.
   var entries: [NameEntry] { registry.entries }
 
-  /// The addresses of a name, or the name of an address; empty if there is none.
+  /// Performs a forward or reverse lookup in the overlay's DNS table.
   package func lookUp(_ text: String) -> [String] {
     if let address = IPv4Address(text) {
       return registry.table.name(of: address).map { ["\($0)"] } ?? []
@@ -499,7 +492,7 @@ extension DNSController {
     return registry.table.addresses(of: name) ?? []
   }
 
-  /// What people see, without the names themselves.
+  /// The DNS status, without records.
   package var report: DNSStatusReport {
     var report = DNSStatusReport(
       domain: "\(options.zone.domain)", isComplete: registry.isComplete,
@@ -532,10 +525,10 @@ extension NameGossipChannel {
 // MARK: - Requests
 
 extension DNSController {
-  /// Gives a container that was just attached names for the addresses that it was given: those that
-  /// were asked for, else those that it has, else that of its network namespace.
+  /// Registers names for a container's newly assigned addresses: the requested names, else its
+  /// existing ones, else the name of its network namespace.
   ///
-  /// With `isReplacing` those that it has count for nothing, and go.
+  /// `isReplacing` ignores and removes the existing names.
   package func give(
     _ typed: [String]?, to report: AttachmentReport, isReplacing: Bool, _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) {
@@ -546,7 +539,7 @@ extension DNSController {
       hostnames = try self.hostnames(typed)
     } else if hostnames.isEmpty {
       let label = ContainerNamespace.label(report.netns)
-      // A path, the number of a process or a name with dots is nobody's host name.
+      // Paths, PIDs and dotted names are not usable as hostnames.
       let isName = label.utf8.allSatisfy { !"/. \\".utf8.contains($0) }
       hostnames = isName ? (try? self.hostnames([label])) ?? [] : []
     }
@@ -559,7 +552,7 @@ extension DNSController {
     }
   }
 
-  /// Gives a container, or a machine that is none, a name for some addresses.
+  /// Adds DNS records for a container or an external machine.
   package func add(
     _ request: NameRequest, isCommon: Bool, _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) -> [NameEntry] {
@@ -575,7 +568,7 @@ extension DNSController {
     return try self.add(hostname, addresses, for: container, isCommon: isCommon, &outbox)
   }
 
-  /// Takes names from this host that fit all that a request says; returns their number.
+  /// Removes the local records that match the request and returns their count.
   package func remove(
     _ request: NameRequest, _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) -> Int {
@@ -587,7 +580,7 @@ extension DNSController {
     return addresses.reduce(0) { $0 + self.remove(hostname, $1, of: container, &outbox) }
   }
 
-  /// Chooses how a name is balanced on all hosts.
+  /// Sets a name's load-balancing policy and weights on all hosts.
   package func balance(
     _ request: BalanceRequest, _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) {
@@ -597,7 +590,7 @@ extension DNSController {
       request.weights, &outbox)
   }
 
-  /// All names, and if `withRemoved` those that were removed lately.
+  /// Returns the DNS status with all records and, if `withRemoved`, tombstones.
   package func report(withRemoved: Bool, origin: (PeerName) -> PeerReference) -> DNSStatusReport {
     var report: DNSStatusReport = self.report
     report.entries = entries.filter { withRemoved || $0.isLive }
@@ -607,7 +600,6 @@ extension DNSController {
 }
 
 extension DNSEntryReport {
-  /// What people see of an entry.
   package init(_ entry: NameEntry, origin: PeerReference) {
     self.init(
       hostname: entry.hostname, address: entry.address, container: entry.container,

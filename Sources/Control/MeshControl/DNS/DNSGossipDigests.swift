@@ -4,23 +4,22 @@ internal import DNS
 internal import Inet
 internal import Mesh
 
-/// The digests of the channels about names, and what of the state their buckets stand for.
+/// Computes the digests of the DNS gossip channels and the state to send for differing buckets.
 ///
-/// The names of one host are in one bucket, as they come and go together. A host's rules of
-/// balancing are one item.
+/// A host's records share one bucket, because they come and go together. Its balancing rules are a
+/// single item.
 struct DNSGossipDigests {
-  /// Bytes of names, about, in the answer to one pull; all of them may be more than can wait for a
-  /// neighbour.
+  /// The approximate byte limit of one pull response. The full table could overflow the send queue.
   static let responseLengthMax: Int = 1 << 20
 
-  /// Where the answer to each neighbour's last pull broke off, and so the next one begins.
+  /// Where each neighbour's last truncated response ended and the next one starts.
   private var bookmarks: [PeerName: (host: PeerName, index: Int)] = [:]
-  /// That of names as it was last, with what it was made of.
+  /// The cached digest of the names channel, with its cache key.
   private var last: (changeCount: UInt64, minute: Int64, digest: GossipDigest)?
-  /// Each host's part of it, with the count of changes that it was made at.
+  /// Each host's cached hash sum, with the change count at which it was computed.
   private var sums: [PeerName: (changeCount: UInt64, sum: UInt64)] = [:]
 
-  /// The digest of a channel; `wallClock` is in seconds since 1970.
+  /// Returns a channel's digest. `wallClock` is Unix time in seconds.
   mutating func digest(
     of channel: NameGossipChannel, in registry: NameRegistry, wallClock: Int64
   ) -> GossipDigest {
@@ -35,7 +34,8 @@ struct DNSGossipDigests {
     if let last, last.changeCount == registry.changeCount, last.minute == minute {
       return last.digest
     }
-    // Each host forgets a removal at another second; all stop counting it at the same, before that.
+    // Hosts expire tombstones at different times, so all exclude them at an earlier minute
+    // boundary.
     let oldest: Int64 = (minute + 1) * 60 - NameRegistry.tombstoneTime
     let known: [PeerName: (changeCount: UInt64, sum: UInt64)] = last?.minute == minute ? sums : [:]
     sums = [:]
@@ -56,7 +56,7 @@ struct DNSGossipDigests {
     return digest
   }
 
-  /// What an audience lacks of a channel, as messages.
+  /// Returns the messages with the channel state that the recipients lack.
   mutating func state(
     of channel: NameGossipChannel, in registry: NameRegistry, for audience: GossipRecipients,
     wallClock: Int64
@@ -73,13 +73,11 @@ struct DNSGossipDigests {
     return NameRegistry.messages(answer(puller, hosts, registry), wallClock: wallClock)
   }
 
-  /// Peers are gone.
   mutating func forget(_ peers: [PeerName]) {
     for peer in peers { bookmarks[peer] = nil }
   }
 
-  /// As many entries of these hosts as one answer has room for: from a neighbour's bookmark on, and
-  /// then those before it.
+  /// Returns as many of the hosts' records as fit one response, wrapping around from the bookmark.
   private mutating func answer(
     _ puller: PeerName, _ hosts: [PeerName], _ registry: NameRegistry
   ) -> [NameEntry] {
@@ -90,7 +88,7 @@ struct DNSGossipDigests {
       let entries: [NameEntry] = registry.entries(ofHost: host)
       for index in entries.indices
       where host != mark.host || (index >= mark.index) == (place < after.count) {
-        // The numbers of an entry take up to 32 bytes.
+        // The numeric fields of a record take up to 32 bytes.
         room -= entries[index].hostname.utf8.count + entries[index].container.utf8.count + 32
         guard room >= 0 else {
           bookmarks[puller] = (host, index)
@@ -114,7 +112,7 @@ struct DNSGossipDigests {
     return hash
   }
 
-  /// Names that differ in case alone are one entry.
+  /// Hashes a record, ignoring the case of its hostname.
   private static func hash(of entry: NameEntry) -> GossipHash {
     var hash = GossipHash()
     hash.add(bytes: entry.hostname.utf8.lazy.map { 65...90 ~= $0 ? $0 + 32 : $0 })

@@ -6,28 +6,26 @@ internal import Logging
 internal import NameServer
 internal import Reports
 
-/// What the server that answers queries has told of itself.
+/// The DNS server's state and errors, accumulated from its events.
 struct DNSServerStatus {
   private var listenFailure: [IPv4Address: String] = [:]
   private var resolverFile: String?
   private var upstreamFailure: String?
   private var start: String?
 
-  /// Where queries are answered, in order.
+  /// The sorted listening addresses.
   private(set) var addresses: [IPv4Address] = []
-  /// Who is asked about names that are not ours; empty until somebody wanted to know one.
+  /// The upstream servers. Empty until the first query is forwarded.
   private(set) var servers: [ServerAddress] = []
 
-  /// Listens at these addresses and at no others from now on.
+  /// Discards the state of listening addresses that are not in `wanted`.
   mutating func expect(_ wanted: Set<IPv4Address>) {
     addresses.removeAll { !wanted.contains($0) }
     listenFailure = listenFailure.filter { wanted.contains($0.key) }
   }
 
-  /// The server could not be started.
   mutating func recordFailure(_ problem: String) { start = problem }
 
-  /// The server has something to tell.
   mutating func record(_ note: NameServerEvent, _ logger: Logger) {
     switch note {
     case .listening(let local):
@@ -40,13 +38,12 @@ struct DNSServerStatus {
       (resolverFile, upstreamFailure) = (servers.isEmpty ? note.description : nil, nil)
     case .resolverFile: resolverFile = note.description
     case .upstreamFailure: upstreamFailure = note.description
-    // The server knows for how long that lasts.
+    // The server tracks exhausted quotas itself.
     case .usedUp: break
     }
     logger.log(level: note.isProblem ? .warning : .info, "names", metadata: ["what": "\(note)"])
   }
 
-  /// What is wrong and what to do about it, a sentence each.
   var problems: [String] {
     [start].compactMap(\.self) + listenFailure.sorted { $0.key.bits < $1.key.bits }.map(\.value)
       + [resolverFile, upstreamFailure].compactMap(\.self)
@@ -54,7 +51,6 @@ struct DNSServerStatus {
 }
 
 extension DNSQueryReport {
-  /// What a server counted.
   init(_ counts: NameServerCounts) {
     self.init()
     answered = counts.queries.map { kind, count in

@@ -8,26 +8,24 @@ internal import Logging
 internal import NameServer
 internal import Reports
 
-/// The two places at which the resolver's address is served: on the overlay, and on the host for
-/// containers on Docker's bridges.
+/// Serves the resolver address on the overlay and, for containers on Docker's bridges, on the host.
 ///
-/// The second is there only while it is needed, as it keeps other programs from listening at port
-/// 53 of all addresses.
+/// The host binding exists only while needed, because it prevents wildcard binds to port 53.
 struct ResolverBindings {
   private static let address: IPv4Address = DNSStatusReport.resolverAddress
 
   private let dependencies: Dependencies
   private var interface: ResolverInterface?
-  /// The containers that it answers.
+  /// The addresses of the containers served.
   private var clients: Set<IPv4Address> = []
-  /// Why containers cannot ask on the overlay.
+  /// Why the resolver is unreachable on the overlay, if it is.
   private var failure: String?
   /// Whether containers on Docker's bridges are served.
   private(set) var isOnHost: Bool = false
 
   init(_ dependencies: Dependencies) { self.dependencies = dependencies }
 
-  /// Has a server answer on the overlay, at the interface of a predecessor if there is one.
+  /// Makes the server listen on the overlay, reusing the old daemon's interface if there is one.
   mutating func begin(_ server: NameServer, after inherited: DNSSockets?) {
     let (addresses, sockets) = (DNSStatusReport.resolverAddresses, inherited?.ofResolver ?? [])
     do throws(HostNetworkError) {
@@ -48,7 +46,7 @@ struct ResolverBindings {
     }
   }
 
-  /// Leaves the interface to a successor; the sockets are the server's to add.
+  /// Hands the interface to a new daemon. The caller adds the server's sockets.
   mutating func yield() -> DNSSockets {
     var sockets = DNSSockets()
     (sockets.namespace, sockets.clients) = interface.take()?.yield() ?? (nil, [])
@@ -60,19 +58,20 @@ struct ResolverBindings {
     interface = nil
   }
 
-  /// Answers these containers on the overlay, and no others.
+  /// Replaces the set of containers served on the overlay.
   mutating func serve(_ clients: Set<IPv4Address>) {
     self.clients = clients
     track()
   }
 
-  /// Answers on the host from now on, or no longer.
+  /// Enables or disables the host binding.
   mutating func setOnHost(_ isOn: Bool) {
     isOnHost = isOn
     if let link = parent { route(on: link) }
   }
 
-  /// Does what is missing, as after `weft0` was made anew or lost its last address.
+  /// Restores the interface and routes, for example after `weft0` was recreated or lost its
+  /// addresses.
   mutating func track() {
     guard let interface, let link = parent else { return }
     if isOnHost { route(on: link) }
@@ -102,9 +101,8 @@ struct ResolverBindings {
     failure = problem
   }
 
-  /// Where containers can ask; nil if they cannot.
+  /// The resolver address, or nil if containers cannot reach it.
   var servedAddress: IPv4Address? { interface != nil && failure == nil ? Self.address : nil }
 
-  /// What is wrong, and what to do.
   var problems: [String] { [failure].compactMap(\.self) }
 }

@@ -9,38 +9,37 @@ internal import Inet
 internal import Reports
 internal import Store
 
-/// This host's containers as the resolver sees them: from which addresses each asks, on which
-/// networks it is, and whom it has asked about other names.
+/// Builds the DNS server's per-container profiles: source addresses, networks and upstream servers.
 struct ResolverClients {
   /// An interface of a container on the overlay.
   private struct Interface {
     var mac: MACAddress?
     var addresses: [IPv4Prefix] = []
-    /// The number that its namespace has here; nil while it waits for its container.
+    /// The netns ID, or nil until the interface has been moved into its container.
     var namespace: Int32?
     var isDockers: Bool = false
-    /// What Docker says of the whole container, a moment after its start.
+    /// The container-wide options that Docker reports shortly after the container starts.
     var verdict: ResolverOptions?
   }
 
-  /// Addresses on Docker's bridges that count for one container, at most.
+  /// The maximum number of Docker bridge addresses tracked per container.
   private static let bridgeAddressCountMax: Int = 16
 
   private let host: any HostNetworking
   private let options: DNSOptions
   private let defaultSubnet: IPv4Prefix?
-  /// By the name of the host's end.
+  /// Keyed by host-side veth name.
   private var interfaces: [String: Interface] = [:]
-  /// By hardware address, as in the store.
+  /// The persisted options requested by runtimes, keyed by MAC address.
   private var chosen: [String: ResolverOptions]
-  /// What containers of Docker have beside the overlay, by namespace: they ask from there at
-  /// addresses of the host to which the overlay does not lead them.
+  /// Docker containers' addresses, keyed by netns ID. Queries to host addresses that are not routed
+  /// over the overlay arrive from their bridge addresses.
   private var bridgeAddresses: [Int32: [IPv4Address]] = [:]
   private var hasChanged: Bool = true
 
   /// The host's own addresses on the overlay.
   var exposed: [IPv4Prefix] = [] { didSet { hasChanged = true } }
-  /// The servers that Docker has for all its containers, beside us.
+  /// The DNS servers in Docker's global configuration.
   var dockerServers: [IPv4Address] = [] { didSet { hasChanged = true } }
 
   init(
@@ -53,14 +52,13 @@ struct ResolverClients {
     chosen = saved
   }
 
-  /// Follows containers.
   mutating func handle(_ event: Event, _ outbox: inout EventOutbox) {
     switch event {
     case .attached(let report):
       var interface = interfaces[report.hostInterface] ?? Interface()
       (interface.mac, interface.addresses) = (report.mac, report.addresses)
       interface.isDockers = report.isDockers
-      // Its host's end may have been renamed.
+      // Drop any entry under the host-side veth's previous name.
       interfaces = interfaces.filter {
         $0.value.mac != report.mac || $0.value.addresses != report.addresses
       }
@@ -99,13 +97,13 @@ struct ResolverClients {
     if bridgeAddresses.updateValue(found, forKey: namespace) != found { hasChanged = true }
   }
 
-  /// Notes what a runtime has chosen for an interface, and has it stored.
+  /// Sets and persists the resolver options that the runtime requested for an interface.
   mutating func choose(_ options: ResolverOptions, for mac: MACAddress, _ outbox: inout EventOutbox)
   {
     store(options == ResolverOptions() ? nil : options, as: "\(mac)", &outbox)
   }
 
-  /// Notes what Docker says of the container behind a host interface.
+  /// Records Docker's resolver settings for the container behind a host interface.
   mutating func record(_ verdict: ResolverOptions, behind name: String) {
     if interfaces[name]?.verdict != verdict { hasChanged = true }
     interfaces[name]?.verdict = verdict
@@ -120,12 +118,12 @@ struct ResolverClients {
     outbox.save([StoreChange(.resolver, key, options)])
   }
 
-  /// The addresses of all of them on the overlay.
+  /// The overlay addresses of all local containers.
   var addresses: Set<IPv4Address> {
     Set(interfaces.values.lazy.flatMap(\.addresses).map(\.address))
   }
 
-  /// Who hears what; nil if nothing has changed since the last call.
+  /// Returns the client profiles, or nil if they are unchanged since the last call.
   mutating func takeClients() -> DNSClientProfiles? {
     guard hasChanged else { return nil }
     hasChanged = false
@@ -164,14 +162,15 @@ struct ResolverClients {
       one.mac.flatMap { chosen["\($0)"] } ?? ResolverOptions()
     }
     let verdict: ResolverOptions? = container.compactMap(\.verdict).first
-    // Only Docker knows whether a bridge of its own is internal, too.
+    // Only Docker knows whether the container's bridge network is also internal.
     let isInternal: Bool = verdict?.isInternal ?? (!isBridged && choices.allSatisfy(\.isInternal))
     let lists: [[IPv4Address]] =
       [verdict?.servers ?? []] + choices.map(\.servers)
       + [container.contains(where: \.isDockers) ? dockerServers : []]
     let servers: [IPv4Address] = lists.map(foreign).first { !$0.isEmpty } ?? []
     client.servers = servers.map { ServerAddress($0) }
-    // The host may have no way to a server on the overlay; refused, the container asks it itself.
+    // The host may be unable to reach a server on the overlay. Refusing makes the container query
+    // it directly.
     let hasServerNearby: Bool = servers.contains { server in
       networks.contains { $0.contains(server) } && !exposed.contains { $0.contains(server) }
     }
@@ -179,7 +178,7 @@ struct ResolverClients {
     return client
   }
 
-  /// Those that are neither we nor on a container's own loopback.
+  /// Filters out Weft's own resolver addresses and loopback addresses.
   private func foreign(_ servers: [IPv4Address]) -> [IPv4Address] {
     servers.filter { server in
       server.isContainersServer && !DNSStatusReport.resolverAddresses.contains(server)

@@ -6,17 +6,17 @@ internal import Inet
 internal import Reports
 package import Store
 
-/// What was there of names when weftd stopped.
+/// The DNS state loaded from the store at startup.
 package struct SavedDNSState {
-  /// The names of this host's containers, and of machines outside.
+  /// The records of local containers and external machines.
   package var names: [StoredName] = []
-  /// How names are balanced.
+  /// Load-balancing policies and weights.
   var rules: [StoredDNSRule] = []
-  /// Which names of containers are for all networks, by their keys.
+  /// The names visible on all networks, keyed by `GlobalDNSName.key`.
   var common: [String: GlobalDNSName] = [:]
-  /// What was chosen for containers, by hardware address.
+  /// Per-container resolver options, keyed by MAC address.
   var resolvers: [String: ResolverOptions] = [:]
-  /// Whether that could be read.
+  /// False if the store could not be read.
   package var isKnown = true
 
   package init() {}
@@ -28,10 +28,9 @@ package struct SavedDNSState {
   }
 }
 
-/// A name that a container was given by hand, which all networks hear; the names of its fields are
-/// stored.
+/// A manually added container name that resolves on all networks. The field names are persisted.
 struct GlobalDNSName: Codable, Hashable {
-  /// In lower case.
+  /// Lowercased.
   let hostname: String
   let address: IPv4Address
 
@@ -41,7 +40,7 @@ struct GlobalDNSName: Codable, Hashable {
 }
 
 extension StoreChange {
-  /// What is to be written down of an entry of this host.
+  /// Stores a local DNS record, or deletes it if the entry is a tombstone.
   package init(_ entry: NameEntry) {
     let name = StoredName(
       hostname: entry.hostname, container: entry.container, address: entry.address)

@@ -7,34 +7,34 @@ internal import Inet
 package import Mesh
 package import Reports
 
-/// Which addresses containers and the host itself have, and when those that have gone lose theirs.
+/// Tracks the addresses of attachments and the host, and when those of exited containers are
+/// released.
 ///
-/// Others (a container's identifier that somebody gave with a request) give back what they have
-/// themselves.
+/// API clients that allocate under their own owner ID must release their addresses themselves.
 package struct AddressLeases {
-  /// An interface with addresses.
+  /// The addresses of one interface.
   struct Lease: Equatable {
-    /// By what its addresses are kept.
+    /// The IPAM owner ID.
     let holder: String
     var addresses: [IPv4Prefix]
   }
 
-  /// An address whose holder has gone.
+  /// An address whose owner is gone, with the time at which it is released.
   private struct PendingRelease {
     let holder: String
     var end: MeshInstant
   }
 
-  /// How long a container that ended by itself keeps its addresses, in case that it comes back.
+  /// How long an exited container keeps its addresses in case it restarts.
   static let grace = Duration.seconds(30)
-  /// How long an address is not given out that somebody uses who did not ask for it.
+  /// How long an address found in use without an allocation is withheld.
   static let asideTime = Duration.seconds(600)
 
-  /// By host interface.
+  /// Keyed by host interface name.
   private var present: [String: Lease] = [:]
   private var pendingReleases: [IPv4Address: PendingRelease] = [:]
 
-  /// Begins with what was held when weftd stopped: whoever does not turn up has gone.
+  /// Schedules the saved container addresses for release, unless their owners reappear.
   package init(_ held: [AllocatedAddress], at now: MeshInstant) {
     for address in held
     where address.holder.hasPrefix("/") || Self.isStranger(address.holder)
@@ -44,49 +44,49 @@ package struct AddressLeases {
     }
   }
 
-  /// A container of Docker that weftd attaches keeps its addresses until Docker removes it.
+  /// A Docker container attached by weftd keeps its addresses until Docker removes it.
   private static func farewell(of holder: String, at now: MeshInstant) -> PendingRelease {
     let isLinked = DockerName.container(linkedBy: holder) != nil
     return PendingRelease(
       holder: holder, end: isLinked ? MeshInstant(nanoseconds: .max) : now.advanced(by: grace))
   }
 
-  /// An address was given back, so that nobody is waited for.
+  /// Cancels the pending release of an address that has already been released.
   mutating func forget(_ address: IPv4Address, of holder: String) {
     if isGone(holder, from: address) { pendingReleases[address] = nil }
   }
 
-  /// By what the addresses of a container's interface are kept.
+  /// Returns the IPAM owner ID of a container interface.
   package static func holder(netns: String, interface: String) -> String {
     AddressOwnerReport.attachment(netns: netns, interface: interface)
   }
 
-  /// By what the addresses of an attachment are kept; it stays so if its interface is renamed.
+  /// Returns an attachment's IPAM owner ID, which survives an interface rename.
   ///
-  /// Docker asks for an address before it has a container, and knows only the hardware address.
+  /// Docker endpoints use the MAC address, because Docker allocates before the container exists.
   package func holder(of report: AttachmentReport) -> String {
     if DockerEndpoint.isBehind(report) { return AddressOwnerReport.docker(report.mac) }
     return present[report.hostInterface]?.holder
       ?? Self.holder(netns: report.netns, interface: report.interface)
   }
 
-  /// Who is there, in the order of their interfaces' names.
+  /// The active leases, sorted by host interface name.
   var all: [Lease] { present.sorted { $0.key < $1.key }.map(\.value) }
 
-  /// Who is there with an address; nil if nobody is.
+  /// Returns the active lease that contains an address.
   func lease(with address: IPv4Address) -> Lease? {
     all.first { $0.addresses.contains { $0.address == address } }
   }
 
-  /// Somebody is there behind a host interface, or has other addresses; returns which it had and
-  /// has no more.
+  /// Records an interface's current addresses and returns those that it has lost.
   mutating func record(_ lease: Lease, behind interface: String) -> [IPv4Address] {
     let before = present.updateValue(lease, forKey: interface)?.addresses ?? []
     for prefix in lease.addresses { pendingReleases[prefix.address] = nil }
     return before.filter { !lease.addresses.contains($0) }.map(\.address)
   }
 
-  /// A container has gone; returns which addresses are free at once.
+  /// Ends a lease. Returns its addresses for immediate release if the detach was requested, and
+  /// otherwise starts their grace period.
   mutating func recordEnd(
     behind interface: String, isWanted: Bool, at now: MeshInstant
   ) -> [IPv4Address] {
@@ -98,7 +98,7 @@ package struct AddressLeases {
     return []
   }
 
-  /// A container is about to come back, or to wait for another address at most so long.
+  /// Extends a returning owner's grace periods to cover the longest possible attach.
   mutating func expect(_ holder: String, at now: MeshInstant) {
     let wait = Duration.seconds(AttachRequest.waitSecondsMax) + Self.grace
     for (address, farewell) in pendingReleases where farewell.holder == holder {
@@ -106,25 +106,25 @@ package struct AddressLeases {
     }
   }
 
-  /// Somebody else is to have an address; returns whose it was, if that one has gone.
+  /// Ends the grace period of an address that `holder` claims. Returns the previous owner, if any.
   mutating func dismiss(_ address: IPv4Address, for holder: String) -> String? {
     guard let farewell = pendingReleases[address], farewell.holder != holder else { return nil }
     pendingReleases[address] = nil
     return farewell.holder
   }
 
-  /// Whether an address is only kept for somebody who may come back.
+  /// Whether the holder's address is only awaiting release.
   func isGone(_ holder: String, from address: IPv4Address) -> Bool {
     pendingReleases[address]?.holder == holder
   }
 
-  /// Waits for nobody any more; returns whose addresses are free.
+  /// Ends all grace periods and returns the addresses to release.
   mutating func dismissAll() -> [(address: IPv4Address, holder: String)] {
     defer { pendingReleases = [:] }
     return pendingReleases.map { ($0.key, $0.value.holder) }
   }
 
-  /// Somebody uses an address without having asked for it; returns what to call that one.
+  /// Withholds an address found in use without an allocation. Returns its placeholder owner ID.
   mutating func setAside(
     _ address: IPv4Address, usedBy station: MACAddress, at now: MeshInstant
   ) -> String {
@@ -133,7 +133,7 @@ package struct AddressLeases {
     return holder
   }
 
-  /// The addresses whose holders have gone for good by now.
+  /// Removes and returns the addresses whose grace period has ended.
   mutating func due(at now: MeshInstant) -> [(address: IPv4Address, holder: String)] {
     guard !pendingReleases.isEmpty else { return [] }
     let due = pendingReleases.filter { $0.value.end <= now }
@@ -147,6 +147,6 @@ package struct AddressLeases {
 }
 
 extension AddressOwnerReport {
-  /// Who holds the address of a service, on the host whose part of the range it is in.
+  /// Returns the owner ID of a service address, held on the host that owns that part of the range.
   package static func service(_ name: String) -> String { AddressAllocator.sharedPrefix + name }
 }

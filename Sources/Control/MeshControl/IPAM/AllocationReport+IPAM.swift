@@ -6,7 +6,6 @@ internal import Inet
 internal import Reports
 
 extension AllocationReport {
-  /// What the allocator says, as the API has it.
   init(_ report: AddressReport) {
     self.init(
       phase: Phase(report.phase), range: report.range, defaultSubnet: report.defaultSubnet,

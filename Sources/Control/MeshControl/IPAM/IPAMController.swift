@@ -9,14 +9,13 @@ package import Mesh
 package import Reports
 internal import Store
 
-/// Gives out addresses that nobody else in the cluster has, and keeps who has which.
+/// Allocates cluster-unique IP addresses and tracks their owners.
 ///
-/// `AddressAllocator` (module IPAM) agrees with other hosts; this part brings it what happens, and
-/// lets nobody see what it did before that is durable (`PendingWrites`). A container's addresses
-/// are its own for as long as it is attached, and a while after it ended by itself
-/// (`AddressLeases`).
+/// It feeds events to `AddressAllocator`, which coordinates with other hosts, and withholds the
+/// results until they are durable (`PendingWrites`). A container keeps its addresses while
+/// attached, and for a grace period after it exits (`AddressLeases`).
 package final class IPAMController: Component {
-  /// Weave's, so that its routers divide the same range.
+  /// Weave Net's channel name, so that its routers share the same ring.
   static let channel = GossipChannel("IPallocation")
   package static let channels = [channel]
 
@@ -24,33 +23,31 @@ package final class IPAMController: Component {
   private var allocator: AddressAllocator
   private var pendingWrites = PendingWrites()
   private var leases: AddressLeases
-  /// Who asked for an address and has no answer yet, by the request's number.
+  /// Pending requests, keyed by request ID.
   private var orders: [UInt64: PendingAllocation] = [:]
   private var lastNumber: UInt64 = 0
-  /// Addresses that containers have and that are somebody else's, with the reason.
+  /// Container addresses whose claim was rejected, with the reason.
   private var refusals: [IPv4Address: String] = [:]
-  /// What the host itself had on the overlay when weftd stopped; nil once it has that again.
+  /// The host's saved overlay addresses. Nil once they have been restored.
   private var exposed: [IPv4Prefix]?
-  /// The addresses of the services of all hosts, by name.
+  /// The addresses of cluster-wide services, keyed by name.
   private var services: [String: IPv4Prefix] = [:]
-  /// Whether containers' addresses are claimed.
+  /// Whether containers' static addresses are claimed in the ring.
   ///
-  /// Only once somebody wanted one to be found, here or elsewhere: before that the range needs no
-  /// division.
+  /// This starts with the first allocation on any host, as no ring is needed before then.
   private var isClaiming = false
 
-  /// Somebody who wants an address.
   private struct PendingAllocation {
     let holder: String
-    /// What the holder had before.
+    /// The holder's addresses before the request.
     let before: [IPv4Prefix]
-    /// Whether a container has the address already, so that nobody waits for the answer.
+    /// Whether this is a background claim for an address already in use, with no client waiting.
     let isPresent: Bool
-    /// The address that is claimed; nil if any will do.
+    /// The specific address claimed, if any.
     var claimed: IPv4Address?
   }
 
-  /// Begins with what was saved, for a host of this name.
+  /// Restores the saved IPAM state for the peer `name`.
   package init(
     _ options: AllocationOptions, name: PeerName, nickname: String,
     saved: SavedAddresses, random: any RandomNumberGenerator & Sendable,
@@ -97,7 +94,7 @@ package final class IPAMController: Component {
         behind: report.hostInterface, at: now)
     case .detached(let report, let isWanted):
       let holder = leases.holder(of: report)
-      // Docker gives back what it asked for, a moment later.
+      // Docker releases its own addresses shortly afterwards.
       let gone = leases.recordEnd(
         behind: report.hostInterface, isWanted: isWanted && !report.isDockers, at: now)
       for address in gone { release(address, of: holder, at: now) }
@@ -131,7 +128,7 @@ package final class IPAMController: Component {
   }
 
   private func claimServiceAddresses(at now: MeshInstant, _ outbox: inout EventOutbox) {
-    // A service outlives the host where it was made, whose addresses may have come to this one.
+    // A service outlives the host that created it, whose range this host may have inherited.
     for (name, prefix) in services where allocator.isFree(prefix.address) {
       guard !orders.values.contains(where: { $0.claimed == prefix.address }) else { continue }
       claim([prefix], of: AddressOwnerReport.service(name), at: now)
@@ -148,20 +145,20 @@ package final class IPAMController: Component {
     } catch {
       return outbox.send(.peers(.refuse(message, problem: error.description)))
     }
-    // Gossip goes no further: whoever wants to know more hears it from us in time.
+    // Only broadcasts are relayed. Other updates spread through periodic gossip.
     if message.way == .broadcast { emitState(to: message.onward, at: now) }
   }
 
   private func emitState(to audience: GossipRecipients, at now: MeshInstant) {
-    // It is wanted again soon; what waits for a store that fails is not to grow without end.
+    // Do not queue gossip without bound while the store is failing. It will be requested again.
     guard pendingWrites.problem == nil else { return }
     let state = allocator.state(at: now.time, wallClock: dependencies.wallClock())
-    // Making the state moves versions on, and nobody may hear of one that a crash could take back.
+    // Encoding the state bumps versions, which must be durable before any peer sees them.
     collect()
     pendingWrites.add(.sendGossip(state, to: audience))
   }
 
-  /// The state is one item, which is told as a whole.
+  /// The whole IPAM state is a single digest item.
   private func digest(at now: MeshInstant) -> GossipDigest {
     var hash = GossipHash()
     hash.add(bytes: allocator.comparableState(at: now.time))
@@ -170,7 +167,7 @@ package final class IPAMController: Component {
     return digest
   }
 
-  /// Puts what the allocator wants done into the ledger.
+  /// Moves the allocator's effects into `pendingWrites`.
   private func collect() {
     for effect in allocator.takeEffects() {
       switch effect {
@@ -183,7 +180,7 @@ package final class IPAMController: Component {
     }
   }
 
-  /// Does what may be done by now, and has the rest written down.
+  /// Runs the effects that are ready and starts the next store write.
   private func settle(at now: MeshInstant, _ outbox: inout EventOutbox) {
     if allocator.hasRing { beginClaiming(at: now) }
     repeat {
@@ -221,7 +218,7 @@ package final class IPAMController: Component {
 
   // MARK: Containers
 
-  /// Takes back what somebody has no more, and claims what he has got otherwise than from us.
+  /// Releases the addresses that an interface has lost and claims its statically assigned ones.
   private func track(
     _ lease: AddressLeases.Lease, behind interface: String, at now: MeshInstant
   ) {
@@ -231,7 +228,7 @@ package final class IPAMController: Component {
     if isClaiming { claim(lease.addresses, of: lease.holder, at: now) }
   }
 
-  /// Claims again what was refused: whoever had it may have gone.
+  /// Retries rejected claims, as the conflicting owner may be gone.
   private func claimAgain(at now: MeshInstant) {
     for lease in leases.all {
       let refused = lease.addresses.filter { refusals[$0.address] != nil }
@@ -239,7 +236,7 @@ package final class IPAMController: Component {
     }
   }
 
-  /// Claims what containers have already, before anybody else gets it.
+  /// Claims the addresses already in use before any can be allocated.
   private func beginClaiming(at now: MeshInstant) {
     guard !isClaiming else { return }
     isClaiming = true
@@ -257,7 +254,7 @@ package final class IPAMController: Component {
     }
   }
 
-  /// Remembers if a container has an address that it may not have.
+  /// Records the result of a background claim for the status.
   private func record(_ result: Result<IPv4Prefix, AddressError>, for order: PendingAllocation) {
     guard case .failure(let error) = result else {
       if let address = order.claimed { refusals[address] = nil }
@@ -284,7 +281,7 @@ package final class IPAMController: Component {
 
   // MARK: Requests
 
-  /// The number of a request to come.
+  /// Returns a new request ID.
   package func nextNumber() -> UInt64 {
     lastNumber += 1
     return lastNumber
@@ -296,8 +293,7 @@ package final class IPAMController: Component {
     return number
   }
 
-  /// Looks for an address of a subnet, the default one if it is nil, or claims a certain one; the
-  /// answer is `Effect.grant` with the request's number.
+  /// Starts allocating or claiming an address. The result is an `Effect.grant` with ID `number`.
   package func order(
     _ number: UInt64, _ wish: AddressArgument, for holder: String, at now: MeshInstant,
     _ outbox: inout EventOutbox
@@ -319,14 +315,14 @@ package final class IPAMController: Component {
     settle(at: now, &outbox)
   }
 
-  /// Whether a request waits for a peer that was asked and is there.
+  /// Whether a request is waiting for a reachable peer's response.
   package func awaitsPeer(_ number: UInt64, at now: MeshInstant) -> Bool {
     let waiting = allocator.report(at: now.time).waiting.first { $0.request == number }
     if case .peer = waiting?.reason { return true }
     return false
   }
 
-  /// Whoever asked wants no address any more; says what the request waited for.
+  /// Cancels a request and returns the reason why it was waiting, or nil if it is unknown.
   package func cancel(
     _ number: UInt64, at now: MeshInstant, _ outbox: inout EventOutbox
   ) -> String? {
@@ -342,9 +338,9 @@ package final class IPAMController: Component {
     return reason ?? "the allocation was still being stored"
   }
 
-  /// Takes an address back, or all of a holder's; returns which.
+  /// Releases one address, or all of the holder's if nil, and returns those released.
   ///
-  /// With a `number`, `Effect.grant` says when that is durable, if there was something.
+  /// If there are any and `number` is given, an `Effect.grant` follows once the change is durable.
   package func release(
     _ address: IPv4Address?, of holder: String, telling number: UInt64? = nil,
     at now: MeshInstant, _ outbox: inout EventOutbox
@@ -362,8 +358,8 @@ package final class IPAMController: Component {
     return released
   }
 
-  /// Keeps an address from being given out that somebody uses: it is that one's if it is on this
-  /// host, and otherwise nobody's for some minutes.
+  /// Withholds an allocated address that turned out to be in use. It is reassigned to its local
+  /// user, or else reserved for `AddressLeases.asideTime`.
   package func setAside(
     _ prefix: IPv4Prefix, of holder: String, usedBy station: MACAddress, at now: MeshInstant,
     _ outbox: inout EventOutbox
@@ -380,15 +376,15 @@ package final class IPAMController: Component {
     settle(at: now, &outbox)
   }
 
-  /// Has the range divided among hosts, if it is not.
+  /// Starts establishing the IPAM ring, unless it exists.
   package func establish(at now: MeshInstant, _ outbox: inout EventOutbox) {
     allocator.establish(at: now.time)
     settle(at: now, &outbox)
   }
 
-  /// Hands all addresses over to others and gives out no more; nil if nobody is there.
+  /// Transfers this host's ranges and stops allocating. Returns the receiving peer, if any.
   ///
-  /// Throws as long as somebody has one of them.
+  /// Throws if any address is still held.
   func leave(
     at now: MeshInstant, _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) -> PeerName? {
@@ -402,7 +398,7 @@ package final class IPAMController: Component {
     return heir
   }
 
-  /// Takes over the addresses of a host that is gone for good; returns it and their number.
+  /// Takes over the ranges of a permanently removed peer. Returns the peer and the address count.
   package func takeOver(
     _ text: String, at now: MeshInstant, _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) -> (peer: PeerName, count: UInt64) {
@@ -420,16 +416,16 @@ package final class IPAMController: Component {
 // MARK: - Reports
 
 extension IPAMController {
-  /// Whether the range is divided among hosts.
+  /// Whether the allocation range has been divided among the hosts.
   package var hasRing: Bool { allocator.hasRing }
 
-  /// Whether others know that nothing is ours any more.
+  /// Whether peers have learned that this host has given up its ranges.
   package var isHandedOver: Bool { allocator.isHandedOver }
 
-  /// Whether something is being made durable.
+  /// Whether a store write is in progress.
   package var isSaving: Bool { pendingWrites.isWriting }
 
-  /// Somebody other than this one who has an address and has not gone; nil if nobody has.
+  /// Returns any active address owner other than `holder` and services.
   func firstHolder(besides holder: String) -> String? {
     allocator.held.first {
       $0.holder != holder && !leases.isGone($0.holder, from: $0.prefix.address)
@@ -437,20 +433,18 @@ extension IPAMController {
     }?.holder
   }
 
-  /// By what the addresses of an attachment are kept.
+  /// Returns an attachment's IPAM owner ID.
   package func holder(of report: AttachmentReport) -> String { leases.holder(of: report) }
 
-  /// What a holder has.
   package func addresses(of holder: String) -> [IPv4Prefix] { allocator.addresses(of: holder) }
 
-  /// Who has what on this host.
+  /// The local allocations, grouped and sorted by owner.
   package var holders: [AddressOwnerReport] {
     Dictionary(grouping: allocator.held, by: \.holder).map {
       AddressOwnerReport(holder: $0.key, addresses: $0.value.map(\.prefix))
     }.sorted { $0.holder < $1.holder }
   }
 
-  /// What people see.
   package func report(at now: MeshInstant) -> AllocationReport {
     var report = AllocationReport(allocator.report(at: now.time))
     report.ipv6Prefix = dependencies.prefix
@@ -472,7 +466,6 @@ extension GossipDeliveryMode {
 }
 
 extension AddressError {
-  /// The address that it is about; nil if it is about none.
   fileprivate var address: IPv4Address? {
     switch self {
     case .held(let address, _), .owned(let address, _), .unreachable(let address, _): address
@@ -484,7 +477,7 @@ extension AddressError {
 // MARK: - Requests
 
 extension IPAMController {
-  /// Throws if a holder's name cannot be stored.
+  /// Throws if an owner ID is empty or too long to store.
   package static func check(holder: String) throws(ControlPlaneError) {
     guard 1...StoreChange.holderLengthMax ~= holder.utf8.count else {
       throw .request(
@@ -494,7 +487,7 @@ extension IPAMController {
     }
   }
 
-  /// Whether an address that somebody typed is used although its claim failed like this.
+  /// Whether a user-specified address may be used although its claim failed with this error.
   package static func isUsable(despite error: ControlPlaneError) -> Bool {
     switch error {
     case .addressAwaited, .address(.owned(_, _)), .address(.unreachable(_, _)): true
@@ -502,12 +495,12 @@ extension IPAMController {
     }
   }
 
-  /// Whether a holder has an address, or with nil any.
+  /// Whether the holder has the given address or, if nil, any address.
   package func isHeld(_ address: IPv4Address?, by holder: String) -> Bool {
     addresses(of: holder).contains { address == nil || $0.address == address }
   }
 
-  /// Throws if somebody has an address who is neither the host itself nor a service.
+  /// Throws if any address is held by an owner other than the host or a service.
   package func checkOnlyHostHolds() throws(ControlPlaneError) {
     if let other = firstHolder(besides: AddressOwnerReport.host) {
       throw .alreadyAttached(
@@ -516,7 +509,7 @@ extension IPAMController {
     }
   }
 
-  /// Releases the addresses of services, which the heirs hold from now on, and leaves the ring.
+  /// Releases service addresses, which the inheriting peers claim, and leaves the ring.
   package func handOver(
     at now: MeshInstant, _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) -> PeerName? {
@@ -528,7 +521,7 @@ extension IPAMController {
 }
 
 extension ControlPlaneOptions {
-  /// Why this host gives out no addresses.
+  /// The error message for allocation requests while IPAM is disabled.
   package var allocationBlocker: String {
     if mesh == nil {
       "address allocation requires a mesh; specify an address like 10.32.0.5/12, or add a [mesh] "
@@ -540,7 +533,7 @@ extension ControlPlaneOptions {
     }
   }
 
-  /// What people see of a host that gives out no addresses; nil without a mesh or a range.
+  /// The IPAM status while allocation is disabled. Nil without a mesh or a range.
   package var reportWithoutAllocation: AllocationReport? {
     guard mesh != nil, let allocation else { return nil }
     return AllocationReport(

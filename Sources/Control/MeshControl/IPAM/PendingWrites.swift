@@ -5,30 +5,29 @@ internal import Inet
 internal import Mesh
 internal import Store
 
-/// What the allocator did and nobody may see before it is durable.
+/// Holds back the allocator's visible effects until the changes that caused them are durable.
 ///
-/// One transaction is written at a time; whatever comes meanwhile goes into the next one together.
-/// If the store cannot be written nothing is lost: everything waits, and is tried again.
+/// One transaction is written at a time, and later changes are batched into the next. A failed
+/// write loses nothing and is retried.
 struct PendingWrites {
-  /// Something that others see.
+  /// An effect that is visible to peers or clients.
   enum DeferredEffect {
-    /// Say this on the channel.
     case sendGossip([UInt8], to: GossipRecipients)
-    /// Answer the request of a number.
+    /// Completes the request with this ID.
     case answer(UInt64, Result<IPv4Prefix, AddressError>)
   }
 
-  /// Until a store that failed is tried again.
+  /// The delay before a failed write is retried.
   private static let pause = Duration.seconds(5)
 
   private var changes: [StoreChange] = []
-  /// Deeds that follow from `changes`, or from those that are being written.
+  /// Effects that wait for `changes` or for the transaction in progress.
   private var deferredEffects: [DeferredEffect] = []
   private var written: Transaction?
   private var pauseEnd: MeshInstant?
-  /// Deeds that follow from nothing that is not durable.
+  /// Effects that are ready to run.
   private var free: [DeferredEffect] = []
-  /// Why nothing is written at present; nil if it is.
+  /// The error of the last write, if it failed.
   private(set) var problem: String?
 
   private struct Transaction {
@@ -36,27 +35,27 @@ struct PendingWrites {
     var deferredEffects: [DeferredEffect]
   }
 
-  /// Adds a change; the deeds that are added from now on follow from it.
+  /// Queues a change. Effects added later wait for it.
   mutating func add(_ change: StoreChange) { changes.append(change) }
 
-  /// Adds a deed, to be done once all changes before it are durable.
+  /// Queues an effect to run once all earlier changes are durable.
   mutating func add(_ deed: DeferredEffect) {
     if changes.isEmpty, written == nil { free.append(deed) } else { deferredEffects.append(deed) }
   }
 
-  /// Whether a transaction is being written.
   var isWriting: Bool { written != nil }
 
-  /// Whether something can be done at once.
+  /// Whether any effect is ready to run.
   var hasDeeds: Bool { !free.isEmpty }
 
-  /// What can be done by now, in order.
+  /// Removes and returns the ready effects, in order.
   mutating func takeDeferredEffects() -> [DeferredEffect] {
     defer { free = [] }
     return free
   }
 
-  /// What is to be written now; nil while something is being written, or nothing waits.
+  /// Starts the next transaction. Returns nil during a write or a retry delay, or if nothing is
+  /// queued.
   mutating func takeChanges() -> [StoreChange]? {
     guard written == nil, pauseEnd == nil, !changes.isEmpty else { return nil }
     written = Transaction(changes: changes, deferredEffects: deferredEffects)
@@ -64,7 +63,7 @@ struct PendingWrites {
     return written?.changes
   }
 
-  /// What was taken last is durable, or is not because of a problem.
+  /// Completes the current transaction, or requeues it if `problem` is set.
   mutating func recordSaved(_ problem: String?, at now: MeshInstant) {
     guard let transaction = written else { return }
     written = nil
@@ -82,12 +81,12 @@ struct PendingWrites {
     }
   }
 
-  /// Has a store that failed tried again when it is time.
+  /// Ends the retry delay once it has elapsed.
   mutating func tryAgain(at now: MeshInstant) {
     if let end = pauseEnd, end <= now { pauseEnd = nil }
   }
 
-  /// Takes back the answer to a request that nobody has seen yet; returns the address in it.
+  /// Withdraws a response that has not been delivered, and returns the address that it granted.
   mutating func withdraw(_ number: UInt64) -> IPv4Prefix? {
     let answer = deferredEffects.takeAnswer(number) ?? written?.deferredEffects.takeAnswer(number)
     guard case .success(let prefix) = answer else { return nil }

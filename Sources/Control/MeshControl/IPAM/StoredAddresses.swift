@@ -6,8 +6,7 @@ internal import Inet
 internal import Reports
 package import Store
 
-// How what the allocator remembers is written down. A row of the ring is JSON; its form is part of
-// what is stored, and a test holds it.
+// Persistence of the allocator's state. Ring rows are JSON, whose format is pinned by a test.
 
 extension StoreChange {
   package init(_ change: AddressChange) {
@@ -15,8 +14,8 @@ extension StoreChange {
     case .held(let prefix, let holder): self = .held(prefix, holder: holder)
     case .released(let address): self = .released(address)
     case .ring(let change):
-      // Numbers and texts can always be written. If not, the next start refuses an empty row, and
-      // does not take it for one that was deleted.
+      // Encoding should not fail. If it does, the next start rejects the empty row instead of
+      // treating it as deleted.
       let row = change.row.map { row in Array((try? JSONCoding.compact(row)) ?? Data()) }
       self = .ring(key: change.key, row)
     }
@@ -24,7 +23,7 @@ extension StoreChange {
 }
 
 extension SavedAddresses {
-  /// Takes what a store holds; a row that means nothing is an error, not a new beginning.
+  /// Loads the stored IPAM state. An undecodable row throws rather than resetting the ring.
   package init(_ stored: StoredState, from path: String) throws(StoreError) {
     self.init()
     for (key, bytes) in stored.ring {

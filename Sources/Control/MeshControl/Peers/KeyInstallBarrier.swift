@@ -2,38 +2,36 @@
 
 internal import Mesh
 
-/// What neighbours are to be told of keys waits for: a snapshot that has them, and every worker to
-/// read it.
+/// Delays announcing new keys until every worker has read a snapshot that contains them.
 ///
-/// A worker that still has an older snapshot would drop what is sealed with a key that came with
-/// the newer one. Without such a snapshot the wait has no end, as the keys before stay in use; for
-/// workers, and for the underlay's program to know the SPIs, it lasts `limit` at most.
+/// A worker on an older snapshot would drop packets encrypted with a new key. The wait for the
+/// snapshot is unbounded, as the old keys stay in use. The wait for workers, and for the underlay's
+/// BPF program to learn the SPIs, is bounded by `limit`.
 struct KeyInstallBarrier {
-  /// How long workers are waited for.
+  /// The timeout for workers to read the snapshot.
   static let limit = Duration.seconds(5)
-  /// How long until it is looked again whether they have read.
+  /// The polling interval.
   static let pause = Duration.milliseconds(5)
 
-  /// How far it is.
   enum State: Equatable {
     case waiting
     /// Every worker has read the snapshot.
     case over
-    /// It took too long; a sentence for people.
+    /// The wait timed out, with a message for the log.
     case late(String)
   }
 
-  /// The first snapshot with all of the keys; nil: there is none yet.
+  /// The first snapshot that contains all keys, or nil until it is published.
   private(set) var generation: UInt64?
-  /// Since when there is one with the first of them.
+  /// When the first of the pending keys was published.
   private var publishedAt: MeshInstant?
-  /// Whether somebody will look at it in a moment.
+  /// Whether a check is scheduled.
   var isCheckDue = false
 
-  /// There are new keys, which no snapshot has.
+  /// Restarts the wait for a snapshot, because keys were added.
   mutating func begin() { generation = nil }
 
-  /// A snapshot has all keys there are; whether that is news.
+  /// Records a snapshot that contains all keys. Returns false if one was already recorded.
   mutating func publish(_ generation: UInt64, now: MeshInstant) -> Bool {
     guard self.generation == nil else { return false }
     self.generation = generation
@@ -41,7 +39,7 @@ struct KeyInstallBarrier {
     return true
   }
 
-  /// How far it is when no worker reads anything older than `oldestRead`.
+  /// Evaluates the barrier, given the oldest snapshot generation that any worker still reads.
   func state(oldestRead: UInt64, areIdentifiersTold: Bool, now: MeshInstant) -> State {
     guard let generation, let publishedAt else { return .waiting }
     let isRead = generation <= oldestRead

@@ -8,10 +8,10 @@ internal import Logging
 internal import Mesh
 internal import Sealing
 
-/// The keys of sealed links: where the data plane keeps them, which it may forget, and when
-/// neighbours may hear of new ones.
+/// Installs and retires link encryption keys in the data plane, and decides when new ones may be
+/// announced to neighbours.
 struct LinkKeys {
-  /// Where the data plane keeps a key, and for which link.
+  /// A key's link and its slot in the data plane.
   private struct InstalledKey {
     let link: MeshTableState.Link.Name
     let number: UInt16
@@ -19,32 +19,32 @@ struct LinkKeys {
 
   private let dependencies: Dependencies
   private var places: [FrameKey: InstalledKey] = [:]
-  /// Keys that are not to be used any more, with the generation from which on no snapshot names
-  /// them; nil: the published one may.
+  /// Keys awaiting removal, each with the first snapshot generation that omits it (nil until
+  /// published).
   private var retired: [(place: InstalledKey, generation: UInt64?)] = []
-  /// What was done with keys that are gone, by link.
+  /// The accumulated counters of removed keys, per link.
   private var pastCounts: [MeshTableState.Link.Name: KeyCounts] = [:]
-  /// What the machine waits for before it tells neighbours of keys; nil: for nothing.
+  /// The barrier for a pending key announcement, if any.
   private var wait: KeyInstallBarrier?
-  /// When it is looked again how far that is.
+  /// When to poll the barrier next.
   private var checkAt: MeshInstant?
-  /// Whether there was no room for a key.
+  /// Whether a key did not fit in the data plane's key table.
   private(set) var areMissing = false
-  /// Whether the underlay's program knows the sealed packets that are for us.
+  /// Whether the underlay's BPF program has the current SPIs.
   private var areIdentifiersTold = true
 
   init(_ dependencies: Dependencies) { self.dependencies = dependencies }
 
-  /// Where the data plane keeps each key.
+  /// The data plane slot of each key.
   var numbers: [FrameKey: UInt16] { places.mapValues(\.number) }
 
-  /// When `readers(published:oldest:)` wants to be called again; nil: after the next publication.
+  /// When to call `readers(published:oldest:at:)` again. If nil, after the next snapshot.
   var deadline: MeshInstant? { checkAt }
 
-  /// Whether it is to be found out which snapshots are in use.
+  /// Whether anything is waiting to learn which snapshots workers still read.
   var areReadersWanted: Bool { wait != nil || !retired.isEmpty }
 
-  /// Gives the data plane the keys there are, and has it forget the others when it can.
+  /// Installs the neighbours' current keys and retires all others.
   mutating func track(_ neighbours: [MeshForwarding.Neighbour]) {
     var wanted: [FrameKey: MeshTableState.Link.Name] = [:]
     for neighbour in neighbours {
@@ -83,21 +83,21 @@ struct LinkKeys {
     pastCounts = pastCounts.filter { links.contains($0.key) }
   }
 
-  // MARK: When neighbours hear of keys
+  // MARK: Key announcement
 
-  /// The machine has something to tell about keys, as soon as all workers work with them.
+  /// Starts a barrier, because the state machine wants to announce keys.
   mutating func await() {
     if wait == nil { wait = KeyInstallBarrier() }
     wait?.begin()
   }
 
-  /// The underlay's program knows the sealed packets that are for us, or does not.
+  /// Records whether the underlay's BPF program has the current SPIs.
   mutating func recordIdentifiers(areTold: Bool) { areIdentifiersTold = areTold }
 
-  /// Zeroes keys that no worker can come across any more; says whether neighbours may hear of the
-  /// new ones now.
+  /// Zeroes the keys that no worker can still use, and returns whether new keys may be announced.
   ///
-  /// In use are the snapshot `published`, nil while changes wait for room, and all since `oldest`.
+  /// Snapshots from `oldest` to `published` are in use. `published` is nil while changes are
+  /// pending.
   mutating func readers(published: UInt64?, oldest: UInt64, at now: MeshInstant) -> Bool {
     checkAt = nil
     guard let published else { return false }
@@ -114,7 +114,7 @@ struct LinkKeys {
       dependencies.logger.warning("keys announced early", metadata: ["problem": "\(reason)"])
     case .over?: break
     }
-    // Those that there was no room for are tried again once a second, and published.
+    // Keys that did not fit are retried every second and need another barrier.
     wait = areMissing ? KeyInstallBarrier() : nil
     return true
   }
@@ -133,15 +133,15 @@ struct LinkKeys {
 
   // MARK: Reports
 
-  /// Whether a key that opens what comes has nearly no numbers left: a thousandth of those there
-  /// are was used, or fewer.
+  /// Whether a receive key needs replacing. The threshold is at most a thousandth of its nonce
+  /// space.
   func isNearlyUsed(_ key: FrameKey) -> Bool {
     guard key.suite != .secretbox, let place = places[key] else { return false }
     let limit: UInt64 = key.layout == .sleeve ? 1 << 44 : 1 << 48
     return dependencies.engine.counts(ofKey: place.number).newestNumber > limit
   }
 
-  /// What was done with all keys of a link since the connection began.
+  /// Returns a link's counters summed over all keys since the connection began.
   func counts(of link: MeshTableState.Link.Name) -> KeyCounts {
     var counts = pastCounts[link] ?? KeyCounts()
     let all = Array(places.values) + retired.map(\.place)

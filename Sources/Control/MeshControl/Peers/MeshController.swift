@@ -12,27 +12,26 @@ internal import Sealing
 package import Store
 package import Transport
 
-/// The mesh of this host: the machine that finds peers and routes, its sockets, and the keys of
-/// sealed links.
+/// Runs the mesh: the state machine for peers and routes, its sockets, and link encryption keys.
 ///
-/// The machine (module Mesh) decides; this part brings it what happens, does what it wants done,
-/// and tells the tables what it says.
+/// `MeshStateMachine` makes the decisions. This component feeds it input, executes its effects and
+/// passes its routes to the forwarding tables.
 package final class MeshController: Component {
   private let dependencies: Dependencies
   private let transport: any MeshTransport
-  /// The UDP port of configured endpoints.
+  /// The UDP port for static VTEPs.
   private let vxlanPort: UInt16
   private var options: Configuration.Mesh
   private var machine: MeshStateMachine
   private var targets: PeerTargets
   private var keys: LinkKeys
   private var restarting: RestartingNeighbours
-  /// Those of them that the machine does not know, and that others were told of as restarting.
+  /// Peers unknown to the state machine that were reported in `Event.peersRestarting`.
   private var absent: Set<PeerName> = []
   /// How each neighbour's underlay address is reached.
   private var ways: [UnderlayAddress: UnderlayPath] = [:]
   private var copiesDSCP: Bool
-  /// What the machine and others were told last.
+  /// The values last sent, used to suppress duplicates.
   private var lastEmitted = CachedInputs()
 
   private struct CachedInputs {
@@ -43,8 +42,8 @@ package final class MeshController: Component {
     var targets = StoredTargets(configured: [], wanted: [])
   }
 
-  /// A mesh with nobody in it but the neighbours of a predecessor; `leaseSeconds` is nil if the
-  /// kernel carries nothing.
+  /// Creates a mesh that knows only the old daemon's neighbours. `leaseSeconds` is nil without the
+  /// kernel fast path.
   package init(
     _ options: Configuration.Mesh, name: PeerName, vxlanPort: UInt16, copiesDSCP: Bool,
     facts: UnderlayProperties, leaseSeconds: Int? = nil,
@@ -63,7 +62,7 @@ package final class MeshController: Component {
     var random = random
     let uid = UInt64.random(in: 1 ... .max, using: &random)
     let table: (any FastPathTable)? = dependencies.engine.kernelTable
-    // With a password that is new, nothing goes on in clear that may not.
+    // If a password is now set, inherit unencrypted tunnels only within trusted subnets.
     let inherited: [InheritedFastPathState.Neighbour] = (table?.inheritance?.neighbours ?? [])
       .filter {
         one in
@@ -81,15 +80,14 @@ package final class MeshController: Component {
     machine = MeshStateMachine(wanted, random: random)
   }
 
-  /// Has the tables know the neighbours of a predecessor, before anybody is dialled.
+  /// Adds the old daemon's neighbours to the forwarding tables. Call before dialling.
   package func inherit(_ outbox: inout EventOutbox) {
     syncForwarding(&outbox)
     absent = Set(restarting.neighbours.map(\.name))
     if !absent.isEmpty { outbox.emit(.peersRestarting(absent.sorted())) }
   }
 
-  /// Begins to look for peers: those of the configuration, or what somebody made of these since, as
-  /// far as it was stored.
+  /// Dials the stored peer targets, or the configured ones if the configuration has changed.
   package func begin(
     after stored: StoredTargets, at now: MeshInstant, _ outbox: inout EventOutbox
   ) {
@@ -98,13 +96,13 @@ package final class MeshController: Component {
     connect(isSame ? stored.wanted : options.targets, isReplacing: false, at: now, &outbox)
   }
 
-  /// Tells neighbours that this host's kernel is about to carry nothing any more.
+  /// Tells neighbours that this host's kernel is about to stop forwarding.
   package func sendGoodbye() {
     let goodbyes: [OverlayProbe] = restarting.goodbyes
     if !goodbyes.isEmpty { send(goodbyes) }
   }
 
-  /// Leaves the mesh's port to a successor, and tells neighbours to expect it; sessions go on.
+  /// Releases the listening port to a new daemon and announces the upgrade. Sessions stay open.
   package func retire() {
     transport.stopListening()
     let neighbours: [MeshForwarding.Neighbour] = machine.forwarding.neighbours.filter(
@@ -115,11 +113,9 @@ package final class MeshController: Component {
       })
   }
 
-  /// Closes the sockets.
   package func end() { transport.stop() }
 
-  /// Is connected to these peers from now on, as well as to those before or, with `isReplacing`,
-  /// instead of them; each is one that `PeerTarget` reads.
+  /// Adds to or replaces the peers to dial. Each target is in `PeerTarget` syntax.
   package func connect(
     _ wanted: [String], isReplacing: Bool, at now: MeshInstant, _ outbox: inout EventOutbox
   ) {
@@ -127,13 +123,13 @@ package final class MeshController: Component {
     recordTargets(&outbox)
   }
 
-  /// Dials these peers no more; what is connected stays so.
+  /// Stops dialling these peers. Existing connections stay open.
   package func forget(_ unwanted: [String], at now: MeshInstant, _ outbox: inout EventOutbox) {
     take(targets.drop(unwanted), at: now, &outbox)
     recordTargets(&outbox)
   }
 
-  /// Has the next start know whom the mesh is to be connected with.
+  /// Persists the peer targets if they changed.
   private func recordTargets(_ outbox: inout EventOutbox) {
     let targets = StoredTargets(configured: options.targets, wanted: targets.texts)
     guard targets != lastEmitted.targets else { return }
@@ -177,7 +173,7 @@ package final class MeshController: Component {
       for input in outcome.inputs { take(input, at: now, &outbox) }
       lookUp(&outbox)
     case .reachable:
-      // After some failures peers would be left alone for longer and longer otherwise.
+      // Redial now instead of waiting out the backoff.
       if !targets.texts.isEmpty { connect(targets.texts, isReplacing: false, at: now, &outbox) }
     case .encryptedPacketsKnown(let areKnown): keys.recordIdentifiers(areTold: areKnown)
     case .readers(let published, let oldest):
@@ -193,7 +189,7 @@ package final class MeshController: Component {
     }
   }
 
-  /// Does what is due by now.
+  /// Handles expired timers.
   private func advance(to now: MeshInstant, _ outbox: inout EventOutbox) {
     for dial in targets.advance(to: now) { transport.dial(dial.link, dial.remote) }
     lookUp(&outbox)
@@ -205,12 +201,12 @@ package final class MeshController: Component {
       if !probes.isEmpty { outbox.sendOncePublished(.peers(.probes(probes))) }
     }
     guard let deadline = machine.nextDeadline, deadline <= now else { return }
-    // What is there already has come in time, whenever this runs.
+    // Process queued heartbeats first, so that a late timer does not cause false timeouts.
     takeControlFrames(at: now, &outbox)
     take(.deadline, at: now, &outbox)
   }
 
-  /// Tries again what is not complete.
+  /// Retries pending key work and rekeys links that are running out of nonces.
   private func recheck(at now: MeshInstant, _ outbox: inout EventOutbox) {
     if keys.areReadersWanted { outbox.send(.tables(.readersWanted)) }
     for neighbour in machine.forwarding.neighbours where neighbour.isEncrypted {
@@ -224,10 +220,10 @@ package final class MeshController: Component {
     if keys.areMissing { syncForwarding(&outbox) }
   }
 
-  /// Takes over what a reload can change.
+  /// Applies reloaded settings.
   ///
-  /// Peers that were named since stay, unless the file names others than before. Whether there is a
-  /// password is as at the start; the age of keys is that of connections made from now on.
+  /// Peers added at run time stay unless the configured list changed. Encryption cannot be switched
+  /// on or off, and the rekey interval applies only to new connections.
   private func adopt(
     _ wanted: Configuration.Mesh?, at now: MeshInstant, _ outbox: inout EventOutbox
   ) {
@@ -260,9 +256,9 @@ package final class MeshController: Component {
     }
   }
 
-  // MARK: The machine
+  // MARK: State machine
 
-  /// Gives the machine an input and does what it wants done.
+  /// Feeds an input to the state machine and executes its effects.
   private func take(
     _ input: MeshInput, at now: MeshInstant, _ outbox: inout EventOutbox
   ) {
@@ -292,12 +288,12 @@ package final class MeshController: Component {
       case .note(let note): log(note)
       }
     }
-    // The tables have to know the links that these are for.
+    // The probes' links must be in the published snapshot.
     if !probes.isEmpty { outbox.sendOncePublished(.peers(.probes(probes))) }
     lookUp(&outbox)
   }
 
-  /// Has others forget peers, but not yet those whose containers are still reached.
+  /// Reports departed peers as forgotten, or as restarting if they are expected back.
   private func emitForgotten(_ peers: [PeerName], _ outbox: inout EventOutbox) {
     let (kept, gone) = (
       peers.filter(restarting.isExpected), peers.filter { !restarting.isExpected($0) }
@@ -308,7 +304,7 @@ package final class MeshController: Component {
     if !gone.isEmpty { outbox.emit(.peersForgotten(gone)) }
   }
 
-  /// Has names looked up that are due, by whoever may wait.
+  /// Starts pending hostname lookups off the queue.
   private func lookUp(_ outbox: inout EventOutbox) {
     let names = targets.lookUps()
     if !names.isEmpty { outbox.perform(.lookUp(names)) }
@@ -325,7 +321,7 @@ package final class MeshController: Component {
       level: level, "\(note.text)", metadata: note.details.mapValues { "\($0)" })
   }
 
-  /// Gives the machine what neighbours sent in place of containers' frames.
+  /// Processes the heartbeats, MTU probes and restart signals received by the workers.
   private func takeControlFrames(at now: MeshInstant, _ outbox: inout EventOutbox) {
     var frames: [OverlayControlFrame] = []
     dependencies.engine.takeControlFrames { frames.append(OverlayControlFrame($0)) }
@@ -339,7 +335,7 @@ package final class MeshController: Component {
           restarting.expectUpgrade(of: one)
         }
         if restarting.handle(signal, from: frame.peer, at: now) { syncForwarding(&outbox) }
-        // Only a daemon sends these, and it may have no target to dial.
+        // A beacon shows that the peer's daemon is running, but it may have no target to dial.
         if signal == .beacon, restarting.contains(frame.peer) {
           take(
             .peerIsBack(frame.peer, at: restarting.overdueAddress(of: frame.peer)), at: now, &outbox
@@ -351,29 +347,29 @@ package final class MeshController: Component {
     }
   }
 
-  /// Has the workers send what the machine wants sent.
+  /// Queues probes for the workers to send.
   private func send(_ probes: [OverlayProbe]) {
     let orders = probes.map {
       ControlFrameRequest(
         name: $0.peer, overlay: Overlay($0.overlay), frameLength: $0.frameLength,
         connectionUID: $0.connectionUID, isFragmentable: $0.isFragmentable)
     }
-    // As with every datagram, one that is lost is followed by another.
+    // Loss is tolerable, because probes are repeated.
     if !dependencies.engine.order(orders) {
       dependencies.logger.debug("heartbeats lost: the worker is overloaded")
     }
   }
 
-  // MARK: What follows for the data plane
+  // MARK: Data plane state
 
-  /// What the machine says of routes and neighbours, with those that restart.
+  /// The state machine's routes and neighbours, plus the restarting neighbours.
   private var forwarding: MeshForwarding { restarting.added(to: machine.forwarding) }
 
-  /// Has everybody know it.
+  /// Propagates `forwarding` to the keys, the underlay and the forwarding tables.
   private func syncForwarding(_ outbox: inout EventOutbox) {
     restarting.track(machine.forwarding, at: dependencies.clock())
     let neighbours = forwarding.neighbours
-    // One that has connected again is about to be found.
+    // A peer that has reconnected is about to be reported as found.
     let ended: [PeerName] = absent.filter { name in !neighbours.contains { $0.name == name } }
       .sorted()
     emitForgotten(ended, &outbox)
@@ -389,7 +385,7 @@ package final class MeshController: Component {
     emitMeshState(&outbox)
   }
 
-  /// Tells something if it is news.
+  /// Sends an underlay request if `value` differs from the last one sent.
   private func emit<Value: Equatable>(
     _ value: Value, as known: WritableKeyPath<CachedInputs, Value>, _ outbox: inout EventOutbox,
     _ request: (Value) -> UnderlayRequest
@@ -413,16 +409,16 @@ package final class MeshController: Component {
       sendsUDPGSO: dependencies.engine.kernelTable?.sendsUDPGSO == true, copiesDSCP: copiesDSCP)
   }
 
-  /// Ports where frames of peers arrive besides: one above that of peers which we dialled.
+  /// Additional VXLAN receive ports, each one above the mesh port of a dialled peer.
   ///
-  /// There is room for four, in order that the choice stays the same.
+  /// Limited to four, and sorted so that the selection is stable.
   private var otherPorts: [UInt16] {
     let ports = Set(forwarding.neighbours.compactMap(\.fastdp?.localPort))
     let others: Set<UInt16> = [0, MeshPorts.vxlan(options.port), options.port, vxlanPort]
     return Array(ports.subtracting(others).sorted().prefix(4))
   }
 
-  /// Neighbours whose newest keys the data plane had no room for.
+  /// Neighbours whose newest keys did not fit in the data plane.
   private var neighboursWithoutKeys: Set<PeerName> {
     guard keys.areMissing else { return [] }
     let known = keys.numbers
@@ -439,33 +435,31 @@ package final class MeshController: Component {
 // MARK: - Reports
 
 extension MeshController {
-  /// Whom the mesh is to be connected with, as typed.
+  /// The peers to dial, as the user wrote them.
   var wantedTargets: [String] { targets.texts }
 
-  /// Whether we are connected with nobody.
+  /// Whether there are no neighbours.
   package var isAlone: Bool { machine.forwarding.neighbours.isEmpty }
 
-  /// What is wrong with the mesh, a sentence each.
   package func problems(at now: MeshInstant) -> [String] {
     machine.problems(now: now) + [restarting.problem].compactMap(\.self)
   }
 
-  /// What its people call a peer; empty if that is not known.
+  /// Returns an empty string if the nickname is unknown.
   package func nickname(of peer: PeerName) -> String { machine.nickname(of: peer) }
 
-  /// A peer for people: its nickname and name, or its name alone.
+  /// Formats a peer as `nickname (name)`, or as its name alone.
   package func title(of peer: PeerName) -> String {
     let nickname = machine.nickname(of: peer)
     return nickname.isEmpty ? "\(peer)" : "\(nickname) (\(peer))"
   }
 
-  /// What its people call a peer; nil if that is not known.
   package func nickname(of peer: PeerName) -> String? {
     let nickname: String = machine.nickname(of: peer)
     return nickname.isEmpty ? nil : nickname
   }
 
-  /// Peers whose next hop takes frames by sleeve.
+  /// The peers whose next hop is reached over sleeve.
   package var peersBySleeve: Set<PeerName> {
     let forwarding = machine.forwarding
     let hops = Set(forwarding.neighbours.filter { $0.chosen == .sleeve }.map(\.name))
@@ -473,7 +467,7 @@ extension MeshController {
     return Set(reached.map(\.name))
   }
 
-  /// What people see of the mesh; `isKnown` tells whether the tables have a peer.
+  /// Returns the mesh status. `isKnown` reports whether a peer is in the forwarding tables.
   package func report(at now: MeshInstant, isKnown: (PeerName) -> Bool) -> MeshReport {
     var report = machine.report(now: now)
     let neighbours = Dictionary(machine.forwarding.neighbours.map { ($0.name, $0) }) { $1 }
@@ -503,7 +497,7 @@ extension MeshController {
     return report
   }
 
-  /// Says how frames to a neighbour travel, or why they do not.
+  /// Fills in a connection's overlay and underlay, or the reason why it cannot forward.
   private func describeFrames(
     to neighbour: MeshForwarding.Neighbour, _ paths: NeighbourPaths,
     in connection: inout MeshReport.Connection
@@ -526,7 +520,7 @@ extension MeshController {
     }
   }
 
-  /// How frames of each peer are encrypted with whom encrypted ones are exchanged.
+  /// Returns the encryption status of each peer with an encrypted link.
   package func securityReports(at now: MeshInstant) -> [PeerName: EncryptionReport] {
     let paths = paths
     var reports: [PeerName: EncryptionReport] = [:]
@@ -546,7 +540,6 @@ extension MeshController {
 }
 
 extension OverlayControlFrame {
-  /// What a worker reported.
   fileprivate init(_ frame: ControlFrame) {
     let content: Content =
       switch frame.kind {
@@ -565,15 +558,14 @@ extension OverlayControlFrame {
 }
 
 extension Configuration.Mesh {
-  /// Our password and those that others may have; nil: nothing is encrypted.
+  /// The local password and those accepted from peers, or nil without encryption.
   ///
-  /// We prove ours to the byte, as Weave's routers know it, but peers are not refused for what
-  /// nobody sees of theirs.
+  /// Ours is used byte for byte, as Weave Net does. Peers' may differ by invisible characters, such
+  /// as a trailing newline.
   var passwords: PasswordRing? {
     password.flatMap { PasswordRing($0, others: acceptedPasswords) }?.acceptingOtherSpellings
   }
 
-  /// What the machine is made with.
   func machineOptions(
     name: PeerName, uid: UInt64, facts: UnderlayProperties, channels: Set<GossipChannel>,
     hasSegments: Bool = false

@@ -9,22 +9,20 @@ internal import Routing
 internal import Sealing
 internal import Wire
 
-/// How neighbours are reached, by each overlay: what the mesh says of them, put together with the
-/// ways there and the places of keys.
+/// Combines the mesh's neighbour state, underlay paths and key slots into data plane paths.
 struct NeighbourPaths {
   /// How each neighbour's underlay address is reached.
   let ways: [UnderlayAddress: UnderlayPath]
-  /// Where the data plane keeps keys.
+  /// The data plane slot of each key.
   let places: [FrameKey: UInt16]
-  /// The UDP port of sleeve.
   let sleevePort: UInt16
-  /// Whether many datagrams of sleeve can leave as one GSO packet, which packets of ESP cannot.
+  /// Whether sleeve can use UDP GSO, which ESP cannot.
   let sendsUDPGSO: Bool
-  /// Whether outer headers get a packet's DSCP, which those of sleeve cannot.
+  /// Whether the inner DSCP is copied to the outer header, which sleeve does not support.
   let copiesDSCP: Bool
 
-  /// How an overlay's packets reach a neighbour, those of the two ends themselves if `isForProbes`;
-  /// nil if they do not.
+  /// Returns the path to a neighbour over an overlay, or nil if it is unusable. `isForProbes`
+  /// selects the length limit for control frames.
   func path(
     to neighbour: MeshForwarding.Neighbour, by overlay: OverlayKind, isForProbes: Bool = false
   ) -> EndpointPath? {
@@ -35,12 +33,12 @@ struct NeighbourPaths {
       to: remote, from: neighbour.local.address, network: VirtualNetwork(bits: 0),
       innerLengthMax: lengthMax)
     let sealing = link.security?.sealing.flatMap { places[$0] }
-    // Unsealed it must not leave because there is no key, or was no room for it.
+    // Never fall back to plaintext because a key is missing.
     guard !neighbour.isEncrypted || sealing != nil else { return nil }
     path?.sealing = sealing
     path?.copiedClass = TrafficClass.CopiedBits(ecn: !neighbour.losesMarks, dscp: copiesDSCP)
     guard overlay == .sleeve else {
-      // ESP has no ports: the kernel's sockets do not carry it.
+      // ESP cannot be sent through UDP sockets.
       if sealing != nil, case .kernel? = way { return nil }
       if sealing != nil, let mtu = way?.mtu {
         path?.innerLengthMax = min(
@@ -49,7 +47,7 @@ struct NeighbourPaths {
       }
       return path
     }
-    // IP and UDP; then names, length and perhaps number and tag.
+    // Subtract IP and UDP, then the peer names, the length and, if encrypted, the counter and tag.
     let payloadMax = (way?.mtu ?? 0) - 28 - remote.address.extraHeaderLength
     let overhead = (neighbour.isEncrypted ? 30 : 6) + 14
     path?.innerLengthMax = min(lengthMax, payloadMax - overhead)
@@ -59,9 +57,10 @@ struct NeighbourPaths {
     return path
   }
 
-  /// What carries frames to a neighbour: what the mesh chose, or sleeve if that has no way at the
-  /// moment, as VXLAN in ESP has none through the kernel's sockets; sleeve, too, unless both the
-  /// sender and the receiver have short numbers.
+  /// Returns the overlay for data frames to a neighbour.
+  ///
+  /// This is the mesh's choice, unless sleeve works and is faster, the choice has no path (ESP
+  /// through kernel sockets), or either end lacks a short ID.
   func carrier(
     of neighbour: MeshForwarding.Neighbour, isNumbered: Bool = true
   ) -> OverlayKind? {
@@ -73,15 +72,15 @@ struct NeighbourPaths {
     return .sleeve
   }
 
-  /// Whether sleeve seals as fast as ESP, and then sends faster.
+  /// Whether sleeve uses AES-GCM like ESP, and so wins through UDP GSO.
   func isFasterBySleeve(_ neighbour: MeshForwarding.Neighbour) -> Bool {
     guard sendsUDPGSO, !copiesDSCP, let sleeve = neighbour.sleeve else { return false }
-    // Its path is searched for a moment after the start; until then it carries less.
+    // Sleeve's frame limit is lower until its MTU discovery completes.
     return sleeve.security?.sealing?.suite == .aes256gcm
       && sleeve.frameLengthMax >= neighbour.fastdp?.frameLengthMax ?? 0
   }
 
-  /// All that the forwarding tables are to say of the mesh.
+  /// Builds the mesh state for the forwarding tables.
   func meshState(
     of forwarding: MeshForwarding, name: PeerName, otherPorts: [UInt16]
   ) -> MeshTableState {
@@ -118,7 +117,7 @@ struct NeighbourPaths {
       links: links, peers: peers, flood: reachable(forwarding.broadcast))
   }
 
-  /// What is taken from a neighbour by an overlay.
+  /// Returns a link's receive keys and SPIs.
   private func reception(
     from neighbour: MeshForwarding.Neighbour, by overlay: OverlayKind
   ) -> LinkReceiveState {
@@ -132,32 +131,30 @@ struct NeighbourPaths {
 }
 
 extension MeshForwarding.Neighbour {
-  /// How an overlay reaches it.
   func link(by overlay: OverlayKind) -> Link? { overlay == .fastdp ? fastdp : sleeve }
 
-  /// Overlays that may be tried.
+  /// The overlays that have a link to this neighbour.
   var overlays: [OverlayKind] { OverlayKind.allCases.filter { link(by: $0) != nil } }
 }
 
 extension [MeshForwarding.Neighbour] {
-  /// Where packets of VXLAN come from, and whether they have to be sealed.
+  /// The accepted VXLAN source addresses, and whether each must use encryption.
   fileprivate var sources: [UnderlayAddress: Bool] {
     let sources = filter { $0.fastdp != nil }.flatMap { neighbour in
       [neighbour.fastdp?.remote?.address, neighbour.sleeve?.remote?.address].compactMap(\.self)
         .map { ($0, neighbour.isEncrypted) }
     }
-    // Of two neighbours with one address the stricter one counts.
+    // If neighbours share an address, require encryption if either does.
     return Dictionary(sources) { $0 || $1 }
   }
 
-  /// Where their datagrams come from, and ours go to.
+  /// The neighbours' underlay addresses.
   var addresses: Set<UnderlayAddress> {
     Set(flatMap { [$0.fastdp?.remote?.address, $0.sleeve?.remote?.address] }.compactMap(\.self))
   }
 }
 
 extension Overlay {
-  /// What the data plane calls an overlay.
   init(_ kind: OverlayKind) {
     self =
       switch kind {
@@ -168,7 +165,6 @@ extension Overlay {
 }
 
 extension OverlayKind {
-  /// What the mesh calls an overlay.
   init(_ overlay: Overlay) {
     self =
       switch overlay {

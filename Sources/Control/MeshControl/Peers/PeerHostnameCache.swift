@@ -3,38 +3,37 @@
 internal import Inet
 internal import Mesh
 
-/// What the names of peers mean, which of them are to be looked up, and which dials wait for that.
+/// Caches the addresses of peer hostnames, and queues lookups and the dials that wait for them.
 ///
-/// A value: the looking up is done by others, who take names from `next()` and say what they found.
-/// The resolver may take as long as it likes; it is asked for so many names at once.
+/// It does no I/O: the caller resolves the names from `next()` and reports back with `answered`.
+/// Lookups may take arbitrarily long, so their concurrency is limited.
 struct PeerHostnameCache {
-  /// Names that are looked up at the same time at most, as each takes a thread.
+  /// The limit on concurrent lookups, each of which occupies a thread.
   static let lookUpCountMax = 8
-  /// An answer of this age is as good as a new one: several addresses are often dialled together.
+  /// How long a result is reused, as several addresses are often dialled together.
   static let freshness = Duration.seconds(2)
 
-  /// A dial that waits for what its peer's name means now.
+  /// A dial that is waiting for its hostname to be resolved again.
   struct PendingDial: Equatable {
     let link: SessionIdentifier
     let remote: UnderlaySocketAddress
   }
 
-  /// What follows from an answer of the resolver.
   struct LookupResult: Equatable {
-    /// What the name means: what it meant before, if it has no address any more.
+    /// The resolved addresses, or the previous ones if the lookup found none.
     var addresses: [UnderlaySocketAddress]
-    /// Whether it means something else than before.
+    /// Whether the addresses changed.
     var isNew: Bool
-    /// Whether somebody wants all of it dialled at once.
+    /// Whether all addresses should be dialled immediately.
     var isRetryWanted: Bool
-    /// Dials that waited for it.
+    /// The dials that were waiting for this lookup.
     var dials: [PendingDial]
   }
 
   private struct Entry {
     var addresses: [UnderlaySocketAddress] = []
     var answeredAt: MeshInstant?
-    /// Whether it is, or will be, looked up.
+    /// Whether a lookup is queued or running.
     var isAsked = false
     var isRetryWanted = false
     var dials: [PendingDial] = []
@@ -44,14 +43,14 @@ struct PeerHostnameCache {
   private var queue: [String] = []
   private var lookUpCount = 0
 
-  /// A name is to be looked up, and then to be dialled at once.
+  /// Queues a lookup whose result is to be dialled immediately.
   mutating func want(_ name: String) {
     entries[name, default: Entry()].isRetryWanted = true
     sendQuery(name)
   }
 
-  /// Whether a dial waits for a name, which is to be looked up; not so if no name led to the
-  /// address, or one has just been looked up.
+  /// Holds a dial until its hostname is resolved again. Returns false if the address did not come
+  /// from a hostname, or the result is still fresh.
   mutating func hold(_ dial: PendingDial, now: MeshInstant) -> Bool {
     let names = entries.filter { $0.value.addresses.contains(dial.remote) }
     let isFresh = names.values.contains { entry in
@@ -63,7 +62,7 @@ struct PeerHostnameCache {
     return true
   }
 
-  /// Takes a dial out that has waited for too long; false if it does not wait any more.
+  /// Removes a dial that has timed out. Returns false if it was no longer waiting.
   mutating func release(_ dial: PendingDial) -> Bool {
     for (name, entry) in entries where entry.dials.contains(dial) {
       entries[name]?.dials.removeAll { $0 == dial }
@@ -78,7 +77,7 @@ struct PeerHostnameCache {
     queue.append(name)
   }
 
-  /// The names whose looking up begins now.
+  /// Dequeues the names to resolve now.
   mutating func next() -> [String] {
     let names = Array(queue.prefix(max(0, Self.lookUpCountMax - lookUpCount)))
     queue.removeFirst(names.count)
@@ -86,7 +85,7 @@ struct PeerHostnameCache {
     return names
   }
 
-  /// The resolver has answered, with no address if it knows none.
+  /// Records a lookup result. `addresses` is empty on failure.
   mutating func answered(
     _ name: String, _ addresses: [UnderlaySocketAddress], now: MeshInstant
   ) -> LookupResult {
@@ -99,13 +98,12 @@ struct PeerHostnameCache {
       dials: entry.dials)
     entry.answeredAt = now
     entry.isAsked = false
-    // Somebody waits for its first address.
+    // Keep the dial request until the name has an address.
     entry.isRetryWanted = entry.addresses.isEmpty
     entry.dials = []
     entries[name] = entry
     return outcome
   }
 
-  /// Nobody wants to be connected with a name any more.
   mutating func forget(_ name: String) { entries[name] = nil }
 }

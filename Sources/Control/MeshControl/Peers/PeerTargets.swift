@@ -5,26 +5,26 @@ internal import Logging
 internal import Mesh
 internal import Reports
 
-/// Whom the mesh is to be connected with, as typed, and what the names among them mean.
+/// The peers to dial, and the resolution of their hostnames.
 ///
-/// A host may have another address one day, so a name is looked up again before each dial.
+/// Addresses can change, so a hostname is resolved again before each dial.
 struct PeerTargets {
-  /// How long to wait before a name that never had an address is looked up again.
+  /// The retry interval for a name that has never resolved.
   private static let lookUpPause = Duration.seconds(5)
-  /// How long a dial waits for the resolver; then its last answer counts.
+  /// How long a dial waits for the resolver before using the cached address.
   private static let dialTimeout = Duration.seconds(3)
 
   private let logger: Logger
-  /// The port of peers that are named without one.
+  /// The port for targets that specify none.
   private let defaultPort: UInt16
   private var names = PeerHostnameCache()
-  /// Names that were without an address so far, as far as it was logged.
+  /// Names whose resolution failure has been logged.
   private var withoutAddress: Set<String> = []
-  /// When names are to be looked up again.
+  /// The retry time of each unresolved name.
   private var lookUpsAt: [String: MeshInstant] = [:]
-  /// Dials that wait for the resolver, with the end of their patience.
+  /// The dials waiting for the resolver, with their deadlines.
   private var dials: [(dial: PeerHostnameCache.PendingDial, end: MeshInstant)] = []
-  /// All of them, as typed.
+  /// The targets as the user wrote them.
   private(set) var texts: [String] = []
 
   init(defaultPort: UInt16, _ logger: Logger) {
@@ -32,23 +32,20 @@ struct PeerTargets {
     self.logger = logger
   }
 
-  /// What follows from a change of targets, or from an answer of the resolver.
   struct Outcome {
-    /// What the machine is to hear.
     var inputs: [MeshInput] = []
-    /// What is to be dialled now.
     var dials: [PeerHostnameCache.PendingDial] = []
   }
 
-  /// When `advance(to:)` has something to do.
+  /// When to call `advance(to:)` next.
   var deadline: MeshInstant? {
     (Array(lookUpsAt.values) + dials.map(\.end)).min()
   }
 
-  /// The names to be looked up now.
+  /// Dequeues the names to resolve now.
   mutating func lookUps() -> [String] { names.next() }
 
-  /// The mesh is to be connected with these, as well as with those before or instead of them.
+  /// Adds to or replaces the targets, and returns the input for the state machine.
   mutating func aim(at targets: [String], isReplacing: Bool) -> MeshInput {
     let before = texts
     texts = isReplacing ? targets : texts + targets.filter { !before.contains($0) }
@@ -56,11 +53,11 @@ struct PeerTargets {
     for name in targets where PeerTarget(name).flatMap({ UnderlayAddress($0.host) }) == nil {
       names.want(name)
     }
-    // Those that are names have no address yet, but count as targets at once.
+    // Hostnames count as targets even before they are resolved.
     return .connect(targets.map { target($0, addresses: nil) }, isReplacing: isReplacing)
   }
 
-  /// The mesh is to dial these no more.
+  /// Removes targets and returns the input for the state machine.
   mutating func drop(_ targets: [String]) -> MeshInput {
     texts.removeAll { targets.contains($0) }
     for name in targets { forget(name) }
@@ -72,14 +69,14 @@ struct PeerTargets {
     lookUpsAt[name] = nil
   }
 
-  /// Whether a dial has to wait: if a name led to its address, that is looked up first.
+  /// Returns true if the dial must wait for its hostname to be resolved again.
   mutating func hold(_ dial: PeerHostnameCache.PendingDial, at now: MeshInstant) -> Bool {
     guard names.hold(dial, now: now) else { return false }
     dials.append((dial, now.advanced(by: Self.dialTimeout)))
     return true
   }
 
-  /// Looks names up again that are due; gives dials that have waited for too long.
+  /// Queues due lookups and returns the dials whose wait has timed out.
   mutating func advance(to now: MeshInstant) -> [PeerHostnameCache.PendingDial] {
     for (name, time) in lookUpsAt where time <= now {
       lookUpsAt[name] = nil
@@ -90,7 +87,7 @@ struct PeerTargets {
     return over.map(\.dial).filter { names.release($0) }
   }
 
-  /// The resolver has answered, with no address if it knows none.
+  /// Handles a lookup result. `addresses` is empty on failure.
   mutating func answered(
     _ name: String, _ addresses: [UnderlayAddress], at now: MeshInstant
   ) -> Outcome {
@@ -101,7 +98,7 @@ struct PeerTargets {
       let target = MeshTarget(text: name, addresses: answer.addresses, hasPort: found.hasPort)
       outcome.inputs = track(target, answer, at: now)
     } else {
-      // Meanwhile it was forgotten.
+      // The target was removed during the lookup.
       forget(name)
     }
     dials.removeAll { answer.dials.contains($0.dial) }

@@ -4,20 +4,20 @@ internal import ControlTypes
 internal import Inet
 internal import Mesh
 
-/// What a heartbeat says in the place of a connection's number (docs/internals/wire.md).
+/// A graceful restart message, sent in a heartbeat's connection ID field (docs/internals/wire.md).
 enum RestartSignal: UInt64 {
-  /// Asks whether the receiver's kernel carries frames without a daemon.
+  /// Asks whether the receiver's kernel is forwarding without a daemon.
   case probe = 0x7765_6674_0000_0001
-  /// The same from somebody who knows of a restart, and keeps its path to the receiver.
+  /// A probe from a daemon that knows of a restart and is retaining its path to the receiver.
   case beacon
-  /// The kernel's answer to both.
+  /// The kernel fast path's reply to a probe or beacon.
   case answer
-  /// The sender stops, and its kernel will carry nothing.
+  /// The sender is stopping, and its kernel will not keep forwarding.
   case goodbye
-  /// The sender is being replaced, and its successor connects as soon as this session ends.
+  /// The sender is being replaced, and the new daemon connects as soon as this session ends.
   case upgrade
 
-  /// The heartbeat that says it to a neighbour.
+  /// Returns the heartbeat that carries this signal to a neighbour.
   func probe(for peer: PeerName, by overlay: OverlayKind = .fastdp) -> OverlayProbe {
     OverlayProbe(
       overlay: overlay, peer: peer, frameLength: overlay == .fastdp ? 64 : 22,
@@ -25,13 +25,13 @@ enum RestartSignal: UInt64 {
   }
 }
 
-/// Neighbours whose path is kept although there is no connection, as BGP's graceful restart keeps
-/// routes (RFC 4724): their daemon has ended, or ours has just begun.
+/// Retains the paths to disconnected neighbours while either daemon restarts, like BGP graceful
+/// restart (RFC 4724).
 ///
-/// The mesh's machine knows nothing of them. They are laid over what it says of forwarding, and so
-/// are no hop to anybody else. Only paths by VXLAN in clear are kept, as no kernel has keys.
+/// The paths are overlaid on the state machine's output without its knowledge, so they are never
+/// used for relaying. Only unencrypted VXLAN paths are retained, because the kernel has no keys.
 struct RestartingNeighbours {
-  /// A neighbour as it was while it was connected.
+  /// A neighbour's last connected state.
   private struct Path {
     var neighbour: MeshForwarding.Neighbour
     let shortID: ShortID
@@ -39,42 +39,42 @@ struct RestartingNeighbours {
 
   private struct RetainedPath {
     let path: Path
-    /// Whether it is known that one of both ends restarts.
+    /// Whether one end is known to be restarting.
     ///
-    /// Two daemons that only have lost their session must not keep each other: a relay may be the
-    /// way.
+    /// Daemons that merely lost their session must not retain the path, as they may need a relay.
     var isConfirmed: Bool
-    /// Until when its beacons keep it; its kernel's answers end with its own lease.
+    /// The time after which beacons no longer sustain the path. Kernel replies end with the peer's
+    /// lease.
     var beaconEnd: MeshInstant
-    /// Probes since it was last heard.
+    /// Probes sent since the last response.
     var unansweredCount: Int = 0
-    /// Whether its kernel has answered last, and no daemon.
+    /// Whether the last response came from the peer's kernel rather than a daemon.
     var isOnLease: Bool = false
-    /// Beacons of its daemon since then.
+    /// Beacons received since the last kernel reply.
     var beaconCount: Int = 0
   }
 
   private static let pause: Duration = .milliseconds(500)
-  /// A kernel answers 2 s after its daemon's end; a host without power is given up before a
-  /// connection to it would be.
+  /// Allows for the 2 s until a kernel starts replying, yet drops a dead host before its connection
+  /// would time out.
   private static let unansweredCountMax: Int = 8
 
-  /// How long a neighbour that runs is waited for.
+  /// How long to wait for a running neighbour to reconnect.
   var timeout: Duration
-  /// When `advance(to:)` has something to do.
+  /// When to call `advance(to:)` next.
   private(set) var deadline: MeshInstant?
 
-  /// Connected neighbours whose paths would be kept.
+  /// The connected neighbours whose paths are eligible for retention.
   private var connected: [PeerName: Path] = [:]
   private var kept: [PeerName: RetainedPath] = [:]
-  /// The numbers of connections whose other ends have said goodbye.
+  /// The IDs of connections whose peers have sent `goodbye`.
   private var leaving: Set<UInt64> = []
-  /// Neighbours that have announced an upgrade, with the number of the connection that is to end.
+  /// Neighbours that have announced an upgrade, with the ID of the connection that will end.
   private var upgrading: [PeerName: UInt64] = [:]
-  /// Those that are waited for after their upgrade or ours, with the pauses that have passed since.
+  /// Peers expected to reconnect after an upgrade of either end, with the probe intervals elapsed.
   private var awaited: [PeerName: Int] = [:]
 
-  /// Begins with the neighbours of a predecessor, and waits for its other `peers`.
+  /// Retains the old daemon's neighbours, and expects its other `peers` to reconnect.
   init(
     inheriting neighbours: [InheritedFastPathState.Neighbour], peers: [PeerName] = [],
     timeout: Duration, at now: MeshInstant
@@ -93,26 +93,26 @@ struct RestartingNeighbours {
     for name in peers where !contains(name) { (awaited[name], deadline) = (0, now) }
   }
 
-  /// Whether a neighbour's path is kept.
+  /// Whether the path to a peer is being retained.
   func contains(_ peer: PeerName) -> Bool { kept[peer] != nil }
 
-  /// Where one is to be dialled whose daemon has run for 2 s without a connection; else nil.
+  /// Returns the address to dial if the peer's daemon has run for 2 s without reconnecting.
   ///
-  /// Until then the usual ways have their turn, so that both ends do not dial at once.
+  /// The delay lets normal dialling go first, so that both ends do not dial at once.
   func overdueAddress(of peer: PeerName) -> UnderlaySocketAddress? {
     guard let one = kept[peer], one.beaconCount > 4, let vxlan = one.path.neighbour.fastdp?.remote
     else { return nil }
-    // VXLAN is at the port above that of sessions.
+    // The session port is one below the VXLAN port.
     return UnderlaySocketAddress(vxlan.address, port: vxlan.port &- 1)
   }
 
-  /// Whether it is, or the neighbour is about to connect again: its names and replicas stay.
+  /// Whether a peer is retained or about to reconnect, so that its DNS names and replicas are kept.
   func isExpected(_ peer: PeerName) -> Bool { contains(peer) || awaited[peer] != nil }
 
-  /// Those that are about to connect again, in order.
+  /// The sorted peers that are about to reconnect.
   var awaitedPeers: [PeerName] { awaited.keys.sorted() }
 
-  /// A sentence on those whose kernels stand in for their daemons; nil if there are none.
+  /// A status message about peers whose kernels are forwarding without a daemon, if any.
   var problem: String? {
     let hosts: [String] = kept.filter(\.value.isOnLease).sorted { $0.key < $1.key }.map {
       "\($0.key) at \($0.value.path.neighbour.fastdp?.remote?.address.description ?? "?")"
@@ -123,12 +123,12 @@ struct RestartingNeighbours {
     }
   }
 
-  /// All of them, in the order of their names.
+  /// The retained neighbours, sorted by name.
   var neighbours: [MeshForwarding.Neighbour] {
     kept.sorted { $0.key < $1.key }.map(\.value.path.neighbour)
   }
 
-  /// What tells connected neighbours not to keep their path to us.
+  /// The heartbeats that tell connected neighbours not to retain their paths to this host.
   var goodbyes: [OverlayProbe] {
     connected.keys.sorted().map { RestartSignal.goodbye.probe(for: $0) }
   }
@@ -139,8 +139,8 @@ struct RestartingNeighbours {
     if deadline == nil { deadline = now }
   }
 
-  /// Keeps those whose connection has just ended while frames passed, and lets go of those that the
-  /// machine reaches again, or knows otherwise than they were.
+  /// Retains the working paths of connections that just ended, and drops those of peers that have
+  /// reconnected or changed.
   mutating func track(_ forwarding: MeshForwarding, at now: MeshInstant) {
     let neighbours = Dictionary(forwarding.neighbours.map { ($0.name, $0) }) { $1 }
     let peers = Dictionary(forwarding.peers.map { ($0.name, $0) }) { $1 }
@@ -177,7 +177,7 @@ struct RestartingNeighbours {
     }
   }
 
-  /// What the machine says, with those that are kept.
+  /// Returns the state machine's forwarding state with the retained paths added.
   func added(to forwarding: MeshForwarding) -> MeshForwarding {
     guard !kept.isEmpty else { return forwarding }
     var all: MeshForwarding = forwarding
@@ -186,7 +186,7 @@ struct RestartingNeighbours {
     all.peers.removeAll { contains($0.name) }
     all.broadcast.removeAll(where: contains)
     for (name, one) in kept.sorted(by: { $0.key < $1.key }) {
-      // A new connection proves its overlays beside the frames.
+      // A new connection verifies its overlays while traffic continues on the retained path.
       var neighbour: MeshForwarding.Neighbour = pending[name] ?? one.path.neighbour
       neighbour.fastdp?.isWorking = true
       neighbour.fastdp?.frameLengthMax = one.path.neighbour.fastdp?.frameLengthMax ?? 0
@@ -200,12 +200,11 @@ struct RestartingNeighbours {
     return all
   }
 
-  /// A neighbour has announced an upgrade.
   mutating func expectUpgrade(of neighbour: MeshForwarding.Neighbour) {
     upgrading[neighbour.name] = neighbour.connectionUID
   }
 
-  /// A neighbour or its kernel has said something; returns whether its path is kept no more.
+  /// Handles a restart signal. Returns whether a retained path was dropped.
   mutating func handle(_ signal: RestartSignal, from peer: PeerName, at now: MeshInstant) -> Bool {
     switch signal {
     case .probe, .upgrade: return false
@@ -225,7 +224,7 @@ struct RestartingNeighbours {
     return false
   }
 
-  /// Gives up those that are silent; returns whether there were any, and what is to be sent.
+  /// Expires unresponsive peers. Returns whether any expired, and the probes to send.
   mutating func advance(to now: MeshInstant) -> (hasEnded: Bool, probes: [OverlayProbe]) {
     guard let due = deadline, due <= now else { return (false, []) }
     let count: Int = kept.count + awaited.count

@@ -11,7 +11,7 @@ package import Reports
 internal import Routing
 internal import Wire
 
-/// The hosts with VXLAN that the configuration names, in its order, and how each is reached.
+/// Manages the statically configured VTEPs and the underlay path to each.
 package final class VTEPController: Component {
   private struct Endpoint {
     var options: Configuration.VTEP
@@ -86,10 +86,9 @@ package final class VTEPController: Component {
 // MARK: - Reports
 
 extension VTEPController {
-  /// Whether the configuration names none.
   package var isEmpty: Bool { endpoints.isEmpty }
 
-  /// Each endpoint, with the interface that frames go out of directly.
+  /// Returns the status of each VTEP. `underlay` is the interface name for direct paths.
   package func reports(underlay: String) -> [EndpointReport] {
     endpoints.map { endpoint in
       let options = endpoint.options
@@ -110,7 +109,6 @@ extension VTEPController {
     }
   }
 
-  /// The UDP port of an endpoint.
   package func port(of name: EndpointRoute.Name) -> UInt16? {
     endpoints.first { $0.options.name == name }?.options.port
   }
@@ -127,7 +125,7 @@ extension Configuration.VTEP {
 }
 
 extension UnderlayPath {
-  /// Why packets do not go directly, in words; empty if they do.
+  /// Why the direct path is not used; empty if it is.
   var reason: String {
     switch self {
     case .none(let reason): reason
@@ -136,11 +134,11 @@ extension UnderlayPath {
     }
   }
 
-  /// The path of packets to an address and UDP port, as far as all overlays have it in common; nil
-  /// without a way.
+  /// Builds the overlay-independent part of a data plane path. Returns nil if the host is
+  /// unreachable.
   ///
-  /// - `local`: the address that they are sent from; 0.0.0.0: the way's own.
-  /// - `innerLengthMax`: the longest inner frame that the other end takes, in bytes.
+  /// `local` overrides the route's source address unless it is 0.0.0.0. `innerLengthMax` is the
+  /// longest inner frame that the remote end accepts, in bytes.
   func path(
     to remote: UnderlaySocketAddress, from local: UnderlayAddress = UnderlayAddress.any,
     network: VirtualNetwork, innerLengthMax: Int = .max
@@ -165,7 +163,6 @@ extension UnderlayPath {
     return path
   }
 
-  /// What VXLAN takes of an outer packet's MTU in favour of the inner frame with its Ethernet
-  /// header: IPv4, UDP and VXLAN headers.
+  /// The total length of the outer IPv4, UDP and VXLAN headers.
   private static let headerLength = 36
 }
