@@ -4,23 +4,20 @@ internal import CLinux
 internal import Glibc
 package import Inet
 
-/// Somebody on the segment says that it has an address.
+/// The sender IP and MAC addresses of an ARP packet.
 package struct ARPClaim: Hashable, Sendable {
-  /// The address.
   package let address: IPv4Address
-  /// Who says so.
   package let mac: MACAddress
 
-  /// Names both.
   package init(address: IPv4Address, mac: MACAddress) {
     self.address = address
     self.mac = mac
   }
 
-  /// Reads an Ethernet frame with ARP for IPv4 in it; nil if it is something else.
+  /// Parses an Ethernet frame. Returns nil unless it is IPv4 ARP with a non-zero sender address.
   package init?(frame: some Collection<UInt8>) {
     let bytes = Array(frame.prefix(42))
-    // Type, then the kinds of addresses and their lengths.
+    // EtherType, hardware type, protocol type and the two address lengths.
     guard bytes.count == 42, bytes[12..<20] == [0x08, 0x06, 0, 1, 0x08, 0, 6, 4] else {
       return nil
     }
@@ -31,12 +28,11 @@ package struct ARPClaim: Hashable, Sendable {
   }
 }
 
-/// Asks who has an address on a segment, and hears who says so unasked (RFC 5227, section 2).
+/// Sends ARP probes and listens for address conflicts (RFC 5227, section 2).
 ///
-/// Unsafe here: frames that are handed to the kernel, or written by it, for the length of a call
-/// and with their true length.
+/// Unsafe here: frame buffers are passed to the kernel only for the duration of a call, with their
+/// true length.
 package final class ARPMonitor {
-  /// The interface on the segment.
   package let interface: InterfaceIndex
   private let mac: MACAddress
   private let socket: FileDescriptor
@@ -52,7 +48,7 @@ package final class ARPMonitor {
       })
   }
 
-  /// Asks who has an address; whoever does answers, whatever its subnet is.
+  /// Sends an ARP probe, which the address's owner answers regardless of subnet.
   package func sendQuery(_ address: IPv4Address) throws(HostNetworkError) {
     let frame = GratuitousARP.frame(address, at: mac, isProbe: true)
     let (descriptor, index) = (socket.rawValue, interface.rawValue)
@@ -63,8 +59,7 @@ package final class ARPMonitor {
     }
   }
 
-  /// What was said since the last call, up to 1024 frames of it; waits at most so long for the
-  /// first one.
+  /// Returns the claims in up to 1024 queued frames, waiting at most `milliseconds` for the first.
   package func claims(waitingFor milliseconds: Int32 = 0) -> Set<ARPClaim> {
     if milliseconds > 0 {
       var wanted = pollfd(fd: socket.rawValue, events: Int16(POLLIN), revents: 0)

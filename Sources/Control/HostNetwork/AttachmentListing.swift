@@ -1,23 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The attachments the kernel knows of, as found after a restart.
+/// The attachments recovered from interface aliases after a restart.
 package struct AttachmentListing: Equatable, Sendable {
-  /// An interface whose alias is not an attachment's.
+  /// An interface whose alias is not a valid attachment record.
   package struct Ignored: Equatable, Sendable {
-    /// The interface's name.
     package let interface: String
-    /// Its alias.
     package let alias: String
-    /// What is wrong with it.
     package let reason: AttachmentRecord.DecodingError
   }
 
-  /// The attachments, in the order of the host ends' numbers.
+  /// Sorted by host-side ifindex.
   package let attachments: [ContainerInterface]
-  /// Interfaces with another alias; only damaged ones need anybody's attention.
+  /// Interfaces with other aliases. Only damaged records need attention.
   package let ignored: [Ignored]
-  /// Pairs of attachments that were cut short, and about which nobody was told: veths with a name
-  /// of ours (`hostEndName`) and no alias; also what is left of a `VLANReceiveFilter`.
+  /// Leftovers to delete: veths of interrupted attaches, which have a `hostEndName` but no alias,
+  /// and the helper interfaces of `VLANReceiveFilter`.
   package let unfinished: [Link]
 
   /// Reads the aliases of all interfaces of the calling thread's namespace.
@@ -26,7 +23,6 @@ package struct AttachmentListing: Equatable, Sendable {
     return AttachmentListing(try netlink.links())
   }
 
-  /// Sorts out which interfaces are attachments.
   package init(_ links: [Link]) {
     var attachments: [ContainerInterface] = []
     var ignored: [Ignored] = []
@@ -48,7 +44,7 @@ package struct AttachmentListing: Equatable, Sendable {
     self.ignored = ignored
   }
 
-  /// A name for the host's end of a pair, by which it is known while it has no alias.
+  /// Returns a host-side veth name, which identifies the interface as Weft's until it has an alias.
   package static func hostEndName(_ number: UInt32) -> String {
     let digits = String(number, radix: 16)
     return namePrefix + String(repeating: "0", count: 8 - digits.count) + digits
@@ -56,14 +52,14 @@ package struct AttachmentListing: Equatable, Sendable {
 
   private static let namePrefix = "weft-"
 
-  /// Whether `hostEndName` makes such a name.
+  /// Whether a name has the format of `hostEndName`.
   static func isHostEndName(_ name: String) -> Bool {
     name.hasPrefix(namePrefix)
       && UInt32(name.dropFirst(namePrefix.count), radix: 16)
         .map { hostEndName($0) == name } == true
   }
 
-  /// Deletes the pairs that were cut short; returns their names.
+  /// Deletes the `unfinished` interfaces and returns their names.
   package func removeUnfinished() throws(HostNetworkError) -> [String] {
     guard !unfinished.isEmpty else { return [] }
     var netlink = try NetlinkSocket()

@@ -3,35 +3,32 @@
 internal import CLinux
 package import Inet
 
-/// What is to be known of an attached container after a restart, kept by the kernel.
+/// The state needed to restore an attachment after a restart.
 ///
-/// It is the alias of the host's end of the pair, so it lives exactly as long as the attachment:
+/// It is stored as the alias of the host-side veth, so it lives exactly as long as the attachment:
 ///
 ///     weft1 if=ethwe mac=02:00:00:00:00:0a ns=4026532345 ip=10.32.0.1/12 path=/run/netns/c1
 ///
-/// Fields are separated by single spaces and come in this order; addresses are joined by commas and
-/// may be none; in the name and the path, control characters, spaces, '%' and what is not ASCII
-/// are written as `%` and two hexadecimal digits. An alias has one spelling: what would be written
-/// otherwise is not read.
+/// Fields appear in this order, separated by single spaces. `ip` is a comma-separated, possibly
+/// empty list. In the name and path, control characters, spaces, '%' and non-ASCII bytes are
+/// percent-encoded. Only the canonical encoding is accepted.
 ///
-/// Where isolation was chosen it is version 2, `weft2`, and ends with `iso=1` or `iso=0`. On a
-/// VLAN it is version 3 and ends like `vlan=eth1.100`, so no earlier program takes it for a member
-/// of the overlay.
+/// Version 2 (`weft2`) appends `iso=1` or `iso=0` for explicit isolation. Version 3 appends a VLAN,
+/// such as `vlan=eth1.100`, so that older daemons do not put the container on the overlay.
 ///
-/// Version 4 is for what those cannot say. Behind the path it has those that apply of `iso=`,
-/// `vlan=`, `memif=SOCKET` and `file=1`, in this order. A memif port without a container has
-/// `ns=2`, its socket as the path, and nothing behind `memif=`.
+/// Version 4 appends any of `iso=`, `vlan=`, `memif=SOCKET` and `file=1`, in this order. A memif
+/// port without a container has `ns=2`, its socket as the path, and an empty `memif=`.
 ///
-/// Version 5 is of a device of DPDK: as version 4 without a container, with `dpdk=1` in the place
-/// of `memif=`. Its path is `/dpdk/` and its name; its arguments are the configuration file's.
+/// Version 5 describes a DPDK device. It is version 4 without a container, with `dpdk=1` instead of
+/// `memif=` and `/dpdk/NAME` as the path. The device arguments come from the configuration file.
 package struct AttachmentRecord: Hashable, Sendable {
   /// Why an alias is not a record.
   package enum DecodingError: Error, Hashable, Sendable {
-    /// It is somebody else's text.
+    /// The alias was not written by Weft.
     case foreign
-    /// It is a record of another version of this program.
+    /// The record has an unsupported version.
     case unknownVersion(String)
-    /// It begins as a record does and is none.
+    /// The alias has Weft's prefix but is malformed.
     case damaged(reason: String)
   }
 
@@ -39,36 +36,33 @@ package struct AttachmentRecord: Hashable, Sendable {
   package static let lengthMax = Int(CLINUX_ALIAS_LENGTH_MAX)
 
   private static let family = "weft"
-  /// The number of words in each version.
+  /// The number of fields in each version.
   private static let wordCounts: [Substring: ClosedRange<Int>] = [
     "1": 6...6, "2": 7...7, "3": 7...7, "4": 7...9, "5": 7...9,
   ]
-  /// Stands for the inode of a memif port that is in no namespace, and of a device of DPDK.
+  /// The placeholder inode of a DPDK device or a memif port without a namespace.
   static let noNamespace: UInt64 = 2
 
   /// The interface's name inside of the container.
   package internal(set) var containerInterface: String
-  /// Its hardware address.
   package let mac: MACAddress
-  /// Its addresses, in the order they were given.
+  /// In the order of assignment.
   package var addresses: [IPv4Prefix]
-  /// The inode of the container's network namespace; 0 as long as somebody else is to move the
-  /// interface there, and 1 if it is there and its path does not lead to it.
+  /// The inode of the container's network namespace. 0 until the runtime has moved the interface
+  /// there, and 1 if the namespace cannot be opened by its path.
   package let namespaceInode: UInt64
   /// The path the namespace was opened by.
   package let namespacePath: String
-  /// Whether it is to be isolated; nil leaves that to the configuration.
+  /// The explicit isolation setting, or nil for the configured default.
   package let isIsolated: Bool?
-  /// Its VLAN; nil on the overlay.
+  /// Nil on the overlay.
   package let vlan: VLAN?
-  /// The socket of a memif port (`MemifSocket`); nil if frames pass the pair itself.
+  /// The socket name if this is a memif port (see `MemifSocket`).
   package var memif: String?
-  /// Whether it is a device of DPDK.
   package var isDPDK: Bool = false
-  /// Whether the configuration file asks for it, and not a request.
+  /// Whether the attachment comes from the configuration file rather than an API request.
   package var isConfigured: Bool = false
 
-  /// Describes an attachment.
   package init(
     containerInterface: String, mac: MACAddress, addresses: [IPv4Prefix], namespaceInode: UInt64,
     namespacePath: String, isIsolated: Bool? = nil, vlan: VLAN? = nil
@@ -82,24 +76,24 @@ package struct AttachmentRecord: Hashable, Sendable {
     self.namespacePath = namespacePath
   }
 
-  /// Whether the interface is still to be moved into its container, by somebody else.
+  /// Whether the container runtime has yet to move the interface into the container.
   package var isAwaited: Bool { namespaceInode == 0 }
 
-  /// Whether frames pass the pair itself; otherwise that stays down, and only holds the record.
+  /// Whether the veth pair carries the traffic. Otherwise it stays down and only holds the record.
   package var isVeth: Bool { memif == nil && !isDPDK }
 
-  /// False for a memif port that is only a socket's file, and for a device of DPDK.
+  /// False for a DPDK device and for a memif port without a container.
   package var hasNamespace: Bool { isVeth || namespaceInode != Self.noNamespace }
 
-  /// What tells its container from all others: the inode of its namespace, if it has one.
+  /// A unique container ID: the namespace inode, or a hash of the path if there is no namespace.
   package var container: UInt64 {
     hasNamespace ? namespaceInode : Self.container(ofSocket: namespacePath)
   }
 
-  /// The same for a port without a namespace; inodes of namespaces have 32 bits.
+  /// Returns the container ID of a port without a namespace. It cannot collide with a 32-bit inode.
   package static func container(ofSocket path: String) -> UInt64 { path.stableHash >> 2 | 1 << 62 }
 
-  /// The alias, which is ASCII; throws if the kernel could not keep it.
+  /// Encodes the record as an ASCII alias. Throws if it exceeds the kernel's length limit.
   package func encoded() throws(HostNetworkError) -> String {
     let text = spelling
     guard text.utf8.count <= Self.lengthMax else {
@@ -108,7 +102,6 @@ package struct AttachmentRecord: Hashable, Sendable {
     return text
   }
 
-  /// Reads an alias.
   package init(decoding alias: String) throws(DecodingError) {
     guard alias.hasPrefix(Self.family) else { throw .foreign }
     guard alias.utf8.count <= Self.lengthMax else { throw .damaged(reason: "too long") }
@@ -122,7 +115,7 @@ package struct AttachmentRecord: Hashable, Sendable {
     namespaceInode = try value(words[3], "ns") { UInt64($0) }
     addresses = try Self.addresses(try field(words[4], "ip"))
     namespacePath = try unescaped(try field(words[5], "path"), "path")
-    // What is unknown, twice or out of order is found by spelling the record again.
+    // Unknown, duplicate or misordered fields are caught by re-encoding the record.
     func optional(_ name: String) throws(DecodingError) -> String? {
       guard let word = words[6...].first(where: { $0.hasPrefix(name + "=") }) else { return nil }
       return try unescaped(try field(word, name), name)
@@ -156,7 +149,7 @@ package struct AttachmentRecord: Hashable, Sendable {
       throw .damaged(reason: "if")
     }
     guard mac.isStation else { throw .damaged(reason: "mac") }
-    // As bytes: a slash and a combining mark after it are one character to `hasPrefix`.
+    // Compare bytes: `hasPrefix` treats a slash and a following combining mark as one character.
     guard namespacePath.utf8.first == UInt8(ascii: "/") else { throw .damaged(reason: "path") }
     guard alias.utf8.elementsEqual(spelling.utf8) else { throw .damaged(reason: "spelling") }
   }
@@ -173,7 +166,7 @@ package struct AttachmentRecord: Hashable, Sendable {
   }
 }
 
-/// The text behind `name=`.
+/// Returns the value of a `name=value` field.
 private func field(
   _ word: Substring, _ name: String
 ) throws(AttachmentRecord.DecodingError) -> Substring {

@@ -3,26 +3,24 @@
 internal import Glibc
 package import Inet
 
-/// A UDP socket for IPv4 that takes datagrams from anybody, as the kernel lists it.
+/// An unconnected IPv4 UDP socket listed in `/proc/net/udp`.
 ///
-/// Sockets of the kernel's own are among them, such as those of its VXLAN devices that are up. IPv6
-/// sockets that take IPv4 as well are not: the kernel does not say which of them do.
+/// The list includes kernel sockets, such as those of active VXLAN devices. It omits dual-stack
+/// IPv6 sockets, which the kernel does not identify.
 package struct BoundUDPSocket: Hashable, Sendable {
-  /// The address it is bound to; 0.0.0.0 means all of this host's.
+  /// The bind address; 0.0.0.0 for all.
   package let address: IPv4Address
-  /// The port it is bound to.
   package let port: UInt16
 
-  /// Describes a receiver.
   package init(address: IPv4Address, port: UInt16) {
     self.address = address
     self.port = port
   }
 
-  /// A listing longer than this is not read to its end: some hundred thousand sockets.
+  /// The read limit in bytes, enough for a few hundred thousand sockets.
   private static let listingLengthMax = 32 << 20
 
-  /// All of them in this network namespace.
+  /// Lists the sockets in the calling thread's network namespace.
   static func all() throws(HostNetworkError) -> [BoundUDPSocket] {
     let file = "/proc/thread-self/net/udp"
     let listing = try FileDescriptor.open(file, flags: O_RDONLY)
@@ -35,8 +33,7 @@ package struct BoundUDPSocket: Hashable, Sendable {
     return receivers(in: text)
   }
 
-  /// The receivers of a listing in the form of `/proc/net/udp`; lines of another form are not
-  /// minded.
+  /// Parses the unconnected sockets in `/proc/net/udp` text, skipping malformed lines.
   static func receivers(in listing: String) -> [BoundUDPSocket] {
     listing.split(separator: "\n").compactMap { line in
       let fields = line.split(separator: " ", maxSplits: 3)
@@ -48,8 +45,8 @@ package struct BoundUDPSocket: Hashable, Sendable {
     }
   }
 
-  /// An address and port such as `0100007F:12B5`: the address's bytes as they lie in memory read
-  /// as one number of this machine.
+  /// Parses an address and port such as `0100007F:12B5`. The address is a network-order value
+  /// printed as a native integer.
   private static func end(_ text: Substring) -> BoundUDPSocket? {
     let halves = text.split(separator: ":", omittingEmptySubsequences: false)
     guard halves.count == 2, halves[0].utf8.count == 8, halves[1].utf8.count == 4,

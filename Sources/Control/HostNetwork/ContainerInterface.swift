@@ -3,55 +3,47 @@
 package import APICore
 package import Inet
 
-/// What a container's new interface is to be like.
+/// The parameters for creating a container interface.
 package struct AttachSpecification: Hashable, Sendable {
-  /// The name of a container's interface if nobody asks for another one.
   package static let defaultInterfaceName: String = APIDefaults.interfaceName
 
   /// The container's network namespace, such as `/run/netns/NAME` or `/proc/PID/ns/net`.
   package var namespacePath: String
   /// The interface's name inside of the container.
   package var interfaceName = AttachSpecification.defaultInterfaceName
-  /// Its addresses.
   package var addresses: [IPv4Prefix]
-  /// Its hardware address; one is drawn if nil.
+  /// Random if nil.
   package var mac: MACAddress?
-  /// Its MTU, in bytes.
   package var mtu: Int
-  /// Queues of each end; as many as there are workers.
+  /// The queues of each end, one per worker.
   package var queueCount: Int
-  /// The name of the host's end.
+  /// The name of the host-side veth.
   package var hostEnd: String
-  /// Where the container sends what is for elsewhere; nil: it gets no such route.
+  /// The default gateway, or nil for no default route.
   package var gateway: IPv4Address?
-  /// Whether somebody else moves the interface into the namespace, and configures it there; until
-  /// then it is down, and in this one.
+  /// Whether the container runtime moves and configures the interface. Until then it stays down in
+  /// the host namespace.
   package var isAwaited = false
-  /// Whether it may leave checksums and segments to whoever takes its frames (`Offloads`).
+  /// Whether checksum and segmentation offloads stay enabled (see `Offloads`).
   package var keepsOffloads: Bool = false
-  /// As in `AttachmentRecord`.
   package var isIsolated: Bool?
-  /// As in `AttachmentRecord`.
   package var vlan: VLAN?
-  /// Whether the container sends multicast by it, unless it has another interface for that.
+  /// Whether to add a multicast route, unless the container already has one.
   package var hasMulticastRoute: Bool = true
-  /// As in `AttachmentRecord`; if it is `namespacePath` as well, there is no container.
+  /// The memif socket. If it equals `namespacePath`, there is no container.
   package var memif: String?
-  /// As in `AttachmentRecord`; then there is no container.
+  /// Whether this is a DPDK device, which has no container.
   package var isDPDK: Bool = false
-  /// As in `AttachmentRecord`.
   package var isConfigured: Bool = false
 
-  /// How fast the container may receive and send; nil: without a limit.
+  /// Ingress and egress rate limits, or nil for none.
   package var bandwidth: Bandwidth?
 
-  /// Nil: it gets no addresses of IPv6.
+  /// The prefix from which IPv6 addresses are derived, or nil for IPv4 only.
   package var ipv6: ClusterPrefix?
 
-  /// Whether there is a container.
   var hasNamespace: Bool { memif != namespacePath && !isDPDK }
 
-  /// Describes an interface of a container.
   package init(
     namespacePath: String, addresses: [IPv4Prefix], mtu: Int, queueCount: Int, hostEnd: String
   ) {
@@ -63,33 +55,31 @@ package struct AttachSpecification: Hashable, Sendable {
   }
 }
 
-/// A container on the switch: a veth pair whose one end is inside, and whose other end is a port.
+/// The veth pair that connects a container to a switch port.
 ///
-/// The value holds no descriptor and keeps no namespace alive: when the container ends, the kernel
-/// removes the pair. Each change of the interface opens the namespace anew and makes sure it is
-/// still the one of the attachment.
+/// The value holds no descriptor and does not keep the namespace alive, so the kernel removes the
+/// pair when the container exits. Each change reopens the namespace and verifies its identity.
 ///
-/// The pair of a memif port stays down. It holds the record, ends with the container, and shows the
-/// container its addresses, which memif cannot tell. Without a container both ends are on the host.
+/// A memif port's pair stays down. It holds the record, tracks the container's lifetime and shows
+/// the container its addresses, which memif cannot convey. Without a container, both ends are on
+/// the host.
 package struct ContainerInterface: Hashable, Sendable {
-  /// The name of the host's end, as it was found last.
+  /// The last observed name of the host-side veth.
   package private(set) var hostEnd: String
-  /// The number of the host's end.
   package let hostEndIndex: InterfaceIndex
-  /// What the host's end says of the attachment.
+  /// The record stored in the host-side veth's alias.
   package internal(set) var record: AttachmentRecord
 
-  /// Where the container's end is; nil if the kernel does not say.
+  /// The container-side veth, or nil if the kernel does not report it.
   package let peer: Peer?
 
-  /// Where the other end of the pair is, in terms of this namespace.
+  /// Identifies a veth's peer, as seen from this namespace.
   package struct Peer: Hashable, Sendable {
-    /// The interface's number in its own namespace.
+    /// The ifindex in the peer's namespace.
     package let index: InterfaceIndex
-    /// This namespace's number for the other one; nil if it is this one.
+    /// The peer's netns ID, or nil if it is in this namespace.
     package let namespace: Int32?
 
-    /// Names the other end.
     package init(index: InterfaceIndex, namespace: Int32?) {
       self.index = index
       self.namespace = namespace
@@ -103,10 +93,10 @@ package struct ContainerInterface: Hashable, Sendable {
     self.record = record
   }
 
-  /// Gives the container one more address; nothing happens if it has it already.
+  /// Adds an address to the container, unless it already has it.
   ///
-  /// The record comes first: if we are killed in between it names an address that is not there, and
-  /// a look at the container shows that.
+  /// The record is written first. After a crash in between, reconciliation detects the missing
+  /// address.
   package mutating func addAddress(_ prefix: IPv4Prefix) throws(HostNetworkError) {
     guard !record.addresses.contains(prefix) else { return }
     try checkInterfaceAddress(prefix)
@@ -122,7 +112,7 @@ package struct ContainerInterface: Hashable, Sendable {
     }
   }
 
-  /// Takes an address away; false if the container does not have it.
+  /// Removes an address. Returns false if the container does not have it.
   @discardableResult
   package mutating func removeAddress(_ prefix: IPv4Prefix) throws(HostNetworkError) -> Bool {
     guard record.addresses.contains(prefix) else { return false }
@@ -133,31 +123,32 @@ package struct ContainerInterface: Hashable, Sendable {
     return true
   }
 
-  /// Somebody gave the host's end another name.
+  /// Records a rename of the host-side veth.
   package mutating func recordHostEnd(_ name: String) { hostEnd = name }
 
-  /// Somebody gave the container's end another name; throws if that is none the record can keep.
+  /// Records a rename of the container-side veth. Throws if the name cannot be stored.
   package mutating func recordName(_ name: String) throws(HostNetworkError) {
     try checkInterfaceName(name)
     try remember { $0.containerInterface = name }
   }
 
-  /// Somebody took addresses off the container's end.
+  /// Records that addresses were removed externally.
   package mutating func recordLoss(of addresses: [IPv4Prefix]) throws(HostNetworkError) {
     try remember { $0.addresses.removeAll(where: addresses.contains) }
   }
 
-  /// Tells the segment where addresses are: those given, or all of the container's.
+  /// Sends gratuitous ARP, and its IPv6 equivalent, for the given addresses or all of the
+  /// container's.
   package func announce(
     _ prefixes: [IPv4Prefix]? = nil, alsoIn ipv6: ClusterPrefix? = nil
   ) throws(HostNetworkError) {
-    // Only the client sends frames of a port in shared memory.
+    // On a shared-memory port only the client can send.
     guard record.isVeth else { return }
     let prefixes = prefixes ?? record.addresses
     let mac = record.mac
     try inside { (_, link) throws(HostNetworkError) in
       for prefix in prefixes {
-        // Somebody inside may have given it another hardware address.
+        // The container may have changed its MAC address.
         try GratuitousARP.announce(prefix.address, at: link.mac ?? mac, on: link.index)
         guard let other: IPv6Address = ipv6?.address(of: prefix.address) else { continue }
         try GratuitousARP.announce(other, at: link.mac ?? mac, on: link.index)
@@ -165,7 +156,7 @@ package struct ContainerInterface: Hashable, Sendable {
     }
   }
 
-  /// Has the container's addresses and default route of IPv6 follow those of IPv4.
+  /// Derives the container's IPv6 addresses and default route from its IPv4 ones.
   package func mirror(in prefix: ClusterPrefix) throws(HostNetworkError) {
     guard record.isVeth, record.vlan == nil, !record.isAwaited else { return }
     let addresses: [IPv4Prefix] = record.addresses
@@ -177,22 +168,22 @@ package struct ContainerInterface: Hashable, Sendable {
     }
   }
 
-  /// Has the container finish its frames itself, as a new one does (`Offloads`): an earlier version
-  /// may have attached it.
+  /// Disables the container's TX offloads, which a previous daemon may have left on (see
+  /// `Offloads`).
   package func finishFrames() throws(HostNetworkError) {
     try inside { (_, link) throws(HostNetworkError) in
       try Offloads().finishFrames(of: link.name)
     }
   }
 
-  /// Has the container reach addresses by this interface, unless it has another route there.
+  /// Adds a route through this interface. Existing routes to the same prefix take precedence.
   package func addRoute(to addresses: IPv4Prefix) throws(HostNetworkError) {
     try inside { (netlink, link) throws(HostNetworkError) in
       try netlink.appendRoute(to: addresses, through: link.index)
     }
   }
 
-  /// Takes note of the container that the interface was moved into by somebody else.
+  /// Completes the configuration and the record after the runtime has moved the interface.
   package func arrived(
     _ presence: ContainerLinkState.LinkDetails
   ) throws(HostNetworkError) -> ContainerInterface {
@@ -210,7 +201,7 @@ package struct ContainerInterface: Hashable, Sendable {
           try Sysctl(setting).set(value)
         }
       }
-      // Docker gives an interface only one.
+      // Docker assigns only the first address.
       let missing: [IPv4Prefix] = record.addresses.dropFirst().filter { !addresses.contains($0) }
       if !missing.isEmpty {
         try namespace.run { () throws(HostNetworkError) in
@@ -228,7 +219,7 @@ package struct ContainerInterface: Hashable, Sendable {
     return ContainerInterface(hostEnd: presence.hostEnd, record: record)
   }
 
-  /// Deletes the pair, whatever its host end is called; false if it is gone.
+  /// Deletes the veth pair, even if renamed. Returns false if it no longer exists.
   @discardableResult
   package func detach() throws(HostNetworkError) -> Bool {
     var netlink = try NetlinkSocket()
@@ -236,16 +227,16 @@ package struct ContainerInterface: Hashable, Sendable {
     return try netlink.deleteLink(link.index)
   }
 
-  /// Whether an interface of the host end's number is the host end.
+  /// Whether the link with our ifindex is still this attachment's veth.
   ///
-  /// The alias or the other end tells, should somebody have changed one of them.
+  /// A matching alias or peer suffices, in case the other was changed.
   private func isHostEnd(_ link: Link) -> Bool {
     guard link.kind == "veth" else { return false }
     if let alias = link.alias, alias == (try? record.encoded()) { return true }
     return peer != nil && link.peer == peer
   }
 
-  /// Changes the record here and in the kernel, or nowhere.
+  /// Updates the record in the kernel and, on success, in memory.
   private mutating func remember(
     _ change: (inout AttachmentRecord) -> Void
   ) throws(HostNetworkError) {
@@ -256,7 +247,7 @@ package struct ContainerInterface: Hashable, Sendable {
     record = changed
   }
 
-  /// The container's namespace, if its path still leads there.
+  /// Opens the container's namespace. Throws if the path now refers to another one.
   func ownNamespace() throws(HostNetworkError) -> NetworkNamespace {
     let namespace = try NetworkNamespace(path: record.namespacePath)
     guard namespace.identity.inode == record.namespaceInode else {
@@ -267,7 +258,7 @@ package struct ContainerInterface: Hashable, Sendable {
     return namespace
   }
 
-  /// Works on the container's end, in the container, if there is one.
+  /// Runs `body` on the container-side link inside the container's namespace, if there is one.
   private func inside(
     _ body: @escaping @Sendable (inout NetlinkSocket, Link) throws(HostNetworkError) -> Void
   ) throws(HostNetworkError) {
@@ -283,34 +274,34 @@ package struct ContainerInterface: Hashable, Sendable {
 }
 
 extension Link {
-  /// Where the other end of a veth is.
+  /// The other end of a veth pair.
   var peer: ContainerInterface.Peer? {
     peerIndex.map { ContainerInterface.Peer(index: $0, namespace: peerNamespace) }
   }
 }
 
 extension MACAddress {
-  /// Draws a locally administered unicast address (IEEE 802-2014, clause 8.2.2).
+  /// Returns a random locally administered unicast address (IEEE 802-2014, clause 8.2.2).
   package static func randomStation(
     using generator: inout some RandomNumberGenerator
   ) -> MACAddress {
     localStation(generator.next())
   }
 
-  /// Makes such an address of a text, the same one each time (FNV-1a).
+  /// Derives a stable locally administered unicast address from a string (FNV-1a).
   package static func station(derivedFrom text: String) -> MACAddress {
     let hash: UInt64 = text.stableHash
     return localStation(hash ^ hash >> 48)
   }
 
-  /// Makes a number such an address.
+  /// Sets the locally administered bit and clears the multicast bit.
   static func localStation(_ bits: UInt64) -> MACAddress {
     MACAddress(bits: bits & ~0x0100_0000_0000 | 0x0200_0000_0000)
   }
 }
 
 extension String {
-  /// FNV-1a of its UTF-8, which unlike `hashValue` is the same in every process.
+  /// The FNV-1a hash of the UTF-8 bytes. Unlike `hashValue`, it is the same in every process.
   var stableHash: UInt64 {
     utf8.reduce(0xCBF2_9CE4_8422_2325) { ($0 ^ UInt64($1)) &* 0x100_0000_01B3 }
   }

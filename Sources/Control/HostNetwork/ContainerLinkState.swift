@@ -4,35 +4,31 @@ internal import CLinux
 internal import Glibc
 package import Inet
 
-/// How a container's interface is found, beside what its record says.
+/// The observed state of a container's veth pair, relative to its record.
 package enum ContainerLinkState: Equatable, Sendable {
-  /// The pair is gone, by itself or with the container.
+  /// The pair was deleted, possibly with the container.
   case gone
-  /// The container's end is in another namespace than it was put into.
+  /// The container end was moved to another namespace.
   case moved
-  /// Both ends are where they belong.
+  /// Both ends are in the expected namespaces.
   case present(LinkDetails)
-  /// The container's end is still to be moved there by somebody else; this is the host's end.
+  /// The runtime has yet to move and configure the container end. The payload is the host end.
   case awaited(Link)
-  /// It has just been moved, and is up with its addresses.
+  /// The runtime has just moved the container end, which is up and has addresses.
   case arrived(LinkDetails)
 
-  /// What an interface that is where it belongs is like.
+  /// Both ends of the veth pair and the container's addresses.
   package struct LinkDetails: Equatable, Sendable {
-    /// The host's end.
     package var hostEnd: Link
-    /// The container's end.
     package var containerEnd: Link
-    /// The container's addresses.
     package var addresses: [IPv4Prefix]
   }
 }
 
 extension NetlinkSocket {
-  /// Looks at both ends of a container's pair.
+  /// Reads the state of a container's veth pair. Returns nil if it changed during the inspection.
   ///
-  /// The container is looked at from here, by the number its namespace has in this one: its path
-  /// may be gone while it lives on. Nil if it changed while it was looked at.
+  /// The container is queried by netns ID, because its namespace may outlive its path.
   package mutating func inspect(
     _ interface: ContainerInterface
   ) throws(HostNetworkError) -> ContainerLinkState? {
@@ -40,7 +36,7 @@ extension NetlinkSocket {
       return .gone
     }
     if !interface.record.isVeth, hostEnd.isUp {
-      // Nothing takes frames off this end, so they would reach the host itself.
+      // Keep the link down: no port reads it, so its frames would reach the host stack.
       var changes = LinkChanges()
       changes.isUp = false
       try change(hostEnd.index, changes)
@@ -67,7 +63,7 @@ extension NetlinkSocket {
     return containerEnd.isUp && !presence.addresses.isEmpty ? .arrived(presence) : .awaited(hostEnd)
   }
 
-  /// This namespace's number for another one; nil if it has none.
+  /// Returns the netns ID assigned to another namespace, if any.
   package mutating func number(
     of namespace: borrowing NetworkNamespace
   ) throws(HostNetworkError) -> Int32? {
@@ -83,8 +79,7 @@ extension NetlinkSocket {
     return number.flatMap { $0 >= 0 ? $0 : nil }
   }
 
-  /// Whether somebody moved the container's end while nobody watched, as far as that can be told:
-  /// not once the container's path is gone.
+  /// Whether the container end was moved while weftd was down. False if the namespace path is gone.
   package mutating func wasMoved(_ interface: ContainerInterface) throws(HostNetworkError) -> Bool {
     guard interface.record.hasNamespace else { return false }
     let namespace: NetworkNamespace

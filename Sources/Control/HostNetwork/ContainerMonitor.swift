@@ -3,28 +3,27 @@
 internal import CLinux
 internal import Inet
 
-/// A reason to look at a container's interface.
+/// A netlink notification from a container's network namespace.
 package enum ContainerEvent: Hashable, Sendable {
-  /// Something of the interface changed, came or went, its addresses included.
+  /// A link or one of its addresses was added, changed or removed.
   case changed(InterfaceIndex, namespace: Int32)
-  /// A default route or an address came or went in a namespace, at any interface.
+  /// A default route or an address was added or removed on any interface.
   case rerouted(namespace: Int32)
-  /// Events were lost: every container is to be looked at.
+  /// Events were lost, so all containers must be rechecked.
   case overflow
 }
 
-/// Hears of changes to links, IPv4 addresses and default routes inside of other network namespaces.
+/// Monitors links, IPv4 addresses and default routes in other network namespaces.
 ///
-/// The kernel tells of those that have a number in this one, as each has where the other end of a
-/// veth of ours is. It tells nothing of a namespace that came before it had one; a slow look at
-/// everything is needed beside this.
+/// The kernel reports only namespaces with a netns ID, which all veth peers have. Earlier changes
+/// are not reported, so periodic reconciliation is also needed.
 package struct ContainerMonitor: ~Copyable, Sendable {
   private static let receiveBufferLength = 1 << 20
   private static let datagramCountMax = 1024
 
   private var socket: NetlinkSocket
 
-  /// Begins to listen to the neighbours of the calling thread's namespace.
+  /// Subscribes to all namespaces that have an ID in the calling thread's namespace.
   package init() throws(HostNetworkError) {
     let groups = [RTNLGRP_LINK, RTNLGRP_IPV4_IFADDR, RTNLGRP_IPV4_ROUTE]
     let listening = try NetlinkSocket(
@@ -36,7 +35,7 @@ package struct ContainerMonitor: ~Copyable, Sendable {
   /// The descriptor to poll; valid while the monitor lives.
   package var descriptor: Int32 { socket.descriptor }
 
-  /// What is to be looked at since the last call, each once.
+  /// Returns the pending events, deduplicated.
   package mutating func drain() throws(HostNetworkError) -> Set<ContainerEvent> {
     var events: Set<ContainerEvent> = []
     for _ in 0..<Self.datagramCountMax {
@@ -57,7 +56,7 @@ package struct ContainerMonitor: ~Copyable, Sendable {
 }
 
 extension NetworkEvent {
-  /// Whether it may change `ContainerRoutes`.
+  /// Whether the event may change `ContainerRoutes`.
   fileprivate var isRerouting: Bool {
     switch self {
     case .routeChanged(let route, _): route.destination.contains(.faraway)
@@ -66,7 +65,7 @@ extension NetworkEvent {
     }
   }
 
-  /// The interface that a link or an address is about.
+  /// The interface of a link or address event.
   fileprivate var interface: InterfaceIndex? {
     switch self {
     case .linkChanged(let link): link.index

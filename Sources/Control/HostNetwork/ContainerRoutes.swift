@@ -2,24 +2,23 @@
 
 package import Inet
 
-/// How a container reaches addresses outside of its subnets, as far as one interface is concerned.
+/// The role of one interface in a container's default routing.
 package struct ContainerRoutes: Equatable, Sendable {
-  /// Where its default route by that interface leads, in use or not; nil if it has none.
+  /// The gateway of the default route on this interface, even if another route is preferred.
   package var gateway: IPv4Address?
-  /// Whether all that it sends leaves by that interface.
+  /// Whether all of the container's traffic leaves through this interface.
   package var isOnlyWayOut: Bool = false
 
-  /// Those of a container that has no default route.
   package init() {}
 }
 
 extension IPv4Address {
-  /// One for documentation (RFC 5737), so what leads there is the default route.
+  /// A documentation address (RFC 5737), used to look up the default route.
   static let faraway = IPv4Address(bits: 0xcb00_7101)
 }
 
 extension ContainerInterface {
-  /// Looks at the container's routes; a port that is no veth has none.
+  /// Reads the container's routes. Empty for ports that are not veths.
   package func routes() throws(HostNetworkError) -> ContainerRoutes {
     guard record.isVeth, !record.isAwaited else { return ContainerRoutes() }
     let name: String = record.containerInterface

@@ -5,20 +5,19 @@ internal import Forwarding
 internal import Glibc
 internal import Inet
 
-/// The sockets of a network namespace, as the tables of /proc/net list them (proc(5)).
+/// The TCP and UDP sockets of a network namespace, parsed from /proc/net (proc(5)).
 ///
-/// Those tables are there in every kernel, while sock_diag needs modules.
+/// Those files exist on every kernel, whereas sock_diag needs modules.
 struct ContainerSockets {
   private var connected: [(key: ConnectionKey, ipv6: ExistingConnection.Addresses?)] = []
-  /// The protocol's number above the port, of sockets that wait for anybody.
+  /// Listening sockets, as `protocol << 16 | port`.
   private var listening: Set<UInt32> = []
-  /// From here on the namespace gives ports to clients.
   private var ephemeralPortMin: UInt16 = 32_768
 
-  /// Bytes that are read of one table at most: some 100,000 sockets.
+  /// The read limit per file in bytes, about 100,000 sockets.
   private static let lengthMax: Int = 16 << 20
 
-  /// Those of the calling thread's namespace; sockets of IPv6 may have connections of IPv4, too.
+  /// Reads the calling thread's namespace. IPv6 sockets may also hold IPv4 connections.
   static func read() throws(HostNetworkError) -> ContainerSockets {
     var sockets = ContainerSockets()
     let range: String? = try Sysctl("net/ipv4/ip_local_port_range").value()
@@ -43,7 +42,7 @@ struct ContainerSockets {
     return sockets
   }
 
-  /// Adds the lines of a table.
+  /// Parses the contents of one /proc/net file.
   private mutating func add(_ table: String, transport: UInt8) {
     for line in table.utf8.split(separator: UInt8(ascii: "\n")) {
       let fields = line.split(separator: UInt8(ascii: " "), maxSplits: 4).map(Substring.init)
@@ -63,8 +62,8 @@ struct ContainerSockets {
     }
   }
 
-  /// An address and port in hexadecimal digits, the address in words as they lie in memory; one of
-  /// IPv6 counts as 0.0.0.0 unless it is mapped from IPv4 (RFC 4291, section 2.5.5.2).
+  /// Parses a hex address and port, with the address in native-endian words. An IPv6 address yields
+  /// 0.0.0.0 unless it is IPv4-mapped (RFC 4291, section 2.5.5.2).
   private static func end(_ text: Substring) -> SocketAddress? {
     let parts: [Substring] = text.split(separator: ":")
     guard parts.count == 2, let port = UInt16(parts[1], radix: 16),
@@ -75,7 +74,7 @@ struct ContainerSockets {
     return SocketAddress(IPv4Address(bits: isIPv4 ? UInt32(bigEndian: last) : 0), port: port)
   }
 
-  /// The address of IPv6 in such a text.
+  /// Parses the address of an IPv6 address-and-port field.
   private static func ipv6(_ text: Substring) -> IPv6Address? {
     guard text.count == 37, let words = UInt128(text.prefix(32), radix: 16) else { return nil }
     return IPv6Address(
@@ -84,10 +83,10 @@ struct ContainerSockets {
       })
   }
 
-  /// The connections, with who opened each.
+  /// The connections, each with its inferred direction, which the kernel does not record.
   ///
-  /// The kernel does not keep that. A connection was accepted if somebody listens at its port, or,
-  /// as a server may have stopped listening, if only the other end's port is one of clients.
+  /// A connection is inbound if its local port has a listener or, as the listener may have closed,
+  /// if only the remote port is ephemeral.
   var connections: [ExistingConnection] {
     connected.map { key, ipv6 in
       let isAccepted: Bool =
@@ -101,7 +100,7 @@ struct ContainerSockets {
 }
 
 extension ContainerInterface {
-  /// The connections that run in the container; none if it has no namespace.
+  /// Returns the container's established connections; empty without a namespace.
   func runningConnections() throws(HostNetworkError) -> [ExistingConnection] {
     guard record.hasNamespace else { return [] }
     return try ownNamespace().run { () throws(HostNetworkError) in

@@ -3,16 +3,16 @@
 internal import CLinux
 internal import Glibc
 
-/// Says that one weftd serves this network namespace; a second one cannot have it.
+/// Ensures that only one weftd runs per network namespace, by binding an abstract Unix socket.
 ///
-/// The claim goes with the process, however it ends, and leaves no file.
+/// The lock is released however the process exits, and leaves no file.
 ///
 /// Proof of safety: the name is a constant that the call copies.
 @safe
 package struct DaemonLock: ~Copyable {
   private let descriptor: FileDescriptor
 
-  /// Whether a process has the claim of the calling thread's namespace.
+  /// Whether any process holds the lock in the calling thread's namespace.
   package static var isTaken: Bool {
     var text = ""
     do throws(HostNetworkError) {
@@ -28,10 +28,10 @@ package struct DaemonLock: ~Copyable {
   }
 
   private static let name = "weft.host"
-  /// A longer listing is not read to its end: some hundred thousand sockets.
+  /// The read limit in bytes, enough for over 100,000 sockets.
   private static let listingMax = 1 << 24
 
-  /// Claims the namespace of the calling thread; nil if another process has it.
+  /// Takes the lock in the calling thread's namespace. Returns nil if another process holds it.
   package init?() throws(HostNetworkError) {
     let result = unsafe clinux_claim_name(DaemonLock.name)
     if result == -EADDRINUSE { return nil }

@@ -3,14 +3,14 @@
 internal import CLinux
 internal import Glibc
 
-/// A file descriptor with exactly one owner, closed when the owner goes.
+/// A uniquely owned file descriptor, closed on deinit.
 ///
-/// Buffers are handed to the kernel only for the length of a call, with their true length.
+/// Buffers are passed to the kernel only for the duration of a call, with their true length.
 package struct FileDescriptor: ~Copyable, Sendable {
-  /// The number, valid for as long as this value lives.
+  /// Valid for the lifetime of this value.
   package let rawValue: Int32
 
-  /// Takes over a descriptor that nobody else will close.
+  /// Takes ownership of a descriptor, which the caller must not close.
   package init(owning rawValue: Int32) {
     self.rawValue = rawValue
   }
@@ -29,7 +29,7 @@ package struct FileDescriptor: ~Copyable, Sendable {
     return FileDescriptor(owning: number)
   }
 
-  /// Writes all of `text` in one call, as files below /proc/sys want it.
+  /// Writes `text` in a single call, as /proc/sys files require.
   package borrowing func write(
     _ text: String, subject: String
   ) throws(HostNetworkError) {
@@ -56,7 +56,7 @@ package struct FileDescriptor: ~Copyable, Sendable {
     return String(decoding: bytes.prefix(Int(count)), as: UTF8.self)
   }
 
-  /// Device and inode of the open file, which together identify it.
+  /// Returns the file's device and inode numbers.
   package borrowing func identity(subject: String) throws(HostNetworkError) -> FileIdentity {
     let descriptor = rawValue
     var status = stat()
@@ -65,15 +65,13 @@ package struct FileDescriptor: ~Copyable, Sendable {
   }
 }
 
-/// What tells one open file from another on the same machine.
+/// The device and inode numbers that identify a file on this machine.
 package struct FileIdentity: Hashable, Sendable {
-  /// The device the file is on.
   package let device: UInt64
-  /// The file's number on that device.
   package let inode: UInt64
 }
 
-/// Runs a call that returns −1 and sets `errno`, again for as long as a signal interrupts it.
+/// Runs a call that returns −1 and sets `errno` on failure, retrying on `EINTR`.
 func systemCall(
   _ call: String, subject: String, _ body: () -> Int32
 ) throws(HostNetworkError) -> Int32 {
@@ -87,7 +85,7 @@ func systemCall(
   }
 }
 
-/// Runs a shim that returns a negated errno number, again for as long as a signal interrupts it.
+/// Runs a C shim that returns a negated errno on failure, retrying on `EINTR`.
 @discardableResult
 func shimCall(
   _ call: String, subject: String, _ body: () -> Int32
@@ -101,12 +99,12 @@ func shimCall(
   }
 }
 
-/// The C library's text of an errno number.
+/// Returns the `strerror` message for an errno value.
 func errorText(_ number: Int32) -> String {
   textFromC(capacity: 128) { unsafe clinux_error_text(number, $0, $1) }
 }
 
-/// Collects a terminated string that a C function writes into a buffer.
+/// Returns the NUL-terminated string that a C function writes into a buffer.
 @safe
 func textFromC(
   capacity: Int, _ body: (UnsafeMutablePointer<CChar>, Int) -> Void

@@ -4,11 +4,13 @@ internal import CLinux
 package import Inet
 internal import Wire
 
-/// Telling a segment that an address is now at a hardware address (RFC 5227, section 3).
+/// Announces an address's MAC address to a segment (RFC 5227, section 3).
 ///
-/// Others may hold an entry of the address's last owner, and switches need a frame to learn from.
+/// This updates neighbour caches that still hold the previous owner, and lets switches learn the
+/// port.
 package enum GratuitousARP {
-  /// A lost announcement costs a neighbour's cache time, so there is a second one.
+  /// Announcements are sent twice, because a lost one leaves neighbour caches stale until they
+  /// expire.
   package static let count = 2
 
   /// Sends the announcement out of an interface of the calling thread's namespace.
@@ -18,7 +20,7 @@ package enum GratuitousARP {
     try send(frame(address, at: mac), on: interface, subject: "gratuitous ARP for \(address)")
   }
 
-  /// The same for IPv6, by a neighbour advertisement to all (RFC 4861, section 7.2.6).
+  /// Sends an unsolicited neighbour advertisement (RFC 4861, section 7.2.6).
   static func announce(
     _ address: IPv6Address, at mac: MACAddress, on interface: InterfaceIndex
   ) throws(HostNetworkError) {
@@ -43,8 +45,8 @@ package enum GratuitousARP {
     }
   }
 
-  /// The announcement's 42 bytes: a broadcast ARP request of the address for itself (RFC 826); as
-  /// a probe it names no sender, so that nobody learns from it who has the address.
+  /// Builds a 42-byte broadcast ARP request for `address` (RFC 826). A probe has a zero sender
+  /// address, so that it updates no caches.
   package static func frame(
     _ address: IPv4Address, at mac: MACAddress, isProbe: Bool = false
   ) -> [UInt8] {

@@ -2,18 +2,17 @@
 
 package import Inet
 
-/// A system call or a request to the kernel that failed.
+/// A failed system call or netlink request.
 package struct SystemError: Error, Equatable, Sendable {
   /// The call or the netlink request, such as `setns` or `RTM_NEWLINK`.
   package let call: String
-  /// The number the kernel gave, positive.
+  /// Always positive.
   package let errno: Int32
-  /// What the call was about: an interface, a path, an address.
+  /// The interface, path or address that the call operated on.
   package let subject: String
-  /// The kernel's own sentence (netlink extended acknowledgement), when it gave one.
+  /// The netlink extended ACK message, if any.
   package let detail: String?
 
-  /// Describes a failed call.
   package init(call: String, errno: Int32, subject: String, detail: String? = nil) {
     self.call = call
     self.errno = errno
@@ -23,7 +22,6 @@ package struct SystemError: Error, Equatable, Sendable {
 }
 
 extension SystemError: CustomStringConvertible {
-  /// The call, its subject, the kernel's text, and advice where there is some.
   package var description: String {
     let explanation = detail.map { " (\($0))" } ?? ""
     return "\(call) failed for \(subject): \(errorText(errno))\(explanation)\(advice)"
@@ -32,7 +30,7 @@ extension SystemError: CustomStringConvertible {
   private var advice: String {
     switch errno {
     case 1, 13:
-      // Another process's namespace can only be opened by who may trace that process.
+      // Opening another process's namespace requires permission to ptrace it.
       "; run as root, or with CAP_NET_ADMIN, CAP_NET_BROADCAST, CAP_SYS_ADMIN and CAP_SYS_PTRACE"
     case 24: "; raise the limit of open files (ulimit -n)"
     case 12, 105: "; the kernel is short of memory for this, try again"
@@ -41,56 +39,49 @@ extension SystemError: CustomStringConvertible {
   }
 }
 
-/// What can go wrong on the host's side of the network.
+/// An error from configuring the host's network.
 package enum HostNetworkError: Error, Equatable, Sendable {
-  /// The kernel refused a call.
   case system(SystemError)
   /// A request does not fit into one netlink message.
   case messageTooLong(call: String)
-  /// The kernel's answer to a request is not what the protocol promises.
+  /// A netlink reply violates the protocol.
   case malformedReply(call: String, reason: String)
-  /// The kernel did not answer in time.
+  /// A netlink request timed out.
   case noReply(call: String)
-  /// Answers were lost since the socket's buffer ran over; the outcome is unknown.
+  /// The socket's receive buffer overflowed, so the request's outcome is unknown.
   case repliesLost(call: String)
-  /// A table kept changing while it was read.
+  /// A netlink dump was repeatedly interrupted by concurrent changes.
   case tableKeepsChanging(call: String)
-  /// There is no file at the path of a namespace.
   case namespaceMissing(path: String)
-  /// The file is not a network namespace.
   case notANetworkNamespace(path: String, reason: String)
-  /// The namespace is the host's own: the container has no network of its own to attach to.
+  /// The container uses host networking, so it cannot be attached.
   case hostNamespace(path: String)
-  /// The cluster has a prefix, and the kernel no IPv6.
+  /// An IPv6 prefix is configured, but the kernel has no IPv6.
   case noIPv6
-  /// Another namespace is now at the path of a recorded attachment.
+  /// An attachment's namespace path now refers to a different namespace.
   case namespaceReplaced(path: String, recorded: UInt64, found: UInt64)
-  /// No interface has the name.
   case interfaceMissing(name: String)
-  /// An interface of the name is there already, and is not ours to replace.
+  /// The name is taken by an interface that Weft does not own.
   case interfaceExists(name: String, place: String)
-  /// The container has the address already, on an interface of somebody else.
+  /// The container already has the address on another interface.
   case addressExists(IPv4Address, interface: String)
-  /// The kernel does not accept the name of an interface.
   case invalidInterfaceName(name: String)
-  /// The address cannot be an interface's address.
+  /// The address is not unicast, or its prefix length is 0.
   case invalidAddress(IPv4Prefix)
-  /// The MAC address cannot be an interface's address.
+  /// The MAC address is not a valid unicast address.
   case invalidMAC(MACAddress)
-  /// A number is outside of what is accepted.
   case outOfRange(what: String, value: Int, accepted: ClosedRange<Int>)
-  /// The attachment does not fit into the alias of an interface.
+  /// The attachment record does not fit in the interface alias.
   case aliasTooLong(length: Int, limit: Int)
-  /// An offload is still on after it was switched off.
+  /// An offload could not be disabled.
   case offloadStays(interface: String, offload: String)
-  /// Somebody listens at the socket's name already.
+  /// Another process is already listening on the socket.
   case socketInUse(name: String)
-  /// A file that is no socket is at the path of one.
+  /// The socket path is occupied by another type of file.
   case notASocket(path: String)
 }
 
 extension HostNetworkError: CustomStringConvertible {
-  /// What failed, where, and what would be accepted.
   package var description: String {
     switch self {
     case .system(let error): error.description

@@ -5,109 +5,105 @@ package import Inet
 internal import Glibc
 internal import Synchronization
 
-/// The network of one host, as far as the control plane works with it.
+/// The control plane's interface to the host's network.
 ///
-/// `KernelHost` is the real one. With another one whole hosts run without a kernel.
+/// `KernelHost` is the real implementation. Tests substitute a simulated one.
 package protocol HostNetworking: Sendable {
   // MARK: Interfaces
 
-  /// The interface of a name, its own or another one that it has; nil if there is none.
+  /// Looks up an interface by name or altname.
   func link(named name: String) throws(HostNetworkError) -> Link?
-  /// The interface of a number; nil if there is none.
   func link(at index: InterfaceIndex) throws(HostNetworkError) -> Link?
-  /// The IPv4 addresses of an interface, or of all.
+  /// Returns the IPv4 addresses of an interface, or of all if nil.
   func addresses(of index: InterfaceIndex?) throws(HostNetworkError) -> [IPv4Prefix]
-  /// The queues that an interface uses.
+  /// Returns an interface's active queue counts.
   func queues(of link: Link) throws(HostNetworkError) -> QueueCounts
-  /// Gives an interface another name (altname) or takes it away, unless it is so or is gone.
+  /// Adds or removes an altname. Idempotent, and succeeds if the interface is gone.
   func setOtherName(
     _ name: String, isGiven: Bool, of index: InterfaceIndex) throws(HostNetworkError)
-  /// Has an interface take frames of a VLAN.
+  /// Returns a filter through which the interface can be made to receive a VLAN's frames.
   func receive(vlan number: UInt16, on link: Link) throws(HostNetworkError) -> VLANReceiveFilter
 
-  // MARK: Ways to other hosts
+  // MARK: Underlay routing
 
-  /// The addresses of an interface, or of all, at which other hosts may reach this one.
+  /// Returns the IPv4 and IPv6 addresses usable for the underlay, of one interface or all.
   func underlayAddresses(of index: InterfaceIndex?) throws(HostNetworkError) -> [UnderlayPrefix]
-  /// How a frame to an address leaves by an interface; the kernel is made to find and keep the
-  /// hardware address.
+  /// Resolves the next hop through an interface, and makes the kernel keep its neighbour entry
+  /// fresh.
   func nextHop(
     for address: UnderlayAddress, through index: InterfaceIndex
   ) throws(HostNetworkError) -> NextHopState
-  /// How the kernel itself sends packets to an address; nil if it does not.
+  /// Returns the route that a kernel socket would use, or nil if there is none.
   func socketRoute(to address: UnderlayAddress) throws(HostNetworkError) -> SocketRoute?
-  /// The policies of the host's own IPsec, in the order in which they decide.
+  /// Returns the host's IPsec policies in priority order.
   func ipsecPolicies() throws(HostNetworkError) -> [IPsecPolicy]
-  /// What a name means, by whatever the host's resolver asks; takes as long as that likes.
+  /// Resolves a hostname with the system resolver. May block for a long time.
   func addresses(ofName name: String) -> [UnderlayAddress]
-  /// Has the kernel keep only hardware addresses that are still wanted on an interface, of those
-  /// that `nextHop` had it find, in this process or in an earlier one.
+  /// Deletes the neighbour entries created by `nextHop`, in this or an earlier process, except for
+  /// `wanted` on the given interface.
   func forgetNeighbours(
     except wanted: Set<UnderlayAddress>, on index: InterfaceIndex?
   ) throws(HostNetworkError)
 
   // MARK: The host's own interface
 
-  /// Makes the host's own pair, or takes the one that is there.
+  /// Creates the weft0 veth pair, or reuses an existing one.
   func makeHostPair(_ options: HostVethPair.Options) throws(HostNetworkError) -> HostVethPair
-  /// Deletes it.
   func removeHostPair() throws(HostNetworkError)
-  /// Gives one of the host's own interfaces an address, and tells the segment; nothing happens if
-  /// it has it.
+  /// Adds an address to a host interface, if missing, and sends gratuitous ARP.
   func give(_ address: IPv4Prefix, to link: Link) throws(HostNetworkError)
-  /// Takes an address from one of the host's own interfaces, if it has it.
+  /// Removes an address from a host interface, if present.
   func take(_ address: IPv4Prefix, from link: Link) throws(HostNetworkError)
-  /// Sends test frames out of the host's end; nil if none can be sent.
+  /// Returns a sender of self-test frames from the host end, or nil if unsupported.
   func testFrameSender(of pair: HostVethPair) throws(HostNetworkError) -> TestFrameSender?
-  /// Listens to who has which address, on an interface.
+  /// Opens an ARP listener on an interface.
   func listenToAddresses(on link: Link) throws(HostNetworkError) -> any ARPListener
 
   // MARK: The resolver
 
-  /// Makes the place at which containers ask for names; nil on a host that has no containers.
+  /// Creates the interface that receives containers' DNS queries. Nil on a host without containers.
   func makeResolverInterface(
     at addresses: IPv4Prefix
   ) throws(HostNetworkError) -> ResolverInterface?
-  /// Has the host itself take what is routed to the resolver's address, or no longer; `link` is its
-  /// own interface on the overlay.
+  /// Adds or removes the route that delivers the resolver address locally. `link` is weft0.
   func setResolverRoute(
     to address: IPv4Address, on link: Link, exists: Bool) throws(HostNetworkError)
 
   // MARK: Containers
 
-  /// The IPv4 addresses of all interfaces in the namespace that has a number in this one.
+  /// Returns the IPv4 addresses in the namespace with this netns ID.
   func addresses(inNamespace number: Int32) throws(HostNetworkError) -> [IPv4Address]
-  /// The inode of the network namespace at a path; throws if it is the host's own.
+  /// Returns the inode of the network namespace at a path. Throws if it is the host's own.
   func containerNamespace(at path: String) throws(HostNetworkError) -> UInt64
-  /// The attachments that are there, and what is left of others.
+  /// Lists the existing attachments and the leftovers of interrupted ones.
   func attachments() throws(HostNetworkError) -> AttachmentListing
-  /// Deletes pairs that were never finished; returns their names.
+  /// Deletes the leftovers of interrupted attaches and returns their names.
   func removeUnfinished(of listing: AttachmentListing) throws(HostNetworkError) -> [String]
-  /// Makes a container's pair, both ends down.
+  /// Creates a container's veth pair with both ends down.
   func prepare(
     _ specification: AttachSpecification
   ) throws(HostNetworkError) -> any PreparedContainer
-  /// Looks at both ends of a container's pair; nil if it changed meanwhile.
+  /// Reads the state of a container's veth pair. Returns nil if it changed during the inspection.
   func inspect(_ interface: ContainerInterface) throws(HostNetworkError) -> ContainerLinkState?
-  /// Takes note of the container that an awaited interface was moved into.
+  /// Completes an attachment after the runtime has moved its interface into the container.
   func adopt(
     _ interface: ContainerInterface, _ presence: ContainerLinkState.LinkDetails
   ) throws(HostNetworkError) -> ContainerInterface
-  /// Whether the container's end was moved while nobody watched.
+  /// Whether the container end was moved to another namespace while weftd was down.
   func wasMoved(_ interface: ContainerInterface) throws(HostNetworkError) -> Bool
   /// Changes a container's interface and its record.
   func change(
     _ interface: inout ContainerInterface, _ change: ContainerChange
   ) throws(HostNetworkError)
-  /// Tells the segment where a container's addresses are: those given, or all.
+  /// Sends gratuitous ARP for the given addresses, or all of the container's if nil.
   func announce(
     _ interface: ContainerInterface, _ addresses: [IPv4Prefix]?
   ) throws(HostNetworkError)
-  /// The connections that a container's sockets have.
+  /// Returns a container's established TCP and UDP connections.
   func runningConnections(
     of interface: ContainerInterface
   ) throws(HostNetworkError) -> [ExistingConnection]
-  /// How a container reaches addresses outside of its subnets.
+  /// Returns the interface's role in the container's default routing.
   func routes(of interface: ContainerInterface) throws(HostNetworkError) -> ContainerRoutes
   /// The addresses, link-local ones included, at which a container is reachable off the overlay.
   ///
@@ -119,68 +115,60 @@ package protocol HostNetworking: Sendable {
   func netfilter(
     of interface: ContainerInterface
   ) throws(HostNetworkError) -> any ContainerNetfilter
-  /// Deletes a container's pair, if it is there.
   func delete(_ interface: ContainerInterface) throws(HostNetworkError)
 
   // MARK: Ports in shared memory
 
-  /// Listens for clients of memif at a name; an abstract one is in the namespace at a path.
+  /// Listens for memif clients. An abstract socket is created in the given network namespace.
   func listen(at name: String, in namespace: String?) throws(HostNetworkError) -> MemifSocket
-  /// Whether the file of a socket is there.
   func hasSocketFile(at path: String) -> Bool
-  /// Removes the file of a socket, unless somebody listens there.
+  /// Removes a socket file, unless a process is listening on it.
   func removeSocketFile(at path: String)
-  /// Makes a tap with its address, and sets it up.
+  /// Creates a tap device, assigns its address and brings it up.
   func makeTap(_ options: Tap.Options) throws(HostNetworkError) -> Tap
 }
 
-/// What can be changed of a container's interface.
+/// A change to a container's interface or its attachment record.
 package enum ContainerChange: Equatable, Sendable {
-  /// It gets an address.
   case add(IPv4Prefix)
-  /// An address is taken away.
   case remove(IPv4Prefix)
-  /// Somebody renamed it in the container; the record is to say so.
+  /// Records that the interface was renamed in the container.
   case recordName(String)
-  /// Somebody took addresses off it; the record is to say so.
+  /// Records that addresses were removed externally.
   case recordLoss([IPv4Prefix])
-  /// It finishes its frames itself (`Offloads`).
+  /// Disables TX offloads (see `Offloads`).
   case finishFrames
-  /// It leads to these addresses.
+  /// Adds a route through the interface.
   case route(IPv4Prefix)
-  /// It has the IPv6 side that follows from its IPv4 side, if the cluster has a prefix.
+  /// Derives the IPv6 addresses and route from the IPv4 ones, if IPv6 is enabled.
   case mirror
 }
 
-/// A container's pair whose ends are still down.
+/// A container's veth pair that has been created but is still down.
 package protocol PreparedContainer: AnyObject {
-  /// The host's end.
   var hostEnd: Link { get }
-  /// Sends test frames out of the container's end; nil if none can be sent.
+  /// Returns a sender of self-test frames from the container end, or nil if unsupported.
   func testFrameSender() throws(HostNetworkError) -> TestFrameSender?
-  /// Configures the container's end and brings both up; if that fails, nothing is left behind.
+  /// Configures the container end and brings both ends up. Deletes the pair on failure.
   func finish() throws(HostNetworkError) -> ContainerInterface
-  /// Deletes the pair.
+  /// Deletes the veth pair.
   func discard()
 }
 
-/// Asks who has an address on a segment, and hears who says so unasked.
+/// Sends ARP probes and observes which hosts claim which addresses.
 package protocol ARPListener: AnyObject {
-  /// The interface on the segment.
   var interface: InterfaceIndex { get }
-  /// Asks who has an address.
+  /// Sends an ARP probe.
   func sendQuery(_ address: IPv4Address) throws(HostNetworkError)
-  /// What was said since the last call; waits at most so long for the first word.
+  /// Returns the claims received since the last call, waiting at most `milliseconds` for the first.
   func claims(waitingFor milliseconds: Int32) -> Set<ARPClaim>
 }
 
 extension ARPMonitor: ARPListener {}
 
-/// The host that this process runs on, as seen from the network namespace of the thread that made
-/// this value.
+/// The real host network, in the namespace of the thread that created this object.
 ///
-/// What is made or changed for containers is made in the calling thread's namespace, which is the
-/// same one in a daemon.
+/// Container operations use the calling thread's namespace, which in the daemon is the same.
 package final class KernelHost: HostNetworking {
   private let netlink: Mutex<NetlinkSocket>
   /// Nil on a kernel without IPsec.
@@ -188,7 +176,7 @@ package final class KernelHost: HostNetworking {
   private let queueCounter: QueueCounter
   private let ipv6: ClusterPrefix?
 
-  /// Begins to talk to the kernel; with a prefix each address on the overlay comes with a second.
+  /// With an `ipv6` prefix, each overlay IPv4 address also gets a derived IPv6 address.
   package init(ipv6: ClusterPrefix? = nil) throws(HostNetworkError) {
     self.ipv6 = ipv6
     if ipv6 != nil, try Sysctl("net/ipv6/conf/all/forwarding").value() == nil {
@@ -290,14 +278,14 @@ package final class KernelHost: HostNetworking {
       guard try !netlink.addresses(of: link.index).map(\.prefix).contains(address) else { return }
       try netlink.addAddress(address, to: link.index)
     }
-    // While the interface is down there is nobody who could hear it.
+    // Sending fails while the interface is down, which is harmless.
     if let mac = link.mac {
       try? GratuitousARP.announce(address.address, at: mac, on: link.index)
     }
     try mirror(on: link)
   }
 
-  /// Has the addresses of IPv6 of the host's own interface follow those of IPv4.
+  /// Syncs a host interface's IPv6 addresses with its IPv4 addresses.
   private func mirror(on link: Link) throws(HostNetworkError) {
     guard let ipv6 else { return }
     let added: [IPv6Prefix] = try asking { (netlink) throws(HostNetworkError) in
@@ -455,13 +443,13 @@ package final class KernelHost: HostNetworking {
   package func makeTap(_ options: Tap.Options) throws(HostNetworkError) -> Tap { try Tap(options) }
 }
 
-/// Holds a pair that only one caller may finish, or discard.
+/// Boxes a noncopyable `PreparedInterface`, which can be finished or discarded once.
 private final class KernelPreparedContainer: PreparedContainer {
   let hostEnd: Link
   private var prepared: PreparedInterface?
 
   init(_ specification: AttachSpecification) throws(HostNetworkError) {
-    // A hardware address is drawn here only for who does not care which it is.
+    // The generator is used only if the caller gave no MAC address.
     var random = SystemRandomNumberGenerator()
     let prepared = try PreparedInterface(specification, using: &random)
     hostEnd = prepared.hostEnd

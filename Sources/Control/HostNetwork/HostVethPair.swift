@@ -2,46 +2,41 @@
 
 package import Inet
 
-/// The host's own veth into the switch: one end for the host, one for the data plane.
+/// The veth pair that connects the host itself to the switch.
 package struct HostVethPair: Equatable, Sendable {
-  /// What the pair is to be like.
   package struct Options: Hashable, Sendable {
-    /// The host's end.
+    /// The name of the host's end.
     package var name = "weft0"
-    /// The data plane's end.
+    /// The name of the data plane's end.
     package var switchEnd = "weft0-sw"
-    /// Queues of each end; as many as there are workers.
+    /// The queues of each end, one per worker.
     package var queueCount: Int
-    /// The MTU of both ends, in bytes.
     package var mtu: Int
-    /// The hardware address of the host's end; what it has, or one that is this host's own, if nil.
+    /// The host end's MAC address. If nil, the existing one is kept or a stable one is derived.
     package var mac: MACAddress?
-    /// Whether the host may leave checksums and segments to whoever takes its frames (`Offloads`).
+    /// Whether checksum and segmentation offloads stay enabled (see `Offloads`).
     package var keepsOffloads: Bool = false
 
-    /// A pair with the usual names.
     package init(queueCount: Int, mtu: Int) {
       self.queueCount = queueCount
       self.mtu = mtu
     }
   }
 
-  /// The alias of both ends, by which they are known as ours.
+  /// The alias that marks both ends as Weft's.
   package static let alias = "weft1 host"
 
-  /// The host's end; it has the host's addresses on the overlay.
+  /// The host's end, which has its overlay addresses.
   package let host: Link
-  /// The data plane's end: no ARP, no IPv6.
+  /// The data plane's end, with ARP and IPv6 disabled.
   package let switchEnd: Link
-  /// Whether the pair was there already; otherwise the host's end has no addresses.
+  /// Whether the pair already existed. A new one has no addresses.
   package let wasReused: Bool
 
-  /// Makes the pair, or takes the one that is there if it has the right number of queues.
+  /// Creates the pair, or reuses an existing one with the right queue count.
   ///
-  /// A pair of ours with another number is deleted and made anew; an interface that is not ours is
-  /// never touched. The host's end keeps its hardware
-  /// address, also when the pair was gone in between (`StableMACAddress`): neighbours remember the
-  /// one that they know.
+  /// Interfaces that Weft does not own are never modified. The host end keeps its MAC address even
+  /// when recreated (`StableMACAddress`), because neighbours have cached it.
   package static func create(_ wanted: Options) throws(HostNetworkError) -> HostVethPair {
     var netlink = try NetlinkSocket()
     var options = wanted
@@ -64,7 +59,7 @@ package struct HostVethPair: Equatable, Sendable {
     }
   }
 
-  /// Deletes the pair; false if there is none of ours.
+  /// Deletes the pair. Returns false if Weft owns no interface of that name.
   @discardableResult
   package static func remove(named name: String = "weft0") throws(HostNetworkError) -> Bool {
     var netlink = try NetlinkSocket()
@@ -76,7 +71,7 @@ package struct HostVethPair: Equatable, Sendable {
     link.kind == "veth" && link.alias == alias
   }
 
-  /// Whether the two are one pair; an alias may be missing if we were killed while making it.
+  /// Whether the links form Weft's pair. An alias may be missing after a crash during creation.
   private static func isOurs(_ host: Link, _ switchEnd: Link) -> Bool {
     host.peerIndex == switchEnd.index && host.peerNamespace == nil
       && [host, switchEnd].allSatisfy {
@@ -84,7 +79,7 @@ package struct HostVethPair: Equatable, Sendable {
       }
   }
 
-  /// Whether the pair that is there will do; if not, nothing of ours is in the way afterwards.
+  /// Returns whether the existing pair is reusable, and deletes it if not.
   private static func clear(
     _ options: Options, _ netlink: inout NetlinkSocket
   ) throws(HostNetworkError) -> Bool {
@@ -121,11 +116,11 @@ package struct HostVethPair: Equatable, Sendable {
     let switchEnd = try netlink.existingLink(named: options.switchEnd)
     try netlink.silence(switchEnd)
     if options.keepsOffloads, wasReused {
-      // A predecessor may have read it by AF_XDP.
+      // Undo the AF_XDP setup of a previous daemon.
       try netlink.removeProgram(of: switchEnd)
       try Offloads().leaveFramesUnfinished(at: options.name)
     }
-    // Tagged frames are the workers' in any case.
+    // VLAN offloads stay off, because tagged frames always go to the workers.
     try Offloads().finishFrames(of: options.name) {
       options.keepsOffloads && !$0.contains("-vlan-")
     }

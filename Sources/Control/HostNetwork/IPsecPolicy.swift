@@ -4,22 +4,21 @@ internal import CLinux
 internal import Glibc
 package import Inet
 
-/// A policy of the host's own IPsec (`ip xfrm policy`) that may concern UDP.
+/// A host IPsec policy (`ip xfrm policy`) that may apply to UDP.
 ///
-/// Only packets that pass the kernel's stack obey it.
+/// It affects only packets that pass through the kernel stack.
 package struct IPsecPolicy: Equatable, Sendable {
-  /// Whether it is for what arrives, and not for what is sent.
   package let isInbound: Bool
-  /// Whether it is only for datagrams from certain ports.
+  /// Whether the selector restricts the source port.
   package let namesSourcePort: Bool
   private let local: UnderlayPrefix
   private let remote: UnderlayPrefix
-  /// What it asks of source and destination port, if anything.
+  /// The selector's source and destination port constraints.
   private let ports: [MaskedPort]
-  /// Whether it lets packets pass as they are.
+  /// Whether the policy allows packets without transforming them.
   private let isBypass: Bool
   private let isForOneInterface: Bool
-  /// The lowest decides.
+  /// The lowest value wins.
   fileprivate let priority: UInt32
 
   private struct MaskedPort: Equatable {
@@ -29,8 +28,8 @@ package struct IPsecPolicy: Equatable, Sendable {
 
   fileprivate static let call: String = "XFRM_MSG_GETPOLICY"
 
-  /// Reads `xfrm_userpolicy_info` of linux/xfrm.h and its attributes; nil for a policy that cannot
-  /// concern us, as those for a mark, an interface of xfrm or one socket.
+  /// Parses `xfrm_userpolicy_info` (linux/xfrm.h). Returns nil for policies that cannot apply, such
+  /// as those bound to a mark, an xfrm interface or a socket.
   fileprivate init?(_ reply: NetlinkReply) throws(HostNetworkError) {
     let bytes = reply.payload
     let attributes = try NetlinkAttribute.parse(bytes.dropFirst(168), call: Self.call)
@@ -58,8 +57,8 @@ package struct IPsecPolicy: Equatable, Sendable {
     priority = bytes.number(at: 152, size: 4)
   }
 
-  /// Whether it wants IPsec for some datagrams between two addresses at these ports, or refuses
-  /// them; false if it lets all of them pass, and nil if it leaves that to later policies.
+  /// Returns true if the policy encrypts or blocks any UDP between the addresses on these ports,
+  /// false if it bypasses all of it, and nil if later policies decide.
   package func protects(
     _ own: UnderlayAddress, _ other: UnderlayAddress, at used: Set<UInt16>
   ) -> Bool? {
@@ -71,21 +70,21 @@ package struct IPsecPolicy: Equatable, Sendable {
 }
 
 extension NetlinkSocket {
-  /// The policies, in the order in which they decide; for a socket of the family `xfrm`.
+  /// Returns the IPsec policies in priority order. Requires an `xfrm` socket.
   mutating func ipsecPolicies() throws(HostNetworkError) -> [IPsecPolicy] {
     let message = NetlinkMessage(type: 0x15, header: rtgenmsg())
-    // The kernel lists the newest first, and of equals the oldest decides.
+    // The kernel dumps the newest first, but at equal priority the oldest wins.
     return try dump(message, call: IPsecPolicy.call) { (reply) throws(HostNetworkError) in
       try IPsecPolicy(reply)
     }.reversed().sorted { $0.priority < $1.priority }
   }
 }
 
-/// Hears that policies of IPsec come, go or expire in a namespace.
+/// Monitors the addition, removal and expiry of IPsec policies.
 package struct IPsecMonitor: ~Copyable, Sendable {
   private var socket: NetlinkSocket
 
-  /// Begins to listen in the calling thread's network namespace; throws on a kernel without IPsec.
+  /// Subscribes in the calling thread's network namespace. Throws on a kernel without IPsec.
   package init() throws(HostNetworkError) {
     // XFRMNLGRP_EXPIRE and XFRMNLGRP_POLICY.
     socket = try NetlinkSocket(family: .xfrm, listeningTo: [2, 4], receiveBufferLength: 0)
@@ -94,7 +93,7 @@ package struct IPsecMonitor: ~Copyable, Sendable {
   /// The descriptor to poll; valid while the monitor lives.
   package var descriptor: Int32 { socket.descriptor }
 
-  /// Takes what was heard, which says no more than that policies are to be read again.
+  /// Discards pending notifications. The caller should then reread the policies.
   package mutating func drain() {
     for _ in 0..<1024 where (try? socket.receive(call: "monitor")) == nil { return }
   }

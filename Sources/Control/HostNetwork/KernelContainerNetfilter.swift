@@ -4,7 +4,7 @@ internal import Inet
 internal import Nftables
 internal import Synchronization
 
-/// Works on the network namespace of the thread that created it.
+/// An nftables connection to the network namespace of the thread that created it.
 final class KernelContainerNetfilter: ContainerNetfilter, Sendable {
   private static let table = NFTTable(.inet, "weft_container")
 

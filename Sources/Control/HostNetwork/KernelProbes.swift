@@ -3,21 +3,20 @@
 internal import CLinux
 internal import Glibc
 
-/// Questions to the kernel that change nothing on the host.
+/// Kernel feature probes that leave the host unchanged.
 package enum KernelProbes {
-  /// Whether something keeps the clock right; nil if this process may not ask.
+  /// Whether the system clock is synchronised, or nil if that cannot be queried.
   package static var isClockKept: Bool? {
     let answer: Int32 = csurvey_clock_is_kept()
     return answer < 0 ? nil : answer == 1
   }
 
-  /// Throws unless there are sockets of AF_XDP.
+  /// Throws unless an AF_XDP socket can be created.
   package static func tryXDPSocket() throws(HostNetworkError) {
     try shimCall("socket", subject: "AF_XDP") { csurvey_try_packet_socket() }
   }
 
-  /// Throws unless a veth pair can be made, in a namespace that goes at once, and `use` succeeds
-  /// there with the names of its ends.
+  /// Creates a veth pair in a temporary namespace and runs `use` there with the interface names.
   package static func tryPair(
     _ use: @escaping @Sendable ([String]) throws -> Void = { _ in }
   ) throws {
@@ -34,7 +33,7 @@ package enum KernelProbes {
     _ = try netlink.nftablesGeneration()
   }
 
-  /// The words of each line of a file of the kernel, up to 32 MiB; none if it cannot be read.
+  /// Reads up to 32 MiB of a kernel file as lines of whitespace-separated fields. Empty on failure.
   package static func lines(of path: String) -> [[String]] {
     guard let file = try? FileDescriptor.open(path, flags: O_RDONLY) else { return [] }
     var text: String = ""

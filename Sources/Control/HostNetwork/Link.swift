@@ -4,46 +4,41 @@ internal import CLinux
 internal import Glibc
 package import Inet
 
-/// An interface as the kernel describes it.
+/// A network interface as reported by rtnetlink.
 package struct Link: Equatable, Sendable {
-  /// Its number in this namespace.
   package let index: InterfaceIndex
-  /// Its name.
   package let name: String
-  /// Names that it is found by as well (altnames), as udev gives them.
+  /// The interface's altnames.
   package var otherNames: [String] = []
-  /// The free text somebody attached to it, if any.
+  /// The free-form description (IFLA_IFALIAS).
   package var alias: String?
-  /// Its hardware address, if it has one of six octets.
+  /// Nil unless the hardware address is six bytes long.
   package var mac: MACAddress?
-  /// The largest packet it takes, in bytes, without the Ethernet header.
   package var mtu: Int = 0
-  /// Whether an administrator has set it up (IFF_UP).
+  /// The administrative state (IFF_UP).
   package let isUp: Bool
-  /// Whether frames can pass: up, and with a peer or cable (IFF_LOWER_UP).
+  /// The carrier state (IFF_LOWER_UP).
   package let hasCarrier: Bool
-  /// Whether it is the loopback interface.
   package let isLoopback: Bool
-  /// Whether it neither asks nor answers for addresses (IFF_NOARP).
+  /// Whether IFF_NOARP is set.
   package let isARPOff: Bool
-  /// Whether its frames are Ethernet frames.
   package let isEthernet: Bool
-  /// What made it: `veth`, `bridge`, `vxlan`; nil for hardware.
+  /// The link kind, such as `veth` or `bridge`. Nil for a physical interface.
   package var kind: String?
-  /// The number of transmit queues that it was made with; `QueueCounter` tells how many it uses.
+  /// The number of allocated TX queues. `QueueCounter` reports the active ones.
   package var transmitQueueCount = 1
-  /// The number of receive queues that it was made with.
+  /// The number of allocated RX queues.
   package var receiveQueueCount = 1
-  /// The other end of a veth, or what the interface sits on, as numbered in that one's namespace.
+  /// The ifindex of the veth peer or lower device, in that device's namespace.
   package var peerIndex: InterfaceIndex?
-  /// This namespace's number for the one the other end is in; nil if it is this one.
+  /// The peer's netns ID, or nil if it is in this namespace.
   package var peerNamespace: Int32?
-  /// The bridge or bond it is a port of.
+  /// The bridge or bond of which the link is a port.
   package var masterIndex: InterfaceIndex?
-  /// The XDP program attached to it, if any.
+  /// The attached XDP program, if any.
   package var program: AttachedProgram?
 
-  /// Reads an `RTM_NEWLINK` or `RTM_DELLINK` message; nil if it is about something else.
+  /// Parses an `RTM_NEWLINK` or `RTM_DELLINK` message. Returns nil for family-specific ones.
   package init?(_ reply: NetlinkReply) throws(HostNetworkError) {
     let call = "RTM_GETLINK"
     guard let header = reply.header(ifinfomsg.self) else {
@@ -65,7 +60,7 @@ package struct Link: Equatable, Sendable {
     for attribute in attributes { try take(attribute, call: call) }
   }
 
-  /// Whether it is found by a name, its own or another one.
+  /// Whether `name` is the link's name or one of its altnames.
   package func isNamed(_ name: String?) -> Bool {
     name.map { $0 == self.name || otherNames.contains($0) } ?? false
   }
@@ -95,21 +90,20 @@ package struct Link: Equatable, Sendable {
 
 /// An XDP program attached to an interface.
 package struct AttachedProgram: Equatable, Sendable {
-  /// How the program is run.
+  /// The XDP attach mode.
   package enum Mode: Equatable, Sendable {
-    /// By the driver.
+    /// Runs in the driver.
     case native
-    /// By the kernel's generic code, after a buffer was allocated.
+    /// Runs in the network stack, after skb allocation.
     case generic
-    /// By the hardware.
+    /// Runs on the NIC.
     case offloaded
     /// Several programs in several modes at once.
     case several
   }
 
-  /// How the program is run.
   package let mode: Mode
-  /// The kernel's number of the program; 0 if there are several.
+  /// The BPF program ID, or 0 if several are attached.
   package let identifier: UInt32
 
   init?(_ attributes: [NetlinkAttribute]) {

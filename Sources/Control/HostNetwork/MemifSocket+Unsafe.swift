@@ -2,17 +2,16 @@
 
 internal import Glibc
 
-/// The listening socket (`AF_UNIX`, `SOCK_SEQPACKET`) at which a client of memif finds its port.
+/// The listening control socket (`AF_UNIX`, `SOCK_SEQPACKET`) of a memif port.
 ///
-/// Its name is an absolute path, or `@` and a name in the abstract namespace of sockets. An
-/// abstract socket keeps its network namespace alive for as long as it is open.
+/// Its name is an absolute path, or `@name` for an abstract socket. An open abstract socket keeps
+/// its network namespace alive.
 ///
-/// Sound: a name is copied into an address only if it fits, and no pointer outlives the call that
-/// it is made for.
+/// Sound: a name is copied into a socket address only if it fits, and no pointer outlives its call.
 package final class MemifSocket: Sendable {
-  /// Whoever may write a socket's file may connect: its owner and its group.
+  /// Connecting needs write permission, so this allows the owner and the group.
   private static let fileMode: mode_t = 0o660
-  /// Clients that may wait to be accepted; one is served at a time.
+  /// The listen backlog. Only one client is served at a time.
   private static let backlog: Int32 = 8
 
   private let name: String
@@ -21,10 +20,10 @@ package final class MemifSocket: Sendable {
   /// The descriptor; valid while the object lives.
   package var descriptor: Int32 { socket.rawValue }
 
-  /// Listens at a name; an abstract one is in the calling thread's network namespace.
+  /// Binds and listens. An abstract socket is created in the calling thread's network namespace.
   ///
-  /// Missing folders are made, and a socket's file that nobody listens at is replaced. Throws
-  /// `socketInUse` or `notASocket` for whatever else has the name.
+  /// Creates missing directories and replaces a stale socket file. Throws `socketInUse` or
+  /// `notASocket` if the name is otherwise taken.
   package init(listeningAt name: String) throws(HostNetworkError) {
     let isFile: Bool = !Self.isAbstract(name)
     if isFile {
@@ -33,7 +32,7 @@ package final class MemifSocket: Sendable {
     }
     let socket: FileDescriptor = try Self.make(SOCK_SEQPACKET, for: name)
     let number: Int32 = socket.rawValue
-    // The file is born with this mode, so nobody else connects before it has its own.
+    // `bind` creates the file with this mode, so no other user can connect before the final chmod.
     _ = try systemCall("fchmod", subject: name) { fchmod(number, 0o600) }
     do throws(HostNetworkError) {
       try Self.call("bind", at: name) { unsafe bind(number, $0, $1) }
@@ -41,7 +40,7 @@ package final class MemifSocket: Sendable {
       throw .socketInUse(name: name)
     }
     if isFile {
-      // The folder may be a container's, which could put a link in the file's place.
+      // A container may own the directory and could replace the file with a symlink.
       _ = try systemCall("fchmodat", subject: name) {
         unsafe fchmodat(AT_FDCWD, name, Self.fileMode, AT_SYMLINK_NOFOLLOW)
       }
@@ -51,22 +50,21 @@ package final class MemifSocket: Sendable {
     self.socket = socket
   }
 
-  /// Removes its file, if it has one; for a port that did not come to be.
+  /// Removes the socket file, if any, after a failed attach.
   package func withdraw() {
     if !Self.isAbstract(name) { _ = unsafe unlink(name) }
   }
 
-  /// Whether a name is in the abstract namespace of sockets, and so no file.
   package static func isAbstract(_ name: String) -> Bool { name.utf8.first == UInt8(ascii: "@") }
 
-  /// Whether something is at a path, be it a link that leads nowhere.
+  /// Whether anything exists at a path, including a dangling symlink.
   static func hasFile(at path: String) -> Bool { type(at: path) != nil }
 
-  /// Removes a socket's file that nobody listens at; throws if anything else is at the path.
+  /// Removes a socket file without a listener. Throws if anything else is at the path.
   static func removeStaleFile(at path: String) throws(HostNetworkError) {
     guard let type = type(at: path) else { return }
     guard type == S_IFSOCK else { throw .notASocket(path: path) }
-    // A listener does not notice this: the kernel refuses a datagram socket with EPROTOTYPE.
+    // Probe with a datagram socket: it fails with EPROTOTYPE without disturbing a listener.
     let probe: FileDescriptor = try make(SOCK_DGRAM, for: path)
     let number: Int32 = probe.rawValue
     do throws(HostNetworkError) {
@@ -81,7 +79,7 @@ package final class MemifSocket: Sendable {
     throw .socketInUse(name: path)
   }
 
-  /// The `S_IFMT` bits of what is at a path, links not followed; nil if nothing is.
+  /// Returns the `S_IFMT` bits of a path without following symlinks, or nil if it does not exist.
   private static func type(at path: String) -> mode_t? {
     var status = stat()
     return unsafe lstat(path, &status) == 0 ? status.st_mode & S_IFMT : nil
@@ -93,7 +91,7 @@ package final class MemifSocket: Sendable {
       directory += "/\(part)"
       guard !hasFile(at: directory) else { continue }
       _ = try systemCall("mkdir", subject: directory) { unsafe mkdir(directory, 0o755) }
-      // The unit's umask would keep clients out that are not root.
+      // The systemd unit's umask would lock out non-root clients.
       var status = stat()
       guard unsafe lstat(directory, &status) == 0, status.st_mode & 0o755 != 0o755 else { continue }
       _ = try systemCall("chmod", subject: directory) {
@@ -110,9 +108,9 @@ package final class MemifSocket: Sendable {
       owning: try systemCall("socket", subject: name) { Glibc.socket(AF_UNIX, flags, 0) })
   }
 
-  /// Makes a call that takes the address of a name.
+  /// Calls `body` with the `sockaddr_un` for a name.
   ///
-  /// An abstract address ends with its name, as those of DPDK and libmemif do.
+  /// An abstract address is not padded, to match DPDK and libmemif.
   @safe
   private static func call(
     _ call: String, at name: String, _ body: (UnsafePointer<sockaddr>?, socklen_t) -> Int32

@@ -3,30 +3,30 @@
 internal import CLinux
 internal import Glibc
 
-/// A unix socket between two processes of root, for messages of text with descriptors.
+/// A Unix socket that carries text messages and file descriptors between two root processes.
 ///
-/// Proof of safety: buffers are lent for the length of a call, with their true lengths, and that of
-/// the descriptors has the room that the shim asks for.
+/// Proof of safety: buffers are borrowed for the duration of a call with their true lengths, and
+/// the descriptor buffer has the capacity that the C shim requires.
 package final class MessageSocket: Sendable {
-  /// What was received; its receiver closes the descriptors.
+  /// A received message. The receiver must close the descriptors.
   package struct Message: Sendable {
     package let text: String
     package let descriptors: [Int32]
   }
 
-  /// Bytes of the longest text.
+  /// The maximum text length in bytes.
   private static let lengthMax: Int = 1 << 17
 
   private let descriptor: FileDescriptor
 
   private init(owning number: Int32) { descriptor = FileDescriptor(owning: number) }
 
-  /// Listens at a path, in the place of what is there.
+  /// Listens at a path, replacing any existing socket file.
   package static func listen(at path: String) throws(HostNetworkError) -> MessageSocket {
     MessageSocket(owning: try shimCall("bind", subject: path) { unsafe chandover_listen(path) })
   }
 
-  /// Nil if nobody listens there, or somebody who is not root.
+  /// Returns nil unless a root process is listening at the path.
   package static func connect(to path: String) -> MessageSocket? {
     guard let number = try? shimCall("connect", subject: path, { unsafe chandover_connect(path) })
     else { return nil }
@@ -34,25 +34,26 @@ package final class MessageSocket: Sendable {
     return socket.peer == nil ? nil : socket
   }
 
-  /// The process of root that listens at a stream socket's path; nil if none that can be seen here.
+  /// Returns the PID of the root process listening on a stream socket, if visible in this PID
+  /// namespace.
   package static func listener(at path: String) -> Int32? {
     let process: Int32 = unsafe chandover_listener(path)
     return process > 0 ? process : nil
   }
 
-  /// The process at the other end, 0 if it cannot be seen from here; nil if it is not root's.
+  /// The peer's PID: 0 if it is not visible in this PID namespace, and nil if the peer is not root.
   package var peer: Int32? {
     let process: Int32 = chandover_peer(descriptor.rawValue)
     return process < 0 ? nil : process
   }
 
-  /// Waits for a process of root; nil after `shutDown()`.
+  /// Blocks until a root process connects. Returns nil after `shutDown()`.
   package func accept() -> MessageSocket? {
     while true {
       let number: Int32 = chandover_accept(descriptor.rawValue)
       if number == -EINVAL { return nil }
       guard number >= 0 else {
-        // As without descriptors, which may come back.
+        // Retry after transient errors, such as running out of descriptors.
         usleep(100_000)
         continue
       }
@@ -61,10 +62,10 @@ package final class MessageSocket: Sendable {
     }
   }
 
-  /// Ends it for both ends, and wakes whoever waits at it.
+  /// Shuts down both directions and wakes blocked callers.
   package func shutDown() { shutdown(descriptor.rawValue, Int32(SHUT_RDWR)) }
 
-  /// Sends a message; false if the other end is gone.
+  /// Sends a message. Returns false if the peer has disconnected.
   @discardableResult
   package func send(_ text: String, descriptors: [Int32] = []) -> Bool {
     let number: Int32 = descriptor.rawValue
@@ -74,7 +75,7 @@ package final class MessageSocket: Sendable {
     return result != nil
   }
 
-  /// Waits for a message; nil if the other end is gone, or silent for so long.
+  /// Waits for a message. Returns nil on disconnect or timeout.
   package func receive(seconds: Int32) -> Message? {
     var bytes: [UInt8] = Array(repeating: 0, count: Self.lengthMax)
     var descriptors: [Int32] = Array(repeating: -1, count: Int(CHANDOVER_DESCRIPTOR_COUNT))

@@ -4,9 +4,9 @@ package import CLinux
 internal import CMnl
 package import Inet
 
-/// A fixed structure that follows a netlink message's header: integers only, any bytes are valid.
+/// A family-specific header that follows `nlmsghdr`. It must contain only integers, so that any bit
+/// pattern is valid, and `init()` must zero it.
 package protocol NetlinkHeader {
-  /// All fields zero.
   init()
 }
 
@@ -17,21 +17,21 @@ extension rtgenmsg: NetlinkHeader {}
 extension ndmsg: NetlinkHeader {}
 extension nlmsgerr: NetlinkHeader {}
 
-/// A request being written.
+/// A netlink request builder.
 ///
-/// libmnl writes headers and attributes into an array of fixed size, and it is told the size, so
-/// that it never writes beyond. What no longer fits is left out and noted in `isOverflowing`; the
-/// socket refuses to send such a message.
+/// libmnl writes into a fixed-size array and is given its size, so it never writes out of bounds.
+/// Data that does not fit is omitted and sets `isOverflowing`, and the socket refuses to send such
+/// a message.
 @safe
 package struct NetlinkMessage: Sendable {
-  /// Room for one request; the kernel's largest ones here are below 1 KiB.
+  /// The buffer size in bytes. The largest requests used here are below 1 KiB.
   private static let capacity = 4096
 
   private var storage: [UInt8]
-  /// Whether something did not fit.
+  /// Whether any appended data exceeded the capacity.
   package private(set) var isOverflowing = false
 
-  /// Begins a message of a type (`RTM_…`) with flags (`NLM_F_…`) and the family's own header.
+  /// Starts a message with a type (`RTM_…`), flags (`NLM_F_…`) and a family header.
   package init(type: Int, flags: Int32 = 0, header: some NetlinkHeader) {
     storage = [UInt8](repeating: 0, count: Self.capacity)
     withHeader { message in
@@ -41,7 +41,6 @@ package struct NetlinkMessage: Sendable {
     append(header)
   }
 
-  /// The message's type.
   package var type: UInt16 {
     mutating get { withHeader { unsafe $0.pointee.nlmsg_type } }
   }
@@ -54,7 +53,7 @@ package struct NetlinkMessage: Sendable {
     }
   }
 
-  /// Sets what the socket decides: flags to add and the sequence number.
+  /// Adds flags and sets the sequence number before sending.
   package mutating func prepare(flags: Int32, sequence: UInt32) {
     withHeader { message in
       unsafe message.pointee.nlmsg_flags |= UInt16(flags)
@@ -62,7 +61,7 @@ package struct NetlinkMessage: Sendable {
     }
   }
 
-  /// Appends a fixed structure, as the payload of an attribute that begins with one.
+  /// Appends a fixed header, such as the one that starts some nested attributes.
   package mutating func append(_ header: some NetlinkHeader) {
     unsafe withUnsafeBytes(of: header) { source in
       let room = storage.count
@@ -90,7 +89,7 @@ package struct NetlinkMessage: Sendable {
     if !fits { isOverflowing = true }
   }
 
-  /// Appends an attribute that holds others.
+  /// Appends a nested attribute whose contents `body` writes.
   package mutating func nest(_ type: Int, _ body: (inout NetlinkMessage) -> Void) {
     let start = bytes.count
     append(type | Int(NLA_F_NESTED), bytes: [])
@@ -102,7 +101,7 @@ package struct NetlinkMessage: Sendable {
     }
   }
 
-  /// Lends the message's header to libmnl; the first call of a message's life writes the length.
+  /// Calls `body` with a pointer to the message header, initialising its length on first use.
   @safe
   private mutating func withHeader<Result>(
     _ body: (UnsafeMutablePointer<nlmsghdr>) -> Result
@@ -118,27 +117,24 @@ package struct NetlinkMessage: Sendable {
 }
 
 extension NetlinkMessage {
-  /// Appends an attribute of 8 bits.
   package mutating func append(_ type: Int, _ value: UInt8) {
     append(type, bytes: [value])
   }
 
-  /// Appends an attribute of 16 bits.
   package mutating func append(_ type: Int, _ value: UInt16) {
     append(type, bytes: octets(value))
   }
 
-  /// Appends an attribute of 32 bits.
   package mutating func append(_ type: Int, _ value: UInt32) {
     append(type, bytes: octets(value))
   }
 
-  /// Appends an attribute of text, terminated as the kernel wants names.
+  /// Appends a NUL-terminated string attribute.
   package mutating func append(_ type: Int, name: String) {
     append(type, bytes: Array(name.utf8) + [0])
   }
 
-  /// Appends an attribute of text without a terminator.
+  /// Appends a string attribute without a terminator.
   package mutating func append(_ type: Int, text: String) {
     append(type, bytes: Array(text.utf8))
   }
@@ -148,7 +144,6 @@ extension NetlinkMessage {
     append(type, bytes: octets(address.bits.bigEndian))
   }
 
-  /// Appends a MAC address.
   package mutating func append(_ type: Int, _ address: MACAddress) {
     append(type, bytes: Array(octets(address.bits.bigEndian).dropFirst(2)))
   }

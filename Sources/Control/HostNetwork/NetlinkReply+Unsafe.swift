@@ -4,22 +4,22 @@ internal import CLinux
 internal import CMnl
 package import Inet
 
-/// One message of a datagram from the kernel.
+/// One netlink message received from the kernel.
 ///
-/// Nothing in a datagram is trusted: lengths are checked by libmnl and by the shims around it, a
-/// read outside of a payload gives nil, and the bytes are a copy that nobody changes.
+/// The input is untrusted: libmnl and its shims check all lengths, out-of-bounds reads return nil,
+/// and the bytes are an immutable copy.
 @safe
 package struct NetlinkReply: Sendable {
-  /// What the message is: `RTM_…` or `NLMSG_…`.
+  /// An `RTM_…` or `NLMSG_…` value.
   package let type: UInt16
-  /// `NLM_F_…`.
+  /// A combination of `NLM_F_…` values.
   package let flags: UInt16
-  /// The number of the request this answers.
+  /// The sequence number of the corresponding request.
   package let sequence: UInt32
-  /// The rest of the message.
+  /// The bytes after `nlmsghdr`.
   package let payload: ArraySlice<UInt8>
 
-  /// Cuts a datagram into its messages; leftover bytes are an error.
+  /// Splits a datagram into messages. Throws on trailing bytes.
   package static func parse(
     _ datagram: [UInt8], call: String
   ) throws(HostNetworkError) -> [NetlinkReply] {
@@ -40,7 +40,7 @@ package struct NetlinkReply: Sendable {
     return replies
   }
 
-  /// The fixed structure the payload begins with, or nil if the payload is shorter.
+  /// Returns the family header, or nil if the payload is too short.
   package func header<Header: NetlinkHeader>(_: Header.Type) -> Header? {
     guard payload.count >= MemoryLayout<Header>.size else { return nil }
     var header = Header()
@@ -52,7 +52,7 @@ package struct NetlinkReply: Sendable {
     return header
   }
 
-  /// The attributes behind the fixed structure.
+  /// Parses the attributes that follow the family header.
   package func attributes<Header: NetlinkHeader>(
     after _: Header.Type, call: String
   ) throws(HostNetworkError) -> [NetlinkAttribute] {
@@ -62,15 +62,14 @@ package struct NetlinkReply: Sendable {
   }
 }
 
-/// One attribute: a type and bytes whose meaning the type decides.
+/// A netlink type-length-value attribute.
 @safe
 package struct NetlinkAttribute: Sendable {
   /// The type without its flags for nesting and byte order.
   package let type: Int
-  /// The bytes.
   package let payload: ArraySlice<UInt8>
 
-  /// Cuts bytes into attributes; fewer than four leftover bytes are padding, more are an error.
+  /// Parses a list of attributes. Up to three trailing bytes are accepted as padding.
   package static func parse(
     _ bytes: ArraySlice<UInt8>, call: String
   ) throws(HostNetworkError) -> [NetlinkAttribute] {
@@ -89,7 +88,6 @@ package struct NetlinkAttribute: Sendable {
     return attributes
   }
 
-  /// The attributes inside this one.
   package func nested(call: String) throws(HostNetworkError) -> [NetlinkAttribute] {
     try Self.parse(payload, call: call)
   }
@@ -97,7 +95,7 @@ package struct NetlinkAttribute: Sendable {
   /// The value if it is exactly 8 bits wide.
   package var uint8: UInt8? { payload.count == 1 ? payload.first : nil }
 
-  /// The value if it is exactly 32 bits wide, in the machine's order.
+  /// The native-endian value, if it is exactly 32 bits wide.
   package var uint32: UInt32? {
     guard payload.count == 4 else { return nil }
     return unsafe payload.withUnsafeBytes { unsafe $0.loadUnaligned(as: UInt32.self) }
@@ -106,7 +104,7 @@ package struct NetlinkAttribute: Sendable {
   /// The value if it is exactly 32 bits wide, as a signed number.
   package var int32: Int32? { uint32.map { Int32(bitPattern: $0) } }
 
-  /// The value as an index, which is positive.
+  /// The value as an ifindex, or nil unless it is positive.
   package var interfaceIndex: InterfaceIndex? {
     int32.flatMap { $0 > 0 ? InterfaceIndex(rawValue: $0) : nil }
   }
@@ -120,13 +118,13 @@ package struct NetlinkAttribute: Sendable {
     return MACAddress(bits: payload.reduce(0) { $0 << 8 | UInt64($1) })
   }
 
-  /// The bytes up to the terminator as text, with what is not UTF-8 replaced.
+  /// The payload up to the first NUL, with invalid UTF-8 replaced.
   package var text: String {
     String(decoding: payload.prefix { $0 != 0 }, as: UTF8.self)
   }
 }
 
-/// The part of `bytes` at an offset from its start, or nil if it is not wholly inside.
+/// Returns a subrange by relative offset, or nil if it is out of bounds.
 private func cut(_ bytes: ArraySlice<UInt8>, _ offset: Int, _ length: Int) -> ArraySlice<UInt8>? {
   guard offset >= 0, length >= 0, length <= bytes.count, offset <= bytes.count - length
   else { return nil }

@@ -2,18 +2,18 @@
 
 internal import CLinux
 
-/// What one message means for the request it answers.
+/// Classifies a netlink message within the response to a request.
 package enum NetlinkReplyKind: Equatable, Sendable {
-  /// The request is done.
+  /// An acknowledgement or the end of a dump.
   case end
-  /// The message says nothing.
+  /// An `NLMSG_NOOP` message.
   case nothing
-  /// The message is part of what was asked for.
+  /// A message with requested data.
   case value
 
   private static let messageLengthMax = 256
 
-  /// Judges a message; a refusal is thrown with the kernel's sentence.
+  /// Throws if the message reports an error, including any extended ACK text.
   package init(
     _ reply: NetlinkReply, call: String, subject: String
   ) throws(HostNetworkError) {
@@ -27,14 +27,14 @@ package enum NetlinkReplyKind: Equatable, Sendable {
     }
   }
 
-  /// Both begin with an error number, zero or negated; an error is followed by the request.
+  /// Throws if the leading errno of an `NLMSG_ERROR` or `NLMSG_DONE` message is non-zero.
   private static func check(
     _ reply: NetlinkReply, call: String, subject: String
   ) throws(HostNetworkError) {
     let isError = Int32(reply.type) == NLMSG_ERROR
     let attribute = NetlinkAttribute(type: 0, payload: reply.payload.prefix(4))
     guard let number = attribute.int32 else {
-      // The end of a dump may come without a number.
+      // `NLMSG_DONE` may omit the error code.
       guard isError else { return }
       throw .malformedReply(call: call, reason: "an acknowledgement without an error number")
     }

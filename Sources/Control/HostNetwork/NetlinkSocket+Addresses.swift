@@ -6,14 +6,12 @@ package import Inet
 
 /// An IPv4 address of an interface.
 package struct InterfaceAddress: Hashable, Sendable {
-  /// The interface that has it.
   package let interface: InterfaceIndex
-  /// The address with the length of its subnet's prefix.
   package let prefix: IPv4Prefix
   /// The subnet's broadcast address, if one is set.
   package let broadcast: IPv4Address?
 
-  /// Reads an `RTM_NEWADDR` or `RTM_DELADDR` message; nil if it is not about IPv4.
+  /// Parses an `RTM_NEWADDR` or `RTM_DELADDR` message. Returns nil unless it is IPv4.
   init?(_ reply: NetlinkReply) throws(HostNetworkError) {
     let call = "RTM_GETADDR"
     guard let header = reply.header(ifaddrmsg.self) else {
@@ -34,7 +32,8 @@ package struct InterfaceAddress: Hashable, Sendable {
 }
 
 extension NetlinkSocket {
-  /// The IPv4 addresses of one interface, or of all, in this namespace or in the one of a number.
+  /// Returns the IPv4 addresses of one interface or all, optionally in another namespace by netns
+  /// ID.
   package mutating func addresses(
     of interface: InterfaceIndex? = nil, namespace: Int32? = nil
   ) throws(HostNetworkError) -> [InterfaceAddress] {
@@ -51,19 +50,19 @@ extension NetlinkSocket {
     }
   }
 
-  /// Gives an interface an address, with the broadcast address of its subnet.
+  /// Adds an address, and its subnet's broadcast address, to an interface.
   package mutating func addAddress(
     _ prefix: IPv4Prefix, to interface: InterfaceIndex
   ) throws(HostNetworkError) {
     try checkInterfaceAddress(prefix)
     var message = addressMessage(
       RTM_NEWADDR, flags: NLM_F_CREATE | NLM_F_EXCL, prefix, interface)
-    // A subnet of one or two addresses has none to spare for broadcast (RFC 3021).
+    // /31 and /32 subnets have no broadcast address (RFC 3021).
     if prefix.length <= 30 { message.append(IFA_BROADCAST, prefix.broadcast) }
     try request(message, call: "RTM_NEWADDR", subject: prefix.description)
   }
 
-  /// Takes an address off an interface; false if it is not there.
+  /// Removes an address. Returns false if the interface does not have it.
   @discardableResult
   package mutating func removeAddress(
     _ prefix: IPv4Prefix, from interface: InterfaceIndex
@@ -91,7 +90,7 @@ extension NetlinkSocket {
   }
 }
 
-/// Throws unless one interface may have the address.
+/// Throws unless the address is unicast with a non-zero prefix length.
 func checkInterfaceAddress(_ prefix: IPv4Prefix) throws(HostNetworkError) {
   guard prefix.address.isUnicast, prefix.length > 0 else { throw .invalidAddress(prefix) }
 }

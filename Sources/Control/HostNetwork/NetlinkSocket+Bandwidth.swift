@@ -4,18 +4,17 @@ internal import APICore
 internal import CLinux
 internal import Glibc
 
-// Limits are queues at the container's own end of its pair: frames pass those of the host's end by,
-// in the kernel's fast path and by AF_XDP. Numbers are those of linux/pkt_sched.h, pkt_cls.h and
-// tc_act/tc_mirred.h.
+// Rate limits are qdiscs on the container-side veth, because the fast path and AF_XDP bypass those
+// on the host side. Constants are from linux/pkt_sched.h, pkt_cls.h and tc_act/tc_mirred.h.
 extension NetlinkSocket {
   private static var root: UInt32 { 0xffff_ffff }
   private static var ingress: UInt32 { 0xffff_fff1 }
   private static var ingressHandle: UInt32 { 0xffff_0000 }
 
-  /// Limits an interface of this namespace that has no queues yet.
+  /// Adds rate limits to an interface that has no qdiscs yet.
   ///
-  /// Only what is sent can wait in a queue, so what it receives takes a detour through an IFB
-  /// device, which stays until the namespace goes or that interface is limited again.
+  /// Only egress can be shaped, so ingress is redirected through an IFB device, which remains until
+  /// the namespace is deleted or the interface is limited again.
   mutating func limit(_ link: Link, to bandwidth: Bandwidth) throws(HostNetworkError) {
     if let limit = bandwidth.egress { try addTokenBucket(limit, to: link) }
     guard let limit = bandwidth.ingress else { return }
@@ -48,7 +47,7 @@ extension NetlinkSocket {
     // A frame that is longer than the bucket would never pass.
     let burst: UInt64 = min(
       max(limit.burst.map { $0 / 8 } ?? rate / 10, UInt64(link.mtu) * 2), 1 << 30)
-    // What 50 ms bring, and at least one GSO packet with the headers of its segments.
+    // Queue 50 ms of traffic, and at least one GSO packet including its segments' headers.
     let queued: UInt64 = min(max(rate / 20, 80_000), 1 << 30)
     var message = Self.message(RTM_NEWQDISC, "tbf", at: link, parent: Self.root, handle: 1 << 16)
     message.nest(TCA_OPTIONS) { options in
@@ -66,10 +65,10 @@ extension NetlinkSocket {
     let info: UInt32 = 1 << 16 | UInt32(UInt16(3).bigEndian)
     var message = Self.message(
       RTM_NEWTFILTER, "u32", at: link, parent: Self.ingressHandle, handle: 0, info: info)
-    // `tc_mirred`: the frame is taken, and leaves by the other interface.
+    // `tc_mirred`: steal the frame and redirect it to the IFB device's egress.
     let mirred: [UInt32] = [0, 0, 4, 0, 0, 1, UInt32(bitPattern: detour.index.rawValue)]
     message.nest(TCA_OPTIONS) { options in
-      // `tc_u32_sel`, terminal, with one key that compares no bit.
+      // `tc_u32_sel`: terminal, with one match-all key.
       options.append(5, bytes: [1, 0, 1] + [UInt8](repeating: 0, count: 29))
       options.nest(7) { actions in
         actions.nest(1) { action in
@@ -92,7 +91,7 @@ extension NetlinkSocket {
     return message
   }
 
-  /// In the machine's order.
+  /// Returns an integer's bytes in native order.
   private static func octets<Number: FixedWidthInteger>(_ number: Number) -> [UInt8] {
     stride(from: 0, to: Number.bitWidth, by: 8).map {
       UInt8(truncatingIfNeeded: number.littleEndian >> $0)

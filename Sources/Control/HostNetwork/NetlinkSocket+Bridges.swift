@@ -4,7 +4,7 @@ internal import CLinux
 internal import Glibc
 
 extension NetlinkSocket {
-  /// Makes an interface a port of a bridge, or with nil of none.
+  /// Adds an interface to a bridge, or removes it from its bridge if nil.
   package mutating func setBridge(
     _ bridge: InterfaceIndex?, of port: Link
   ) throws(HostNetworkError) {
@@ -22,7 +22,7 @@ extension NetlinkSocket {
     try request(message, call: "RTM_NEWLINK", subject: port.name)
   }
 
-  /// Takes the XDP program off an interface, if it has one.
+  /// Detaches the interface's XDP program, if any.
   package mutating func removeProgram(of link: Link) throws(HostNetworkError) {
     guard let program = link.program else { return }
     let mode: UInt32 = program.mode == .generic ? XDP_FLAGS_SKB_MODE : XDP_FLAGS_DRV_MODE

@@ -4,13 +4,12 @@ internal import CLinux
 internal import Glibc
 package import Inet
 
-// The IPv6 side of an interface on the overlay. It follows from the IPv4 side, so nothing of it is
-// recorded, and it can be compared and mended at any time.
+// The IPv6 configuration of an overlay interface. It is derived from the IPv4 configuration, so it
+// needs no stored state and can be reconciled at any time.
 extension NetlinkSocket {
-  /// Has an interface of this namespace have the addresses that stand for `addresses`, and no other
-  /// such ones; returns those that are new.
+  /// Syncs an interface's derived IPv6 addresses with `addresses` and returns those added.
   ///
-  /// Without IPv6 in the kernel, or room for it, there are none.
+  /// Does nothing if the kernel has no IPv6 or the MTU is too small.
   @discardableResult
   mutating func mirror(
     _ addresses: [IPv4Prefix], on link: Link, in prefix: ClusterPrefix
@@ -19,7 +18,7 @@ extension NetlinkSocket {
     let wanted: [IPv6Prefix] = addresses.map(prefix.prefix)
     let present: [IPv6Prefix] = try overlayAddresses(of: link.index)
     for one in present where !wanted.contains(one) {
-      // One of an earlier prefix has the same end.
+      // Also remove addresses derived from an earlier prefix, which have the same low 32 bits.
       let end = UInt32(truncatingIfNeeded: one.address.low)
       guard
         prefix.embedded(in: one.address) != nil
@@ -32,8 +31,8 @@ extension NetlinkSocket {
     return missing
   }
 
-  /// Has an interface lead everywhere through the router that has an address of IPv4, or with nil
-  /// no longer.
+  /// Sets the interface's IPv6 default route to the address derived from `gateway`, or removes it
+  /// if nil.
   mutating func mirror(
     gateway: IPv4Address?, of addresses: [IPv4Prefix], on link: Link, in prefix: ClusterPrefix
   ) throws(HostNetworkError) {
@@ -53,17 +52,17 @@ extension NetlinkSocket {
     if let gateway {
       message.append(Int(RTA_GATEWAY.rawValue), bytes: prefix.address(of: gateway).bytes)
     }
-    // Behind the routes that are there; with one of the same metric it would share the traffic.
+    // Use a distinct, higher metric: an equal one would form an ECMP route with existing defaults.
     message.append(Int(RTA_PRIORITY.rawValue), 1024 + UInt32(bitPattern: link.index.rawValue))
     do {
       try request(message, call: gateway == nil ? "RTM_DELROUTE" : "RTM_NEWROUTE", subject: "::/0")
     } catch .system(let error) where error.errno == ESRCH {}
   }
 
-  /// False if the kernel has no IPv6.
+  /// Enables IPv6 on an interface. Returns false if the kernel has no IPv6.
   ///
-  /// Nobody else has an address whose IPv4 address was found free, so there is no wait for
-  /// duplicates; neighbours that move are noticed as soon as by ARP.
+  /// DAD is off, because the IPv4 address was already checked. Neighbour timers match those for
+  /// ARP.
   private static func enableIPv6(on name: String) throws(HostNetworkError) -> Bool {
     let settings: [(String, String)] = [
       ("conf/\(name)/accept_dad", "0"), ("conf/\(name)/accept_ra", "0"),
@@ -78,14 +77,14 @@ extension NetlinkSocket {
     return true
   }
 
-  /// The addresses of IPv6 whose subnets are as small as those of IPv4.
+  /// Returns the IPv6 addresses that could be derived from IPv4 ones: /96 or longer.
   private mutating func overlayAddresses(
     of interface: InterfaceIndex
   ) throws(HostNetworkError) -> [IPv6Prefix] {
     try ipv6Addresses(of: interface).filter { $0.length >= 96 }
   }
 
-  /// The addresses of IPv6 of an interface, or of all.
+  /// Returns the IPv6 addresses of an interface, or of all if nil.
   mutating func ipv6Addresses(
     of interface: InterfaceIndex?
   ) throws(HostNetworkError) -> [IPv6Prefix] {
@@ -123,6 +122,6 @@ extension NetlinkSocket {
 }
 
 extension ClusterPrefix {
-  /// Bytes of a packet that IPv6 needs every link to carry (RFC 8200, section 5).
+  /// The minimum link MTU for IPv6 (RFC 8200, section 5).
   package static var mtuMin: Int { 1280 }
 }

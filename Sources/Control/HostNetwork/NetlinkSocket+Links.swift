@@ -4,25 +4,20 @@ internal import CLinux
 internal import Glibc
 package import Inet
 
-/// What to change about an interface; what is nil stays.
+/// Link attributes to change. Nil fields are left unchanged.
 package struct LinkChanges: Equatable, Sendable {
-  /// Up or down.
   package var isUp: Bool?
-  /// Whether it asks and answers for addresses (the absence of IFF_NOARP).
+  /// The inverse of IFF_NOARP.
   package var isARPOn: Bool?
-  /// A new name; before Linux 6.2 the interface must be down for it.
+  /// Before Linux 6.2, renaming requires the interface to be down.
   package var name: String?
-  /// A new MTU, in bytes.
   package var mtu: Int?
-  /// A new hardware address.
   package var mac: MACAddress?
-  /// A new alias; an empty one removes it.
+  /// An empty string removes the alias.
   package var alias: String?
 
-  /// Changes nothing yet.
   package init() {}
 
-  /// Sets up or down.
   package static var up: LinkChanges {
     var changes = LinkChanges()
     changes.isUp = true
@@ -40,7 +35,6 @@ package struct LinkChanges: Equatable, Sendable {
 }
 
 extension NetlinkSocket {
-  /// All interfaces of the namespace.
   package mutating func links() throws(HostNetworkError) -> [Link] {
     let message = NetlinkMessage(type: RTM_GETLINK, header: ifinfomsg())
     return try dump(message, call: "RTM_GETLINK") { (reply) throws(HostNetworkError) in
@@ -48,23 +42,22 @@ extension NetlinkSocket {
     }
   }
 
-  /// The interface of a name, its own or another one that it has (altname), or nil.
+  /// Looks up an interface by name or altname.
   package mutating func link(named name: String) throws(HostNetworkError) -> Link? {
     try checkInterfaceName(name, lengthMax: otherNameLengthMax)
     var message = NetlinkMessage(type: RTM_GETLINK, header: ifinfomsg())
-    // The kernel looks for both kinds whichever is asked for, but cuts the first one off.
+    // Either attribute matches both kinds of name, but IFLA_IFNAME is truncated.
     let isLong = name.utf8.count > interfaceNameLengthMax
     message.append(isLong ? IFLA_ALT_IFNAME : IFLA_IFNAME, name: name)
     return try link(message, subject: name)
   }
 
-  /// The interface of a number, or nil.
   package mutating func link(at index: InterfaceIndex) throws(HostNetworkError) -> Link? {
     let message = NetlinkMessage(type: RTM_GETLINK, header: linkHeader(index))
     return try link(message, subject: "interface \(index)")
   }
 
-  /// The interface of a number in another namespace, or nil if it or the namespace is gone.
+  /// Looks up an interface in another namespace by netns ID. Returns nil if either is gone.
   package mutating func link(
     at index: InterfaceIndex, namespace: Int32
   ) throws(HostNetworkError) -> Link? {
@@ -73,12 +66,12 @@ extension NetlinkSocket {
     do {
       return try link(message, subject: "interface \(index) of namespace \(namespace)")
     } catch .system(let error) where error.errno == EINVAL {
-      // The number means no namespace any more.
+      // The netns ID is no longer valid.
       return nil
     }
   }
 
-  /// The interface of a name, which must be there.
+  /// Looks up an interface by name, and throws if it does not exist.
   package mutating func existingLink(named name: String) throws(HostNetworkError) -> Link {
     guard let link = try link(named: name) else { throw .interfaceMissing(name: name) }
     return link
@@ -104,8 +97,7 @@ extension NetlinkSocket {
     try request(message, call: "RTM_SETLINK", subject: "interface \(index)")
   }
 
-  /// Gives an interface another name that it is found by (altname), or takes it away; nothing
-  /// happens if it is so, or if the interface is gone.
+  /// Adds or removes an altname. Idempotent, and succeeds if the interface is gone.
   package mutating func setOtherName(
     _ name: String, isGiven: Bool, of index: InterfaceIndex
   ) throws(HostNetworkError) {
@@ -116,9 +108,7 @@ extension NetlinkSocket {
     try request(message, call: isGiven ? "RTM_NEWLINKPROP" : "RTM_DELLINKPROP", subject: link.name)
   }
 
-  /// Takes an interface out of IP: no ARP, no IPv6 address, no IPv6 at all.
-  ///
-  /// For the ends that the data plane owns: the host must not speak on them.
+  /// Disables ARP and IPv6, so that the host stack sends nothing on a data plane interface.
   package mutating func silence(_ link: Link) throws(HostNetworkError) {
     var changes = LinkChanges()
     changes.isARPOn = false
@@ -132,12 +122,12 @@ extension NetlinkSocket {
     do {
       try request(message, call: "RTM_SETLINK", subject: link.name)
     } catch .system(let error) where error.errno == EAFNOSUPPORT {
-      // A kernel without IPv6 has nothing to be switched off.
+      // The kernel has no IPv6.
     }
     try Sysctl("net/ipv6/conf/\(link.name)/disable_ipv6").set("1")
   }
 
-  /// Deletes an interface, and with one end of a veth the other; false if it is gone already.
+  /// Deletes an interface and any veth peer. Returns false if it does not exist.
   @discardableResult
   package mutating func deleteLink(_ index: InterfaceIndex) throws(HostNetworkError) -> Bool {
     let message = NetlinkMessage(type: RTM_DELLINK, header: linkHeader(index))
@@ -164,7 +154,6 @@ extension NetlinkSocket {
   }
 }
 
-/// The header of a request about one interface.
 func linkHeader(_ index: InterfaceIndex) -> ifinfomsg {
   var header = ifinfomsg()
   header.ifi_index = index.rawValue

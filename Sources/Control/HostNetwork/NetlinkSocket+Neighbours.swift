@@ -4,50 +4,37 @@ internal import CLinux
 internal import Glibc
 package import Inet
 
-/// What the kernel knows of an address on a link.
+/// An entry in the kernel's ARP or NDP neighbour table.
 package struct Neighbour: Hashable, Sendable {
-  /// How far the kernel trusts the entry (RFC 4861, section 7.3.2, also applied to ARP).
+  /// The neighbour unreachability detection state (`NUD_…`; RFC 4861, section 7.3.2).
   package enum State: Hashable, Sendable {
-    /// Nothing was asked yet.
     case none
-    /// Asked, not answered.
     case incomplete
-    /// Answered a short while ago.
     case reachable
-    /// Answered longer ago, not asked again; the address is still good to use.
     case stale
-    /// Used while stale; it will be asked again soon.
     case delay
-    /// Being asked again.
     case probe
-    /// Did not answer.
     case failed
-    /// Needs no asking.
     case noARP
-    /// Entered by an administrator.
     case permanent
   }
 
-  /// The interface the address is on.
   package let interface: InterfaceIndex
-  /// The address.
   package let address: UnderlayAddress
-  /// How far the entry is trusted.
   package let state: State
-  /// The hardware address, if one is known.
   package let mac: MACAddress?
   /// Whether the kernel keeps the entry fresh without traffic (NTF_EXT_MANAGED).
   package let isManaged: Bool
-  /// Which program made the entry, by the numbers that routes have too; 0 if it did not say.
+  /// The protocol ID of the entry's creator (NDA_PROTOCOL), or 0 if unset.
   package let origin: UInt8
 
-  /// Who made the entries of `resolveNeighbour`, so that a successor knows them.
+  /// The protocol ID that marks Weft's entries, so that a later daemon can find them.
   package static let ownOrigin: UInt8 = 87
 
-  /// Whether we made it and nobody made it permanent since.
+  /// Whether Weft created the entry and it has not since been made permanent.
   package var isOurs: Bool { isManaged && origin == Self.ownOrigin && state != .permanent }
 
-  /// The hardware address, if frames may be sent to it now.
+  /// The MAC address, if the state allows sending to it.
   package var usableMAC: MACAddress? {
     switch state {
     case .none, .incomplete, .failed: nil
@@ -55,7 +42,7 @@ package struct Neighbour: Hashable, Sendable {
     }
   }
 
-  /// Reads an `RTM_NEWNEIGH` or `RTM_DELNEIGH` message; nil if it is not about IP on a link.
+  /// Parses an `RTM_NEWNEIGH` or `RTM_DELNEIGH` message. Returns nil unless it is IPv4 or IPv6.
   init?(_ reply: NetlinkReply) throws(HostNetworkError) {
     let call = "RTM_GETNEIGH"
     guard let header = reply.header(ndmsg.self) else {
@@ -94,7 +81,7 @@ extension Neighbour.State {
 }
 
 extension NetlinkSocket {
-  /// The neighbours on all links.
+  /// Returns the neighbour entries of all interfaces.
   package mutating func neighbours() throws(HostNetworkError) -> [Neighbour] {
     let message = NetlinkMessage(type: RTM_GETNEIGH, header: ndmsg())
     return try dump(message, call: "RTM_GETNEIGH") { (reply) throws(HostNetworkError) in
@@ -102,7 +89,7 @@ extension NetlinkSocket {
     }
   }
 
-  /// What is known of one address on a link, or nil.
+  /// Looks up one neighbour entry.
   package mutating func neighbour(
     _ address: UnderlayAddress, on interface: InterfaceIndex
   ) throws(HostNetworkError) -> Neighbour? {
@@ -118,14 +105,13 @@ extension NetlinkSocket {
     return found
   }
 
-  /// Has the kernel find an address and keep it fresh, and gives what is known so far.
+  /// Makes the kernel resolve an address and keep it fresh, and returns the current entry.
   ///
-  /// An administrator's permanent entry is used as it is: making it managed would strip its
-  /// permanence. So is an entry that another program manages. An entry the kernel learned by itself
-  /// becomes managed, and ours.
+  /// Permanent entries, which would lose that state, and entries managed by other software are used
+  /// unchanged. Dynamic entries become managed by Weft.
   ///
-  /// Before Linux 5.16 no entry is managed. There each call has the kernel ask once if the entry is
-  /// not fresh, and the news that it has gone stale or failed leads to the next call.
+  /// Before Linux 5.16 there are no managed entries. Each call then triggers one resolution if
+  /// needed, and the notification that the entry is stale or failed causes the next call.
   package mutating func resolveNeighbour(
     _ address: UnderlayAddress, on interface: InterfaceIndex
   ) throws(HostNetworkError) -> Neighbour? {
@@ -136,13 +122,13 @@ extension NetlinkSocket {
       do {
         try manage(address, on: interface, flags: NLM_F_CREATE | NLM_F_EXCL)
       } catch .system(let error) where error.errno == EEXIST {
-        // Somebody was faster; whether it may be changed is seen at the next call.
+        // The entry was created concurrently. The next call checks whether it may be managed.
       }
     }
     return try neighbour(address, on: interface)
   }
 
-  /// Removes an entry that `resolveNeighbour` made; false if there is none of that kind.
+  /// Removes an entry created by `resolveNeighbour`. Returns false if there is none.
   @discardableResult
   package mutating func removeManagedNeighbour(
     _ address: UnderlayAddress, on interface: InterfaceIndex
@@ -158,7 +144,7 @@ extension NetlinkSocket {
     }
   }
 
-  /// Has the kernel forget what it knows of an address on a link.
+  /// Removes a neighbour entry, if present.
   mutating func removeNeighbour(
     _ address: UnderlayAddress, on interface: InterfaceIndex
   ) throws(HostNetworkError) {
@@ -169,8 +155,8 @@ extension NetlinkSocket {
     } catch .system(let error) where error.errno == ENOENT {}
   }
 
-  /// Removes every entry that `resolveNeighbour` made, in this process or in an earlier one, but
-  /// those of addresses that are still wanted on `interface`.
+  /// Removes all entries created by `resolveNeighbour`, in this or an earlier process, except for
+  /// `wanted` on `interface`.
   package mutating func removeManagedNeighbours(
     except wanted: Set<UnderlayAddress> = [], on interface: InterfaceIndex? = nil
   ) throws(HostNetworkError) {
@@ -183,7 +169,7 @@ extension NetlinkSocket {
   private mutating func manage(
     _ address: UnderlayAddress, on interface: InterfaceIndex, flags: Int32
   ) throws(HostNetworkError) {
-    // Without `NTF_USE` a kernel that passes over the attribute would empty the entry.
+    // Without `NTF_USE`, a kernel that ignores NDA_FLAGS_EXT would clear the entry.
     var message = neighbourMessage(RTM_NEWNEIGH, flags: flags, address, interface, use: true)
     message.append(NDA_FLAGS_EXT, UInt32(NTF_EXT_MANAGED))
     message.append(NDA_PROTOCOL, Neighbour.ownOrigin)

@@ -4,39 +4,35 @@ internal import CLinux
 internal import Glibc
 package import Inet
 
-/// A route, as listed or as the answer for one destination.
+/// An IPv4 route from a table dump or a route lookup.
 package struct Route: Hashable, Sendable {
-  /// What the kernel does with packets of a route.
+  /// The route type (`RTN_…`).
   package enum Kind: Hashable, Sendable {
-    /// It sends them on.
     case unicast
-    /// It takes them as its own.
     case local
-    /// Anything else: broadcast, multicast, or a way to refuse them; the kernel's number (RTN_…).
+    /// Any other type, such as broadcast, multicast or unreachable.
     case other(UInt8)
   }
 
-  /// The destinations; of 32 bits in the answer for one.
+  /// A /32 in the result of a lookup.
   package let destination: IPv4Prefix
-  /// What is done with packets.
   package let kind: Kind
-  /// The table the route is in; 254 is the main one.
+  /// The routing table ID; 254 is the main table.
   package let table: UInt32
-  /// The interface packets leave by; nil if there is none or there are several.
+  /// Nil if the route has no output interface, or several.
   package let outInterface: InterfaceIndex?
-  /// The IPv4 router packets go to; nil if the destination is on the link.
+  /// Nil for an on-link route.
   package let gateway: IPv4Address?
-  /// Whether packets go to a router that has no IPv4 address (RFC 5549).
+  /// Whether the next hop is an IPv6 address (RFC 5549).
   package let hasForeignGateway: Bool
-  /// The address packets are sent from if the sender has none yet.
+  /// The source address for unbound sockets.
   package let preferredSource: IPv4Address?
-  /// The MTU that somebody configured for it, in bytes; nil without one.
+  /// The route's configured MTU, if any.
   package fileprivate(set) var mtu: Int?
 
-  /// Whether it leads to whatever no other route leads to.
   package var isDefault: Bool { destination.length == 0 && kind == .unicast }
 
-  /// Reads an `RTM_NEWROUTE` or `RTM_DELROUTE` message; nil if it is not about IPv4.
+  /// Parses an `RTM_NEWROUTE` or `RTM_DELROUTE` message. Returns nil unless it is IPv4.
   init?(_ reply: NetlinkReply) throws(HostNetworkError) {
     let call = "RTM_GETROUTE"
     guard let header = reply.header(rtmsg.self) else {
@@ -65,7 +61,6 @@ package struct Route: Hashable, Sendable {
   }
 }
 
-/// A route's attributes by type.
 private struct RouteAttributes {
   private let attributes: [NetlinkAttribute]
 
@@ -79,7 +74,7 @@ private struct RouteAttributes {
 }
 
 extension NetlinkSocket {
-  /// The IPv4 routes of all tables, or of those through one interface.
+  /// Returns the IPv4 routes of all tables, optionally filtered by output interface.
   package mutating func routes(
     through interface: InterfaceIndex? = nil
   ) throws(HostNetworkError) -> [Route] {
@@ -97,21 +92,21 @@ extension NetlinkSocket {
     }
   }
 
-  /// Has an interface lead to addresses, behind the routes that are there or come later.
+  /// Adds an on-link route with metric 1, so that other routes to the prefix take precedence.
   mutating func appendRoute(
     to addresses: IPv4Prefix, through interface: InterfaceIndex
   ) throws(HostNetworkError) {
     var message = routeMessage(
       RTM_NEWROUTE, flags: NLM_F_CREATE | NLM_F_APPEND, addresses, interface, nil)
-    // Docker adds its own with the metric 0, and fails if that is taken.
+    // Docker adds the same route with metric 0, and fails if it exists.
     message.append(Int(RTA_PRIORITY.rawValue), UInt32(1))
     do {
       try request(message, call: "RTM_NEWROUTE", subject: addresses.description)
     } catch .system(let error) where error.errno == EEXIST {}
   }
 
-  /// Has the kernel take addresses as its own, though no interface has them, or no longer; the
-  /// route goes with the interface, and with that one's last address.
+  /// Adds or removes a local route, which accepts addresses without assigning them. The kernel
+  /// removes it with the interface or the interface's last address.
   mutating func setLocalRoute(
     to addresses: IPv4Prefix, on interface: InterfaceIndex, exists: Bool
   ) throws(HostNetworkError) {
@@ -133,9 +128,10 @@ extension NetlinkSocket {
     } catch .system(let error) where error.errno == EEXIST || error.errno == ESRCH {}
   }
 
-  /// Adds a route to the main table; false if one for the same destinations is there already.
+  /// Adds a route to the main table. Returns false if one for the destination exists.
   ///
-  /// One that `isFallback` is added all the same, and holds once those before it are gone.
+  /// With `isFallback` the route is appended anyway, and takes effect once earlier ones are
+  /// removed.
   @discardableResult
   package mutating func addRoute(
     _ destination: IPv4Prefix, through interface: InterfaceIndex, gateway: IPv4Address? = nil,
@@ -152,7 +148,7 @@ extension NetlinkSocket {
     }
   }
 
-  /// Removes a route from the main table; false if there is none.
+  /// Removes a route from the main table. Returns false if it does not exist.
   @discardableResult
   package mutating func removeRoute(
     _ destination: IPv4Prefix, through interface: InterfaceIndex, gateway: IPv4Address? = nil
@@ -166,21 +162,21 @@ extension NetlinkSocket {
     }
   }
 
-  /// How the kernel would send a packet to `address`; nil if it has no route there.
+  /// Looks up the route to `address`, or returns nil if there is none.
   ///
-  /// What the kernel learned of the path's MTU by ICMP, which anybody can forge, is left out.
+  /// The path MTU learned from ICMP is ignored, because it can be forged.
   package mutating func lookUpRoute(
     to address: IPv4Address
   ) throws(HostNetworkError) -> Route? {
     guard var route = try requestRoute(to: address, flags: 0) else { return nil }
     if route.mtu != nil {
-      // Such an answer hides the MTU that is configured; the entry of the table has just that.
+      // The result may hold a learned MTU. The FIB entry has only the configured one.
       route.mtu = try requestRoute(to: address, flags: UInt32(RTM_F_FIB_MATCH))?.mtu
     }
     return route
   }
 
-  /// The router of the best route to an address among those of one interface; nil without one.
+  /// Returns the gateway of the best route to an address through one interface, if any.
   mutating func gateway(
     to address: IPv4Address, through interface: InterfaceIndex
   ) throws(HostNetworkError) -> IPv4Address? {
@@ -210,7 +206,7 @@ extension NetlinkSocket {
     return found
   }
 
-  /// No route, and the answers of unreachable, prohibit and blackhole routes.
+  /// The lookup errors for a missing, unreachable, prohibit or blackhole route.
   static var refusals: [Int32] { [ENETUNREACH, EHOSTUNREACH, EACCES, EINVAL] }
 
   private func routeMessage(

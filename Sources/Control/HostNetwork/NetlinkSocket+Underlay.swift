@@ -4,13 +4,13 @@ internal import CLinux
 internal import Glibc
 package import Inet
 
-// Addresses and routes of the network between hosts, which may be of either family.
+// Underlay addresses and routes, which may be IPv4 or IPv6.
 
-/// How the kernel would send a packet to another host; the fields are those of `Route`.
+/// The result of an IPv4 or IPv6 route lookup. The fields are as in `Route`.
 struct UnderlayRoute {
   let kind: Route.Kind
   let outInterface: InterfaceIndex?
-  /// Of IPv6 it is mostly link-local.
+  /// Usually link-local for IPv6.
   let gateway: UnderlayAddress?
   let hasForeignGateway: Bool
   let preferredSource: UnderlayAddress?
@@ -26,7 +26,7 @@ extension UnderlayRoute {
       preferredSource: route.preferredSource.map { UnderlayAddress($0) }, mtu: route.mtu)
   }
 
-  /// Reads the answer to `RTM_GETROUTE` for an address of IPv6.
+  /// Parses the reply to an IPv6 `RTM_GETROUTE`.
   fileprivate init?(_ reply: NetlinkReply) throws(HostNetworkError) {
     guard let header = reply.header(rtmsg.self) else { return nil }
     let all: [NetlinkAttribute] = try reply.attributes(after: rtmsg.self, call: "RTM_GETROUTE")
@@ -43,7 +43,7 @@ extension UnderlayRoute {
 }
 
 extension NetlinkSocket {
-  /// As `lookUpRoute`, for either family.
+  /// Like `lookUpRoute`, for either address family.
   mutating func underlayRoute(
     to address: UnderlayAddress
   ) throws(HostNetworkError) -> UnderlayRoute? {
@@ -75,8 +75,7 @@ extension NetlinkSocket {
     return found
   }
 
-  /// The addresses of one interface, or of all, at which other hosts may reach this one: IPv4's
-  /// first, and of IPv6 no link-local ones.
+  /// Returns the addresses of one interface or all: IPv4 first, then IPv6 except link-local.
   package mutating func underlayAddresses(
     of interface: InterfaceIndex? = nil
   ) throws(HostNetworkError) -> [(interface: InterfaceIndex, prefix: UnderlayPrefix)] {
@@ -84,7 +83,7 @@ extension NetlinkSocket {
     header.ifa_family = UInt8(AF_INET6)
     header.ifa_index = UInt32(bitPattern: interface?.rawValue ?? 0)
     let ipv4: [InterfaceAddress] = try addresses(of: interface)
-    // A kernel without IPv6 answers with those of IPv4, or refuses.
+    // A kernel without IPv6 returns IPv4 addresses or an error.
     let ipv6: [IPv6InterfaceAddress]
     do {
       ipv6 = try dump(NetlinkMessage(type: RTM_GETADDR, header: header), call: "RTM_GETADDR") {
@@ -97,7 +96,7 @@ extension NetlinkSocket {
       + ipv6.filter { interface ?? $0.interface == $0.interface }.map { ($0.interface, $0.prefix) }
   }
 
-  /// Gives an interface an address of either family; one of IPv6 can be used at once.
+  /// Adds an IPv4 or IPv6 address. DAD is skipped, so it is usable immediately.
   package mutating func addUnderlayAddress(
     _ prefix: UnderlayPrefix, to interface: InterfaceIndex
   ) throws(HostNetworkError) {
@@ -113,7 +112,7 @@ extension NetlinkSocket {
     try request(message, call: "RTM_NEWADDR", subject: prefix.description)
   }
 
-  /// Has all of IPv6 be on the link of an interface.
+  /// Adds an on-link IPv6 default route.
   package mutating func routeAllIPv6(through interface: InterfaceIndex) throws(HostNetworkError) {
     var header = rtmsg()
     (header.rtm_family, header.rtm_table) = (UInt8(AF_INET6), UInt8(RT_TABLE_MAIN.rawValue))
@@ -125,12 +124,12 @@ extension NetlinkSocket {
   }
 }
 
-/// An address of IPv6 by which an interface is reached from beyond its link.
+/// An interface's IPv6 unicast address that is not link-local.
 private struct IPv6InterfaceAddress {
   let interface: InterfaceIndex
   let prefix: UnderlayPrefix
 
-  /// Reads an `RTM_NEWADDR` or `RTM_DELADDR` message; nil if it is about any other.
+  /// Parses an `RTM_NEWADDR` or `RTM_DELADDR` message. Returns nil for other kinds of address.
   init?(_ reply: NetlinkReply) throws(HostNetworkError) {
     guard let header = reply.header(ifaddrmsg.self), Int32(header.ifa_family) == AF_INET6 else {
       return nil
@@ -145,8 +144,7 @@ private struct IPv6InterfaceAddress {
 }
 
 extension NetworkEvent {
-  /// Reads a message about an address or a route of IPv6; nil for any other, and for those that
-  /// every interface has.
+  /// Parses an IPv6 address or route notification, ignoring link-local and local-table entries.
   static func ipv6(_ reply: NetlinkReply) throws(HostNetworkError) -> NetworkEvent? {
     let type = Int(reply.type)
     if type == RTM_NEWADDR || type == RTM_DELADDR {

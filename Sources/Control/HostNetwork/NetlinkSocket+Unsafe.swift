@@ -4,27 +4,26 @@ internal import CLinux
 internal import CMnl
 internal import Glibc
 
-/// A netlink socket to one family of the namespace it was opened in.
+/// A netlink socket, bound to the network namespace in which it was opened.
 ///
-/// Requests are answered at once, since the kernel does the work inside of the send; the receive
-/// timeout only guards against an answer that got lost. What does not carry the number of the
-/// running request, or comes from another process, is skipped.
+/// The kernel processes requests synchronously during the send, so the receive timeout only guards
+/// against lost replies. Messages with another sequence number or from userspace are ignored.
 ///
-/// The socket is libmnl's: this value alone owns it, closes it, and never hands the pointer out, so
-/// it may move between threads.
+/// This value exclusively owns and closes the libmnl socket and never exposes the pointer, so it
+/// may move between threads.
 @safe
 package struct NetlinkSocket: ~Copyable, @unchecked Sendable {
-  /// Which part of the kernel answers.
+  /// The netlink protocol (`NETLINK_…`).
   package enum Family: Int32 {
     case route = 0
     case xfrm = 6
     case netfilter = 12
   }
 
-  /// A dump's messages are at most 32 KiB; a single answer can hold one interface's everything.
+  /// Dump datagrams are at most 32 KiB, but a single link's reply can be larger.
   private static let bufferLength = 64 * 1024
   private static let timeoutMilliseconds: UInt32 = 5000
-  /// How often a dump is repeated when the table changed under it.
+  /// The number of attempts for a dump that is interrupted by concurrent changes.
   private static let attemptCount = 16
 
   private let socket: OpaquePointer
@@ -49,7 +48,7 @@ package struct NetlinkSocket: ~Copyable, @unchecked Sendable {
   private init(
     _ family: Family, groups: [UInt32], flags: Int32, receiveBufferLength: Int
   ) throws(HostNetworkError) {
-    // All that can throw comes first, so that nothing is ever half made.
+    // Do everything that can throw first, so that `self` is never partly initialised.
     let socket = try unsafe Self.open(family, flags: flags)
     do {
       try unsafe Self.configure(socket, groups: groups, receiveBufferLength: receiveBufferLength)
@@ -92,9 +91,9 @@ package struct NetlinkSocket: ~Copyable, @unchecked Sendable {
   /// The descriptor, for polling; valid while the socket lives.
   package var descriptor: Int32 { unsafe mnl_socket_get_fd(socket) }
 
-  /// Sends a request and waits for the kernel's consent; answers before it go to `each`.
+  /// Sends a request and waits for the acknowledgement, passing earlier replies to `each`.
   ///
-  /// `call` and `subject` name the request in errors.
+  /// `call` and `subject` describe the request in errors.
   package mutating func request(
     _ message: consuming NetlinkMessage, call: String, subject: String,
     each: (NetlinkReply) throws(HostNetworkError) -> Void = { _ in }
@@ -102,9 +101,8 @@ package struct NetlinkSocket: ~Copyable, @unchecked Sendable {
     _ = try exchange(message, flags: NLM_F_ACK, call: call, subject: subject, each: each)
   }
 
-  /// Reads a table, once more from the start whenever it changed meanwhile.
-  ///
-  /// Entries for which `parse` gives nil are left out.
+  /// Dumps a table, restarting if it changes meanwhile. Entries that `parse` maps to nil are
+  /// omitted.
   package mutating func dump<Value>(
     _ message: NetlinkMessage, call: String,
     parse: (NetlinkReply) throws(HostNetworkError) -> Value?
@@ -146,16 +144,16 @@ package struct NetlinkSocket: ~Copyable, @unchecked Sendable {
     return reply
   }
 
-  /// Has a listening socket hear of every namespace that has a number in this one.
+  /// Receives notifications from all namespaces with a netns ID (NETLINK_LISTEN_ALL_NSID).
   borrowing func listenEverywhere() throws(HostNetworkError) {
     let number = descriptor
     try shimCall("setsockopt", subject: "netlink") { clinux_netlink_listen_everywhere(number) }
   }
 
-  /// What the kernel sent at once.
+  /// One received datagram, which may hold several messages.
   struct Datagram {
     let bytes: [UInt8]
-    /// This namespace's number for the one it is about; nil if it is this one.
+    /// The netns ID of the originating namespace, or nil for this one.
     let namespace: Int32?
   }
 
@@ -176,7 +174,7 @@ package struct NetlinkSocket: ~Copyable, @unchecked Sendable {
           SystemError(call: "recvmsg", errno: Int32(-count), subject: call))
       default: break
       }
-      // Port 0 is the kernel; a message of another process is not an answer.
+      // Accept only messages from the kernel (port ID 0).
       guard datagram.sender == 0 else { continue }
       guard !datagram.truncated else {
         throw .malformedReply(call: call, reason: "longer than \(Self.bufferLength) bytes")

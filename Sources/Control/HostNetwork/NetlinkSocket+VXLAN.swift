@@ -3,10 +3,10 @@
 internal import CLinux
 
 extension NetlinkSocket {
-  /// Makes a VXLAN device that opens all that comes to a UDP port of this namespace, whatever its
-  /// network identifier; the device itself is in the namespace of the descriptor `home`, and down.
+  /// Creates a VXLAN device that decapsulates all VNIs on a UDP port of this namespace.
   ///
-  /// It is deleted with the interface `above` which it is, one of this namespace.
+  /// The device is left down in the namespace with descriptor `home`. It is deleted along with
+  /// `lower`, an interface of this namespace.
   package mutating func createVXLANReceiver(
     named name: String, port: UInt16, home: Int32, above lower: InterfaceIndex? = nil
   ) throws(HostNetworkError) {
@@ -21,9 +21,9 @@ extension NetlinkSocket {
         data.append(IFLA_VXLAN_COLLECT_METADATA, UInt8(1))
         data.append(IFLA_VXLAN_LEARNING, UInt8(0))
         data.append(IFLA_VXLAN_PORT, port.bigEndian)
-        // As the workers do (RFC 6936).
+        // Accept zero UDP checksums over IPv6, as the workers do (RFC 6936).
         data.append(IFLA_VXLAN_UDP_ZERO_CSUM6_RX, UInt8(1))
-        // All source ports, for what it sends (`name_ipv6_outer` in bpf/outer_ipv6.h).
+        // Allow any source port when sending (`name_ipv6_outer` in bpf/outer_ipv6.h).
         data.append(IFLA_VXLAN_PORT_RANGE, bytes: [0, 0, 0xFF, 0xFF])
         if let lower { data.append(IFLA_VXLAN_LINK, UInt32(lower.rawValue)) }
       }
@@ -31,10 +31,10 @@ extension NetlinkSocket {
     try request(message, call: "RTM_NEWLINK", subject: name)
   }
 
-  /// Has an interface's GRO join nothing, and yet find the headers of what it receives.
+  /// Stops GRO from coalescing, while letting it set the header offsets.
   ///
-  /// Behind a VXLAN device without GRO a packet has the place of the outer UDP header for that of
-  /// its own, and newer kernels refuse to send such a GSO packet on.
+  /// With GRO disabled, a decapsulated packet's transport offset still points to the outer UDP
+  /// header, and newer kernels refuse to forward such a GSO packet.
   package mutating func leaveSegmentsApart(at link: Link) throws(HostNetworkError) {
     var message = NetlinkMessage(type: RTM_SETLINK, header: linkHeader(link.index))
     message.append(IFLA_GRO_MAX_SIZE, UInt32(1))

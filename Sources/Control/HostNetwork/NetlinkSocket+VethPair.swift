@@ -4,24 +4,22 @@ internal import CLinux
 internal import Glibc
 package import Inet
 
-/// What a new veth pair is like.
+/// The parameters for creating a veth pair.
 package struct VethOptions: Equatable, Sendable {
   /// The name of the end that stays in this namespace.
   package var name: String
   /// The name of the other end, in its namespace.
   package var peerName: String
-  /// Receive queues and transmit queues of each end.
+  /// The number of RX queues and of TX queues at each end.
   package var queueCount = 1
-  /// The MTU of both ends, in bytes.
   package var mtu = 1500
-  /// The hardware address of this end; the kernel draws one if nil.
+  /// Random if nil.
   package var mac: MACAddress?
-  /// The hardware address of the other end; the kernel draws one if nil.
+  /// Random if nil.
   package var peerMAC: MACAddress?
   /// The alias of this end.
   package var alias: String?
 
-  /// Names both ends; the rest has defaults.
   package init(name: String, peerName: String) {
     self.name = name
     self.peerName = peerName
@@ -37,12 +35,12 @@ package struct VethOptions: Equatable, Sendable {
 }
 
 extension NetlinkSocket {
-  /// Makes a pair with both ends in this namespace, both down; gives the end called `name`.
+  /// Creates a pair in this namespace with both ends down. Returns the end called `options.name`.
   package mutating func createVethPair(_ options: VethOptions) throws(HostNetworkError) -> Link {
     try createVethPair(options, peerNamespace: nil)
   }
 
-  /// Makes a pair whose other end is in `namespace` from the start; gives the end that is here.
+  /// Creates a pair with its peer directly in `namespace`. Returns the local end.
   package mutating func createVethPair(
     _ options: VethOptions, peerIn namespace: borrowing NetworkNamespace
   ) throws(HostNetworkError) -> Link {
@@ -79,7 +77,7 @@ extension NetlinkSocket {
     return try finish(options)
   }
 
-  /// The alias cannot be given with the creation.
+  /// Sets the alias, which the kernel does not accept at creation.
   private mutating func finish(_ options: VethOptions) throws(HostNetworkError) -> Link {
     let link = try existingLink(named: options.name)
     guard let alias = options.alias else { return link }

@@ -2,51 +2,47 @@
 
 internal import CLinux
 
-/// A change of the host's network that somebody made.
+/// An rtnetlink notification about the host's network.
 package enum NetworkEvent: Equatable, Sendable {
-  /// Whether what an event tells of is there or gone.
   package enum Presence: Equatable, Sendable {
-    /// It is new, or changed.
+    /// Added or modified.
     case present
-    /// It is gone.
     case removed
   }
 
-  /// An interface is new or changed: name, up, MTU, alias, program and the rest.
+  /// An interface was added, or any of its attributes changed.
   case linkChanged(Link)
-  /// An interface is gone.
   case linkRemoved(InterfaceIndex, name: String)
-  /// A neighbour's state or hardware address changed.
+  /// A neighbour entry's state or MAC address changed.
   case neighbourChanged(Neighbour, Presence)
-  /// An interface got or lost an IPv4 address.
+  /// An IPv4 address was added or removed.
   case addressChanged(InterfaceAddress, Presence)
-  /// An IPv4 route came or went.
+  /// An IPv4 route was added or removed.
   case routeChanged(Route, Presence)
-  /// An address of IPv6 came to an interface or left it, or, without one, a route; `isNewWay` if
-  /// hosts may be reached by it that were not.
+  /// An IPv6 address or, if `addressOf` is nil, a route changed. `isNewWay` means that more hosts
+  /// may now be reachable.
   case ipv6Changed(addressOf: InterfaceIndex?, isNewWay: Bool)
   /// Events were lost: everything must be read again.
   case overflow
 }
 
-/// Hears of every change to links, neighbours, addresses and routes of a namespace.
+/// Monitors the links, neighbours, addresses and routes of a network namespace.
 ///
-/// Wait for `descriptor` to become readable, then `drain()`. What was there before is not told.
+/// Call `drain()` when `descriptor` is readable. The initial state is not reported.
 package struct NetworkMonitor: ~Copyable, Sendable {
-  /// Room for some thousand events while nobody drains.
+  /// Buffers a few thousand events.
   private static let receiveBufferLength = 1 << 20
-  /// One drain ends after so many datagrams, so that a storm cannot hold its caller for ever; the
-  /// descriptor then still is readable.
+  /// Bounds one drain during an event storm. The descriptor then remains readable.
   private static let datagramCountMax = 1024
 
   private var socket: NetlinkSocket
 
-  /// Begins to listen in the calling thread's network namespace.
+  /// Subscribes in the calling thread's network namespace.
   package init() throws(HostNetworkError) {
     try self.init(receiveBufferLength: Self.receiveBufferLength)
   }
 
-  /// Begins to listen with a buffer of a given size; the kernel has a least and a largest one.
+  /// The kernel clamps `receiveBufferLength` to its limits.
   package init(receiveBufferLength: Int) throws(HostNetworkError) {
     let groups = [
       RTNLGRP_LINK, RTNLGRP_NEIGH, RTNLGRP_IPV4_IFADDR, RTNLGRP_IPV4_ROUTE, RTNLGRP_IPV6_IFADDR,
@@ -59,7 +55,7 @@ package struct NetworkMonitor: ~Copyable, Sendable {
   /// The descriptor to poll; valid while the monitor lives.
   package var descriptor: Int32 { socket.descriptor }
 
-  /// The events since the last call, in the kernel's order; empty if there are none.
+  /// Returns the pending events in order.
   package mutating func drain() throws(HostNetworkError) -> [NetworkEvent] {
     var events: [NetworkEvent] = []
     for _ in 0..<Self.datagramCountMax {
@@ -69,7 +65,7 @@ package struct NetworkMonitor: ~Copyable, Sendable {
           if let event = try NetworkEvent(reply) { events.append(event) }
         }
       } catch .repliesLost, .malformedReply {
-        // An event that cannot be read is as good as lost.
+        // Treat an unparsable event as lost.
         if events.last != .overflow { events.append(.overflow) }
       }
     }
@@ -78,7 +74,7 @@ package struct NetworkMonitor: ~Copyable, Sendable {
 }
 
 extension NetworkEvent {
-  /// Reads one message; nil if it is of no interest here.
+  /// Parses a notification. Returns nil for message types that are not monitored.
   package init?(_ reply: NetlinkReply) throws(HostNetworkError) {
     let event: NetworkEvent?
     switch Int(reply.type) {

@@ -5,19 +5,18 @@ internal import Glibc
 
 /// An open network namespace.
 ///
-/// While the value lives the namespace does too, with every interface in it, even if its container
-/// has ended; so it is opened for one piece of work and not kept.
+/// The descriptor keeps the namespace and its interfaces alive after the container exits, so a
+/// container's namespace should be held only for one operation.
 package struct NetworkNamespace: ~Copyable, Sendable {
   private let descriptor: FileDescriptor
-  /// The path it was opened by.
   package let path: String
-  /// What tells it from other namespaces; the inode is what `lsns` and `readlink` show.
+  /// Identifies the namespace. The inode is the number that `lsns` shows.
   package let identity: FileIdentity
 
   /// Opens the namespace at a path such as `/run/netns/NAME` or `/proc/PID/ns/net`.
   ///
-  /// The file is looked at without being opened for reading first, as the path may come from a
-  /// user and opening a device or a pipe can have effects.
+  /// The file type is first checked with `O_PATH`, because the path may come from a user, and
+  /// opening a device or FIFO can have side effects.
   package init(path: String) throws(HostNetworkError) {
     let descriptor = try Self.open(path)
     let identity = try descriptor.identity(subject: path)
@@ -34,9 +33,9 @@ package struct NetworkNamespace: ~Copyable, Sendable {
     try NetworkNamespace(path: "/proc/thread-self/ns/net")
   }
 
-  /// Makes a namespace that nobody else knows, with nothing in it but a loopback interface.
+  /// Creates an anonymous namespace with only a loopback interface.
   ///
-  /// It goes with the value, unless somebody else opens it or moves into it meanwhile.
+  /// It is destroyed with this value, unless something else holds a reference to it.
   package static func make() throws(HostNetworkError) -> NetworkNamespace {
     let subject = "a new network namespace"
     let visit = NamespaceCall<Int32> { () throws(HostNetworkError) in
@@ -49,17 +48,17 @@ package struct NetworkNamespace: ~Copyable, Sendable {
     return try NetworkNamespace(path: "/proc/self/fd/\(descriptor.rawValue)")
   }
 
-  /// Whether it is the calling thread's own.
+  /// Whether this is the calling thread's namespace.
   package var isOwn: Bool {
     get throws(HostNetworkError) { try Self.own().identity == identity }
   }
 
-  /// The descriptor, for attributes that name a namespace by one; valid while the value lives.
+  /// The descriptor, for netlink attributes. Valid for the lifetime of this value.
   package var rawDescriptor: Int32 { descriptor.rawValue }
 
-  /// Runs `body` inside of the namespace, on a thread that exists only for it, and waits.
+  /// Runs `body` in the namespace on a temporary thread and waits for it.
   ///
-  /// A body whose errors are of another type returns them: `run { Result { try other() } }`.
+  /// To propagate other error types, return them: `run { Result { try other() } }`.
   package borrowing func run<Value: Sendable>(
     _ body: @escaping @Sendable () throws(HostNetworkError) -> Value
   ) throws(HostNetworkError) -> Value {
@@ -77,7 +76,7 @@ package struct NetworkNamespace: ~Copyable, Sendable {
       let look = try FileDescriptor.open(path, flags: Int32(CLINUX_O_PATH))
       try checkKind(of: look, path: path)
       let descriptor = try FileDescriptor.open(path, flags: O_RDONLY | O_NONBLOCK)
-      // Once more, as another file may be at the path by now.
+      // Check again, as the file may have been replaced between the two opens.
       try checkKind(of: descriptor, path: path)
       try checkType(of: descriptor, path: path)
       return descriptor
@@ -107,11 +106,10 @@ package struct NetworkNamespace: ~Copyable, Sendable {
   }
 }
 
-/// One piece of work on a thread of its own, with its outcome.
+/// Runs a closure on a dedicated thread and holds its result.
 ///
-/// `outcome` is written by the thread and read after it was joined, never at the same time; that
-/// is the whole of the proof that the value may be shared. The reference handed to the thread is
-/// retained until the thread takes it.
+/// Sharing is safe because `outcome` is written by the thread and read only after the join. The
+/// reference passed to the thread stays retained until the thread consumes it.
 @safe
 private final class NamespaceCall<Value: Sendable>: NamespaceCallBody, @unchecked Sendable {
   private let work: @Sendable () throws(HostNetworkError) -> Value
@@ -125,7 +123,7 @@ private final class NamespaceCall<Value: Sendable>: NamespaceCallBody, @unchecke
     outcome = Result { () throws(HostNetworkError) in try work() }
   }
 
-  /// Starts the thread, waits for its end and gives what the work gave.
+  /// Starts the thread, joins it and returns the result.
   func perform() throws(HostNetworkError) -> Value {
     var thread = pthread_t()
     let argument = unsafe Unmanaged.passRetained(self as NamespaceCallBody)
@@ -147,7 +145,7 @@ private final class NamespaceCall<Value: Sendable>: NamespaceCallBody, @unchecke
   }
 }
 
-/// What the thread's entry, which cannot be generic, knows of a visit.
+/// The non-generic base class of `NamespaceCall`, for use in the C thread entry point.
 private class NamespaceCallBody {
   func run() {}
 }

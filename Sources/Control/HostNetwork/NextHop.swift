@@ -2,54 +2,47 @@
 
 package import Inet
 
-/// Everything a frame to another host needs on its way out.
+/// The layer 2 and layer 3 parameters for sending a frame to another host.
 package struct NextHop: Hashable, Sendable {
-  /// The interface frames leave by.
   package let interface: InterfaceIndex
-  /// The address they are sent from.
   package let sourceAddress: UnderlayAddress
-  /// The interface's own hardware address.
   package let sourceMAC: MACAddress
-  /// The host or the router to it, whose hardware address the kernel was made to keep.
+  /// The destination or its gateway, whose neighbour entry the kernel keeps resolved.
   package let neighbour: UnderlayAddress
-  /// Its hardware address.
   package let destinationMAC: MACAddress
-  /// The largest packet that fits, in bytes: the interface's MTU, or the route's if smaller.
+  /// The lower of the interface MTU and the route MTU.
   package let mtu: Int
 }
 
-/// Whether a frame to another host can be sent now.
+/// The result of resolving the next hop to another host.
 package enum NextHopState: Hashable, Sendable {
-  /// It can.
   case resolved(NextHop)
-  /// It cannot.
   case unresolved(Reason)
 
   /// Why a host cannot be reached at the moment.
   package enum Reason: Hashable, Sendable {
-    /// There is no route, or one that refuses.
+    /// There is no route, or only a reject route.
     case noRoute
     /// The address is this host's own.
     case local
-    /// The route has no single interface, or a router of the other family.
+    /// The route has no single output interface, or its gateway is of the other address family.
     case unsupportedRoute
-    /// The route leaves by another interface than the one that is wanted.
+    /// The route uses an interface other than the requested one.
     case otherInterface(interface: String)
-    /// The route gives no address to send from.
+    /// The route has no source address.
     case noSourceAddress(interface: String)
     /// The interface is down or has no carrier.
     case interfaceDown(interface: String)
-    /// The interface's frames are not Ethernet's.
     case notEthernet(interface: String)
-    /// The host or its router was asked for its hardware address and has not answered yet.
+    /// ARP or NDP resolution is in progress.
     case asking(UnderlayAddress)
-    /// The host or its router does not answer; the kernel keeps asking.
+    /// ARP or NDP resolution failed. The kernel keeps retrying.
     case silent(UnderlayAddress)
   }
 }
 
 extension NextHopState {
-  /// The address that the kernel was asked to find.
+  /// The address of the neighbour entry, if resolution got that far.
   package var neighbour: UnderlayAddress? {
     switch self {
     case .resolved(let hop): hop.neighbour
@@ -60,7 +53,6 @@ extension NextHopState {
 }
 
 extension NextHopState.Reason: CustomStringConvertible {
-  /// The reason in words, for status output.
   package var description: String {
     switch self {
     case .noRoute: "no route"
@@ -78,12 +70,10 @@ extension NextHopState.Reason: CustomStringConvertible {
 }
 
 extension NetlinkSocket {
-  /// How a frame to `address` leaves this host.
+  /// Resolves the next hop to `address`, optionally only through the interface `wanted`.
   ///
-  /// If the hardware address is not known yet the kernel is made to find it and keep it
-  /// (`resolveNeighbour`); the answer comes as a `NetworkEvent`, upon which this is called again.
-  /// So it is after a change of links, addresses or routes. Nothing is asked on interfaces other
-  /// than `wanted`, if one is given.
+  /// An unknown MAC address starts neighbour resolution (`resolveNeighbour`). Call this again after
+  /// any `NetworkEvent` for a neighbour, link, address or route.
   package mutating func resolveNextHop(
     for address: UnderlayAddress, through wanted: InterfaceIndex? = nil
   ) throws(HostNetworkError) -> NextHopState {

@@ -3,18 +3,16 @@
 internal import CLinux
 internal import Glibc
 
-/// What drivers do for the network stack, read and switched through ethtool's ioctl.
+/// Reads and sets interface offloads through the ethtool ioctl.
 ///
-/// What a container leaves to its veth travels beside the frame, and the data plane sees frames
-/// without it: without checksums, without VLAN tags, longer than the MTU. The kernel would put all
-/// of it right at the next real interface; an AF_XDP socket sees frames as they are. So the
-/// container's end has it off.
+/// A veth passes offload requests as skb metadata, which AF_XDP does not see. Frames would arrive
+/// without checksums or VLAN tags, or exceed the MTU, so the container end has offloads disabled.
 ///
-/// Names and structures are handed to the kernel only for the length of a call.
+/// Names and structures are passed to the kernel only for the duration of a call.
 package struct Offloads: ~Copyable {
   private let descriptor: FileDescriptor
 
-  /// Opens the calling thread's network namespace for questions about its interfaces.
+  /// Opens an ethtool socket in the calling thread's network namespace.
   package init() throws(HostNetworkError) {
     descriptor = FileDescriptor(
       owning: try systemCall("socket", subject: "ethtool") {
@@ -22,24 +20,24 @@ package struct Offloads: ~Copyable {
       })
   }
 
-  /// Whether the interface's driver, and not the stack, writes checksums of what is sent.
+  /// Whether TX checksum offload is enabled.
   package borrowing func isTransmitChecksumOn(
     _ interface: String
   ) throws(HostNetworkError) -> Bool {
     try value(CLINUX_ETHTOOL_GTXCSUM, interface) != 0
   }
 
-  /// Whether the interface's driver, and not the stack, cuts TCP data into segments.
+  /// Whether TSO is enabled.
   package borrowing func isTCPSegmentationOn(
     _ interface: String
   ) throws(HostNetworkError) -> Bool {
     try value(CLINUX_ETHTOOL_GTSO, interface) != 0
   }
 
-  /// Has the stack finish every frame before the interface gets it, and checks that it does.
+  /// Disables checksum, segmentation and VLAN offloads, and verifies the result.
   ///
-  /// The stack's own late segmentation (GSO) stays on: it happens before the driver is called and
-  /// makes frames of the MTU. So does a feature that `isKept`, by the kernel's name.
+  /// GSO stays on, because it segments before the driver is called. So do features for whose kernel
+  /// name `isKept` returns true.
   package borrowing func finishFrames(
     of interface: String, except isKept: (String) -> Bool = { _ in false }
   ) throws(HostNetworkError) {
@@ -58,7 +56,7 @@ package struct Offloads: ~Copyable {
     if let left { throw .offloadStays(interface: interface, offload: names[left]) }
   }
 
-  /// Has the stack leave checksums and TCP's segments to an interface again.
+  /// Re-enables TX checksum offload and TSO.
   package borrowing func leaveFramesUnfinished(at interface: String) throws(HostNetworkError) {
     // ETHTOOL_STXCSUM and ETHTOOL_STSO.
     try set([(interface, 0x17, 1), (interface, 0x1F, 1)])
@@ -76,8 +74,8 @@ package struct Offloads: ~Copyable {
     }
   }
 
-  /// Whether a feature, by the kernel's name for it, has a driver finish frames with what it is
-  /// told beside them: checksums, segments, and VLAN tags of both kinds, on the way out and in.
+  /// Whether the named feature relies on skb metadata: TX checksums, segmentation, or 802.1Q and
+  /// 802.1ad tag offloads in either direction.
   package static func isBesideFrame(_ feature: String) -> Bool {
     switch feature {
     case "tx-generic-segmentation": false
@@ -89,7 +87,7 @@ package struct Offloads: ~Copyable {
     }
   }
 
-  /// Whether a feature is on, by the kernel's name for it.
+  /// Whether the feature with this kernel name is enabled.
   borrowing func isOn(_ feature: String, at interface: String) throws(HostNetworkError) -> Bool {
     guard let place = try featureNames(interface).firstIndex(of: feature) else { return false }
     let number = descriptor.rawValue
@@ -111,7 +109,7 @@ package struct Offloads: ~Copyable {
     return name
   }
 
-  /// The channels in use, or nil if the driver does not tell.
+  /// Returns the active channel counts, or nil if the driver does not report them.
   package borrowing func channels(
     _ interface: String
   ) throws(HostNetworkError) -> ChannelCounts? {
@@ -142,7 +140,7 @@ package struct Offloads: ~Copyable {
     return value
   }
 
-  /// The kernel's names of features, each in the place of its number.
+  /// Returns the kernel's feature names, indexed by bit number.
   private borrowing func featureNames(_ interface: String) throws(HostNetworkError) -> [String] {
     try checkInterfaceName(interface)
     let number = descriptor.rawValue
@@ -158,17 +156,12 @@ package struct Offloads: ~Copyable {
   }
 }
 
-/// Numbers of channels (queues with their interrupts) of an interface.
+/// An interface's channel counts, as shown by `ethtool -l`.
 package struct ChannelCounts: Equatable, Sendable {
-  /// Channels that only receive.
   package let receive: Int
-  /// Channels that only transmit.
   package let transmit: Int
-  /// Channels that do both.
   package let combined: Int
 
-  /// How many queues frames can arrive on.
   package var receiveQueueCount: Int { receive + combined }
-  /// How many queues frames can leave by.
   package var transmitQueueCount: Int { transmit + combined }
 }

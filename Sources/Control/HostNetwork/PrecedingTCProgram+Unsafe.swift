@@ -4,32 +4,30 @@ internal import CLinux
 
 extension tcmsg: NetlinkHeader {}
 
-/// A filter of tc, or a program of tcx, that gets an interface's frames before Weft's filter does.
+/// A tc filter or tcx program that runs before Weft's ingress filter.
 ///
-/// Sound: the shims write into arrays of this file, and are told their lengths.
+/// Sound: the C shims write only into local arrays whose lengths they are given.
 package struct PrecedingTCProgram: Equatable, Sendable {
-  /// What people call it.
   private let title: String
-  /// What to do about it.
   private let advice: String
   private let interface: String
 
-  /// Where Weft's filter is; `CTraffic` puts it there.
+  /// The priority and handle at which `CTraffic` attaches Weft's filter.
   private static let place: (priority: UInt32, handle: UInt32) = (7, 0x7765_6674)
 
-  /// Who it is, what follows, and what to do.
+  /// A status message that names the program and suggests a fix.
   package var sentence: String {
     "\(title) comes before Weft's program at \(interface), and can hide traffic from it; \(advice)"
   }
 
-  /// Those of an interface, whether Weft's filter is there yet or not.
+  /// Returns an interface's preceding programs, whether or not Weft's filter is attached yet.
   package static func all(
     at index: InterfaceIndex, named name: String, _ netlink: inout NetlinkSocket
   ) throws(HostNetworkError) -> [PrecedingTCProgram] {
     try links(at: index, named: name) + filters(at: index, named: name, &netlink)
   }
 
-  /// Programs of tcx (Linux 6.6) all come before filters.
+  /// Lists the tcx programs (Linux 6.6), which all run before tc filters.
   private static func links(
     at index: InterfaceIndex, named interface: String
   ) -> [PrecedingTCProgram] {
@@ -50,7 +48,7 @@ package struct PrecedingTCProgram: Equatable, Sendable {
     at index: InterfaceIndex, named interface: String, _ netlink: inout NetlinkSocket
   ) throws(HostNetworkError) -> [PrecedingTCProgram] {
     var header = tcmsg()
-    // TC_H_CLSACT with TC_H_MIN_INGRESS, which the qdisc `ingress` answers to as well.
+    // TC_H_CLSACT with TC_H_MIN_INGRESS, which also addresses the `ingress` qdisc.
     (header.tcm_ifindex, header.tcm_parent) = (index.rawValue, 0xffff_fff2)
     let call = "RTM_GETTFILTER"
     // The kernel lists them in the order in which they run.

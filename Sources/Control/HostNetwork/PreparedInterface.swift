@@ -3,19 +3,18 @@
 internal import APICore
 internal import Inet
 
-/// A container's pair that is there and still down on both ends, so that nothing passes yet.
+/// A container's veth pair that has been created with both ends down.
 ///
-/// The host's end is to become a port now: then there is no moment at which the host itself would
-/// take a container's frames. `finish()` brings both ends up. The alias comes last: a pair without
-/// one is of a start that was cut short, and goes (`AttachmentListing.removeUnfinished`).
+/// The caller opens the data plane port before `finish()` brings the ends up, so the host stack
+/// never receives the container's frames. The alias is written last: a pair without one is
+/// incomplete and is deleted by `AttachmentListing.removeUnfinished`.
 package struct PreparedInterface: ~Copyable {
-  /// The host's end.
   package let hostEnd: Link
   private let record: AttachmentRecord
   private let namespace: NetworkNamespace
   private let specification: AttachSpecification
 
-  /// Makes the pair; if that fails, nothing is left behind.
+  /// Creates the veth pair, and leaves nothing behind on failure.
   package init(
     _ specification: AttachSpecification, using generator: inout some RandomNumberGenerator
   ) throws(HostNetworkError) {
@@ -37,7 +36,7 @@ package struct PreparedInterface: ~Copyable {
       vlan: specification.vlan)
     (record.memif, record.isConfigured) = (specification.memif, specification.isConfigured)
     record.isDPDK = specification.isDPDK
-    // Before anything is made: it may be too long.
+    // Check that the record fits the alias before creating anything.
     _ = try record.encoded()
     if !isHere { try Self.rejectTwice(specification, in: namespace) }
     hostEnd = try Self.makePair(specification, mac, namespace)
@@ -46,7 +45,6 @@ package struct PreparedInterface: ~Copyable {
     self.specification = specification
   }
 
-  /// The name of the container's end.
   var containerInterface: String { record.containerInterface }
 
   /// Runs `body` inside of the container's namespace and waits.
@@ -56,7 +54,8 @@ package struct PreparedInterface: ~Copyable {
     try namespace.run(body)
   }
 
-  /// With one address on two interfaces a container reaches nobody; loopback has no neighbours.
+  /// Throws if another interface, except loopback, has one of the addresses, which would break
+  /// connectivity.
   private static func rejectTwice(
     _ wanted: AttachSpecification, in namespace: borrowing NetworkNamespace
   ) throws(HostNetworkError) {
@@ -95,10 +94,10 @@ package struct PreparedInterface: ~Copyable {
     return hostEnd
   }
 
-  /// Configures the container's end and brings both up; whatever fails, nothing is left behind.
+  /// Configures the container end and brings both ends up. Deletes the pair on failure.
   ///
-  /// Inside, the multicast route comes last, since containers that wait for their network take it
-  /// as the sign that all is done. Both ends of a memif port stay down.
+  /// The multicast route is added last, because containers wait for it as a readiness signal. A
+  /// memif port's ends stay down.
   package consuming func finish() throws(HostNetworkError) -> ContainerInterface {
     let (hostEnd, record, specification) = (hostEnd, record, specification)
     var netlink = try NetlinkSocket()
@@ -106,7 +105,7 @@ package struct PreparedInterface: ~Copyable {
       if record.isVeth {
         try netlink.change(hostEnd.index, .up)
         try namespace.run { () throws(HostNetworkError) in
-          // Tagged frames are the workers' in any case.
+          // VLAN offloads stay off, because tagged frames always go to the workers.
           try Offloads().finishFrames(of: record.containerInterface) {
             specification.keepsOffloads && !$0.contains("-vlan-")
           }
@@ -123,13 +122,13 @@ package struct PreparedInterface: ~Copyable {
     return ContainerInterface(hostEnd: hostEnd, record: record)
   }
 
-  /// Deletes the pair; an error is of no use to who has one already.
+  /// Deletes the pair, ignoring errors because the caller is already handling one.
   package consuming func discard() {
     guard var netlink = try? NetlinkSocket() else { return }
     _ = try? netlink.deleteLink(hostEnd.index)
   }
 
-  /// Puts a memif port's addresses on the container's end, for its client to read; runs there.
+  /// Assigns a memif port's addresses for its client to read. Runs in the container's namespace.
   private static func showAddresses(of record: AttachmentRecord) throws(HostNetworkError) {
     var netlink = try NetlinkSocket()
     let link = try netlink.existingLink(named: record.containerInterface)
@@ -154,10 +153,10 @@ package struct PreparedInterface: ~Copyable {
     if let bandwidth = specification.bandwidth { try netlink.limit(link, to: bandwidth) }
     try netlink.change(link.index, .up)
     if let gateway = specification.gateway, let all = IPv4Prefix(IPv4Address(bits: 0), length: 0) {
-      // It may be in another subnet than the container.
+      // A gateway outside the container's subnets needs an on-link route.
       let isNear = record.addresses.contains { $0.contains(gateway) }
       if !isNear { try netlink.addRoute(IPv4Prefix(gateway, clamping: 32), through: link.index) }
-      // The container may be taken off the network that has the default route now.
+      // Add it even if another network has the default route, as that may be detached later.
       try netlink.addRoute(all, through: link.index, gateway: gateway, isFallback: true)
       if let ipv6 = specification.ipv6 {
         try netlink.mirror(gateway: gateway, of: record.addresses, on: link, in: ipv6)
@@ -166,9 +165,9 @@ package struct PreparedInterface: ~Copyable {
     if specification.hasMulticastRoute { try netlink.addMulticastRoute(through: link.index) }
   }
 
-  /// Settings of the container's end: addresses move between hosts, so a neighbour that is gone
-  /// must be noticed within seconds; routers of the overlay are none of the container's business;
-  /// and removing one address must not take others of its subnet along.
+  /// The sysctls for the container end. Neighbour entries expire within seconds because addresses
+  /// move between hosts, router advertisements are ignored on the overlay, and removing a primary
+  /// address keeps the secondary ones.
   static func settings(of name: String, on vlan: VLAN?) -> [(String, String)] {
     [
       ("net/ipv6/conf/\(name)/accept_ra", vlan == nil ? "0" : "1"),
@@ -176,19 +175,20 @@ package struct PreparedInterface: ~Copyable {
       ("net/ipv4/neigh/\(name)/base_reachable_time_ms", "5000"),
       ("net/ipv4/neigh/\(name)/delay_first_probe_time", "2"),
       ("net/ipv4/neigh/\(name)/ucast_solicit", "1"),
-      // Frames go on meanwhile, and after a crash of weftd the kernel's path answers the last one.
+      // Traffic continues during these probes, and after a weftd crash the fast path answers the
+      // last.
       ("net/ipv4/neigh/\(name)/mcast_resolicit", "2"),
     ]
   }
 }
 
 extension NetlinkSocket {
-  /// Has an interface carry multicast, unless another one does.
+  /// Adds a route for 224.0.0.0/4, unless one exists.
   mutating func addMulticastRoute(through index: InterfaceIndex) throws(HostNetworkError) {
     try addRoute(IPv4Prefix(IPv4Address(bits: 0xE000_0000), clamping: 4), through: index)
   }
 
-  /// Makes a record the alias of a pair's host end.
+  /// Stores an attachment record as the alias of the host-side veth.
   mutating func write(
     _ record: AttachmentRecord, to hostEnd: InterfaceIndex
   ) throws(HostNetworkError) {

@@ -6,38 +6,34 @@ internal import Glibc
 internal import Inet
 internal import Synchronization
 
-/// Counts the queues that interfaces use, in the network namespace that it was made in, whichever
-/// thread asks.
+/// Counts the active queues of interfaces in the network namespace in which it was created.
 ///
-/// Only sysfs has the numbers by which the kernel itself goes when a socket is bound or sends.
-/// Netlink has those that were allocated. Drivers tell theirs, or do not, and `virtio_net` counts
-/// queues for programs' frames among those that the kernel sends by.
+/// Only sysfs has the counts that the kernel uses for binding and sending. Netlink reports
+/// allocated queues, ethtool support varies, and `virtio_net` includes its XDP queues in the TX
+/// count.
 ///
-/// A sysfs shows the interfaces of the namespace that it was mounted in. If the one at /sys is
-/// another's, as after `nsenter --net`, one is mounted that only this value sees.
+/// A sysfs shows the namespace in which it was mounted. If /sys belongs to another one, as after
+/// `nsenter --net`, a private instance is mounted.
 ///
-/// Proof of safety: paths are handed to the kernel for the length of a call.
+/// Proof of safety: paths are passed to the kernel only for the duration of a call.
 package final class QueueCounter: Sendable {
-  /// Nil for a process that may not look at itself.
+  /// Nil if the process cannot open its own namespace.
   private let namespace: NetworkNamespace?
   private let offloads: Offloads
   private let own = Mutex(SysfsMount())
 
-  /// The sysfs that was mounted here.
+  /// The private sysfs instance, mounted on demand.
   private struct SysfsMount: ~Copyable {
     var wasTried = false
     var root: FileDescriptor?
   }
 
-  /// Counts in the calling thread's namespace.
   package init() throws(HostNetworkError) {
     namespace = try? NetworkNamespace.own()
     offloads = try Offloads()
   }
 
-  /// The queues of an interface as they are now.
-  ///
-  /// Where no sysfs can be had it is what the driver tells or, if it does not, what was allocated.
+  /// Returns the active queue counts. Without sysfs, falls back to ethtool and then to netlink.
   package func counts(of link: Link) throws(HostNetworkError) -> QueueCounts {
     if let counts = Self.counts(of: link, below: "/sys") ?? countsInOwnFiles(of: link) {
       return counts
@@ -66,10 +62,10 @@ package final class QueueCounter: Sendable {
     return root.map { FileDescriptor(owning: $0) }
   }
 
-  /// What a sysfs says; nil if it does not show this very interface.
+  /// Reads the counts from a sysfs. Returns nil if it does not show this interface.
   private static func counts(of link: Link, below root: String) -> QueueCounts? {
     let directory = "\(root)/class/net/\(link.name)"
-    // Another namespace can have an interface with the same name and number.
+    // Another namespace can have an interface with the same name and ifindex.
     guard text(of: "\(directory)/ifindex") == "\(link.index.rawValue)",
       link.mac == nil || text(of: "\(directory)/address") == link.mac?.description
     else { return nil }
@@ -86,7 +82,7 @@ package final class QueueCounter: Sendable {
     return String(text.prefix { $0 != "\n" })
   }
 
-  /// How many files there are that are named so and numbered from 0 on.
+  /// Counts the consecutively numbered files with this prefix, starting at 0.
   private static func count(_ path: String) -> Int {
     var number = 0
     while unsafe access("\(path)\(number)", F_OK) == 0 { number += 1 }

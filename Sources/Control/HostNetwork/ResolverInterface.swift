@@ -5,17 +5,16 @@ internal import Glibc
 package import Inet
 internal import Synchronization
 
-/// The station at which this host's containers ask for names: a macvlan on `weft0`, in a network
-/// namespace of its own.
+/// The interface that receives local containers' DNS queries: a macvlan on `weft0` in a private
+/// network namespace.
 ///
-/// So the host needs no address on the overlay, its firewall never sees a query, and containers
-/// reach none of its other ports. All hosts have one address there on one Ethernet, and each keeps
-/// to its own containers: the kernel answers ARP only for those that it has a route to (reverse
-/// path filter), and as the address is a local route and on no interface, it asks by probes that
-/// name no sender (RFC 5227), which change nobody's cache.
+/// The host therefore needs no overlay address, its firewall sees no queries, and its other ports
+/// stay unreachable. All hosts use the same IP address on one segment without conflict: reverse
+/// path filtering limits ARP replies to local containers, and as the address is only a local route,
+/// ARP requests are probes without a sender address (RFC 5227), which update no caches.
 package final class ResolverInterface {
   private static let name: String = "weft-names"
-  /// A new namespace inherits these from the host.
+  /// Set explicitly, because a new namespace inherits the host's values.
   private static let settings: [(name: String, value: String)] = [
     ("forwarding", "0"), ("rp_filter", "1"), ("log_martians", "0"), ("arp_ignore", "0"),
     ("arp_announce", "2"),
@@ -23,14 +22,14 @@ package final class ResolverInterface {
 
   private let addresses: IPv4Prefix
   private let namespace: NetworkNamespace
-  /// Talks to that namespace.
+  /// A netlink socket in the resolver's namespace.
   private let netlink: SocketBox
   /// Nil until the interface is up.
   private var index: InterfaceIndex?
-  /// The containers that it has routes to.
+  /// The containers that currently have a route in the namespace.
   private var clients: Set<IPv4Address> = []
 
-  /// Makes the namespace, without an interface yet.
+  /// Creates the namespace. The interface is created later by `serve`.
   init(addresses: IPv4Prefix) throws(HostNetworkError) {
     let namespace = try NetworkNamespace.make()
     netlink = try namespace.run { () throws(HostNetworkError) in
@@ -46,8 +45,7 @@ package final class ResolverInterface {
     self.addresses = addresses
   }
 
-  /// Goes on in the namespace of a predecessor, which has routes to `clients`; closes the
-  /// descriptor.
+  /// Adopts the old daemon's namespace, which has routes to `clients`. Closes `descriptor`.
   package init(
     addresses: IPv4Prefix, in descriptor: Int32, clients: Set<IPv4Address>
   ) throws(HostNetworkError) {
@@ -62,23 +60,24 @@ package final class ResolverInterface {
     self.clients = clients
   }
 
-  /// What a successor goes on with: a new descriptor of the namespace, and the clients.
+  /// Returns a duplicate namespace descriptor and the clients, for handover to a new daemon.
   package func yield() -> (namespace: Int32?, clients: Set<IPv4Address>) {
     let descriptor: Int32 = dup(namespace.rawDescriptor)
     return (descriptor < 0 ? nil : descriptor, clients)
   }
 
-  /// Runs `body` in its namespace and waits; sockets that are opened there stay there.
+  /// Runs `body` in the resolver's namespace and waits. Sockets that it opens stay in that
+  /// namespace.
   package func run<Value: Sendable>(
     _ body: @escaping @Sendable () -> Value
   ) throws(HostNetworkError) -> Value {
     try namespace.run { () throws(HostNetworkError) in body() }
   }
 
-  /// Does what is missing for it to be on `parent` and to serve these addresses and no others.
+  /// Creates the macvlan on `parent` if needed and syncs the client routes with `wanted`.
   ///
-  /// False while a predecessor's interface has its hardware address, which the kernel removes a
-  /// moment after that process has ended.
+  /// Returns false while an old daemon's interface still has the MAC address. The kernel removes it
+  /// shortly after that process exits.
   @discardableResult
   package func serve(_ wanted: Set<IPv4Address>, on parent: Link) throws(HostNetworkError) -> Bool {
     try netlink.socket.withLock { (inside) throws(HostNetworkError) in
@@ -103,7 +102,7 @@ package final class ResolverInterface {
     return true
   }
 
-  /// Deletes the interface at once, so that a successor can have its hardware address.
+  /// Deletes the interface immediately, freeing its MAC address for the next daemon.
   package func remove() {
     netlink.socket.withLock { inside in
       if let link = try? inside.link(named: Self.name) { _ = try? inside.deleteLink(link.index) }
@@ -119,7 +118,7 @@ package final class ResolverInterface {
     (index, clients) = (nil, [])
     if found == nil {
       var outside = try NetlinkSocket()
-      // The same after each start, as containers remember it.
+      // Keep the MAC address stable across restarts, because containers cache it.
       let mac = MACAddress.station(derivedFrom: "\(Self.name) \(parent.mac?.description ?? "")")
       try outside.createMACVLAN(
         named: Self.name, mac: mac, on: parent.index, home: namespace.rawDescriptor)
@@ -136,12 +135,12 @@ package final class ResolverInterface {
     return index
   }
 
-  /// Has the host itself take, or no longer take, what is routed to the address, as from Docker's
-  /// bridges; the overlay is not to hear of it by ARP.
+  /// Adds or removes the host's local route for the resolver address, used from Docker's bridges.
+  /// The host must not use that address in ARP on the overlay.
   static func setHostRoute(
     to address: IPv4Address, on link: Link, exists: Bool, _ netlink: inout NetlinkSocket
   ) throws(HostNetworkError) {
-    // Any other value that is there already is as strict about this address.
+    // Any existing non-zero value is already strict enough.
     for (name, value) in [("arp_ignore", "3"), ("arp_announce", "1")] where exists {
       let own = Sysctl("net/ipv4/conf/\(link.name)/\(name)")
       if try own.value() == "0", try Sysctl("net/ipv4/conf/all/\(name)").value() == "0" {
@@ -153,7 +152,7 @@ package final class ResolverInterface {
   }
 }
 
-/// Carries a socket out of the thread that opened it.
+/// Passes a noncopyable socket out of the thread that opened it.
 private final class SocketBox: Sendable {
   let socket: Mutex<NetlinkSocket>
 
@@ -161,7 +160,7 @@ private final class SocketBox: Sendable {
 }
 
 extension NetlinkSocket {
-  /// Makes a macvlan that is down, in the namespace of the descriptor `home`.
+  /// Creates a macvlan, left down, in the namespace with descriptor `home`.
   fileprivate mutating func createMACVLAN(
     named name: String, mac: MACAddress, on parent: InterfaceIndex, home: Int32
   ) throws(HostNetworkError) {

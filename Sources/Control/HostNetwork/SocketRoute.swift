@@ -2,16 +2,15 @@
 
 package import Inet
 
-/// How packets to a host leave this one, if the kernel sends them.
+/// The route that a kernel socket uses to reach a host.
 package struct SocketRoute: Hashable, Sendable {
-  /// The interface they leave by; the loopback interface for an address of this host's own.
+  /// The output interface; loopback for a local address.
   package let interface: String
-  /// The address they are sent from, if the sender has none of its own.
+  /// The source address for unbound sockets.
   package let sourceAddress: UnderlayAddress
-  /// The largest packet that fits, in bytes: the interface's MTU, or the route's if smaller.
+  /// The lower of the interface MTU and the route MTU.
   package let mtu: Int
 
-  /// Describes a route.
   package init(interface: String, sourceAddress: UnderlayAddress, mtu: Int) {
     self.interface = interface
     self.sourceAddress = sourceAddress
@@ -20,11 +19,8 @@ package struct SocketRoute: Hashable, Sendable {
 }
 
 extension NetlinkSocket {
-  /// How the kernel sends packets to `address`; nil if it has no route there, or none that is for
-  /// one host.
-  ///
-  /// What the interface is does not matter, and no hardware address is asked for: the kernel sees
-  /// to that. The answer can change with links, addresses and routes.
+  /// Looks up the unicast or local route to `address`, on any type of interface and without
+  /// neighbour resolution. The result can change with links, addresses and routes.
   package mutating func socketRoute(
     to address: UnderlayAddress
   ) throws(HostNetworkError) -> SocketRoute? {

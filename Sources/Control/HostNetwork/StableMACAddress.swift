@@ -3,26 +3,23 @@
 internal import Glibc
 package import Inet
 
-/// The hardware address of an interface that a host makes anew at each start: always the same, and
-/// no other host's.
+/// Derives a MAC address that is stable across restarts and unique to this host.
 ///
-/// It is drawn from the addresses of the host's NICs together with its name and its
-/// machine-id. Machines that were cloned have the latter two in common, and yet other NICs; where
-/// NICs of different hosts have one address, as some hypervisors give it to a NIC that leads
-/// nowhere, the others or the names differ. The kernel's own choice would be replaced on many
-/// hosts: systemd's, for interfaces that have no address of their own, is drawn from machine-id and
-/// interface name alone, and so the same on all clones.
+/// It hashes the NICs' addresses, the hostname and the machine ID. Cloned machines share the last
+/// two but not their NICs, and if a hypervisor reuses one NIC's address, the other inputs differ. A
+/// random address from the kernel would not do: systemd replaces it with one derived from only the
+/// machine ID and the interface name, which is the same on all clones.
 package enum StableMACAddress {
-  /// The address for an interface called `name`; nil if there is nothing to draw it from.
+  /// Returns the address for the interface `name`, or nil if the host has no usable NIC.
   static func find(among links: [Link], for name: String) -> MACAddress? {
     let cards = cards(among: links, without: name)
     guard !cards.isEmpty else { return nil }
     return draw(from: cards, names: [SystemInfo.hostName, machineID(), name])
   }
 
-  /// The address that follows from those of NICs, in any order, and from names.
+  /// Hashes NIC addresses, in any order, and names into a locally administered address.
   package static func draw(from cards: [MACAddress], names: [String]) -> MACAddress {
-    // FNV-1a. Nobody has to be kept from finding two hosts with one address.
+    // FNV-1a suffices: deliberate collisions are not a concern.
     var hash: UInt64 = 0xCBF2_9CE4_8422_2325
     func add(_ byte: UInt8) { hash = (hash ^ UInt64(byte)) &* 0x100_0000_01B3 }
     for card in cards.sorted(by: { $0.bits < $1.bits }) {
@@ -37,8 +34,8 @@ package enum StableMACAddress {
     return .localStation(hash ^ hash >> 32)
   }
 
-  /// The addresses of all hardware, which neither comes nor goes with containers, or, if this host
-  /// is one itself, of the interface that it has had the longest.
+  /// Returns the MAC addresses of the physical NICs, which do not change as containers come and go.
+  /// Without any, as inside a container, uses the oldest interface.
   package static func cards(among links: [Link], without name: String) -> [MACAddress] {
     let others = links.filter { $0.isEthernet && $0.name != name && $0.mac?.isStation == true }
     let hardware = others.filter { $0.kind == nil }
@@ -46,7 +43,7 @@ package enum StableMACAddress {
     return (hardware.isEmpty ? [first].compactMap(\.self) : hardware).compactMap(\.mac)
   }
 
-  /// The machine's identity (machine-id(5)); empty if it has none.
+  /// Returns the contents of machine-id(5), or an empty string.
   private static func machineID() -> String {
     let file = "/etc/machine-id"
     let text = try? FileDescriptor.open(file, flags: O_RDONLY).read(limit: 64, subject: file)

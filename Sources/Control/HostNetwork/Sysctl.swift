@@ -2,17 +2,16 @@
 
 internal import Glibc
 
-/// One file below `/proc/sys`, as the calling thread's network namespace shows it.
+/// A setting under `/proc/sys`, in the calling thread's network namespace.
 package struct Sysctl: Sendable, Equatable {
   /// The path below `/proc/sys`, such as `net/ipv4/ip_forward`.
   package let path: String
 
-  /// Names a setting by its path below `/proc/sys`.
   package init(_ path: String) {
     self.path = path
   }
 
-  /// Writes a value; false if this kernel has no such setting.
+  /// Writes a value. Returns false if the kernel has no such setting.
   @discardableResult
   package func set(_ value: String) throws(HostNetworkError) -> Bool {
     let file = "/proc/sys/\(path)"

@@ -6,26 +6,24 @@ internal import FoundationEssentials
 internal import Glibc
 package import Inet
 
-/// What this process finds on its machine.
+/// A snapshot of the machine's cores and network, plus process-level helpers.
 ///
-/// Proof of safety: buffers are local and their lengths are handed along.
+/// Proof of safety: all buffers are local and passed with their lengths.
 @safe
 package struct SystemInfo: Sendable {
   /// Cores this process may run on, ascending.
   package let cores: [Int]
-  /// The interfaces in this network namespace.
   package let links: [Link]
-  /// The IPv4 addresses of each interface that has some.
+  /// IPv4 addresses, keyed by interface name.
   package let addresses: [String: [IPv4Address]]
-  /// Those at which other hosts may reach each, of both families.
+  /// The IPv4 and IPv6 addresses usable for the underlay, keyed by interface name.
   package let underlayAddresses: [String: [UnderlayAddress]]
-  /// Networks to which routes lead, but for the default route and those of `weft0`.
+  /// Route destinations, except the default route and routes through `weft0`.
   package let routes: [IPv4Prefix]
-  /// Where this host takes UDP; empty if the kernel does not say.
+  /// The host's unconnected UDP sockets; empty if they cannot be listed.
   package let udpReceivers: [BoundUDPSocket]
   private let queueCounts: [String: Int]
 
-  /// Looks around.
   package init() throws(HostNetworkError) {
     var numbers = [UInt32](repeating: 0, count: 1024)
     let count = unsafe clinux_allowed_cores(&numbers, numbers.count)
@@ -37,7 +35,7 @@ package struct SystemInfo: Sendable {
     links = try netlink.links()
     var counts: [String: Int] = [:]
     let queues = try QueueCounter()
-    // No container is an underlay, and hundreds of them wait for this start.
+    // Skip container veths: they are never the underlay, and hundreds would delay startup.
     for link in links where !AttachmentListing.isHostEndName(link.name) {
       counts[link.name] = try? queues.counts(of: link).receive
     }
@@ -50,45 +48,45 @@ package struct SystemInfo: Sendable {
     addresses = underlayAddresses.mapValues { $0.compactMap(\.ipv4) }.filter { !$0.value.isEmpty }
     let overlay = links.first { $0.name == "weft0" }?.index
     routes = ((try? netlink.routes()) ?? []).filter { route in
-      // A route with several next hops has no one interface.
+      // A multipath route has no single output interface.
       route.kind == .unicast && !route.isDefault
         && (overlay == nil || route.outInterface != overlay)
     }.map(\.destination)
     udpReceivers = (try? BoundUDPSocket.all()) ?? []
   }
 
-  /// Receive queues of an interface; nil if it is not there.
+  /// Returns an interface's RX queue count, or nil if it does not exist.
   package func queueCount(of interface: String) -> Int? {
     links.first { $0.isNamed(interface) }.flatMap { queueCounts[$0.name] }
   }
 
-  /// Lets the calling thread, and those it starts from now on, run on `cores` only.
+  /// Sets the CPU affinity of the calling thread and of threads that it starts later.
   package func restrict(to cores: [Int]) {
     let numbers = cores.map { UInt32($0) }
     _ = unsafe clinux_restrict_thread(numbers, numbers.count)
   }
 
-  /// Runs this program anew in this process, with the cores and files of its first start; returns
-  /// only if that fails.
+  /// Re-executes this binary with its original CPU affinity and only the standard descriptors.
+  /// Returns only on failure.
   package func restartProcess() -> SystemError {
     restrict(to: cores)
     let files: FileManager = FileManager.default
     for name in (try? files.contentsOfDirectory(atPath: "/proc/self/fd")) ?? [] {
       if let open = Int32(name), open > 2 { _ = fcntl(open, F_SETFD, FD_CLOEXEC) }
     }
-    // Dispatch blocks the signals that it has taken in the thread that they came to.
+    // Reset the signal mask, in which Dispatch has blocked the signals that it handles.
     var signals = sigset_t()
     unsafe sigemptyset(&signals)
     unsafe sigaddset(&signals, SIGHUP)
     unsafe pthread_sigmask(SIG_SETMASK, &signals, nil)
-    // By its own path, from which the process has its name.
+    // Use the real path, so that the process keeps its name.
     let path: String = (try? files.destinationOfSymbolicLink(atPath: "/proc/self/exe")) ?? ""
     unsafe execv(path, CommandLine.unsafeArgv)
     return SystemError(call: "execv", errno: errno, subject: path)
   }
 
-  /// Has SIGHUP wait until somebody asks for it, in this thread and those it starts from now on,
-  /// so that one that comes early neither ends the process nor gets lost.
+  /// Blocks SIGHUP in this thread and later ones, so that an early signal stays pending instead of
+  /// terminating the process.
   package static func holdHangups() {
     var signals = sigset_t()
     unsafe sigemptyset(&signals)
@@ -96,8 +94,8 @@ package struct SystemInfo: Sendable {
     unsafe pthread_sigmask(SIG_BLOCK, &signals, nil)
   }
 
-  /// Lets this process have as many files open as it may ask for, since each port takes four and
-  /// more; gives how many those are.
+  /// Raises the open file limit to the hard limit and returns it. Each port needs four or more
+  /// descriptors.
   @discardableResult
   package static func raiseOpenFileLimit() -> Int {
     var limit = rlimit()
@@ -110,17 +108,14 @@ package struct SystemInfo: Sendable {
     return Int(clamping: limit.rlim_cur)
   }
 
-  /// Keeps what this process knows out of core dumps, and from whoever may not trace all processes;
-  /// gives whether the kernel did so.
+  /// Disables core dumps and unprivileged ptrace for this process. Returns whether that succeeded.
   ///
-  /// The files of this process in `/proc` belong to root from then on.
+  /// Its files in `/proc` are then owned by root.
   @discardableResult
   package static func forbidDumps() -> Bool { clinux_forbid_dumps() == 0 }
 
-  /// Whether this process may do as it likes.
   package static var isRoot: Bool { geteuid() == 0 }
 
-  /// The machine's name.
   package static var hostName: String {
     var name = [CChar](repeating: 0, count: 256)
     guard unsafe gethostname(&name, name.count - 1) == 0 else { return "" }

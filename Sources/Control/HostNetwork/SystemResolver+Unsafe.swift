@@ -3,11 +3,10 @@
 internal import Glibc
 package import Inet
 
-/// Asks the host's resolver for addresses.
+/// Hostname resolution with `getaddrinfo`.
 package enum SystemResolver {
-  /// The addresses of a name, of both families, in the resolver's order; none if it has none.
-  ///
-  /// Blocks for as long as the resolver needs.
+  /// Returns a name's IPv4 and IPv6 addresses in resolver order; empty on failure. May block for
+  /// long.
   package static func addresses(of name: String) -> [UnderlayAddress] {
     var hints = unsafe addrinfo()
     unsafe hints.ai_family = AF_UNSPEC
@@ -20,7 +19,7 @@ package enum SystemResolver {
     while let current = unsafe entry {
       let bytes = unsafe UnsafeRawBufferPointer(
         start: current.pointee.ai_addr, count: Int(current.pointee.ai_addrlen))
-      // Where `sockaddr_in6` and `sockaddr_in` have the address.
+      // The offset and length of the address in `sockaddr_in6` or `sockaddr_in`.
       let (offset, count): (Int, Int) =
         unsafe current.pointee.ai_family == AF_INET6 ? (8, 16) : (4, 4)
       if let address = UnderlayAddress(bytes: unsafe Array(bytes).dropFirst(offset).prefix(count)),

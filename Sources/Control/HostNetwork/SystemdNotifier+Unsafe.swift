@@ -3,13 +3,11 @@
 internal import CLinux
 internal import Glibc
 
-/// Whoever started this process and wants to know how it is, such as systemd (sd_notify(3)).
+/// Reports the process's state to its service manager (sd_notify(3)).
 ///
-/// Sound: the path is copied only if it fits, and no pointer outlives the call that it is made for.
+/// Sound: the path is copied only if it fits, and no pointer outlives its call.
 package enum SystemdNotifier {
-  /// Writes to standard error; what nobody takes is lost.
-  ///
-  /// Foundation's way there would bring 40 MB of tables for languages into the program.
+  /// Writes to standard error, ignoring failures. Using Foundation would link 40 MB of locale data.
   package static func log(_ text: String) {
     var rest = Array(text.utf8)[...]
     while !rest.isEmpty {
@@ -21,13 +19,13 @@ package enum SystemdNotifier {
     }
   }
 
-  /// Says a state such as `READY=1`; nothing happens if nobody listens.
+  /// Sends a state such as `READY=1`. Does nothing without a listener on `NOTIFY_SOCKET`.
   package static func notify(_ state: String) {
     guard let variable = unsafe getenv("NOTIFY_SOCKET") else { return }
     var path = Array(unsafe String(cString: variable).utf8)
     var address = sockaddr_un()
     guard 1...MemoryLayout.size(ofValue: address.sun_path) ~= path.count else { return }
-    // It stands for the abstract namespace.
+    // A leading `@` denotes an abstract socket.
     if path[0] == UInt8(ascii: "@") { path[0] = 0 }
     address.sun_family = sa_family_t(AF_UNIX)
     unsafe withUnsafeMutableBytes(of: &address.sun_path) { unsafe $0.copyBytes(from: path) }

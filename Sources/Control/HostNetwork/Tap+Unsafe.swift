@@ -3,25 +3,19 @@
 internal import Glibc
 package import Inet
 
-/// A tap device: the host's interface to a network that the kernel does not see.
+/// A tap device that connects the host stack to a memif or DPDK underlay.
 ///
-/// Frames have no header before them (`IFF_NO_PI`), and the descriptor does not block. The
-/// interface goes with the last copy of the descriptor, however the process ends.
+/// The descriptor is non-blocking and uses `IFF_NO_PI`. The interface is removed when the last copy
+/// of the descriptor is closed, however the process exits.
 ///
-/// Sound: the kernel gets a `struct ifreq` of its full length, for the length of one call.
+/// Sound: the kernel is passed a full-size `struct ifreq` for the duration of one call.
 package final class Tap: Sendable {
-  /// What the interface is like.
   package struct Options: Equatable, Sendable {
-    /// Its name, which nothing else may have.
     package let name: String
-    /// The host's address on it.
     package let address: UnderlayPrefix
-    /// Its hardware address.
     package let mac: MACAddress
-    /// Its MTU, in bytes.
     package let mtu: Int
 
-    /// Describes a tap.
     package init(name: String, address: UnderlayPrefix, mac: MACAddress, mtu: Int) {
       self.name = name
       self.address = address
@@ -32,9 +26,9 @@ package final class Tap: Sendable {
 
   /// `TUNSETIFF` of <linux/if_tun.h>, a macro that Swift cannot import.
   private static let setInterface: UInt = 0x4004_54CA
-  /// `IFF_TAP | IFF_NO_PI | IFF_TUN_EXCL`; without the last one somebody's tap would be joined.
+  /// `IFF_TAP | IFF_NO_PI | IFF_TUN_EXCL`. The last prevents attaching to an existing tap.
   private static let flags: UInt16 = 0x0002 | 0x1000 | 0x8000
-  /// Bytes of `struct ifreq`, and where in it the flags follow the name.
+  /// The size of `struct ifreq` and the offset of its flags.
   private static let request: (length: Int, flags: Int) = (40, 16)
 
   private let device: FileDescriptor
@@ -43,7 +37,7 @@ package final class Tap: Sendable {
   /// The descriptor; valid while the object lives.
   package var descriptor: Int32 { device.rawValue }
 
-  /// Makes the interface in the calling thread's network namespace, and sets it up.
+  /// Creates the interface in the calling thread's network namespace and brings it up.
   package init(_ options: Options) throws(HostNetworkError) {
     let name: String = options.name
     try checkInterfaceName(name)
@@ -71,7 +65,7 @@ package final class Tap: Sendable {
     self.index = index
   }
 
-  /// Gives it another hardware address, in the network namespace that it was made in.
+  /// Changes the MAC address. Must be called in the tap's network namespace.
   package func setMAC(_ mac: MACAddress) throws(HostNetworkError) {
     var netlink = try NetlinkSocket()
     var changes = LinkChanges()

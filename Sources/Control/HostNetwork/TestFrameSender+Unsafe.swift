@@ -5,20 +5,20 @@ internal import Forwarding
 package import Inet
 internal import Synchronization
 
-/// Sends test frames out of the end of a pair that is not the data plane's, to the one that is.
+/// Sends self-test frames across a veth pair to the data plane's end.
 ///
-/// A container's pair is down while its port is made; then both ends are up only between `begin()`
-/// and `end()`, without an address and before anybody inside knows of the interface.
+/// A new container's pair is up only between `begin()` and `end()`, before it has addresses or is
+/// used by the container.
 ///
-/// Its sockets keep the container's namespace alive: let go of it once the port is open.
+/// The sockets keep the container's namespace alive, so release this object once the port is open.
 ///
-/// Unsafe here: the frames' bytes, which C reads during the call and does not keep.
+/// Unsafe here: the frame bytes, which C reads during the call and does not retain.
 package final class TestFrameSender: TestFrameSending {
-  /// The sending end's own hardware address.
+  /// The MAC address of the sending end.
   package let source: MACAddress
-  /// The hardware address of the data plane's end.
+  /// The MAC address of the data plane's end.
   package let destination: MACAddress
-  /// The longest frame the pair takes, in bytes with the Ethernet header.
+  /// The maximum frame length in bytes, including the Ethernet header.
   package let frameLengthMax: Int
   /// The sending end, in its own namespace.
   private let interface: InterfaceIndex
@@ -32,8 +32,8 @@ package final class TestFrameSender: TestFrameSending {
     let packets: FileDescriptor
   }
 
-  /// Sends from `end`, which is an interface of the calling thread's namespace; `raising` says that
-  /// both ends are down and to be brought up for the test.
+  /// Sends from `end`, in the calling thread's namespace. With `raising`, both ends are down and
+  /// are brought up for the test.
   init(from end: Link, to hostEnd: Link, raising: Bool) throws(HostNetworkError) {
     interface = end.index
     raisedHostEnd = raising ? hostEnd.index : nil
@@ -45,12 +45,12 @@ package final class TestFrameSender: TestFrameSending {
     sockets = Mutex(Sockets(netlink: try NetlinkSocket(), packets: packets))
   }
 
-  /// Sends from the host's own end of its pair, which is up already.
+  /// Sends from weft0, which is already up.
   package convenience init(of pair: HostVethPair) throws(HostNetworkError) {
     try self.init(from: pair.host, to: pair.switchEnd, raising: false)
   }
 
-  /// Brings both ends up where they are down.
+  /// Brings both ends up if necessary.
   package func begin() throws(HostNetworkError) {
     guard let raisedHostEnd else { return }
     var host = try NetlinkSocket()
@@ -58,9 +58,7 @@ package final class TestFrameSender: TestFrameSending {
     try change(.up)
   }
 
-  /// Takes both ends down again if `begin()` brought them up.
-  ///
-  /// What cannot be taken down stays up, as it will be soon.
+  /// Undoes `begin()`. Failures are ignored, as the pair will soon be up anyway.
   package func end() {
     guard let raisedHostEnd else { return }
     var down = LinkChanges()
@@ -76,9 +74,7 @@ package final class TestFrameSender: TestFrameSending {
     }
   }
 
-  /// Sends frames of `length` bytes each, 64 at most, which lie one after the other in `frames`.
-  ///
-  /// Gives how many were sent.
+  /// Sends up to 64 consecutive frames of `length` bytes each. Returns the number sent.
   package func send(
     _ frames: [UInt8], length: Int
   ) throws(HostNetworkError) -> Int {
@@ -97,7 +93,7 @@ package final class TestFrameSender: TestFrameSending {
 }
 
 extension PreparedInterface {
-  /// A sender on the container's end, for the time until `finish()`.
+  /// Returns a sender on the container end, for use before `finish()`.
   package borrowing func testFrameSender() throws(HostNetworkError) -> TestFrameSender {
     let (hostEnd, name) = (hostEnd, containerInterface)
     return try visit { () throws(HostNetworkError) in

@@ -4,12 +4,12 @@ internal import CLinux
 internal import Glibc
 package import Inet
 
-/// Has a NIC take the frames of a VLAN's containers, without being promiscuous.
+/// Programs a NIC's filters to receive the frames of a VLAN's containers without promiscuous mode.
 ///
-/// It lasts as long as this object. The addresses belong to a socket, so they also go with a
-/// process that is killed.
+/// The filters last as long as this object. The MAC addresses belong to a socket, so they are also
+/// removed if the process is killed.
 package final class VLANReceiveFilter {
-  /// Begins the names of VLAN interfaces of ours.
+  /// The name prefix of Weft's helper VLAN interfaces.
   static let namePrefix: String = "weftq"
 
   private let socket: FileDescriptor
@@ -17,7 +17,7 @@ package final class VLANReceiveFilter {
   private let number: UInt16
   private var stations: Set<MACAddress> = []
 
-  /// Begins with all multicast: the host does not know which groups containers join.
+  /// Enables all-multicast, because the host does not know which groups containers join.
   init(_ number: UInt16, on parent: Link) throws(HostNetworkError) {
     let descriptor = try shimCall("socket", subject: parent.name) { clinux_open_packet_socket() }
     socket = FileDescriptor(owning: descriptor)
@@ -33,7 +33,7 @@ package final class VLANReceiveFilter {
     _ = try? netlink.deleteLink(link.index)
   }
 
-  /// Has it take frames for these stations, and for no others of the VLAN.
+  /// Replaces the unicast MAC addresses that the NIC accepts for this VLAN.
   package func admit(_ wanted: Set<MACAddress>) throws(HostNetworkError) {
     for mac in stations.symmetricDifference(wanted) {
       try set(mac.bits, isWanted: wanted.contains(mac))
@@ -41,10 +41,10 @@ package final class VLANReceiveFilter {
     }
   }
 
-  /// Has a NIC that filters by tags take the VLAN's.
+  /// Adds the VLAN ID to the NIC's hardware filter, if it has one.
   ///
-  /// The kernel tells a NIC only of VLANs that have an interface. So one is made, which stays down
-  /// and takes nothing, unless the host has its own.
+  /// The kernel registers only VLANs that have an interface, so a helper interface is created and
+  /// left down, unless the host already has one.
   package func admitTag() throws(HostNetworkError) {
     guard try Offloads().isOn("rx-vlan-filter", at: parent.name) else { return }
     var message = NetlinkMessage(
@@ -55,7 +55,7 @@ package final class VLANReceiveFilter {
       information.append(IFLA_INFO_KIND, text: "vlan")
       information.nest(IFLA_INFO_DATA) { data in
         data.append(IFLA_VLAN_ID, number)
-        // VLAN_FLAG_LOOSE_BINDING, as value and as mask: else it comes up with its parent.
+        // VLAN_FLAG_LOOSE_BINDING, as value and mask, keeps it from coming up with its parent.
         data.append(IFLA_VLAN_FLAGS, bytes: [4, 0, 0, 0, 4, 0, 0, 0])
       }
     }
@@ -67,7 +67,7 @@ package final class VLANReceiveFilter {
     }
   }
 
-  /// Whether the NIC takes tags off before a program of XDP sees the frame.
+  /// Whether the NIC strips VLAN tags before XDP.
   package var hidesTags: Bool {
     (try? Offloads().isOn("rx-vlan-hw-parse", at: parent.name)) == true
   }

@@ -3,26 +3,25 @@
 internal import Glibc
 internal import Inet
 
-/// A flow of UDP in the kernel's conntrack table.
+/// A UDP flow in the kernel's conntrack table.
 ///
-/// Rules of NAT see only its first packet, and it lasts as long as its client sends. So it follows
-/// a change of the rules only if its entry is deleted. Numbers are those of
+/// NAT rules see only a flow's first packet, and the entry lasts while the client keeps sending, so
+/// rule changes apply only once it is deleted. Constants are from
 /// linux/netfilter/nfnetlink_conntrack.h.
 struct ConntrackFlow {
-  /// Who sends.
   let client: SocketAddress
-  /// What the client has asked for.
+  /// The original destination.
   let asked: SocketAddress
-  /// Who gets it.
+  /// The destination after DNAT.
   let target: SocketAddress
-  /// Whom the target sees as the sender.
+  /// The source after SNAT.
   let seen: SocketAddress
-  /// What names this entry and no later one: the original tuple, its zone and its number.
+  /// The original tuple, zone and ID, which distinguish this entry from any later one.
   private let identity: [NetlinkAttribute]
 
   private static let call: String = "ctnetlink"
 
-  /// What stands for an address of IPv6.
+  /// Maps an IPv6 address to an IPv4 placeholder.
   typealias IPv6Mapping = (IPv6Address) -> IPv4Address
 
   private init?(_ reply: NetlinkReply, _ shorten: IPv6Mapping?) throws(HostNetworkError) {
@@ -35,7 +34,7 @@ struct ConntrackFlow {
     identity = attributes.filter { [1, 12, 18].contains($0.type) }
   }
 
-  /// Source and destination of a tuple; nil unless it is one of UDP.
+  /// Returns a tuple's source and destination, or nil if it is not UDP.
   private static func ends(
     _ tuple: NetlinkAttribute?, _ shorten: IPv6Mapping?
   ) throws(HostNetworkError) -> (SocketAddress, SocketAddress)? {
@@ -56,16 +55,16 @@ struct ConntrackFlow {
     )
   }
 
-  /// Deletes the entries that are stale; the next packet of each meets the rules anew.
+  /// Deletes stale entries, so that their next packets traverse the NAT rules again.
   ///
-  /// With `shorten` it is about those of IPv6.
+  /// Operates on IPv6 flows if `shorten` is given.
   static func delete(
     shortening shorten: IPv6Mapping? = nil, where isStale: (ConntrackFlow) -> Bool
   ) throws(HostNetworkError) {
     let header = NetfilterHeader(isIPv6: shorten != nil)
     var netlink = try NetlinkSocket(family: .netfilter)
     var listing = NetlinkMessage(type: 0x101, header: header)
-    // The kernel leaves out what is not of this protocol (CTA_FILTER).
+    // Have the kernel dump only UDP entries (CTA_FILTER).
     listing.nest(1) { $0.nest(2) { $0.append(1, UInt8(IPPROTO_UDP)) } }
     listing.nest(25) { $0.append(1, UInt32(1 << 3)) }
     let stale = try netlink.dump(listing, call: call) { (reply) throws(HostNetworkError) in
@@ -79,25 +78,25 @@ struct ConntrackFlow {
       do {
         try netlink.request(deletion, call: call, subject: "the flow from \(flow.client)")
       } catch {
-        // It may have ended meanwhile.
+        // The entry may have expired since the dump.
         guard case .system(let failure) = error, failure.errno == ENOENT else { throw error }
       }
     }
   }
 }
 
-/// Tells the flows that were translated otherwise than the rules would do it now.
+/// Identifies the UDP flows whose NAT no longer matches the current rules.
 struct StaleFlows {
-  /// The rules, as far as they translate UDP.
+  /// The parts of the firewall rules that affect UDP NAT.
   struct Translations: Equatable {
-    /// By what clients ask for; 0.0.0.0 stands for every address of the host.
+    /// Keyed by original destination. 0.0.0.0 matches any host address.
     fileprivate var hostFrontends: [SocketAddress: ServiceFrontend] = [:]
     fileprivate let exposures: [FirewallRules.ExposedAddress]
     fileprivate let prefix: ClusterPrefix?
 
     init(_ rules: FirewallRules) {
       (exposures, prefix) = (rules.exposures, rules.prefix)
-      // As in the rules, a port of this host comes before one of all hosts.
+      // As in the rules, host-local ports override cluster-wide ones.
       let published: [ServiceFrontend] = rules.publications.reversed().flatMap(\.udpFrontends)
       for one in rules.hostFrontends + rules.redirected + published where one.key.transport == .udp
       {
@@ -107,16 +106,17 @@ struct StaleFlows {
     }
   }
 
-  /// Nil if it is not known what flows have met.
+  /// The rules that existing flows were created under, or nil if unknown.
   let before: Translations?
   let now: Translations
   /// The addresses of the host.
   let local: Set<IPv4Address>
 
-  /// What stands for each of the host's addresses of IPv6 outside of the overlay.
+  /// The placeholder for all of the host's non-overlay IPv6 addresses.
   static let ownOutside = IPv4Address(bits: 0xC000_0201)
 
-  /// Has flows of IPv6 be told as those of IPv4 are; all strangers look alike.
+  /// Returns a mapping that lets IPv6 flows be checked as IPv4. Unknown addresses share one
+  /// placeholder.
   static func shortening(
     for rules: [Translations], own: Set<IPv6Address>
   ) -> ConntrackFlow.IPv6Mapping {
@@ -155,8 +155,8 @@ struct StaleFlows {
     return translations.hostFrontends[SocketAddress(IPv4Address(bits: 0), port: flow.asked.port)]
   }
 
-  /// Whether a flow that is forwarded into or out of a subnet is to seem the host's; nil if it is
-  /// not such a one, or nothing has changed for that subnet.
+  /// Whether a flow forwarded into or out of an overlay subnet should be masqueraded. Nil for other
+  /// flows, or if the subnet's setting is unchanged.
   private func masquerades(_ flow: ConntrackFlow) -> Bool? {
     let ends = [flow.client.address, flow.target.address]
     guard local.isDisjoint(with: ends), flow.target.address.isUnicast else { return nil }
@@ -166,7 +166,7 @@ struct StaleFlows {
     guard let narrowest = crossed.max(by: { $0.prefix.length < $1.prefix.length }),
       before?.exposures.contains(narrowest) != true
     else { return nil }
-    // Unless we masqueraded before, the NAT of such a flow is somebody else's.
+    // If Weft did not masquerade before, any NAT on this flow belongs to other software.
     let wasOurs: Bool = before?.exposures.contains(where: \.masquerades) == true
     return narrowest.masquerades || wasOurs ? narrowest.masquerades : nil
   }

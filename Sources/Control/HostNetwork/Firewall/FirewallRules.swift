@@ -4,36 +4,30 @@ internal import Forwarding
 package import Inet
 internal import Nftables
 
-/// What the host's packet filter is to do for the overlay.
+/// The desired state of Weft's nftables table on the host.
 package struct FirewallRules: Equatable, Sendable {
   /// An address of the host on the overlay.
   package struct ExposedAddress: Equatable, Sendable {
-    /// The address, with its subnet.
     package let prefix: IPv4Prefix
-    /// Whether what enters or leaves the subnet through this host seems to come from the host.
+    /// Whether traffic routed into or out of the subnet by this host is masqueraded.
     package let masquerades: Bool
 
-    /// Describes an address.
     package init(_ prefix: IPv4Prefix, masquerades: Bool) {
       self.prefix = prefix
       self.masquerades = masquerades
     }
   }
 
-  /// A port of the host that leads elsewhere (destination NAT).
+  /// A host port forwarded with destination NAT.
   package struct PortForward: Equatable, Sendable {
-    /// Where clients connect.
     package let port: UInt16
-    /// Whether it is one of UDP, and not of TCP.
     package let isUDP: Bool
-    /// Whether it is there at the host's addresses on the overlay only, and not at all.
+    /// Whether the port is forwarded only on the host's overlay addresses.
     package let isForOverlay: Bool
-    /// Who gets the connections, in turn.
+    /// Connections are distributed round-robin.
     package let targets: [IPv4Address]
-    /// Where they listen.
     package let targetPort: UInt16
 
-    /// Describes a port.
     package init(
       port: UInt16, isUDP: Bool, isForOverlay: Bool, targets: [IPv4Address], targetPort: UInt16
     ) {
@@ -45,70 +39,64 @@ package struct FirewallRules: Equatable, Sendable {
     }
   }
 
-  /// Where the host answers queries for names.
+  /// The listening addresses of the host's DNS server.
   package struct NameServer: Equatable, Sendable {
-    /// Of UDP and of TCP.
+    /// Used for both UDP and TCP.
     let port: UInt16
-    /// Those beside the host's addresses on the overlay, in order.
+    /// Sorted addresses in addition to the host's overlay addresses.
     let addresses: [IPv4Address]
 
-    /// Describes it.
     package init(port: UInt16, addresses: Set<IPv4Address>) {
       self.port = port
       self.addresses = addresses.sorted()
     }
   }
 
-  /// Containers that can answer through this host without source NAT, so that their policies judge
-  /// the clients that it passes on.
+  /// Containers that can reply through this host without source NAT, so that their policies see the
+  /// real client address.
   package struct NoSNATBackends: Equatable, Sendable {
-    /// Those of all hosts.
+    /// The backends on all hosts.
     package var all: Set<IPv4Address> = []
-    /// Those of them that are on this one.
+    /// The subset on this host.
     package var local: Set<IPv4Address> = []
 
-    /// None.
     package init() {}
   }
 
   /// The host's addresses on the overlay; without one there is no table.
   package var exposures: [ExposedAddress] = []
-  /// Ports that lead elsewhere.
   package var redirections: [PortForward] = []
-  /// Ports that lead to containers of this host; of two that overlap the first holds.
+  /// Ports forwarded to local containers. If two overlap, the first wins.
   package var publications: [PublishedPort] = []
-  /// Where it leads into the services of all hosts; no two have one key.
+  /// The frontends of cluster-wide services, with unique keys.
   package var hostFrontends: [ServiceFrontend] = []
-  /// This node's pods, in order: they answer through it, so they can see who comes from outside.
+  /// The sorted addresses of local pods. They reply through this node, so need no source NAT.
   package var localPods: [IPv4Address] = []
-  /// Nil if clients are hidden from all containers but pods.
+  /// Nil if client addresses are preserved only for pods.
   package var servers: NoSNATBackends?
-  /// Subnets among which the host is no router; none is within another.
+  /// Disjoint subnets between which the host must not route.
   package var unrouted: [IPv4Prefix] = []
-  /// Nil if containers have no names.
+  /// Nil if DNS is disabled.
   package var nameServer: NameServer?
-  /// The resolver's address, while containers on Docker's bridges ask there; that takes no table.
+  /// The resolver address used by containers on Docker bridges, if any. Needs no table of its own.
   package var bridgesResolver: IPv4Address?
-  /// Nil if the overlay has no addresses of IPv6.
+  /// The overlay's IPv6 prefix, or nil without IPv6.
   package var prefix: ClusterPrefix?
-  /// The bridges of Docker that there are.
   var dockerBridges: [String] = []
 
-  /// No rules.
   package init() {}
 
-  /// Whether the packet filter is to have no table of ours.
+  /// Whether Weft's table should be absent.
   package var isEmpty: Bool { exposures.isEmpty }
 
-  /// The redirections as entrances; one for the overlay is one at each of the host's addresses
-  /// there.
+  /// The port forwards as frontends. An overlay-only forward yields one per exposed address.
   var redirected: [ServiceFrontend] {
     redirections.flatMap { one in
       (one.isForOverlay ? exposures.map(\.prefix.address) : [nil]).map(one.entrance)
     }
   }
 
-  /// Docker's usual bridges, and those of its networks: `br-` and twelve hexadecimal digits.
+  /// Returns Docker's default bridges and its network bridges (`br-` plus twelve hex digits).
   static func dockerBridges(among links: [Link]) -> [String] {
     links.map(\.name).sorted().filter {
       defaultBridges.contains($0)
@@ -151,11 +139,12 @@ extension FirewallRules {
 
   static func table(isIPv6: Bool) -> NFTTable { NFTTable(isIPv6 ? .ip6 : .ip, "weft") }
 
-  /// A set of addresses.
+  /// A named nftables set of addresses.
   struct AddressSet {
     let name: String
     let addresses: Set<IPv4Address>
-    /// Whether each is paired with itself, by which a rule can compare source and destination.
+    /// Whether each address is stored paired with itself, so that a rule can test source =
+    /// destination.
     var isOfPairs: Bool = false
 
     var declaration: NFTSet { NFTSet(name, key: isOfPairs ? [.source, .destination] : [.source]) }
@@ -165,7 +154,7 @@ extension FirewallRules {
     }
   }
 
-  /// The sets beside those of entrances; always the same ones.
+  /// The fixed list of sets that do not belong to service frontends.
   var addressSets: [AddressSet] {
     [
       AddressSet(name: "pods", addresses: Set(localPods)),
@@ -174,7 +163,7 @@ extension FirewallRules {
     ]
   }
 
-  /// The chains beside those of entrances.
+  /// The chains that do not belong to service frontends.
   var chains: [NFTChain] {
     let arriving: [NFTRule] = publications.compactMap(\.arriving) + destinations(from: .fromOverlay)
     let own: [NFTRule] = publications.map(\.own) + destinations(from: nil)
@@ -188,14 +177,14 @@ extension FirewallRules {
       NFTChain(
         "refused_input", .filter(.input, priority: 0),
         rules: hostFrontends.replaceProxy ? hostFrontends.inputRefusals : []),
-      // Who followed one would pass the translation by. The kernel's setting is one for all
-      // interfaces together.
+      // A client following an ICMP redirect would bypass NAT, and the sysctl cannot disable
+      // redirects for one interface alone.
       NFTChain(
         "redirects", .filter(.output, priority: 0),
         rules: [
           NFTRule(.toOverlay, .match(.transport, .icmp), .match(.icmpType, .icmpRedirect), .drop)
         ]),
-      // Before conntrack and behind NAT; `PublishedPort` says why.
+      // Before conntrack and after NAT respectively; see `PublishedPort`.
       NFTChain("from_loopback", .filter(.output, priority: -300), rules: loopback),
       NFTChain(
         "to_loopback", .filter(.input, priority: 200),
@@ -206,17 +195,17 @@ extension FirewallRules {
     return all.filter { if case .nat = $0.kind { true } else { !$0.rules.isEmpty } }
   }
 
-  /// Its rules and the elements of its sets.
+  /// The total number of rules and set elements.
   var entryCount: Int {
     chains.reduce(0) { $0 + $1.rules.count } + addressSets.reduce(0) { $0 + $1.addresses.count }
       + hostFrontends.reduce(0) { $0 + $1.chain.rules.count + $1.roles.count }
   }
 
-  /// Leaves a connection from outside to a pod of this node its source, or the pod would take it
-  /// for its node's, which every policy admits.
+  /// Preserves the source of external connections to local pods. Otherwise they would appear to
+  /// come from the node, which every policy allows.
   ///
-  /// Without `servers`, what kube-proxy or portmap has translated they masquerade themselves if
-  /// they need to, and what this table has translated goes on to its usual rules.
+  /// Without `servers`, kube-proxy and portmap masquerade their own DNAT traffic as needed, and
+  /// traffic translated by this table continues to the normal rules.
   private var toPods: [NFTRule] {
     guard !localPods.isEmpty else { return [] }
     guard servers == nil else { return [NFTRule(.wasDNATed, Self.keep), NFTRule(.accept)] }
@@ -224,7 +213,7 @@ extension FirewallRules {
     return ours.entered(towards: Set(localPods)).map { $0.then(.return) } + [NFTRule(.accept)]
   }
 
-  /// A translation that changes nothing, after which no later chain makes another one.
+  /// An identity SNAT, which stops later chains from masquerading the connection.
   private static let keep: NFTStatement = .snat(.field(.source))
   private static let toPod: NFTStatement = .lookup([.destination], in: "pods")
   private static let toServer = NFTRule(
@@ -235,10 +224,10 @@ extension FirewallRules {
     .matchAny(field, unrouted.map(NFTValue.prefix), negated: negated)
   }
 
-  /// Marks packets of a connection for which its server's port is to keep a return path.
+  /// Sets a DSCP mark on connections for which the backend's port must record a return path.
   ///
-  /// Those who answer through this host by their default route need none. An isolated container of
-  /// another host would not hear a client of another subnet.
+  /// Backends whose default route is this host need none. Clients from other subnets are excluded
+  /// for remote backends, whose isolation would drop them.
   private var toServers: [NFTRule] {
     guard servers != nil else { return [] }
     let mark: NFTStatement = .setDSCP(FilterTables.returnCodepoint)
@@ -254,7 +243,7 @@ extension FirewallRules {
     publications.filter(\.keepsSource).map { .fromOutside.then(all: $0.entered).then(.return) }
   }
 
-  /// What comes before all masquerade.
+  /// The source NAT exemptions, which precede all masquerade rules.
   private var keptSources: [NFTRule] {
     let marked: NFTRule = Self.toServer.then(
       .match(.dscp, .number(UInt32(FilterTables.returnCodepoint))), .match(.sourceType, not: .local)
@@ -267,12 +256,14 @@ extension FirewallRules {
     return rules + publicationExemptions
   }
 
-  /// Containers on Docker's bridges, as those of other networks are, reach services and no more.
+  /// The forward chain. Traffic between Docker bridges and the overlay is limited to services and
+  /// published ports.
   ///
-  /// The overlay reaches their published ports only. That way bridges are named one by one, as
-  /// the host's uplink may be `br-ex`; nft 1.0.6 cannot list a set of patterns.
+  /// Outgoing bridges are matched by exact name, because the host's uplink may be `br-ex`. Each has
+  /// its own rule, because nft 1.0.6 cannot list a set of wildcards.
   private var forwarded: [NFTRule] {
-    // A flow of UDP may have been away, by another host. A DSCP of its own is worth more.
+    // Mark every UDP packet, as the flow may have moved between hosts, unless it already has a
+    // DSCP.
     let marked: [NFTRule] = [
       NFTRule(.state([.new])),
       NFTRule(.match(.transport, .udp), .match(.dscp, .number(0)), .match(.direction, .original)),
@@ -307,15 +298,15 @@ extension FirewallRules {
     } + hostFrontends.jumps
   }
 
-  /// Answers have to come back through this host, which alone can undo a translation.
+  /// The source NAT rules. Replies must return through this host, which alone can reverse the DNAT.
   private var sources: [NFTRule] {
     var redirected: [NFTRule] = redirections.filter { !$0.targets.isEmpty }.map {
       NFTRule(
         .wasDNATed, .to($0.targets), $0.transport, .match(.destinationPort, .port($0.targetPort)))
     }
     redirected += hostFrontends.entered + publications.filter { !$0.keepsSource }.map(\.entered)
-    // The narrowest first: a container knows the host only by an address of its own subnet, and
-    // `masquerade` takes the first that fits.
+    // Longest prefix first: a container can reach only the host address in its own subnet, and
+    // `masquerade` picks the first that matches.
     let ordered = exposures.sorted { $0.prefix.length > $1.prefix.length }
     var rules: [NFTRule] = [NFTRule(.match(.destination, .multicast), .return)] + keptSources
     for one in ordered {

@@ -4,16 +4,14 @@ internal import APICore
 internal import Inet
 internal import Nftables
 
-/// Translates the addresses of the table `ip weft` to those of the table `ip6 weft`.
-///
-/// Both families are to have the same rules, so these are written once. An address becomes the one
-/// that it stands for.
+/// Maps the addresses in table `ip weft` to their counterparts in `ip6 weft`, so that rules are
+/// written once for both families.
 struct IPv6RuleTranslator {
   private let prefix: ClusterPrefix
-  /// What stands for addresses outside of the prefix.
+  /// The real addresses of the placeholders for addresses outside the prefix.
   private let outside: [IPv4Address: IPv6Address]
 
-  /// For commands that name addresses of these rules.
+  /// Creates a translator for all addresses in `rules`.
   init(_ prefix: ClusterPrefix, for rules: [FirewallRules]) {
     self.prefix = prefix
     var outside: [IPv4Address: IPv6Address] = [:]
@@ -33,10 +31,10 @@ struct IPv6RuleTranslator {
 }
 
 extension FirewallRules {
-  /// What the table of a family is to do.
+  /// Returns the rules for one address family.
   ///
-  /// Imports, and ports at one address of the host, are IPv4's alone; so are replicas that are no
-  /// containers, and the name server.
+  /// Imports, ports bound to a host address, non-container replicas and the DNS server are
+  /// IPv4-only.
   func share(ofIPv6 isIPv6: Bool) -> FirewallRules {
     var rules: FirewallRules = self
     guard isIPv6 else {

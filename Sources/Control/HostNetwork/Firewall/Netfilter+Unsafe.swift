@@ -3,12 +3,12 @@
 internal import CNetfilter
 internal import Glibc
 
-/// The kernel's packet filter, in the calling thread's network namespace.
+/// Low-level firewall queries in the calling thread's network namespace.
 ///
-/// Sound: texts are handed over for the length of a call, and what comes back is copied, by the
-/// length that came with it, and then freed once.
+/// Sound: strings are borrowed only for the duration of a call. Returned buffers are copied using
+/// their reported length and then freed once.
 enum Netfilter {
-  /// A table of legacy iptables that is loaded, and by hook where its chains begin.
+  /// Returns a loaded legacy iptables table and the offset of each hook's chain.
   static func legacyTable(_ name: String) -> (rules: [UInt8], starts: [Int: Int])? {
     var length: UInt32 = 0
     var starts = [Int32](repeating: -1, count: 5)
@@ -19,20 +19,19 @@ enum Netfilter {
     return (bytes, Dictionary(uniqueKeysWithValues: used))
   }
 
-  /// Whether a program of the host receives at a port, at any of its addresses; with `isIPv6` also
-  /// one that has only that family.
+  /// Whether a process has bound the port on any host address. `isIPv6` includes IPv6-only sockets.
   static func isTaken(port: UInt16, isUDP: Bool, isIPv6: Bool = false) -> Bool {
     let kind = isUDP ? SOCK_DGRAM : SOCK_STREAM
     let descriptor = socket(
       isIPv6 ? AF_INET6 : AF_INET, Int32(kind.rawValue | SOCK_CLOEXEC.rawValue), 0)
     guard descriptor >= 0 else { return false }
     defer { close(descriptor) }
-    // Connections of TCP that have ended are in nobody's way.
+    // Ignore TCP connections in TIME-WAIT.
     var reuses: Int32 = isUDP ? 0 : 1
     _ = unsafe setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &reuses, 4)
     var isAlone: Int32 = 0
     if isIPv6 { _ = unsafe setsockopt(descriptor, Int32(IPPROTO_IPV6), IPV6_V6ONLY, &isAlone, 4) }
-    // That of IPv4 begins alike, and is shorter.
+    // A zeroed `sockaddr_in6` also works as a `sockaddr_in`: family and port have the same offsets.
     var address = sockaddr_in6()
     address.sin6_family = sa_family_t(isIPv6 ? AF_INET6 : AF_INET)
     address.sin6_port = port.bigEndian

@@ -2,21 +2,19 @@
 
 internal import Nftables
 
-/// A summary of what the kernel has in Weft's table.
+/// A summary of Weft's table as installed in the kernel, used to detect external changes.
 ///
-/// Clients that the kernel keeps for affinity do not count. Numbers are those of
-/// linux/netfilter/nf_tables.h.
+/// Session affinity entries are excluded. Constants are from linux/netfilter/nf_tables.h.
 struct NftablesSnapshot {
-  /// The names of its chains.
   private(set) var chains: Set<String> = []
-  /// Those of its sets and maps that have one.
+  /// The names of the non-anonymous sets and maps.
   private(set) var sets: Set<String> = []
-  /// Its rules and the elements of its sets, as `FirewallRules.entryCount`.
+  /// The number of rules and set elements, comparable with `FirewallRules.entryCount`.
   private(set) var entryCount: Int = 0
-  /// Another number if anything else is different; for this process alone.
+  /// A hash of the table's contents, comparable only within this process.
   private(set) var digest: Int = 0
 
-  /// Reads it; all is empty if there is no such table.
+  /// Reads the table from the kernel. The snapshot is empty if it does not exist.
   init(isIPv6: Bool = false) throws(HostNetworkError) {
     var netlink = try NetlinkSocket(family: .netfilter)
     var hasher = Hasher()
@@ -43,7 +41,7 @@ struct NftablesSnapshot {
       let parts = try netlink.dump(query(.elements, set: set)) {
         $0[type: 3]?.children.map(\.payload.hashValue)
       }
-      // The kernel lists them in no order, and some twice while it resizes a set.
+      // The dump is unordered, and may repeat elements while the set is being resized.
       let elements: Set<Int> = Set(parts.joined())
       hasher.combine(elements)
       entryCount += elements.count

@@ -3,26 +3,25 @@
 internal import Inet
 internal import Nftables
 
-/// The commands that give our table other rules.
+/// The nftables transactions that update Weft's table.
 ///
-/// They name only what differs, so the clients that the kernel keeps for affinity stay. A
-/// transaction is one datagram; so many entrances are several transactions, none of which leaves an
-/// entrance half changed.
+/// Only differences are written, which preserves session affinity. A transaction must fit one
+/// datagram, so large updates are split, but never within a frontend.
 struct NftablesUpdate {
-  /// Commands from which on a transaction takes no further entrance.
+  /// A transaction with this many rule commands takes no further frontends.
   private static let commandCountMax: Int = 2000
 
   /// To be run in order.
   private(set) var transactions: [[NFTCommand]] = []
 
-  /// The transaction that is being put together, in the order in which the kernel needs it.
+  /// This and the following properties hold the pending transaction, grouped by dependency.
   private var declarations: [NFTCommand] = []
   private var rules: [NFTCommand] = []
   private var added: [NFTSet: [NFTElement]] = [:]
   private var deleted: [NFTSet: [NFTElement]] = [:]
   private var removals: [NFTCommand] = []
 
-  /// Replaces the table in one transaction, whatever it is like and whether it is there or not.
+  /// Replaces the whole table in one transaction, whether or not it exists.
   init(replacingBy new: FirewallRules) {
     declarations = NFTCommand.removeTable
     if !new.isEmpty {
@@ -33,7 +32,7 @@ struct NftablesUpdate {
     commit()
   }
 
-  /// Replaces all of a table but its clients, which has the chains and sets of `found`.
+  /// Rewrites the table described by `found`, keeping only its session affinity sets.
   init(from found: NftablesSnapshot, to new: FirewallRules) {
     declarations = [.addTable]
     for entrance in new.hostFrontends {
@@ -51,7 +50,7 @@ struct NftablesUpdate {
     commit()
   }
 
-  /// Changes a table that has the rules `old`; neither is empty.
+  /// Updates the table incrementally. Neither `old` nor `new` may be empty.
   init(from old: FirewallRules, to new: FirewallRules) {
     for (before, after) in zip(old.addressSets, new.addressSets)
     where before.addresses != after.addresses {
@@ -88,7 +87,7 @@ struct NftablesUpdate {
     removals += sets.subtracting(new.flatMap(\.clientSets)).map(NFTCommand.deleteSet)
   }
 
-  /// Adds all but the chains of entrances.
+  /// Adds everything except the frontends' chains.
   private mutating func fill(with new: FirewallRules) {
     declarations += ServiceFrontend.SetKind.allCases.flatMap(\.sets).map(NFTCommand.addSet)
     for set in new.addressSets {

@@ -3,38 +3,36 @@
 internal import Dispatch
 internal import Synchronization
 
-/// The host's packet filter, as far as the control plane works with it.
+/// The control plane's interface to the host firewall.
 package protocol PacketFilter: Sendable {
-  /// Compares what is there with `rules` and mends it; returns at once, and tells what came of it
-  /// on another thread, in the order of the calls.
+  /// Asynchronously syncs the firewall with `rules`. Completions run on another thread, in call
+  /// order.
   func enforce(_ rules: FirewallRules, then: @escaping @Sendable (FirewallSyncResult) -> Void)
 
-  /// Whether a program of the host receives at a port.
+  /// Whether a host process has bound the port.
   func isTaken(port: UInt16, isUDP: Bool) -> Bool
 }
 
-/// What came of a look at the packet filter.
+/// The outcome of syncing the firewall.
 package struct FirewallSyncResult: Equatable, Sendable {
-  /// Whether somebody had changed or removed our table.
+  /// Whether Weft's table had been modified or removed externally.
   package var wasChanged: Bool = false
-  /// Why the rules do not hold; nil if they do.
+  /// Why the rules could not be installed, if they were not.
   package var failure: String?
-  /// What others drop of the overlay's packets, each with the command that mends it.
+  /// Status messages about other firewalls that drop overlay traffic, each with a fix.
   package var blockers: [String] = []
 
-  /// All is well.
   package init() {}
 }
 
-/// The packet filter of this process's network namespace.
+/// The nftables firewall of this process's network namespace.
 ///
-/// It has a queue of its own: beside many rules of others a look takes a tenth of a second.
+/// It runs on its own queue, because a sync can take 100 ms on a host with many rules.
 package final class KernelPacketFilter: PacketFilter {
   private let queue = DispatchQueue(label: "weft.firewall")
   private let keepers: Mutex<(ipv4: RuleReconciler, ipv6: RuleReconciler)> = Mutex(
     (RuleReconciler(isIPv6: false), RuleReconciler(isIPv6: true)))
 
-  /// Touches nothing yet.
   package init() {}
 
   package func enforce(
@@ -46,7 +44,7 @@ package final class KernelPacketFilter: PacketFilter {
   private static func enforce(
     _ rules: FirewallRules, _ keepers: inout (ipv4: RuleReconciler, ipv6: RuleReconciler)
   ) -> FirewallSyncResult {
-    // Also without a prefix once, as a predecessor may have had one.
+    // Sync IPv6 once even without a prefix, to remove a previous daemon's table.
     var other = FirewallSyncResult()
     if rules.prefix != nil || !keepers.ipv6.isClear {
       other = keepers.ipv6.enforce(rules.share(ofIPv6: true))

@@ -4,18 +4,18 @@ package import APICore
 package import Inet
 internal import Nftables
 
-/// Ports of the host that lead to one of its containers (destination NAT).
+/// A range of host ports forwarded to a local container with destination NAT.
 package struct PublishedPort: Equatable, Sendable {
-  /// Which ports.
   let binding: PortBinding
-  /// The container.
+  /// The container's address.
   let target: IPv4Address
   /// The host's address in the container's subnet.
   let host: IPv4Address
-  /// Whether the container sees the addresses of machines outside, as it answers through this host.
+  /// Whether external client addresses are preserved, because the container replies through this
+  /// host.
   let keepsSource: Bool
 
-  /// Describes ports that `PortBinding.check` has accepted.
+  /// `binding` must have passed `PortBinding.check`.
   package init(
     _ binding: PortBinding, to target: IPv4Address, from host: IPv4Address, keepsSource: Bool
   ) {
@@ -25,7 +25,7 @@ package struct PublishedPort: Equatable, Sendable {
     self.keepsSource = keepsSource
   }
 
-  /// Each port of UDP by itself, for flows that have to follow a change.
+  /// One frontend per UDP port and address, for finding stale conntrack entries.
   var udpFrontends: [ServiceFrontend] {
     guard binding.transport == .udp else { return [] }
     let addresses: [IPv4Address?] = binding.hostAddress.map { [$0] } ?? [nil, Self.localhost]
@@ -44,22 +44,22 @@ package struct PublishedPort: Equatable, Sendable {
   }
 }
 
-// The kernel routes nothing from 127.0.0.1 to another interface unless `route_localnet` is set,
-// which would open all that listens on the loopback, the API too, to containers whenever our table
-// is missing. So such a client gets the host's address before conntrack sees it, and its own back
-// once conntrack is done with the answer.
+// The kernel routes 127.0.0.1 to other interfaces only with `route_localnet`, which would expose
+// all loopback listeners, including the API, to containers whenever our table is missing. Instead,
+// a loopback client's source is rewritten to the host address before conntrack, and restored in
+// replies after conntrack.
 extension PublishedPort {
   private static let localhost = IPv4Address(bits: 0x7f00_0001)
 
-  /// Translates what arrives from elsewhere; nil if that must not reach it.
+  /// The DNAT rule for incoming traffic. Nil if the port is published only on loopback.
   var arriving: NFTRule? {
     binding.isOnLoopback ? nil : translation(if: .match(.destination, not: .loopback))
   }
 
-  /// Translates what the host itself sends.
+  /// The DNAT rule for locally generated traffic.
   var own: NFTRule { translation(if: .match(.source, not: .loopback)) }
 
-  /// Gives a client on the loopback the host's address; nil if it is not published there.
+  /// Rewrites a loopback client's source to the host address. Nil if not published on loopback.
   var fromLoopback: NFTRule? {
     guard binding.hostAddress == nil || binding.isOnLoopback else { return nil }
     let place: NFTValue = binding.hostAddress.map(NFTValue.address) ?? .loopback
@@ -68,12 +68,12 @@ extension PublishedPort {
       .match(.destinationPort, range), .setSource(.address(host)))
   }
 
-  /// Has the answers find such a client.
+  /// Restores 127.0.0.1 as the destination of replies to loopback clients.
   static let toLoopback = NFTRule(
     .fromOverlay, .match(.source, .loopback), .match(.direction, .reply), .wasDNATed,
     .setDestination(.localhost))
 
-  /// What matches the connections that were translated.
+  /// Matches the connections translated for this port.
   var entered: NFTRule {
     NFTRule(
       .wasDNATed, .match(.destination, .address(target)), transport, .match(.originalPort, range))

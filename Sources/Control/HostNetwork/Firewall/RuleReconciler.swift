@@ -4,30 +4,29 @@ internal import CNetfilter
 internal import Inet
 internal import Nftables
 
-/// Compares the kernel's rules of one family with what is wanted, and remembers what spares the
-/// next look.
+/// Syncs one address family's nftables table with the desired rules, caching state to avoid
+/// rereads.
 struct RuleReconciler {
-  /// Entrances and servers up to which a table is cheap to write whole, and to read back at once.
+  /// Up to this many frontends and backends, a table is cheap to rewrite and verify at once.
   private static let smallCount: Int = 256
 
-  /// The rules that the kernel has, and the digest of its table if that was read since.
+  /// The installed rules, and the table's digest once it has been read back.
   private var written: (rules: FirewallRules, digest: Int?)?
-  /// The tables of others, and the generation of nftables in which they were read and ours was
-  /// right.
+  /// Other software's tables, and the generation at which they were read and ours was verified.
   private var seen: (generation: UInt64, ruleset: Ruleset)?
-  /// What all flows of UDP are known to follow.
+  /// The NAT rules that all UDP conntrack entries are known to match.
   private var followed: StaleFlows.Translations?
-  /// Whether those are the translations of `written`.
+  /// Whether `followed` corresponds to `written`.
   private var isFollowed: Bool = false
   private let isIPv6: Bool
-  /// Whether it was told last to have no rules.
+  /// Whether the last requested rules were empty.
   private(set) var isClear: Bool = false
-  /// The generations of nftables before and after the last look, if only we wrote between them.
+  /// The generations spanned by the last sync, if no other process wrote during it.
   private(set) var ownGenerations: ClosedRange<UInt64>?
 
   init(isIPv6: Bool) { self.isIPv6 = isIPv6 }
 
-  /// What the keeper of the other family has written is no reason to read anything anew.
+  /// Keeps the cache valid across transactions of the other family's reconciler.
   mutating func ignoreGenerations(_ generations: ClosedRange<UInt64>?) {
     guard let generations, seen?.generation == generations.lowerBound else { return }
     seen?.generation = generations.upperBound
@@ -41,7 +40,7 @@ struct RuleReconciler {
       var netlink = try NetlinkSocket()
       let links = rules.isEmpty && rules.bridgesResolver == nil ? [] : try netlink.links()
       rules.dockerBridges = FirewallRules.dockerBridges(among: links)
-      // Who publishes a port on all hosts cannot know whose clients that would take away.
+      // A cluster-wide published port must not divert the clients of a local process.
       let taken = rules.hostFrontends.filter {
         $0.yieldsToPrograms
           && Netfilter.isTaken(port: $0.key.port, isUDP: $0.key.transport == .udp, isIPv6: isIPv6)
@@ -54,17 +53,17 @@ struct RuleReconciler {
         findings.wasChanged = !verify()
       }
       let count: UInt64 = try write(rules, &filter)
-      // A large change frees many MiB in small pieces, which the process would keep.
+      // A large update frees many MiB of small allocations, which malloc would retain.
       if count > 1 { cnetfilter_trim_memory() }
-      // Our own transactions are no reason to read anything anew.
+      // Our own transactions do not invalidate the cache.
       if count > 0, let start = generation, try filter.nftablesGeneration() == start + count {
         (generation, ownGenerations) = (start + count, start...start + count)
       }
-      // A large table is read when it has come to rest.
+      // Read a large table back only once it has stopped changing.
       if written?.digest == nil, count == 0 || Self.isSmall(rules), !verify() { generation = nil }
       if !rules.isEmpty { try isIPv6 ? Self.forwardIPv6(links) : Self.forward() }
       if !isFollowed { findings.blockers = [moveFlows(to: rules, &netlink)].compactMap(\.self) }
-      // Any address that is in no network of the host's own leads to the default route.
+      // Find the interface of the default route.
       let uplink = try? netlink.socketRoute(to: UnderlayAddress(IPv4Address.faraway))?.interface
       findings.blockers += try admit(
         ThirdPartyFirewalls(rules, uplink: uplink, isIPv6: isIPv6), in: generation, &filter)
@@ -82,9 +81,9 @@ struct RuleReconciler {
     rules.hostFrontends.count + (rules.servers?.all.count ?? 0) <= smallCount
   }
 
-  /// Whether the table is as it was written; if it is not, all is written anew.
+  /// Returns whether the table is unmodified. If not, schedules a full rewrite.
   private mutating func verify() -> Bool {
-    // While others write without a pause it cannot be read, and the next look tries again.
+    // The dump fails under continuous external writes. The next sync retries.
     guard let (rules, digest) = written, !rules.isEmpty,
       let found = try? NftablesSnapshot(isIPv6: isIPv6)
     else {
@@ -106,7 +105,7 @@ struct RuleReconciler {
     guard before != rules else { return 0 }
     (written, isFollowed) = (nil, false)
     var count: UInt64 = 0
-    // To remove the table takes no prefix.
+    // Removing the table needs no real prefix.
     let prefix: ClusterPrefix = rules.prefix ?? ClusterPrefix(of: .unspecified)
     let wording =
       isIPv6 ? IPv6RuleTranslator(prefix, for: [before, rules].compactMap(\.self)) : nil
@@ -127,7 +126,7 @@ struct RuleReconciler {
         try run(NftablesUpdate(replacingBy: rules))
       }
     } catch {
-      // Somebody has changed the table just now, or left in it what cannot be taken apart.
+      // The table was modified concurrently, or has contents that cannot be removed incrementally.
       followed = nil
       try run(NftablesUpdate(replacingBy: rules))
     }
@@ -135,8 +134,7 @@ struct RuleReconciler {
     return count
   }
 
-  /// Has flows of UDP follow the rules; returns why they do not, and then the next look tries
-  /// again.
+  /// Deletes stale UDP conntrack entries. Returns a message on failure, and the next sync retries.
   private mutating func moveFlows(
     to rules: FirewallRules, _ netlink: inout NetlinkSocket
   ) -> String? {
@@ -162,9 +160,10 @@ struct RuleReconciler {
     }
   }
 
-  /// Gives iptables our exceptions, or takes them out; returns what is in the way all the same.
+  /// Syncs Weft's accept rules in the iptables chains and returns messages about remaining
+  /// blockers.
   ///
-  /// `generation` is from before this, so a look that writes here is followed by a full one.
+  /// `generation` predates these writes, so any write makes the next sync a full one.
   private mutating func admit(
     _ others: ThirdPartyFirewalls, in generation: UInt64?, _ filter: inout NetlinkSocket
   ) throws(HostNetworkError) -> [String] {
@@ -180,16 +179,16 @@ struct RuleReconciler {
     return others.blockers(in: ruleset)
   }
 
-  /// It stays on when the rules go, as others may have come to rely on it.
+  /// Enables IPv4 forwarding. It is never disabled again, as other software may rely on it.
   private static func forward() throws(HostNetworkError) {
     let setting = Sysctl("net/ipv4/ip_forward")
     if try setting.value() == "0" { try setting.set("1") }
   }
 
-  /// The same for IPv6.
+  /// Enables IPv6 forwarding.
   ///
-  /// A host that forwards forgets its routers and hears no new ones, except by interfaces whose
-  /// `accept_ra` is 2; so those that hear routers now get that first.
+  /// That drops learned routers and ignores router advertisements unless `accept_ra` is 2, so
+  /// interfaces that accept them now are set to 2 first.
   private static func forwardIPv6(_ links: [Link]) throws(HostNetworkError) {
     let setting = Sysctl("net/ipv6/conf/all/forwarding")
     guard try setting.value() == "0" else { return }

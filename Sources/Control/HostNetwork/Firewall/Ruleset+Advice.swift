@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// What to tell people about an obstacle, in the words of the program that they keep the chain with.
+// Suggested fixes for a blocking chain, in the syntax of the tool that manages it.
 extension Ruleset.BlockingChain {
-  /// Who drops, as the subject of a sentence.
+  /// The name of the firewall or chain, for use in messages.
   package var owner: String {
     if isFirewalld { return "firewalld" }
     if isUFW { return "ufw" }
@@ -10,7 +10,7 @@ extension Ruleset.BlockingChain {
       ? "the chain \(base) of legacy iptables" : "the chain \(table.family) \(table.name) \(base)"
   }
 
-  /// What makes firewalld's commands hold; nothing for others.
+  /// The commands needed to activate the suggested rules.
   package var closingCommands: [String] { isFirewalld ? ["firewall-cmd --reload"] : [] }
 
   private var isFirewalld: Bool { table.name == "firewalld" }
@@ -19,7 +19,7 @@ extension Ruleset.BlockingChain {
     table.chains["ufw-user-input"] != nil && culprit?.hasPrefix("ufw-") != false
   }
 
-  /// The start of a command that puts a rule first; nil unless the table is one of iptables.
+  /// The `iptables -I` command prefix, or nil if iptables does not manage the table.
   private var iptables: String? {
     let isTheirs = ["filter", "mangle", "raw", "security"].contains(table.name)
     guard ["ip", "ip6"].contains(table.family), isTheirs, base == base.uppercased() else {
@@ -31,7 +31,7 @@ extension Ruleset.BlockingChain {
 
   private var nft: String { "nft insert rule \(table.family) \(table.name) \(base)" }
 
-  /// The command that lets packets to a port pass, by whichever interface.
+  /// Returns the command that allows a port on all interfaces.
   package func opening(port: UInt16, isUDP: Bool, isOutbound: Bool) -> String {
     let transport = isUDP ? "udp" : "tcp"
     if isFirewalld, !isOutbound {
@@ -42,7 +42,7 @@ extension Ruleset.BlockingChain {
       ?? "\(nft) \(transport) dport \(port) accept"
   }
 
-  /// The commands that let a packet of containers pass, and its like.
+  /// Returns the commands that allow container traffic like `packet`.
   func opening(for packet: SimulatedPacket) -> [String] {
     let overlay = FirewallRules.interface
     let interface = packet.direction == .input ? packet.input ?? overlay : overlay
@@ -56,7 +56,7 @@ extension Ruleset.BlockingChain {
           ?? "\(nft) iifname \(interface) \(transport) dport \(port) accept"
       }
     }
-    // Answers come back by the other side, which a chain before or after routing does not know.
+    // Replies need the opposite direction too, but only the forward hook knows both interfaces.
     let hook = table.bases.first { $0.name == base }?.hook
     let sides = hook == "forward" ? ["in", "out"] : hook == "prerouting" ? ["in"] : ["out"]
     return sides.map { side in

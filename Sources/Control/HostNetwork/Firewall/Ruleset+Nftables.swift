@@ -8,17 +8,17 @@ internal import Nftables
 extension Ruleset {
   fileprivate typealias Dump = (NftablesQuery) throws(HostNetworkError) -> [NftablesObject]
 
-  /// Bytes of one table's rules that are read at most; block lists have far more.
+  /// The read limit for one table's rules in bytes. Block lists can be far larger.
   private static let rulesLengthMax: Int = 4 << 20
 
-  /// Those of the calling thread's network namespace, of nftables and of legacy iptables.
+  /// Reads the nftables and legacy iptables rules of the calling thread's network namespace.
   package static func read() throws(HostNetworkError) -> Ruleset {
     var ruleset = try nftables()
     ruleset.tables += Table.legacy()
     return ruleset
   }
 
-  /// Those of nftables alone.
+  /// Reads only the nftables rules.
   static func nftables() throws(HostNetworkError) -> Ruleset {
     func name(of index: InterfaceIndex) -> String? {
       guard var netlink = try? NetlinkSocket() else { return nil }
@@ -135,7 +135,7 @@ private struct RuleReader {
     let action: ChainRule.Action
   }
 
-  /// Bytes of one set that are read at most.
+  /// The read limit for one set in bytes.
   private static let setLengthMax: Int = 1 << 20
 
   private let table: NFTTable
@@ -266,7 +266,7 @@ private struct RuleReader {
   ) -> ChainRule.Condition {
     let mask: UInt128 = operand.mask ?? .max
     let hostBits: UInt128 = ~mask & .ones(8 * length)
-    /// Nil unless the mask is that of a prefix.
+    /// Extends the ranges to the field's full width. Returns nil unless the mask is a prefix mask.
     func widened(to width: Int) -> [Values]? {
       guard length <= width, hostBits & (hostBits &+ 1) == 0 else { return nil }
       let shift: Int = 8 * (width - length)
@@ -354,7 +354,7 @@ extension [NetlinkAttribute] {
   /// Zero if the attribute is missing.
   fileprivate func number(_ type: Int) -> Int { Int(clamping: self[type: type]?.bigEndian ?? 0) }
 
-  /// An `NFTA_DATA_VALUE`; of a longer one than 16 bytes, `number` has the last.
+  /// Decodes an `NFTA_DATA_VALUE`. `number` holds at most the last 16 bytes.
   fileprivate func data(_ type: Int) -> (number: UInt128, length: Int)? {
     guard let bytes = self[type: type]?.children[type: 1]?.payload else { return nil }
     return (bytes.reduce(0) { $0 << 8 | UInt128($1) }, bytes.count)

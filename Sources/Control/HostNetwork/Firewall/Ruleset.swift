@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The rules that others have in the host's packet filter, and what they do with a packet.
+/// Other software's firewall rules on the host, and a simulation of their effect on a packet.
 ///
-/// A packet is dropped if any base chain on its way drops it, whatever the others say. Rules may
-/// ask what is not known here, such as who sends. Those that drop are taken to mean others, and
-/// those that accept the port to mean us.
+/// A packet is dropped if any base chain on its path drops it. Conditions on unknown fields, such
+/// as the source, are resolved optimistically: drop rules do not match, and rules that accept the
+/// port do.
 package struct Ruleset: Sendable {
-  /// A table of nftables, or of legacy iptables.
+  /// An nftables or legacy iptables table.
   struct Table: Equatable {
     let family: String
     let name: String
@@ -15,11 +15,11 @@ package struct Ruleset: Sendable {
     var chains: [String: [ChainRule]] = [:]
   }
 
-  /// A chain that a hook leads into.
+  /// A chain attached to a netfilter hook.
   struct BaseChain: Equatable {
     let name: String
     let hook: String
-    /// Whether its policy is to drop.
+    /// Whether the chain's policy is drop.
     let drops: Bool
   }
 
@@ -27,15 +27,15 @@ package struct Ruleset: Sendable {
   package struct BlockingChain: Equatable {
     let table: Table
     let base: String
-    /// The chain whose rule does it; nil for the policy.
+    /// The chain that contains the dropping rule, or nil if the policy drops the packet.
     let culprit: String?
-    /// False if a rule before may have accepted it.
+    /// False if an earlier rule may have accepted the packet.
     package let isCertain: Bool
   }
 
   var tables: [Table] = []
 
-  /// The chains that do not let a packet pass.
+  /// Returns the base chains that would drop the packet.
   package func blockers(to packet: SimulatedPacket) -> [BlockingChain] {
     tables.filter { $0.family != (packet.isIPv6 ? "ip" : "ip6") }.flatMap { table in
       table.bases.filter { packet.direction.hooks.contains($0.hook) }.compactMap { base in
@@ -53,7 +53,7 @@ package struct Ruleset: Sendable {
   }
 }
 
-/// One packet's way through the chains of a table.
+/// Simulates one packet's traversal of a table's chains.
 private struct ChainTraversal {
   enum Verdict: Equatable {
     case accepted(byPort: Bool)
@@ -65,7 +65,7 @@ private struct ChainTraversal {
   var isCertain: Bool = true
   var stepsLeft: Int = 100_000
 
-  /// Nil if the chain does not decide.
+  /// Returns nil if the chain returns without a verdict.
   mutating func verdict(of chain: String, depth: Int) -> Verdict? {
     var mayHaveReturned = false
     for rule in table.chains[chain] ?? [] {
@@ -104,13 +104,13 @@ private struct ChainTraversal {
 }
 
 extension Ruleset.Table {
-  /// The kernel's limit of jumps within each other.
+  /// The kernel's limit on nested jumps.
   fileprivate static let depthMax: Int = 16
 
-  /// Whether a rule refuses all that comes to it.
+  /// Whether a rule unconditionally drops or rejects.
   ///
-  /// A jump does only if its chain does nothing else but log: other rules there are the operator's
-  /// decisions, which nothing of ours may come before.
+  /// A jump counts only if its chain does nothing else but log. Any other rule there is the
+  /// operator's decision, which Weft's rules must not pre-empt.
   func refusesAll(_ rule: ChainRule, depth: Int = 0) -> Bool {
     guard rule.conditions.isEmpty, depth <= Self.depthMax else { return false }
     switch rule.action {

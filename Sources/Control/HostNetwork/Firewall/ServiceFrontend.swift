@@ -3,42 +3,33 @@
 package import Inet
 internal import Nftables
 
-/// Where the host itself, and machines outside, enter a service of the cluster.
+/// A service address and port implemented in nftables, for the host and external clients.
 package struct ServiceFrontend: Equatable, Sendable {
-  /// How a new connection finds its target.
+  /// How a new connection's backend is chosen.
   package enum Algorithm: Sendable {
-    /// In turn.
     case roundRobin
-    /// By chance.
     case random
-    /// By the client's address and port.
+    /// Hashes the client's address and port.
     case connectionHash
-    /// By the client's address.
+    /// Hashes the client's address.
     case clientHash
   }
 
-  /// A protocol with ports.
   package enum Transport: String, Sendable {
-    /// RFC 9293.
     case tcp
-    /// RFC 768.
     case udp
-    /// RFC 9260.
     case sctp
 
     var value: NFTValue { self == .tcp ? .tcp : self == .udp ? .udp : .sctp }
   }
 
-  /// What clients ask for; no two entrances have the same.
+  /// The destination that clients connect to, unique among frontends.
   package struct Key: Hashable, Sendable {
-    /// Nil: every address of the host.
+    /// Nil matches any address of the host.
     package let address: IPv4Address?
-    /// Where they connect.
     package let port: UInt16
-    /// What that is a port of.
     package let transport: Transport
 
-    /// Describes it.
     package init(_ address: IPv4Address?, port: UInt16, _ transport: Transport) {
       self.address = address
       self.port = port
@@ -46,56 +37,51 @@ package struct ServiceFrontend: Equatable, Sendable {
     }
   }
 
-  /// Has a client's address keep its target.
+  /// Session affinity: pins each client address to one backend.
   package struct Affinity: Equatable, Sendable {
-    /// The same for all entrances between which clients keep their targets.
+    /// Frontends in the same group share their affinity entries.
     let group: Key
-    /// For how long after its last new connection.
+    /// The timeout since the client's last new connection.
     let seconds: Int
 
-    /// Describes it.
     package init(group: Key, seconds: Int) {
       self.group = group
       self.seconds = seconds
     }
   }
 
-  /// What clients ask for.
   package let key: Key
-  /// Who gets the connections, with weights above 0.
+  /// The backends and their weights, which are positive.
   package var targets: [SocketAddress: UInt16] = [:]
-  /// If set, these get the connections of machines outside instead and see their addresses, as
-  /// they answer through this host; without one such connections are dropped.
+  /// If set, external connections go only to these backends, without source NAT, and are dropped if
+  /// there are none (`externalTrafficPolicy: Local`).
   package var localTargets: [SocketAddress: UInt16]?
-  /// Who keeps the flows of UDP that it has, also if it is no target.
+  /// Backends that keep their existing UDP flows even if they are not in `targets`.
   package var keepers: Set<SocketAddress> = []
-  /// How a target is found.
   package var choice: Algorithm = .roundRobin
-  /// Nil: each connection finds its own.
   package var affinity: Affinity?
-  /// The clients whose connections are not dropped; empty: all.
+  /// The allowed client ranges. Empty allows all.
   package var sources: [IPv4Prefix] = []
-  /// Whether connections are dropped if there is no target, and not refused.
+  /// Whether to drop rather than reject connections when there is no backend.
   package var isSilent: Bool = false
-  /// Whether it is one of kube-proxy's, which has its port also if a program listens there.
+  /// Whether this is a Kubernetes frontend, which takes its port even if a process listens there.
   package var isOfKubernetes: Bool = false
-  /// For one of Kubernetes in IPv6, as `Frontend.ipv6`; others are there in both families.
+  /// Set for a Kubernetes IPv6 frontend; see `Frontend.ipv6`. Non-Kubernetes frontends are
+  /// dual-stack.
   package var ipv6: [IPv4Address: IPv6Address]?
-  /// Its `sources`.
+  /// The IPv6 counterpart of `sources`.
   package var ipv6Sources: [IPv6Prefix] = []
 
-  /// One that leads nowhere yet.
   package init(_ key: Key) { self.key = key }
 
-  /// The same for TCP or UDP.
   package init(_ address: IPv4Address?, port: UInt16, isUDP: Bool) {
     key = Key(address, port: port, isUDP ? .udp : .tcp)
   }
 
-  /// Whether it is a port of the host that is left to a program which listens there.
+  /// Whether the frontend is omitted while a host process listens on its port.
   var yieldsToPrograms: Bool { key.address == nil && !isOfKubernetes }
 
-  /// Whether some client's flow may lead there.
+  /// Whether an existing flow to this backend is still valid.
   func leads(to target: SocketAddress) -> Bool {
     targets[target] != nil || localTargets?[target] != nil || keepers.contains(target)
   }
@@ -104,27 +90,28 @@ package struct ServiceFrontend: Equatable, Sendable {
 // MARK: - nftables rules
 
 extension ServiceFrontend.Key {
-  /// That of its chain.
+  /// The name of the frontend's chain.
   var name: String { "\(transport.rawValue)_\(address?.description ?? "host")_\(port)" }
 
-  /// As an element of a set.
+  /// The key as an nftables set element.
   var values: [NFTValue] {
     (address.map { [.address($0)] } ?? []) + [transport.value, .port(port)]
   }
 }
 
-// An entrance is a chain, which a connection finds by one look into a map, and elements of sets. So
-// one can be changed without a word about the others.
+// Each frontend is a chain, reached by one verdict map lookup, plus some set elements. It can
+// therefore be updated independently of the others.
 extension ServiceFrontend {
-  /// The sets that entrances are in; each is there for addresses, and for ports of the host.
+  /// The sets that classify frontends. Each exists once for service addresses and once for host
+  /// ports.
   enum SetKind: String, CaseIterable {
-    /// The map that leads into their chains.
+    /// The verdict map that jumps to frontend chains.
     case entrance
-    /// Those that refuse connections.
+    /// Frontends that reject connections.
     case closed
-    /// Those of Kubernetes.
+    /// Kubernetes frontends.
     case proxied
-    /// Those of them with `localTargets`.
+    /// Kubernetes frontends with `localTargets`.
     case local
 
     var sets: [NFTSet] { [set(hasAddress: true), set(hasAddress: false)] }
@@ -136,20 +123,20 @@ extension ServiceFrontend {
     }
   }
 
-  /// What the names of the sets of `affinity` begin with.
+  /// The name prefix of session affinity sets.
   static let clientsPrefix: String = "clients_"
 
-  /// The sets that it is in.
+  /// The sets that contain this frontend.
   var roles: Set<SetKind> {
     var roles: Set<SetKind> = [.entrance]
-    // The kernel refuses a port of the host by itself, where no program has it.
+    // The kernel already rejects connections to a host port without a listener.
     if targets.isEmpty, !isSilent, !yieldsToPrograms { roles.insert(.closed) }
     if isOfKubernetes { roles.insert(.proxied) }
     if localTargets != nil { roles.insert(.local) }
     return roles
   }
 
-  /// The sets in which the kernel keeps the clients of each target.
+  /// The names of the session affinity sets, one per backend.
   var clientSets: Set<String> {
     guard affinity != nil else { return [] }
     return Set((Array(targets.keys) + Array((localTargets ?? [:]).keys)).compactMap(clients))
@@ -171,7 +158,7 @@ extension ServiceFrontend {
     affinity.map { "\(Self.clientsPrefix)\($0.group.name)_\(target.address)_\(target.port)" }
   }
 
-  /// Each rule takes its share of what those before it have left.
+  /// Returns weighted DNAT rules. Each takes its share of the connections that earlier rules left.
   private func translations(to targets: [SocketAddress: UInt16]) -> [NFTRule] {
     var rest: Int = targets.values.reduce(0) { $0 + Int($1) }
     let ordered = targets.sorted { ($0.key.address, $0.key.port) < ($1.key.address, $1.key.port) }
@@ -189,7 +176,7 @@ extension ServiceFrontend {
       kept.append(start.then(.lookup([.source], in: set), update, dnat))
       chosen.append(start.then(share, update, dnat))
     }
-    // A rule whose set is full does not match, so the plain ones come in any case.
+    // A rule does not match if its affinity set is full, so the plain rules are the fallback.
     return kept + chosen + plain
   }
 
@@ -210,11 +197,11 @@ extension [NFTField] {
   fileprivate static let originalSocket: Self = [.originalDestination, .transport, .originalPort]
 }
 
-// The rules that all entrances have in common.
+// The rules shared by all frontends.
 extension [ServiceFrontend] {
   private static let translated = NFTRule(.wasDNATed, .matchAny(.transport, [.tcp, .udp, .sctp]))
 
-  /// The rules that lead into their chains.
+  /// The rules that dispatch to frontend chains.
   var jumps: [NFTRule] {
     guard !isEmpty else { return [] }
     return [
@@ -223,27 +210,27 @@ extension [ServiceFrontend] {
     ]
   }
 
-  /// Whether some are kube-proxy's.
+  /// Whether any frontend replaces kube-proxy.
   var replaceProxy: Bool { contains(where: \.isOfKubernetes) }
 
-  /// The rules that refuse a connection to an address without a target.
+  /// The rules that reject connections to service addresses without backends.
   var refusals: [NFTRule] {
     isEmpty ? [] : Self.refusing(NFTRule(.lookup(.socket, in: "closed_addresses")))
   }
 
-  /// The same for what would reach a program of the host.
+  /// Like `refusals`, for the input hook, and also covering host ports.
   var inputRefusals: [NFTRule] {
     let toClosedPort: NFTRule = .toHost.then(.lookup(.port, in: "closed_ports"))
     return [NFTRule(.wasDNATed, .accept)] + refusals + Self.refusing(toClosedPort)
   }
 
-  /// By a reset, as errors of ICMP are limited in rate.
+  /// Rejects TCP with a reset, because ICMP errors are rate-limited.
   private static func refusing(_ match: NFTRule) -> [NFTRule] {
     let start = NFTRule(.state([.new])).then(all: match)
     return [start.then(.match(.transport, .tcp), .resetTCP), start.then(.reject)]
   }
 
-  /// What matches the connections that have entered one of Kubernetes.
+  /// Matches connections translated by a Kubernetes frontend.
   private var proxied: [NFTRule] {
     guard replaceProxy else { return [] }
     return [
@@ -252,7 +239,7 @@ extension [ServiceFrontend] {
     ]
   }
 
-  /// What matches the connections that have entered.
+  /// Matches connections translated by any frontend.
   var entered: [NFTRule] {
     let targets: [ServiceFrontend.Key] = filter { !$0.isOfKubernetes }.flatMap { one in
       one.targets.keys.map { ServiceFrontend.Key($0.address, port: $0.port, one.key.transport) }
@@ -261,9 +248,9 @@ extension [ServiceFrontend] {
     return proxied + [NFTRule(.wasDNATed, .matchTuples(.socket, Set(targets.map(\.values))))]
   }
 
-  /// What matches those of them that go to one of `addresses`, among connections that do.
+  /// Matches translated connections, given that their destination is one of `addresses`.
   ///
-  /// It goes by what the client asked for, too, as kube-proxy may lead to the same target.
+  /// The original destination is checked too, because kube-proxy may use the same backend.
   func entered(towards addresses: Set<IPv4Address>) -> [NFTRule] {
     proxied
       + filter { !$0.isOfKubernetes }.compactMap { one in
@@ -276,7 +263,7 @@ extension [ServiceFrontend] {
       }
   }
 
-  /// The rules that leave connections from outside to local targets their sources.
+  /// The rules that exempt external connections to local backends from source NAT.
   var exemptions: [NFTRule] {
     guard replaceProxy else { return [] }
     let start: NFTRule = .fromOutside.then(all: Self.translated)

@@ -2,13 +2,13 @@
 
 package import Inet
 
-/// The first packet of a connection, as far as it can be told beforehand; what is nil is not known.
+/// The first packet of a hypothetical connection, for firewall simulation. Nil fields are unknown.
 package struct SimulatedPacket: Equatable, Sendable {
-  /// Its way through the host.
+  /// The packet's path through the host.
   package enum Direction: Sendable {
     case input, forward, output
 
-    /// The hooks of netfilter that it passes, in their order.
+    /// The netfilter hooks on this path, in order.
     var hooks: [String] {
       switch self {
       case .input: ["prerouting", "input"]
@@ -18,26 +18,25 @@ package struct SimulatedPacket: Equatable, Sendable {
     }
   }
 
-  /// Its way through the host.
   package let direction: Direction
-  /// Whether it is one of UDP, and not of TCP.
+  /// UDP if true, otherwise TCP.
   package let isUDP: Bool
-  /// Its destination port.
+  /// The destination port.
   package let port: UInt16?
-  /// The interface that it comes by.
+  /// The input interface.
   var input: String?
-  /// The interface that it leaves by.
+  /// The output interface.
   var output: String?
-  /// The addresses that it may come from.
+  /// The range of possible source addresses.
   package var source: IPv4Prefix?
-  /// The addresses that it may go to.
+  /// The range of possible destination addresses.
   package var destination: IPv4Prefix?
-  /// Whether it is of IPv6; then its addresses are not known.
+  /// The addresses of an IPv6 packet are always treated as unknown.
   package var isIPv6: Bool = false
-  /// Whether its destination was translated (DNAT).
+  /// Whether DNAT has been applied.
   var isTranslated: Bool = false
 
-  /// One that leaves by `interface` if it is the host's own, and else comes by it.
+  /// `interface` is the output interface for `.output`, and the input interface otherwise.
   package init(_ direction: Direction, by interface: String?, isUDP: Bool, port: UInt16?) {
     self.direction = direction
     self.isUDP = isUDP
@@ -46,55 +45,53 @@ package struct SimulatedPacket: Equatable, Sendable {
     output = direction == .output ? interface : direction == .input ? "" : nil
   }
 
-  /// `tcp` or `udp`.
   var transport: String { isUDP ? "udp" : "tcp" }
 }
 
-/// A rule of the host's packet filter, in the same form for nftables and for iptables.
+/// A firewall rule in a form common to nftables and iptables.
 struct ChainRule: Equatable {
-  /// What becomes of a packet that meets all conditions.
+  /// The action for a packet that meets all conditions.
   enum Action: Equatable {
     case accept, refuse, `return`
     case jump(String)
     case goto(String)
-    /// It goes on to the next rule.
+    /// Continue with the next rule.
     case next
-    /// A program or a map decides.
+    /// The verdict comes from userspace or from an unreadable map.
     case unknown
   }
 
-  /// What a packet has a name for.
+  /// Packet fields matched by name.
   enum StringField { case input, output, transport, family, state, status, destinationType }
 
-  /// What it has a number for.
+  /// Packet fields matched by numeric range.
   enum NumericField { case port, source, destination }
 
-  /// What a rule asks.
   enum Condition: Equatable {
-    /// Whether it is among these names; one that ends in `*` stands for all that begin so.
+    /// Matches any of the names. A trailing `*` is a wildcard.
     case word(StringField, [String], isNegated: Bool = false)
     case number(NumericField, [ClosedRange<UInt32>], isNegated: Bool = false)
-    /// Something that a `SimulatedPacket` does not say.
+    /// A condition that cannot be evaluated on a `SimulatedPacket`.
     case unknown
   }
 
   var conditions: [Condition] = []
   var action: Action = .next
-  /// By it nftables knows the rule.
+  /// The nftables rule handle.
   var handle: UInt64 = 0
   var comment: String?
 }
 
 extension ChainRule.Condition {
-  /// Whether it names destination ports.
+  /// Whether the condition selects specific destination ports.
   var namesPort: Bool { if case .number(.port, _, false) = self { true } else { false } }
 
-  /// Whether a packet meets it; nil if that depends on what is not known.
+  /// Evaluates the condition. Returns nil if the result depends on an unknown field.
   func holds(for packet: SimulatedPacket) -> Bool? {
     switch self {
     case .word(let word, let names, let isNegated):
       guard let own = packet[word] else {
-        // Whichever interface it is, other hosts are not behind the loopback.
+        // An unknown interface is never loopback.
         return names == ["lo"] ? isNegated : nil
       }
       return isNegated
@@ -102,7 +99,7 @@ extension ChainRule.Condition {
     case .number(let number, let ranges, let isNegated):
       guard number == .port || !packet.isIPv6 else { return false }
       guard let own = packet[number] else {
-        // It is neither to a group, nor of the loopback.
+        // An unknown address is neither multicast nor loopback.
         let isApart = ranges.allSatisfy { $0.lowerBound >> 28 >= 14 || $0.isLoopback }
         return number != .port && isApart ? isNegated : nil
       }
@@ -136,7 +133,7 @@ extension SimulatedPacket {
 }
 
 extension IPv4Prefix {
-  /// Its addresses, as rules compare them.
+  /// The prefix as a numeric address range.
   var numbers: ClosedRange<UInt32> { network.bits...(network.bits | ~mask) }
 }
 

@@ -3,20 +3,20 @@
 internal import Inet
 internal import Nftables
 
-/// Chains of other owners that packets of containers have to pass.
+/// Gets container traffic through the firewall chains of other software.
 ///
-/// The table `filter` of iptables is shared by custom, and gets rules of ours: in `DOCKER-USER`,
-/// which Docker offers for exceptions, or else in `FORWARD`, and in `INPUT` for names. Whatever
-/// else is in the way is named, with the command that mends it.
+/// The iptables `filter` table is shared by convention, so Weft adds accept rules to `DOCKER-USER`
+/// (or else `FORWARD`), and to `INPUT` for DNS. Any other blocking chain is reported with the
+/// command that fixes it.
 package struct ThirdPartyFirewalls {
-  /// A rule of ours, as it is written and as it is read.
+  /// One of Weft's accept rules, in the form that is written and the form that is read back.
   private struct AcceptRule {
     let match: NFTRule
     let conditions: [ChainRule.Condition]
   }
 
   private static let interface: String = FirewallRules.interface
-  /// By it our rules are known among those of others.
+  /// The comment that identifies Weft's rules.
   private static let comment: String = "weft"
 
   private let rules: FirewallRules
@@ -24,16 +24,15 @@ package struct ThirdPartyFirewalls {
   private let uplink: String?
   private let isIPv6: Bool
 
-  /// Those beside these rules.
   init(_ rules: FirewallRules, uplink: String?, isIPv6: Bool = false) {
     self.isIPv6 = isIPv6
     self.rules = rules
     self.uplink = uplink
   }
 
-  // MARK: Rules of ours
+  // MARK: Weft's accept rules
 
-  /// The commands after which iptables has those that are wanted; none if it has.
+  /// Returns the commands that sync Weft's rules in the `filter` table; empty if up to date.
   func commands(for ruleset: Ruleset) -> [NFTCommand] {
     guard
       let table = ruleset.tables.first(where: {
@@ -54,16 +53,16 @@ package struct ThirdPartyFirewalls {
     return wanted.flatMap { Self.commands(for: $1, in: $0, of: table) }
   }
 
-  /// Behind the operator's own rules, which go on deciding first, and before one that ends all.
+  /// Places Weft's rules after the operator's, but before any final catch-all.
   ///
-  /// A refusal in `DOCKER-USER` ends the operator's list of who may reach containers, so ours stay
-  /// behind it.
+  /// A catch-all drop in `DOCKER-USER` ends the operator's allow list for containers, so Weft's
+  /// rules stay after it.
   private static func commands(
     for wanted: [AcceptRule], in chain: String, of table: Ruleset.Table
   ) -> [NFTCommand] {
     let present = table.chains[chain] ?? []
     let end = present.firstIndex { rule in
-      // ufw logs as blocked whatever comes that far.
+      // ufw logs every packet that reaches its logging chain as blocked.
       chain != "DOCKER-USER" && table.refusesAll(rule)
         || rule.conditions.isEmpty && rule.action == .return
         || rule.action == .jump("ufw-after-logging-\(chain.lowercased())")
@@ -87,7 +86,7 @@ package struct ThirdPartyFirewalls {
     ]
   }
 
-  /// One for each query: iptables cannot list a rule with a set.
+  /// The DNS accept rules, one per query type because iptables cannot list rules with sets.
   private var names: [AcceptRule] {
     queries.compactMap { query in
       guard let input = query.input, let server = query.destination, let port = query.port else {
@@ -104,16 +103,16 @@ package struct ThirdPartyFirewalls {
     }
   }
 
-  // MARK: What is in the way
+  // MARK: Blocking chains
 
-  /// Queries for names, also from the bridges of Docker, which has one setting for all containers.
+  /// The DNS queries that must pass. Includes Docker's bridges, as its DNS setting is global.
   private var queries: [SimulatedPacket] {
     guard let server = rules.nameServer else { return [] }
     let own = rules.exposures.map { (address: $0.prefix.address, subnet: IPv4Prefix?($0.prefix)) }
     let further = server.addresses.filter { !rules.isEmpty && $0.bits >> 24 != 127 && $0.bits != 0 }
     let resolver: [IPv4Address] = [rules.bridgesResolver].compactMap(\.self)
     return (own + (further + resolver).map { ($0, nil) }).flatMap { address, subnet in
-      // The overlay's queries to the resolver do not pass the host.
+      // Overlay queries to the resolver address bypass the host stack.
       ((resolver.contains(address) ? [] : [Self.interface]) + rules.dockerBridges).flatMap {
         input in
         [true, false].map { isUDP in
@@ -126,7 +125,7 @@ package struct ThirdPartyFirewalls {
     }
   }
 
-  /// All that has to pass, each with what people call it.
+  /// All traffic that must pass, with a description for messages.
   private var needs: [(packet: SimulatedPacket, title: String)] {
     let hasServices = !rules.redirections.isEmpty || !rules.hostFrontends.isEmpty
     return namesNeeds
@@ -148,11 +147,11 @@ package struct ThirdPartyFirewalls {
     queries.map { ($0, "containers' DNS queries to port \($0.port ?? 0)") }
   }
 
-  /// Who drops what containers need, a sentence each with the command that mends all of it.
+  /// Returns a status message, with a fix, for each firewall that drops required traffic.
   func blockers(in ruleset: Ruleset) -> [String] {
     var needs: [(packet: SimulatedPacket, title: String)] = needs
     for place in needs.indices where isIPv6 {
-      // Rules are read with addresses of IPv4 only.
+      // Only IPv4 address matches are parsed.
       (needs[place].packet.source, needs[place].packet.destination) = (nil, nil)
       needs[place].packet.isIPv6 = true
       needs[place].title += " in IPv6"
@@ -160,7 +159,8 @@ package struct ThirdPartyFirewalls {
     return Self.blockers(to: needs, in: ruleset)
   }
 
-  /// The same for queries alone, on a host whose packet filter Weft leaves alone.
+  /// Returns messages about firewalls that drop DNS queries, when Weft does not manage the
+  /// firewall.
   package static func blockers(
     to server: FirewallRules.NameServer, in ruleset: Ruleset
   ) -> [String] {
@@ -193,7 +193,7 @@ package struct ThirdPartyFirewalls {
 }
 
 extension [String] {
-  /// Each once, where it comes first.
+  /// The elements without duplicates, in their original order.
   fileprivate var distinct: [String] {
     var seen: Set<String> = []
     return filter { seen.insert($0).inserted }

@@ -2,15 +2,14 @@
 
 internal import Glibc
 
-/// A match of iptables (`-m NAME`).
+/// An iptables match extension (`-m NAME`).
 ///
-/// Its bytes are laid out as linux/netfilter/xt_NAME.h says, for legacy iptables too.
+/// The data layout is that of linux/netfilter/xt_NAME.h, for both nft and legacy iptables.
 struct XtablesMatch {
   let name: String
   let revision: Int
   let bytes: ArraySlice<UInt8>
 
-  /// What it asks.
   var conditions: [ChainRule.Condition] {
     switch (name, revision) {
     case ("comment", _): []
@@ -24,7 +23,7 @@ struct XtablesMatch {
     }
   }
 
-  /// `--ctstate` alone, or its alias `--state`.
+  /// Decodes `--ctstate` or its alias `--state`. Other conntrack options are unknown conditions.
   private var tracking: ChainRule.Condition {
     let (asked, states) = (bytes.number(at: 146, size: 2), bytes.number(at: 150, size: 2))
     guard asked & ~0x2000 == 1 else { return .unknown }
@@ -33,7 +32,7 @@ struct XtablesMatch {
     return .word(.status, states & 0x80 != 0 ? ["dnat"] : [], isNegated: isNegated)
   }
 
-  /// `--dst-type` alone.
+  /// Decodes `--dst-type`. Other addrtype options are unknown conditions.
   private var addressType: ChainRule.Condition {
     let (types, flags) = (bytes.number(at: 2, size: 2), bytes.number(at: 4, size: 4))
     guard bytes.number(at: 0, size: 2) == 0, flags & ~2 == 0 else { return .unknown }
@@ -52,7 +51,7 @@ struct XtablesMatch {
     return .number(.port, ranges, isNegated: bytes.number(at: 47, size: 1) != 0)
   }
 
-  /// `--sport` and `--dport`, each all ports unless it is given.
+  /// Decodes `--sport` and `--dport`, which default to all ports.
   private func portRanges(inversions: UInt32) -> [ChainRule.Condition] {
     let (low, high) = (bytes.number(at: 4, size: 2), bytes.number(at: 6, size: 2))
     let namesSource = bytes.number(at: 0, size: 2) > 0 || bytes.number(at: 2, size: 2) < 0xffff
@@ -61,7 +60,7 @@ struct XtablesMatch {
     return (namesSource ? [.unknown] : []) + (low == 0 && high == 0xffff ? [] : [destination])
   }
 
-  /// `--tcp-flags`; a first segment has SYN alone.
+  /// Evaluates `--tcp-flags` for an initial segment, which has only SYN set.
   private var tcpFlags: [ChainRule.Condition] {
     let fits = bytes.number(at: 9, size: 1) & 2 == bytes.number(at: 10, size: 1)
     return fits != (bytes.number(at: 11, size: 1) & 4 != 0) ? [] : [.word(.state, [])]
@@ -69,20 +68,20 @@ struct XtablesMatch {
 }
 
 extension ChainRule.Action {
-  /// What an extension of iptables (`-j NAME`) does.
+  /// Maps an iptables target extension (`-j NAME`) to its action.
   init(target name: String) {
     self = name == "REJECT" ? .refuse : ["NFQUEUE", "SYNPROXY"].contains(name) ? .unknown : .next
   }
 }
 
-// Legacy iptables, as linux/netfilter_ipv4/ip_tables.h lays it out: one run of rules, in which
-// chains begin and jumps lead at offsets.
+// Parses legacy iptables (linux/netfilter_ipv4/ip_tables.h). A table is one array of rules, with
+// chains and jump targets given as byte offsets.
 extension Ruleset.Table {
   static let hooks: [String] = ["prerouting", "input", "forward", "output", "postrouting"]
-  /// Bytes of `ipt_entry`, and of what each match and target begins with.
+  /// The sizes of `ipt_entry` and of a match or target header.
   private static let headerLengths: (rule: Int, part: Int) = (112, 32)
 
-  /// Those that are loaded and can be read, without NAT; asking for another one would load it.
+  /// Reads the loaded tables except `nat`. Querying any other table would load its module.
   static func legacy() -> [Ruleset.Table] {
     KernelProbes.lines(of: "/proc/thread-self/net/ip_tables_names").joined().sorted()
       .filter { $0 != "nat" }.compactMap { name in
@@ -90,7 +89,7 @@ extension Ruleset.Table {
       }
   }
 
-  /// `starts`: by the number of each hook that the table has, where its chain begins.
+  /// `starts` maps each hook number to the offset of its chain.
   private init(legacy name: String, _ bytes: ArraySlice<UInt8>, starts: [Int: Int]) {
     self.init(family: "ip", name: name, isLegacy: true)
     var entries: [(offset: Int, bytes: ArraySlice<UInt8>)] = []
@@ -100,7 +99,7 @@ extension Ruleset.Table {
     while case let length = Int(bytes.number(at: offset + 90, size: 2)), length > 0 {
       let entry = bytes.dropFirst(offset).prefix(length)
       let target = entry.dropFirst(Int(entry.number(at: 88, size: 2)))
-      // What is no rule has the name of the chain that follows.
+      // An ERROR entry names the user-defined chain that follows.
       if target.text(at: 2) == "ERROR" {
         names[offset + length] = target.text(at: Self.headerLengths.part)
       } else {
@@ -146,7 +145,7 @@ extension Ruleset.Table {
     return rule
   }
 
-  /// What `ipt_ip` asks: addresses, interfaces and the protocol.
+  /// Decodes the address, interface and protocol matches in `ipt_ip`.
   private static func headerConditions(_ entry: ArraySlice<UInt8>) -> [ChainRule.Condition] {
     func isNegated(_ bit: UInt32) -> Bool { entry.number(at: 83, size: 1) & bit != 0 }
     var all: [ChainRule.Condition] = entry.number(at: 82, size: 1) & 1 != 0 ? [.unknown] : []
