@@ -4,14 +4,14 @@ import CPrograms
 import HostNetwork
 import Inet
 
-/// The kernel's VXLAN, which takes outer headers off where a program of tc cannot.
+/// Kernel VXLAN devices that decapsulate packets where a tc program cannot.
 ///
-/// Its sockets are in a network namespace that nobody else knows, behind a veth pair. So the
-/// engine's sockets have the same UDP ports, no firewall or route of the host sees the packets, and
-/// nothing arrives there that was not judged. It all goes with the process.
+/// Their sockets live in a private network namespace behind a veth pair. They can therefore use the
+/// same UDP ports as the engine, bypass the host's firewall and routing, and receive only validated
+/// packets. The namespace is destroyed with the process.
 ///
-/// The devices behind `TunnelSockets` are in that namespace, too, and use the pair the other way.
-/// So do GSO packets to hosts over IPv6, for the checksums of UDP (`bpf/outer_ipv6.h`).
+/// The `TunnelSockets` devices share the namespace and use the pair in the opposite direction. So
+/// do outgoing IPv6 GSO packets, to get their UDP checksums (`bpf/outer_ipv6.h`).
 struct DecapDevice: Sendable {
   private final class PrivateNamespace: Sendable {
     let namespace: NetworkNamespace
@@ -19,21 +19,22 @@ struct DecapDevice: Sendable {
     init() throws(HostNetworkError) { namespace = try NetworkNamespace.make() }
   }
 
-  /// The host's end of the pair.
+  /// The host-side veth.
   let entrance: InterfaceIndex
 
   private let room: PrivateNamespace
-  /// The other end.
+  /// The veth in the private namespace.
   private let exit: InterfaceIndex
   private let programs: TCPrograms
   private var addresses: Set<UnderlayAddress> = []
-  /// A device for each UDP port; they are in the host's namespace, where the containers' pairs are.
+  /// The VXLAN device for each UDP port. They are in the host namespace, like the containers'
+  /// veths.
   private var devices: [UInt16: InterfaceIndex] = [:]
 
   private static let pairName: String = "weft-gate"
   private static let devicePrefix: String = "weft-vx"
 
-  /// Throws if this kernel lacks something.
+  /// Throws if the kernel lacks a required feature.
   init(_ programs: TCPrograms) throws(HostNetworkError) {
     Self.removeDevices()
     self.programs = programs
@@ -49,7 +50,7 @@ struct DecapDevice: Sendable {
     exit = try room.namespace.run { () throws(HostNetworkError) -> InterfaceIndex in
       var netlink = try NetlinkSocket()
       let inner = try netlink.existingLink(named: Self.pairName)
-      // It has no route to anybody, and never answers.
+      // The namespace has no return routes, so reverse path filtering would drop everything.
       for name in ["all", inner.name] {
         try Sysctl("net/ipv4/conf/\(name)/rp_filter").set("0")
       }
@@ -59,7 +60,7 @@ struct DecapDevice: Sendable {
     }
   }
 
-  /// Decapsulates what comes to these addresses and UDP ports, beside earlier ones.
+  /// Adds local addresses and UDP ports to decapsulate on.
   mutating func receive(
     at wanted: Set<UnderlayAddress>, _ ports: Set<UInt16>
   ) throws(HostNetworkError) {
@@ -78,7 +79,7 @@ struct DecapDevice: Sendable {
     }
   }
 
-  /// The device that puts outer headers for a UDP port before frames; nil unless it receives there.
+  /// Returns the VXLAN device that encapsulates to a UDP port, if `receive` has created one.
   func encapDevice(to port: UInt16) -> InterfaceIndex? { devices[port] }
 
   private func makeDevice(
@@ -93,18 +94,18 @@ struct DecapDevice: Sendable {
     let device = try netlink.existingLink(named: name)
     try programs.attach(.decapsulated, to: device.index.rawValue, named: name)
     try netlink.silence(device)
-    // It would join packets of a container's own tunnel, too, which no program can count.
+    // GRO would also coalesce a container's own tunnel packets, which the programs cannot count.
     try netlink.leaveSegmentsApart(at: device)
     try netlink.change(device.index, .up)
     return device.index
   }
 
-  /// Makes a VXLAN device whose socket, once it is up, has a UDP port at all addresses of the host.
+  /// Creates a VXLAN device that, once up, binds a UDP port on all host addresses.
   func makeTunnel(at port: UInt16) throws(HostNetworkError) -> InterfaceIndex {
     let (name, programs) = ("weft-udp\(port)", programs)
     let tunnel = cprograms_tunnel(exit: UInt32(exit.rawValue), port: port.bigEndian, zero: 0)
     var netlink = try NetlinkSocket()
-    // Above the pair, so that a successor, which cannot enter the namespace, can delete it.
+    // Stack it on the veth, so that a new daemon can delete it without entering the namespace.
     try netlink.createVXLANReceiver(
       named: name, port: port, home: room.namespace.rawDescriptor, above: entrance)
     return try room.namespace.run { () throws(HostNetworkError) -> InterfaceIndex in
@@ -123,7 +124,7 @@ struct DecapDevice: Sendable {
     }
   }
 
-  /// Has such a device bind its socket, or close it.
+  /// Sets a tunnel device up or down, which binds or closes its socket.
   func setTunnel(_ device: InterfaceIndex, isUp: Bool) throws(HostNetworkError) {
     try room.namespace.run { () throws(HostNetworkError) in
       var netlink = try NetlinkSocket()
@@ -133,7 +134,6 @@ struct DecapDevice: Sendable {
     }
   }
 
-  /// Deletes one, if it is still there.
   func removeTunnel(_ device: InterfaceIndex) throws(HostNetworkError) {
     try room.namespace.run { () throws(HostNetworkError) in
       var netlink = try NetlinkSocket()
@@ -142,7 +142,7 @@ struct DecapDevice: Sendable {
     programs.tunnels[UInt32(device.rawValue)] = nil
   }
 
-  /// Whether its interfaces are as they were left.
+  /// Whether all devices are still up and have their tc programs.
   var isIntact: Bool {
     guard var netlink = try? NetlinkSocket() else { return true }
     return ([entrance] + devices.values).allSatisfy {
@@ -150,7 +150,8 @@ struct DecapDevice: Sendable {
     }
   }
 
-  /// Deletes the interfaces of any decap device now; the kernel does so only a while after its end.
+  /// Deletes all decap interfaces now. The kernel would do so only some time after the process
+  /// exits.
   static func removeDevices() {
     guard var netlink = try? NetlinkSocket() else { return }
     for link in (try? netlink.links()) ?? []

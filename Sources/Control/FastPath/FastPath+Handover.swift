@@ -7,16 +7,16 @@ import Forwarding
 package import Inet
 import Synchronization
 
-// How the kernel goes on carrying frames from one daemon to the next (docs/how-to/restarts.md).
+// Keeps the kernel forwarding across a daemon restart (docs/how-to/restarts.md).
 //
-// Each daemon has programs and maps of its own; only the table of connections is shared. A
-// successor fills its maps while the predecessor's filters work, and then replaces those one by
-// one. Ports keep their numbers, so frames are carried alike under both.
+// Each daemon has its own programs and maps; only the conntrack table is shared. The new daemon
+// fills its maps while the old filters run, then replaces the filters one by one. Ports keep their
+// indices, so both sets forward identically.
 extension FastPath {
-  /// A daemon whose programs still carry frames.
+  /// The old daemon's BPF programs, which are still forwarding.
   package struct PreviousPrograms: Sendable {
     let maps: InheritedMaps
-    /// Whether its workers still read its punt path.
+    /// Whether the old daemon's workers still read its punt path.
     let hasWorkers: Bool
 
     package init(_ maps: InheritedMaps, hasWorkers: Bool) {
@@ -25,12 +25,12 @@ extension FastPath {
     }
   }
 
-  /// Until when this process counts as running from now on, by the kernel's clock.
+  /// The kernel time until which a heartbeat sent now marks this process as alive.
   ///
-  /// After 2 s a container's kernel asks for an address for the third and last time.
+  /// It is under 2 s away, when a container sends its third and last ARP request.
   static var membershipDeadline: UInt64 { DispatchTime.now().uptimeNanoseconds + 1_800_000_000 }
 
-  /// Has the programs stand in for the workers as soon as this process runs no more.
+  /// Starts the heartbeat whose absence makes the BPF programs take over from the workers.
   package func beginPulse() {
     terms.withLock { terms in
       let timer = DispatchSource.makeTimerSource(queue: DispatchQueue(label: "weft.pulse"))
@@ -49,15 +49,15 @@ extension FastPath {
 
   package func takeOver() {
     guard let old = predecessor.withLock({ $0.take() }) else { return }
-    // The decap device is to be there before the first packet.
+    // Create the decap device before the first packet arrives.
     renew()
     old.maps.close(except: ports.withLock { $0.inherited })
-    // An entry of conntrack that our workers have stamped is one that its programs punt.
+    // The old programs punt flows whose conntrack entries our workers have restamped.
     if !old.hasWorkers {
       old.maps.punt(to: terms.withLock { $0.puntPath.near }, until: Self.membershipDeadline)
     }
     ports.withLock { $0.replaceFilters() }
-    // Only of use if one could not be replaced: that is to let nothing pass.
+    // Make any old filter that could not be replaced drop everything.
     old.maps.close(except: ports.withLock { $0.replaced })
   }
 

@@ -15,7 +15,7 @@ extension FastPath: FastPathTable {
   static let offReason: String = "workers only, because datapath is \"segments\""
 
   package func setStation(_ mac: MACAddress, at location: Location?) {
-    // Frames for it are a service's or nobody's, whichever container sends from it.
+    // The service MAC address is never learned, even if a container sends from it.
     guard mac != FilterTables.frontendMAC else { return }
     programs.stations[mac.bits] = location.map { cprograms_station(location: $0.bits, is_seen: 0) }
   }
@@ -81,7 +81,7 @@ extension FastPath: FastPathTable {
           "no frames reach the workers because weft-near cannot be recreated: \(error)"
       }
     }
-    // What GRO joins is cut again for workers, so it pays only where the kernel carries.
+    // GRO pays off only with kernel forwarding, because punted packets are segmented again.
     let wantsTunnels: Bool =
       !terms.withLock { $0.isOff }
       && ports.withLock {
@@ -101,7 +101,7 @@ extension FastPath: FastPathTable {
     }
   }
 
-  /// By the kernel's own clock, as that is what the programs compare it with.
+  /// Extends the lease on the kernel's monotonic clock, which the BPF programs compare against.
   func renewLease() {
     writeLease {
       $0.end = DispatchTime.now().uptimeNanoseconds + UInt64($0.leaseSeconds) * 1_000_000_000
@@ -141,11 +141,11 @@ extension FastPath: FastPathTable {
     guard var netlink = try? NetlinkSocket() else { return [] }
     var found: [String] = paths.withLock { $0.tunnelProblems }
     for (index, name) in ports.withLock({ $0.interfaces }) {
-      // One that is gone by now is nobody's problem.
+      // Ignore interfaces that have disappeared.
       found += ((try? PrecedingTCProgram.all(at: index, named: name, &netlink)) ?? []).map(
         \.sentence)
     }
-    // An agent that watches all interfaces would fill the screen.
+    // An agent that attaches to every interface would flood the output.
     guard found.count > Self.problemCountMax else { return found }
     return found.prefix(Self.problemCountMax)
       + ["\(found.count - Self.problemCountMax) more programs run before Weft's"]

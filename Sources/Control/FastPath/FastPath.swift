@@ -9,39 +9,38 @@ package import Sealing
 import Synchronization
 package import Watching
 
-// Has the kernel carry frames between stations that the engine has found
-// (docs/internals/dataplane.md).
+// Forwards frames between learned MAC addresses in the kernel (docs/internals/dataplane.md).
 //
-// `FastPath` stands where the engine would, and hands on to it all that is not about ports. A port
-// gets one of the `TCPrograms`, which sends what it does not carry on the `PuntPath`.
-// `FastPathPorts` and `FastPathTunnels` keep those programs' maps, and the `DecapDevice` takes
-// outer headers off. `TunnelSockets` have the kernel and NICs treat our UDP ports as VXLAN's.
-// `FastPath+Table` is the side that the control plane's tables see. The programs outlive the
-// process, and `FastPath+Succession` takes over from those of a predecessor by its `InheritedMaps`.
+// `FastPath` wraps the engine and intercepts its port operations. Each port gets one of the
+// `TCPrograms`, which sends the frames that it cannot forward to the `PuntPath`. `FastPathPorts`
+// and `FastPathTunnels` maintain the BPF maps, and `DecapDevice` strips outer headers.
+// `TunnelSockets` makes the kernel and NICs treat our UDP ports as VXLAN. `FastPath+Table` is the
+// interface for the control plane. The programs outlive the process, and `FastPath+Handover` takes
+// over from an old daemon through its `InheritedMaps`.
 
-/// The engine, with the kernel beside it.
+/// A forwarding engine that adds the tc BPF fast path to the userspace workers.
 package final class FastPath: ForwardingEngine {
-  /// What the programs' lease says.
+  /// The state written to the BPF programs' lease map.
   struct LeaseSettings {
     var puntPath: PuntPath
-    /// Why there is no punt path any more; nil if there is one.
+    /// The error from recreating the punt path, if it is missing.
     var problem: String?
-    /// Whether the configuration has the workers carry all frames.
+    /// Whether the configuration disables kernel forwarding.
     var isOff: Bool = false
-    /// Whether they do for now, as somebody traces them.
+    /// Whether kernel forwarding is paused for a trace.
     var isTraced: Bool = false
-    /// How long the table holds after it was last renewed.
+    /// How long the maps stay valid after the last renewal.
     var leaseSeconds: Int = ControlPlaneOptions.defaultLeaseSeconds
-    /// Until when it holds, in nanoseconds of the kernel's clock.
+    /// The lease expiry, in nanoseconds of the kernel's monotonic clock.
     var end: UInt64 = 0
-    /// Shows the programs that this process runs; nil if they are to take that for granted.
+    /// The heartbeat timer. If nil, the programs assume that the process is alive.
     var pulse: (any DispatchSourceTimer)?
-    /// Whether filters and maps are left as they are at the end, for a successor.
+    /// Whether filters and maps are left in place for a new daemon on stop.
     var isRetired: Bool = false
-    /// Whether the workers are about to end, and the programs go on.
+    /// Whether the workers are stopping while the programs keep running.
     var isLeaving: Bool = false
 
-    /// Until when this process counts as running, by the kernel's clock; 0: for ever.
+    /// The kernel time until which this process counts as alive, or 0 for indefinitely.
     var membershipDeadline: UInt64 {
       guard pulse != nil else { return 0 }
       return isLeaving ? DispatchTime.now().uptimeNanoseconds : FastPath.membershipDeadline
@@ -53,16 +52,15 @@ package final class FastPath: ForwardingEngine {
   let ports: Mutex<FastPathPorts>
   let paths: Mutex<FastPathTunnels>
   let terms: Mutex<LeaseSettings>
-  /// What the programs record.
   let watched: Mutex<MonitorTargets> = Mutex(MonitorTargets())
-  /// Whether the underlay is read by AF_XDP all the same.
+  /// Whether the underlay uses AF_XDP instead of a tc program.
   let isUnderlayOnXDP: Bool
-  /// Nil once its filters are replaced.
+  /// Nil once the old daemon's filters have been replaced.
   let predecessor: Mutex<PreviousPrograms?>
 
-  /// Tries all that ports on packet sockets need of the kernel.
+  /// Creates the punt path, and throws if the kernel does not support it.
   ///
-  /// The filters of a `predecessor` stay until `takeOver()`.
+  /// The filters of `predecessor` stay attached until `takeOver()`.
   package init(
     _ programs: TCPrograms, beside engine: any PuntPathEngine, isUnderlayOnXDP: Bool,
     after predecessor: PreviousPrograms? = nil
@@ -78,22 +76,22 @@ package final class FastPath: ForwardingEngine {
     renewLease()
   }
 
-  /// Ends a predecessor's lease, and takes its filter off the underlay and its devices away.
+  /// Ends an old daemon's lease and removes its underlay filter and devices.
   ///
-  /// Containers' filters stay: they let nothing into the host, and XDP comes before them.
+  /// Container filters stay: they keep frames out of the host stack, and XDP runs before them.
   package static func removeLeftovers(underlay: String?) {
     InheritedMaps(alsoExpired: true)?.end()
     if let underlay { removeFilter(from: underlay) }
     removeDevices()
   }
 
-  /// Deletes the interfaces that a predecessor had for its workers.
+  /// Deletes an old daemon's punt path and decap devices.
   package static func removeDevices() {
     PuntPath.removeAll()
     DecapDevice.removeDevices()
   }
 
-  /// Takes our filter off an interface, if both are there.
+  /// Detaches Weft's tc filter from an interface, if present.
   package static func removeFilter(from interface: String) {
     guard var netlink = try? NetlinkSocket(), let link = try? netlink.link(named: interface) else {
       return
@@ -123,16 +121,16 @@ package final class FastPath: ForwardingEngine {
     }
   }
 
-  /// Nil for a port that is read by AF_XDP: one with an XDP program, which would take all frames
-  /// first, or such an underlay.
+  /// Adapts a port request for tc and the punt path. Returns nil if the port cannot use them, for
+  /// example because an XDP program would take its frames first.
   private func forPuntPath(_ wanted: PortRequest) -> PortRequest? {
     guard wanted.driver == .afXDP || wanted.driver == .afPacket else { return nil }
-    // An uplink has sockets of its own, and no program.
+    // A VLAN uplink has its own sockets and no BPF program.
     guard wanted.vlanRole != .uplink else { return nil }
     guard wanted.kind == .station || !isUnderlayOnXDP else { return nil }
     guard var netlink = try? NetlinkSocket(), let link = try? netlink.link(named: wanted.interface)
     else { return wanted }
-    // A packet socket gives the room of a tag to no frame without one.
+    // AF_PACKET allows the extra 4 bytes only for frames with a VLAN tag.
     var request = wanted
     request.frameLengthMax = min(wanted.frameLengthMax, link.mtu + 14)
     return link.program == nil ? request : nil
@@ -204,25 +202,25 @@ package final class FastPath: ForwardingEngine {
       terms.pulse?.cancel()
       return (terms.puntPath, terms.isRetired)
     }
-    // After a successor that has failed the programs stand in at once.
+    // If the new daemon has failed, the programs must take over from the workers immediately.
     writeLease { if isRetired { $0.isLeaving = true } else { $0.end = 0 } }
     let kept: [PortIndex] =
       isRetired ? [] : ports.withLock { $0.closeAll() }.filter { keepsPrograms && $0 != .underlay }
     paths.withLock { $0.abandonTunnels() }
-    // Each of these waits for the kernel some 15 ms, while kept containers wait for a successor.
+    // Each close blocks about 15 ms in the kernel. Run them in parallel to shorten the restart.
     let ending = DispatchGroup()
     for end in engine.puntPathClosers + [{ @Sendable in puntPath.remove() }] {
       DispatchQueue(label: "weft.stop").async(group: ending, execute: end)
     }
     let failures = engine.stop(keepsPrograms: keepsPrograms)
     ending.wait()
-    // Else the kernel deletes the decap device, a moment after this process.
+    // Otherwise the kernel deletes the decap device shortly after this process exits.
     if kept.isEmpty, !isRetired { paths.withLock { $0.end() } }
     return failures
   }
 }
 
-// MARK: - The engine's alone
+// MARK: - Delegated to the engine
 
 extension FastPath {
   package var learnEventFD: Int32 { engine.learnEventFD }
@@ -248,14 +246,14 @@ extension FastPath {
   }
 }
 
-// Flows and captures of what the kernel carries (`bpf/watch.h`).
+// Flow monitoring and packet capture in the kernel fast path (`bpf/watch.h`).
 extension FastPath {
   package func watch(_ watch: MonitorTargets) throws(EngineFailure) {
-    // First, so that whatever fails nobody records what is no longer wanted.
+    // Update the kernel first, so that it stops recording old targets even if a later step fails.
     let isTaken: Bool = watched.withLock { before in
       defer { before = watch }
       let hasTerms: Bool = watch.capture?.storeTerms(in: programs.captureTerms) ?? 0 == 0
-      // Each change waits until no program runs with the map before.
+      // Each update blocks until no running program uses the old map.
       if watch.flows !== before.flows {
         programs.flowTable[0] = Self.entry(watch.flows?.descriptor)
       }

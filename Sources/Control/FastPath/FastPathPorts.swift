@@ -5,28 +5,28 @@ import ControlTypes
 import Forwarding
 import HostNetwork
 
-/// The ports that have a tc program, and what the kernel has carried for them.
+/// Manages the ports that have a tc program, and their kernel counters.
 struct FastPathPorts {
   private struct Port {
     let request: PortRequest
-    /// What earlier ports of its number had counted.
+    /// The counter values left by earlier ports with the same index.
     let before: Counts
     var isCarried: Bool = true
-    /// Whether its interface had no place for filters before.
+    /// Whether Weft created the interface's clsact qdisc.
     var hasOwnHook: Bool = false
-    /// Whether a predecessor's filter could not be replaced.
+    /// Whether the old daemon's filter could not be replaced.
     var hasForeignFilter: Bool = false
-    /// Whether it is an underlay that is a bridge.
+    /// Whether the port is an underlay on a bridge.
     var isBridge: Bool = false
-    /// What its share of the punt path had refused at the last look.
+    /// The punt quota's drop count at the last check.
     var refusedCount: UInt64
-    /// Looks for which it still counts as having used that share up.
+    /// The number of checks for which the port is still reported as over quota.
     var floodingLooks: Int = 0
 
     var interface: Int32 { Int32(request.interfaceIndex) }
   }
 
-  /// The kernel's counters of a port's number.
+  /// The BPF counters of a port index, summed over all CPUs.
   private struct Counts {
     var counters: [PortCounter: UInt64] = [:]
     var missed: UInt64 = 0
@@ -44,20 +44,20 @@ struct FastPathPorts {
 
   private let programs: TCPrograms
   private var ports: [PortIndex: Port] = [:]
-  /// All that were ever open.
+  /// Every port index opened so far.
   private var used: Set<PortIndex> = []
 
-  /// Nil once its filters are replaced.
+  /// Nil once the old daemon's filters have been replaced.
   private var predecessor: InheritedMaps?
-  /// Open ports that have a predecessor's filter yet, which knows them by the same number.
+  /// Open ports that still run the old daemon's filter, under the same index.
   private(set) var inherited: Set<PortIndex> = []
-  /// Those that had.
+  /// Inherited ports whose filter has been replaced.
   private(set) var replaced: Set<PortIndex> = []
 
-  /// Whether a hook that the predecessor has made is ours to remove.
+  /// Whether to take ownership of clsact qdiscs created by the old daemon.
   ///
-  /// Not after a crash: the kernel stops an interface's queues for a moment to remove a hook, and
-  /// again to make one, which a daemon that keeps failing is not to cost the host.
+  /// False after a crash: removing or adding the qdisc briefly stops the interface's queues, which
+  /// a crash loop must not do repeatedly.
   private let inheritsHooks: Bool
 
   init(_ programs: TCPrograms, after predecessor: FastPath.PreviousPrograms? = nil) {
@@ -66,9 +66,9 @@ struct FastPathPorts {
     inheritsHooks = predecessor?.hasWorkers == true
   }
 
-  /// Has a port's frames judged; the engine serves it already.
+  /// Adds a port to the fast path. The engine must already have opened it.
   mutating func open(_ request: PortRequest) throws(HostNetworkError) {
-    // A test's sender has sockets in the container's namespace, which would keep that alive.
+    // Drop the self-test sender, whose sockets would keep the container's namespace alive.
     var request = request
     request.modeSource = .driver
     let port = Port(
@@ -94,17 +94,17 @@ struct FastPathPorts {
     setCarried(true, port: request.port)
   }
 
-  /// Returns whether a hook had to be made.
+  /// Attaches the tc program. Returns whether a clsact qdisc had to be created.
   private func attach(_ port: Port) throws(HostNetworkError) -> Bool {
     try programs.attach(
       port.request.kind == .underlay ? .outer : .station, to: port.interface,
       named: port.request.interface)
   }
 
-  /// Puts our filters in the place of the predecessor's, each in one step.
+  /// Replaces each of the old daemon's filters atomically.
   ///
-  /// That of `weft0` is first, as a successor reads the maps that it leads to. The underlay's is
-  /// last: the predecessor's workers have keys, and ours none yet.
+  /// `weft0` is first, because the next daemon finds the maps through it. The underlay is last,
+  /// because only the old workers have encryption keys so far.
   mutating func replaceFilters() {
     let order = inherited.sorted { $0.number < $1.number }
     for index in order.filter({ $0 != .underlay }) + order.filter({ $0 == .underlay }) {
@@ -112,15 +112,15 @@ struct FastPathPorts {
       if (try? attach(port)) != nil {
         replaced.insert(index)
       } else {
-        // `status` then has the control plane open the port again.
+        // `status` then makes the control plane reopen the port.
         ports[index]?.hasForeignFilter = true
       }
     }
     (predecessor, inherited) = (nil, [])
   }
 
-  /// From now on a station's frames are dropped, and the underlay's are the host's; returns whether
-  /// the port was one of these.
+  /// Removes a port and returns whether it was open. Afterwards a container's frames are dropped,
+  /// and the underlay's go to the host stack.
   @discardableResult
   mutating func close(_ index: PortIndex) -> Bool {
     guard let port = ports.removeValue(forKey: index) else { return false }
@@ -132,10 +132,10 @@ struct FastPathPorts {
     return true
   }
 
-  /// Closes all of them; returns which.
+  /// Closes all ports and returns their indices.
   mutating func closeAll() -> [PortIndex] { Array(ports.keys).filter { close($0) } }
 
-  /// Lets the kernel carry a port's frames, or has all of them pass the engine.
+  /// Enables kernel forwarding for a port, or punts all of its frames.
   mutating func setCarried(_ isCarried: Bool, port index: PortIndex) {
     guard let port = ports[index] else { return }
     let isCarried = isCarried && port.request.vlanRole == .outside
@@ -147,13 +147,11 @@ struct FastPathPorts {
       has_own_hook: port.hasOwnHook ? 1 : 0)
   }
 
-  /// Whether the kernel carries frames of a port.
   func isCarried(_ port: PortIndex) -> Bool { ports[port]?.isCarried == true }
 
-  /// Bytes of the longest frame that any of them takes.
+  /// The largest frame length of any port, in bytes.
   var frameLengthMax: Int { ports.values.map(\.request.frameLengthMax).max() ?? 0 }
 
-  /// Their interfaces, in the order of ports.
   var interfaces: [(index: InterfaceIndex, name: String)] {
     ports.sorted { $0.key.number < $1.key.number }
       .map { (InterfaceIndex(rawValue: $1.interface), $1.request.interface) }
@@ -161,9 +159,9 @@ struct FastPathPorts {
 
   private var backlogs: PuntBacklogs { PuntBacklogs(programs.backlogs.words) }
 
-  /// Looks who loses frames to the share of the punt path; due each second.
+  /// Detects ports that exceed their punt quota. Must be called every second.
   ///
-  /// TCP loses some whenever it finds the workers' speed, which is nothing to report.
+  /// Small losses are ignored, because TCP causes them when probing for bandwidth.
   mutating func checkShares() {
     for (index, port) in ports {
       let count: UInt64 = backlogs.refusedCount(of: index)
@@ -174,20 +172,20 @@ struct FastPathPorts {
     }
   }
 
-  /// The interfaces of those who lost many lately.
+  /// The interfaces that recently exceeded their punt quota.
   var flooding: [String] {
     ports.values.filter { $0.floodingLooks > 0 }.map(\.request.interface).sorted()
   }
 
-  /// Frames that programs have lost under a port's number, since the start.
+  /// Returns the total number of frames that the BPF programs lost for a port index.
   func missedCount(of port: PortIndex) -> UInt64 { Counts(of: port, programs).missed }
 
-  /// Frames that the kernel has carried.
+  /// The total number of frames forwarded by the kernel.
   var carriedCount: UInt64 {
     used.reduce(0) { $0 + Counts(of: $1, programs).counters[.receivedFrames, default: 0] }
   }
 
-  /// What the engine says of a port, with what the kernel has carried.
+  /// Adds the kernel's counters and state to the engine's port status.
   func status(_ ofEngine: PortStatus, of index: PortIndex) -> PortStatus {
     guard let port = ports[index] else { return ofEngine }
     var status = ofEngine
@@ -200,8 +198,7 @@ struct FastPathPorts {
       port.isCarried
       ? "kernel fast path where possible" : "workers only, because of fault injection"
     if port.request.vlanRole == .member { status.reason = "workers only, because it is on a VLAN" }
-    // The interface has no XDP program. A number that it does not have has the control plane open
-    // the port again.
+    // The interface has no XDP program, so a non-zero ID makes the control plane reopen the port.
     status.programIdentifier =
       !port.hasForeignFilter && TCPrograms.isAttached(to: port.interface) ? 0 : .max
     return status

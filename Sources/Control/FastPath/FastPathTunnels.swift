@@ -8,27 +8,27 @@ import Inet
 import Routing
 import Wire
 
-/// The hosts with which the kernel exchanges frames.
+/// Manages the fast path's VXLAN tunnels to other hosts.
 struct FastPathTunnels {
-  /// Why what they send passes the engine; nil if it does not.
+  /// Why received tunnel packets go through the workers, if they do.
   private(set) var problem: String?
 
   private let programs: TCPrograms
-  /// Nil until there is a path, and while there is `problem`.
+  /// Nil until there is a tunnel, and while `problem` is set.
   private var decapDevice: DecapDevice?
   private var tunnels: TunnelSockets
   private var paths: [Location: FastPathTunnel] = [:]
   private var addresses: [UnderlaySocketAddress] = []
   private var associations: Set<SecurityAssociation> = []
-  /// Seconds until a decap device is tried again.
+  /// Seconds until creating the decap device is retried.
   private var pauseSeconds: Int = 0
-  /// At the last look: frames that were sent to the decap device, and those that came out.
+  /// The frames sent to and delivered by the decap device, as of the last check.
   private var passage: (queued: UInt64, delivered: UInt64) = (0, 0)
-  /// Frames that were queued since the last one came out.
+  /// Frames sent to the decap device since its last delivery.
   private var silentCount: UInt64 = 0
-  /// Frames that were queued and never came out.
+  /// Frames lost in the decap device.
   private(set) var lostCount: UInt64 = 0
-  /// Whether the programs do without a decap device, as a successor is to make its own.
+  /// Whether the decap device has been given up so that a new daemon can create its own.
   private var isRetired: Bool = false
 
   init(_ programs: TCPrograms, _ engine: any PuntPathEngine) {
@@ -36,13 +36,13 @@ struct FastPathTunnels {
     tunnels = TunnelSockets(engine)
   }
 
-  /// Their addresses, in order.
+  /// The sorted remote addresses of the tunnels.
   var hosts: [UnderlayAddress] { Set(paths.values.map(\.outbound.destination)).sorted() }
 
-  /// Whether the programs take outer packets at any address.
+  /// Whether any local address is set up to receive tunnel packets.
   var isReceiving: Bool { !addresses.isEmpty }
 
-  /// Outer packets for us arrive at these, and at no others.
+  /// Replaces the local addresses and ports that receive tunnel packets.
   mutating func setAddresses(_ wanted: [UnderlaySocketAddress]) {
     let gone = Set(addresses).subtracting(wanted)
     addresses = wanted
@@ -52,7 +52,7 @@ struct FastPathTunnels {
     for one in wanted { programs.addresses[Self.key(one)] = 1 }
   }
 
-  /// These packets of ESP are for the engine, and no others; new ones come before old ones go.
+  /// Replaces the security associations whose ESP packets are punted, adding before removing.
   mutating func setAssociations(_ wanted: Set<SecurityAssociation>) {
     func key(_ one: SecurityAssociation) -> cprograms_security_association {
       .init(address: one.address.digest.bigEndian, identifier: one.identifier.bigEndian)
@@ -62,7 +62,7 @@ struct FastPathTunnels {
     associations = wanted
   }
 
-  /// Has these paths, and no others.
+  /// Replaces all tunnels.
   mutating func set(_ wanted: [Location: FastPathTunnel]) {
     for (location, path) in paths where wanted[location] != path {
       programs.paths[location.bits] = nil
@@ -71,7 +71,7 @@ struct FastPathTunnels {
     }
     let new = wanted.filter { paths[$0.key] != $0.value }
     paths = wanted
-    // Over IPv6 GSO packets need the device from the first one on, for their checksums.
+    // IPv6 GSO packets need the device for their checksums, so create it immediately.
     if decapDevice == nil, pauseSeconds == 0, !isRetired,
       new.values.contains(where: \.outbound.destination.isIPv6)
     {
@@ -82,7 +82,7 @@ struct FastPathTunnels {
     enter(new)
   }
 
-  /// Makes a decap device if there is none that works; due each second.
+  /// Recreates the decap device if it is missing or broken. Must be called every second.
   mutating func repair() {
     let isDelivering = isDelivering()
     if decapDevice?.isIntact == true {
@@ -104,13 +104,13 @@ struct FastPathTunnels {
     configure()
   }
 
-  /// False if frames were queued, however slowly, and none came out; one may be under way.
+  /// Returns false if the decap device received several frames and delivered none.
   ///
-  /// One must have been there at the last look: on a busy host all new ones may still be queued.
+  /// At least one must predate the last check, because a busy host may still have new ones queued.
   private mutating func isDelivering() -> Bool {
     let port = UInt32(PortIndex.underlay.number)
     let before = passage
-    // In this order, so that a frame that is under way is rather found than missed.
+    // Read in this order, so that a frame in flight tends to count as delivered.
     passage.queued = programs.counts(of: port).reduce(0) { $0 + $1.queued }
     passage.delivered = programs.deliveredCount
     lostCount = max(lostCount, before.queued - min(before.queued, passage.delivered))
@@ -123,17 +123,18 @@ struct FastPathTunnels {
     return overdueCount == 0 || silentCount <= 1
   }
 
-  /// Has all that arrives go to the engine.
+  /// Removes the decap device, so that all received tunnel packets go to the workers.
   mutating func end() {
     for path in paths.values { setSource(nil, of: path) }
     tunnels.closeAll(behind: decapDevice)
     decapDevice = nil
     DecapDevice.removeDevices()
-    // One that could not be deleted has gone with them.
+    // Any tunnel device that could not be deleted is gone now.
     tunnels.closeAll(behind: nil)
   }
 
-  /// Gives up the decap device and the tunnel sockets, and has packets carried all the same.
+  /// Releases the decap device and tunnel sockets for a handover. Forwarding continues without
+  /// them.
   mutating func retire() {
     isRetired = true
     enter(paths)
@@ -144,7 +145,7 @@ struct FastPathTunnels {
 
   private mutating func configure() {
     do {
-      // The namespace has no IPv6 until that is needed.
+      // IPv6 stays disabled in the namespace until needed.
       let ipv6: [EndpointPath] = paths.values.map(\.outbound).filter(\.destination.isIPv6)
       let own: [UnderlayAddress] = addresses.map(\.address).filter { !$0.isIPv6 || !ipv6.isEmpty }
       try decapDevice?.receive(
@@ -198,7 +199,7 @@ struct FastPathTunnels {
       address: address.address.digest.bigEndian, port: address.port.bigEndian, zero: 0)
   }
 
-  /// Says who sends what comes from the other end of a path; nil: nobody that the kernel knows.
+  /// Sets or removes the map entry that identifies packets received on a tunnel.
   private func setSource(_ source: cprograms_source?, of path: FastPathTunnel) {
     let address: UnderlayAddress = path.outbound.destination
     let (network, port): (UInt32, UInt16) = (
@@ -217,13 +218,13 @@ struct FastPathTunnels {
 // MARK: - Tunnel sockets
 
 extension FastPathTunnels {
-  /// Why a UDP port has no tunnel socket although one is wanted; nil if all have.
+  /// Why a tunnel socket could not be opened, if any failed.
   var tunnelTrouble: String? { tunnels.problem }
 
-  /// A sentence for each UDP port that a tunnel socket has left without a receiver.
+  /// A status message for each UDP port that a tunnel socket has left without a receiver.
   var tunnelProblems: [String] { tunnels.problems }
 
-  /// Has a tunnel socket at each port that paths arrive at, or none at all; due each second.
+  /// Opens a tunnel socket on each receive port, or closes all. Must be called every second.
   mutating func repairTunnels(areWanted: Bool) {
     guard areWanted, isReceiving, let decapDevice else {
       return tunnels.closeAll(behind: decapDevice)
@@ -231,15 +232,14 @@ extension FastPathTunnels {
     tunnels.open(at: Set(paths.values.map(\.arrivingPort)), behind: decapDevice)
   }
 
-  /// The engine's sockets are bound to this address from now on; with nil they are to be closed.
+  /// Records the bind address of the engine's sockets, or nil if they are closing.
   mutating func setSocketAddress(_ address: UnderlayAddress?) {
     tunnels.closeAll(behind: decapDevice)
     tunnels.address = address
   }
 
-  /// Closes the one at a port, if there is one.
   mutating func closeTunnel(at port: UInt16) { tunnels.close(port, behind: decapDevice) }
 
-  /// Frees their ports; the engine is about to end.
+  /// Frees the tunnel sockets' UDP ports before the engine stops.
   mutating func abandonTunnels() { tunnels.abandon(behind: decapDevice) }
 }

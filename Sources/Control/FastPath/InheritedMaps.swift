@@ -9,13 +9,13 @@ import HostNetwork
 package import Inet
 import Wire
 
-/// The maps of a predecessor whose programs still carry frames.
+/// The BPF maps of an old daemon whose programs are still forwarding.
 ///
-/// Nothing is pinned: a filter holds its program, and that its maps. They are found by the filter
-/// of `weft0`, and by the name of the lease, which has their version. Maps of another version are
-/// not read, and a start is then as after a stop.
+/// Nothing is pinned: each tc filter keeps its program and maps alive. The maps are found through
+/// the filter of `weft0`, and the lease map's name carries the layout version. Maps of another
+/// version are ignored, which results in a cold start.
 package final class InheritedMaps: Sendable {
-  /// Where the predecessor's ports were, and who its neighbours.
+  /// The old daemon's port indices and neighbours.
   let inheritance: InheritedFastPathState
 
   private let lease: KernelMap<UInt32, cprograms_lease>
@@ -23,13 +23,13 @@ package final class InheritedMaps: Sendable {
   private let ports: KernelMap<UInt32, cprograms_port>
   private let stations: KernelMap<UInt64, cprograms_station>
   private let guesses: KernelMap<UInt64, cprograms_guess>
-  /// Who is behind the locations of other hosts, by their bits.
+  /// The peer or VTEP at each remote location, keyed by `Location.bits`.
   private let hosts: [UInt32: InheritedFastPathState.MACLocation]
   private let descriptors: [Int32]
 
-  /// Nil if there are none, or their lease has ended, unless those are `alsoExpired`.
+  /// Returns nil if there are no maps or, unless `alsoExpired`, if their lease has expired.
   ///
-  /// `peers` are those that the predecessor has named.
+  /// `peers` is the list supplied by the old daemon.
   package init?(alsoExpired: Bool = false, peers: [Location: PeerName] = [:]) {
     guard var netlink = try? NetlinkSocket(), let link = try? netlink.link(named: "weft0-sw") else {
       return nil
@@ -58,7 +58,7 @@ package final class InheritedMaps: Sendable {
     var hosts: [UInt32: InheritedFastPathState.MACLocation] = [:]
     for (location, name) in peers { hosts[location.bits] = .peer(name) }
     found.peers = Array(peers.values)
-    // Those of a daemon that knew no IPv6 have the same version, and lack this one.
+    // Daemons without IPv6 support use the same layout version but lack this map.
     let ipv6Paths: KernelMap<UInt32, cprograms_ipv6_path>? = KernelMap(
       named: "ipv6_ways", at: link.index.rawValue)
     defer { if let ipv6Paths { Glibc.close(ipv6Paths.descriptor) } }
@@ -112,10 +112,10 @@ package final class InheritedMaps: Sendable {
       losesMarks: path.copied_class & TrafficClass.CopiedBits.ecn.rawValue == 0)
   }
 
-  /// Whether the interface of a port had no place for filters before Weft's.
+  /// Whether Weft created the clsact qdisc of the port's interface.
   func hasOwnHook(_ port: PortIndex) -> Bool { ports[UInt32(port.number)]?.has_own_hook == 1 }
 
-  /// Where stations are by now, as far as that is at another host or at one of these ports.
+  /// Returns the current MAC table entries for remote hosts and for the ports in `kept`.
   func stations(at kept: Set<PortIndex>) -> [MACAddress: InheritedFastPathState.MACLocation] {
     let lapse: UInt64? = lease[0]?.attendance_end
     let guessed = guesses.entries.filter { $0.value.lapse == lapse }.mapValues(\.location)
@@ -131,7 +131,7 @@ package final class InheritedMaps: Sendable {
     return found
   }
 
-  /// Has the predecessor's programs serve no ports but these.
+  /// Removes all ports except `kept` from the old maps.
   func close(except kept: Set<PortIndex>) {
     for (interface, port) in inheritance.ports where !kept.contains(port) {
       if port == .underlay { TCPrograms.detach(from: Int32(interface)) }
@@ -140,14 +140,14 @@ package final class InheritedMaps: Sendable {
     }
   }
 
-  /// Has them punt to another device, at which workers read until a time of the kernel's clock.
+  /// Redirects the old programs' punts to `device` until the kernel time `end`.
   func punt(to device: InterfaceIndex, until end: UInt64) {
     guard var terms = lease[0] else { return }
     (terms.punt_device, terms.attendance_end) = (UInt32(device.rawValue), end)
     lease[0] = terms
   }
 
-  /// Has them carry nothing any more, and takes the underlay's off.
+  /// Stops the old programs from forwarding and detaches the underlay filter.
   func end() {
     close(except: [])
     guard var terms = lease[0] else { return }

@@ -4,36 +4,38 @@ package import ControlTypes
 package import Forwarding
 import HostNetwork
 
-/// An engine whose ports can receive by the punt path.
+/// An engine whose workers can receive frames punted by the tc programs.
 package protocol PuntPathEngine: ForwardingEngine {
-  /// Has the workers read what is sent out of an interface with the mark of a port; returns whether
-  /// that may be GSO packets of UDP.
+  /// Makes the workers read the frames sent out of `interface`, whose skb mark identifies the port.
+  /// Returns whether they accept UDP GSO packets.
   func openPuntPath(
     at interface: Int32, underlay: PortIndex, backlogs: WordMemory
   ) throws(EngineFailure) -> Bool
-  /// Each ends one socket there, from any thread.
+  /// Closures that each close one punt socket. They may be called from any thread.
   var puntPathClosers: [@Sendable () -> Void] { get }
-  /// Frames and GSO packets for which the punt path had no room.
+  /// Returns the number of frames and GSO packets dropped because the punt path was full.
   func puntPathDrops(of kind: PortKind) -> UInt64
-  /// Frees a UDP port that a port of sockets has, which then only sends; false if it has not.
+  /// Unbinds a UDP port from a socket port, which can still send. Returns false if it was not
+  /// bound.
   func cedeUDPPort(_ udpPort: UInt16, port: PortIndex) throws(EngineFailure) -> Bool
-  /// Has it receive there again.
+  /// Rebinds a UDP port released by `cedeUDPPort`.
   func reclaimUDPPort(_ udpPort: UInt16, port: PortIndex) throws(EngineFailure)
 }
 
-/// The veth pair by which frames of all ports come to the engine, which sees them leave its near
-/// end.
+/// The veth pair that carries punted frames from all ports. Workers capture them as they leave the
+/// near end.
 ///
-/// That end has just those offloads that the engine finishes, so the kernel finishes all others.
+/// That end advertises only the offloads that the engine implements, so the kernel completes the
+/// rest.
 struct PuntPath: Sendable {
-  /// Where frames for the engine are sent.
+  /// The end to which the tc programs redirect frames.
   let near: InterfaceIndex
-  /// Where they end.
+  /// The end at which frames are discarded.
   let far: InterfaceIndex
-  /// Whether the engine takes and sends GSO packets of UDP.
+  /// Whether the engine receives and sends UDP GSO packets.
   let takesUDP: Bool
 
-  /// The second are for a daemon that starts while its predecessor's workers read the first.
+  /// Two sets of names, so that the old and new daemons can coexist during a handover.
   private static let names: [(near: String, far: String)] = [
     ("weft-near", "weft-far"), ("weft-near2", "weft-far2"),
   ]
@@ -42,7 +44,7 @@ struct PuntPath: Sendable {
     "tx-tcp-ecn-segmentation",
   ]
 
-  /// Makes a new pair, beside that of a predecessor if there is one.
+  /// Creates the veth pair, leaving any old daemon's pair in place.
   init(_ programs: TCPrograms, _ engine: any PuntPathEngine) throws(EngineFailure) {
     let names = Self.names[Self.link(named: Self.names[0].near) == nil ? 0 : 1]
     Self.remove(named: names.near)
@@ -67,20 +69,19 @@ struct PuntPath: Sendable {
     }
   }
 
-  /// Whether it is as it was left.
+  /// Whether the pair is still up and has its tc program.
   var isIntact: Bool {
     guard var netlink = try? NetlinkSocket() else { return true }
     return (try? netlink.link(at: near))?.hasCarrier == true
       && TCPrograms.isAttached(to: far.rawValue)
   }
 
-  /// Deletes the pair, if it is still there.
   func remove() {
     guard var netlink = try? NetlinkSocket() else { return }
     _ = try? netlink.deleteLink(near)
   }
 
-  /// Deletes those of any daemon.
+  /// Deletes the punt paths of all daemons.
   static func removeAll() { for (near, _) in names { remove(named: near) } }
 
   private static func remove(named name: String) {

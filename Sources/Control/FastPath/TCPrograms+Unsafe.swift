@@ -7,13 +7,13 @@ import Glibc
 package import HostNetwork
 import Tables
 
-/// The programs of `bpf/fastpath.bpf.c`, loaded, with their maps.
+/// The loaded programs and maps of `bpf/fastpath.bpf.c`.
 ///
-/// Sound: the object is only read after `init`, and closed once, with this value. A `KernelMap` is
-/// made only where the kernel's sizes of keys and values are those of its types.
+/// Sound: the BPF object is read-only after `init` and closed exactly once, in `deinit`. A
+/// `KernelMap` is created only after checking that the kernel's key and value sizes match its
+/// types.
 @safe
 package final class TCPrograms: @unchecked Sendable {
-  /// A program, by its name.
   enum Program: String {
     case station = "weft_station"
     case puntSink = "weft_detour"
@@ -24,7 +24,6 @@ package final class TCPrograms: @unchecked Sendable {
   }
 
   private let object: OpaquePointer
-  /// The memory of the `PuntBacklogs`.
   let backlogs: WordMemory
 
   var interfaces: KernelMap<UInt32, UInt32> { map("interfaces") }
@@ -44,21 +43,21 @@ package final class TCPrograms: @unchecked Sendable {
   var filtered: KernelMap<UInt32, UInt32> { map("filtered") }
   var targets: KernelMap<UInt64, UInt32> { map("targets") }
   var connections: KernelMap<UInt32, cprograms_connection> { map("connections_1") }
-  /// These two hold a map each, which is written by its descriptor.
+  /// This and `captureRing` are maps of maps, written with the inner map's descriptor.
   var flowTable: KernelMap<UInt32, UInt32> { map("flow_table") }
   var captureRing: KernelMap<UInt32, UInt32> { map("capture_ring") }
   var captureLosses: KernelMap<UInt32, UInt64> { map("capture_losses") }
-  /// The descriptor of a map that `CaptureBuffers` write.
+  /// The descriptor of the capture parameter map, written by `CaptureBuffers`.
   var captureTerms: Int32 { unsafe bpf_object__find_map_fd_by_name(object, "capture_terms") }
 
   fileprivate static let silence: Void = ctraffic_silence()
 
-  /// What this kernel lacks for them, as a clause; nil if it has the newest of what they need.
+  /// Describes the missing kernel feature, or nil if the newest required one is present.
   package static var lack: String? {
     ctraffic_tells_marks() ? nil : "SO_RCVMARK of Linux 5.19 is missing"
   }
 
-  /// Has the kernel check and load them.
+  /// Loads the programs into the kernel.
   package init() throws(HostNetworkError) {
     if let lack = Self.lack {
       throw .system(
@@ -93,15 +92,15 @@ package final class TCPrograms: @unchecked Sendable {
     return KernelMap(descriptor: unsafe bpf_map__fd(found))
   }
 
-  /// What was counted for a port by each processor; nothing if it cannot be read.
+  /// Returns a port's per-CPU counters, or an empty array on failure.
   func counts(of port: UInt32) -> [cprograms_counts] {
     values(of: map("counts"), at: port, zero: cprograms_counts())
   }
 
-  /// Frames that have come out of the decap device.
+  /// The number of frames delivered by the decap device.
   var deliveredCount: UInt64 { values(of: map("opened"), at: 0, zero: UInt64(0)).reduce(0, +) }
 
-  /// Those of a map that has one for each processor, of a multiple of 8 bytes.
+  /// Reads an entry of a per-CPU map. The size of `Value` must be a multiple of 8 bytes.
   private func values<Value>(
     of map: KernelMap<UInt32, Value>, at key: UInt32, zero: Value
   ) -> [Value] {
@@ -111,13 +110,13 @@ package final class TCPrograms: @unchecked Sendable {
     return unsafe bpf_map_lookup_elem(map.descriptor, [key], &values) == 0 ? values : []
   }
 
-  /// That of a program; valid as long as this value lives.
+  /// Returns a program's descriptor, valid for the lifetime of `self`.
   func descriptor(of program: Program) -> Int32 {
     unsafe bpf_program__fd(bpf_object__find_program_by_name(object, program.rawValue))
   }
 
-  /// Has a program judge all that arrives at an interface, also after this process has ended;
-  /// returns whether a place for filters, a hook, had to be made.
+  /// Attaches a program at tc ingress, where it outlives this process. Returns whether a clsact
+  /// qdisc had to be created.
   @discardableResult
   func attach(
     _ program: Program, to index: Int32, named name: String
@@ -133,9 +132,9 @@ package final class TCPrograms: @unchecked Sendable {
   /// Whether an interface has one of our programs.
   static func isAttached(to index: Int32) -> Bool { ctraffic_is_attached(index) == 1 }
 
-  /// Takes it off; one that stays lets all pass once its lease has ended.
+  /// Detaches Weft's filter. If that fails, the filter passes everything once its lease expires.
   ///
-  /// The hook goes only if no other filter has come to it.
+  /// `withHook` also removes the clsact qdisc, unless it has other filters.
   static func detach(from index: Int32, withHook: Bool = false) {
     _ = silence
     ctraffic_detach(index)
@@ -143,14 +142,14 @@ package final class TCPrograms: @unchecked Sendable {
   }
 }
 
-/// A map that programs read; valid as long as its `TCPrograms` live, or until it is closed.
+/// A typed, non-owning handle to a BPF map. Valid until its `TCPrograms` or descriptor is closed.
 struct KernelMap<Key: BitwiseCopyable, Value: BitwiseCopyable> {
   let descriptor: Int32
 
   fileprivate init(descriptor: Int32) { self.descriptor = descriptor }
 
-  /// Opens the one of a name that our filter at an interface uses, whoever has loaded that; nil if
-  /// there is none with keys and values of these sizes.
+  /// Opens a map used by the Weft filter on an interface, whichever process loaded it. Returns nil
+  /// unless the name and the key and value sizes match.
   init?(named name: String, at interface: Int32) {
     _ = TCPrograms.silence
     descriptor = unsafe ctraffic_open_map(
@@ -158,7 +157,7 @@ struct KernelMap<Key: BitwiseCopyable, Value: BitwiseCopyable> {
     if descriptor < 0 { return nil }
   }
 
-  /// An entry; one that cannot be written is removed, so that no old value holds in its place.
+  /// A failed update deletes the entry, so that no stale value remains in effect.
   subscript(key: Key) -> Value? {
     get {
       unsafe withUnsafeTemporaryAllocation(of: Value.self, capacity: 1) { value in
@@ -173,11 +172,11 @@ struct KernelMap<Key: BitwiseCopyable, Value: BitwiseCopyable> {
 }
 
 extension KernelMap where Key: FixedWidthInteger {
-  /// All entries; of a map that changes meanwhile, those that stay and some of the others.
+  /// All entries. Those added or removed during the iteration may or may not be included.
   var entries: [Key: Value] {
     var (found, key): ([Key: Value], Key) = ([:], 0)
     var result: Int32 = unsafe bpf_map_get_next_key(descriptor, nil, &key)
-    // The kernel begins anew after a key that was removed, which must not go on for ever.
+    // Bound the loop: the kernel restarts the iteration if the current key is deleted.
     for _ in 0..<1 << 19 {
       guard result == 0 else { break }
       found[key] = self[key]
@@ -191,7 +190,7 @@ extension cprograms_path {
   /// The outer headers.
   var bytes: [UInt8] { unsafe withUnsafeBytes(of: outer) { unsafe Array($0) } }
 
-  /// Takes the outer headers' bytes, as far as they fit.
+  /// Copies the outer headers, truncated to the struct's capacity.
   init(outer bytes: [UInt8], lengthMax: Int, copiedClass: UInt8) {
     self.init()
     copied_class = copiedClass
@@ -201,7 +200,7 @@ extension cprograms_path {
 }
 
 extension cprograms_patterns {
-  /// Takes as many as fit.
+  /// Copies up to `CPROGRAMS_PATTERN_COUNT` patterns.
   init(_ all: [cprograms_pattern]) {
     self.init()
     let taken = all.prefix(Int(CPROGRAMS_PATTERN_COUNT))

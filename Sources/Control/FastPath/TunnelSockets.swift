@@ -5,40 +5,40 @@ import Forwarding
 import HostNetwork
 import Inet
 
-/// Sockets of the kernel's VXLAN at the host's own UDP ports (docs/internals/dataplane.md).
+/// Kernel VXLAN sockets on Weft's UDP ports (docs/internals/dataplane.md).
 ///
-/// Only for a port that has one does GRO join packets by the stream in them, and only such a port
-/// is announced to NICs, of which some offload no other. The engine's sockets cannot have the port
-/// meanwhile. What they would have got comes out of a device in the namespace of the `DecapDevice`,
-/// from where the only way leads to a worker.
+/// GRO coalesces by inner flow only on ports with a tunnel socket, and only those ports are
+/// announced to NICs for tunnel offloads. The engine's sockets must release the port meanwhile.
+/// Packets that they would have received emerge in the `DecapDevice` namespace and are punted to a
+/// worker.
 struct TunnelSockets {
-  /// Bytes of the longest frame that a program of tc can give its outer headers back.
+  /// The longest frame, in bytes, whose outer headers a tc program can restore.
   static let frameLengthMax: Int = 15_000
-  /// Seconds until a port is tried again.
+  /// The retry interval for a failed port.
   private static let pauseSeconds: Int = 60
 
-  /// Where the engine's sockets are bound; nil while it has none.
+  /// The bind address of the engine's sockets, or nil while they are closed.
   var address: UnderlayAddress?
 
   private let engine: any PuntPathEngine
-  /// By UDP port.
+  /// Keyed by UDP port.
   private var devices: [UInt16: InterfaceIndex] = [:]
-  /// Ports that the engine has ceded.
+  /// The UDP ports that the engine has released.
   private var ceded: Set<UInt16> = []
   private var refusals: [UInt16: (reason: String, seconds: Int)] = [:]
-  /// Why a port could not be given back.
+  /// Errors from returning ports to the engine.
   private var failures: [UInt16: String] = [:]
 
   init(_ engine: any PuntPathEngine) { self.engine = engine }
 
-  /// Why a port has none; nil if all have.
+  /// Why a tunnel socket could not be opened, if any failed.
   var problem: String? {
     refusals.min { $0.key < $1.key }.map {
       "without GRO and tunnel offloads for UDP port \($0.key): \($0.value.reason)"
     }
   }
 
-  /// A sentence for each port that the engine's sockets could not take back.
+  /// A status message for each port that the engine could not rebind.
   var problems: [String] {
     failures.sorted { $0.key < $1.key }.map {
       "UDP port \($0.key) may receive nothing through the host's stack because its tunnel socket "
@@ -46,7 +46,7 @@ struct TunnelSockets {
     }
   }
 
-  /// Opens those that are missing at these ports, beside earlier ones; due each second.
+  /// Opens any missing tunnel sockets on these ports. Must be called every second.
   mutating func open(at ports: Set<UInt16>, behind decapDevice: DecapDevice) {
     refusals = refusals.filter { $0.value.seconds > 1 }.mapValues { ($0.reason, $0.seconds - 1) }
     guard let address else { return }
@@ -71,7 +71,7 @@ struct TunnelSockets {
     reclaim()
   }
 
-  /// Gives a port back to the engine's sockets.
+  /// Closes a tunnel socket and returns its port to the engine.
   mutating func close(_ port: UInt16, behind decapDevice: DecapDevice?) {
     refusals[port] = nil
     do {
@@ -83,20 +83,20 @@ struct TunnelSockets {
     reclaim()
   }
 
-  /// Gives all of them back; due each second while none is wanted.
+  /// Returns all ports to the engine. Called every second while tunnel sockets are not wanted.
   mutating func closeAll(behind decapDevice: DecapDevice?) {
     for port in Array(devices.keys) { close(port, behind: decapDevice) }
     refusals = [:]
     reclaim()
   }
 
-  /// Frees all ports for whoever comes after this process, in less time than `closeAll` takes.
+  /// Frees all ports for the next daemon. Faster than `closeAll`.
   mutating func abandon(behind decapDevice: DecapDevice?) {
     for device in devices.values { try? decapDevice?.setTunnel(device, isUp: false) }
     (address, devices, ceded) = (nil, [:], [])
   }
 
-  /// A port that somebody took in between is tried again by the next call.
+  /// Rebinds the engine's sockets. A port taken by another process is retried on the next call.
   private mutating func reclaim() {
     for port in ceded where devices[port] == nil {
       do {
