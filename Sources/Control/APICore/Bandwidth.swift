@@ -1,38 +1,36 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// How fast a container may receive and send.
+/// Rate limits for a container's traffic.
 package struct Bandwidth: Codable, Hashable, Sendable {
   /// A token bucket.
   package struct Limit: Codable, Hashable, Sendable {
-    /// Bits a second.
+    /// In bits per second.
     package var rate: UInt64
-    /// Bits that may pass at once; nil: those of a tenth of a second.
+    /// The bucket size in bits; nil means 100 ms at `rate`.
     package var burst: UInt64?
 
-    /// Describes one.
     package init(rate: UInt64, burst: UInt64? = nil) {
       self.rate = rate
       self.burst = burst
     }
   }
 
-  /// What a request may have; the rates are those that Kubernetes takes.
+  /// Describes valid values in error messages. The range of rates matches Kubernetes.
   package static let accepted: String =
     "an object with ingress, egress or both, each with a rate of 1000 to 10^15 bit/s and an "
     + "optional burst in bits"
 
-  /// For what it receives; nil: no limit.
+  /// Limits traffic to the container; nil means unlimited.
   package var ingress: Limit?
-  /// For what it sends; nil: no limit.
+  /// Limits traffic from the container; nil means unlimited.
   package var egress: Limit?
 
-  /// Pairs the limits.
   package init(ingress: Limit?, egress: Limit?) {
     self.ingress = ingress
     self.egress = egress
   }
 
-  /// Throws if a rate is not accepted.
+  /// Throws if a rate is out of range.
   package func check() throws(RequestError) {
     for case let limit? in [ingress, egress] where !(1000...1_000_000_000_000_000 ~= limit.rate) {
       throw RequestError(

@@ -1,20 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Names with values, as queries and forms have them.
+/// The parameters of a URL query or a URL-encoded form.
 package struct FormParameters: Sendable {
-  /// What such a body is called.
   package static let contentType = "application/x-www-form-urlencoded"
 
-  /// In the order in which they stand; a name may come again.
+  /// In input order. Names may repeat.
   package let pairs: [(name: String, value: String)]
 
-  /// Wraps parameters.
   package init(_ pairs: [(name: String, value: String)]) {
     self.pairs = pairs
   }
 
-  /// Reads `name=value&…` with `+` for a blank and `%XX` for a byte; nil if an escape is broken or
-  /// what it stands for is not UTF-8.
+  /// Parses `name=value&…`. Returns nil for a malformed escape or invalid UTF-8.
   package init?(encoded text: some StringProtocol) {
     var pairs: [(name: String, value: String)] = []
     for part in text.utf8.split(separator: UInt8(ascii: "&")) {
@@ -28,19 +25,16 @@ package struct FormParameters: Sendable {
     self.pairs = pairs
   }
 
-  /// The parameters in a form that `init(encoded:)` reads.
   package var encoded: String {
     pairs.map { "\(FormParameters.encoded($0.name))=\(FormParameters.encoded($0.value))" }
       .joined(separator: "&")
   }
 
-  /// All values of a name, in order.
   package func values(of name: String) -> [String] {
     pairs.filter { $0.name == name }.map(\.value)
   }
 
-  /// Reads a part of a path with `%XX` for a byte; nil if an escape is broken or what it stands for
-  /// is not UTF-8.
+  /// Percent-decodes a path segment. Returns nil for a malformed escape or invalid UTF-8.
   package static func decoded(pathPart text: some StringProtocol) -> String? {
     decoded(text.utf8, plusIsBlank: false)
   }
@@ -67,7 +61,7 @@ package struct FormParameters: Sendable {
     Character(UnicodeScalar(byte)).hexDigitValue.map { UInt8($0) }
   }
 
-  /// Writes a name, a value or a part of a path.
+  /// Percent-encodes a parameter name, value or path segment.
   package static func encoded(_ text: String) -> String {
     text.utf8.reduce(into: "") { encoded, byte in
       let scalar = UnicodeScalar(byte)

@@ -2,7 +2,7 @@
 
 package import FoundationEssentials
 
-/// The JSON of the API, made and read in one place so that both ends agree.
+/// The JSON coding options shared by the API's client and server.
 package enum JSONCoding {
   /// JSON on one line with sorted keys, as the API sends it.
   package static func compact(_ value: some Encodable) throws -> Data {
@@ -11,14 +11,13 @@ package enum JSONCoding {
     return try encoder.encode(value)
   }
 
-  /// The same JSON over several lines, for people, without a line break at the end.
+  /// Returns indented JSON without a trailing newline.
   package static func pretty(_ value: some Encodable) throws -> String {
     let encoder = JSONEncoder()
     encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
     return String(decoding: try encoder.encode(value), as: UTF8.self)
   }
 
-  /// Reads a value back.
   package static func decode<Value: Decodable>(_ type: Value.Type, from data: Data) throws -> Value
   {
     try JSONDecoder().decode(type, from: data)

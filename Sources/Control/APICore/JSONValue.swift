@@ -2,27 +2,23 @@
 
 import FoundationEssentials
 
-/// Any JSON (RFC 8259), to change a part of somebody else's file and keep the rest.
+/// An untyped JSON value (RFC 8259), used to edit a document while preserving unknown fields.
 package enum JSONValue: Codable, Hashable, Sendable {
-  /// `null`, and what is not there.
+  /// Also represents a missing member.
   case null
-  /// `true` or `false`.
   case flag(Bool)
-  /// A whole number; limits of containers go up to 2⁶⁴ − 1 and must stay exact.
+  /// 128 bits wide because container resource limits reach 2⁶⁴ − 1 and must stay exact.
   case integer(Int128)
-  /// Any other number.
   case fraction(Double)
-  /// A string.
   case text(String)
-  /// An array.
   case list([JSONValue])
-  /// An object; its keys are written in their alphabetical order.
+  /// Keys are written in alphabetical order.
   case object([String: JSONValue])
 
-  /// Bytes of the longest file that is read.
+  /// In bytes.
   package static let fileLengthMax: Int = 16 << 20
 
-  /// Reads a file with an object; one that is not there, or empty, has no members.
+  /// Reads a JSON object from a file. A missing or blank file yields an empty object.
   package init(file path: String) throws(RequestError) {
     let real = URL(filePath: path).resolvingSymlinksInPath().path
     guard let facts = try? FileManager.default.attributesOfItem(atPath: real) else {
@@ -49,7 +45,8 @@ package enum JSONValue: Codable, Hashable, Sendable {
     self = value
   }
 
-  /// A member of an object; setting one makes an object of anything else, and null removes it.
+  /// Accesses an object member. Assigning replaces a non-object with an object; `.null` removes the
+  /// member.
   package subscript(key: String) -> JSONValue {
     get { if case .object(let members) = self { members[key] ?? .null } else { .null } }
     set {
@@ -60,13 +57,12 @@ package enum JSONValue: Codable, Hashable, Sendable {
     }
   }
 
-  /// The elements of an array; none for anything else.
+  /// Empty if the value is not an array.
   package var elements: [JSONValue] { if case .list(let elements) = self { elements } else { [] } }
 
-  /// The string that it is; nil for anything else.
+  /// Nil if the value is not a string.
   package var string: String? { if case .text(let text) = self { text } else { nil } }
 
-  /// Decodes whatever there is.
   package init(from decoder: any Decoder) throws {
     let one = try decoder.singleValueContainer()
     if one.decodeNil() {
@@ -86,7 +82,6 @@ package enum JSONValue: Codable, Hashable, Sendable {
     }
   }
 
-  /// Encodes the same.
   package func encode(to encoder: any Encoder) throws {
     var one = encoder.singleValueContainer()
     switch self {

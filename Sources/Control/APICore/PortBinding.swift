@@ -2,41 +2,34 @@
 
 package import Inet
 
-/// Ports of the host that lead to a container for as long as it is attached (published ports).
-///
-/// It is also what the store keeps of them.
+/// A range of host ports forwarded to a container while it is attached (published ports). Also the
+/// persisted format.
 package struct PortBinding: StrictRequest, Hashable {
-  /// What the ports are ports of.
   package enum Transport: String, Codable, Sendable {
-    /// RFC 9293.
     case tcp
-    /// RFC 768.
     case udp
-    /// RFC 9260.
     case sctp
   }
 
-  /// The address of the host at which they are; nil: all, those of the loopback too.
+  /// The address to publish on; nil means all host addresses, including loopback.
   package var hostAddress: IPv4Address?
-  /// The first of the host's ports.
+  /// The first host port of the range.
   package var hostPort: UInt16
-  /// The first of the container's.
+  /// The first container port of the range.
   package var port: UInt16
-  /// How many there are in a row.
+  /// The number of consecutive ports.
   package var count: UInt16
-  /// What the ports are ports of.
   package var transport: Transport
 
-  /// Bindings of one request at most.
+  /// The maximum number of bindings per request.
   package static let countMax: Int = 256
-  /// Ports in all of them together.
+  /// The maximum number of ports across all bindings of a request.
   package static let portCountMax: Int = 32_768
 
-  /// What a list of them can be.
+  /// Describes a valid list of bindings in error messages.
   package static let accepted: String =
     "up to \(countMax) like {\"host_port\": 8080, \"port\": 80}, with \(portCountMax) ports in all"
 
-  /// A binding as the user gave it; nothing is checked yet.
   package init(
     hostAddress: IPv4Address? = nil, hostPort: UInt16, port: UInt16, count: UInt16 = 1,
     transport: Transport = .tcp
@@ -48,7 +41,6 @@ package struct PortBinding: StrictRequest, Hashable {
     self.transport = transport
   }
 
-  /// Every JSON key and what it accepts.
   package static let fields: [(name: String, accepted: String)] = [
     (name: "host_address", accepted: "an address of this host like 127.0.0.1, none for all"),
     (name: "host_port", accepted: "a port from 1 to 65535"),
@@ -63,7 +55,6 @@ package struct PortBinding: StrictRequest, Hashable {
     case hostPort = "host_port"
   }
 
-  /// Decodes a binding; a key that is no field is refused with a `RequestError`.
   package init(from decoder: any Decoder) throws {
     try Self.rejectUnknownFields(decoder)
     let values = try decoder.container(keyedBy: CodingKeys.self)
@@ -74,16 +65,15 @@ package struct PortBinding: StrictRequest, Hashable {
     transport = try values.decodeIfPresent(Transport.self, forKey: .transport) ?? .tcp
   }
 
-  /// The ports of the host.
   package var hostPorts: Range<Int> { Int(hostPort)..<Int(hostPort) + Int(count) }
 
-  /// Whether a client could mean both.
+  /// Whether both bindings claim the same host address, port and protocol.
   package func overlaps(_ other: PortBinding) -> Bool {
     transport == other.transport && hostPorts.overlaps(other.hostPorts)
       && (hostAddress == nil || other.hostAddress == nil || hostAddress == other.hostAddress)
   }
 
-  /// Throws for too many, for one that is none, and for two that overlap.
+  /// Throws if the bindings exceed the limits, are invalid or overlap.
   package static func check(_ bindings: [PortBinding]) throws(RequestError) {
     let total: Int = bindings.reduce(0) { $0 + Int($1.count) }
     guard bindings.count <= countMax, total <= portCountMax else {
@@ -109,12 +99,12 @@ package struct PortBinding: StrictRequest, Hashable {
     return earlier.first(where: overlaps).map { "overlaps \($0)" }
   }
 
-  /// Whether only the host itself can reach it.
+  /// Whether the host address is in 127.0.0.0/8.
   package var isOnLoopback: Bool { hostAddress.map { $0.bits >> 24 == 127 } ?? false }
 }
 
 extension PortBinding: CustomStringConvertible {
-  /// As `podman run -p` takes it, like `127.0.0.1:8080-8081:80-81/tcp`.
+  /// The syntax of `podman run -p`, like `127.0.0.1:8080-8081:80-81/tcp`.
   package var description: String {
     let ranges = [hostPort, port].map { count > 1 ? "\($0)-\(Int($0) + Int(count) - 1)" : "\($0)" }
     return "\(hostAddress.map { "\($0):" } ?? "")\(ranges[0]):\(ranges[1])/\(transport.rawValue)"

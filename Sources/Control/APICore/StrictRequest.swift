@@ -2,24 +2,23 @@
 
 import FoundationEssentials
 
-/// A request body whose fields are all known, so that a misspelt one is refused by name.
+/// A JSON request body that rejects unknown fields.
 package protocol StrictRequest: Codable, Sendable, Equatable {
-  /// Every JSON key of the request and what it accepts, in the order of the documentation.
+  /// Each JSON key with a description of its valid values, in documentation order.
   static var fields: [(name: String, accepted: String)] { get }
 }
 
 extension StrictRequest {
-  /// The names of all fields, as a list for people.
   package static var fieldNames: String {
     fields.map(\.name).joined(separator: ", ")
   }
 
-  /// What the field called `name` accepts; the list of fields if there is none of that name.
+  /// Describes the valid values of a field, or lists all fields if `name` is unknown.
   package static func accepted(_ name: String) -> String {
     fields.first { $0.name == name }?.accepted ?? "only the fields \(fieldNames)"
   }
 
-  /// Refuses a body with a key that no field has; the first in alphabetical order is named.
+  /// Throws a `RequestError` for the alphabetically first unknown key.
   package static func rejectUnknownFields(_ decoder: any Decoder) throws {
     let known = Set(fields.map(\.name))
     let given = try decoder.container(keyedBy: AnyKey.self).allKeys.map(\.stringValue)
@@ -31,9 +30,8 @@ extension StrictRequest {
 }
 
 extension KeyedDecodingContainer {
-  /// Decodes a number; one that does not fit is refused by the name of its field.
-  ///
-  /// Foundation's decoder reports such a number as if the whole body were broken.
+  /// Decodes an integer and names the field if it overflows. Foundation would report the whole body
+  /// as corrupt.
   package func decodeNumber<Number: FixedWidthInteger & Decodable, Request: StrictRequest>(
     _ type: Number.Type, forKey key: Key, of request: Request.Type
   ) throws -> Number? {
@@ -61,10 +59,9 @@ private struct AnyKey: CodingKey {
   }
 }
 
-/// Turns a request's body into a value, or into a refusal that names the field and what is
-/// accepted.
+/// Decodes request bodies, converting decoding failures to `RequestError`.
 enum RequestDecoder {
-  /// Decodes strictly: unknown fields, wrong types and trailing text are refused.
+  /// Rejects unknown fields, wrong types and trailing data.
   static func decode<Request: StrictRequest>(
     _ type: Request.Type, from body: Data
   ) throws(RequestError) -> Request {
@@ -103,7 +100,7 @@ enum RequestDecoder {
       "the body is not a JSON object", accepted: "a JSON object with the fields \(type.fieldNames)")
   }
 
-  /// `addresses[1]` for a path of a key and an index.
+  /// Formats a coding path, like `addresses[1]`.
   private static func fieldName(_ path: [any CodingKey]) -> String {
     path.reduce(into: "") { name, key in
       if let index = key.intValue {

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Makes text fit for a terminal or a log, whoever has written it.
+/// Escapes untrusted text for a terminal or log.
 ///
-/// Control characters, and those that turn or break lines or cannot be seen, are shown as `\u001B`.
-/// JSON reads that as the character itself, so JSON means the same afterwards.
+/// Control, bidirectional, line-separator and invisible characters become escapes like `\u001B`.
+/// These are valid JSON escapes, so sanitised JSON decodes to the same value.
 package enum TerminalSanitiser {
-  /// The text as one line.
+  /// Escapes all control characters, including newlines and tabs.
   package static func line(_ text: String) -> String { escaped(text, keepsLayout: false) }
 
-  /// The text with its line feeds and tabulators.
+  /// Escapes control characters except newlines and tabs.
   package static func lines(_ text: String) -> String { escaped(text, keepsLayout: true) }
 
   private static func escaped(_ text: String, keepsLayout: Bool) -> String {

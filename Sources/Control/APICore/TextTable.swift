@@ -1,15 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Rows of text in columns that line up, for terminals.
-///
-/// A column is as wide as its widest cell. The last one is not padded, so that no line ends in
-/// spaces.
+/// Formats rows as aligned columns. Each column is as wide as its widest cell, and trailing spaces
+/// are trimmed.
 package struct TextTable {
-  /// Where a cell stands in its column.
   package enum Alignment {
-    /// Names.
     case left
-    /// Numbers.
     case right
   }
 
@@ -17,28 +12,26 @@ package struct TextTable {
   private let separator: String
   private var rows: [[String]]
 
-  /// A table without rows; there is a column for each alignment.
   package init(_ alignments: [Alignment], separator: String = "  ") {
     self.alignments = alignments
     self.separator = separator
     self.rows = []
   }
 
-  /// A table that begins with a row of titles.
+  /// Creates a table with a header row.
   package init(columns: [(title: String, alignment: Alignment)]) {
     self.init(columns.map(\.alignment))
     rows = [columns.map(\.title)]
   }
 
-  /// Columns that a row can have.
   package var columnCount: Int { alignments.count }
 
-  /// Adds a row; cells without a column are left out, missing ones are empty.
+  /// Adds a row. Extra cells are ignored and missing cells are empty.
   package mutating func append(_ cells: [String]) {
     rows.append(cells.map(TextTable.printable))
   }
 
-  /// The lines, each behind `indent`, with columns at least as wide as `minimum` says.
+  /// Renders the rows. `minimum` gives the minimum width of each column.
   package func lines(indent: String = "", minimum: [Int] = []) -> [String] {
     let widths = alignments.indices.map { column in
       let widest = rows.map { column < $0.count ? $0[column].count : 0 }.max() ?? 0
@@ -60,7 +53,7 @@ package struct TextTable {
     return alignment == .left ? cell + spaces : spaces + cell
   }
 
-  /// The text as one line that cannot steer a terminal.
+  /// Escapes terminal control characters, including newlines.
   package static func printable(_ text: String) -> String { TerminalSanitiser.line(text) }
 }
 

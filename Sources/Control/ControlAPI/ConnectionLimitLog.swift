@@ -2,10 +2,10 @@
 
 import Synchronization
 
-/// The clients that have used up their share of a server's connections within the last minute.
+/// Tracks the clients that reached their connection quota in the last minute.
 package final class ConnectionLimitLog: Sendable {
   private static let memory: Duration = .seconds(60)
-  /// Clients that are remembered, so that many fill neither the status nor the log.
+  /// Limits the number of tracked clients so that they cannot flood the status or the log.
   private static let countMax: Int = 16
 
   private struct Entry {
@@ -15,15 +15,15 @@ package final class ConnectionLimitLog: Sendable {
 
   private let entries: Mutex<[String: Entry]> = Mutex([:])
 
-  /// Nobody has so far.
   package init() {}
 
-  /// A sentence for each.
+  /// One message per client.
   package var problems: [String] {
     entries.withLock { $0.values.filter { .now - $0.time < Self.memory }.map(\.problem).sorted() }
   }
 
-  /// Remembers a client of a server by `key`; returns the sentence if it is news.
+  /// Records a quota violation. Returns the message to log, or nil if `key` is already recorded or
+  /// the table is full.
   func record(_ key: String, _ problem: () -> String) -> String? {
     entries.withLock { entries in
       entries = entries.filter { .now - $0.value.time < Self.memory }

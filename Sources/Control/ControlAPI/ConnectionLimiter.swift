@@ -6,29 +6,30 @@ import Logging
 import NIOCore
 import Synchronization
 
-/// The connections of one server, of which no client can have so many that others are kept out.
+/// Limits a server's connections, in total and per client, so that one client cannot lock out
+/// others.
 ///
-/// A connection is idle while it is the client's turn: to ask, to finish a request, or to take an
-/// answer. Room is made by closing idle ones, never one whose request is being worked on.
+/// A connection is idle while the server waits for the client to send a request or read a response.
+/// Only idle connections are evicted.
 final class ConnectionLimiter: Sendable {
-  /// Connections at a time; while none of them is idle, further ones wait in the kernel's queue.
+  /// The total connection limit. If no connection is idle, new ones wait in the listen backlog.
   static let countMax: Int = 512
-  /// Those of one client.
+  /// The per-client connection limit.
   static let quotaMax: Int = 256
-  /// With more than so many, none is kept for further requests.
+  /// Keep-alive is disabled above this number of connections.
   private static let keptMax: Int = 32
 
-  /// Who has a share.
+  /// The identity that a quota applies to.
   enum Client: Hashable, Sendable {
-    /// At a unix socket; 0 for all whose processes weftd cannot see.
+    /// The PID of a Unix socket peer; 0 for all processes outside weftd's PID namespace.
     case process(Int32)
-    /// At a port.
+    /// The IP address of a TCP peer.
     case address(String)
 
-    /// Who is at the other end; call on the channel's event loop.
+    /// Identifies the channel's peer. Must run on the channel's event loop.
     static func of(_ channel: any Channel) -> Client {
       if let address = channel.remoteAddress?.ipAddress { return .address(address) }
-      // The process is the first member of `struct ucred`, and the kernel gives what fits.
+      // The PID is the first member of `struct ucred`, and the kernel truncates to the buffer size.
       let option = ChannelOptions.socketOption(NIOBSDSocket.Option(rawValue: SO_PEERCRED))
       return .process(Int32(clamping: (try? channel.syncOptions?.getOption(option)) ?? 0))
     }
@@ -45,11 +46,11 @@ final class ConnectionLimiter: Sendable {
     }
   }
 
-  /// What a connection has.
+  /// An accepted connection's handle into the limiter.
   struct Permit: Sendable {
     fileprivate let shares: ConnectionLimiter
     fileprivate let number: UInt64
-    /// Whether its requests are to be refused, as its client's share is at work.
+    /// Whether requests must be rejected because the client's whole quota is busy.
     let isOverQuota: Bool
 
     func setBusy(_ isBusy: Bool) { if !isOverQuota { shares.setBusy(isBusy, of: number) } }
@@ -58,7 +59,7 @@ final class ConnectionLimiter: Sendable {
   private struct Connection {
     let channel: any Channel
     let client: Client
-    /// `State.clock` at its last step.
+    /// The value of `State.clock` at the last activity.
     var lastUse: UInt64
     var isIdle: Bool = true
   }
@@ -66,7 +67,7 @@ final class ConnectionLimiter: Sendable {
   private struct State {
     var connections: [UInt64: Connection] = [:]
     var counts: [Client: Int] = [:]
-    /// Counts all steps, and numbers the connections.
+    /// A logical clock for LRU ordering, also used for connection IDs.
     var clock: UInt64 = 0
 
     mutating func remove(_ number: UInt64) -> Connection? {
@@ -76,7 +77,8 @@ final class ConnectionLimiter: Sendable {
       return connection
     }
 
-    /// Takes the connection that was idle for longest from a client, or from the one that has most.
+    /// Removes the least recently used idle connection of `client`, or of the client with the most
+    /// connections if nil.
     mutating func evict(of client: Client?) -> Connection? {
       let ranks = connections.filter {
         $0.value.isIdle && $0.value.client == client ?? $0.value.client
@@ -91,17 +93,17 @@ final class ConnectionLimiter: Sendable {
   private let limitLog: ConnectionLimitLog
   private let logger: Logger
 
-  /// Those of the server at a path or an address.
+  /// `server` is the listen path or address, used in messages.
   init(at server: String, _ limitLog: ConnectionLimitLog, _ logger: Logger) {
     self.server = server
     self.limitLog = limitLog
     self.logger = logger
   }
 
-  /// Whether those that are kept for further requests might keep others out.
+  /// Whether so many connections are open that keep-alive should be disabled.
   var isCrowd: Bool { state.withLock { $0.connections.count > Self.keptMax } }
 
-  /// Gives a new connection its place until it is closed, and closes another if there is no room.
+  /// Registers a new connection, evicting an idle one if a limit is reached.
   func admit(_ channel: any Channel) -> Permit {
     let client = Client.of(channel)
     let (place, evicted): (Permit, Connection?) = state.withLock { state in
@@ -109,7 +111,7 @@ final class ConnectionLimiter: Sendable {
       if state.counts[client, default: 0] >= Self.quotaMax {
         evicted = state.evict(of: client)
       } else if state.connections.count + 1 >= Self.countMax {
-        // The last place stays free, or nobody would be accepted who could make room.
+        // Keep the last slot free: eviction happens only when a connection is accepted.
         evicted = state.evict(of: nil)
       }
       let isOverQuota: Bool = state.counts[client, default: 0] >= Self.quotaMax

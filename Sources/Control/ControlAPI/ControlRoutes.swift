@@ -31,7 +31,8 @@ struct ControlRoutes: Sendable {
     routes = all.filter { !isReadOnly || $0.metadata.traits.contains(.readOnly) }
   }
 
-  /// Every refusal has an `ErrorReport`.
+  /// Selects the handler for a request. Unknown paths and methods get a handler that returns an
+  /// error.
   func handler(for request: HTTPRequestHead) -> RequestHandler {
     let path = PathPattern.Path(request.path)
     let here = routes.compactMap { route in
@@ -64,7 +65,8 @@ struct ControlRoutes: Sendable {
     }
   }
 
-  /// 405 if the path exists, with the routes that it has, else 404; both say what there is.
+  /// Responds with 405 and the allowed methods if the path exists, otherwise with 404 and the known
+  /// paths.
   private func lost(_ here: [Route], isText: Bool) -> RequestHandler {
     guard let path = here.first?.path else {
       return RequestHandler { _ in
@@ -94,7 +96,7 @@ struct ControlRoutes: Sendable {
     return text
   }
 
-  /// A refusal, as its sentence or as JSON.
+  /// Builds a plain-text or JSON error response.
   private static func refusal(
     _ status: Int, _ report: ErrorReport, isText: Bool
   ) throws -> APIResponse {

@@ -5,24 +5,23 @@ package import Logging
 import NIOCore
 import NIOHTTP1
 
-/// The HTTP API on its unix socket, as a service that runs until it is told to stop.
+/// Serves the HTTP API on a Unix socket.
 ///
-/// A graceful stop takes the socket out of sight, lets requests that have begun finish and then
-/// returns. Neither bodies nor what is in them is ever logged.
+/// On shutdown the server stops accepting, lets in-flight requests finish and removes the socket
+/// file. Request and response bodies are never logged.
 package struct ControlServer: Sendable {
   private let route: @Sendable (HTTPRequestHead) -> RequestHandler
   private let socket: SocketFile
   private let logger: Logger
   private let onRunning: @Sendable () async -> Void
 
-  /// Where it says who has used up a share of the connections.
   package var limitLog = ConnectionLimitLog()
   package var shutdown = ShutdownDeadline()
-  /// How long a connection may be silent between requests or in the middle of one; also the
-  /// longest that a silent client can delay a graceful stop.
+  /// Applies between and within requests, so it also bounds how long a stalled client can delay
+  /// shutdown.
   var idleTimeout = TimeAmount.seconds(10)
 
-  /// A server that is not yet running; `onRunning` is called when clients can connect.
+  /// `onRunning` is called once clients can connect.
   package init(
     _ service: some ControlService, socketPath: String, logger: Logger,
     onRunning: @escaping @Sendable () async -> Void = {}
@@ -33,7 +32,7 @@ package struct ControlServer: Sendable {
     self.onRunning = onRunning
   }
 
-  /// A server of another API, whose bodies are short JSON.
+  /// Creates a server for a different JSON API, such as Docker's plugin protocol.
   package init(
     socketPath: String, logger: Logger, onRunning: @escaping @Sendable () async -> Void,
     answering answer: @escaping @Sendable (BufferedRequest) async -> JSONResponse
@@ -44,9 +43,8 @@ package struct ControlServer: Sendable {
     self.onRunning = onRunning
   }
 
-  /// Checks the path without serving: throws if another daemon answers there or it is unusable.
-  ///
-  /// For a daemon that wants to know before it touches the network; `run()` checks again.
+  /// Throws if the socket path is unusable or another daemon is listening on it. Lets the daemon
+  /// fail before changing the network; `run()` checks again.
   package func prepare() throws(ControlServerError) {
     try socket.prepare()
   }
@@ -72,18 +70,17 @@ package struct ControlServer: Sendable {
   }
 }
 
-/// Why the API cannot be served.
+/// A failure to create the API socket.
 package enum ControlServerError: Error, Equatable, Sendable, CustomStringConvertible {
-  /// A daemon answers at the path.
+  /// Another daemon is listening on the path.
   case anotherServer(String)
   /// The path is relative or too long for a socket.
   case unusablePath(String)
-  /// There is a file at the path that is no socket; it is not touched.
+  /// A non-socket file exists at the path and is left untouched.
   case notASocket(String)
-  /// What could not be done with files, and why.
+  /// The failed file operation and the reason.
   case fileSystem(String, String)
 
-  /// The error in one sentence.
   package var description: String {
     switch self {
     case .anotherServer(let path):

@@ -14,99 +14,93 @@ package protocol ControlService: Sendable {
   /// The handlers of Weft's own requests, in the order in which a 404 response lists their paths.
   static var routes: [APIRoute<Self>] { get }
 
-  /// Takes the request's addresses away, or all of them; the interface goes with the last one.
-  ///
-  /// Returns one report per attachment that changed, with the addresses that were taken away.
+  /// Removes the requested addresses (all if none are given), and the interface with its last
+  /// address. Returns a report of the removed addresses for each changed attachment.
   func detach(_ request: DetachRequest) async throws(ServiceError) -> [AttachmentReport]
 
-  /// All containers on the overlay.
   func attachments() async -> [AttachmentReport]
 
-  /// The whole daemon at this moment.
   func status() async -> StatusReport
 
-  /// Every learned MAC address.
   func macs() async -> [MACReport]
 
-  /// The mesh at this moment; nil if there is none.
+  /// Nil if the mesh is disabled.
   func meshReport() async -> MeshReport?
 
-  /// How frames of each peer are encrypted with whom encrypted ones are exchanged.
+  /// Returns the encryption state of each peer with an encrypted data path.
   func security() async -> [PeerName: EncryptionReport]
 
-  /// Is connected to the request's peers from now on.
-  ///
-  /// The request has passed `check()`; `notFound` if there is no mesh.
+  /// Adds peers to connect to. The request must have passed `check()`. Throws `notFound` if the
+  /// mesh is disabled.
   func connect(_ request: ConnectRequest) async throws(ServiceError)
 
-  /// Dials the request's peers no more; what is connected stays so.
-  ///
-  /// The request has passed `check()`; `notFound` if there is no mesh.
+  /// Stops dialling the given peers but keeps existing connections. The request must have passed
+  /// `check()`. Throws `notFound` if the mesh is disabled.
   func forget(_ request: ForgetRequest) async throws(ServiceError)
 
   // MARK: Addresses
 
-  // Each of these is refused as `notFound` if this host gives out no addresses, with the reason.
+  // The throwing methods fail with `notFound` and the reason if IPAM is disabled on this host.
 
-  /// How addresses are given out; nil without a mesh, or if the configuration wants none.
+  /// Returns the IPAM status; nil if the mesh or IPAM is disabled.
   func allocation() async -> AllocationReport?
 
-  /// Who has which addresses on this host, in the order of holders.
+  /// Returns this host's address allocations, sorted by owner.
   func holders() async -> [AddressOwnerReport]
 
-  /// What one holder has.
   func addresses(of holder: String) async -> [IPv4Prefix]
 
-  /// Gives a holder an address of a subnet, of the default one if that is nil; the one that it has
-  /// there, if it has one.
+  /// Allocates an address from `subnet` (nil for the default), or returns the owner's existing
+  /// address in that subnet.
   ///
-  /// Waits for as long as it takes. A task that is cancelled leaves nothing behind.
+  /// Waits without a timeout. Cancellation leaves no allocation behind.
   func allocate(
     _ subnet: IPv4Prefix?, for holder: String
   ) async throws(ServiceError) -> IPv4Prefix
 
-  /// Has an address be a holder's, who may use it already; outside of the range it is only noted.
+  /// Reserves a specific address, which the owner may already be using. An address outside the
+  /// allocation range is only recorded.
   func claim(_ address: IPv4Prefix, for holder: String) async throws(ServiceError)
 
-  /// Takes an address back, or all of a holder's; returns which.
+  /// Releases one of the owner's addresses, or all if `address` is nil. Returns the released
+  /// addresses.
   func release(
     _ address: IPv4Address?, of holder: String
   ) async throws(ServiceError) -> [IPv4Prefix]
 
-  /// Returns once the range is divided among hosts.
+  /// Waits until the peers have agreed on the initial division of the allocation range.
   func prime() async throws(ServiceError)
 
-  /// Takes over the addresses of a host that is gone for good, by its name or nickname.
+  /// Takes over the address ranges of a permanently removed peer, given by name or nickname.
   func takeOver(_ peer: String) async throws(ServiceError) -> TakeoverReport
 
-  /// Hands all addresses of this host over to others and gives out no more; returns when they know,
-  /// at least one of them. Nobody's: there is no other.
+  /// Transfers this host's address ranges to another peer and stops allocating. Waits until at
+  /// least one peer knows, then returns the recipient, or nil if there is no other peer.
   ///
-  /// If it `isForced`, containers are detached first.
+  /// `isForced` detaches all containers first.
   func leave(isForced: Bool) async throws(ServiceError) -> PeerReference?
 
-  /// Gives the host itself addresses on the overlay, and a name for them if there is one; returns
-  /// them, also those that it had.
+  /// Assigns overlay addresses and an optional DNS name to the host. The result includes addresses
+  /// that were already assigned.
   func expose(_ request: ExposeRequest) async throws(ServiceError) -> [IPv4Prefix]
 
-  // MARK: Names
+  // MARK: DNS
 
-  // Each of these is refused as `notFound` if this host keeps no names.
+  // The throwing methods fail with `notFound` if DNS is disabled on this host.
 
-  /// How names are served, without the names themselves; nil if none are kept.
+  /// Returns the DNS status without the records; nil if DNS is disabled.
   func namesOverview() async -> DNSStatusReport?
 
-  /// All names, and if `withRemoved` those that were removed lately; nil if none are kept.
+  /// Returns the DNS status with all records, including tombstones if `withRemoved`; nil if DNS is
+  /// disabled.
   func names(withRemoved: Bool) async -> DNSStatusReport?
 
-  /// Gives a container, or a machine that is none, a name for some addresses; returns what it has.
-  ///
-  /// The request has passed `check()`; the name survives a crash when this returns.
+  /// Adds DNS records for a container or external host and returns its records once they are
+  /// persisted. The request must have passed `check()`.
   func addNames(_ request: NameRequest) async throws(ServiceError) -> [DNSEntryReport]
 
-  /// Takes names from this host that fit all that the request says; returns their number.
-  ///
-  /// The request has passed `check()`, or says nothing.
+  /// Removes the local DNS records that match all fields of the request, and returns their count.
+  /// The request must be empty or have passed `check()`.
   func removeNames(_ request: NameRequest) async throws(ServiceError) -> Int
 }
 
@@ -122,6 +116,7 @@ package protocol FlowMonitoringService: Sendable {
   func flowSummary(_ query: FlowQuery, recordingFor seconds: UInt64) async -> FlowPage
   /// Totals over all recordings.
   func flowCounts() async -> FlowCounts
-  /// Has the next reports of the mesh say which links of neighbours are silent.
+  /// Asks neighbours which of their links miss heartbeats. The replies appear in later mesh
+  /// reports.
   func requestSilentLinks() async
 }

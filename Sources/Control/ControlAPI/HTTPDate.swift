@@ -3,7 +3,7 @@
 import FoundationEssentials
 import Synchronization
 
-/// A moment as HTTP's header fields have it (RFC 9110, section 5.6.7).
+/// Formats dates for HTTP headers (RFC 9110, section 5.6.7).
 enum HTTPDate {
   private static let weekdays = ["Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat"]
   private static let months = [
@@ -12,7 +12,7 @@ enum HTTPDate {
 
   private static let last: Mutex<(second: Double, text: String)> = Mutex((.nan, ""))
 
-  /// The text of a moment, which is written once for each second.
+  /// Like `text(of:)`, but caches the result for each second.
   static func rememberedText(of moment: Date) -> String {
     let second: Double = moment.timeIntervalSince1970.rounded(.down)
     return last.withLock { last in

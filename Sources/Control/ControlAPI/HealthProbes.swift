@@ -2,9 +2,9 @@
 
 import Reports
 
-/// What supervisors and kubelets ask: 200 and `ok`, or 503 and a sentence.
+/// Liveness and readiness probes. Each returns 200 with `ok`, or 503 with the reason.
 struct HealthProbes: Sendable {
-  /// How often, and after which pause, a worker is looked at again before it counts as stuck.
+  /// How many times, and at what interval, a worker is polled before it counts as stalled.
   private static let looks: (count: Int, pause: Duration) = (20, .milliseconds(100))
 
   static let routes: [APIRoute<Self>] = [
@@ -19,7 +19,8 @@ struct HealthProbes: Sendable {
 
   let service: any ControlService
 
-  /// A status shows that the control plane answers; each worker has to sleep or to turn.
+  /// Returns an error message if a worker neither sleeps nor advances its loop counter. Fetching
+  /// the status also proves that the control plane responds.
   private func stuckWorker() async throws -> String? {
     var suspects: [WorkerReport] = await service.status().workers.filter { $0.state == .running }
     for _ in 0..<Self.looks.count where !suspects.isEmpty {
@@ -38,7 +39,7 @@ struct HealthProbes: Sendable {
 }
 
 extension StatusReport {
-  /// Why a new container would have no network; nil if it would.
+  /// The reason a new container would get no connectivity; nil if the daemon is ready.
   fileprivate var unreadiness: String? {
     guard underlay.state == .up else { return "the underlay is not up; see `weft status`" }
     guard let phase = allocation?.phase, phase != .ready, phase != .idle else { return nil }

@@ -3,28 +3,22 @@
 package import FoundationEssentials
 import Reports
 
-/// A request as somebody sees it who has no need of HTTP.
+/// An HTTP request reduced to its path (without the query) and complete body.
 package struct BufferedRequest: Sendable {
-  /// The path, without parameters.
   package let path: String
-  /// The whole body.
   package let body: [UInt8]
 
-  /// Describes a request.
   package init(path: String, body: [UInt8]) {
     self.path = path
     self.body = body
   }
 }
 
-/// An answer whose body is JSON.
+/// An HTTP status code with a JSON body.
 package struct JSONResponse: Sendable {
-  /// The status code, such as 200.
   package let status: Int
-  /// The whole body.
   package let body: Data
 
-  /// Describes an answer.
   package init(_ status: Int, _ body: Data) {
     self.status = status
     self.body = body

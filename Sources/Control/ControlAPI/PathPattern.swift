@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A path with places for parts, as in `/ip/{id}/{ip}`.
+/// A URL path template with placeholders, like `/ip/{id}/{ip}`.
 struct PathPattern: Sendable, Equatable, CustomStringConvertible {
-  /// The path of a request, taken apart once for all patterns.
+  /// A request path, split once for matching against all patterns.
   struct Path {
     fileprivate let parts: [Substring]
     fileprivate let hasEmptyPart: Bool
@@ -14,9 +14,8 @@ struct PathPattern: Sendable, Equatable, CustomStringConvertible {
     }
   }
 
-  /// As it is listed.
   let description: String
-  /// What stands between its slashes; nil for a place.
+  /// The path segments; nil marks a placeholder.
   private let pieces: [Substring?]
 
   init(_ description: String) {
@@ -24,10 +23,10 @@ struct PathPattern: Sendable, Equatable, CustomStringConvertible {
     pieces = description.split(separator: "/").map { $0.hasPrefix("{") ? nil : $0 }
   }
 
-  /// What stands in the places, in order and still encoded; nil if `path` is another one.
+  /// Returns the placeholder values, still percent-encoded, or nil if `path` does not match.
   ///
-  /// A slash at the end means nothing. A path with places has no others to spare, or a part that
-  /// somebody left empty would become the next one.
+  /// A trailing slash is ignored. Patterns with placeholders reject empty segments, which would
+  /// shift the later values.
   func parts(of path: Path) -> [Substring]? {
     guard pieces.count == path.parts.count else { return nil }
     var parts: [Substring] = []

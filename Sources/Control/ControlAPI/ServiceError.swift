@@ -5,34 +5,32 @@ import HostNetwork
 import IPAM
 package import Reports
 
-/// Why the daemon did not do what it was asked.
+/// An API request failure with its HTTP status.
 package struct ServiceError: Error, Equatable, Sendable {
-  /// What sort of refusal it is; each has one HTTP status.
+  /// The raw value is the HTTP status code.
   package enum Kind: Int, Sendable, CaseIterable {
-    /// The request can never succeed as it is.
+    /// Retrying the same request cannot succeed.
     case invalidRequest = 400
-    /// The namespace, interface or address is not there.
+    /// The namespace, interface or address does not exist.
     case notFound = 404
-    /// Something else holds what the request asks for.
+    /// The requested resource is already in use.
     case conflict = 409
-    /// The kernel refused, or something broke.
+    /// A kernel or internal error.
     case failed = 500
-    /// The daemon is starting, stopping or has lost its underlay; a later try may succeed.
+    /// The daemon is starting, stopping or has lost its underlay. A retry may succeed.
     case unavailable = 503
   }
 
-  /// What sort of refusal it is.
   package let kind: Kind
-  /// What went wrong, as one sentence without a full stop.
+  /// One sentence without a full stop.
   package let message: String
-  /// The JSON key at fault, if it is one.
+  /// The invalid JSON key, if any.
   package let field: String?
-  /// What would have been right, if the client could have given it.
+  /// A description of the valid values, if different input would help.
   package let accepted: String?
-  /// Whether all is done nevertheless, and only waits to be stored.
+  /// Whether the change took effect but has not been persisted yet.
   package var isDone: Bool = false
 
-  /// Describes a refusal.
   package init(_ kind: Kind, _ message: String, field: String? = nil, accepted: String? = nil) {
     self.kind = kind
     self.message = message
@@ -40,13 +38,11 @@ package struct ServiceError: Error, Equatable, Sendable {
     self.accepted = accepted
   }
 
-  /// A mistake in a request as a refusal.
   package init(_ error: RequestError) {
     self.init(
       .invalidRequest, error.message, field: error.field, accepted: error.accepted)
   }
 
-  /// The body that goes with the status.
   var report: ErrorReport {
     ErrorReport(error: message, field: field, accepted: accepted)
   }

@@ -3,22 +3,20 @@
 import ControlClient
 import FoundationEssentials
 
-/// The file of the API's unix socket: who may have it, how it appears and how it goes away.
+/// Creates and removes the API's Unix socket file with safe permissions.
 ///
-/// A socket is connectable from the moment it is bound, with whatever mode the umask left. So it
-/// is bound in a directory that only we can enter, gets its mode there and is then moved to its
-/// path, where it appears complete or not at all. A file left behind by a daemon that was killed
-/// is replaced in that moment, but only after a connection to it was refused.
+/// A socket is reachable as soon as it is bound, with a mode set by the umask. It is therefore
+/// bound in a private directory, changed to mode 0600 and then renamed into place. A stale socket
+/// file is replaced, but only after a connection to it was refused.
 struct SocketFile: Sendable {
-  /// Where clients look for it.
+  /// The public path that clients connect to.
   let path: String
 
-  /// Bytes of the name that the socket is bound to below its directory: `.` six digits `/s`.
+  /// The length in bytes of the temporary name `.XXXXXX/s`.
   private static let hiddenNameLength = 9
 
-  /// What tells one file from another that took its path.
-  ///
-  /// As text, since the type of the numbers depends on which Foundation the process has loaded.
+  /// A file's device and inode numbers, used to detect replacement. Stored as strings because their
+  /// type depends on the Foundation variant that is loaded.
   struct Identity: Equatable, Sendable {
     let device: String
     let number: String
@@ -28,7 +26,7 @@ struct SocketFile: Sendable {
     path.split(separator: "/").dropLast().reduce(into: "") { $0 += "/\($1)" }
   }
 
-  /// Makes the directory if it is missing and makes sure that no other daemon listens.
+  /// Creates the parent directory and checks that no other daemon is listening.
   func prepare() throws(ControlServerError) {
     let length = max(path.utf8.count, directory.utf8.count + 1 + Self.hiddenNameLength)
     guard path.utf8.first == UInt8(ascii: "/"), path.utf8.last != UInt8(ascii: "/"),
@@ -42,7 +40,7 @@ struct SocketFile: Sendable {
     }
   }
 
-  /// Makes a directory that only we can enter; returns the path in it to bind to.
+  /// Creates a private temporary directory and returns the path to bind in it.
   func makeHiddenPlace() throws(ControlServerError) -> String {
     let number = UInt32.random(in: 0x10_0000...0xFF_FFFF)
     let hidden = "\(directory)/.\(String(number, radix: 16))"
@@ -50,7 +48,7 @@ struct SocketFile: Sendable {
     return "\(hidden)/s"
   }
 
-  /// Gives the bound socket at `hidden` its mode and moves it to its path.
+  /// Sets the bound socket's mode to 0600 and moves it to `path`.
   func publish(from hidden: String) throws(ControlServerError) -> Identity {
     do {
       try FileManager.default.setAttributes([.posixPermissions: 0o600], ofItemAtPath: hidden)
@@ -72,7 +70,7 @@ struct SocketFile: Sendable {
     try? FileManager.default.removeItem(atPath: String(hidden.dropLast(2)))
   }
 
-  /// Removes the file if it is still the one that was published.
+  /// Removes the socket file unless another process has replaced it.
   func remove(_ published: Identity) {
     guard identity() == published else { return }
     try? FileManager.default.removeItem(atPath: path)
@@ -97,7 +95,7 @@ struct SocketFile: Sendable {
     return Identity(device: "\(device)", number: "\(number)")
   }
 
-  /// The attributes of the file itself, symbolic links not followed; nil if there is none.
+  /// Does not follow symlinks. Returns nil if the file does not exist.
   private func attributes(_ path: String) -> [FileAttributeKey: Any]? {
     try? FileManager.default.attributesOfItem(atPath: path)
   }

@@ -5,16 +5,15 @@ package import Logging
 import NIOCore
 import NIOHTTP1
 
-/// The API at a port of TCP: all of it on loopback, or its status and metrics anywhere.
+/// Serves the API over TCP: either the full API on loopback, or read-only status and metrics on any
+/// address.
 package struct TCPAPIServer: Sendable {
   private let routes: ControlRoutes
   private let address: Inet.SocketAddress
   private let logger: Logger
-  /// Where it says who has used up a share of the connections.
   package var limitLog = ConnectionLimitLog()
   package var shutdown = ShutdownDeadline()
 
-  /// A server that is not yet running.
   package init(
     _ service: some ControlService, at address: Inet.SocketAddress, isReadOnly: Bool, logger: Logger
   ) {
@@ -42,12 +41,11 @@ package struct TCPAPIServer: Sendable {
     return routes.handler(for: request)
   }
 
-  /// Any page can have a browser on this host send a form to loopback, or read from there under a
-  /// name of its own that leads there (DNS rebinding).
+  /// Detects requests that a web page made through a local browser (CSRF or DNS rebinding).
   private func isOfForeignPage(_ request: HTTPRequestHead) -> Bool {
     let site: String? = request.headers.first(name: "Sec-Fetch-Site")
     if request.header("Origin") != nil || site ?? "none" != "none" { return true }
-    // Others know a host by any name.
+    // Check `Host` only on loopback: remote clients may use any name for this host.
     guard address.address.bits >> 24 == 127, let host = request.host else { return false }
     return host != "localhost" && IPv4Address(host) == nil
   }

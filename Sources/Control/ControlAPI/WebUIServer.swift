@@ -7,37 +7,35 @@ import NIOCore
 import NIOHTTP1
 import Reports
 
-/// Where the live page is, and what opens it.
+/// The web UI's listen address and access token.
 package struct WebUIAccess: Sendable {
-  /// Where it is served.
   package let address: Inet.SocketAddress
-  /// A secret, which is never logged.
+  /// Must never be logged.
   let token: String
 
-  /// With a token of 128 bits.
+  /// Generates a random 128-bit token.
   package init(at address: Inet.SocketAddress, random: inout some RandomNumberGenerator) {
     self.address = address
     token = (0..<32).map { _ in String(UInt8.random(in: 0..<16, using: &random), radix: 16) }
       .joined()
   }
 
-  /// For a browser, which sends nobody what follows the `#`.
+  /// The URL to open. The token is in the fragment, which browsers do not send.
   var url: String {
     let host: String = address.address.bits == 0 ? "127.0.0.1" : "\(address.address)"
     return "http://\(host):\(address.port)/#token=\(token)"
   }
 
-  /// Whether the value of a header `Authorization` has the token; in the same time wherever it
-  /// differs.
+  /// Checks an `Authorization` header against the token in constant time.
   func admits(_ authorization: String?) -> Bool {
     let (given, wanted) = (Array((authorization ?? "").utf8), Array("Bearer \(token)".utf8))
     return given.count == wanted.count && zip(given, wanted).reduce(0) { $0 | $1.0 ^ $1.1 } == 0
   }
 }
 
-/// The live page at a port of TCP: its files for anybody, and the state for who has the token.
+/// Serves the web UI over TCP. Static files are public; `/state` requires the token.
 package struct WebUIServer: Sendable {
-  /// Nothing but its own files is loaded or run, and no other page may frame it.
+  /// The Content-Security-Policy: same-origin resources only, and no framing.
   private static let policy: String =
     "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:;"
     + " base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
@@ -46,11 +44,10 @@ package struct WebUIServer: Sendable {
   private let access: WebUIAccess
   private let files: [String: (type: String, text: String)]
   private let logger: Logger
-  /// Where it says who has used up a share of the connections.
   package var limitLog = ConnectionLimitLog()
   package var shutdown = ShutdownDeadline()
 
-  /// A server that is not yet running; `files` are by their paths.
+  /// `files` holds the static assets by URL path.
   package init(
     _ service: some ControlService & ServiceReporting & FlowMonitoringService,
     _ access: WebUIAccess,
@@ -80,7 +77,7 @@ package struct WebUIServer: Sendable {
   }
 
   private func handler(for request: HTTPRequestHead) -> RequestHandler {
-    // Any site can have a name of its own lead here (DNS rebinding), but not an address.
+    // Reject host names to prevent DNS rebinding.
     guard let host = request.host, host == "localhost" || IPv4Address(host) != nil else {
       return .text("use this host's IP address or localhost in the URL\n", status: 403)
     }

@@ -6,29 +6,29 @@ import Inet
 import Mesh
 import Reports
 
-/// All that the live page draws; only that page reads it, so it may change with it.
+/// The data that the web UI displays. Not a stable API.
 struct WebUIState: Encodable {
-  /// A peer of the mesh.
   struct Host: Encodable {
     let name: PeerName
     let nickname: String
-    /// With whom frames pass, by their places among all; a mesh of 100 has 9,900 of these.
+    /// The peers with a working link, as indices into `hosts` for compactness: 100 hosts have 9,900
+    /// links.
     let links: [Int]
   }
 
-  /// A container of this host.
+  /// A local container.
   struct Container: Encodable {
     let title: String
     let attachment: AttachmentReport
   }
 
-  /// Lines of the summary of flows that it has.
+  /// The maximum number of rows in the flow summary.
   private static let flowCountMax: Int = 200
-  /// For how long flows are recorded after the page has asked.
+  /// How long flow recording stays on after each poll by the UI.
   private static let recordingSeconds: UInt64 = 600
 
   let status: StatusReport
-  /// This one first; none without a mesh.
+  /// The local host comes first. Empty if the mesh is disabled.
   let hosts: [Host]
   let connections: [ConnectionReport]
   let containers: [Container]
@@ -37,7 +37,7 @@ struct WebUIState: Encodable {
 
   init(of service: any ControlService & ServiceReporting & FlowMonitoringService) async {
     await service.requestSilentLinks()
-    // Answers that take longer show the next time.
+    // Slower replies appear in the next poll.
     try? await Task.sleep(for: .milliseconds(100))
     flows = await service.flowSummary(
       FlowQuery(count: Self.flowCountMax), recordingFor: Self.recordingSeconds)
@@ -55,7 +55,7 @@ struct WebUIState: Encodable {
       return Host(
         name: peer.name, nickname: peer.nickname, links: working.compactMap { places[$0.peer] })
     }
-    // Last, as the page takes the time of the answer for that of its counters.
+    // Fetch last, because the UI uses the response time as the counters' timestamp.
     status = await service.status()
   }
 }

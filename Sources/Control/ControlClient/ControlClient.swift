@@ -4,34 +4,27 @@ package import APICore
 import FoundationEssentials
 import Glibc
 
-// How programs on the same host talk to weftd: one request over its unix socket, one answer.
+// The client for weftd's HTTP API on its Unix socket.
 //
-// `ControlClient` sends any `APIRequest` with `call`; `ControlClientError` tells a daemon
-// that is not there from one that refuses. Below, `HTTPExchange` is one request and its answer,
-// which `HTTPClientResponse` takes apart, and `UnixConnection` the bytes on the socket.
+// `ControlClient` sends any `APIRequest` and throws `ControlClientError`. It is built on
+// `HTTPExchange` (one request and response), `HTTPResponseParser` and `UnixConnection`.
 //
-// Such programs are started for a moment, some for every container. So this module needs neither
-// threads nor an event loop, and of Foundation only the essentials: every call blocks until the
-// answer is there or its time is over.
+// The callers are short-lived processes, some run once per container, so start-up must be fast. The
+// module uses blocking I/O with timeouts, no threads or event loop, and only FoundationEssentials.
 
-/// The daemon's API as seen by a program on the same host.
-///
-/// Each call opens a connection of its own: the programs that use it make one call and exit. It
-/// blocks its thread.
+/// A blocking client for weftd's API. Each call opens a new connection.
 package struct ControlClient: Sendable {
-  /// The daemon's socket.
   package let socketPath: String
-  /// How long one call may take from connecting to the last byte.
+  /// The time limit for a whole call, from connecting to the last byte.
   package let timeout: Duration
 
-  /// Where weftd listens unless its configuration says otherwise.
+  /// The default of `api.socket`.
   package static let defaultSocketPath = "/run/weft/weft.sock"
-  /// Bytes of the longest path that weftd can listen at, by SwiftNIO; Linux would take four more.
+  /// SwiftNIO's socket path limit in bytes, four fewer than Linux allows.
   package static let pathLengthMax = 103
-  /// Bytes of the longest answer that is read: room for some hundred thousand MAC addresses.
+  /// In bytes; enough for several hundred thousand MAC table entries.
   static let responseLengthMax = 64 << 20
 
-  /// A client for the daemon at `socketPath`; nothing is opened yet.
   package init(
     socketPath: String = ControlClient.defaultSocketPath, timeout: Duration = .seconds(30)
   ) {
@@ -39,7 +32,7 @@ package struct ControlClient: Sendable {
     self.timeout = timeout
   }
 
-  /// Whether somebody listens on the socket, be it a weftd that has no time to answer.
+  /// Whether a process is listening on the socket, even if it is too busy to respond.
   package func isServed() -> Bool {
     do {
       _ = try UnixConnection(to: socketPath, until: .now + timeout)
@@ -100,7 +93,7 @@ package struct ControlClient: Sendable {
     }
     guard ![200, 204].contains(answer.status) else { return Data(answer.body) }
     let report = try? JSONCoding.decode(ErrorReport.self, from: Data(answer.body))
-    // Who asks for text is refused in a sentence.
+    // Errors for a text request are also plain text.
     let text: Substring? =
       answerType == "text/plain"
       ? String(decoding: answer.body.prefix(1000), as: UTF8.self).split(separator: "\n").first : nil

@@ -2,22 +2,19 @@
 
 package import APICore
 
-/// Why a request to the daemon brought no result.
+/// A failed request to weftd.
 package enum ControlClientError: Error, Equatable, Sendable, CustomStringConvertible {
-  /// There is no socket at the path, or nobody listens on it.
+  /// The socket does not exist or has no listener.
   case notRunning(path: String)
-  /// The socket is there, but not for us.
   case permissionDenied(path: String)
-  /// The path cannot be a socket's.
+  /// The path is empty, too long or contains a NUL byte.
   case unusablePath(String)
-  /// The daemon took the request and did not answer in time.
   case timedOut(path: String, seconds: Int64)
-  /// The daemon refused; the status and the body of its answer.
+  /// The daemon returned an error response.
   case refused(status: UInt, ErrorReport)
-  /// The connection broke or the answer makes no sense.
+  /// The connection failed or the response was malformed.
   case broken(path: String, reason: String)
 
-  /// The error in one sentence.
   package var description: String {
     switch self {
     case .notRunning(let path):

@@ -1,33 +1,30 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What came back: the status and the whole body.
+/// An HTTP status code and the complete response body.
 package struct HTTPClientResponse: Equatable, Sendable {
-  /// The status code, such as 200.
   package let status: UInt
-  /// The body, as it came.
   package let body: [UInt8]
 }
 
-/// Reads one answer to a request in the words of HTTP/1.0 (RFC 9112), strictly: what it does not
-/// know for sure is no answer.
+/// A strict incremental parser for the response to an HTTP/1.0 request (RFC 9112). Rejects
+/// ambiguous framing.
 struct HTTPResponseParser {
-  /// Bytes of the longest body that is read.
+  /// In bytes.
   let bodyLengthMax: Int
-  /// Bytes of the longest status line with all fields.
+  /// The limit in bytes for the status line and headers together.
   static let headLengthMax = 16 * 1024
 
   private var head: [UInt8] = []
   private var body: [UInt8] = []
-  /// What the head says, or nil until it is complete.
-  ///
-  /// Without a length the body ends with the connection.
+  /// The parsed status and Content-Length; nil until the head is complete. Without a length, the
+  /// body ends at EOF.
   private var promise: (status: UInt, length: Int?)?
 
   init(bodyLengthMax: Int) {
     self.bodyLengthMax = bodyLengthMax
   }
 
-  /// Takes the next bytes, none at the end of the connection; nil as long as there is more to come.
+  /// Consumes more input; an empty array signals EOF. Returns the response once it is complete.
   mutating func read(_ bytes: [UInt8]) throws(HTTPExchange.Failure) -> HTTPClientResponse? {
     let rest = try readHead(bytes[...])
     guard let promise else {
@@ -49,14 +46,14 @@ struct HTTPResponseParser {
   /// The status code; nil until the head is complete.
   var status: UInt? { promise?.status }
 
-  /// Takes the lines out of the body that are complete.
+  /// Removes and returns the complete lines of the buffered body.
   mutating func takeLines() -> [[UInt8]] {
     guard let end = body.lastIndex(of: UInt8(ascii: "\n")) else { return [] }
     defer { body.removeSubrange(...end) }
     return body[..<end].split(separator: UInt8(ascii: "\n")).map(Array.init)
   }
 
-  /// Reads up to the empty line after the fields; returns what is behind it.
+  /// Consumes the response head and returns the remaining bytes.
   private mutating func readHead(
     _ bytes: ArraySlice<UInt8>
   ) throws(HTTPExchange.Failure) -> ArraySlice<UInt8> {
@@ -94,7 +91,7 @@ struct HTTPResponseParser {
     return (status, length)
   }
 
-  /// The number in `HTTP/1.1 200 OK`; nil if the line is another one.
+  /// Parses the code from a status line like `HTTP/1.1 200 OK`.
   private static func status(of line: Substring) -> UInt? {
     let words = line.split(separator: " ", maxSplits: 2, omittingEmptySubsequences: false)
     guard words.count >= 2, ["HTTP/1.0", "HTTP/1.1"].contains(words[0]), words[1].utf8.count == 3,
@@ -103,7 +100,7 @@ struct HTTPResponseParser {
     return UInt(status)
   }
 
-  /// A number of digits alone, with blanks around it.
+  /// Parses an unsigned decimal number, ignoring surrounding spaces.
   private static func number(_ text: Substring) -> Int? {
     let digits = text.drop { $0 == " " }
     let end = digits.lastIndex { $0 != " " }.map(digits.index(after:)) ?? digits.startIndex

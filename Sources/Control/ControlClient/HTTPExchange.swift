@@ -1,40 +1,32 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// One request over a unix socket and its whole answer (HTTP, RFC 9112).
-///
-/// Each exchange has a connection of its own: the programs that use it make one call and exit.
+/// A blocking HTTP request over a new Unix socket connection (RFC 9112).
 package struct HTTPExchange: Sendable {
-  /// Why there is no answer.
   package enum Failure: Error, Equatable {
-    /// The time for the whole exchange is over.
     case timedOut
-    /// The other end closed the connection before its answer was complete.
+    /// The server closed the connection before the response was complete.
     case closedEarly
-    /// The answer is longer than wanted.
+    /// The body exceeds `responseLengthMax`.
     case tooLong
-    /// The answer is not one of HTTP's.
     case malformed
-    /// The kernel refused, with this `errno`.
+    /// A system call failed with this `errno`.
     case system(Int32)
   }
 
-  /// The socket to connect with.
   let socketPath: String
-  /// How long everything may take, from connecting to the last byte.
+  /// The time limit for the whole exchange, from connecting to the last byte.
   let timeout: Duration
-  /// Bytes of the longest body that is read; a longer one is an error.
+  /// The maximum body size in bytes.
   let responseLengthMax: Int
 
-  /// Prepares an exchange; nothing is opened yet.
   package init(socketPath: String, timeout: Duration, responseLengthMax: Int) {
     self.socketPath = socketPath
     self.timeout = timeout
     self.responseLengthMax = responseLengthMax
   }
 
-  /// Connects, sends, and waits for the answer or for the end of the time.
-  ///
-  /// An answer may come before the whole request was taken, as when it is too long.
+  /// Sends a request and waits for the response. Reads while sending, because the server may
+  /// respond early, for example to an oversized body.
   package func send(
     _ method: String, _ path: String, _ fields: [(name: String, value: String)] = [],
     body: [UInt8]? = nil
@@ -51,10 +43,10 @@ package struct HTTPExchange: Sendable {
     }
   }
 
-  /// Asks for a body that has no end, and hands its lines to `take` until that returns false.
+  /// Streams the lines of a response body to `take` until it returns false.
   ///
-  /// `take` is first called when the other end has agreed, and without lines whenever it has been
-  /// silent for `timeout`. `responseLengthMax` holds for each line.
+  /// `take` is first called once status 200 arrives, and is called with no lines after each idle
+  /// `timeout`. `responseLengthMax` applies per line.
   package func track(_ path: String, _ take: ([[UInt8]]) -> Bool) throws(Failure) {
     let connection = try UnixConnection(to: socketPath, until: .now + timeout)
     var rest = Self.bytes("GET", path, [], nil)[...]
@@ -74,10 +66,8 @@ package struct HTTPExchange: Sendable {
     }
   }
 
-  /// The request as it is sent.
-  ///
-  /// In the words of HTTP/1.0, as whoever answers those sends its body in one piece (RFC 9112, 6.1)
-  /// and nothing before the answer.
+  /// Serialises the request as HTTP/1.0, which rules out chunked bodies (RFC 9112, section 6.1) and
+  /// interim responses.
   private static func bytes(
     _ method: String, _ path: String, _ fields: [(name: String, value: String)], _ body: [UInt8]?
   ) -> [UInt8] {

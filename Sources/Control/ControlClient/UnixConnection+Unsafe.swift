@@ -2,14 +2,14 @@
 
 import Glibc
 
-/// A connection with a unix socket.
+/// A client connection to a Unix stream socket.
 ///
-/// Sound: the descriptor belongs to this value alone, which closes it in the end, and no pointer
-/// outlives the call that it is made for.
+/// Sound: this value exclusively owns the descriptor and closes it in `deinit`. No pointer outlives
+/// the call it is passed to.
 struct UnixConnection: ~Copyable {
   private let descriptor: Int32
 
-  /// Connects; waits while too many others do.
+  /// Connects, waiting until `deadline` if the listen backlog is full.
   init(
     to path: String, until deadline: ContinuousClock.Instant
   ) throws(HTTPExchange.Failure) {
@@ -30,7 +30,7 @@ struct UnixConnection: ~Copyable {
 
   deinit { close(descriptor) }
 
-  /// Nil if it is connected.
+  /// Returns nil on success.
   private static func connect(
     _ descriptor: Int32, to address: sockaddr_un, until deadline: ContinuousClock.Instant
   ) -> HTTPExchange.Failure? {
@@ -57,7 +57,7 @@ struct UnixConnection: ~Copyable {
     }
   }
 
-  /// Waits until the other end takes bytes or has said something.
+  /// Waits until the socket is readable or, if `isSending`, writable.
   func wait(
     isSending: Bool, until deadline: ContinuousClock.Instant
   ) throws(HTTPExchange.Failure) -> (canSend: Bool, canReceive: Bool) {
@@ -74,8 +74,8 @@ struct UnixConnection: ~Copyable {
     }
   }
 
-  /// Sends what the other end takes now, and returns how many bytes that were; all of them if it
-  /// takes none any more, as then its answer is there already.
+  /// Sends without blocking and returns the byte count. If the peer has closed, reports all bytes
+  /// as sent so that the caller reads the early response.
   func send(_ bytes: ArraySlice<UInt8>) throws(HTTPExchange.Failure) -> Int {
     let count = unsafe bytes.withUnsafeBytes { buffer in
       unsafe Glibc.send(
@@ -90,7 +90,7 @@ struct UnixConnection: ~Copyable {
     }
   }
 
-  /// What the other end has said, nothing at its end; nil if there is nothing to be had yet.
+  /// Receives without blocking. Returns an empty array at EOF and nil if no data is available.
   func receive() throws(HTTPExchange.Failure) -> [UInt8]? {
     var error: Int32 = 0
     let bytes = unsafe [UInt8](unsafeUninitializedCapacity: 64 * 1024) { buffer, count in
@@ -107,12 +107,12 @@ struct UnixConnection: ~Copyable {
     }
   }
 
-  /// What the kernel means by an `errno`.
   static func description(ofError code: Int32) -> String {
     unsafe String(cString: strerror(code))
   }
 
-  /// For one call of the kernel, an hour at most; rounded up, so that 0 says that the time is over.
+  /// The timeout for one system call, capped at an hour. Rounded up, so 0 means the deadline has
+  /// passed.
   private static func milliseconds(until deadline: ContinuousClock.Instant) -> Int32 {
     let rest = ContinuousClock.now.duration(to: deadline)
     guard rest > .zero else { return 0 }

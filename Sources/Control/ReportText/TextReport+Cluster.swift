@@ -41,7 +41,7 @@ extension TextReport {
     return lines(table.lines())
   }
 
-  /// The lines of `weft status`.
+  /// The policy and service lines of `weft status`.
   static func cluster(_ report: ClusterReport?) -> [(String, String)] {
     guard let report else { return [] }
     return [
@@ -85,7 +85,7 @@ extension TextReport {
     return lines(table.lines())
   }
 
-  /// `weft service ls`: one line for each endpoint of each port, in each family.
+  /// `weft service ls`: one line per address family, port and endpoint.
   package static func text(ofKubernetes reports: [KubernetesServiceReport]) -> String {
     let titles: [String] = ["SERVICE", "CLUSTER IP", "EXTERNAL", "PORT", "ENDPOINTS"]
     var table = TextTable(columns: titles.map { ($0, .left) })
@@ -107,7 +107,7 @@ extension TextReport {
 }
 
 extension KubernetesServiceReport {
-  /// The lines of one family, without the column of the name.
+  /// Returns the rows of one address family, without the name column.
   fileprivate func rows(
     at clusterIP: String, _ external: [String], _ ports: [KubernetesService.Port]
   ) -> [[String]] {

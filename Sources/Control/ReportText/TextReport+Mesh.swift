@@ -3,7 +3,6 @@
 package import Inet
 package import Reports
 
-/// The mesh for terminals.
 extension TextReport {
   /// `weft status connections`: how each peer is reached, or why it is not.
   package static func text(_ connections: [ConnectionReport]) -> String {
@@ -32,12 +31,12 @@ extension TextReport {
     return lines(table.lines())
   }
 
-  /// The suite; of frames that do not pass yet, whether they will be encrypted.
+  /// Returns the cipher suite or, if no data path is up yet, whether it will be encrypted.
   private static func encryption(_ connection: ConnectionReport) -> String {
     connection.security?.suite ?? connection.encrypted.map { $0 ? "yes" : "no" } ?? "-"
   }
 
-  /// Packets that were refused; nil if none were.
+  /// Formats the authentication and replay failure counts; nil if both are zero.
   private static func refusals(_ security: EncryptionReport?) -> String? {
     guard let refused = security?.refused, refused.total > 0 else { return nil }
     return "refused \(refused.notAuthentic) not authentic, \(refused.replayed) replayed"
@@ -77,9 +76,8 @@ extension TextReport {
   }
 }
 
-/// Addresses for terminals.
 extension TextReport {
-  /// `weft status ipam`: what Weave prints, and below it what is wrong and who waits.
+  /// `weft status ipam`: Weave Net's output, followed by problems and pending requests.
   package static func text(_ allocation: AllocationReport) -> String {
     var table = TextTable([.right, .left], separator: " ")
     if allocation.phase != .ready { table.append(["Status:", WeaveText.phase(allocation)]) }
@@ -100,7 +98,7 @@ extension TextReport {
       + "\(waiting.wanted), \(duration(waiting.seconds)): \(waiting.reason)"
   }
 
-  /// The lines about addresses in `weft status`, without the problems that stand there anyway.
+  /// The IPAM lines of `weft status`, omitting the `problems` already shown.
   static func allocation(
     _ allocation: AllocationReport?, besides problems: [String]
   ) -> [(String, String)] {
@@ -122,9 +120,8 @@ extension TextReport {
   }
 }
 
-/// Names for terminals.
 extension TextReport {
-  /// `weft status dns`: the names as Weave prints them, and below them what is wrong.
+  /// `weft status dns`: the records in Weave Net's format, followed by problems.
   package static func text(_ names: DNSStatusReport) -> String {
     var table = TextTable([.right, .left], separator: " ")
     if !names.isComplete { table.append(["Status:", "waiting for DNS records from other hosts"]) }
@@ -133,15 +130,15 @@ extension TextReport {
     return entries + (entries.isEmpty || rest.isEmpty ? "" : "\n") + rest
   }
 
-  /// `weft dns-args`: what `docker run` needs to have a container ask us; nothing if nobody answers
-  /// at an address that containers reach.
+  /// `weft dns-args`: the `docker run` flags for Weft's resolver; empty if containers cannot reach
+  /// it.
   package static func resolverArguments(_ names: DNSStatusReport) -> String {
     (names.addresses.first { $0.isContainersServer } ?? names.resolver).map {
       "--dns=\($0) --dns-search=\(names.domain)"
     } ?? ""
   }
 
-  /// The lines about names in `weft status`.
+  /// The DNS lines of `weft status`.
   static func names(_ names: DNSStatusReport?) -> [(String, String)] {
     guard let names else { return [] }
     let servers = names.allServers.joined(separator: ", ")

@@ -4,7 +4,6 @@ package import Reports
 
 /// `weft trace`: one paragraph for each frame, a line for each stage.
 extension TextReport {
-  /// The frames of a trace, or that there are none.
   package static func text(_ trace: TraceReport) -> String {
     var lines = trace.frames.enumerated().flatMap { [""] + paragraph($0.offset + 1, $0.element) }
     lines = Array(lines.dropFirst())
@@ -35,7 +34,7 @@ extension TextReport {
     return [head] + table.lines(indent: "    ", minimum: [11])
   }
 
-  /// Three decimals, whatever the number.
+  /// Formats a number with exactly three decimals.
   private static func milliseconds(_ number: Double) -> String {
     let clamped = number.isFinite ? min(max(number, 0), 1e12) : 0
     let micros = UInt64((clamped * 1000).rounded())

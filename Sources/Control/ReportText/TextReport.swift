@@ -3,7 +3,7 @@
 package import Inet
 package import Reports
 
-/// Reports as text for terminals; pure functions, each line ends in a line break.
+/// Renders reports as newline-terminated text for terminals.
 package enum TextReport {
   /// `weft status`: the daemon in labelled lines, then its workers, ports, endpoints and drops.
   package static func text(_ status: StatusReport) -> String {
@@ -15,10 +15,8 @@ package enum TextReport {
     return lines(Array(sections.filter { !$0.isEmpty }.joined(separator: [""])))
   }
 
-  /// `weft ps`: one line per container, `NAMESPACE MAC ADDRESS/LENGTH...`, without a title.
-  ///
-  /// A namespace that has a name is shown by it; an attachment that is down says so at the end of
-  /// its line.
+  /// `weft ps`: one `NAME MAC ADDRESS/LENGTH...` line per container, without a header. Attachments
+  /// that are down are marked at the end of the line.
   package static func text(_ attachments: [AttachmentReport]) -> String {
     var table = TextTable([.left, .left, .left], separator: " ")
     for attachment in attachments {
@@ -45,7 +43,7 @@ package enum TextReport {
     return lines(table.lines())
   }
 
-  /// `weft attach`: the addresses that were asked for; for memif also what its client needs.
+  /// `weft attach`: the requested addresses, plus the client settings for a memif port.
   package static func text(attached report: AttachmentReport) -> String {
     let granted = line(of: report.granted ?? report.addresses)
     guard let memif = report.memif else { return granted }
@@ -65,14 +63,14 @@ package enum TextReport {
     return lines(table.lines())
   }
 
-  /// What Weave prints for attach and detach: addresses without their prefix length, on one line.
+  /// Weave Net's attach and detach output: one line of addresses without prefix lengths.
   package static func addresses(
     _ reports: [AttachmentReport], typed: [AddressArgument] = [], defaultSubnet: IPv4Prefix? = nil
   ) -> String {
     line(of: typed.ordering(reports.flatMap(\.addresses), defaultSubnet: defaultSubnet))
   }
 
-  /// Lines as one text, each with its line break.
+  /// Joins lines, terminating each with a newline.
   package static func lines(_ lines: [String]) -> String {
     lines.isEmpty ? "" : lines.joined(separator: "\n") + "\n"
   }
@@ -181,7 +179,7 @@ extension TextReport {
 }
 
 extension TextReport {
-  /// The lines of `weft status`.
+  /// The conntrack lines of `weft status`.
   static func filter(_ report: ConntrackReport?) -> [(String, String)] {
     guard let report else { return [] }
     let refusals = report.ranking.prefix(5).map { "\($0.value) frames refused by \($0.key)" }
@@ -189,7 +187,7 @@ extension TextReport {
       + (refusals + [report.problem].compactMap(\.self)).map { ("", $0) }
   }
 
-  /// The lines of `weft status`.
+  /// The kernel fast path lines of `weft status`.
   static func fastPath(_ report: FastPathReport?) -> [(String, String)] {
     guard let report else { return [] }
     let shown = report.hosts.prefix(4).map(\.description).joined(separator: " ")
@@ -201,7 +199,7 @@ extension TextReport {
   }
 }
 
-/// The tables of `weft status`; one without rows is left out.
+/// The tables of `weft status`.
 extension TextReport {
   static func workers(_ workers: [WorkerReport]) -> TextTable {
     var table = TextTable(columns: [
@@ -256,7 +254,7 @@ extension TextReport {
     return table
   }
 
-  /// Only reasons that happened; the JSON has all of them.
+  /// Lists only drop reasons with a non-zero count.
   static func drops(_ drops: [DropReport]) -> TextTable {
     var table = TextTable(columns: [
       ("FRAMES", .right), ("REASON", .left), ("MEANING", .left),
@@ -268,21 +266,20 @@ extension TextReport {
   }
 }
 
-/// Numbers with units.
 extension TextReport {
-  /// `1.2 GiB`: binary prefixes and one decimal, rounded down; below 1 KiB whole bytes.
+  /// Formats a size like `1.2 GiB`, rounded down.
   static func bytes(_ count: UInt64) -> String {
     guard count >= 1024 else { return "\(count) B" }
     let power = (63 - count.leadingZeroBitCount) / 10
     let unit = ["KiB", "MiB", "GiB", "TiB", "PiB", "EiB"][power - 1]
     let shift = UInt64(power * 10)
     let rest = count & (1 << shift - 1)
-    // The rest's ten leading bits are enough for one decimal, and times ten they still fit.
+    // Ten bits of the remainder suffice for one decimal and cannot overflow.
     let tenths = ((rest >> (shift - 10)) * 10) >> 10
     return "\(count >> shift).\(tenths) \(unit)"
   }
 
-  /// `1d 2h 3m 4s`, from the first unit that is not zero.
+  /// Formats a duration like `1d 2h 3m 4s`, omitting leading zero units.
   static func duration(_ seconds: UInt64) -> String {
     let parts = [
       (seconds / 86_400, "d"), (seconds / 3600 % 24, "h"), (seconds / 60 % 60, "m"),

@@ -2,20 +2,20 @@
 
 package import Reports
 
-/// `weft top`: what happened between two looks at the daemon, on one screen.
+/// Renders the `weft top` screen from two consecutive status reports.
 package struct TopScreen {
   private let before: StatusReport
   private let now: StatusReport
   private let seconds: Double
 
-  /// Compares two reports that are so many `seconds` apart.
+  /// `seconds` is the time between the reports.
   package init(from before: StatusReport, to now: StatusReport, seconds: Double) {
     self.before = before
     self.now = now
     self.seconds = max(seconds, 0.001)
   }
 
-  /// At most `height` lines, with what is busiest or in trouble first.
+  /// Returns at most `height` lines, with the busiest or failing entries first.
   package func lines(
     _ attachments: [AttachmentReport], _ connections: [ConnectionReport], height: Int
   ) -> [String] {
@@ -26,7 +26,7 @@ package struct TopScreen {
     let tables = [ports(attachments), peers.split(separator: "\n").map(String.init), drops]
       .filter { $0.count > 1 }
     let head = head
-    // Each table has a blank line before it; the longest ones give way.
+    // Truncate the longest tables until all fit, counting a blank line before each.
     var lengthMax = tables.map(\.count).max() ?? 0
     while lengthMax > 3, tables.reduce(head.count, { $0 + 1 + min($1.count, lengthMax) }) > height {
       lengthMax -= 1
@@ -88,12 +88,12 @@ package struct TopScreen {
     return table.lines()
   }
 
-  /// In a second; a counter that is less than before has begun anew.
+  /// Returns a per-second rate. A counter that decreased is treated as reset.
   private func rate(_ count: UInt64, _ earlier: UInt64?) -> Double {
     Double(count - (earlier.flatMap { $0 <= count ? $0 : nil } ?? 0)) / seconds
   }
 
-  /// `12`, `1.2k` or `345.6M`.
+  /// Formats a number like `12`, `1.2k` or `345.6M`.
   private static func short(_ number: Double) -> String {
     let units: [(size: Double, letter: String)] = [(1e9, "G"), (1e6, "M"), (1e3, "k")]
     guard let unit = units.first(where: { number >= $0.size }) else {

@@ -3,14 +3,13 @@
 import Inet
 package import Reports
 
-/// The mesh as Weave prints it, byte for byte: people have scripts that read it.
-///
-/// Each line ends in a line break. What others say of themselves cannot steer the terminal.
+/// Renders reports byte for byte like Weave Net, because users' scripts parse them. Control
+/// characters in peer-supplied strings are escaped.
 package enum WeaveText {
-  /// `status targets`: one on each line, as typed.
+  /// `weave status targets`: one per line, as the user entered them.
   package static func targets(_ targets: [String]) -> String { lines(targets) }
 
-  /// `status peers`: each peer, and its connections below it.
+  /// `weave status peers`: each peer followed by its connections.
   package static func peers(_ peers: [MeshPeerReport]) -> String {
     lines(
       peers.flatMap { peer in
@@ -26,7 +25,7 @@ package enum WeaveText {
       })
   }
 
-  /// `ps`: a word for each container, its MAC address and its addresses, with one blank between.
+  /// `weave ps`: each container's ID, MAC address and IP addresses, separated by spaces.
   package static func containers(_ attachments: [AttachmentReport]) -> String {
     lines(
       attachments.map { one in
@@ -37,24 +36,22 @@ package enum WeaveText {
       })
   }
 
-  /// Who dialled: we, or the other end.
   package static func arrow(_ isOutbound: Bool) -> String { isOutbound ? "->" : "<-" }
 
-  /// Text with blanks behind it up to a width.
+  /// Right-pads with spaces.
   package static func padded(_ text: String, to width: Int) -> String {
     text + String(repeating: " ", count: max(0, width - text.unicodeScalars.count))
   }
 
-  /// Each with a line break, and without what could steer a terminal.
+  /// Escapes control characters and terminates each line with a newline.
   package static func lines(_ lines: [String]) -> String {
     lines.map { TextTable.printable($0) + "\n" }.joined()
   }
 }
 
-/// Addresses as Weave prints them.
 extension WeaveText {
-  /// `status ipam`: a line for each host with addresses to give, this one first; nothing until the
-  /// range is divided.
+  /// `weave status ipam`: one line per peer that owns address space, local peer first. Empty before
+  /// the initial consensus.
   package static func shares(_ allocation: AllocationReport) -> String {
     lines(
       allocation.shares.enumerated().map { index, share in
@@ -69,7 +66,7 @@ extension WeaveText {
       })
   }
 
-  /// How far the range is divided, as in `status`.
+  /// The IPAM status line of `weave status`.
   package static func phase(_ allocation: AllocationReport) -> String {
     switch allocation.phase {
     case .idle, .priming, .left, .off: return allocation.phase.rawValue
@@ -86,7 +83,7 @@ extension WeaveText {
     }
   }
 
-  /// One decimal and at least four characters, like `06.2`; halves go to the even digit, as in C.
+  /// Formats a percentage like C's `%04.1f`, rounding halves to even.
   private static func percentage(_ count: UInt64, of total: UInt64) -> String {
     let (whole, rest) = (min(count, total) * 1000).quotientAndRemainder(dividingBy: total)
     let isUp = rest * 2 > total || (rest * 2 == total && !whole.isMultiple(of: 2))
@@ -96,7 +93,7 @@ extension WeaveText {
 }
 
 extension WeaveText {
-  /// `status dns`: a line for each name, with its container, and the host that it is on.
+  /// `weave status dns`: one line per record, with its address, container and peer.
   package static func names(_ names: DNSStatusReport) -> String {
     let domain = ".\(names.domain)"
     return lines(

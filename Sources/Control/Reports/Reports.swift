@@ -2,19 +2,19 @@
 
 @_exported public import APICore
 
-// The requests and responses of weftd's API, as values. `ControlPlane` produces the reports.
+// The request and response types of weftd's API. `ControlPlane` produces the reports.
 //
-// Each folder is a topic. Its file `…API.swift` declares the topic's requests; the other files hold
-// their bodies (`…Request`) and responses (`…Report`). `check()` or `validated()` of a body throws
-// a `RequestError` that names the wrong field and the accepted values.
+// Each directory is a topic. Its `…API.swift` declares the requests; the other files hold their
+// bodies (`…Request`) and responses (`…Report`). A body's `check()` or `validated()` throws a
+// `RequestError` that names the invalid field and the accepted values.
 //
-// Rules that hold for all of them: keys are snake_case, addresses are text, counters are whole
-// numbers since the daemon started, an absent value is a missing key, and nothing in a report can
-// make an encoder fail (shares are clamped to 0…100, so that no NaN gets in).
+// JSON conventions: keys are snake_case, addresses are strings, counters are integers since daemon
+// start, and nil is an omitted key. Encoding a report cannot fail, because percentages are clamped
+// to 0…100 and never NaN.
 //
 // Policies are in `Policy`, flows and captures in `Flows`, and text rendering is in `ReportText`.
 
-/// A share in percent, between 0 and 100 with one decimal; what is not a number is 0.
+/// Clamps a percentage to 0…100 and rounds it to one decimal. Non-finite values become 0.
 func percentage(_ share: Double) -> Double {
   guard share.isFinite else { return 0 }
   return (min(max(share, 0), 100) * 10).rounded() / 10

@@ -5,12 +5,11 @@ import Mesh
 import Reports
 
 extension MetricsText {
-  /// States of a connection in Weave's words, in its order.
+  /// The connection states that Weave Net exports, in the same order.
   private static let connectionStates: [ConnectionReport.State] = [
     .pending, .waiting, .connecting, .failed, .retrying, .suspended, .established,
   ]
 
-  /// The mesh as a whole.
   mutating func write(_ mesh: MeshSummaryReport, _ connections: [ConnectionReport]) {
     gauge(
       "weave_connections", "Peer connections, by state, overlay and encryption.",
@@ -24,7 +23,6 @@ extension MetricsText {
       mesh.refusals.sorted { $0.key < $1.key }.map { Sample($0.value, [("reason", $0.key)]) })
   }
 
-  /// What peers told each other.
   mutating func write(_ counts: MeshReport.Counts) {
     counter(
       "weft_gossip_messages_total", "Gossip messages, counted once per neighbour.",
@@ -34,7 +32,7 @@ extension MetricsText {
       ])
   }
 
-  /// At least one for each state, so that a graph has no gaps.
+  /// Returns at least one sample for the state, so that graphs have no gaps.
   private static func samples(
     of state: ConnectionReport.State, _ connections: [ConnectionReport]
   ) -> [Sample] {
@@ -51,7 +49,6 @@ extension MetricsText {
     }
   }
 
-  /// What is encrypted, by peer.
   mutating func writeSecurity(of connections: [ConnectionReport]) {
     let secured = connections.compactMap(EncryptedConnection.init)
     gauge(
@@ -78,7 +75,7 @@ extension MetricsText {
   }
 }
 
-/// A connection of which frames are encrypted.
+/// A peer connection with an encrypted data path.
 private struct EncryptedConnection {
   let peer: PeerName
   let security: EncryptionReport
@@ -89,7 +86,7 @@ private struct EncryptedConnection {
     self.security = security
   }
 
-  /// Whose it is, and what else is said.
+  /// Returns `others` plus the `peer` and `protocol` labels.
   func labels(
     _ others: [(name: String, value: String)] = []
   ) -> [(name: String, value: String)] {
@@ -98,7 +95,6 @@ private struct EncryptedConnection {
 }
 
 extension MetricsText {
-  /// The addresses of the range, and who waits for one.
   mutating func write(_ allocation: AllocationReport) {
     gauge(
       "weft_addresses_range", "Allocatable addresses in the cluster.",
@@ -142,7 +138,6 @@ extension MetricsText {
 }
 
 extension MetricsText {
-  /// The names of containers, and what became of queries.
   mutating func write(_ names: DNSStatusReport) {
     gauge(
       "weft_names", "DNS records, local and remote.",

@@ -7,13 +7,12 @@ import Mesh
 import Policy
 import Reports
 
-/// What `GET /metrics` answers: the reports' numbers for Prometheus.
-///
-/// Names that begin with `weave_` mean what they mean with Weave Net; all others are Weft's own.
+/// Renders the Prometheus metrics for `GET /metrics`. Metrics prefixed `weave_` have the same
+/// meaning as in Weave Net.
 struct MetricsText {
   private var output = PrometheusText()
 
-  /// The text of these reports; `connections` is empty without a mesh.
+  /// Renders all metrics. `connections` is empty if the mesh is disabled.
   static func text(
     _ status: StatusReport, _ connections: [ConnectionReport], gossip: MeshReport.Counts? = nil,
     services: [KubernetesServiceReport] = [], flows: FlowCounts? = nil
@@ -203,7 +202,7 @@ struct MetricsText {
       "weft_kubernetes_age_seconds",
       "Time since weft-kube last confirmed its watch of the cluster.",
       known.ageSeconds.map { [Sample($0)] } ?? [])
-    // Every node has every Service.
+    // Every node exports every Service, so limit the cardinality.
     let ready = services.map { ($0.kubernetes.readyCount(), $0.kubernetes.name) }
     gauge(
       "weft_kubernetes_service_endpoints",
@@ -211,7 +210,8 @@ struct MetricsText {
       ready.sorted(by: <).prefix(1000).map { Sample(UInt64($0), Self.labels("service", $1)) })
   }
 
-  /// `namespace/name` as two labels; Prometheus itself sets `namespace`, `pod` and `service`.
+  /// Splits `namespace/name` into two prefixed labels, because Prometheus itself sets `namespace`,
+  /// `pod` and `service`.
   fileprivate static func labels(_ kind: String, _ name: String) -> [(name: String, value: String)]
   {
     let parts: [Substring] = name.split(separator: "/", maxSplits: 1)
@@ -265,7 +265,7 @@ extension PortReport {
 }
 
 extension KernelDropReport {
-  /// Each with its key in the JSON.
+  /// The drop counters, labelled with their JSON keys.
   fileprivate var byCause: [(cause: String, count: UInt64)] {
     [
       ("rx_dropped", rxDropped), ("rx_ring_full", rxRingFull),

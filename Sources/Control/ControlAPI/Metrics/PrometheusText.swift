@@ -1,30 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Metrics in Prometheus' text format, version 0.0.4.
-///
-/// Samples of one name stand together, behind what they mean and what sort of number they are.
+/// A writer for the Prometheus text exposition format, version 0.0.4.
 struct PrometheusText {
-  /// What readers may do with a number.
   enum Kind: String {
-    /// It only grows while weftd runs; take its rate.
     case counter
-    /// It is what it is at this moment.
     case gauge
   }
 
-  /// One number.
   struct Sample {
-    /// Tell it from the others of its name, in their order.
+    /// In output order.
     let labels: [(name: String, value: String)]
     fileprivate let written: String
 
-    /// A whole number.
     init(_ value: UInt64, _ labels: [(name: String, value: String)] = []) {
       self.labels = labels
       written = "\(value)"
     }
 
-    /// Any number, also one that is none.
+    /// Also supports NaN and infinities.
     init(_ value: Double, _ labels: [(name: String, value: String)] = []) {
       self.labels = labels
       written =
@@ -32,10 +25,9 @@ struct PrometheusText {
     }
   }
 
-  /// What was written so far; each line ends in a line break.
   private(set) var text = ""
 
-  /// Writes all samples of a name; nothing if there are none.
+  /// Writes a metric family, unless `samples` is empty.
   mutating func write(
     _ name: String, _ kind: Kind, _ help: String, _ samples: [Sample]
   ) {
@@ -46,8 +38,7 @@ struct PrometheusText {
     }
   }
 
-  /// Writes how many values there were up to each bound, of which the last is infinite, and their
-  /// sum.
+  /// Writes a histogram. Bucket counts are cumulative, and the last bound must be infinity.
   mutating func write(
     _ name: String, _ help: String, buckets: [(bound: Double, count: UInt64)], sum: Double
   ) {

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// JSON whose members keep their order, written like Go's encoder with an indent of four spaces.
-///
-/// For reports that programs of Weave's users read; all others are `Codable`.
+/// JSON with ordered object members, formatted like Go's encoder with a four-space indent. Used
+/// only for Weave-compatible reports.
 indirect enum OrderedJSON: Sendable {
   case null
   case boolean(Bool)
@@ -12,12 +11,12 @@ indirect enum OrderedJSON: Sendable {
   case list([OrderedJSON])
   case object([(key: String, value: OrderedJSON)])
 
-  /// A list, or null instead of an empty one: what Go makes of a list that nobody began.
+  /// Encodes an empty list as null, as Go does for a nil slice.
   static func unstartedList(_ elements: [OrderedJSON]) -> OrderedJSON {
     elements.isEmpty ? .null : .list(elements)
   }
 
-  /// The text, over several lines and without a line break at the end.
+  /// The indented JSON text, without a trailing newline.
   var written: String {
     var text = ""
     write(to: &text, indent: "")
@@ -56,7 +55,7 @@ indirect enum OrderedJSON: Sendable {
     text += (elements.isEmpty ? "" : "\n" + indent) + brackets.1
   }
 
-  /// Go escapes what could end a script in a page, too.
+  /// Quotes a string, with the HTML-safe escapes that Go uses.
   private static func quoted(_ string: String) -> String {
     var text = "\""
     for scalar in string.unicodeScalars {

@@ -1,23 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What people write behind `weave report -f`: the common part of Go's `text/template`.
+/// A parser for the subset of Go's `text/template` commonly used with `weave report -f`.
 ///
-/// Known are fields (`.A.B`, `$.A`), texts, whole numbers, parentheses, pipes, `range`, `if`,
-/// `with`, `else`, the marks that trim blanks, and the functions of `TemplateRenderer`.
+/// Supports fields (`.A.B`, `$.A`), strings, integers, parentheses, pipes, `range`, `if`, `with`,
+/// `else`, whitespace trim markers and the functions of `TemplateRenderer`.
 struct ReportTemplate {
-  /// A word of an action.
+  /// An operand or function name in a template action.
   indirect enum Term {
-    /// Fields one within the other, of the whole report if it `isFromTop`, else of the dot.
+    /// A field path, relative to the root (`$`) if `isFromTop`, otherwise to dot.
     case fields([String], isFromTop: Bool)
     case constant(OrderedJSON)
     case function(String)
     case group(Pipeline)
   }
 
-  /// Commands, each of which gets the value of the one before as its last argument.
+  /// A chain of commands, each of which receives the previous result as its last argument.
   typealias Pipeline = [[Term]]
 
-  /// A part of a template.
   enum Node {
     case text(String)
     case value(Pipeline)
@@ -25,15 +24,15 @@ struct ReportTemplate {
     case block(keyword: String, Pipeline, body: [Node], otherwise: [Node])
   }
 
-  /// Bytes of the longest template.
+  /// In bytes.
   static let lengthMax: Int = 4096
-  /// Blocks and parentheses within each other at most.
+  /// The maximum nesting depth of blocks and parentheses.
   private static let depthMax: Int = 16
 
   private var rest: Substring
   private var nodes: [Node] = []
 
-  /// Reads a template; throws `invalidRequest` with what is wrong.
+  /// Parses a template. Throws `invalidRequest` on a syntax error.
   init(_ text: String) throws(ServiceError) {
     rest = text[...]
     guard text.utf8.count <= Self.lengthMax else {
@@ -44,19 +43,19 @@ struct ReportTemplate {
     nodes = read.nodes
   }
 
-  /// What it makes of a report.
+  /// Renders the template with `report` as its data.
   func text(of report: OrderedJSON) throws(ServiceError) -> String {
     var run = TemplateRenderer(report)
     try run.write(nodes, dot: report)
     return run.text
   }
 
-  /// A refusal that begins as Weave's does.
+  /// Returns a template error with the same prefix as Weave Net's.
   static func validationError(_ text: String) -> ServiceError {
     ServiceError(.invalidRequest, "error: template: \(text)", field: "format")
   }
 
-  /// Reads up to `else` or `end`, or to the end of the text.
+  /// Parses up to the next `else` or `end`, or to the end of the input.
   private mutating func readNodes(depth: Int) throws(ServiceError) -> (nodes: [Node], end: String?)
   {
     var nodes: [Node] = []

@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Writes a report as a `ReportTemplate` says, with a bound on work and on memory.
+/// Executes a `ReportTemplate` with bounded time and memory.
 struct TemplateRenderer {
-  /// What is written so far.
   private(set) var text: String = ""
   private let top: OrderedJSON
-  /// Bytes that may still be made; a step counts as `stepCost` of them.
+  /// The remaining output budget in bytes. Each evaluation step also costs `stepCost`.
   private var budget: Int = 32 << 20
 
   private static let stepCost: Int = 16
@@ -13,7 +12,7 @@ struct TemplateRenderer {
 
   init(_ report: OrderedJSON) { top = report }
 
-  /// Writes nodes, in which `.` stands for `dot`.
+  /// Renders `nodes` with `.` bound to `dot`.
   mutating func write(_ nodes: [ReportTemplate.Node], dot: OrderedJSON) throws(ServiceError) {
     for node in nodes {
       switch node {
@@ -120,7 +119,7 @@ struct TemplateRenderer {
 }
 
 extension OrderedJSON {
-  /// What `range` goes through; in a report null is a list that nobody began.
+  /// The values that `range` iterates over. Null counts as an empty list, like a nil slice in Go.
   fileprivate var elements: [OrderedJSON]? {
     switch self {
     case .null: []
@@ -135,7 +134,7 @@ extension OrderedJSON {
     return elements.map { !$0.isEmpty } ?? !["false", "0"].contains(written)
   }
 
-  /// As Go prints a value by `%v`.
+  /// The value formatted like Go's `%v`.
   fileprivate var plain: String {
     if case .text(let text) = self { return text }
     guard let inner = elements?.map(\.plain).joined(separator: " ") else { return written }

@@ -74,7 +74,7 @@ extension WeaveAPI {
 
   private func allocate(_ subnet: IPv4Prefix?, for id: String) async throws -> IPv4Prefix {
     do { return try await service.allocate(subnet, for: Self.holder(id)) } catch {
-      // Not asked first, as that is another visit to the control plane for each address.
+      // Check for disabled IPAM only on failure, to save a control plane round trip per allocation.
       _ = try await allocation()
       throw error.asWeaves()
     }
@@ -92,7 +92,8 @@ extension WeaveAPI {
     }
   }
 
-  /// Refuses with `nothing` if there is no such address; programs know it by that.
+  /// Releases addresses. If there are none, throws the message `nothing`, which Weave clients match
+  /// on.
   private func release(
     _ address: IPv4Address?, of id: String, or nothing: String
   ) async throws {
@@ -106,7 +107,7 @@ extension WeaveAPI {
     guard !released.isEmpty else { throw ServiceError(.invalidRequest, nothing) }
   }
 
-  /// With Weave, a host that nobody knows had no addresses; whoever asks for JSON is told.
+  /// For an unknown peer, text clients get "0 IPs" as in Weave Net, and JSON clients get an error.
   private func takeOver(_ peer: String, wantsJSON: Bool) async throws -> APIResponse {
     _ = try await allocation()
     if wantsJSON { return try await .json(service.takeOver(peer)) }
@@ -129,13 +130,13 @@ extension WeaveAPI {
     }
   }
 
-  /// What Go reads as a truth value, and nothing at all.
+  /// The values of Go's `strconv.ParseBool`, plus the empty string.
   private static let flags: [String: Bool] = [
     "1": true, "t": true, "T": true, "true": true, "TRUE": true, "True": true,
     "0": false, "f": false, "F": false, "false": false, "FALSE": false, "False": false, "": false,
   ]
 
-  /// How addresses are given out; refused with the reason if they are not.
+  /// Returns the IPAM status, or throws the reason IPAM is disabled.
   private func allocation() async throws(ServiceError) -> AllocationReport {
     guard let allocation = await service.allocation() else { throw await noAllocation() }
     guard allocation.phase != .off else {
@@ -157,7 +158,7 @@ extension WeaveAPI {
 }
 
 extension ServiceError {
-  /// With Weave, whatever is refused is a bad request.
+  /// Maps 404 and 409 to 400, as Weave Net does, and prefixes the message.
   fileprivate func asWeaves(_ beginning: String = "") -> ServiceError {
     let isRefusal = [.notFound, .conflict].contains(kind)
     return ServiceError(

@@ -34,12 +34,12 @@ extension WeaveAPI {
     return report
   }
 
-  /// Without the names, of which there may be very many.
+  /// Returns the DNS status without the potentially large record list.
   private func overview() async throws(ServiceError) -> DNSStatusReport {
     if let report = await service.namesOverview() { report } else { try await names() }
   }
 
-  /// With Weave, a name outside of the domain is no error: nobody is told of it.
+  /// Adds a DNS record. As in Weave Net, a name outside the domain is silently ignored.
   private func add(path: [String], form: FormParameters) async throws {
     let domain: String = try await overview().domain.lowercased()
     let address: IPv4Address = try PathSegments.address(path[1])

@@ -6,7 +6,7 @@ import Mesh
 import Reports
 
 extension WeaveRouterReport {
-  /// What `GET /report` answers: this, and what Weave says around it.
+  /// The complete response to `GET /report`.
   var weaveReport: OrderedJSON {
     let parts: [(key: String, value: OrderedJSON)] = [
       ("Ready", .boolean(true)), ("Version", .text(Version.text)),
@@ -23,7 +23,7 @@ extension WeaveRouterReport {
         + (names.map { [("DNS", $0.weaveReport)] } ?? []))
   }
 
-  /// The part `Router`.
+  /// The `Router` section of Weave Net's report.
   var json: OrderedJSON {
     .object(
       identity + topology + [
@@ -106,7 +106,7 @@ extension WeaveRouterReport {
     ])
   }
 
-  /// A number or a truth value for what looks like one: Weave's attributes have these types.
+  /// Converts numeric and Boolean strings to the JSON types that Weave Net uses for attributes.
   private func typed(_ text: String) -> OrderedJSON {
     if let number = Int(text) { return .integer(number) }
     return Bool(text).map { .boolean($0) } ?? .text(text)
@@ -120,14 +120,14 @@ extension WeaveRouterReport {
     ])
   }
 
-  /// The names of the overlays that connections may use, in order.
+  /// The sorted names of the available encapsulations, such as `fastdp` and `sleeve`.
   private var overlays: [String] {
     Set(mesh.connections.compactMap(\.overlay) + OverlaySelector.advertised).sorted()
   }
 }
 
 extension AllocationReport {
-  /// The part `IPAM` of Weave's report.
+  /// The `IPAM` section of Weave Net's report.
   var weaveReport: OrderedJSON {
     .object([
       ("Paxos", election), ("Range", .text("\(range)")), ("RangeNumIPs", .counter(rangeCount)),
@@ -148,7 +148,7 @@ extension AllocationReport {
     ])
   }
 
-  /// Null unless hosts are about to agree.
+  /// The Paxos state; null unless the initial consensus is pending.
   private var election: OrderedJSON {
     guard phase == .electing || phase == .priming else { return .null }
     return .object([
@@ -175,10 +175,10 @@ extension IPv4Prefix {
 }
 
 extension DNSStatusReport {
-  /// Where clients ask, as Weave writes it: the first address, or all of the host's.
+  /// The DNS listen address for Weave Net clients: the first address, or 0.0.0.0 if there is none.
   var weavesAddress: String { (addresses.first ?? resolver)?.description ?? "0.0.0.0" }
 
-  /// The part `DNS` of Weave's report.
+  /// The `DNS` section of Weave Net's report.
   var weaveReport: OrderedJSON {
     .object([
       ("Domain", .text(domain)),
@@ -200,7 +200,7 @@ extension DNSStatusReport {
   }
 }
 
-/// A name as Weave's programs read it from `GET /name`.
+/// A DNS record in the JSON format of Weave Net's `GET /name`.
 struct WeaveDNSEntry: Encodable {
   let entry: DNSEntryReport
 

@@ -6,43 +6,33 @@ import Mesh
 import ReportText
 import Reports
 
-/// The mesh and the data plane in the words of Weave Net's router.
-///
-/// `json` has the fields and the order of the part `Router` of Weave's report; what Weave prints as
-/// text is made from the same values.
+/// Mesh and data plane state in the form of Weave Net's router report. Source of both the JSON and
+/// the text output.
 struct WeaveRouterReport: Sendable {
-  /// A learned MAC address and the peer behind which it is.
+  /// A learned MAC address and the peer that hosts it.
   struct MACEntry: Sendable, Equatable {
-    /// The station's address.
     var mac: MACAddress
-    /// The peer; unknown if it is behind an endpoint that is none.
+    /// `.unknown` if the address is behind a static VTEP.
     var peer: PeerName
-    /// When a frame of it was last seen.
     var lastSeen: Date
   }
 
-  /// The mesh.
   let mesh: MeshReport
-  /// Where frames to other hosts leave, and how.
+  /// Describes the underlay, like `eth0 (via AF_XDP)`.
   let interface: String
-  /// What the workers received, what they dropped, and what the kernel dropped.
+  /// Frames received and dropped by the workers, and frames dropped by the kernel.
   let frames: (received: UInt64, dropped: UInt64, kernelDropped: UInt64)
-  /// Every learned address.
   let stations: [MACEntry]
-  /// How addresses are given out; nil if they are not.
+  /// Nil if IPAM is disabled.
   let allocation: AllocationReport?
-  /// The names of containers; nil if none are kept.
+  /// Nil if DNS is disabled.
   let names: DNSStatusReport?
-  /// When all of this was so.
   let now: Date
   private let nicknames: [PeerName: String]
 
-  /// The version of the protocol that we speak.
   static let protocolVersion = 2
 
-  /// Puts the parts together.
-  ///
-  /// `names` has the names themselves, if they are wanted.
+  /// Pass `names` to include the DNS records, which `status` omits.
   init(
     _ mesh: MeshReport, status: StatusReport, macs: [MACReport], names: DNSStatusReport? = nil,
     now: Date
@@ -73,21 +63,19 @@ struct WeaveRouterReport: Sendable {
     }
   }
 
-  /// Our own name.
   var name: PeerName { mesh.peers.first?.name ?? .unknown }
 
-  /// What our people call us.
   var nickname: String { mesh.peers.first?.nickname ?? "" }
 
-  /// What the people of `peer` call it; empty if it is not known.
+  /// Empty for an unknown peer.
   func nickname(of peer: PeerName) -> String {
     nicknames[peer] ?? ""
   }
 
-  /// `name(nickname)`.
+  /// Formats a peer as `name(nickname)`.
   func label(of peer: PeerName) -> String { "\(peer)(\(nickname(of: peer)))" }
 
-  /// What stands behind a connection's state: how frames travel, or what went wrong.
+  /// Returns the `Info` column for a connection: its encapsulation and peer, or its error.
   func info(of connection: MeshReport.Connection) -> String {
     switch connection.state {
     case .pending, .established:
@@ -106,13 +94,14 @@ struct WeaveRouterReport: Sendable {
     }
   }
 
-  /// Whether frames are encrypted, or while that is open, the session.
+  /// Whether the data path is encrypted. Falls back to the TCP session's state until a data path is
+  /// chosen.
   private func isEncrypted(_ connection: MeshReport.Connection) -> Bool {
     connection.attributes.isEmpty
       ? connection.isEncrypted == true : connection.attributes["encrypted"] == "true"
   }
 
-  /// A moment as Go prints one, or "never".
+  /// The time of the next attempt in Go's format, or "never".
   private func retryTime(of connection: MeshReport.Connection) -> String {
     guard let wait = connection.retryAfter else { return "never" }
     let parts = wait.components
@@ -123,10 +112,10 @@ struct WeaveRouterReport: Sendable {
 }
 
 extension MACReport {
-  /// Whether the station is behind a port of ours.
+  /// Whether the MAC address is on a local port.
   fileprivate var isOurs: Bool { location.hasPrefix("port ") }
 
-  /// The peer behind which the station is; nil if it is behind none.
+  /// The remote peer that hosts the MAC address, if any.
   fileprivate var peer: PeerName? {
     location.hasPrefix("peer ") ? PeerName(String(location.dropFirst(5))) : nil
   }

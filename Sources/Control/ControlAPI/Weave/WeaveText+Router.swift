@@ -5,9 +5,8 @@ import Mesh
 import ReportText
 import Reports
 
-/// The texts that are made from the router's report.
 extension WeaveText {
-  /// `status`: the version, the router, how addresses are given out, and names.
+  /// Renders the output of `weave status`.
   static func status(_ report: WeaveRouterReport, version: String) -> String {
     let mesh = report.mesh
     let subnets = mesh.trustedSubnets.map(\.description).joined(separator: ", ")
@@ -44,7 +43,8 @@ extension WeaveText {
     ]
   }
 
-  /// `status connections`; attributes follow each other without a blank, as with Weave.
+  /// Renders the output of `weave status connections`. As in Weave Net, attributes have no
+  /// separator.
   static func connections(_ report: WeaveRouterReport) -> String {
     lines(
       report.mesh.connections.map { connection in
@@ -58,7 +58,8 @@ extension WeaveText {
       })
   }
 
-  /// The states that Weave counts, in its order; the others are only in the total.
+  /// Formats connection counts by state. States that Weave Net does not list count only towards the
+  /// total.
   private static func connectionCounts(_ mesh: MeshReport) -> String {
     let states: [MeshReport.Connection.State] = [
       .established, .pending, .retrying, .failed, .connecting,

@@ -2,24 +2,24 @@
 
 package import Inet
 
-/// Which address something is to get, in Weave's syntax.
+/// A static address or a subnet to allocate from, in Weave Net's syntax.
 package enum AddressArgument: Hashable, Sendable {
-  /// `10.32.0.5/12` or `ip:10.32.0.5/12`: this one.
+  /// A static address: `10.32.0.5/12` or `ip:10.32.0.5/12`.
   case address(IPv4Prefix)
-  /// `net:10.40.0.0/24`: any of this subnet.
+  /// Any address in a subnet: `net:10.40.0.0/24`.
   case subnet(IPv4Prefix)
-  /// `net:default`: any of the default subnet.
+  /// Any address in the default subnet: `net:default`.
   case defaultSubnet
 
-  /// What can be typed.
+  /// Describes the syntax in error messages.
   package static let accepted =
     "an address with its subnet's prefix length like 10.32.0.5/12 or ip:10.32.0.5/12, a subnet like"
     + " net:10.40.0.0/24, or net:default"
 
-  /// The address, if it is a certain one.
+  /// The static address; nil if one must be allocated.
   package var certain: IPv4Prefix? { if case .address(let prefix) = self { prefix } else { nil } }
 
-  /// Whether an address that somebody has is what this stands for.
+  /// Whether an assigned address matches this argument.
   package func means(_ held: IPv4Prefix, defaultSubnet: IPv4Prefix?) -> Bool {
     let own = IPv4Prefix(held.network, clamping: held.length)
     return switch self {
@@ -29,7 +29,7 @@ package enum AddressArgument: Hashable, Sendable {
     }
   }
 
-  /// Why no address of a subnet can be given out; nil if some can.
+  /// Returns an error message if the subnet is unusable for allocation.
   package static func problem(ofSubnet subnet: IPv4Prefix) -> String? {
     if subnet.length > 30 {
       return "has fewer than 4 addresses; its prefix length is 30 at most"
@@ -42,7 +42,7 @@ package enum AddressArgument: Hashable, Sendable {
 }
 
 extension [AddressArgument] {
-  /// Addresses in the order of the first argument that stands for each; others come last.
+  /// Sorts addresses by the first argument that each matches. Unmatched addresses come last.
   package func ordering(_ held: [IPv4Prefix], defaultSubnet: IPv4Prefix?) -> [IPv4Prefix] {
     let ranks: [Int] = held.map { prefix in
       firstIndex { $0.means(prefix, defaultSubnet: defaultSubnet) } ?? count
@@ -52,7 +52,7 @@ extension [AddressArgument] {
 }
 
 extension AddressArgument: LosslessStringConvertible, Codable {
-  /// As it is typed, an address without `ip:`.
+  /// The command-line form, without the optional `ip:`.
   package var description: String {
     switch self {
     case .address(let prefix): prefix.description
@@ -61,9 +61,7 @@ extension AddressArgument: LosslessStringConvertible, Codable {
     }
   }
 
-  /// Reads one argument; nil for what is none.
-  ///
-  /// Whether its values make sense is asked later.
+  /// Parses an argument, checking only its syntax.
   package init?(_ text: String) {
     if text == "net:default" {
       self = .defaultSubnet
@@ -77,7 +75,6 @@ extension AddressArgument: LosslessStringConvertible, Codable {
     }
   }
 
-  /// Decodes what is typed.
   package init(from decoder: any Decoder) throws {
     let container = try decoder.singleValueContainer()
     guard let argument = AddressArgument(try container.decode(String.self)) else {
@@ -87,7 +84,6 @@ extension AddressArgument: LosslessStringConvertible, Codable {
     self = argument
   }
 
-  /// Encodes what is typed.
   package func encode(to encoder: any Encoder) throws {
     var container = encoder.singleValueContainer()
     try container.encode(description)

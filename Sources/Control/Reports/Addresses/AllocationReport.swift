@@ -2,52 +2,47 @@
 
 package import Inet
 
-/// How the addresses of the overlay are divided among hosts, and who waits for one.
+/// The IPAM status: how the allocation range is divided among peers, and the pending requests.
 package struct AllocationReport: Codable, Sendable, Equatable {
-  /// How far the range is divided.
+  /// The state of the address allocator.
   package enum Phase: String, Codable, Sendable {
-    /// Nobody has needed an address yet.
+    /// No address has been requested yet.
     case idle
-    /// Hosts are about to agree.
+    /// Consensus on the initial division of the range is in progress.
     case electing
-    /// This host, which has no vote, has asked the others to agree.
+    /// This non-voting peer has asked the others to start the consensus.
     case priming
-    /// The range is divided.
+    /// The range is divided and addresses can be allocated.
     case ready
-    /// This host has handed its addresses over.
+    /// This peer has transferred its ranges to another.
     case left
-    /// This host gives out no addresses; `problems` says why.
+    /// Allocation is disabled; `problems` has the reason.
     case off
   }
 
-  /// What is known of an agreement under way.
+  /// The progress of the initial IPAM consensus.
   package struct Consensus: Codable, Sendable, Equatable {
-    /// Hosts that are known to take part.
+    /// The number of known participants.
     package var known: Int
-    /// How many have to agree.
+    /// The number of peers that must agree.
     package var quorum: Int
 
-    /// Describes an agreement.
     package init(known: Int, quorum: Int) {
       self.known = known
       self.quorum = quorum
     }
   }
 
-  /// A part of the range, which one host gives out.
+  /// A contiguous block of addresses owned by one peer.
   package struct OwnedRange: Codable, Sendable, Equatable {
-    /// Its first address.
     package var first: IPv4Address
-    /// How many addresses it has.
+    /// The number of addresses.
     package var size: UInt64
-    /// The host.
     package var owner: PeerReference
-    /// Whether the host is there.
     package var isReachable: Bool
-    /// How often the part has changed.
+    /// Incremented on each change to this ring entry.
     package var version: UInt32
 
-    /// Describes a part.
     package init(
       first: IPv4Address, size: UInt64, owner: PeerReference, isReachable: Bool, version: UInt32
     ) {
@@ -64,18 +59,15 @@ package struct AllocationReport: Codable, Sendable, Equatable {
     }
   }
 
-  /// All that one host gives out.
+  /// The total address space owned by one peer.
   package struct PeerTotal: Codable, Sendable, Equatable {
-    /// The host.
     package var owner: PeerReference
-    /// How many addresses it has to give.
+    /// The number of addresses that the peer owns.
     package var count: UInt64
-    /// Whether the host is there.
     package var isReachable: Bool
-    /// Seconds since it went, as far as this host knows; nil if it is there.
+    /// How long the peer has been unreachable from this host; nil if it is reachable.
     package var goneSeconds: UInt64?
 
-    /// Describes a share.
     package init(owner: PeerReference, count: UInt64, isReachable: Bool, goneSeconds: UInt64?) {
       self.owner = owner
       self.count = count
@@ -90,20 +82,19 @@ package struct AllocationReport: Codable, Sendable, Equatable {
     }
   }
 
-  /// Somebody who waits for an address.
+  /// An allocation or claim that has not completed.
   package struct PendingRequest: Codable, Sendable, Equatable {
-    /// Who it is for.
+    /// The ID of the requesting owner.
     package var holder: String
-    /// The address that is claimed, or the subnet of which any will do.
+    /// The claimed address, or the subnet to allocate from.
     package var wanted: IPv4Prefix
-    /// Whether it is that address and no other.
+    /// Whether a specific address is requested.
     package var isClaim: Bool
-    /// How long it has waited.
+    /// How long the request has been pending.
     package var seconds: UInt64
-    /// What for, as a sentence.
+    /// Why the request is blocked.
     package var reason: String
 
-    /// Describes who waits.
     package init(
       holder: String, wanted: IPv4Prefix, isClaim: Bool, seconds: UInt64, reason: String
     ) {
@@ -120,28 +111,26 @@ package struct AllocationReport: Codable, Sendable, Equatable {
     }
   }
 
-  /// How far the range is divided.
   package var phase: Phase
-  /// All addresses that are given out, the same on every host.
+  /// The cluster-wide allocation range.
   package var range: IPv4Prefix
-  /// Where addresses come from if nobody says otherwise.
+  /// Used by requests that specify no subnet.
   package var defaultSubnet: IPv4Prefix
-  /// What comes before an address to make one of IPv6; nil if containers get none.
+  /// The prefix of container IPv6 addresses; nil if IPv6 is disabled.
   package var ipv6Prefix: ClusterPrefix?
-  /// Nil unless hosts are about to agree.
+  /// Nil unless the initial consensus is in progress.
   package var consensus: Consensus?
-  /// The range in the order of addresses; empty until it is divided.
+  /// The ring entries in address order; empty before the initial consensus.
   package var parts: [OwnedRange]
-  /// Who has how much; this host first.
+  /// The address space per peer, local peer first.
   package var shares: [PeerTotal]
-  /// How many addresses of the range are in use on this host.
+  /// The number of addresses allocated from the range on this host.
   package var activeCount: Int
-  /// Who waits, the longest first.
+  /// Oldest first.
   package var waiting: [PendingRequest]
-  /// What is wrong and what to do about it, a sentence each.
+  /// Current errors with suggested fixes.
   package var problems: [String]
 
-  /// Puts the parts together.
   package init(
     phase: Phase, range: IPv4Prefix, defaultSubnet: IPv4Prefix, consensus: Consensus? = nil,
     parts: [OwnedRange] = [], shares: [PeerTotal] = [], activeCount: Int = 0,
@@ -167,83 +156,77 @@ package struct AllocationReport: Codable, Sendable, Equatable {
   }
 }
 
-/// Who has which addresses on this host.
+/// The addresses allocated to one owner on this host.
 package struct AddressOwnerReport: Codable, Sendable, Equatable {
-  /// A container's identifier, the path of its network namespace, or `weft:expose`.
+  /// The owner ID: a container ID, a network namespace path or `weft:expose`.
   package var holder: String
-  /// Its addresses, in their order.
   package var addresses: [IPv4Prefix]
 
-  /// Names a holder's addresses.
   package init(holder: String, addresses: [IPv4Prefix]) {
     self.holder = holder
     self.addresses = addresses
   }
 
-  /// The holder of the host's own addresses on the overlay.
+  /// The owner ID of the host's own overlay addresses.
   package static let host = "weft:expose"
-  /// Stands for whoever has no name: what it is given is held under the address itself, like
-  /// `10.32.0.5`, so each request brings another one.
+  /// The anonymous owner ID. Each allocation is stored under its own address, so every request gets
+  /// a new one.
   package static let nameless = "_"
 
-  /// The holder of an attachment's addresses: where its namespace is, with the interface's name
-  /// unless that is the usual one, or Docker has chosen it.
+  /// Returns an attachment's owner ID: its namespace path, plus the interface name unless that is
+  /// the default or chosen by Docker.
   package static func attachment(netns: String, interface: String) -> String {
     interface == APIDefaults.interfaceName || DockerName.container(linkedBy: netns) != nil
       ? netns : "\(netns) \(interface)"
   }
 
-  /// The holder of what Docker has asked for a container with this hardware address.
+  /// Returns the owner ID of the Docker endpoint with this MAC address.
   package static func docker(_ mac: MACAddress) -> String { "docker \(mac)" }
 
-  /// Whether a holder is a container of Docker, and not a whole network.
+  /// Whether an owner ID denotes a Docker endpoint (not a Docker network).
   package static func isDockers(_ holder: String) -> Bool {
     holder.hasPrefix("docker ") && MACAddress(String(holder.dropFirst(7))) != nil
   }
 
-  /// Who has an address that was given to a holder.
+  /// Returns the ID under which an allocation is stored, resolving the anonymous owner.
   package static func holder(_ holder: String, of address: IPv4Prefix) -> String {
     holder == nameless ? address.address.description : holder
   }
 }
 
-/// What came of taking over the addresses of a host that is gone.
+/// The result of taking over a removed peer's address ranges.
 package struct TakeoverReport: Codable, Sendable, Equatable {
-  /// The host.
   package var peer: PeerReference
-  /// How many addresses were its own.
+  /// The number of addresses taken over.
   package var count: UInt64
 
-  /// Describes what was taken over.
   package init(peer: PeerReference, count: UInt64) {
     self.peer = peer
     self.count = count
   }
 }
 
-/// What came of handing over the addresses of this host.
+/// The result of transferring this host's address ranges to another peer.
 package struct LeaveReport: Codable, Sendable, Equatable {
-  /// Who has them now; nil if there is no other host.
+  /// The peer that received the ranges; nil if there is no other peer.
   package var heir: PeerReference?
 
-  /// Names the heir.
   package init(heir: PeerReference?) {
     self.heir = heir
   }
 }
 
-/// Numbers that follow from the others.
 extension AllocationReport {
-  /// How many addresses the range has.
+  /// The number of addresses in the allocation range.
   package var rangeCount: UInt64 { 1 << UInt64(32 - range.length) }
 
-  /// How many addresses this host can give out without asking anybody.
+  /// The number of addresses this host can allocate without requesting space from peers.
   package var freeCount: UInt64 {
     let own = shares.first?.count ?? 0
     return own - min(own, UInt64(clamping: activeCount))
   }
 
-  /// How many addresses belong to hosts that are not there.
+  /// The number of addresses owned by unreachable peers.
   package var unreachableCount: UInt64 {
     shares.filter { !$0.isReachable }.reduce(0) { $0 &+ $1.count }
   }

@@ -2,17 +2,16 @@
 
 package import Inet
 
-/// The body of `POST /expose`: give the host itself addresses on the overlay.
+/// The body of `POST /expose`, which assigns overlay addresses to the host.
 package struct ExposeRequest: StrictRequest {
-  /// The addresses, or the subnets of which it gets one; none for one of the default subnet.
+  /// Empty means one address from the default subnet.
   package var addresses: [AddressArgument]
-  /// A name for them, with or without the domain; nil: none.
+  /// A DNS name for the addresses, with or without the domain.
   package var hostname: String?
-  /// Whether what this host forwards into and out of their subnets seems to come from the host;
-  /// nil: as it was, and at first it does.
+  /// Whether to masquerade traffic forwarded to and from the exposed subnets. Nil keeps the current
+  /// setting, initially true.
   package var masquerade: Bool?
 
-  /// A request as the user gave it; nothing is checked yet.
   package init(addresses: [AddressArgument] = [], hostname: String? = nil, masquerade: Bool? = nil)
   {
     self.addresses = addresses
@@ -20,7 +19,6 @@ package struct ExposeRequest: StrictRequest {
     self.masquerade = masquerade
   }
 
-  /// Every JSON key and what it accepts.
   package static let fields = [
     (name: "addresses", accepted: AttachRequest.accepted("addresses")),
     (name: "hostname", accepted: NameRequest.accepted("hostname")),
@@ -31,7 +29,6 @@ package struct ExposeRequest: StrictRequest {
     case addresses, hostname, masquerade
   }
 
-  /// Decodes a request; a key that is no field is refused with a `RequestError`.
   package init(from decoder: any Decoder) throws {
     try Self.rejectUnknownFields(decoder)
     let container = try decoder.container(keyedBy: CodingKeys.self)
@@ -40,24 +37,21 @@ package struct ExposeRequest: StrictRequest {
     masquerade = try container.decodeIfPresent(Bool.self, forKey: .masquerade)
   }
 
-  /// Refuses what can never succeed.
   package func check() throws(RequestError) {
     try AddressList.checkCount(addresses.count, of: Self.self)
     _ = try AddressList.sorted(addresses)
   }
 }
 
-/// The body of `DELETE /expose`: take addresses on the overlay from the host itself.
+/// The body of `DELETE /expose`, which removes overlay addresses from the host.
 package struct HideRequest: StrictRequest {
-  /// The addresses to take away; none for all.
+  /// The addresses to remove; empty means all.
   package var addresses: [IPv4Prefix]
 
-  /// A request as the user gave it; nothing is checked yet.
   package init(addresses: [IPv4Prefix] = []) {
     self.addresses = addresses
   }
 
-  /// Every JSON key and what it accepts.
   package static let fields = [
     (name: "addresses", accepted: DetachRequest.accepted("addresses"))
   ]
@@ -66,14 +60,12 @@ package struct HideRequest: StrictRequest {
     case addresses
   }
 
-  /// Decodes a request; a key that is no field is refused with a `RequestError`.
   package init(from decoder: any Decoder) throws {
     try Self.rejectUnknownFields(decoder)
     let container = try decoder.container(keyedBy: CodingKeys.self)
     addresses = try container.decodeIfPresent([IPv4Prefix].self, forKey: .addresses) ?? []
   }
 
-  /// Refuses what can never succeed.
   package func check() throws(RequestError) {
     try AddressList.checkCount(addresses.count, of: Self.self)
     try AddressList.check(addresses)
@@ -81,7 +73,7 @@ package struct HideRequest: StrictRequest {
 }
 
 extension AddressList {
-  /// Throws if a request names more addresses than one may.
+  /// Throws if `count` exceeds the per-request address limit.
   static func checkCount<Request: StrictRequest>(
     _ count: Int, of request: Request.Type
   ) throws(RequestError) {

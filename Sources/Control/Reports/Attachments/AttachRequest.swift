@@ -2,64 +2,57 @@
 
 package import Inet
 
-/// The body of `POST /attachments`: give a container an interface with addresses in the overlay.
+/// The body of `POST /attachments`, which gives a container an overlay interface and addresses.
 package struct AttachRequest: StrictRequest, Hashable {
-  /// Path of the container's network namespace; nil if `pid` names it.
+  /// The path of the container's network namespace. Mutually exclusive with `pid`.
   package var netns: String?
-  /// A process in the container's network namespace; nil if `netns` names it.
+  /// A process in the container's network namespace. Mutually exclusive with `netns`.
   package var pid: Int32?
-  /// The container's addresses, or the subnets that it gets one of; none for one of the default
-  /// subnet.
+  /// Static addresses or subnets to allocate from. Empty means one address from the default subnet.
   package var addresses: [AddressArgument]
-  /// The interface's own MAC address; nil to have one made.
+  /// Nil to generate a MAC address.
   package var mac: MACAddress?
-  /// The interface's name in the container; nil for the daemon's usual one.
+  /// The interface name in the container; nil for the default.
   package var interface: String?
-  /// Seconds to wait for an address that other hosts have to agree to; nil for the usual ones.
+  /// The timeout for address allocation, which may depend on other peers; nil for the default.
   package var waitSeconds: Int32?
-  /// The container's names, with or without the domain; nil: that of its network namespace, if it
-  /// has one.
+  /// DNS names, with or without the domain. Defaults to the network namespace's name, if any.
   package var names: [String]?
-  /// What becomes of its queries for other names; nil: as before, at first the host's servers
-  /// are asked.
+  /// How to forward external DNS queries. Nil keeps the current setting, initially the host's
+  /// servers.
   package var resolver: ResolverOptions?
-  /// What policies and services choose it by, beside those that it has.
+  /// Labels to add, for policy and service selectors.
   package var labels: [String: String]?
-  /// What Kubernetes calls it, `namespace/name`; nil if it is no pod.
+  /// The Kubernetes pod, as `namespace/name`.
   package var pod: String?
-  /// Where the container sends what is for elsewhere; nil: it gets no such route.
+  /// The default gateway; nil adds no default route.
   package var gateway: IPv4Address?
-  /// Whether it is kept to its own addresses and subnets; nil: if one is found for it, and else as
-  /// the configuration says.
+  /// Whether to restrict the container to its own addresses and subnets. Nil means true for
+  /// allocated addresses, and otherwise follows the configuration.
   package var isolated: Bool?
-  /// Whether it sends multicast by the overlay; nil: it does.
+  /// Whether to route multicast through this interface. Defaults to true on the overlay.
   package var multicastRoute: Bool?
-  /// Ports of the host that lead to its first address; nil: those that do already.
+  /// Host ports to forward to the container's first address; nil keeps the existing ones.
   package var ports: [PortBinding]?
-  /// Limits for a new veth; nil: none.
+  /// Rate limits for a new veth; nil means unlimited.
   package var bandwidth: Bandwidth?
-  /// The VLAN that it is to be on instead of the overlay; then it gets only addresses that are
-  /// named.
+  /// A VLAN ID to attach to instead of the overlay. VLANs support only static addresses.
   package var vlan: Int32?
-  /// The host's interface to that VLAN.
+  /// The host interface that carries the VLAN.
   package var parent: String?
-  /// The socket of a memif port (`MemifName`), which as a path needs no container; nil for a veth.
+  /// The socket of a memif port (see `MemifName`); nil for a veth. A file path needs no namespace.
   package var memif: String?
-  /// The device of a port of DPDK, which has no container; only the configuration file names one.
+  /// The device of a DPDK port, which has no namespace. Set only by the configuration file.
   package var dpdk: DPDKDevice?
 
-  /// Seconds to wait unless something else is asked for: less than `weft` waits for an answer.
+  /// Shorter than the API client's default timeout.
   package static let defaultWaitSeconds: Int32 = 20
-  /// Seconds that can be asked for.
   package static let waitSecondsMax: Int32 = 3600
 
-  /// Names one request may give.
   package static let nameCountMax = NameRequest.countMax
 
-  /// Addresses one request may name.
   package static let addressCountMax = 8
 
-  /// A request as the user gave it; nothing is checked yet.
   package init(
     netns: String? = nil, pid: Int32? = nil, addresses: [AddressArgument] = [],
     mac: MACAddress? = nil, interface: String? = nil, waitSeconds: Int32? = nil,
@@ -78,7 +71,6 @@ package struct AttachRequest: StrictRequest, Hashable {
     self.multicastRoute = multicastRoute
   }
 
-  /// Every JSON key and what it accepts.
   package static let fields = [
     (name: "netns", accepted: "an absolute path of at most 4096 bytes like /run/netns/c1"),
     (name: "pid", accepted: "the id of a running process, 1 to 2147483647"),
@@ -118,7 +110,6 @@ package struct AttachRequest: StrictRequest, Hashable {
     case labels, pod, memif, resolver, bandwidth
   }
 
-  /// Decodes a request; a key that is no field is refused with a `RequestError`.
   package init(from decoder: any Decoder) throws {
     try Self.rejectUnknownFields(decoder)
     let container = try decoder.container(keyedBy: CodingKeys.self)
@@ -146,42 +137,39 @@ package struct AttachRequest: StrictRequest, Hashable {
 extension AttachRequest {
   /// An attach request in which every value has been checked.
   package struct Validated: Equatable, Sendable {
-    /// Where the container's interface goes; the socket of a memif port without a container.
+    /// The target namespace, or the socket path of a standalone memif port.
     package let namespace: ContainerNamespace
-    /// Different addresses that a host may have in their subnets, eight with `subnets` at most.
+    /// Distinct static host addresses; at most eight together with `subnets`.
     package var addresses: [IPv4Prefix]
-    /// Subnets that the container gets one address of each; nil stands for the default one.
+    /// The subnets to allocate one address from each; nil is the default subnet.
     package let subnets: [IPv4Prefix?]
-    /// A station's address, or nil to have one made.
+    /// A unicast MAC address, or nil to generate one.
     package let mac: MACAddress?
-    /// A name the kernel accepts, or nil for the usual one.
+    /// A valid interface name, or nil for the default.
     package let interface: String?
-    /// How long to wait for an address that other hosts have to agree to.
+    /// The timeout for address allocation.
     package let timeout: Duration
-    /// The container's names as they were typed; nil: that of its network namespace.
+    /// DNS names as entered; nil to use the network namespace's name.
     package let names: [String]?
-    /// Where it sends what is for elsewhere; nil: nowhere.
+    /// The default gateway, if any.
     package let gateway: IPv4Address?
-    /// Whether it is to be isolated; nil if nobody has said.
+    /// Nil if the request did not specify isolation.
     package var isIsolated: Bool?
-    /// Whether it sends multicast by the overlay.
     package var hasMulticastRoute: Bool = true
-    /// Its VLAN; nil for the overlay.
+    /// Nil for the overlay.
     package var vlan: VLAN?
     /// The socket of a memif port; nil for a veth.
     package var memif: String?
-    /// The device of a port of DPDK.
     package var dpdk: DPDKDevice?
-    /// Limits for its veth; nil: none.
     package var bandwidth: Bandwidth?
-    /// Whether the configuration file asks for it.
+    /// Whether the request comes from a `[[port]]` section.
     package var isConfigured: Bool = false
 
-    /// False for a memif port that is only a socket's file, and for a device of DPDK.
+    /// False for standalone memif ports and DPDK devices.
     package var hasNamespace: Bool { memif.map { namespace != .path($0) } ?? (dpdk == nil) }
   }
 
-  /// Checks everything that can be known from the request alone.
+  /// Validates the request without consulting host state.
   package func validated() throws(RequestError) -> Validated {
     let namespace = try validatedNamespace()
     guard addresses.count <= Self.addressCountMax else {
@@ -236,7 +224,7 @@ extension AttachRequest {
       bandwidth: bandwidth)
   }
 
-  /// The namespace that it names, or else its socket; throws if that is none.
+  /// Returns the target namespace, or the path that identifies a standalone memif or DPDK port.
   private func validatedNamespace() throws(RequestError) -> ContainerNamespace {
     if let dpdk {
       guard netns == nil, memif == nil, interface == nil, vlan == nil, parent == nil else {
@@ -260,10 +248,10 @@ extension AttachRequest {
     return try ContainerNamespace(netns: netns, pid: pid, of: Self.self)
   }
 
-  /// The VLAN that it names, if any; throws if it also wants what only the overlay has.
+  /// Returns the requested VLAN, if any. Throws if it is combined with overlay-only options.
   package func validatedVLAN() throws(RequestError) -> VLAN? {
     guard vlan != nil || parent != nil else { return nil }
-    // Docker's macvlan has both in one word, which may be longer than an interface's name.
+    // Accept Docker's macvlan syntax (eth1.100), which may exceed the interface name limit.
     let joined = vlan == nil ? parent.flatMap { VLAN($0) } : nil
     guard let parent, InterfaceName.isValid(joined?.parent ?? parent) else {
       throw RequestError(
@@ -292,9 +280,9 @@ extension AttachRequest {
   }
 }
 
-/// What a list of a container's addresses must satisfy.
+/// Validation and ordering of a request's address list.
 package enum AddressList {
-  /// Addresses in the order in which they were asked for: those that were typed, and those found.
+  /// Merges static (`typed`) and allocated (`found`) addresses into the order of the arguments.
   package static func arranged(
     _ typed: [IPv4Prefix], _ found: [IPv4Prefix], as arguments: [AddressArgument]
   ) -> [IPv4Prefix] {
@@ -307,8 +295,8 @@ package enum AddressList {
     return addresses + typed + found
   }
 
-  /// Addresses, and subnets that one of is wanted, of a list as it was typed; an empty one stands
-  /// for the default subnet.
+  /// Validates the arguments and splits them into static addresses and subnets. An empty list
+  /// yields the default subnet (nil).
   package static func sorted(
     _ arguments: [AddressArgument]
   ) throws(RequestError) -> (addresses: [IPv4Prefix], subnets: [IPv4Prefix?]) {
@@ -331,7 +319,7 @@ package enum AddressList {
     return (addresses, arguments.isEmpty ? [nil] : subnets)
   }
 
-  /// Throws for the first address that a host may not have in its subnet, or that comes twice.
+  /// Throws for the first duplicate or invalid host address.
   static func check(_ addresses: [IPv4Prefix]) throws(RequestError) {
     for (index, prefix) in addresses.enumerated() {
       try check(prefix, at: index, after: addresses[..<index])
@@ -361,15 +349,13 @@ package enum AddressList {
   }
 }
 
-/// What the kernel accepts as the name of an interface.
+/// Interface name validation.
 private enum InterfaceName {
-  /// Bytes a name may have (`IFNAMSIZ` less the terminating zero).
+  /// `IFNAMSIZ` minus the terminating NUL.
   static let lengthMax = 15
 
-  /// Whether the kernel and every tool that prints the name can live with it.
-  ///
-  /// Stricter than the kernel in two points: bytes outside printable ASCII, which terminals
-  /// interpret, and `%`, which the kernel takes as a pattern to number names by.
+  /// Applies the kernel's rules, and also rejects `%` (a numbering template) and bytes outside
+  /// printable ASCII.
   static func isValid(_ name: String) -> Bool {
     guard 1...lengthMax ~= name.utf8.count, name != ".", name != ".." else { return false }
     return name.utf8.allSatisfy { byte in

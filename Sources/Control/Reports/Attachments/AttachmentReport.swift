@@ -2,59 +2,56 @@
 
 package import Inet
 
-/// One container on the overlay, or on a VLAN.
+/// A container's interface on the overlay or a VLAN.
 package struct AttachmentReport: Codable, Sendable, Equatable {
-  /// Whether the container's frames can flow.
   package enum State: String, Codable, Sendable {
-    /// The interface is there and its port moves frames.
+    /// The interface is forwarding traffic.
     case attached
-    /// The interface is there, but no frame passes; `detail` says why.
+    /// The interface exists but cannot forward; `detail` has the reason.
     case down
   }
 
-  /// What stands for the namespace of the host itself; Weave's users know it by this name.
+  /// The `netns` value of the host's own attachment, as in Weave Net.
   package static let host: String = "weave:expose"
 
-  /// The name of the veth's end that the daemon holds.
+  /// The host end of the veth pair.
   package var hostInterface: String
-  /// The name of the container's end.
+  /// The container end of the veth pair.
   package var interface: String
   /// The namespace as it was given: a path, or `pid 42`.
   package var netns: String
-  /// The container's MAC address.
   package var mac: MACAddress
-  /// The container's addresses; in the answer to a detach, those that were taken away.
+  /// The assigned addresses; in a detach response, the removed ones.
   package var addresses: [IPv4Prefix]
-  /// Those of IPv6, in the same order; nil if the cluster has no prefix.
+  /// In the same order as `addresses`; nil if IPv6 is disabled.
   package var ipv6Addresses: [IPv6Prefix]?
-  /// Whether frames can flow.
   package var state: State
-  /// Why the state is what it is, as one sentence; empty if there is nothing to say.
+  /// An explanation of `state`; may be empty.
   package var detail: String
-  /// In the answer to an attach, the addresses that it was about; nil elsewhere.
+  /// The addresses that an attach request asked for; nil in other responses.
   package var granted: [IPv4Prefix]?
-  /// The short identifier that Docker has for the container; nil if it is none of Docker's.
+  /// The short Docker container ID, if any.
   package var container: String?
-  /// What Kubernetes calls it, `namespace/name`; nil on other hosts.
+  /// The Kubernetes pod, as `namespace/name`.
   package var pod: String?
-  /// Whether it is kept to its own addresses and subnets; nil in the answer to a detach.
+  /// Whether the container is restricted to its own addresses and subnets; nil in a detach
+  /// response.
   package var isolated: Bool?
-  /// What policies and services choose it by; nil if it has none.
+  /// Labels for policy and service selectors; nil if there are none.
   package var labels: [String: String]?
-  /// In the answer to the attach of a container of Docker, its first process; nil elsewhere.
+  /// The container's init process. Set only in a Docker attach response.
   package var pid: Int32?
-  /// Where its default route by this interface leads; nil if it has none, or that is not known.
+  /// The default gateway through this interface; nil if absent or unknown.
   package var gateway: IPv4Address?
-  /// The number of its VLAN; nil on the overlay.
+  /// The VLAN ID; nil on the overlay.
   package var vlan: UInt16?
-  /// The host's interface to that VLAN.
+  /// The host interface that carries the VLAN.
   package var parent: String?
-  /// Its socket and client if it is a memif port; without a container `netns` is that socket, too.
+  /// Set for a memif port. Without a container, `netns` is the socket path.
   package var memif: MemifReport?
-  /// Its device if that is one of DPDK; then `netns` is `/dpdk/` and its name.
+  /// Set for a DPDK port, whose `netns` is `/dpdk/NAME`.
   package var dpdk: DPDKReport?
 
-  /// Describes one attachment.
   package init(
     hostInterface: String, interface: String, netns: String, mac: MACAddress,
     addresses: [IPv4Prefix], state: State, detail: String = "", granted: [IPv4Prefix]? = nil
@@ -69,15 +66,15 @@ package struct AttachmentReport: Codable, Sendable, Equatable {
     self.granted = granted
   }
 
-  /// What lists call it: its pod, its identifier in Docker, or its namespace.
+  /// The display name: the pod, Docker ID or namespace.
   package var title: String { pod ?? container ?? ContainerNamespace.label(netns) }
 
-  /// The prefix of its addresses of IPv6; nil if it has none.
+  /// The cluster prefix of `ipv6Addresses`, if any.
   package var ipv6Prefix: ClusterPrefix? {
     ipv6Addresses?.first.map { ClusterPrefix(of: $0.address) }
   }
 
-  /// Gives it the addresses of IPv6 that stand for its others.
+  /// Derives `ipv6Addresses` from the IPv4 addresses.
   package mutating func mirror(in prefix: ClusterPrefix?) {
     ipv6Addresses = prefix.map { addresses.map($0.prefix) }
   }

@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The network namespace a request is about: a file that stands for it, or a process inside it.
+/// A network namespace, identified by a path or a process.
 package enum ContainerNamespace: Hashable, Sendable {
   /// An absolute path such as `/run/netns/c1`.
   case path(String)
-  /// The id of a process in the namespace, as weftd sees it.
+  /// A PID in weftd's PID namespace.
   case process(Int32)
 
-  /// Bytes a path may have; the kernel takes no longer one.
+  /// `PATH_MAX`, in bytes.
   package static let pathLengthMax = 4096
 
-  /// Checks the two fields of a request that name a namespace: exactly one, and usable.
+  /// Throws unless exactly one of `netns` and `pid` is given and valid.
   init<Request: StrictRequest>(
     netns: String?, pid: Int32?, of request: Request.Type
   ) throws(RequestError) {
@@ -54,7 +54,7 @@ extension ContainerNamespace: CustomStringConvertible {
 }
 
 extension ContainerNamespace {
-  /// `c1` for a namespace that `ip netns` would call so, else the path or `pid 42`.
+  /// Shortens a path like `/run/netns/c1` to `c1`. Other values are returned unchanged.
   package static func label(_ netns: String) -> String {
     for directory in ["/run/netns/", "/var/run/netns/", DPDKDevice.pathPrefix]
     where netns.hasPrefix(directory) {

@@ -1,40 +1,37 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A device of DPDK as its programs take one (devargs): a name, and the driver's `key=value`s.
+/// A DPDK device in devargs syntax: a name followed by driver arguments.
 ///
 ///     0000:01:00.0
 ///     net_vhost0,iface=/run/vm1.sock,client=1,queues=2
 ///
-/// What would end the daemon, or change how mbufs are to be read, is refused here.
+/// Arguments that could crash the daemon or change how mbufs are interpreted are rejected.
 package struct DPDKDevice: Hashable, Sendable, CustomStringConvertible {
-  /// One `key=value`.
   package struct Argument: Hashable, Sendable {
     package let key: String
     package let value: String
   }
 
-  /// Why a text names no device; the words go on from that text.
+  /// Invalid devargs. `problem` is worded to follow the quoted input.
   package struct ParseError: Error, Equatable {
     package let problem: String
   }
 
-  /// What can be typed.
+  /// Describes the syntax in error messages.
   package static let accepted: String =
     "a PCI address like \"0000:01:00.0\", or a virtual device like "
     + "\"net_vhost0,iface=/run/vm1.sock\", with the driver's arguments behind commas"
-  /// Ports that DPDK has room for (`RTE_MAX_ETHPORTS`).
+  /// DPDK's port limit (`RTE_MAX_ETHPORTS`).
   package static let countMax: Int = 32
-  /// Pairs of queues of vhost-user at most.
+  /// The maximum number of vhost-user queue pairs.
   package static let queueCountMax: Int = 64
-  /// What the path of such a port begins with, which it has in the place of a namespace's.
+  /// The prefix of the pseudo namespace path that identifies a DPDK port.
   package static let pathPrefix: String = "/dpdk/"
 
   /// A PCI address with its domain and in lower case, or the name of a virtual device.
   package let name: String
-  /// In the order in which they were written.
   package let arguments: [Argument]
 
-  /// Reads devargs.
   package init(_ text: String) throws(ParseError) {
     guard text.utf8.count <= 1024 else {
       throw ParseError(problem: "is \(text.utf8.count) bytes long")
@@ -62,26 +59,25 @@ package struct DPDKDevice: Hashable, Sendable, CustomStringConvertible {
   /// Nil for a virtual device.
   package var pciAddress: String? { name.contains(":") ? name : nil }
 
-  /// Whether it is a back end of vhost-user.
+  /// Whether this is a vhost-user back end.
   package var isVhost: Bool { name.hasPrefix("net_vhost") }
 
-  /// The socket that vhost-user listens at; nil for its client, and for other devices.
+  /// The socket path of a vhost-user server; nil in client mode and for other devices.
   package var listeningPath: String? {
     isVhost && self["client"] ?? "0" == "0" ? self["iface"] : nil
   }
 
-  /// What stands for its namespace in records and reports.
+  /// The pseudo namespace path used in records and reports.
   package var path: String { Self.pathPrefix + name }
 
-  /// As DPDK reads it.
+  /// The devargs string.
   package var description: String {
     ([name] + arguments.map { "\($0.key)=\($0.value)" }).joined(separator: ",")
   }
 
-  /// The value of an argument; nil if it is not given.
   package subscript(key: String) -> String? { arguments.last { $0.key == key }?.value }
 
-  /// Commas in brackets are a list's, as in `representor=[0,1]`.
+  /// Splits at commas, except inside brackets as in `representor=[0,1]`.
   private static func words(of text: String) -> [String] {
     var (words, depth): ([String], Int) = ([""], 0)
     for character in text {
@@ -97,7 +93,7 @@ package struct DPDKDevice: Hashable, Sendable, CustomStringConvertible {
 
   private static func pciAddress(_ word: String) -> String? {
     let full: String = (word.utf8.count == 7 ? "0000:" : "") + word.lowercased()
-    // Domains of Intel's VMD and of Hyper-V have more digits.
+    // Intel VMD and Hyper-V use PCI domains with more than four digits.
     let shape = String(full.map { $0.isHexDigit ? "h" : $0 })
     let domain: Int = shape.count - 8
     guard 4...8 ~= domain, !word.contains("h"),
@@ -146,16 +142,14 @@ package struct DPDKDevice: Hashable, Sendable, CustomStringConvertible {
   }
 }
 
-/// A port that is a device of DPDK.
+/// The state of a DPDK port.
 package struct DPDKReport: Codable, Sendable, Equatable {
-  /// Its name.
   package var device: String
-  /// Whether its link is up; for vhost-user, whether a guest's driver runs.
+  /// Whether the link is up; for vhost-user, whether the guest driver is running.
   package var connected: Bool = false
-  /// The longest packet that it may send and is sent, in bytes without the Ethernet header.
+  /// In bytes, excluding the Ethernet header.
   package var mtu: Int
 
-  /// Describes the port with a `DPDKDevice.path`.
   package init(path: String, mtu: Int) {
     device = String(path.dropFirst(DPDKDevice.pathPrefix.count))
     self.mtu = mtu

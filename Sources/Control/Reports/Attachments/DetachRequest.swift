@@ -2,24 +2,22 @@
 
 package import Inet
 
-/// The body of `DELETE /attachments`: take addresses, or the whole interface, from a container.
+/// The body of `DELETE /attachments`, which removes addresses or a whole interface from a
+/// container.
 package struct DetachRequest: StrictRequest {
-  /// Path of the container's network namespace; nil if `pid` names it.
+  /// The path of the container's network namespace. Mutually exclusive with `pid`.
   package var netns: String?
-  /// A process in the container's network namespace; nil if `netns` names it.
+  /// A process in the container's network namespace. Mutually exclusive with `netns`.
   package var pid: Int32?
-  /// The addresses to take away; empty for all.
-  ///
-  /// The interface goes with the last one.
+  /// The addresses to remove; empty means all. The interface is deleted with its last address.
   package var addresses: [IPv4Prefix]
-  /// Subnets whose addresses are taken away as well; in JSON they are among `addresses`.
+  /// Subnets whose addresses are also removed. Encoded in the JSON `addresses` list.
   package var subnets: [AddressArgument] = []
-  /// The name of the interface in the container; nil: all that it has on the overlay.
+  /// The interface name in the container; nil selects all its overlay interfaces.
   package var interface: String?
-  /// The socket of the memif port that it is about; alone, of one without a container.
+  /// Selects a memif port by socket. A standalone port needs neither `netns` nor `pid`.
   package var memif: String?
 
-  /// A request as the user gave it; nothing is checked yet.
   package init(
     netns: String? = nil, pid: Int32? = nil, addresses: [IPv4Prefix] = [],
     interface: String? = nil
@@ -30,7 +28,6 @@ package struct DetachRequest: StrictRequest {
     self.interface = interface
   }
 
-  /// Every JSON key and what it accepts.
   package static let fields = [
     (name: "netns", accepted: AttachRequest.accepted("netns")),
     (name: "pid", accepted: AttachRequest.accepted("pid")),
@@ -46,7 +43,6 @@ package struct DetachRequest: StrictRequest {
     case netns, pid, addresses, interface, memif
   }
 
-  /// Decodes a request; a key that is no field is refused with a `RequestError`.
   package init(from decoder: any Decoder) throws {
     try Self.rejectUnknownFields(decoder)
     let container = try decoder.container(keyedBy: CodingKeys.self)
@@ -58,7 +54,6 @@ package struct DetachRequest: StrictRequest {
     arguments = try container.decodeIfPresent([AddressArgument].self, forKey: .addresses) ?? []
   }
 
-  /// Encodes a request.
   package func encode(to encoder: any Encoder) throws {
     var container = encoder.container(keyedBy: CodingKeys.self)
     try container.encodeIfPresent(netns, forKey: .netns)
@@ -81,15 +76,14 @@ package struct DetachRequest: StrictRequest {
 extension DetachRequest {
   /// A detach request in which every value has been checked.
   package struct Validated: Equatable, Sendable {
-    /// Where the container's interface is.
     package let namespace: ContainerNamespace
     /// Up to eight different addresses; none means all.
     package let addresses: [IPv4Prefix]
-    /// The interface that it is about; nil: all.
+    /// Nil selects all interfaces.
     package let interface: String?
   }
 
-  /// Checks everything that can be known from the request alone.
+  /// Validates the request without consulting host state.
   package func validated() throws(RequestError) -> Validated {
     let hasNamespace = netns != nil || pid != nil
     if let memif, let problem = MemifName.problem(of: memif, hasNamespace: hasNamespace) {

@@ -2,18 +2,17 @@
 
 package import Inet
 
-/// What the client of a memif port needs to know, and whether it is there.
+/// The connection state and client settings of a memif port.
 package struct MemifReport: Codable, Sendable, Equatable {
-  /// Where it connects: an absolute path, or `@` and an abstract name in its network namespace.
+  /// An absolute path, or `@` followed by an abstract name in the client's network namespace.
   package var socket: String
-  /// Whether a client is connected.
   package var connected: Bool
-  /// The longest packet that it may send and is sent, in bytes without the Ethernet header.
+  /// In bytes, excluding the Ethernet header.
   package var mtu: Int
-  /// What to give a program of DPDK behind `--vdev=`.
+  /// The `--vdev=` value for a DPDK client.
   package var vdev: String
 
-  /// Describes the port whose client is to send from `mac`.
+  /// `mac` is the source address that the client must use.
   package init(socket: String, mac: MACAddress, mtu: Int, connected: Bool = false) {
     self.socket = socket
     self.connected = connected
@@ -28,25 +27,23 @@ package struct MemifReport: Codable, Sendable, Equatable {
   }
 }
 
-/// The name of a memif port's socket.
+/// Defaults and validation for memif socket names.
 package enum MemifName {
-  /// Where DPDK's client connects unless it is told otherwise.
+  /// The default socket of DPDK's memif client.
   package static let usual: String = "@/run/memif.sock"
-  /// What a memif port is called in its container unless somebody says otherwise.
   package static let defaultInterface: String = "memif0"
-  /// Bytes that the kernel has room for, less a terminating zero.
+  /// The size of `sun_path` minus the terminating NUL.
   package static let lengthMax: Int = 107
 
-  /// What can be typed where there need not be a container.
+  /// Describes valid socket paths in error messages.
   package static let acceptedPath: String =
     "an absolute path of at most \(lengthMax) bytes, without blanks and commas"
-  /// What can be typed.
+  /// Describes valid paths and abstract names in error messages.
   package static let accepted: String =
     "\(acceptedPath), or @ and an abstract name in the network namespace like \(usual)"
 
-  /// Why no socket can be called so; nil if one can.
-  ///
-  /// An abstract name on the host would be open to all its users, so it needs `hasNamespace`.
+  /// Returns an error message if the socket name is invalid. Abstract names require a container
+  /// namespace, because on the host every user could connect.
   package static func problem(of name: String, hasNamespace: Bool) -> String? {
     let bytes: String.UTF8View = name.utf8
     if bytes.first == UInt8(ascii: "@") {

@@ -2,55 +2,49 @@
 
 package import Inet
 
-/// The body of `POST /cluster/services`: an address that stands for replicas, on all hosts.
-///
-/// It is also what hosts tell each other and keep of it.
+/// A cluster-wide virtual IP that load-balances across replicas. This is the body of `POST
+/// /cluster/services` and also the gossip and storage format.
 package struct BalancedService: StrictRequest {
-  /// How a new connection finds its replica.
+  /// How a replica is selected for a new connection.
   package enum Algorithm: String, Codable, CaseIterable, Sendable {
-    /// In turn.
     case roundRobin = "round-robin"
-    /// By chance.
     case random
-    /// By the client's address and port.
+    /// Consistent hashing on the client's address and port.
     case maglev
-    /// By the client's address alone.
+    /// Hashing on the client's address only.
     case affinity
   }
 
-  /// Where published ports are open.
+  /// Which hosts open the published ports.
   package enum Mode: String, Codable, CaseIterable, Sendable {
-    /// On every host, for all replicas.
+    /// Every host, forwarding to any replica.
     case ingress
-    /// On a host that has replicas, for those.
+    /// Only hosts with replicas, forwarding to their local ones.
     case host
   }
 
-  /// What containers find it by.
+  /// The service's DNS name.
   package var name: String
-  /// Its address, or until it is made the subnet to get one of.
+  /// The virtual IP or, before creation, the subnet to allocate it from.
   package var address: AddressArgument = .defaultSubnet
-  /// From its own ports to those of replicas.
+  /// Maps service ports to replica ports.
   package var ports: [PortMapping] = []
-  /// Who answers; of several that choose a replica the last gives its weight.
+  /// If several selectors match a replica, the last one sets its weight.
   package var replicas: [ReplicaSelector] = []
-  /// How a new connection finds its replica.
   package var balance: Algorithm = .roundRobin
-  /// From ports of hosts to its own.
+  /// Maps host ports to service ports.
   package var publish: [PortMapping] = []
-  /// Where these are open.
   package var mode: Mode = .ingress
   /// Nil: every replica counts as healthy.
   package var check: HealthCheck?
-  /// Seconds from one check to the next.
+  /// The health check interval in seconds.
   package var interval: UInt16 = 2
-  /// Checks that fail in a row before a replica is left out.
+  /// The number of consecutive failed health checks after which a replica is excluded.
   package var failures: UInt16 = 2
 
-  /// Entries of each list at most.
+  /// The maximum length of each list field.
   private static let countMax: Int = 64
 
-  /// Every JSON key and what it accepts.
   package static let fields: [(name: String, accepted: String)] = [
     ("name", ServiceRequest.accepted("name")),
     ("address", "one in the subnet of its replicas like 10.32.9.1/12, or net:10.40.0.0/24"),
@@ -67,10 +61,8 @@ package struct BalancedService: StrictRequest {
     ("failures", "1 to 100"),
   ]
 
-  /// A service that has nothing but a name yet.
   package init(name: String) { self.name = name }
 
-  /// Decodes a request; a key that is no field is refused with a `RequestError`.
   package init(from decoder: any Decoder) throws {
     try Self.rejectUnknownFields(decoder)
     let values = try decoder.container(keyedBy: CodingKeys.self)
@@ -86,18 +78,17 @@ package struct BalancedService: StrictRequest {
     failures = try values.decodeNumber(UInt16.self, forKey: .failures, of: Self.self) ?? failures
   }
 
-  /// Its address; nil until it is made.
+  /// The virtual IP; nil until it is allocated.
   package var prefix: IPv4Prefix? { if case .address(let prefix) = address { prefix } else { nil } }
 
-  /// Where replicas are checked.
+  /// The replica port used for health checks.
   package var checkedPort: UInt16? { check?.port ?? ports.first { !$0.isUDP }?.target }
 
-  /// Its own port that a published one leads to.
+  /// Returns the service port that a published port maps to.
   package func port(behind published: PortMapping) -> PortMapping? {
     ports.first { $0.port == published.target && $0.isUDP == published.isUDP }
   }
 
-  /// Refuses what can never succeed.
   package func validate() throws(RequestError) {
     func demand(_ holds: Bool, _ field: String, _ mistake: String) throws(RequestError) {
       if !holds { throw RequestError(mistake, field: field, accepted: Self.accepted(field)) }
@@ -125,19 +116,16 @@ package struct BalancedService: StrictRequest {
   }
 }
 
-/// A port and where it leads: `PORT[:TARGET][/udp]`, also in JSON.
+/// A port translation, written `PORT[:TARGET][/udp]` on the command line and in JSON.
 package struct PortMapping: RawRepresentable, Codable, Equatable, Sendable {
-  /// What is connected to.
+  /// The port that clients connect to.
   package let port: UInt16
-  /// Where that leads.
+  /// The port that traffic is forwarded to.
   package let target: UInt16
-  /// Whether they are ports of UDP, and not of TCP.
   package let isUDP: Bool
 
-  /// As it is typed.
   package var rawValue: String { "\(port):\(target)/\(isUDP ? "udp" : "tcp")" }
 
-  /// Reads one; nil for what is none.
   package init?(rawValue text: String) {
     isUDP = text.hasSuffix("/udp")
     let parts = text.dropLast(isUDP || text.hasSuffix("/tcp") ? 4 : 0)
@@ -148,30 +136,26 @@ package struct PortMapping: RawRepresentable, Codable, Equatable, Sendable {
     (port, target) = (first, last)
   }
 
-  /// Whether both take the same port.
+  /// Whether both use the same listening port and protocol.
   package func collides(with other: Self) -> Bool { port == other.port && isUDP == other.isUDP }
 }
 
-/// Some replicas: a name, labels or an address, perhaps with `@WEIGHT`; also in JSON.
+/// Selects replicas by name, labels or address, with an optional `@WEIGHT` suffix.
 package struct ReplicaSelector: RawRepresentable, Codable, Equatable, Sendable {
-  /// By what they are found.
   package enum Criterion: Sendable {
-    /// In small letters, with or without the domain.
+    /// A lowercase DNS name, with or without the domain.
     case name(String)
-    /// All of these.
+    /// All labels must match.
     case labels([String: String])
-    /// Outside of the service's subnet it need not be a container's.
+    /// An address outside the service's subnet need not belong to a container.
     case address(IPv4Address)
   }
 
-  /// As it is typed.
   package let rawValue: String
-  /// By what they are found.
   package let mark: Criterion
-  /// The share of each; with 0 it gets no new connections.
+  /// The relative weight of each matching replica; 0 stops new connections.
   package let weight: UInt16
 
-  /// Reads one; nil for what is none.
   package init?(rawValue text: String) {
     let parts = text.split(separator: "@", maxSplits: 1, omittingEmptySubsequences: false)
     guard let share = parts.count == 2 ? UInt16(parts[1]) : 1 else { return nil }
@@ -189,16 +173,14 @@ package struct ReplicaSelector: RawRepresentable, Codable, Equatable, Sendable {
   }
 }
 
-/// How a replica shows that it is healthy: `tcp[:PORT]` or `http[:PORT][/PATH]`, also in JSON.
+/// A replica health check, written `tcp[:PORT]` or `http[:PORT][/PATH]`.
 package struct HealthCheck: RawRepresentable, Codable, Equatable, Sendable {
-  /// As it is typed.
   package let rawValue: String
-  /// Nil: the first of TCP that the service leads to.
+  /// Nil for the service's first TCP target port.
   package let port: UInt16?
-  /// What is asked for by HTTP; nil: a connection is enough.
+  /// The HTTP request path; nil for a TCP connect check.
   package let path: String?
 
-  /// Reads one; nil for what is none.
   package init?(rawValue text: String) {
     let rest = String(text.drop { $0 != "/" })
     let parts = text.prefix { $0 != "/" }

@@ -2,30 +2,27 @@
 
 package import Inet
 
-/// A service of all hosts, and its replicas.
+/// A cluster-wide service and its current replicas.
 package struct BalancedServiceReport: Codable, Equatable, Sendable {
-  /// How a replica is; only those in the best state but `failing` get new connections.
+  /// Replica health, best first. New connections go to the replicas in the best available state,
+  /// but never to `failing` ones.
   package enum State: String, Codable, CaseIterable, Sendable {
-    /// It has passed its check, or there is none.
+    /// The health check passed, or none is configured.
     case up
-    /// Its first check has not ended.
+    /// The first health check has not finished.
     case unchecked
-    /// Its host has left the mesh, perhaps only for a restart.
+    /// The replica's host has left the mesh, possibly just for a restart.
     case unreachable
-    /// It has failed its check.
+    /// The health check failed.
     case failing
   }
 
-  /// One who answers.
+  /// One backend of the service.
   package struct Replica: Codable, Equatable, Sendable {
-    /// Where it is.
     package let address: IPv4Address
-    /// Its share.
     package let weight: UInt16
-    /// How it is.
     package let state: State
 
-    /// Describes a replica.
     package init(_ address: IPv4Address, weight: UInt16, state: State) {
       self.address = address
       self.weight = weight
@@ -33,38 +30,35 @@ package struct BalancedServiceReport: Codable, Equatable, Sendable {
     }
   }
 
-  /// What was asked for.
   package let service: BalancedService
-  /// In the order of their addresses.
+  /// Sorted by address.
   package let replicas: [Replica]
 
-  /// Describes a service.
   package init(_ service: BalancedService, replicas: [Replica]) {
     self.service = service
     self.replicas = replicas
   }
 }
 
-/// What holds on all hosts, in numbers; those of Kubernetes count, too.
+/// Counts of cluster-wide policies and services, including those from Kubernetes.
 package struct ClusterReport: Codable, Equatable, Sendable {
-  /// What a node knows of its Kubernetes.
+  /// This node's view of the Kubernetes cluster.
   package struct Kubernetes: Codable, Equatable, Sendable {
-    /// Seconds without a word of weft-kube after which it is taken not to follow the cluster.
+    /// The time without a heartbeat from weft-kube after which the state counts as stale.
     package static let ageSecondsMax: UInt64 = 60
 
-    /// Pods of all nodes that are on the overlay.
+    /// The number of overlay pods on all nodes.
     package let pods: Int
-    /// Network policies.
     package let policies: Int
-    /// Services with a cluster IP.
+    /// The number of Services with a cluster IP.
     package let services: Int
-    /// Whether weft-kube has told of them since weftd started; else they are from the store.
+    /// Whether weft-kube has sent the state since weftd started. If false, it was restored from the
+    /// store.
     package let isListed: Bool
-    /// Since weft-kube last said that it watches the cluster; nil if it has not, as earlier
-    /// versions never do.
+    /// The time since weft-kube last confirmed its watch; nil if it never has, as with older
+    /// versions.
     package let ageSeconds: UInt64?
 
-    /// Puts the numbers together.
     package init(pods: Int, policies: Int, services: Int, isListed: Bool, ageSeconds: UInt64?) {
       self.pods = pods
       self.policies = policies
@@ -73,7 +67,7 @@ package struct ClusterReport: Codable, Equatable, Sendable {
       self.ageSeconds = ageSeconds
     }
 
-    /// What is wrong, and what to do.
+    /// A warning if the state is stale.
     package var problem: String? {
       guard let ageSeconds, ageSeconds > Self.ageSecondsMax else { return nil }
       return
@@ -88,18 +82,15 @@ package struct ClusterReport: Codable, Equatable, Sendable {
     }
   }
 
-  /// Network policies.
   package let policies: Int
-  /// Containers of this host that they restrict.
+  /// The number of local containers restricted by a policy.
   package let restricted: Int
-  /// Services.
   package let services: Int
-  /// For each of Weft's own services, how many replicas are in each state that some are in.
+  /// Non-zero replica counts by service name and state, excluding Kubernetes Services.
   package let replicas: [String: [String: Int]]
   /// Nil outside of Kubernetes.
   package var kubernetes: Kubernetes?
 
-  /// Puts the numbers together.
   package init(policies: Int, restricted: Int, services: Int, own: [BalancedServiceReport]) {
     self.policies = policies
     self.restricted = restricted

@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What policies and services choose containers by, beside their names.
+/// Parsing and validation of container labels, which policies and services select on.
 package enum Labels {
-  /// Labels of one container at most.
+  /// The maximum number of labels per container.
   package static let countMax: Int = 64
 
-  /// What can be typed.
+  /// Describes valid labels in error messages.
   package static let accepted: String =
     "up to \(countMax) labels like app=web, of letters, digits and - _ . with / in keys; a key has"
     + " up to 317 of them, a value 63"
 
-  /// Whether it can be a label; the lengths are those of Kubernetes.
+  /// The length limits match Kubernetes.
   private static func isValid(_ key: String, _ value: String) -> Bool {
     func isPlain(_ byte: UInt8) -> Bool {
       48...57 ~= byte || 97...122 ~= byte | 0x20 || "-_.".utf8.contains(byte)
@@ -19,7 +19,7 @@ package enum Labels {
       && key.utf8.allSatisfy { isPlain($0) || $0 == UInt8(ascii: "/") }
   }
 
-  /// Throws for too many, and for one that is none.
+  /// Throws if there are too many labels or one is invalid.
   package static func check(_ labels: [String: String]) throws(RequestError) {
     guard labels.count <= countMax else {
       throw RequestError("there are \(labels.count) labels", field: "labels", accepted: accepted)
@@ -29,7 +29,7 @@ package enum Labels {
     }
   }
 
-  /// Reads words like `app=web`.
+  /// Parses arguments like `app=web`.
   package static func read(_ words: [some StringProtocol]) throws(RequestError) -> [String: String]
   {
     var labels: [String: String] = [:]
@@ -41,7 +41,7 @@ package enum Labels {
     return labels
   }
 
-  /// Those of Docker's that a selector can name; of too many those with the shortest keys.
+  /// Filters Docker labels to the valid ones, keeping the shortest keys if there are too many.
   package static func usable(_ labels: [String: String]) -> [String: String] {
     let valid = labels.filter { isValid($0.key, $0.value) }
     let keys = Set(valid.keys.sorted { ($0.count, $0) < ($1.count, $1) }.prefix(countMax))
@@ -54,29 +54,26 @@ package enum Labels {
   }
 }
 
-/// The body of `POST /labels`: change the labels of a container of this host.
+/// The body of `POST /labels`, which changes a local container's labels.
 package struct LabelRequest: StrictRequest {
-  /// One of its names or addresses, or its network namespace.
+  /// The container's name, address or network namespace.
   package var container: String
-  /// What it gets.
+  /// The labels to set.
   package var labels: [String: String]
-  /// The keys that it loses.
+  /// The label keys to delete.
   package var remove: [String]
 
-  /// Every JSON key and what it accepts.
   package static let fields: [(name: String, accepted: String)] = [
     ("container", "a name, an address or the network namespace of a container of this host"),
     ("labels", Labels.accepted), ("remove", "a list of keys"),
   ]
 
-  /// A request as the user gave it.
   package init(container: String, labels: [String: String], remove: [String] = []) {
     self.container = container
     self.labels = labels
     self.remove = remove
   }
 
-  /// Decodes a request; a key that is no field is refused with a `RequestError`.
   package init(from decoder: any Decoder) throws {
     try Self.rejectUnknownFields(decoder)
     let values = try decoder.container(keyedBy: CodingKeys.self)

@@ -2,41 +2,32 @@
 
 package import Inet
 
-/// The body of `POST /services`: have a port of this host lead elsewhere.
-///
-/// It is also what the store keeps of a service.
+/// The body of `POST /services`, which forwards a host port into or out of the overlay. Also the
+/// storage format.
 package struct ServiceRequest: StrictRequest {
-  /// Who reaches whom.
   package enum Direction: String, Codable, Sendable {
-    /// Machines outside reach a target on the overlay, at any address of this host.
+    /// External clients reach an overlay target through any address of this host.
     case export
-    /// Containers reach a target outside, at this host's addresses on the overlay.
+    /// Containers reach an external target through this host's overlay addresses.
     case `import`
   }
 
-  /// What the ports are ports of.
   package enum Transport: String, Codable, Sendable {
-    /// RFC 9293.
     case tcp
-    /// RFC 768.
     case udp
   }
 
-  /// What it is called; containers find an import by that name.
+  /// For an import, also its DNS name.
   package var name: String
-  /// Who reaches whom.
   package var direction: Direction
-  /// What the ports are ports of.
   package var transport: Transport
-  /// The port of this host.
+  /// The port on this host that clients connect to.
   package var port: UInt16
-  /// Where it leads.
   package var target: ServiceTarget
 
-  /// Services of one host at most.
+  /// The maximum number of exports and imports per host.
   package static let countMax: Int = 1024
 
-  /// A request as the user gave it; nothing is checked yet.
   package init(
     name: String, direction: Direction, transport: Transport, port: UInt16, target: ServiceTarget
   ) {
@@ -47,7 +38,6 @@ package struct ServiceRequest: StrictRequest {
     self.target = target
   }
 
-  /// Every JSON key and what it accepts.
   package static let fields: [(name: String, accepted: String)] = [
     (name: "name", accepted: "1 to 63 lowercase letters, digits and hyphens"),
     (name: "direction", accepted: "export or import"),
@@ -56,7 +46,6 @@ package struct ServiceRequest: StrictRequest {
     (name: "target", accepted: ServiceTarget.accepted),
   ]
 
-  /// Decodes a request; a key that is no field is refused with a `RequestError`.
   package init(from decoder: any Decoder) throws {
     try Self.rejectUnknownFields(decoder)
     let container = try decoder.container(keyedBy: CodingKeys.self)
@@ -67,7 +56,7 @@ package struct ServiceRequest: StrictRequest {
     port = try container.decodeNumber(UInt16.self, forKey: .port, of: Self.self) ?? target.port
   }
 
-  /// Refuses a name that no service can have.
+  /// Throws unless the name is a lowercase DNS label.
   static func check(name: String) throws(RequestError) {
     let isLabel = name.utf8.allSatisfy { 48...57 ~= $0 || 97...122 ~= $0 || $0 == 45 }
     guard isLabel, 1...63 ~= name.utf8.count else {
@@ -76,7 +65,6 @@ package struct ServiceRequest: StrictRequest {
     }
   }
 
-  /// Refuses what can never succeed.
   package func check() throws(RequestError) {
     try Self.check(name: name)
     guard port > 0 else {
@@ -85,20 +73,16 @@ package struct ServiceRequest: StrictRequest {
   }
 }
 
-/// The body of `PUT /services/NAME`: have a service lead to another target.
+/// The body of `PUT /services/NAME`, which sends new connections to another target.
 package struct BindRequest: StrictRequest {
-  /// Where new connections go.
   package var target: ServiceTarget
 
-  /// Every JSON key and what it accepts.
   package static let fields: [(name: String, accepted: String)] = [
     (name: "target", accepted: ServiceTarget.accepted)
   ]
 
-  /// A request as the user gave it.
   package init(target: ServiceTarget) { self.target = target }
 
-  /// Decodes a request; a key that is no field is refused with a `RequestError`.
   package init(from decoder: any Decoder) throws {
     try Self.rejectUnknownFields(decoder)
     target = try decoder.container(keyedBy: CodingKeys.self)
@@ -106,21 +90,18 @@ package struct BindRequest: StrictRequest {
   }
 }
 
-/// Where a service leads: `HOST:PORT`, also in JSON.
+/// The destination of an export or import, written `HOST:PORT`.
 package struct ServiceTarget: RawRepresentable, Codable, Hashable, Sendable {
-  /// A name or an address.
+  /// A DNS name or IPv4 address.
   package var host: String
-  /// Where it listens.
   package let port: UInt16
 
-  /// What can be typed.
+  /// Describes the syntax in error messages.
   package static let accepted: String =
     "a name or non-loopback IPv4 address with a port, like db:5432 or 192.0.2.3:80"
 
-  /// As it is typed.
   package var rawValue: String { "\(host):\(port)" }
 
-  /// Reads a target; nil for what is none.
   package init?(rawValue text: String) {
     let parts = text.split(separator: ":", omittingEmptySubsequences: false)
     guard parts.count == 2, let port = UInt16(parts[1]), port > 0 else { return nil }
@@ -136,14 +117,12 @@ package struct ServiceTarget: RawRepresentable, Codable, Hashable, Sendable {
   }
 }
 
-/// A service, and where it leads now.
+/// An export or import with its resolved target.
 package struct ServiceReport: Codable, Equatable, Sendable {
-  /// What was asked for.
   package var service: ServiceRequest
-  /// The addresses of its target; without one connections are refused.
+  /// The target's addresses. If empty, connections are refused.
   package var addresses: [IPv4Address]
 
-  /// Describes a service.
   package init(_ service: ServiceRequest, addresses: [IPv4Address]) {
     self.service = service
     self.addresses = addresses

@@ -1,28 +1,27 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The body of `POST` and `DELETE /docker/attachments`: attach a container of Docker, now and after
-/// each of its starts, or detach it.
+/// The body of `POST` and `DELETE /docker/attachments`, which attach or detach a Docker container
+/// persistently across restarts.
 package struct DockerAttachRequest: StrictRequest {
-  /// Its name, its identifier or the beginning of that.
+  /// The container's name, ID or ID prefix.
   package var container: String
-  /// As in `AttachRequest`; to detach, none stands for all.
+  /// See `AttachRequest.addresses`. For a detach, empty means all.
   package var addresses: [AddressArgument]
-  /// Its names; nil: those that Docker has for it.
+  /// DNS names; nil to derive them from Docker's metadata.
   package var names: [String]?
-  /// Labels beside those that Docker has for it.
+  /// Labels added to the container's Docker labels.
   package var labels: [String: String]?
-  /// Its first process, while it is being started and Docker tells nothing of it; `container` is
-  /// then the whole identifier.
+  /// The init process of a starting container, which cannot be inspected yet. Requires the full ID
+  /// in `container`.
   package var pid: Int32?
-  /// As in `AttachRequest`.
+  /// See `AttachRequest.isolated`.
   package var isolated: Bool?
-  /// As in `AttachRequest`.
+  /// See `AttachRequest.multicastRoute`.
   package var multicastRoute: Bool?
-  /// More lines for its `/etc/hosts`; unless nil, its host name has its addresses there after each
-  /// start.
+  /// Extra `/etc/hosts` lines. If non-nil, the hostname is also mapped to the overlay addresses at
+  /// each start.
   package var hosts: [String]?
 
-  /// A request as the user gave it; nothing is checked yet.
   package init(
     container: String, addresses: [AddressArgument] = [], names: [String]? = nil, pid: Int32? = nil
   ) {
@@ -32,7 +31,6 @@ package struct DockerAttachRequest: StrictRequest {
     self.pid = pid
   }
 
-  /// Every JSON key and what it accepts.
   package static let fields: [(name: String, accepted: String)] =
     [(name: "container", accepted: "a name or an identifier that `docker ps` shows")]
     + [(name: "hosts", accepted: "up to 256 lines for /etc/hosts, of up to 512 bytes each")]
@@ -45,7 +43,6 @@ package struct DockerAttachRequest: StrictRequest {
     case multicastRoute = "multicast_route"
   }
 
-  /// Decodes a request; a key that is no field is refused with a `RequestError`.
   package init(from decoder: any Decoder) throws {
     try Self.rejectUnknownFields(decoder)
     let values = try decoder.container(keyedBy: CodingKeys.self)
@@ -59,7 +56,6 @@ package struct DockerAttachRequest: StrictRequest {
     hosts = try values.decodeIfPresent([String].self, forKey: .hosts)
   }
 
-  /// Refuses what can never succeed.
   package func check() throws(RequestError) {
     guard pid == nil ? DockerName.isName(container) : DockerName.isIdentifier(container) else {
       throw RequestError(
@@ -75,7 +71,7 @@ package struct DockerAttachRequest: StrictRequest {
     _ = try AttachRequest(pid: pid ?? 1, addresses: addresses, names: names).validated()
   }
 
-  /// What `WEAVE_CIDR` in a container's environment asks for; nil if it is not to be attached.
+  /// Parses `WEAVE_CIDR` from a container's environment. Returns nil if it is absent or `none`.
   package static func addresses(in environment: [String]) throws(RequestError) -> [AddressArgument]?
   {
     let start = "WEAVE_CIDR="
@@ -94,29 +90,26 @@ package struct DockerAttachRequest: StrictRequest {
   }
 }
 
-/// What Docker calls containers.
+/// Helpers for Docker container names and IDs.
 package enum DockerName {
-  /// The digits of an identifier that `docker ps` shows.
+  /// The length of a short ID, as shown by `docker ps`.
   package static let shortLength: Int = 12
-  /// The folder beside the API's socket with a link to the namespace of each container that weftd
-  /// attaches itself.
-  ///
-  /// So a container has the same path after each start.
+  /// The directory, next to the API socket, of symlinks that give containers a stable namespace
+  /// path across restarts.
   package static let linkDirectory: String = "containers"
 
-  /// Whether a text is so many hexadecimal digits.
+  /// Whether `text` is exactly `length` lowercase hexadecimal digits.
   package static func isIdentifier(_ text: some StringProtocol, length: Int = 64) -> Bool {
     text.utf8.count == length && text.utf8.allSatisfy { 48...57 ~= $0 || 97...102 ~= $0 }
   }
 
-  /// Whether a text can be a name, or the beginning of an identifier.
+  /// Whether `text` is a valid container name or ID prefix.
   package static func isName(_ text: String) -> Bool {
     1...255 ~= text.utf8.count && !text.hasPrefix(".")
       && text.utf8.allSatisfy { 48...57 ~= $0 || 97...122 ~= $0 | 0x20 || "-_.".utf8.contains($0) }
   }
 
-  /// The short identifier of the container that a link in `linkDirectory` is for; nil for other
-  /// paths.
+  /// Extracts the short container ID from a path in `linkDirectory`; nil for other paths.
   package static func container(linkedBy path: String) -> String? {
     let parts = path.split(separator: "/").suffix(2)
     guard let last = parts.last, parts.first == linkDirectory[...],

@@ -3,29 +3,27 @@
 import FoundationEssentials
 package import Inet
 
-/// The file that Docker mounts at a container's `/etc/hosts` (hosts(5)).
+/// Rewrites the file that Docker mounts as a container's `/etc/hosts`.
 ///
-/// Docker gives the container's own name the address on its bridge, which programs then tell to
-/// their peers on other hosts.
+/// Docker maps the hostname to the bridge address, which applications would then advertise to
+/// remote peers that cannot reach it.
 package struct DockerHostsFile: Equatable, Sendable {
-  /// Bytes of the longest file that is changed; its container may write to it.
+  /// In bytes. Larger files are skipped, since the container can write to the file.
   private static let lengthMax: Int = 1 << 20
 
-  /// Where it is on the host.
+  /// The path on the host.
   package let path: String
   /// The container's host name, with its domain if it has one.
   package let hostname: String
 
-  /// Describes the file of a container that has this host name and domain.
   package init(path: String, hostname: String?, domain: String?) {
     self.path = path
     self.hostname = [hostname, domain].compactMap(\.self).filter { !$0.isEmpty }
       .joined(separator: ".")
   }
 
-  /// A text in which the host name has these addresses, and which has the lines of `more`.
-  ///
-  /// Who has given it an address of loopback keeps that.
+  /// Returns `old` with the hostname mapped to `addresses` and the `more` lines added. Loopback
+  /// mappings are preserved.
   package func text(_ old: String, _ addresses: [IPv4Address], more: [String] = []) -> String {
     let short: Substring = hostname.prefix { $0 != "." }
     let names: String = short == hostname ? hostname : "\(hostname) \(short)"
@@ -37,8 +35,7 @@ package struct DockerHostsFile: Equatable, Sendable {
     return (kept + more + addresses.map { "\($0)\t\(names)" }).map { $0 + "\n" }.joined()
   }
 
-  /// Changes the file in its place, if it is Docker's own for this container and not one that
-  /// somebody has mounted there; `root` is put before its path.
+  /// Rewrites the file in place, unless it is a user's bind mount. `root` is prepended to the path.
   package func rewrite(
     for container: String, _ addresses: [IPv4Address], more: [String] = [], below root: String = ""
   ) throws(RequestError) {

@@ -1,29 +1,28 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What the proxy for Docker's API tells weftd's driver of a container.
+/// Container information passed from the Docker API proxy to weftd's network driver.
 ///
-/// Docker stores it with the container, as the options of an endpoint, and hands it to the driver
-/// at each start, when it answers no question about that container. The keys are a stored format.
+/// Docker stores it as endpoint options and gives it to the driver at each start, when the
+/// container cannot be inspected. The option keys are a persistent format.
 package struct ProxyEndpoint: Equatable, Sendable {
-  /// The network that has such endpoints.
+  /// The name of the proxy's Docker network.
   package static let network: String = "weft-env"
-  /// The option by which the driver knows that network.
+  /// The driver option that marks the proxy's network.
   package static let networkOption: String = "weft.proxy"
-  /// The label of a container that is created to join it, which tells so before it has.
+  /// The label that marks a new container before it is connected to the proxy's network.
   package static let label: String = "weft.proxy"
 
-  /// The container's whole identifier.
+  /// The full container ID.
   package let container: String
-  /// What it is to have.
+  /// The addresses requested by `WEAVE_CIDR`.
   package let addresses: [AddressArgument]
-  /// Its name in Docker when it was created.
+  /// The container name at creation time.
   package let name: String
-  /// Its `/etc/hosts`.
   package let hosts: DockerHostsFile
-  /// Whether Docker asks before the container has a namespace, and moves the interface there.
+  /// Whether Docker joins the endpoint before creating the namespace, and moves the interface later
+  /// (Docker before 28).
   package let isMoved: Bool
 
-  /// Describes a container.
   package init(
     container: String, addresses: [AddressArgument], name: String, hosts: DockerHostsFile,
     isMoved: Bool
@@ -35,7 +34,7 @@ package struct ProxyEndpoint: Equatable, Sendable {
     self.isMoved = isMoved
   }
 
-  /// Reads an endpoint's options; nil if they are not of the proxy.
+  /// Returns nil if the options were not written by the proxy.
   package init?(options: [String: String]) {
     let wishes: String = "WEAVE_CIDR=\(options["weft.addresses"] ?? "")"
     guard let container = options["weft.container"], DockerName.isIdentifier(container),
@@ -48,7 +47,7 @@ package struct ProxyEndpoint: Equatable, Sendable {
       isMoved: options["weft.moved"] == "true")
   }
 
-  /// As Docker stores it.
+  /// The endpoint options that Docker stores.
   package var options: [String: String] {
     [
       "weft.container": container,

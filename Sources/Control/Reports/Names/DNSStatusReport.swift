@@ -2,43 +2,43 @@
 
 package import Inet
 
-/// The names of containers, and who is told of them.
+/// The status of the container DNS service.
 package struct DNSStatusReport: Codable, Sendable, Equatable {
-  /// The domain of all names, with a dot at its end.
+  /// The container domain, with a trailing dot.
   package var domain: String
-  /// Whether names that are not known do not exist; just after a start others may tell of them.
+  /// Whether unknown names are known not to exist. False just after start-up, while records may
+  /// still arrive from peers.
   package var isComplete: Bool
-  /// Seconds for which an answer may be kept.
+  /// The TTL of answers, in seconds.
   package var timeToLive: UInt32
-  /// Where this host's containers ask, `resolverAddress`; nil if that cannot be served.
+  /// The link-local `resolverAddress`; nil if weftd cannot serve it.
   package var resolver: IPv4Address?
-  /// Where else queries are answered.
+  /// Additional listen addresses.
   package var addresses: [IPv4Address]
-  /// The port of UDP and TCP that clients ask at.
+  /// The UDP and TCP listen port.
   package var port: UInt16
-  /// Who is asked about all other names; empty until somebody wanted to know one.
+  /// The upstream IPv4 servers; empty until the first forwarded query.
   package var servers: [IPv4Address]
-  /// Those of IPv6, like `fe80::1%eth0`; nil without any.
+  /// The upstream IPv6 servers, like `fe80::1%eth0`; nil if there are none.
   package var ipv6Servers: [String]?
-  /// Names that there are, one for each container and address.
+  /// The number of DNS records in the cluster.
   package var count: Int
-  /// Those of this host.
+  /// The number of DNS records registered on this host.
   package var ownCount: Int
-  /// What became of queries.
   package var queries: DNSQueryReport
-  /// What is wrong and what to do about it, a sentence each.
+  /// Current errors with suggested fixes.
   package var problems: [String]
-  /// The names, in their order; nil in the status as a whole.
+  /// The sorted records; nil in the overall status report.
   package var entries: [DNSEntryReport]?
 
-  /// The address of each host's resolver, 169.254.87.53; it is link-local (RFC 3927), and none
-  /// that a cloud uses.
+  /// 169.254.87.53, the resolver address on every host. It is link-local (RFC 3927) and not used by
+  /// cloud providers.
   package static let resolverAddress = IPv4Address(bits: 0xA9FE_5735)
-  /// On the overlay it answers at these four, for runtimes that need one for each network.
+  /// The four addresses on which the resolver answers on the overlay, for runtimes that need one
+  /// per network.
   package static let resolverAddresses = IPv4Prefix(
     IPv4Address(bits: 0xA9FE_5734), clamping: 30)
 
-  /// Describes names of which there are none yet.
   package init(domain: String, isComplete: Bool, timeToLive: UInt32, port: UInt16) {
     self.domain = domain
     self.isComplete = isComplete
@@ -52,7 +52,7 @@ package struct DNSStatusReport: Codable, Sendable, Equatable {
     problems = []
   }
 
-  /// The servers of both families.
+  /// The upstream IPv4 and IPv6 servers.
   package var allServers: [String] { servers.map(\.description) + (ipv6Servers ?? []) }
 
   private enum CodingKeys: String, CodingKey {
@@ -64,22 +64,20 @@ package struct DNSStatusReport: Codable, Sendable, Equatable {
   }
 }
 
-/// A name of a container for one of its addresses.
+/// A DNS record that maps a container name to one address.
 package struct DNSEntryReport: Codable, Sendable, Equatable {
-  /// The whole name, with a dot at its end.
+  /// The FQDN, with a trailing dot.
   package var hostname: String
-  /// The address.
   package var address: IPv4Address
-  /// The container's identifier; `weave:extern` for a machine that is none.
+  /// The container ID; `weave:extern` for an external host.
   package var container: String
-  /// The host that it is on.
+  /// The peer that registered the record.
   package var origin: PeerReference
-  /// How often it was changed.
+  /// Incremented on each change.
   package var version: Int64
-  /// When it was removed, in seconds since 1970; 0 while it holds.
+  /// The deletion time in Unix seconds; 0 for a live record.
   package var removedAt: Int64
 
-  /// Describes a name.
   package init(
     hostname: String, address: IPv4Address, container: String, origin: PeerReference,
     version: Int64 = 0, removedAt: Int64 = 0
@@ -98,20 +96,18 @@ package struct DNSEntryReport: Codable, Sendable, Equatable {
   }
 }
 
-/// What became of queries for names since weftd started.
+/// DNS query statistics since weftd started.
 package struct DNSQueryReport: Codable, Sendable, Equatable {
-  /// Answered queries that have this in common.
+  /// The number of answered queries with one type, response code and transport.
   package struct AnswerCount: Codable, Sendable, Equatable {
-    /// The type of the record that was asked for, like `A`; `other` for rare ones.
+    /// The query type, like `A`; `other` for rare ones.
     package var type: String
-    /// The code of the answer, like `NXDOMAIN`; `other` for rare ones.
+    /// The response code, like `NXDOMAIN`; `other` for rare ones.
     package var result: String
     /// `udp` or `tcp`.
     package var transport: String
-    /// How many there were.
     package var count: UInt64
 
-    /// Describes a kind.
     package init(type: String, result: String, transport: String, count: UInt64) {
       self.type = type
       self.result = result
@@ -120,40 +116,36 @@ package struct DNSQueryReport: Codable, Sendable, Equatable {
     }
   }
 
-  /// Queries that got no answer, for one reason.
+  /// The number of queries dropped for one reason.
   package struct Drop: Codable, Sendable, Equatable {
-    /// The reason, as a word.
     package var reason: String
-    /// How many there were.
     package var count: UInt64
 
-    /// Counts a reason.
     package init(reason: String, count: UInt64) {
       self.reason = reason
       self.count = count
     }
   }
 
-  /// What became of queries for other servers, in words for each count.
+  /// Statistics of queries forwarded to upstream servers.
   package struct Upstream: Codable, Sendable, Equatable {
-    /// Queries that were taken.
+    /// Queries accepted for forwarding.
     package var asked: UInt64 = 0
-    /// Those that no server answered.
+    /// Queries that no server answered.
     package var unanswered: UInt64 = 0
-    /// Those that were refused, as too many were open or no server is known.
+    /// Queries rejected because too many were in flight or no server is configured.
     package var refused: UInt64 = 0
-    /// Messages that answer no open query.
+    /// Responses that matched no pending query.
     package var unrelated: UInt64 = 0
-    /// Answers of servers that could not help, or that could not be read.
+    /// Error responses and malformed responses.
     package var failures: UInt64 = 0
-    /// Queries that were asked again by TCP.
+    /// Queries retried over TCP.
     package var repeated: UInt64 = 0
-    /// How many answers took at most so many seconds, each counting those before it too.
+    /// A cumulative histogram of response times.
     package var latency: [LatencyBucket] = []
-    /// Seconds that all answers took together.
+    /// The sum of all response times, in seconds.
     package var latencySum: Double = 0
 
-    /// Nobody was asked.
     package init() {}
 
     private enum CodingKeys: String, CodingKey {
@@ -162,58 +154,52 @@ package struct DNSQueryReport: Codable, Sendable, Equatable {
     }
   }
 
-  /// How many answers took at most so long.
+  /// One bucket of a cumulative latency histogram.
   package struct LatencyBucket: Codable, Sendable, Equatable {
-    /// Seconds; nil for any time.
+    /// The upper bound; nil for infinity.
     package var seconds: Double?
-    /// How many there were.
     package var count: UInt64
 
-    /// Describes a step.
     package init(seconds: Double?, count: UInt64) {
       self.seconds = seconds
       self.count = count
     }
   }
 
-  /// Answered queries, by what they have in common.
   package var answered: [AnswerCount] = []
-  /// Queries without an answer.
   package var dropped: [Drop] = []
-  /// What became of queries for other servers.
   package var upstream = Upstream()
 
-  /// Nobody asked.
   package init() {}
 }
 
 extension DNSStatusReport {
-  /// Whether there is an address at which containers can ask.
+  /// Whether the DNS server listens on an address that containers can reach.
   package var hasContainersServer: Bool { !containersServers.isEmpty }
 
-  /// What the resolv.conf of a container on the overlay is to name.
+  /// The `nameserver` entries for an overlay container's resolv.conf.
   package var containersServers: [IPv4Address] {
     resolver.map { [$0] } ?? addresses.filter(\.isContainersServer)
   }
 }
 
 extension IPv4Address {
-  /// Whether a container can ask at the address: it is not one of the loopback.
+  /// Whether a container can use this address as a DNS server: neither loopback nor 0.0.0.0.
   package var isContainersServer: Bool { bits >> 24 != 127 && bits != 0 }
 }
 
-// What the plugins for podman, by CNI and by netavark, make of names.
+// DNS helpers shared by the CNI and netavark plugins for Podman.
 extension DNSStatusReport {
-  /// The first domain that a container searches; in it the resolver answers its short names.
+  /// A container's first search domain, in which the resolver serves network-scoped short names.
   ///
-  /// Without one the host's domains would be searched first. With the overlay's own each short name
-  /// would be a full one, which all networks hear.
+  /// Without it the host's domains would be searched first. The overlay domain would turn short
+  /// names into FQDNs, which resolve across all networks.
   package static let searchDomain: String = "dns.podman"
 
-  /// Where a container asks by an interface like `eth1`; nil if the resolver is not served.
+  /// Returns the resolver address for an interface like `eth1`; nil if the resolver is unavailable.
   ///
-  /// Each of four interfaces has an address of its own: podman takes a network's server out of
-  /// resolv.conf at `network disconnect`, also if another network has named the same.
+  /// Up to four interfaces get distinct addresses, because `podman network disconnect` removes a
+  /// server from resolv.conf even if another network uses it.
   package func server(behind interface: String) -> IPv4Address? {
     guard let resolver else { return nil }
     let number: UInt32 = UInt32(interface.drop { !$0.isNumber }) ?? 0
@@ -221,10 +207,8 @@ extension DNSStatusReport {
     return IPv4Address(bits: all.network.bits | (resolver.bits &+ number) & ~all.mask)
   }
 
-  /// What podman calls a container, as the `names` of an `AttachRequest`.
-  ///
-  /// What cannot be a name in DNS is left out, so that the container starts all the same, and so is
-  /// the beginning of its identifier.
+  /// Converts Podman's container name and aliases to `AttachRequest.names`. Drops the short ID, and
+  /// drops invalid DNS names so that the container still starts.
   package func names(among words: [String], ofContainer identifier: String) -> [String] {
     let suffix: String = "." + domain.lowercased().split(separator: ".").joined(separator: ".")
     var seen: Set<String> = [String(identifier.prefix(DockerName.shortLength))]
@@ -234,7 +218,7 @@ extension DNSStatusReport {
     return Array(names.prefix(AttachRequest.nameCountMax))
   }
 
-  /// The lengths are those of RFC 1035, section 2.3.4.
+  /// Checks the length limits of RFC 1035, section 2.3.4.
   private static func isName(_ text: String) -> Bool {
     text.utf8.count <= 253 && text.utf8.allSatisfy { 0x21...0x7E ~= $0 && $0 != UInt8(ascii: "\\") }
       && text.split(separator: ".", omittingEmptySubsequences: false).allSatisfy {

@@ -2,28 +2,26 @@
 
 package import Inet
 
-/// The body of `POST /names` and `DELETE /names`: give a name, or take names away.
+/// The body of `POST /names` and `DELETE /names`, which add and remove DNS records.
 package struct NameRequest: StrictRequest {
-  /// The name, with or without the domain; nil: that of the container's network namespace, or when
-  /// names are taken away, any.
+  /// The name, with or without the domain. Nil means the namespace's name when adding, and any name
+  /// when removing.
   package var hostname: String?
-  /// The container, by its identifier or the name of its network namespace; nil: a machine that is
-  /// no container, or when names are taken away, any.
+  /// A container ID or namespace name. Nil means an external host when adding, and any container
+  /// when removing.
   package var container: String?
-  /// The addresses that the name is for; none for all of the container.
+  /// Empty means all of the container's addresses.
   package var addresses: [IPv4Address]
 
-  /// A request as the user gave it; nothing is checked yet.
   package init(hostname: String? = nil, container: String? = nil, addresses: [IPv4Address] = []) {
     self.hostname = hostname
     self.container = container
     self.addresses = addresses
   }
 
-  /// Names that one container can be given at a time, and addresses of one name.
+  /// The per-request limit on names and on addresses.
   package static let countMax = 64
 
-  /// Every JSON key and what it accepts.
   package static let fields = [
     (name: "hostname", accepted: "a name like c1, or c1.weave.local"),
     (name: "container", accepted: "an identifier, or the name of a network namespace"),
@@ -34,7 +32,6 @@ package struct NameRequest: StrictRequest {
     case hostname, container, addresses
   }
 
-  /// Decodes a request; a key that is no field is refused with a `RequestError`.
   package init(from decoder: any Decoder) throws {
     try Self.rejectUnknownFields(decoder)
     let container = try decoder.container(keyedBy: CodingKeys.self)
@@ -43,7 +40,6 @@ package struct NameRequest: StrictRequest {
     addresses = try container.decodeIfPresent([IPv4Address].self, forKey: .addresses) ?? []
   }
 
-  /// Refuses what can never succeed.
   package func check() throws(RequestError) {
     guard hostname != nil || container != nil || !addresses.isEmpty else {
       throw RequestError(
@@ -62,28 +58,27 @@ package struct NameRequest: StrictRequest {
   }
 }
 
-/// In which order, and how many of, a name's addresses are given.
+/// The DNS load-balancing mode of a name with several addresses.
 package enum NameBalancing: String, Codable, Sendable, CaseIterable {
-  /// All of them, shuffled each time.
+  /// Returns all addresses in random order.
   case random = "random"
-  /// All of them, each time another one first.
+  /// Returns all addresses, rotated for each query.
   case roundRobin = "round-robin"
-  /// One of them, each as often as its weight says.
+  /// Returns one address, chosen by weight.
   case weighted = "weighted"
-  /// Those on the host that is asked; if there are none, all.
+  /// Returns the addresses on the queried host, or all if it has none.
   case localFirst = "local-first"
 }
 
-/// The body of `POST /names/balancing`: choose how a name's addresses are given, on all hosts.
+/// The body of `POST /balancing`, which sets a name's DNS load balancing cluster-wide.
 package struct BalanceRequest: StrictRequest {
   /// The name, with or without the domain.
   package var hostname: String
-  /// The order; nil: it stays as it is.
+  /// Nil keeps the current mode.
   package var balancing: NameBalancing?
-  /// How often an address is given compared with others, 1 by default; only if `weighted`.
+  /// Relative weights for the `weighted` mode; the default is 1.
   package var weights: [IPv4Address: UInt16]
 
-  /// A request as the user gave it; nothing is checked yet.
   package init(
     hostname: String, balancing: NameBalancing? = nil, weights: [IPv4Address: UInt16] = [:]
   ) {
@@ -92,7 +87,6 @@ package struct BalanceRequest: StrictRequest {
     self.weights = weights
   }
 
-  /// Every JSON key and what it accepts.
   package static let fields = [
     (name: "hostname", accepted: "a name like c1, or c1.weave.local"),
     (
@@ -110,7 +104,7 @@ package struct BalanceRequest: StrictRequest {
     case hostname, balancing, weights
   }
 
-  /// Writes addresses as keys.
+  /// Encodes `weights` as a JSON object keyed by address.
   package func encode(to encoder: any Encoder) throws {
     var container = encoder.container(keyedBy: CodingKeys.self)
     try container.encode(hostname, forKey: .hostname)
@@ -119,7 +113,6 @@ package struct BalanceRequest: StrictRequest {
     try container.encode(weights, forKey: .weights)
   }
 
-  /// Decodes a request; a key that is no field is refused with a `RequestError`.
   package init(from decoder: any Decoder) throws {
     try Self.rejectUnknownFields(decoder)
     let container = try decoder.container(keyedBy: CodingKeys.self)
@@ -145,7 +138,6 @@ package struct BalanceRequest: StrictRequest {
     }
   }
 
-  /// Refuses what can never succeed.
   package func check() throws(RequestError) {
     guard !hostname.isEmpty else {
       throw RequestError(
@@ -162,11 +154,9 @@ package struct BalanceRequest: StrictRequest {
   }
 }
 
-/// What came of taking names away.
+/// The number of DNS records that a request removed.
 package struct NameRemovalReport: Codable, Sendable, Equatable {
-  /// How many there were.
   package var removed: Int
 
-  /// Counts them.
   package init(removed: Int) { self.removed = removed }
 }

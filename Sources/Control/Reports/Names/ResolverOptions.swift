@@ -2,24 +2,23 @@
 
 package import Inet
 
-/// What the resolver does for one container with names that are not the overlay's; the names of
-/// its fields are stored.
+/// How one container's queries for external names are forwarded. Field names are part of the
+/// storage format.
 package struct ResolverOptions: StrictRequest, Hashable {
-  /// Whether its network is internal; no other server is asked for a container that has only such.
+  /// Whether the network is internal. Queries are not forwarded for a container with only internal
+  /// networks.
   package var isInternal: Bool
-  /// The servers that are asked for it, in their order; none: those of the host.
+  /// The upstream servers in order; empty to use the host's.
   package var servers: [IPv4Address]
 
-  /// Servers at most, as in resolv.conf(5).
+  /// The same limit as resolv.conf(5).
   package static let serverCountMax: Int = 3
 
-  /// Options as they were given; nothing is checked yet.
   package init(isInternal: Bool = false, servers: [IPv4Address] = []) {
     self.isInternal = isInternal
     self.servers = servers
   }
 
-  /// Every JSON key and what it accepts.
   package static let fields = [
     (name: "internal", accepted: "true or false"),
     (name: "servers", accepted: "up to \(serverCountMax) addresses like 192.0.2.53"),
@@ -30,7 +29,6 @@ package struct ResolverOptions: StrictRequest, Hashable {
     case isInternal = "internal"
   }
 
-  /// Decodes options; a key that is no field is refused with a `RequestError`.
   package init(from decoder: any Decoder) throws {
     try Self.rejectUnknownFields(decoder)
     let container = try decoder.container(keyedBy: CodingKeys.self)
@@ -38,7 +36,6 @@ package struct ResolverOptions: StrictRequest, Hashable {
     servers = try container.decodeIfPresent([IPv4Address].self, forKey: .servers) ?? []
   }
 
-  /// Refuses what can never succeed.
   package func check() throws(RequestError) {
     guard servers.count <= Self.serverCountMax, servers.allSatisfy(\.isUnicast) else {
       throw RequestError(

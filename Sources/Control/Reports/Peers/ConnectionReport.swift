@@ -2,84 +2,78 @@
 
 package import Inet
 
-/// A peer as reports name it.
+/// A peer's unique name and human-readable nickname.
 package struct PeerReference: Codable, Sendable, Hashable {
-  /// Its name.
   package var name: PeerName
-  /// What its people call it; empty if that is not known.
+  /// Empty if unknown.
   package var nickname: String
 
-  /// Names a peer.
   package init(name: PeerName, nickname: String) {
     self.name = name
     self.nickname = nickname
   }
 }
 
-/// How one peer is reached, or why it is not: a connection, an address that is to become one, or a
-/// peer without either.
+/// The state of a peer connection, a dial target, or a peer with no direct connection.
 package struct ConnectionReport: Codable, Sendable, Equatable {
-  /// Who dialled.
   package enum Direction: String, Codable, Sendable {
     case inbound, outbound
   }
 
-  /// How far it is.
   package enum State: String, Codable, Sendable {
-    /// There is a session, and frames cannot pass yet.
+    /// The TCP session is up, but the data path is not yet.
     case pending
-    /// Frames pass.
+    /// The data path is up.
     case established
-    /// The last attempt failed; another follows after a while.
+    /// The last attempt failed and will be retried after a delay.
     case failed
-    /// Is being dialled, not for the first time.
+    /// A repeated connection attempt is in progress.
     case retrying
-    /// Is being dialled for the first time.
+    /// The first connection attempt is in progress.
     case connecting
-    /// Will be dialled after a while.
+    /// A connection attempt is scheduled.
     case waiting
-    /// Is not dialled as long as there are too many connections, or one with that peer.
+    /// Not dialled, because the connection limit is reached or the peer is already connected.
     case suspended
-    /// There is no connection, as a daemon has ended or just begun; frames in clear still pass.
+    /// The daemon at one end is restarting. Unencrypted traffic still flows.
     case restarting
-    /// There is no connection; frames go through another peer.
+    /// Not directly connected; traffic goes through another peer.
     case relayed
-    /// There is no connection and no way through other peers.
+    /// Neither connected nor reachable through other peers.
     case unreachable
   }
 
-  /// Who dialled; nil for a peer without a connection.
+  /// Nil for a peer without a connection.
   package var direction: Direction?
-  /// The other end's address; nil for a peer without a connection.
+  /// The remote address; nil for a peer without a connection.
   package var address: String?
-  /// How far it is.
   package var state: State
-  /// Who is there; nil if that is not known.
+  /// Nil if the remote peer is not identified yet.
   package var peer: PeerReference?
-  /// How frames travel, `sleeve` for one; nil if none do.
+  /// The encapsulation in use, such as `sleeve`; nil without a data path.
   package var overlay: String?
-  /// Why it is this overlay; empty if there is none.
+  /// Why this encapsulation was selected; may be empty.
   package var overlayReason: String
-  /// How outer packets leave this host, `xdp` or `socket`; nil as long as none do.
+  /// How outer packets are sent, such as `xdp` or `socket`; nil without a data path.
   package var underlay: String?
-  /// Why by sockets; empty if not so.
+  /// Why a slower send method is used; otherwise empty.
   package var underlayReason: String
-  /// Whether frames are encrypted, or the session while none can pass; nil if there is none.
+  /// Whether the data path (or, until it is up, the TCP session) is encrypted; nil without a
+  /// session.
   package var encrypted: Bool?
-  /// How frames are encrypted; nil if they are not, or none pass.
+  /// Nil unless an encrypted data path is up.
   package var security: EncryptionReport?
-  /// Bytes of the longest frame's payload; nil if that is not known.
+  /// The overlay MTU to this peer in bytes; nil if unknown.
   package var mtu: Int?
-  /// The peer through which frames go; nil if they go directly or not at all.
+  /// The relaying peer, if any.
   package var via: PeerReference?
-  /// Why there is no connection, with what to do; empty if there is no reason to tell.
+  /// The connection error with a suggested fix; may be empty.
   package var problem: String
   /// Seconds until the next attempt; nil if none is planned.
   package var retrySeconds: UInt64?
-  /// True while the other end's heartbeats are late, if it is pending those by TCP; else nil.
+  /// True if heartbeats are overdue (TCP heartbeats for a pending connection); otherwise nil.
   package var silent: Bool?
 
-  /// Describes how a peer is reached.
   package init(
     direction: Direction? = nil, address: String? = nil, state: State, peer: PeerReference? = nil,
     overlay: String? = nil, overlayReason: String = "", underlay: String? = nil,
@@ -111,30 +105,28 @@ package struct ConnectionReport: Codable, Sendable, Equatable {
   }
 }
 
-/// How frames to and from a peer are encrypted.
+/// The encryption state and counters of a peer's data path.
 package struct EncryptionReport: Codable, Sendable, Equatable {
-  /// What sealed packets look like.
+  /// The wire format of encrypted packets.
   package enum PacketFormat: String, Codable, Sendable, CaseIterable {
     /// VXLAN in ESP.
     case esp
-    /// Sleeve's datagrams.
+    /// Weave Net's sleeve UDP format.
     case sleeve
   }
 
-  /// Packets that were not opened, by why.
+  /// Encrypted packets that were rejected, by reason.
   package struct RejectedCounts: Codable, Sendable, Equatable {
-    /// Were changed on the way, or sealed with a key that is not ours.
+    /// Failed authentication: modified in transit or encrypted with another key.
     package var notAuthentic: UInt64
-    /// Were opened before, or are too old to tell.
+    /// Duplicates, or older than the replay window.
     package var replayed: UInt64
 
-    /// Counts them.
     package init(notAuthentic: UInt64 = 0, replayed: UInt64 = 0) {
       self.notAuthentic = notAuthentic
       self.replayed = replayed
     }
 
-    /// All of them.
     package var total: UInt64 { notAuthentic &+ replayed }
 
     private enum CodingKeys: String, CodingKey {
@@ -143,20 +135,18 @@ package struct EncryptionReport: Codable, Sendable, Equatable {
     }
   }
 
-  /// The name of the suite, `aes256gcm` for one.
+  /// The cipher suite, such as `aes256gcm`.
   package var suite: String
-  /// What sealed packets look like.
   package var packets: PacketFormat
-  /// Seconds since the key was taken with which frames are sealed.
+  /// The age of the current encryption key.
   package var keyAgeSeconds: Int
-  /// Packets that were sealed, with all keys of the connection.
+  /// Packets encrypted over the connection's lifetime.
   package var sealed: UInt64
-  /// Packets that were opened, with all keys of the connection.
+  /// Packets decrypted over the connection's lifetime.
   package var opened: UInt64
-  /// Packets that were not, with all keys of the connection.
+  /// Packets rejected over the connection's lifetime.
   package var refused: RejectedCounts
 
-  /// Describes the encryption of a connection.
   package init(
     suite: String, packets: PacketFormat, keyAgeSeconds: Int, sealed: UInt64 = 0,
     opened: UInt64 = 0,

@@ -2,20 +2,18 @@
 
 package import Inet
 
-/// A peer and its connections, as the mesh knows them.
+/// A peer and its connections in the gossiped topology.
 package struct MeshPeerReport: Codable, Sendable, Equatable {
-  /// A connection as the peer tells of it.
+  /// A connection as advertised by the peer.
   package struct Connection: Codable, Sendable, Equatable {
-    /// Who is at the other end.
     package var peer: PeerReference
-    /// The other end's address.
+    /// The remote address.
     package var address: String
-    /// Whether the peer dialled.
+    /// Whether the advertising peer initiated the connection.
     package var outbound: Bool
-    /// Whether frames pass.
+    /// Whether the data path is up.
     package var established: Bool
 
-    /// Describes a connection.
     package init(peer: PeerReference, address: String, outbound: Bool, established: Bool) {
       self.peer = peer
       self.address = address
@@ -24,20 +22,16 @@ package struct MeshPeerReport: Codable, Sendable, Equatable {
     }
   }
 
-  /// Its name.
   package var name: PeerName
-  /// What its people call it.
   package var nickname: String
-  /// Drawn at each of its starts.
+  /// A random ID that changes each time the peer starts.
   package var uid: UInt64
-  /// Its number in the network identifiers of VXLAN; nil if it has none.
+  /// The ID that represents the peer in VXLAN VNIs, if it has one.
   package var shortID: UInt16?
-  /// Counts its changes.
+  /// Incremented on each change to the peer's topology entry.
   package var version: UInt64
-  /// Its connections.
   package var connections: [Connection]
 
-  /// Describes a peer.
   package init(
     name: PeerName, nickname: String, uid: UInt64, shortID: UInt16?, version: UInt64,
     connections: [Connection]
@@ -56,26 +50,25 @@ package struct MeshPeerReport: Codable, Sendable, Equatable {
   }
 }
 
-/// The mesh in a few numbers, as a part of the status.
+/// The mesh section of the status report.
 package struct MeshSummaryReport: Codable, Sendable, Equatable {
-  /// Ourselves.
+  /// The local peer.
   package var peer: PeerReference
-  /// The port of TCP and UDP.
+  /// The TCP and UDP listen port.
   package var port: UInt16
   /// Whether a password is set.
   package var encrypted: Bool
-  /// Whether peers of peers are dialled.
+  /// Whether peers learned through gossip are dialled.
   package var discovery: Bool
-  /// Peers that are known, ourselves too.
+  /// The number of known peers, including this host.
   package var peers: Int
-  /// How many connections are in each state; states without one are left out.
+  /// Non-zero connection counts by state.
   package var connections: [String: Int]
-  /// Connections that ended.
+  /// The number of connections that have closed.
   package var terminations: UInt64
-  /// Sessions that ended before they were connections, by reason.
+  /// Failed handshakes, by reason.
   package var refusals: [String: UInt64]
 
-  /// Describes a mesh.
   package init(
     peer: PeerReference, port: UInt16, encrypted: Bool, discovery: Bool, peers: Int,
     connections: [String: Int], terminations: UInt64, refusals: [String: UInt64]

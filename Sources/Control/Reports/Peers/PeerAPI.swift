@@ -43,49 +43,46 @@ extension API {
     summary: "Stops dialing peers. Established connections stay.")
 }
 
-/// The parameters of `POST /connect`: be connected to these peers.
+/// The parameters of `POST /connect`, which adds peers to dial.
 package struct ConnectRequest: Sendable, Equatable {
-  /// The peers, as typed.
+  /// Each is `host` or `host:port`.
   package var targets: [String]
-  /// Whether they take the place of those before.
+  /// Whether `targets` replaces the current list.
   package var isReplacing: Bool
 
-  /// A request as the user gave it; nothing is checked yet.
   package init(targets: [String], isReplacing: Bool = false) {
     self.targets = targets
     self.isReplacing = isReplacing
   }
 
-  /// Refuses what can never succeed; only a replacement may name nobody.
+  /// Validates the targets. The list may be empty only when replacing.
   package func check() throws(RequestError) {
     try PeerList.check(targets, mayBeEmpty: isReplacing)
   }
 }
 
-/// The parameters of `POST /forget`: dial these peers no more.
+/// The parameters of `POST /forget`, which stops dialling peers.
 package struct ForgetRequest: Sendable, Equatable {
-  /// The peers, as they were typed for `ConnectRequest`.
+  /// Spelled as in the original `ConnectRequest`.
   package var targets: [String]
 
-  /// A request as the user gave it; nothing is checked yet.
   package init(targets: [String]) {
     self.targets = targets
   }
 
-  /// Refuses what can never succeed.
   package func check() throws(RequestError) {
     try PeerList.check(targets, mayBeEmpty: false)
   }
 }
 
-/// What a list of peers must be.
+/// Validation of peer target lists.
 private enum PeerList {
   static func check(_ targets: [String], mayBeEmpty: Bool) throws(RequestError) {
     guard mayBeEmpty || !targets.isEmpty else {
       throw RequestError("no peer is named", field: "peer", accepted: PeerTarget.accepted)
     }
     for target in targets where PeerTarget(target) == nil {
-      // The words are those that Weave's users know.
+      // The message matches Weave Net's.
       throw RequestError(
         "invalid peer name \(quoted(target)), should be host[:port]", field: "peer",
         accepted: PeerTarget.accepted)

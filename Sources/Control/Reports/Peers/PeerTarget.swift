@@ -2,20 +2,17 @@
 
 internal import Inet
 
-/// A peer as its people name it: `host` or `host:port`.
+/// A peer to dial, written `host` or `host:port`.
 package struct PeerTarget: Hashable, Sendable, LosslessStringConvertible {
-  /// A name or an address, without brackets.
+  /// A hostname or IP address, without brackets.
   package let host: String
-  /// The port, if one is named.
   package let port: UInt16?
 
-  /// What `init(_:)` reads, for people.
+  /// Describes the syntax in error messages.
   package static let accepted =
     "a hostname or address with an optional port, like host-b, 192.0.2.2:6783 or [2001:db8::2]:6783"
 
-  /// Reads a host's name or address and, after a colon, a port; anything else is nil.
-  ///
-  /// Before a port an address of IPv6 has to be in brackets.
+  /// Parses `host[:port]`. An IPv6 address needs brackets if a port follows.
   package init?(_ description: String) {
     let isEnclosed: Bool = description.first == "[" && description.last == "]"
     let bare: IPv6Address? = IPv6Address(
@@ -40,12 +37,11 @@ package struct PeerTarget: Hashable, Sendable, LosslessStringConvertible {
     port = number
   }
 
-  /// As it is written.
   package var description: String {
     port.map { host.contains(":") ? "[\(host)]:\($0)" : "\(host):\($0)" } ?? host
   }
 
-  /// A host's name (RFC 1123, with the underscores that some have) or the address of one host.
+  /// Whether `text` is an RFC 1123 hostname (underscores allowed) or an IPv4 host address.
   private static func isHost(_ text: Substring) -> Bool {
     guard 1...253 ~= text.utf8.count else { return false }
     let labels = text.split(separator: ".", omittingEmptySubsequences: false)
@@ -53,7 +49,7 @@ package struct PeerTarget: Hashable, Sendable, LosslessStringConvertible {
       1...63 ~= label.utf8.count && label.utf8.allSatisfy(isInLabel) && !label.hasPrefix("-")
         && !label.hasSuffix("-")
     }
-    // What ends in a number would be taken for an address by whoever resolves it.
+    // Resolvers treat a name with a numeric last label as an IP address.
     guard isName, let last = labels.last else { return false }
     return last.utf8.allSatisfy { 48...57 ~= $0 }
       ? IPv4Address(String(text))?.isPossiblePeer == true : true
@@ -65,6 +61,6 @@ package struct PeerTarget: Hashable, Sendable, LosslessStringConvertible {
 }
 
 extension IPv4Address {
-  /// Whether a peer may be there; peers on one machine may have loopback addresses.
+  /// Unicast or loopback; the latter allows several peers on one machine.
   fileprivate var isPossiblePeer: Bool { isUnicast || bits >> 24 == 127 }
 }

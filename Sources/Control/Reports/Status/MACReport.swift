@@ -4,28 +4,27 @@ package import Inet
 
 /// One entry of the MAC table.
 package struct MACReport: Codable, Sendable, Equatable {
-  /// The station's address.
   package var mac: MACAddress
-  /// Where frames to the station go: `port NAME`, `peer NAME` or `vtep ADDRESS vni NUMBER`.
+  /// Where the address was learned: `port NAME`, `peer NAME` or `vtep ADDRESS vni NUMBER`.
   package var location: String
-  /// Seconds since a frame of the station was last seen; whole sweeps, so up to a minute coarse.
+  /// The time since the address was last seen, with a granularity of up to a minute.
   package var ageSeconds: UInt64
 
-  /// A station behind one of our own ports.
+  /// An entry learned on a local port.
   package init(mac: MACAddress, port: String, ageSeconds: UInt64) {
     self.mac = mac
     self.location = "port \(port)"
     self.ageSeconds = ageSeconds
   }
 
-  /// A station behind another peer of the mesh.
+  /// An entry learned from a mesh peer.
   package init(mac: MACAddress, peer: PeerName, ageSeconds: UInt64) {
     self.mac = mac
     self.location = "peer \(peer)"
     self.ageSeconds = ageSeconds
   }
 
-  /// A station behind a VXLAN endpoint of the underlay.
+  /// An entry learned from a static VTEP.
   package init(
     mac: MACAddress, endpoint: UnderlayAddress, network: VirtualNetwork, ageSeconds: UInt64
   ) {
@@ -40,22 +39,20 @@ package struct MACReport: Codable, Sendable, Equatable {
   }
 }
 
-/// How full the MAC table is and what happened to it.
+/// MAC table occupancy and event counters.
 package struct MACCountReport: Codable, Sendable, Equatable {
-  /// Entries now.
   package var count: UInt64
-  /// Entries there may be.
   package var limit: UInt64
-  /// Addresses entered since the start.
+  /// Addresses learned since start-up.
   package var learned: UInt64
-  /// Addresses that were seen at another place than before.
+  /// Addresses that moved to another port or peer.
   package var moved: UInt64
-  /// Addresses removed for not having been seen.
+  /// Addresses that aged out.
   package var aged: UInt64
-  /// Addresses not entered because the table or the peer's share was full; their frames flood.
+  /// Addresses not learned because the table or the peer's quota was full. Frames to them are
+  /// flooded.
   package var refused: UInt64
 
-  /// Describes the table.
   package init(
     count: UInt64 = 0, limit: UInt64 = 0, learned: UInt64 = 0, moved: UInt64 = 0,
     aged: UInt64 = 0, refused: UInt64 = 0

@@ -1,19 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What the data plane holds and may hold, added up from its options and the ports that are open.
+/// The data plane's memory use and limits, computed from its options and open ports.
 package struct MemoryBudgetReport: Codable, Sendable, Equatable {
-  /// Where the chunks of the worker with the most queues can be.
+  /// The frame buffer budget of the worker with the most queues.
   package struct Frames: Codable, Sendable, Equatable {
-    /// Chunks of each worker.
+    /// The number of frame buffers per worker.
     package var perWorker: UInt64
-    /// On fill rings while nothing happens.
+    /// Buffers on fill rings when idle.
     package var fillRings: UInt64
-    /// In the hands of a breath.
+    /// Buffers in use by one loop iteration.
     package var batch: UInt64
-    /// Left for fill rings that grow, for what is sent, and for copies.
+    /// Buffers available for fill ring growth, transmission and copies.
     package var left: UInt64
 
-    /// Describes a worker's chunks.
     package init(
       perWorker: UInt64, fillRings: UInt64, batch: UInt64, left: UInt64
     ) {
@@ -30,22 +29,20 @@ package struct MemoryBudgetReport: Codable, Sendable, Equatable {
     }
   }
 
-  /// The kernel's memory for the ports.
+  /// Kernel memory used by ports.
   package struct Kernel: Codable, Sendable, Equatable {
-    /// Queues that are bound.
+    /// The number of bound queues.
     package var queues: UInt64
-    /// Bytes for all ports, about.
+    /// The estimated total for all ports.
     package var bytes: UInt64
-    /// Bytes for each queue.
     package var bytesPerQueue: UInt64
-    /// Bytes for one more port with all its queues.
+    /// The cost of one more port with all its queues.
     package var bytesPerPort: UInt64
-    /// Bytes that all ports together should fit into.
+    /// The target limit for all ports, in bytes.
     package var limit: UInt64
-    /// Ports that still fit, into `limit` and into the workers' tables.
+    /// How many more ports fit within `limit` and the workers' port tables.
     package var portsLeft: UInt64
 
-    /// Describes the kernel's share.
     package init(
       queues: UInt64, bytes: UInt64, bytesPerQueue: UInt64, bytesPerPort: UInt64, limit: UInt64,
       portsLeft: UInt64
@@ -66,22 +63,20 @@ package struct MemoryBudgetReport: Codable, Sendable, Equatable {
     }
   }
 
-  /// The daemon's own memory for the data plane, in bytes, if all of it was used.
+  /// The data plane's maximum user-space memory, in bytes.
   package struct Process: Codable, Sendable, Equatable {
-    /// Frames.
+    /// Frame buffers.
     package var chunks: UInt64
-    /// Rings of sockets: pages of the kernel that the daemon sees as well.
+    /// Socket rings, which are kernel pages mapped into the daemon.
     package var rings: UInt64
-    /// Counters.
     package var counters: UInt64
-    /// Tables of ports.
+    /// Port tables.
     package var tables: UInt64
-    /// Rings between workers.
+    /// Handoff rings between workers.
     package var handOver: UInt64
-    /// Snapshots and seen marks.
+    /// Forwarding snapshots and MAC activity flags.
     package var snapshots: UInt64
 
-    /// Describes the daemon's share.
     package init(
       chunks: UInt64, rings: UInt64, counters: UInt64, tables: UInt64, handOver: UInt64,
       snapshots: UInt64
@@ -100,14 +95,10 @@ package struct MemoryBudgetReport: Codable, Sendable, Equatable {
     }
   }
 
-  /// Where a worker's chunks can be.
   package var frames: Frames
-  /// What the kernel keeps.
   package var kernel: Kernel
-  /// What the daemon has itself.
   package var process: Process
 
-  /// Puts the parts together.
   package init(frames: Frames, kernel: Kernel, process: Process) {
     self.frames = frames
     self.kernel = kernel

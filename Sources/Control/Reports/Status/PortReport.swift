@@ -1,33 +1,30 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// How a port takes frames from the kernel: how its XDP program hangs on its interface, if it has
-/// one.
+/// A port's packet I/O mechanism.
 package enum ProgramMode: String, Codable, Sendable {
-  /// In the interface's driver.
+  /// AF_XDP, with the XDP program running in the NIC driver.
   case native
-  /// In the kernel's stack, for drivers that know no XDP: slower.
+  /// AF_XDP in the slower generic mode, for drivers without XDP support.
   case generic
-  /// No program: through the kernel's UDP sockets.
+  /// Kernel UDP sockets.
   case sockets
-  /// No XDP program: through a program of tc and packet sockets, with GSO packets.
+  /// A tc program and AF_PACKET sockets with GSO.
   case segments
-  /// No program: through memory that a client shares with the daemon.
+  /// Memory shared with a memif client.
   case memif
-  /// No program: through a driver of DPDK.
+  /// A DPDK poll mode driver.
   case dpdk
 }
 
 /// One port of the switch.
 package struct PortReport: Codable, Sendable, Equatable {
-  /// What is behind a port.
+  /// What a port connects to.
   package enum Kind: String, Codable, Sendable {
-    /// The outer network.
     case underlay
-    /// A container.
     case container
     /// The host itself, through `weft0`.
     case host
-    /// A VLAN on the wire.
+    /// An external VLAN.
     case uplink
   }
 
@@ -35,32 +32,24 @@ package struct PortReport: Codable, Sendable, Equatable {
   package var index: UInt32
   /// The interface that the port's sockets are bound to.
   package var interface: String
-  /// What is behind it.
   package var kind: Kind
-  /// How it takes frames from the kernel.
   package var mode: ProgramMode
-  /// Why that mode: what test frames have shown, or why none were sent.
+  /// Why `mode` was selected: the self-test's result, or why the test was skipped.
   package var reason: String
-  /// Whether the driver moves frames without copying them.
   package var zeroCopy: Bool
-  /// Bound queues.
+  /// The number of bound queues.
   package var queues: UInt32
-  /// Frames that came in.
   package var receivedFrames: UInt64
-  /// Bytes of those frames.
   package var receivedBytes: UInt64
-  /// Frames that left.
   package var sentFrames: UInt64
-  /// Bytes of those frames.
   package var sentBytes: UInt64
-  /// What the kernel lost before or after us.
+  /// Frames dropped by the kernel, outside the workers.
   package var kernelDrops: KernelDropReport
-  /// What is done to its frames on purpose; nil if nothing.
+  /// Nil unless fault injection is configured.
   package var faults: FaultInjectionReport?
-  /// The pod of Kubernetes behind it, as `namespace/name`.
+  /// The attached Kubernetes pod, as `namespace/name`.
   package var pod: String?
 
-  /// Describes one port.
   package init(
     index: UInt32, interface: String, kind: Kind, mode: ProgramMode, reason: String = "",
     zeroCopy: Bool = false, queues: UInt32 = 1, receivedFrames: UInt64 = 0,
@@ -101,23 +90,20 @@ package struct KernelDropReport: Codable, Sendable, Equatable {
   package var rxRingFull: UInt64
   /// Times the kernel found the fill ring empty; with a copying driver each is a lost frame.
   package var fillRingEmpty: UInt64
-  /// Fill descriptors the kernel refused.
+  /// Invalid fill ring descriptors.
   package var rxInvalid: UInt64
-  /// TX descriptors the kernel refused.
+  /// Invalid TX descriptors.
   package var txInvalid: UInt64
   /// Frames the interface itself counts as missed.
   package var missed: UInt64
-  /// Frames that the interface dropped after it was given them; nil if `weftd` is older and says
-  /// nothing.
+  /// The interface's TX drops; nil from older daemons.
   package var txDropped: UInt64?
 
-  /// Everything that was lost on the way in or out.
   package var total: UInt64 {
     rxDropped &+ rxRingFull &+ fillRingEmpty &+ rxInvalid &+ txInvalid &+ missed
       &+ (txDropped ?? 0)
   }
 
-  /// Describes one port's losses.
   package init(
     rxDropped: UInt64 = 0, rxRingFull: UInt64 = 0, fillRingEmpty: UInt64 = 0,
     rxInvalid: UInt64 = 0, txInvalid: UInt64 = 0, missed: UInt64 = 0, txDropped: UInt64 = 0
@@ -142,22 +128,16 @@ package struct KernelDropReport: Codable, Sendable, Equatable {
   }
 }
 
-/// What is done on purpose to the frames that come from a port; rates in percent.
+/// The faults injected into a port's received frames. Rates are in percent.
 package struct FaultInjectionReport: Codable, Sendable, Equatable {
-  /// Where the generator started.
+  /// The random number generator's seed.
   package var seed: UInt64
-  /// Dropped.
   package var loss: Double
-  /// Received twice.
   package var duplication: Double
-  /// Overtaken by later ones.
   package var reordering: Double
-  /// With some bytes changed.
   package var corruption: Double
-  /// Cut off.
   package var truncation: Double
 
-  /// Describes faults.
   package init(
     seed: UInt64, loss: Double = 0, duplication: Double = 0, reordering: Double = 0,
     corruption: Double = 0, truncation: Double = 0
@@ -172,7 +152,7 @@ package struct FaultInjectionReport: Codable, Sendable, Equatable {
 }
 
 extension FaultInjectionReport: CustomStringConvertible {
-  /// `loss 10 %, duplication 0.5 %, seed 7`: the kinds that happen, then the seed.
+  /// The non-zero rates and the seed, like `loss 10 %, duplication 0.5 %, seed 7`.
   package var description: String {
     let kinds = [
       ("loss", loss), ("duplication", duplication), ("reordering", reordering),

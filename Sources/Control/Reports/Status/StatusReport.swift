@@ -2,54 +2,43 @@
 
 package import Inet
 
-/// The whole daemon at one moment: the answer to `GET /status`.
+/// The response to `GET /status`.
 package struct StatusReport: Codable, Sendable, Equatable {
-  /// The daemon's version.
   package var version: String
-  /// The host's name.
   package var hostName: String
-  /// Seconds since the daemon started.
   package var uptimeSeconds: UInt64
-  /// What is wrong with the host and what to do about it, a sentence each; empty if nothing is.
+  /// Current errors with suggested fixes.
   package var problems: [String]
-  /// The outer network.
   package var underlay: UnderlayReport
-  /// The MTU containers get, in bytes: the underlay's less the outer headers.
+  /// The container MTU in bytes: by default the underlay MTU minus encapsulation overhead.
   package var overlayMTU: UInt32
-  /// All workers, by index.
   package var workers: [WorkerReport]
-  /// All ports, by index.
   package var ports: [PortReport]
   /// All configured VXLAN endpoints.
   package var endpoints: [EndpointReport]
-  /// The MAC table.
   package var macs: MACCountReport
-  /// The forwarding tables; nil from a daemon that does not tell.
+  /// Nil from older daemons.
   package var tables: TableReport?
-  /// Tracked connections; nil without a filter or a frontend on this host.
+  /// Connection tracking; nil if no policy or service needs it on this host.
   package var filter: ConntrackReport?
-  /// What the data plane holds and may hold.
   package var budget: MemoryBudgetReport
-  /// The mesh; nil if there is none.
+  /// Nil if the mesh is disabled.
   package var mesh: MeshSummaryReport?
-  /// How addresses are given out; nil without a mesh, or if the configuration wants none.
+  /// The IPAM status; nil if the mesh or IPAM is disabled.
   package var allocation: AllocationReport?
-  /// The names of containers, without the names themselves; nil if none are kept.
+  /// The DNS status without records; nil if DNS is disabled.
   package var names: DNSStatusReport?
-  /// Policies and the services of all hosts; nil if there are none.
+  /// Nil if there are no cluster-wide policies or services.
   package var cluster: ClusterReport?
-  /// What the kernel carries; nil if the configuration wants the engine alone.
+  /// Nil if the configured datapath does not use the kernel fast path.
   package var fastPath: FastPathReport?
-  /// Whether it works with Docker; nil from a daemon that does not tell.
+  /// Whether Docker integration is enabled; nil from older daemons.
   package var docker: Bool?
-  /// What was taken from the daemon by others.
   package var losses: ResourceLossReport
-  /// What became of all frames.
   package var frames: FrameReport
-  /// Every drop reason, also those that never happened.
+  /// All drop reasons, including those with a zero count.
   package var drops: [DropReport]
 
-  /// Puts the parts together.
   package init(
     version: String = Version.text, hostName: String, uptimeSeconds: UInt64,
     problems: [String] = [], underlay: UnderlayReport, overlayMTU: UInt32,
@@ -88,18 +77,17 @@ package struct StatusReport: Codable, Sendable, Equatable {
   }
 }
 
-/// What the kernel carries for the engine.
+/// The status of the kernel (tc BPF) fast path.
 package struct FastPathReport: Codable, Sendable, Equatable {
-  /// Frames that it has carried; they are among those that were received, and those sent.
+  /// Frames forwarded in the kernel. They also count as received and sent.
   package var carried: UInt64
-  /// Frames and GSO packets of containers that found no room on their way to the workers.
+  /// Container frames and GSO packets dropped because the punt queue was full.
   package var lost: UInt64
-  /// The hosts to which and from which it carries frames now.
+  /// The remote hosts whose traffic currently uses the fast path.
   package var hosts: [UnderlayAddress]
-  /// Why it carries less than it could, or nothing; empty if it does not.
+  /// Why the fast path is limited or off; otherwise empty.
   package var reason: String
 
-  /// Describes it.
   package init(
     carried: UInt64 = 0, lost: UInt64 = 0, hosts: [UnderlayAddress] = [], reason: String = ""
   ) {
@@ -110,18 +98,16 @@ package struct FastPathReport: Codable, Sendable, Equatable {
   }
 }
 
-/// The connections that are tracked for policies and services.
+/// The status of connection tracking for policies and services.
 package struct ConntrackReport: Codable, Sendable, Equatable {
-  /// Entries of the table, up to a second ago.
+  /// The number of table entries, up to a second old.
   package var entries: UInt64
-  /// Entries that it has room for.
+  /// The table's capacity.
   package var limit: UInt64
-  /// Frames of connections that were refused, by the rule's name.
+  /// Denied frames, by policy rule name.
   package var refused: [String: UInt64]
-  /// What is not as it should be.
   package var problem: String?
 
-  /// Describes them.
   package init(entries: UInt64, limit: UInt64, refused: [String: UInt64], problem: String?) {
     self.entries = entries
     self.limit = limit
@@ -129,22 +115,21 @@ package struct ConntrackReport: Codable, Sendable, Equatable {
     self.problem = problem
   }
 
-  /// `refused`, the most first.
+  /// The `refused` counts in descending order.
   package var ranking: [(key: String, value: UInt64)] {
     refused.sorted { ($1.value, $0.key) < ($0.value, $1.key) }
   }
 }
 
-/// What was taken from the daemon while it ran; all counted since it started.
+/// Resources lost to external changes since the daemon started.
 package struct ResourceLossReport: Codable, Sendable, Equatable {
-  /// Attachments that ended without a detach: the container, its interface or either end went away.
+  /// Attachments whose container or veth disappeared without a detach.
   package var attachments: UInt64
-  /// Addresses that somebody took off containers' interfaces.
+  /// Addresses removed from container interfaces by other processes.
   package var addresses: UInt64
-  /// Times that the underlay could not be used for a while, its reopening after a change included.
+  /// Underlay outages, including reopening after a change.
   package var underlay: UInt64
 
-  /// Describes what was lost; nothing unless said.
   package init(attachments: UInt64 = 0, addresses: UInt64 = 0, underlay: UInt64 = 0) {
     self.attachments = attachments
     self.addresses = addresses
@@ -154,16 +139,15 @@ package struct ResourceLossReport: Codable, Sendable, Equatable {
 
 /// The forwarding tables that workers and the kernel read.
 package struct TableReport: Codable, Sendable, Equatable {
-  /// Snapshots that were published.
+  /// The number of forwarding snapshots published.
   package var snapshots: UInt64 = 0
-  /// Seconds since the last one; there is another only when something has changed.
+  /// The age of the latest snapshot. Snapshots are published only on change.
   package var ageSeconds: UInt64 = 0
-  /// Hints of workers that found their ring full.
+  /// MAC learning events dropped because a worker's ring was full.
   package var hintsLost: UInt64 = 0
-  /// Stations in the kernel's table; nil without a fast path.
+  /// The number of MAC addresses in the fast path table; nil without a fast path.
   package var kernelStations: UInt64?
 
-  /// Nothing yet.
   package init() {}
 
   private enum CodingKeys: String, CodingKey {

@@ -2,25 +2,22 @@
 
 package import Inet
 
-/// The body of `POST /trace`: follow the next frames through the data plane.
+/// The body of `POST /trace`, which traces the next frames through the data plane.
 package struct TraceRequest: StrictRequest {
-  /// How many frames.
+  /// The number of frames to trace.
   package var count: Int
-  /// Only frames that come in at this port: an interface of the host, or a container's namespace.
+  /// Filters by ingress port: a host interface or a container's namespace.
   package var port: String?
-  /// Only frames that a station with this address sends or is to get.
+  /// Filters by source or destination MAC address.
   package var mac: MACAddress?
-  /// How long to wait for them; nil for `secondsUsual`.
+  /// The trace timeout; nil for `secondsUsual`.
   package var seconds: Int?
 
-  /// Frames and seconds one request may ask for.
   package static let countRange = 1...1000
-  /// Seconds one request may last.
   package static let secondsRange = 1...60
-  /// Seconds a request lasts that does not say how long.
+  /// The default trace timeout.
   package static let secondsUsual = 10
 
-  /// A request as the user gave it; nothing is checked yet.
   package init(
     count: Int, port: String? = nil, mac: MACAddress? = nil, seconds: Int? = nil
   ) {
@@ -30,7 +27,6 @@ package struct TraceRequest: StrictRequest {
     self.seconds = seconds
   }
 
-  /// Every JSON key and what it accepts.
   package static let fields = [
     (name: "count", accepted: "a number of frames, 1 to 1000"),
     (
@@ -46,7 +42,6 @@ package struct TraceRequest: StrictRequest {
     case count, port, mac, seconds
   }
 
-  /// Decodes a request; a key that is no field is refused with a `RequestError`.
   package init(from decoder: any Decoder) throws {
     try Self.rejectUnknownFields(decoder)
     let container = try decoder.container(keyedBy: CodingKeys.self)
@@ -64,17 +59,15 @@ package struct TraceRequest: StrictRequest {
 extension TraceRequest {
   /// A trace request in which every value has been checked.
   package struct Validated: Equatable, Sendable {
-    /// 1 to 1000.
     package let count: Int
-    /// A port's name that may or may not be there, or nil for all.
+    /// A port name, not yet checked for existence; nil for all ports.
     package let port: String?
-    /// A station's address, or nil for all.
+    /// A unicast MAC address; nil for all.
     package let mac: MACAddress?
-    /// 1 to 60.
     package let seconds: Int
   }
 
-  /// Checks everything that can be known from the request alone.
+  /// Validates the request without consulting host state.
   package func validated() throws(RequestError) -> Validated {
     guard Self.countRange.contains(count) else {
       throw RequestError(

@@ -2,58 +2,51 @@
 
 package import Inet
 
-/// The outer network as the daemon uses it.
+/// The status of the underlay network.
 package struct UnderlayReport: Codable, Sendable, Equatable {
-  /// Whether the interface can carry frames.
   package enum State: String, Codable, Sendable {
-    /// It is up and in use, or there is none and sockets do without.
+    /// The interface is in use, or none is configured and UDP sockets are used.
     case up
-    /// It exists but is down or has no carrier.
+    /// The interface is down or has no carrier.
     case down
-    /// It is gone.
     case missing
-    /// It is there and up but cannot be used; the status's problems say why.
+    /// The interface is up but unusable; the status problems give the reason.
     case closed
   }
 
-  /// How frames to and from other hosts pass.
+  /// The underlay's packet I/O mechanism.
   package enum Method: String, Codable, Sendable {
-    /// Through AF_XDP, past the kernel's network stack.
+    /// AF_XDP, bypassing the kernel network stack.
     case xdp
-    /// Through UDP sockets of the kernel's.
+    /// Kernel UDP sockets.
     case socket
-    /// Through a program of tc and packet sockets.
+    /// A tc program and AF_PACKET sockets.
     case segments
-    /// Through memory that a client shares with the daemon.
+    /// Memory shared with a memif client.
     case memif
-    /// Through a driver of DPDK.
+    /// A DPDK poll mode driver.
     case dpdk
   }
 
   /// The interface's name; nil if none is configured.
   package var interface: String?
-  /// How frames to and from other hosts pass.
   package var method: Method
-  /// Why it is sockets; empty with AF_XDP.
+  /// Why UDP sockets are used; empty with AF_XDP.
   package var methodReason: String
   /// How the XDP program is attached; nil if there is none.
   package var mode: ProgramMode?
-  /// Why that mode and not a better one; empty if it is the best.
+  /// Why a faster `mode` is not used; may be empty.
   package var reason: String
-  /// Whether the driver moves frames without copying them.
   package var zeroCopy: Bool
   /// The interface's MTU in bytes.
   package var mtu: UInt32
-  /// The interface's addresses of IPv4.
   package var addresses: [IPv4Prefix]
-  /// Those of IPv6 that reach beyond its link; nil if it has none.
+  /// The interface's IPv6 addresses, excluding link-local ones; nil if there are none.
   package var ipv6Addresses: [UnderlayPrefix]?
   /// The UDP port that VXLAN is received on.
   package var vxlanPort: UInt16
-  /// Whether it can carry frames now.
   package var state: State
 
-  /// Describes the underlay.
   package init(
     interface: String?, method: Method = .xdp, methodReason: String = "", mode: ProgramMode?,
     reason: String = "", zeroCopy: Bool = false, mtu: UInt32, addresses: [IPv4Prefix],
@@ -84,30 +77,26 @@ package struct UnderlayReport: Codable, Sendable, Equatable {
 package struct EndpointReport: Codable, Sendable, Equatable {
   /// Whether route and next hop are known.
   package enum State: String, Codable, Sendable {
-    /// Frames to the endpoint leave with a complete outer header.
+    /// The outer headers are complete and frames can be sent.
     case resolved
-    /// Frames to the endpoint are dropped until the reason is gone.
+    /// Frames to the endpoint are dropped.
     case unresolved
   }
 
-  /// The endpoint's outer address.
   package var address: UnderlayAddress
-  /// Its VXLAN network identifier.
   package var vni: UInt32
-  /// The UDP port it listens on.
+  /// The endpoint's UDP port.
   package var port: UInt16
-  /// Whether frames can reach it.
   package var state: State
-  /// Why it is unresolved; empty if it is resolved.
+  /// Why the endpoint is unresolved; otherwise empty.
   package var reason: String
   /// The Ethernet destination of outer frames; nil while unknown.
   package var nextHopMAC: MACAddress?
-  /// The interface that the route goes out of; nil without a route.
+  /// The egress interface; nil without a route.
   package var outInterface: String?
-  /// Our outer address towards the endpoint; nil without a route.
+  /// The outer source address; nil without a route.
   package var sourceAddress: UnderlayAddress?
 
-  /// Describes one endpoint.
   package init(
     address: UnderlayAddress, vni: UInt32, port: UInt16, state: State, reason: String = "",
     nextHopMAC: MACAddress? = nil, outInterface: String? = nil,

@@ -2,74 +2,70 @@
 
 package import Inet
 
-/// What a stopped Weave Net has left on a host, without its secret.
-///
-/// `weft` and `weftd` fill it in together. It stays on the disk, as the way back.
+/// The state that a stopped Weave Net left on a host, excluding its password. `weft` and `weftd`
+/// each fill in a part, and the file is kept for rollback.
 package struct WeaveMigrationState: Codable, Sendable, Equatable {
-  /// A pair between the bridge and a container.
+  /// A veth pair between the Weave bridge and a container.
   package struct Container: Codable, Sendable, Equatable {
-    /// Both ends and the namespace.
+    /// Both veth ends and the container's namespace.
     package var pair: AttachmentReport
-    /// The MTU that it had.
+    /// The original MTU.
     package var mtu: Int
-    /// Whether the bridge sent its frames back to it.
+    /// Whether the bridge port was in hairpin mode.
     package var hasHairpin: Bool
 
-    /// Describes a pair.
     package init(_ pair: AttachmentReport, mtu: Int, hasHairpin: Bool) {
       (self.pair, self.mtu, self.hasHairpin) = (pair, mtu, hasHairpin)
     }
   }
 
-  /// A running container, as Docker knows it.
+  /// A running Docker container.
   package struct RunningContainer: Codable, Sendable, Equatable {
-    /// As `docker ps` shows it.
+    /// The short container ID.
     package var identifier: String
-    /// Its namespace by its first process, and by Docker's own path.
+    /// The network namespace's /proc path and Docker's sandbox path for it.
     package var namespace: String, sandbox: String
 
-    /// Describes a container.
     package init(identifier: String, namespace: String, sandbox: String) {
       (self.identifier, self.namespace, self.sandbox) = (identifier, namespace, sandbox)
     }
   }
 
-  /// What `weftd` does with a file that has this value.
+  /// A migration step that `weftd` performs on a state file.
   package enum Step: String, Sendable {
-    /// Prints it, filled in.
+    /// Inspects the host and prints the completed state.
     case survey
-    /// Makes containers and addresses Weft's.
+    /// Moves the containers and addresses to Weft.
     case take
-    /// Undoes as much of that as was done.
+    /// Rolls back a complete or partial migration.
     case giveBack = "give-back"
   }
 
-  /// The name of the bridge.
+  /// The name of Weave Net's Linux bridge.
   package static let bridge: String = "weave"
 
-  /// The router's file.
+  /// The path of the Weave router's database.
   package var dataPath: String?
-  /// The port of the mesh.
+  /// The mesh listen port.
   package var port: Int = 6783
-  /// What containers have at most from now on.
+  /// The maximum container MTU after migration.
   package var mtu: Int?
-  /// What Docker runs.
+  /// All running Docker containers.
   package var known: [RunningContainer] = []
-  /// The router's name.
+  /// The Weave router's peer name.
   package var name: PeerName?
-  /// Whom it dialled.
+  /// The Weave router's dial targets.
   package var peers: [String] = []
-  /// What it gave addresses of.
+  /// The Weave router's allocation range.
   package var range: IPv4Prefix?
   /// The host's own addresses on the bridge.
   package var exposed: [IPv4Prefix] = []
-  /// What is on the bridge.
+  /// The containers attached to the bridge.
   package var containers: [Container] = []
-  /// Ports of the bridge that are not taken over.
+  /// Bridge ports that are not migrated.
   package var strays: [String] = []
-  /// Devices of the kernel that keep UDP ports.
+  /// Leftover tunnel devices that hold UDP ports.
   package var tunnels: [String] = []
 
-  /// Nothing.
   package init() {}
 }

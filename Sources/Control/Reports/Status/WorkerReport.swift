@@ -1,45 +1,39 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// One worker: a pinned thread that moves frames.
+/// The status of one data plane worker thread.
 package struct WorkerReport: Codable, Sendable, Equatable {
   /// What a worker does when there are no frames.
   package enum Idle: String, Codable, Sendable {
-    /// It spins for a while and then sleeps in the kernel.
+    /// Busy-polls briefly, then sleeps.
     case adaptive
-    /// It spins for ever.
+    /// Always busy-polls.
     case spin
   }
 
-  /// Whether the thread is in its loop or in the kernel.
   package enum State: String, Codable, Sendable {
-    /// It looks for frames.
+    /// Polling for frames.
     case running
-    /// It waits in `poll()` for the kernel to have some.
+    /// Blocked in `poll()`.
     case sleeping
   }
 
-  /// The worker's number.
   package var index: UInt32
-  /// The core it is pinned to.
+  /// The CPU that the worker is pinned to.
   package var core: UInt32
-  /// What it does when there are no frames.
   package var idle: Idle
-  /// What it does now.
   package var state: State
-  /// Turns of its loop since the start.
+  /// The number of loop iterations since start-up.
   package var breaths: UInt64
-  /// Turns that found no frame.
+  /// The number of loop iterations that found no frame.
   package var idleBreaths: UInt64
-  /// The share of the last interval it was busy with frames, in percent, 0 to 100.
+  /// The busy time during the last interval, from 0 to 100.
   package var loadPercent: Double
-  /// Frames of its memory that nobody holds.
+  /// The number of free frame buffers.
   package var framesFree: UInt64
-  /// Frames of its memory.
+  /// The total number of frame buffers.
   package var framesTotal: UInt64
-  /// What became of the worker's frames.
   package var frames: FrameReport
 
-  /// Describes one worker; a load outside 0…100 or not a number is brought inside.
   package init(
     index: UInt32, core: UInt32, idle: Idle, state: State, breaths: UInt64, idleBreaths: UInt64,
     loadPercent: Double, framesFree: UInt64, framesTotal: UInt64,
@@ -66,35 +60,32 @@ package struct WorkerReport: Codable, Sendable, Equatable {
   }
 }
 
-/// What became of all frames.
+/// Frame accounting counters, with this invariant:
 ///
-/// `received + generated + copied + taken over = sent + punted + dropped + merged + held + handed
-/// over`.
+///     received + generated + copied + takenOver
+///       == sent + punted + dropped + merged + held + handedOver
 package struct FrameReport: Codable, Sendable, Equatable {
-  /// Frames that came in at a port.
   package var received: UInt64
-  /// Frames that the daemon made itself.
+  /// Frames originated by the daemon.
   package var generated: UInt64
-  /// Copies made to flood a frame to more than one place.
+  /// Copies made for flooding.
   package var copied: UInt64
-  /// Frames that left through a port.
   package var sent: UInt64
   /// Frames handed to the control plane.
   package var punted: UInt64
-  /// Frames dropped, for all reasons together.
   package var dropped: UInt64
-  /// Frames that became part of another frame.
+  /// Frames coalesced into another frame.
   package var merged: UInt64
-  /// Frames that wait inside the data plane at this moment.
+  /// Frames currently queued in the data plane.
   package var held: UInt64
-  /// Frames that a worker took over from another one.
+  /// Frames received from another worker.
   package var takenOver: UInt64
-  /// Frames that a worker handed over to another one, which serves the port they go to.
+  /// Frames handed off to the worker that owns the egress port.
   package var handedOver: UInt64
-  /// Whether both sides of the sum were equal when the report was made.
+  /// Whether every frame was accounted for when the report was made.
   package private(set) var balanced: Bool
 
-  /// Adds both sides up; the sums wrap like the counters do.
+  /// Computes `balanced` with wrapping arithmetic, because the counters wrap.
   package init(
     received: UInt64 = 0, generated: UInt64 = 0, copied: UInt64 = 0, sent: UInt64 = 0,
     punted: UInt64 = 0, dropped: UInt64 = 0, merged: UInt64 = 0, held: UInt64 = 0,
@@ -122,16 +113,14 @@ package struct FrameReport: Codable, Sendable, Equatable {
   }
 }
 
-/// How many frames one drop reason has cost.
+/// The number of frames dropped for one reason.
 package struct DropReport: Codable, Sendable, Equatable {
   /// The reason's identifier, the same in code, metrics and JSON.
   package var reason: String
-  /// The reason in words.
+  /// A human-readable explanation of the drop reason.
   package var sentence: String
-  /// Frames dropped for it; reasons with zero are listed too.
   package var frames: UInt64
 
-  /// Describes one reason.
   package init(reason: String, sentence: String, frames: UInt64) {
     self.reason = reason
     self.sentence = sentence
