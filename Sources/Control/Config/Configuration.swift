@@ -99,11 +99,11 @@ extension Configuration: Equatable {
 // MARK: - Loading
 
 extension Configuration {
-  /// Reads and checks a file; with `machine`, also whether it can work here.
+  /// Reads and validates a file. Throws all errors together, in line order.
   ///
-  /// With `machine` the secrets of the mesh are read as well, from the files that the configuration
-  /// names or else our own from `environment`. Throws every mistake at once, in the order of the
-  /// lines. What the machine may still get is a mistake, too, unless whoever asks `waits` for it.
+  /// With `machine`, also validates against the host and loads the mesh passwords from their files
+  /// or `environment`. If `waits` is true, a missing interface or address is not an error, because
+  /// it may appear later.
   package static func load(
     path: String, against machine: MachineFacts? = nil, environment: [String: String] = [:],
     waits: Bool = false
@@ -118,10 +118,9 @@ extension Configuration {
     return configuration
   }
 
-  /// Checks a file's text; `file` is its name for messages.
+  /// Parses and validates `text`; `file` is used only in messages.
   ///
-  /// Throws every mistake at once, in the order of the lines. Only the first syntax error is
-  /// told, as what follows it cannot be trusted.
+  /// Throws all errors together, in line order. Parsing stops at the first syntax error.
   package static func parse(
     text: String, file: String, against machine: MachineFacts? = nil
   ) throws(ConfigurationErrors) -> Configuration {

@@ -64,7 +64,7 @@ struct ConfigurationReader {
     return result
   }
 
-  /// A section that may stand once; empty if it is absent.
+  /// Reads a `[name]` section; empty if it is absent.
   private mutating func section(_ name: String) -> SectionStorage {
     if name.isEmpty { return SectionStorage(nodes: root) }
     guard let node = root[name] else { return SectionStorage() }
@@ -84,7 +84,7 @@ struct ConfigurationReader {
     return SectionStorage(isPresent: true, line: node.line)
   }
 
-  /// The sections of a name that may stand any number of times.
+  /// Reads all `[[name]]` sections.
   private mutating func sections(_ name: String) -> [SectionStorage] {
     guard let node = root[name] else { return [] }
     let accepted = "[[\(name)]] sections"
@@ -114,7 +114,7 @@ struct ConfigurationReader {
     let tables = ConfigurationTable.all
     var known = tables.first { $0.name == name }?.keys.map(\.name) ?? []
     if name.isEmpty { known += tables.map(\.name).filter { !$0.isEmpty } }
-    // A dictionary has no order of its own, and a message must not change from run to run.
+    // Sort so that the error order is deterministic.
     for (key, node) in section.nodes.sorted(by: { $0.key < $1.key })
     where !known.contains(key) {
       let hint = suggestion(for: key, among: known).map { "; did you mean \($0)?" } ?? ""
@@ -125,7 +125,7 @@ struct ConfigurationReader {
     }
   }
 
-  /// The nearest key of the same section, or else the same key of another one.
+  /// Returns the most similar known key, preferring keys of the same section.
   private func suggestion(for key: String, among known: [String]) -> String? {
     if let nearest = nearestWord(to: key, among: known) { return nearest }
     let everywhere = ConfigurationTable.all.flatMap(\.keys)

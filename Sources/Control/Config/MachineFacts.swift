@@ -4,28 +4,27 @@ package import Inet
 import Sealing
 package import TOML
 
-/// What a configuration is checked against that only the machine knows.
+/// The host's CPUs, interfaces, sockets and routes, against which a configuration is validated.
 package struct MachineFacts: Equatable, Sendable {
-  /// The cores that weftd may use, by the kernel's numbers.
+  /// The IDs of the CPUs that weftd may use.
   package var cores: Set<Int>
   /// The names of the network interfaces.
   package let interfaces: [String]
-  /// The IPv4 addresses of each interface that has some.
+  /// IPv4 addresses by interface name.
   package let addresses: [String: [IPv4Address]]
-  /// Those at which other hosts may reach each, of both families.
+  /// The IPv4 and IPv6 addresses usable for the underlay, by interface name.
   package var underlayAddresses: [String: [UnderlayAddress]]
-  /// Where something on this host takes UDP already.
+  /// The UDP addresses already bound on this host.
   package var udpReceivers: [SocketAddress]
-  /// Names by which interfaces are found besides (altnames), each with the interface's own one.
+  /// Maps each altname to the interface's primary name.
   package var otherNames: [String: String] = [:]
-  /// Who has the addresses and the traffic of interfaces that are ports of something.
+  /// The master (such as a bridge or bond) of each enslaved interface.
   package var owners: [String: MasterInterface] = [:]
-  /// Why interfaces cannot go through AF_XDP, for those that cannot.
+  /// The reason an interface cannot use AF_XDP, by interface name.
   package var blockers: [String: String] = [:]
-  /// Networks that the host reaches otherwise than through the overlay and its default route.
+  /// Route destinations, excluding the default route and routes through the overlay.
   package var routes: [IPv4Prefix] = []
 
-  /// Describes a machine.
   package init(
     cores: Set<Int>, interfaces: [String], addresses: [String: [IPv4Address]] = [:],
     udpReceivers: [SocketAddress] = []
@@ -37,7 +36,7 @@ package struct MachineFacts: Equatable, Sendable {
     self.udpReceivers = udpReceivers
   }
 
-  /// What to do about a device that keeps a UDP port after `weave stop`; nil if there is none.
+  /// Returns advice if a VXLAN device left by `weave stop` still holds the UDP port.
   package static func leftover(at port: UInt16, among interfaces: [String]) -> String? {
     guard interfaces.contains("vxlan-\(port)") else { return nil }
     return
@@ -45,20 +44,20 @@ package struct MachineFacts: Equatable, Sendable {
       + " frees it, as does `ip link delete vxlan-\(port)`"
   }
 
-  /// The own name of the interface that is found by `name`; nil if there is none.
+  /// Resolves a name or altname to the interface's primary name.
   func interface(named name: String) -> String? {
     interfaces.contains(name) ? name : otherNames[name]
   }
 }
 
-/// Who has the addresses and the traffic of an interface that is one of its ports.
+/// A bridge, bond or team that takes over the addresses and traffic of its member interfaces.
 package struct MasterInterface: Equatable, Sendable {
-  /// What it is and is called, like `the bridge br0`.
+  /// For messages, like `the bridge br0`.
   package let text: String
-  /// Which interface is to be named instead; nil if the kernel does not tell.
+  /// The interface to configure instead of the member; nil for Open vSwitch.
   package let interface: String?
 
-  /// Nil for what leaves both to its ports, such as a VRF.
+  /// Returns nil for masters whose members keep their addresses and traffic, such as a VRF.
   package init?(kind: String?, name: String) {
     switch kind {
     case "bridge", "bond", "team":
@@ -71,7 +70,7 @@ package struct MasterInterface: Equatable, Sendable {
     }
   }
 
-  /// What is wrong with a configuration that names a port of it.
+  /// Returns the error message for using the member `port` as the underlay interface.
   package func problem(of port: String) -> String {
     "\(port) is a port of \(text), which has its address and its traffic; give"
       + " \(interface ?? "the interface with the address") under [underlay] interface, and"
@@ -80,16 +79,16 @@ package struct MasterInterface: Equatable, Sendable {
 }
 
 extension Configuration {
-  /// Throws everything that cannot work on this machine.
+  /// Throws an error listing every setting that cannot work on this host.
   package func validate(against machine: MachineFacts) throws(ConfigurationErrors) {
     var issues = ConfigurationIssues(file: file)
     check(against: machine, into: &issues)
     if let errors = issues.errors() { throw errors }
   }
 
-  /// Notes everything that cannot work on this machine; what the reader refused is left out.
+  /// Records the settings that cannot work on this host, skipping values that failed to parse.
   func check(against machine: MachineFacts, into issues: inout ConfigurationIssues) {
-    // Weftd makes a tap itself.
+    // weftd creates the tap device itself.
     if let name = self.underlay.interface, !self.underlay.mode.isTapped {
       check(interface: name, against: machine, into: &issues)
     }
@@ -147,13 +146,12 @@ extension Configuration {
     }
   }
 
-  /// Our program would take the packets of whoever receives at the port already.
-  ///
-  /// Without an endpoint nothing of ours comes there.
+  /// Reports a VXLAN port that is already bound, because our BPF program would steal that socket's
+  /// packets. Applies only if a VTEP is configured.
   private func checkPort(against machine: MachineFacts, into issues: inout ConfigurationIssues) {
     let underlay: Underlay = self.underlay
     guard !vteps.isEmpty, underlay.isValid(\.vxlanPort) else { return }
-    // Packets for any address of this host may arrive in some way, at least at sockets.
+    // Without an underlay interface, a socket on any local address conflicts.
     let ours = underlay.interface.map { name in
       machine.interface(named: name).flatMap { machine.addresses[$0] } ?? []
     }
@@ -171,7 +169,7 @@ extension Configuration {
         + "`ip -d link show type vxlan`)")
   }
 
-  /// Notes an address to receive at that is another host's, and a port that somebody else has.
+  /// Reports a non-local listen address, an unavailable cipher and UDP ports that are in use.
   private func checkMesh(against machine: MachineFacts, into issues: inout ConfigurationIssues) {
     let mesh: Mesh = self.mesh
     let address = mesh.listenAddress
@@ -218,7 +216,7 @@ extension Configuration {
   }
 }
 
-/// Numbers as people write them down: `0 to 3, 6`.
+/// Formats numbers as ranges, like `0 to 3, 6`.
 private func rangeList(_ numbers: Set<Int>) -> String {
   var ranges: [ClosedRange<Int>] = []
   for number in numbers.sorted() {
@@ -233,7 +231,7 @@ private func rangeList(_ numbers: Set<Int>) -> String {
   }.joined(separator: ", ")
 }
 
-/// The first interfaces by name; a host of containers has hundreds.
+/// Lists only the first 12 names, since a container host can have hundreds of interfaces.
 private func interfaceList(_ names: [String]) -> String {
   let sorted = names.sorted()
   let shown = sorted.prefix(12).map(SafeQuoting.text).joined(separator: ", ")

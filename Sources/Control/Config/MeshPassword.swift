@@ -4,18 +4,19 @@ import FoundationEssentials
 import Sealing
 import TOML
 
-/// Where the secret of the mesh comes from: never from the command line, which everybody can read.
+/// Loads the mesh password from a file or the environment. The command line is not supported
+/// because all users can read it.
 enum MeshPassword {
-  /// Bytes of the longest one.
+  /// In bytes.
   static let lengthMax = 1024
-  /// Where the environment may have it; the first that is not empty counts.
+  /// Environment variables for the password. The first non-empty one wins.
   static let variables = ["WEFT_PASSWORD", "WEAVE_PASSWORD"]
 
-  /// The secret in `file` if one is named, else the one in `environment`; no value and no
-  /// complaint if there is none.
+  /// Reads the password from `file`, or from `environment` if `file` is nil. Having neither is not
+  /// an error.
   ///
-  /// One line break at the end of a file does not belong to it. What a file has is in the secret
-  /// alone; what the environment has stays in this process's memory besides.
+  /// One trailing newline in a file is ignored. File contents are held only in the `Password`; an
+  /// environment value also remains in ordinary process memory.
   static func read(
     file: String?, environment: [String: String]
   ) -> SettingParseResult<Password> {
@@ -24,12 +25,12 @@ enum MeshPassword {
     return SettingParseResult(value: text.map { Password(Array($0.utf8)) })
   }
 
-  /// The variable that the environment has it in; nil if it has none.
+  /// Returns the name of the environment variable that holds the password, if any.
   static func variable(of environment: [String: String]) -> String? {
     variables.first { environment[$0]?.isEmpty == false }
   }
 
-  /// What is to be known of a password that nobody sees.
+  /// Returns warnings about invisible characters in the password.
   static func remarks(on password: Password) -> [String] {
     let found = password.invisibles
     var remarks: [String] = []
@@ -54,7 +55,7 @@ enum MeshPassword {
   private static func read(_ path: String) -> SettingParseResult<Password> {
     let name = SafeQuoting.text(path)
     do {
-      // Attributes are those of a link itself, and mounted secrets are often links.
+      // `attributesOfItem` does not follow symlinks, and mounted secrets are often symlinks.
       let target = URL(filePath: path).resolvingSymlinksInPath().path
       let attributes = try FileManager.default.attributesOfItem(atPath: target)
       if let problem = problem(attributes, path) { return .bad("\(name) \(problem)") }
@@ -93,7 +94,7 @@ enum MeshPassword {
       return
         "is readable by other users (mode \(octal)); run `chmod 600 \(SafeQuoting.plain(path))`"
     }
-    // Files of the kernel have no length, and some of them make a reader wait.
+    // Kernel pseudo-files report size 0, and reading some of them blocks.
     if length == 0 { return "is empty" }
     return length > lengthMax + 2 ? "is \(length) bytes long" : nil
   }

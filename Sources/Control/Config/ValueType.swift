@@ -260,14 +260,15 @@ private func readNumber(
   }
 }
 
-/// The kernel's rules for an interface's name.
+/// Checks an interface name against the kernel's rules and returns an error message if it is
+/// invalid.
 private func interfaceProblem(_ name: String) -> String? {
   if name.isEmpty { return "is empty" }
   if name.utf8.count > 127 { return "is \(name.utf8.count) bytes long" }
   if [".", "..", "all", "default"].contains(name) || name.contains("%") {
     return "is not a name the kernel allows"
   }
-  // The kernel would allow these, but nobody means them.
+  // The kernel allows these characters, but they are almost certainly paste errors.
   if let found = name.unicodeScalars.lazy.compactMap(ConfusableCharacter.init).first {
     return "contains the character \(found.name)"
   }

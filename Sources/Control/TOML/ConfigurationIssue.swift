@@ -1,31 +1,28 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// One thing that is wrong with a configuration file, or to be known about it.
+/// An error or warning in a configuration file.
 package struct ConfigurationIssue: Equatable, Sendable {
-  /// What follows from it.
   package enum Severity: Equatable, Sendable {
-    /// Weftd does not start until somebody changes the file or the host.
+    /// An error that prevents start-up.
     case mistake
-    /// The host lacks something that may still come, as interfaces and addresses do at boot: weftd
-    /// starts and waits for it, but a check names it as a mistake.
+    /// A missing interface or address that may appear later, as during boot. weftd waits for it,
+    /// but `--check` reports an error.
     case absence
-    /// The file is right, and somebody should know this.
+    /// A warning about a valid file.
     case remark
   }
 
-  /// The file as it was named by whoever asked for it.
+  /// The path as given by the caller.
   package let file: String
-  /// The line counted from one; nil if there is none to show.
+  /// One-based; nil if the issue has no location.
   package let line: Int?
-  /// The column counted from one, for syntax errors.
+  /// One-based; set only for syntax errors.
   package let column: Int?
-  /// The key with its table, like `workers.cores`; empty if the whole file is meant.
+  /// The dotted key, like `workers.cores`; empty if the issue concerns the whole file.
   package let key: String
-  /// What is wrong.
   package let message: String
-  /// What would have been right; empty where only the syntax can tell.
+  /// A description of the valid values; empty for syntax errors.
   package let accepted: String
-  /// What follows from it.
   package var weight = Severity.mistake
 }
 
@@ -43,37 +40,31 @@ extension ConfigurationIssue: CustomStringConvertible {
   }
 }
 
-/// Everything that is wrong with a configuration file, in the order of its lines.
+/// All errors in a configuration file, in line order.
 package struct ConfigurationErrors: Error, Equatable, Sendable {
-  /// At least one.
+  /// Never empty.
   package let issues: [ConfigurationIssue]
 }
 
 extension ConfigurationErrors: CustomStringConvertible {
-  /// A line for each issue.
   package var description: String {
     issues.map(\.description).joined(separator: "\n")
   }
 }
 
-/// Issues as they are found.
-///
-/// Bounded, because a file of a megabyte can hold some hundred thousand mistakes and nobody reads
-/// more than the first few.
+/// Collects issues up to a limit, because a 1 MiB file can contain hundreds of thousands of errors.
 package struct ConfigurationIssues {
-  /// Issues that are kept at most.
   static let countMax = 200
 
   let file: String
   package private(set) var found: [ConfigurationIssue] = []
   private var omitted = 0
 
-  /// None yet, in a file of this name.
   package init(file: String) {
     self.file = file
   }
 
-  /// Notes that what `key` names is wrong, or what else there is to say of it.
+  /// Records an issue, or only counts it once the limit is reached.
   package mutating func add(
     line: Int?, key: String, _ message: String, accepted: String,
     weight: ConfigurationIssue.Severity = .mistake
@@ -88,8 +79,8 @@ package struct ConfigurationIssues {
         weight: weight))
   }
 
-  /// What keeps weftd from starting, by line, or nil if nothing does; what the host may still get
-  /// is part of it unless weftd `waits` for that.
+  /// Returns the errors in line order, or nil if there are none. `.absence` issues count unless
+  /// `waits` is true.
   package func errors(waits: Bool = false) -> ConfigurationErrors? {
     var sorted = sorted.filter { $0.weight == .mistake || $0.weight == .absence && !waits }
     guard !sorted.isEmpty else { return nil }
@@ -102,7 +93,7 @@ package struct ConfigurationIssues {
     return ConfigurationErrors(issues: sorted)
   }
 
-  /// What is to be said of a file although weftd starts with it, by line.
+  /// The non-fatal issues, in line order.
   package var remarks: [ConfigurationIssue] { sorted.filter { $0.weight != .mistake } }
 
   private var sorted: [ConfigurationIssue] {

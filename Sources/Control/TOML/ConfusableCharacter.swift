@@ -1,11 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A character that stands where TOML has another one, which often looks the same.
-///
-/// Text that was copied from a web page or a word processor is full of them: no-break spaces
-/// instead of blanks, and quotation marks that lean.
+/// A non-ASCII lookalike of a TOML character, such as a no-break space or curly quote pasted from a
+/// web page.
 package struct ConfusableCharacter: Equatable {
-  /// What was to be typed.
+  /// The character that the user probably meant.
   private enum Intended: Equatable {
     case blank
     case lineBreak
@@ -16,17 +14,17 @@ package struct ConfusableCharacter: Equatable {
   private let scalar: Unicode.Scalar
   private let meant: Intended
 
-  /// Nil for a character that is no such one.
+  /// Returns nil if the scalar is not a known lookalike.
   package init?(_ scalar: Unicode.Scalar) {
     guard !scalar.isASCII, let meant = ConfusableCharacter.meant(by: scalar) else { return nil }
     self.scalar = scalar
     self.meant = meant
   }
 
-  /// Whether it is taken for this character.
+  /// Whether this is a lookalike of the ASCII character `byte`.
   func isMeant(as byte: UInt8) -> Bool { meant == .character(String(Unicode.Scalar(byte))) }
 
-  /// What it is, and what to do about it.
+  /// An error message that names the character and its replacement.
   var complaint: String {
     let advice =
       switch meant {
@@ -38,7 +36,7 @@ package struct ConfusableCharacter: Equatable {
     return "\(name) is not allowed here; \(advice)"
   }
 
-  /// What it is called, and its number.
+  /// The Unicode name and code point.
   package var name: String {
     let digits = String(scalar.value, radix: 16, uppercase: true)
     let number = "U+" + String(repeating: "0", count: max(0, 4 - digits.count)) + digits
@@ -51,7 +49,7 @@ package struct ConfusableCharacter: Equatable {
     case 0xAB, 0xBB, 0x201C...0x201F, 0x2033, 0x2036, 0x301D...0x301F: return .character("\"")
     case 0xB4, 0x2018...0x201B, 0x2032, 0x2035, 0x2039, 0x203A: return .character("'")
     case 0x2010...0x2015, 0x2212, 0xFE58, 0xFE63: return .character("-")
-    // The same characters as wide as Chinese ones.
+    // Fullwidth forms of ASCII.
     case 0xFF01...0xFF5E:
       return .character(String(Unicode.Scalar(UInt8(scalar.value - 0xFEE0))))
     default: break
@@ -66,12 +64,11 @@ package struct ConfusableCharacter: Equatable {
 }
 
 extension TOMLParser {
-  /// The character that comes next.
   var nextScalar: Unicode.Scalar? {
     String(decoding: bytes[offset...].prefix(4), as: UTF8.self).unicodeScalars.first
   }
 
-  /// What is wrong with the next character, whatever was expected; nil if that is the question.
+  /// An error message if the next character is a bare CR or a Unicode lookalike.
   var strangeness: String? {
     if peek == UInt8(ascii: "\r"), bytes[offset...].dropFirst().first != UInt8(ascii: "\n") {
       return """
@@ -81,8 +78,8 @@ extension TOMLParser {
     return nextScalar.flatMap(ConfusableCharacter.init)?.complaint
   }
 
-  /// Goes to the first character from `start` to `end` that is taken for another one; false if
-  /// there is none.
+  /// Moves the cursor to the first matching lookalike in `start..<end`. Returns false if there is
+  /// none.
   mutating func goToLookalike(
     from start: Int, to end: Int, where isMeant: (ConfusableCharacter) -> Bool = { _ in true }
   ) -> Bool {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The word that somebody who wrote `text` most likely meant; nil if none is near.
+/// Returns the closest spelling match for a "did you mean" hint; nil if no word is similar.
 package func nearestWord(to text: String, among words: [String]) -> String? {
   guard text.utf8.count <= 64 else { return nil }
   let written = Array(text.lowercased().utf8)
@@ -12,8 +12,7 @@ package func nearestWord(to text: String, among words: [String]) -> String? {
   return words[index]
 }
 
-/// How many bytes to insert, remove, replace or swap with their neighbour to get from one to the
-/// other.
+/// The byte-wise edit distance, counting adjacent transpositions as one edit.
 private func editDistance(_ left: [UInt8], _ right: [UInt8]) -> Int {
   var beforePrevious: [Int] = []
   var previous = Array(0...right.count)
@@ -32,7 +31,7 @@ private func editDistance(_ left: [UInt8], _ right: [UInt8]) -> Int {
   return previous[right.count]
 }
 
-/// Words as a sentence lists them: `a, b or c`.
+/// Joins words like `a, b or c`.
 package func listed(_ words: [String], _ conjunction: String) -> String {
   guard let last = words.last, words.count > 1 else { return words.first ?? "" }
   return "\(words.dropLast().joined(separator: ", ")) \(conjunction) \(last)"

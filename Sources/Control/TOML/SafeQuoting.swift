@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What a file holds, as it may be shown on a terminal: short, and without control characters.
+/// Truncates and escapes file contents for error messages.
 package enum SafeQuoting {
-  /// Characters shown at most.
+  /// In Unicode scalars.
   package static let lengthMax = 48
 
-  /// A piece of the file between quotation marks.
+  /// Returns `text` escaped, truncated and in double quotes.
   package static func text(_ text: String) -> String { "\"\(plain(text))\"" }
 
   /// A key, quoted only if TOML would need it.
@@ -14,7 +14,7 @@ package enum SafeQuoting {
     return isPlain ? name : text(name)
   }
 
-  /// Whether a key with this byte needs no quotes.
+  /// Whether the byte is allowed in a bare TOML key.
   static func isBare(_ byte: UInt8) -> Bool {
     switch byte {
     case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"),
@@ -24,8 +24,7 @@ package enum SafeQuoting {
     }
   }
 
-  /// `text` clipped, with quotation marks escaped and everything that cannot be seen or is no plain
-  /// blank.
+  /// Truncates `text` and escapes quotes, invisible characters and non-ASCII spaces.
   package static func plain(_ text: String, lengthMax: Int = lengthMax) -> String {
     var result = ""
     for (index, scalar) in text.unicodeScalars.enumerated() {

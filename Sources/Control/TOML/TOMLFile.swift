@@ -2,15 +2,13 @@
 
 package import FoundationEssentials
 
-/// A TOML file before anybody knows what its keys mean.
-///
-/// What is wrong with it is told as `ConfigurationErrors`, like everything else that can be wrong
-/// with a file of ours. Only the first syntax error is told, as what follows it cannot be trusted.
+/// Reads TOML files, reporting I/O, encoding and syntax errors as `ConfigurationErrors`. Parsing
+/// stops at the first syntax error.
 package enum TOMLFile {
-  /// The longest file that is read, in bytes.
+  /// The maximum file size in bytes.
   package static let lengthMax = 1 << 20
 
-  /// Reads a file and returns the members of the table that it is.
+  /// Parses a file and returns its root table.
   package static func members(path: String) throws(ConfigurationErrors) -> [String: TOMLNode] {
     try members(of: try text(path), file: path)
   }
@@ -28,7 +26,7 @@ package enum TOMLFile {
     }
   }
 
-  /// The text of a regular file of bearable length.
+  /// Reads a regular UTF-8 file of at most `lengthMax` bytes.
   package static func text(_ path: String) throws(ConfigurationErrors) -> String {
     func refusal(_ message: String, _ accepted: String) -> ConfigurationErrors {
       ConfigurationErrors(file: path, message: message, accepted: accepted)
@@ -36,7 +34,7 @@ package enum TOMLFile {
     let tooLarge = "at most \(lengthMax) bytes"
     let contents: Data
     do {
-      // Attributes are those of a link itself, and mounted configurations are often links.
+      // `attributesOfItem` does not follow symlinks, and mounted files are often symlinks.
       let target = URL(filePath: path).resolvingSymlinksInPath().path
       let attributes = try FileManager.default.attributesOfItem(atPath: target)
       switch attributes[.type] as? FileAttributeType {
@@ -68,7 +66,7 @@ package enum TOMLFile {
     guard let text = String(validating: contents, as: UTF8.self) else {
       let valid = Array(contents.prefix(validLength(contents)))
       let lines = valid.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
-      // Continuation bytes are not characters of their own.
+      // Do not count UTF-8 continuation bytes.
       let column = lines.last.map { line in line.count { $0 & 0xC0 != 0x80 } + 1 }
       throw ConfigurationErrors(
         file: path, line: lines.count, column: column, message: "is not valid UTF-8",
@@ -77,8 +75,7 @@ package enum TOMLFile {
     return text
   }
 
-  /// Whether characters have two bytes, or four: by its byte order mark, or as many bytes of
-  /// the beginning are zero, which no text of ours has.
+  /// Detects UTF-16 or UTF-32 by a byte order mark or a high proportion of NUL bytes.
   private static func isWide(_ contents: Data) -> Bool {
     let beginning = Array(contents.prefix(64))
     if [[0xFE, 0xFF], [0xFF, 0xFE]].contains(Array(beginning.prefix(2))) { return true }
@@ -86,7 +83,7 @@ package enum TOMLFile {
   }
 }
 
-/// How many bytes at the beginning are UTF-8.
+/// Returns the length of the valid UTF-8 prefix.
 private func validLength(_ bytes: Data) -> Int {
   var decoder = UTF8()
   var iterator = bytes.makeIterator()
@@ -110,8 +107,7 @@ extension ConfigurationErrors {
 }
 
 extension [FileAttributeKey: Any] {
-  /// An attribute that is a number.
-  ///
-  /// `as? Int` finds it only in a program with all of Foundation, as tests are and weftd is not.
+  /// Returns a numeric attribute. `as? Int` works only with full Foundation, which tests link but
+  /// weftd does not.
   package func number(_ key: FileAttributeKey) -> Int? { self[key].flatMap { Int("\($0)") } }
 }

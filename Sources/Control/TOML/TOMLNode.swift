@@ -1,31 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A value of a TOML file, reduced to what a configuration can hold, and the line it is on.
+/// A TOML value with its source line.
 package struct TOMLNode: Equatable, Sendable {
-  /// Counted from one; that of the key or, in a list, of the element.
+  /// The one-based line of the key or array element.
   package let line: Int
-  /// What it is.
   package let content: Content
 
-  /// The kinds of values a file can hold.
   package enum Content: Equatable, Sendable {
-    /// A string of any spelling.
     case text(String)
-    /// A whole number.
     case integer(Int)
-    /// A number with a point or an exponent.
     case decimal(Double)
-    /// True or false.
     case boolean(Bool)
-    /// A date, a time or both; no key takes one, so which it is is of no interest.
+    /// A date or time. The value is discarded because no key accepts one.
     case moment
-    /// A list, or the sections of one name.
+    /// An array or an array of tables.
     case array([TOMLNode])
-    /// A section.
     case table([String: TOMLNode])
   }
 
-  /// What a value is, for saying that it is the wrong thing.
+  /// Describes the value for a type mismatch error, like `3 is a number`.
   package var kind: String {
     switch content {
     case .text(let text): "\(SafeQuoting.text(text)) is text"
@@ -43,12 +36,11 @@ package struct TOMLNode: Equatable, Sendable {
   }
 }
 
-/// Why a text is not TOML, and where.
+/// A TOML syntax error with its position.
 struct TOMLSyntaxError: Error, Equatable {
-  /// Counted from one.
+  /// One-based.
   let line: Int
-  /// In characters, counted from one.
+  /// One-based, in characters.
   let column: Int
-  /// What was found and what would have been right.
   let message: String
 }

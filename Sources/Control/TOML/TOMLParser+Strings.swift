@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 extension TOMLParser {
-  /// Reads a string of any of the four kinds; a key must be one of the two short ones.
+  /// Parses a basic or literal string. Keys cannot be multi-line strings.
   mutating func string(isKey: Bool) throws(TOMLSyntaxError) -> String {
     if take(run: "\"\"\"") { return try long(UInt8(ascii: "\""), isKey: isKey) }
     if take(run: "'''") { return try long(UInt8(ascii: "'"), isKey: isKey) }
@@ -31,7 +31,7 @@ extension TOMLParser {
     while peek != nil {
       let run = bytes[offset...].prefix(5).prefix { $0 == delimiter }.count
       if run >= 3 {
-        // Up to two more of the delimiters belong to the text.
+        // Up to two extra quotes belong to the string.
         content += repeatElement(delimiter, count: run - 3)
         offset += run
         return String(decoding: content, as: UTF8.self)
@@ -47,7 +47,7 @@ extension TOMLParser {
     throw failure("the three closing quotation marks are missing")
   }
 
-  /// Reads one character, or one escape where they are allowed.
+  /// Consumes one byte or, in a basic string, one escape sequence.
   private mutating func appendNext(
     to content: inout [UInt8], delimiter: UInt8
   ) throws(TOMLSyntaxError) {
@@ -88,7 +88,7 @@ extension TOMLParser {
     return scalar
   }
 
-  /// Passes a backslash that has nothing but blanks between it and the end of its line.
+  /// Consumes a line-ending backslash and any whitespace up to the newline.
   private mutating func takeLineContinuation() -> Bool {
     guard peek == UInt8(ascii: "\\") else { return false }
     let rest = bytes[offset...].dropFirst().drop {

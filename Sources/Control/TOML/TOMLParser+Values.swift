@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 extension TOMLParser {
-  /// Reads a value of any kind.
   mutating func content() throws(TOMLSyntaxError) -> TOMLNode.Content {
     switch peek {
     case UInt8(ascii: "\""), UInt8(ascii: "'"): return .text(try string(isKey: false))
@@ -47,19 +46,19 @@ extension TOMLParser {
     }
   }
 
-  /// Passes an opening bracket.
+  /// Consumes an opening bracket and enforces the nesting limit.
   private mutating func descend() throws(TOMLSyntaxError) {
     guard depth < Self.depthMax else { throw tooDeep() }
     depth += 1
     offset += 1
   }
 
-  /// Reads a number, a truth value or a date.
+  /// Parses a number, Boolean or date.
   private mutating func plain() throws(TOMLSyntaxError) -> TOMLNode.Content {
     let start = offset
     skipWord()
     var word = String(decoding: bytes[start..<offset], as: UTF8.self)
-    // Between a date and its time there may be a blank instead of a T.
+    // A space may separate date and time instead of a T.
     if looksLikeDate(word), word.utf8.count == 10, peek == UInt8(ascii: " "),
       bytes[offset...].dropFirst().first.map(isDigit) == true
     {
@@ -126,7 +125,7 @@ private func decimal(_ word: String) -> Double? {
   return Double(word.filter { $0 != "_" })
 }
 
-/// The digits without the underscores that may stand between two of them; nil if it is not that.
+/// Strips underscores between digits. Returns nil for invalid digits or misplaced underscores.
 private func digits(_ text: Substring, radix: Int) -> String? {
   let groups = text.split(separator: "_", omittingEmptySubsequences: false)
   let areDigits = groups.allSatisfy { group in
@@ -138,14 +137,13 @@ private func digits(_ text: Substring, radix: Int) -> String? {
 
 private func isDigit(_ byte: UInt8) -> Bool { 48...57 ~= byte }
 
-/// `1979-05-27`, and whatever of a time and an offset may follow.
-///
-/// Not looked at any closer: no key takes a date, so none is accepted in the end.
+/// Loosely matches a date like `1979-05-27` with an optional time. No key accepts dates, so full
+/// validation is unnecessary.
 private func looksLikeDate(_ word: String) -> Bool {
   matches(word, "dddd-dd-dd") && word.utf8.dropFirst(10).allSatisfy(isOfTime)
 }
 
-/// `07:32`, and whatever of seconds may follow.
+/// Loosely matches a time like `07:32` with optional seconds.
 private func looksLikeTime(_ word: String) -> Bool {
   matches(word, "dd:dd") && word.utf8.dropFirst(5).allSatisfy(isOfTime)
 }

@@ -1,16 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Reads TOML 1.0, strictly, and notes the line of every value.
+/// A strict TOML 1.0 parser that records the line of every value.
 ///
-/// Any text is read in time proportional to its length; nesting ends at `depthMax`. Why there is a
-/// reader of our own is told in `docs/internals/decisions/001-toml-reader.md`. Its parts: sections
-/// and keys here, strings and plain values in two extensions, the cursor below.
+/// It runs in linear time and limits nesting to `depthMax`. See
+/// docs/internals/decisions/001-toml-reader.md for why Weft has its own parser.
 struct TOMLParser {
-  /// The deepest nesting of values and the longest dotted key; ours need three levels.
+  /// The limit on value nesting and dotted key length. Weft's files need three levels.
   static let depthMax = 32
 
   let bytes: [UInt8]
-  /// Where the text begins behind a byte order mark.
+  /// The offset after the byte order mark, if any.
   private let beginning: Int
   var offset: Int
   var line = 1
@@ -18,12 +17,12 @@ struct TOMLParser {
 
   init(_ text: String) {
     bytes = Array(text.utf8)
-    // A byte order mark is allowed and means nothing.
+    // Skip a byte order mark.
     beginning = bytes.starts(with: [0xEF, 0xBB, 0xBF]) ? 3 : 0
     offset = beginning
   }
 
-  /// The members of the table that is the file.
+  /// Returns the root table.
   mutating func parse() throws(TOMLSyntaxError) -> [String: TOMLNode] {
     let root = TOMLSection(line: 1, origin: .header)
     var section = root
@@ -88,7 +87,7 @@ struct TOMLParser {
     return failure("\(SafeQuoting.key(name)) is already there, in line \(first)")
   }
 
-  /// Reads keys joined by dots; there is at least one.
+  /// Parses a dotted key into one or more parts.
   private mutating func keys() throws(TOMLSyntaxError) -> [String] {
     var keys = [try key()]
     skipBlank()
@@ -123,7 +122,7 @@ extension TOMLParser {
     return true
   }
 
-  /// Passes `run` if it comes next.
+  /// Consumes `run` if it is next in the input.
   mutating func take(run: String) -> Bool {
     guard bytes[offset...].starts(with: run.utf8) else { return false }
     offset += run.utf8.count
@@ -140,14 +139,14 @@ extension TOMLParser {
     while peek == UInt8(ascii: " ") || peek == UInt8(ascii: "\t") { offset += 1 }
   }
 
-  /// Passes a line's end, in either of its two spellings.
+  /// Consumes LF or CRLF.
   mutating func takeNewline() -> Bool {
     guard take(run: "\n") || take(run: "\r\n") else { return false }
     line += 1
     return true
   }
 
-  /// Passes blanks, comments and empty lines.
+  /// Skips whitespace, comments and empty lines.
   mutating func skipLines() throws(TOMLSyntaxError) {
     repeat {
       skipBlank()
@@ -170,17 +169,17 @@ extension TOMLParser {
     }
   }
 
-  /// Comments and strings hold no control character but the tabulator.
+  /// Throws for any control character except tab, as required in comments and strings.
   func rejectControl(_ byte: UInt8) throws(TOMLSyntaxError) {
     if byte < 32 && byte != UInt8(ascii: "\t") || byte == 127 {
       throw failure("\(found) is not allowed here")
     }
   }
 
-  /// What is wrong at the next character: that it is one which nobody means there, or `message`.
+  /// Creates an error at the cursor. A lookalike character there takes precedence over `message`.
   func failure(_ message: String) -> TOMLSyntaxError {
     let start = bytes[..<offset].lastIndex(of: UInt8(ascii: "\n")).map { $0 + 1 } ?? beginning
-    // Continuation bytes are not characters of their own.
+    // Do not count UTF-8 continuation bytes.
     let column = bytes[start..<offset].count { $0 & 0xC0 != 0x80 } + 1
     return TOMLSyntaxError(line: line, column: column, message: strangeness ?? message)
   }
@@ -189,7 +188,7 @@ extension TOMLParser {
     failure("nesting deeper than \(Self.depthMax) levels is refused")
   }
 
-  /// What comes next, as one says it.
+  /// Describes the next character for an error message.
   var found: String {
     guard let byte = peek else { return "the end of the file" }
     if byte == UInt8(ascii: "\n") || byte == UInt8(ascii: "\r") { return "the end of the line" }

@@ -1,24 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A table while its file is still being read.
-///
-/// TOML lets a file come back to a table in a few ways and forbids the others, so a table remembers
-/// how it came to be.
+/// A mutable table under construction by the parser.
 final class TOMLSection {
-  /// What made a table, and so what may still add to it.
+  /// How a table was created, which determines how TOML allows it to be extended.
   enum Origin {
-    /// A longer header mentioned it; its own header may still follow.
+    /// As the parent in a header like `[a.b]`; its own header may still follow.
     case implied
-    /// Its own header.
+    /// By its own header.
     case header
-    /// A dotted key; other dotted keys of the same section may add to it.
+    /// By a dotted key; other dotted keys in the same section may extend it.
     case dottedKey
   }
 
   enum Member {
     case value(TOMLNode)
     case section(TOMLSection)
-    /// `[[name]]`, with the line of the first; never empty.
+    /// An array of tables (`[[name]]`); never empty.
     case repeated([TOMLSection])
   }
 
@@ -31,12 +28,11 @@ final class TOMLSection {
     self.origin = origin
   }
 
-  /// The finished table.
   var node: TOMLNode {
     TOMLNode(line: line, content: .table(members.mapValues(\.node)))
   }
 
-  /// Where a header's keys lead on the way to its last one; nil if something is in the way.
+  /// Finds or creates an intermediate table of a header path. Returns nil if the key holds a value.
   func entered(by key: String, line: Int) -> TOMLSection? {
     switch members[key] {
     case .section(let section): return section
@@ -46,7 +42,7 @@ final class TOMLSection {
     }
   }
 
-  /// The table that `[key]` opens; nil if it was opened before or is something else.
+  /// Defines the table `[key]`. Returns nil if the key is already defined.
   func opened(by key: String, line: Int) -> TOMLSection? {
     switch members[key] {
     case nil: return addSection(key, line: line, origin: .header)
@@ -59,13 +55,13 @@ final class TOMLSection {
     }
   }
 
-  /// The table that `[[key]]` adds; nil if the key is something else.
+  /// Appends a table to `[[key]]`. Returns nil if the key is not an array of tables.
   func appended(to key: String, line: Int) -> TOMLSection? {
     let section = TOMLSection(line: line, origin: .header)
     switch members[key] {
     case nil: members[key] = .repeated([section])
     case .repeated(var sections):
-      // Taken out first, so that the array is not copied for every element.
+      // Remove first to avoid a copy-on-write for every element.
       members[key] = nil
       sections.append(section)
       members[key] = .repeated(sections)
@@ -74,7 +70,7 @@ final class TOMLSection {
     return section
   }
 
-  /// Where a dotted key leads on the way to its last part; nil if something is in the way.
+  /// Finds or creates an intermediate table of a dotted key. Returns nil on a conflict.
   func dotted(by key: String, line: Int) -> TOMLSection? {
     switch members[key] {
     case .section(let section) where section.origin == .dottedKey: section

@@ -2,15 +2,15 @@
 
 package import Reports
 
-/// Whether threads that poll have cores to themselves, and near their NICs.
+/// Checks that polling threads have dedicated cores on their NIC's NUMA node.
 package struct CPUPlacementCheck {
-  /// The cores of those threads.
+  /// The cores of the polling threads.
   let pollers: [Int]
-  /// All that they could have.
+  /// All available cores.
   let cores: [Int]
   let files: SystemFiles
   let check: HostCheckResult.Check
-  /// Says how other cores are chosen.
+  /// Formats the advice for switching to the given cores.
   var choose: ([Int]) -> String = { "set workers.cores = \($0)" }
 
   private static let nodes: String = "/sys/devices/system/node"
@@ -19,7 +19,7 @@ package struct CPUPlacementCheck {
     (self.pollers, self.cores, self.files, self.check) = (pollers, cores, files, check)
   }
 
-  /// For these NICs, each with its NUMA node.
+  /// Runs the check for the given NICs and their NUMA nodes.
   package func findings(near nics: [(name: String, node: Int)]) -> [HostCheckResult] {
     var found: [HostCheckResult] = []
     func record(_ text: String, _ advice: String) {
@@ -62,7 +62,8 @@ package struct CPUPlacementCheck {
     files.cores("/sys/devices/system/cpu/cpu\(core)/topology/thread_siblings_list")
   }
 
-  /// Names as many cores as poll: isolated ones first, and a thread of each but 0.
+  /// Suggests cores for the pollers, preferring isolated cores and avoiding core 0 and SMT
+  /// siblings.
   func choice(among candidates: [Int]) -> String {
     let others: [Int] = candidates.filter { $0 != 0 }
     let whole: [Int] = others.filter { siblings(of: $0).first ?? $0 == $0 }

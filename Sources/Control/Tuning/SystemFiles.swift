@@ -3,9 +3,9 @@
 internal import FoundationEssentials
 internal import HostNetwork
 
-/// A host's files, sysfs and procfs among them, for reading; what cannot be read is not there.
+/// Read-only access to sysfs, procfs and other host files. Unreadable files are treated as missing.
 package struct SystemFiles {
-  /// What stands before each path: nothing for this host, a folder for an imitation of one.
+  /// A prefix for all paths: empty for the real host, or a fixture directory in tests.
   let root: String
 
   package init(root: String = "") { self.root = root }
@@ -19,7 +19,7 @@ package struct SystemFiles {
     return attributes?[.type] as? FileAttributeType == .typeSocket
   }
 
-  /// The names in a folder, sorted.
+  /// Returns a directory's sorted entries.
   package func entries(of directory: String) -> [String] {
     ((try? FileManager.default.contentsOfDirectory(atPath: root + directory)) ?? []).sorted()
   }
@@ -28,28 +28,28 @@ package struct SystemFiles {
     try? FileManager.default.destinationOfSymbolicLink(atPath: root + link)
   }
 
-  /// The words of each line.
+  /// Returns a file's lines, split into whitespace-separated fields.
   package func lines(of path: String) -> [[String]] { KernelProbes.lines(of: root + path) }
 
-  /// The first word.
+  /// Returns a file's first field.
   package func word(_ path: String) -> String? { lines(of: path).first?.first }
 
-  /// The first word as a number: decimal, or hexadecimal after `0x`.
+  /// Parses a file's first field as a decimal or `0x` hexadecimal number.
   package func number(_ path: String) -> Int? {
     word(path).flatMap { $0.hasPrefix("0x") ? Int($0.dropFirst(2), radix: 16) : Int($0) }
   }
 
-  /// The word after `words`, in the first line that begins with them.
+  /// Returns the field after `words` in the first line that starts with them.
   package func value(in path: String, after words: String...) -> String? {
     lines(of: path).first { $0.starts(with: words) }?.dropFirst(words.count).first
   }
 
-  /// The last part of where a link leads, by which sysfs names drivers, groups and masters.
+  /// Returns the basename of a symlink's target, such as a driver name in sysfs.
   package func name(behind link: String) -> String? {
     destination(of: link)?.split(separator: "/").last.map(String.init)
   }
 
-  /// The cores of a list like `0-3,8`.
+  /// Parses a CPU list file, like `0-3,8`.
   package func cores(_ path: String) -> [Int] {
     (word(path) ?? "").split(separator: ",").flatMap { range -> [Int] in
       let ends: [UInt16] = range.split(separator: "-").compactMap { UInt16($0) }
@@ -58,8 +58,7 @@ package struct SystemFiles {
     }
   }
 
-  /// The cores that `isolcpus=` has taken from the scheduler.
-  ///
-  /// No process starts with them in its affinity, but each may pin a thread there.
+  /// The `isolcpus=` cores. They are absent from the default affinity mask, but threads can be
+  /// pinned to them.
   package var isolatedCores: [Int] { cores("/sys/devices/system/cpu/isolated") }
 }

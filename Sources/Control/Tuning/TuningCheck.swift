@@ -3,25 +3,25 @@
 package import HostNetwork
 package import Reports
 
-/// What costs threads that poll their speed on this machine (docs/how-to/tuning.md), for `weft
+/// Checks the host settings that slow down polling threads (docs/how-to/tuning.md), for `weft
 /// doctor` and `pktbench doctor`.
 package struct TuningCheck {
   private let placement: CPUPlacementCheck
-  /// The NIC that they serve by AF_XDP, and its queues.
+  /// The NIC used with AF_XDP, and its queue count.
   private let nic: (name: String, queueCount: Int?)?
 
   private var files: SystemFiles { placement.files }
   private var pollers: [Int] { placement.pollers }
   private var list: String { pollers.map { "\($0)" }.joined(separator: ",") }
 
-  /// The share of processor time from which a hypervisor's other guests show in the figures.
+  /// The fraction of steal time at which measurements are affected.
   private static let stealMax: Double = 0.01
-  /// Those of Linux 6.18 whose AF_XDP needs no copy.
+  /// The drivers that support zero-copy AF_XDP in Linux 6.18.
   private static let zeroCopyDrivers: Set<String> = [
     "gve", "i40e", "ice", "idpf", "igb", "igc", "ixgbe", "mlx5_core", "nfp", "virtio_net",
   ]
 
-  /// Looks at this machine; `choose` says how other cores are chosen, if not in weftd's file.
+  /// `choose` overrides the default advice to set `workers.cores`.
   package init(
     pollers: [Int], on machine: SystemInfo, interface: String?, choose: (([Int]) -> String)? = nil
   ) {
@@ -37,7 +37,6 @@ package struct TuningCheck {
     (self.placement, self.nic) = (placement, nic)
   }
 
-  /// All that was looked at.
   package var findings: [HostCheckResult] {
     let node: Int? = device.flatMap { files.number("\($0)/numa_node") }.flatMap {
       $0 < 0 ? nil : $0
@@ -47,7 +46,7 @@ package struct TuningCheck {
     return placement.findings(near: near) + findingsBesidePlacement
   }
 
-  /// Without what `DPDKHostCheck` says, too.
+  /// The results without CPU placement, which `DPDKHostCheck` also reports.
   package var findingsBesidePlacement: [HostCheckResult] {
     [steal, cache, governor, isolation, hugePages, queues, interrupts, zeroCopy].compactMap(\.self)
   }
@@ -64,7 +63,7 @@ package struct TuningCheck {
     let ticks: [Double] = (files.lines(of: "/proc/stat").first ?? []).dropFirst().prefix(8)
       .compactMap { UInt64($0).map { Double($0) } }
     guard ticks.count == 8 else { return nil }
-    // Only a core that wants to run is stolen from.
+    // Exclude idle and iowait: only a runnable CPU accrues steal time.
     let share: Double = ticks[7] / max(1, ticks.reduce(0, +) - ticks[3] - ticks[4])
     guard share >= Self.stealMax else { return ok("hardly any steal time") }
     return record(
@@ -119,7 +118,7 @@ package struct TuningCheck {
 
   // MARK: The NIC
 
-  /// Its folder on the PCI bus; that of virtio is one above the interface's device.
+  /// The NIC's PCI directory in sysfs. For virtio it is the parent of the interface's device.
   private var device: String? {
     guard let nic else { return nil }
     let own: String = "/sys/class/net/\(nic.name)/device"

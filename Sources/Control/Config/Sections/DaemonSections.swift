@@ -112,7 +112,7 @@ package final class UISchema: SectionSchema {
 }
 
 extension Configuration {
-  /// The file in which this daemon keeps what must survive a crash.
+  /// The path of the state database: `store.path`, or a default derived from the API socket's path.
   package var storePath: String {
     if let path = self.store.path { return path }
     let socket: String = self.api.socket

@@ -127,31 +127,32 @@ package final class WorkersSchema: SectionSchema {
     help: "The number of 4 KiB frame buffers per worker.")
 }
 
-/// How the interface to the other hosts may be used.
+/// How encapsulated packets are sent to and received from other hosts.
 package enum UnderlayMode: String, CaseIterable, Sendable {
-  /// By a program on the interface where it can carry one, else through the kernel's sockets.
+  /// Uses a BPF program if the interface supports one, otherwise UDP sockets.
   case automatic
-  /// Through AF_XDP, or weftd does not start.
+  /// Requires AF_XDP; weftd fails to start without it.
   case xdp
-  /// Through the kernel's sockets; the interface gets no program.
+  /// Uses UDP sockets and attaches no BPF program.
   case socket
-  /// Through memory that a client shares with us; the interface is a tap of ours.
+  /// Uses memory shared with a memif client.
   case memif
-  /// Through a device of DPDK; the interface is a tap of ours.
+  /// Uses a DPDK device.
   case dpdk
 
-  /// Whether the kernel does not see the underlay, and a tap stands for it.
+  /// Whether the underlay bypasses the kernel, so that weftd creates a tap device for the host's
+  /// own traffic.
   package var isTapped: Bool { self == .memif || self == .dpdk }
 }
 
 extension Configuration {
-  /// Who carries frames.
+  /// How frames are forwarded.
   package enum Datapath: String, CaseIterable, Sendable {
-    /// The workers carry all of them, by AF_XDP.
+    /// Workers forward all frames, using AF_XDP.
     case engine
-    /// The workers carry all of them, with GSO packets.
+    /// Workers forward all frames, using AF_PACKET with GSO.
     case segments
-    /// The kernel carries those that need nothing of the workers, where it can.
+    /// The kernel fast path forwards frames where possible, and workers handle the rest.
     case automatic
   }
 

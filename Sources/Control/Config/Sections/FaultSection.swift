@@ -46,19 +46,16 @@ package final class FaultSchema: SectionSchema {
     help: "The share of frames to truncate.")
 }
 
-/// A part of the configuration that makes ports bad on purpose.
+/// A `[[fault]]` section: loss, reordering or corruption to inject on a port, for testing.
 package struct FaultInjectionRule: Sendable, Hashable {
-  /// The word that stands for every container's port.
+  /// The `interface` value that selects all container ports.
   package static let containers = "containers"
-  /// The host's own port.
   package static let host = "weft0"
 
   /// The underlay's interface, `weft0`, or `containers`.
   package var interface: String
-  /// What happens to its frames.
   package var settings: FaultSettings
 
-  /// Pairs ports with what happens to their frames.
   package init(interface: String, settings: FaultSettings) {
     self.interface = interface
     self.settings = settings
@@ -66,7 +63,7 @@ package struct FaultInjectionRule: Sendable, Hashable {
 }
 
 extension FaultInjectionReport {
-  /// Tells settings in percent.
+  /// Converts the rates from parts per million to percent.
   package init(_ settings: FaultSettings) {
     func percent(_ rate: UInt32) -> Double { Double(rate) * 100 / Double(FaultSettings.scale) }
     self.init(

@@ -122,7 +122,7 @@ extension Configuration {
   mutating func addPorts(
     _ sections: [ConfigurationSection<PortSchema>], into issues: inout ConfigurationIssues
   ) {
-    // What only one port can have, and the line of the one that has it; 0 for the underlay.
+    // Maps each exclusive resource to the line of the port that uses it; 0 for the underlay.
     var taken: [String: Int] = [:]
     if let socket = self.underlay.memif { taken["the socket \(socket)"] = 0 }
     for claim in self.underlay.dpdk.map(Self.claims) ?? [] { taken[claim] = 0 }
@@ -172,7 +172,8 @@ extension Configuration {
     return request
   }
 
-  /// What no other port may have, in words; throws if the request cannot be served.
+  /// Returns descriptions of the resources that the port needs exclusively. Throws if the request
+  /// is invalid.
   private static func claims(
     of request: AttachRequest, hasMesh: Bool
   ) throws(RequestError) -> [String] {
