@@ -4,38 +4,39 @@ import ControlAPI
 import Inet
 import Reports
 
-/// What Docker calls a pool: a subnet, of which containers perhaps get only a part.
+/// A Docker IPAM pool: a subnet and the range within it from which container addresses are
+/// allocated.
 struct AddressPool: Hashable, Sendable {
-  /// Who asks for its addresses.
+  /// The role of the Docker daemon that requests addresses.
   enum Requester: String {
-    /// A Docker on its own, for each container.
+    /// A standalone engine, which requests an address per container.
     case engine
-    /// A swarm's manager, for the containers of all nodes.
+    /// A Swarm manager, which requests addresses for all nodes.
     case manager
-    /// A swarm's node, once more for what its manager was given.
+    /// A Swarm node, which repeats the requests for addresses that its manager allocated.
     case node
   }
 
-  /// The subnet for which Docker does not look at the host's routes; the gateway has the real one.
+  /// A placeholder pool that bypasses Docker's route overlap check. The gateway carries the real
+  /// subnet.
   static let anySubnet: String = "0.0.0.0/0"
 
-  /// The network.
   let subnet: IPv4Prefix
-  /// Where containers' addresses are from.
+  /// The part of `subnet` used for container addresses.
   let range: IPv4Prefix
   let asker: Requester
 
-  /// What Docker calls it from then on.
+  /// The pool ID that Docker passes in later requests.
   var identifier: String { "\(subnet) \(range) \(asker.rawValue)" }
 
-  /// An address with the length of the subnet's prefix.
+  /// Returns `address` with the subnet's prefix length.
   func prefix(of address: IPv4Address) -> IPv4Prefix {
     IPv4Prefix(address, clamping: subnet.length)
   }
 }
 
 extension AddressPool {
-  /// Reads an identifier; throws if it is none of ours.
+  /// Parses a pool ID produced by `identifier`.
   init(identifier: String) throws(ServiceError) {
     let words = identifier.split(separator: " ").map(String.init)
     guard words.count == 3, let subnet = IPv4Prefix(words[0]), let range = IPv4Prefix(words[1]),
@@ -46,7 +47,7 @@ extension AddressPool {
 }
 
 extension IPv4Prefix {
-  /// Throws if this subnet has addresses in common with one of these and is not the same.
+  /// Throws if this subnet overlaps one of `networks` without being equal to it.
   func checkApart(from networks: [IPv4Prefix]) throws(ServiceError) {
     guard let other = networks.first(where: { covers($0) != $0.covers(self) }) else { return }
     throw ServiceError(

@@ -2,8 +2,8 @@
 
 import ControlAPI
 
-/// Ends the wait for an address that other hosts have to agree to; unless a `limit` is given, a
-/// little before Docker would.
+/// Runs an address allocation, which may wait for other peers, with a timeout. The default is
+/// slightly shorter than Docker's own.
 func withAllocationTimeout<Value: Sendable>(
   _ limit: Duration = .seconds(20), _ body: @escaping @Sendable () async throws -> Value
 ) async throws -> Value {

@@ -5,27 +5,29 @@ import FoundationEssentials
 import Inet
 import Reports
 
-// The containers that came by the proxy, for which Docker asks at each of their starts.
+// Handles containers created through the Docker API proxy. Docker calls the network driver each
+// time one starts.
 extension ContainerWatcher {
-  /// Containers at most that are being started.
+  /// The maximum number of pending endpoints.
   private static let arrivalCountMax: Int = 4096
-  /// Looks, 5 s apart, for which a container that has ended keeps its addresses.
+  /// The number of polls, 5 s apart, for which a stopped container keeps its addresses.
   private static let absenceCountMax: Int = 7
 
-  /// An endpoint of the proxy's network between its creation and its container's start.
+  /// An endpoint on the proxy's network between `CreateEndpoint` and `Join`.
   struct PendingEndpoint {
     let endpoint: ProxyEndpoint
-    /// What `--dns` says.
+    /// The DNS servers from `--dns`.
     let servers: [IPv4Address]
     var addresses: [IPv4Prefix] = []
 
-    /// The same at each start.
+    /// Derived from the container ID, so it is stable across restarts.
     var mac: MACAddress {
       MACAddress(bits: 0x0600_0000_0000 | (UInt64(endpoint.container.prefix(10), radix: 16) ?? 0))
     }
   }
 
-  /// Finds the addresses of an endpoint; nil if it is not one of the proxy's.
+  /// Handles `CreateEndpoint` by allocating addresses. Returns nil if the endpoint was not created
+  /// by the proxy.
   func prepare(endpoint request: DockerRequest.Endpoint) async throws -> DockerResponse.Endpoint? {
     let options: [String: JSONValue] = request.options ?? [:]
     guard let endpoint = ProxyEndpoint(options: options.compactMapValues(\.string)) else {
@@ -40,14 +42,15 @@ extension ContainerWatcher {
       .filter { $0.isUnicast && $0 != DNSStatusReport.resolverAddress }
     var arrival = PendingEndpoint(
       endpoint: endpoint, servers: Array(servers.prefix(ResolverOptions.serverCountMax)))
-    // One that was detached by hand has what its environment says again.
+    // A restart undoes a manual detach: `WEAVE_CIDR` applies again.
     if records[short]?.addresses.isEmpty == true { try await record(nil, of: short) }
     for wish in wishes(of: short, endpoint.addresses) ?? [] {
       let address: IPv4Prefix = try await obtain(wish, for: links.path(short))
       if !arrival.addresses.contains(address) { arrival.addresses.append(address) }
     }
     arrivals[request.endpointID] = arrival
-    // Docker is told no address that it need not set: it would answer for it to all its containers.
+    // Report an address only if Docker must configure it; Docker's DNS would serve it to all its
+    // containers.
     guard endpoint.isMoved, let first = arrival.addresses.first else {
       return .init(Interface: nil)
     }
@@ -60,7 +63,7 @@ extension ContainerWatcher {
     case .subnet(let subnet): return try await fixed.allocate(subnet, for: holder)
     case .address(let prefix):
       guard await service.allocation()?.phase == .ready else { return prefix }
-      // As with `weft attach`, one that was typed is used although its owner cannot be asked.
+      // As with `weft attach`, a static address is used even if the owning peer is unreachable.
       do {
         try await withAllocationTimeout(.seconds(2)) { [service] in
           try await service.claim(prefix, for: holder)
@@ -70,7 +73,8 @@ extension ContainerWatcher {
     }
   }
 
-  /// Gives a container its interface and its names; nil if the endpoint is not one of the proxy's.
+  /// Handles `Join` by creating the interface and DNS records. Returns nil if the endpoint was not
+  /// created by the proxy.
   func join(_ request: DockerRequest.Endpoint) async throws -> DockerResponse.Join? {
     guard let arrival = arrivals.removeValue(forKey: request.endpointID),
       let sandbox = request.sandboxKey
@@ -80,11 +84,12 @@ extension ContainerWatcher {
       var answer = DockerResponse.Join(
         InterfaceName: nil, StaticRoutes: [], DisableGatewayService: true)
       let exists: Bool = NamespaceSymlinks.exists(sandbox)
-      // Then the runtime's hook attaches it, or else the look after its start.
+      // If this is skipped, the OCI hook or the post-start reconciliation attaches the container.
       let isAlone: Bool = await addresses(in: sandbox).isEmpty
       guard exists || arrival.endpoint.isMoved && isAlone else { return answer }
       if !(await isAttached(short, in: sandbox)) {
-        // A copy of a container that runs; the look after its start renews its endpoint.
+        // This is a clone of a running container; the post-start reconciliation replaces its
+        // endpoint.
         if await attachment(of: short) != nil, NamespaceSymlinks.exists(links.path(short)) {
           return answer
         }
@@ -102,7 +107,7 @@ extension ContainerWatcher {
     }
   }
 
-  /// Docker is done with an endpoint, perhaps before it has joined.
+  /// Handles `DeleteEndpoint`, which may arrive without a `Join`.
   func drop(endpoint request: DockerRequest.Endpoint) { arrivals[request.endpointID] = nil }
 
   private func plug(
@@ -120,24 +125,24 @@ extension ContainerWatcher {
     return try await service.join(endpoint, wanted, isSwarms: false, mtu: nil)
   }
 
-  /// Those for Docker to add.
+  /// Returns the static routes that Docker should add in the container.
   private func routes(of short: String) -> [DockerResponse.Join.Route] {
     let multicast: [String] = records[short]?.multicastRoute == false ? [] : ["224.0.0.0/4"]
     return (multicast + ["\(DNSStatusReport.resolverAddress)/32"]).map { .init(Destination: $0) }
   }
 
-  /// Gives a container the names that are known before Docker answers for it.
+  /// Registers the DNS names that are known before the container can be inspected.
   private func name(_ arrival: PendingEndpoint, in sandbox: String) async {
     guard let domain = await service.nameService()?.domain else { return }
     let (endpoint, short) = (arrival.endpoint, Self.short(arrival.endpoint.container))
     let own: [String] = [endpoint.name, endpoint.hosts.hostname].filter { $0 != short }
     var names: Set<Name> = known[short]?.names ?? []
-    // It may have been renamed since its creation.
+    // The container may have been renamed since it was created.
     let last: [String] =
       names.isEmpty ? DockerContainer.qualified(own, in: domain) : names.map(\.hostname)
     for hostname in Set(records[short]?.names ?? last) {
       let addresses: [IPv4Address] = arrival.addresses.map(\.address)
-      // The look after its start tries again, and says why it fails.
+      // The post-start reconciliation retries and logs any failure.
       try? await service.addAlias(
         NameRequest(hostname: hostname, container: endpoint.container, addresses: addresses))
       names.formUnion(addresses.map { Name(hostname: hostname, address: $0) })
@@ -146,8 +151,8 @@ extension ContainerWatcher {
       identifier: endpoint.container, sandbox: sandbox, names: names, hasOwnServers: true)
   }
 
-  /// Gives a container an endpoint of its own if it has that of another one, as tools copy them
-  /// that make a container anew from a new image; returns whether it had.
+  /// Replaces an endpoint copied from another container, as happens when a tool recreates a
+  /// container from a new image. Returns whether the endpoint was a copy.
   func renewEndpoint(of container: DockerContainer) async throws(ServiceError) -> Bool {
     guard let copied = container.proxyEndpoint, copied.container != container.Id else {
       return false
@@ -157,7 +162,7 @@ extension ContainerWatcher {
       try await engine.disconnect(container.Id, from: ProxyEndpoint.network)
     }
     guard let addresses else { return true }
-    // A container that has not run has no path of its own for that file yet.
+    // A container that has never run has no hosts file path yet.
     let path: String = copied.hosts.path.replacing(copied.container, with: container.Id)
     let own = ProxyEndpoint(
       container: container.Id, addresses: addresses, name: container.name,
@@ -168,7 +173,8 @@ extension ContainerWatcher {
     return true
   }
 
-  /// Docker 26 and 27 write /etc/hosts anew just before they move the interface, and tell nobody.
+  /// Rewrites /etc/hosts once the interface leaves the host. Docker 26 and 27 regenerate the file
+  /// just before moving the interface, without an event.
   private func track(move interface: String, of arrival: PendingEndpoint) async {
     let end: ContinuousClock.Instant = .now + .seconds(30)
     while FileManager.default.fileExists(atPath: "/proc/sys/net/ipv4/conf/\(interface)"), .now < end
@@ -178,9 +184,11 @@ extension ContainerWatcher {
     rewrite(arrival.endpoint.hosts, of: arrival.endpoint.container, arrival.addresses)
   }
 
-  /// Takes back the addresses of those that ended half a minute ago, unless somebody chose them.
+  /// Releases the addresses of containers that stopped about 30 s ago, except those attached
+  /// manually.
   ///
-  /// While Docker is away nothing goes back, so that containers have the same when it returns.
+  /// Nothing is released while Docker is down, so containers keep their addresses across its
+  /// restart.
   func releaseEnded() async {
     let holders: [String] = await service.holders().map(\.holder)
     let linked: Set<String> = Set(holders.compactMap { DockerName.container(linkedBy: $0) })
@@ -193,7 +201,7 @@ extension ContainerWatcher {
         container.State.Restarting != true,
         container.NetworkSettings.Networks?[ProxyEndpoint.network] != nil
       else { continue }
-      // What fails is there at a later look.
+      // A later poll retries on failure.
       try? await inTurn(of: short) { () throws(ServiceError) in
         guard await attachment(of: short) == nil,
           !arrivals.values.contains(where: { $0.endpoint.container == container.Id })

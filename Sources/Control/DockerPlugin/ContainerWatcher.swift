@@ -7,23 +7,22 @@ import Inet
 package import Logging
 package import Reports
 
-/// Follows Docker's containers: gives them names, attaches those that want it by `WEAVE_CIDR` or
-/// were attached by hand, and takes back what removed ones had.
+/// Watches Docker containers: registers their DNS names, attaches them as requested by `WEAVE_CIDR`
+/// or `weft attach`, and releases the resources of removed containers.
 ///
-/// It has no answer to each kind of event. Whatever is heard of a container, what Docker says of it
-/// now is compared with what it has, and what is missing is done.
+/// The watcher is level-triggered: any event causes the container to be inspected and reconciled.
 package actor ContainerWatcher {
   struct Name: Hashable {
     let hostname: String
     let address: IPv4Address
   }
 
-  /// What a container had at the last look.
+  /// A container's state at the last reconciliation.
   struct ContainerState {
     let identifier: String
     let sandbox: String?
     let names: Set<Name>
-    /// Whether it was given name servers, so that those of Docker's settings do not count.
+    /// Whether the container overrides the DNS servers in daemon.json.
     let hasOwnServers: Bool
   }
 
@@ -35,23 +34,22 @@ package actor ContainerWatcher {
   private let stopped: StoppedContainers
   let links: NamespaceSymlinks
   private let logger: Logger
-  // All by short identifier.
+  // Keyed by short container ID.
   private(set) var records: [String: DockerRecords.Container]
   var known: [String: ContainerState] = [:]
-  /// Why a container is not as it wants to be; it is looked at again.
+  /// The last error of each container whose reconciliation must be retried.
   private var failures: [String: String] = [:]
-  /// Containers that are being changed, with who waits for a turn.
+  /// Per-container locks. An entry means locked and holds the waiters.
   private var turns: [String: [CheckedContinuation<Void, Never>]] = [:]
-  /// By the endpoint's identifier.
+  /// Keyed by endpoint ID.
   var arrivals: [String: PendingEndpoint] = [:]
-  /// For how many looks in a row a container has had addresses and no interface.
+  /// The number of consecutive polls in which each container had addresses but no interface.
   var absences: [String: Int] = [:]
 
-  /// Containers that are looked at at a time.
+  /// The maximum number of concurrent reconciliations.
   private static let lookCountMax: Int = 16
 
-  /// Works for the Docker whose API is at `engineSocket` and whose daemon.json is at `settings`;
-  /// `directory` is that of our own socket.
+  /// `settings` is the path of daemon.json, and `directory` contains weftd's API socket.
   package init(
     _ service: any DockerService, _ driver: DockerDriver, called name: String,
     records: DockerRecords,
@@ -68,9 +66,9 @@ package actor ContainerWatcher {
     links = NamespaceSymlinks(directory: "\(directory)/\(DockerName.linkDirectory)")
   }
 
-  // MARK: Following
+  // MARK: Event handling
 
-  /// Follows Docker, also through its restarts, until the task is cancelled.
+  /// Processes Docker events until cancelled, reconnecting when Docker restarts.
   package func run() async {
     await resolver.readSettings()
     async let retries: Void = checkEnvironment()
@@ -89,7 +87,7 @@ package actor ContainerWatcher {
     await retries
   }
 
-  /// Does every few seconds what no event asks for.
+  /// Runs periodic retries and cleanup every 5 s.
   private func checkEnvironment() async {
     var swarm = SwarmAddresses()
     while (try? await Task.sleep(for: .seconds(5))) != nil {
@@ -106,7 +104,7 @@ package actor ContainerWatcher {
   ) async throws(ServiceError) -> Set<String> {
     if case .changed(let identifier) = news { return [Self.short(identifier)] }
     await resolver.readSettings()
-    // Docker removes a network also if its driver does not answer.
+    // Docker removes a network even if its driver does not respond.
     for network in await networks.identifiers where try await !engine.hasNetwork(network) {
       do { try await networks.forget(network) } catch {
         logger.warning(
@@ -123,7 +121,8 @@ package actor ContainerWatcher {
   private func reconcile(at short: String) async {
     guard !Task.isCancelled else { return }
     do throws(ServiceError) {
-      // Not within its turn: a container's start waits for one, and this for that start.
+      // Inspect outside the lock to avoid deadlock: inspection waits for a start, which needs the
+      // lock.
       let container = try await inspect(short)
       let ours: [String: Bool] = await networks.internals
       let isDetached: Bool = records[short]?.addresses.isEmpty == true
@@ -143,7 +142,7 @@ package actor ContainerWatcher {
         try await name(container)
       }
       failures[short] = nil
-      // It may be a network that has gone, too.
+      // The event may have been for a removed network.
       if container == nil { await stopped.reconcile() }
     } catch {
       guard failures.updateValue(error.message, forKey: short) != error.message else { return }
@@ -152,13 +151,14 @@ package actor ContainerWatcher {
     }
   }
 
-  /// What Docker says of a container, once that has no endpoint of another one.
+  /// Inspects a container, first replacing any endpoint copied from another container.
   private func inspect(_ short: String) async throws(ServiceError) -> DockerContainer? {
     guard let container = try await engine.container(short) else { return nil }
     return try await renewEndpoint(of: container) ? try await engine.container(short) : container
   }
 
-  /// What a container is to have at a start: what was chosen for it goes before its environment.
+  /// Returns the addresses to request at start. A stored manual attach or detach overrides `own`,
+  /// the value of `WEAVE_CIDR`.
   func wishes(of short: String, _ own: [AddressArgument]?) -> [AddressArgument]? {
     guard let record = records[short] else { return own }
     return record.addresses.isEmpty ? nil : record.addresses.map { .address($0) }
@@ -174,11 +174,12 @@ package actor ContainerWatcher {
     }
   }
 
-  /// Has a container's host name lead to its addresses on the overlay; a failure ends no start.
+  /// Maps the container's hostname to its overlay addresses in its /etc/hosts. Failures are only
+  /// logged.
   func rewrite(_ file: DockerHostsFile, of container: String, _ addresses: [IPv4Prefix]) {
     let (own, more) = (addresses.map(\.address), records[Self.short(container)]?.hosts ?? [])
     if (try? file.rewrite(for: container, own, more: more)) != nil { return }
-    // As a service of systemd we see Docker's data read-only.
+    // Under systemd, Docker's data directory is read-only in our mount namespace.
     do { try file.rewrite(for: container, own, more: more, below: "/proc/1/root") } catch {
       logger.warning(
         "container", metadata: ["container": "\(Self.short(container))", "problem": "\(error)"])
@@ -215,20 +216,21 @@ package actor ContainerWatcher {
     do { return try await service.control.attach(wanted) } catch { throw error.serviceError }
   }
 
-  /// The interface that a container has by its link; Docker may have chosen its name.
+  /// Finds a container's attachment by namespace symlink, since Docker may have chosen the
+  /// interface name.
   func attachment(of short: String) async -> AttachmentReport? {
     await service.attachments().first { $0.netns == links.path(short) }
   }
 
   func relink(_ short: String, to namespace: String) async throws(ServiceError) {
     guard !links.leads(short, to: namespace) else { return }
-    // The interface of its last run may outlive that for a moment, with the same addresses.
+    // The previous run's interface may briefly linger with the same addresses.
     links.remove(short)
     _ = try? await service.detach(DetachRequest(netns: links.path(short)))
     try links.make(short, to: namespace)
   }
 
-  /// Gives a container its names and labels, and takes the names that it had from us before.
+  /// Updates a container's DNS records and labels, removing stale records.
   private func name(_ container: DockerContainer) async throws(ServiceError) {
     let (short, sandbox) = (container.shortIdentifier, container.NetworkSettings.SandboxKey)
     await service.record(
@@ -257,9 +259,9 @@ package actor ContainerWatcher {
           try await service.addAlias(request)
         }
       } catch {
-        // Its labels are not to wait for a disk.
+        // Do not let a pending disk write delay the labels.
         if error.isDone { continue }
-        // Docker takes names that DNS does not, and the container may have ended.
+        // Docker allows names that are invalid in DNS, and the container may have stopped.
         guard [.invalidRequest, .notFound].contains(error.kind) else { throw error }
         logger.info("no name", metadata: ["container": "\(short)", "reason": "\(error.message)"])
       }
@@ -270,14 +272,14 @@ package actor ContainerWatcher {
       [sandbox, links.path(short)].compactMap(\.self), labels: Labels.usable(labels))
   }
 
-  /// Takes back what a container had that Docker has removed.
+  /// Releases the interface, addresses and stored record of a removed container.
   private func forget(_ short: String) async throws(ServiceError) {
     links.remove(short)
     do { _ = try await service.detach(DetachRequest(netns: links.path(short))) } catch {
-      // An interface that stays has its addresses still.
+      // If the interface remains, its addresses are still in use.
       guard error.kind != .failed else { throw error }
     }
-    // Programs that know Weave Net ask for addresses by a container's identifier.
+    // Weave Net clients allocate addresses under the full container ID.
     let named = await service.holders().map(\.holder).filter {
       $0.hasPrefix(short) && $0.count == 64
     }
@@ -298,7 +300,7 @@ package actor ContainerWatcher {
     records[short] = record
   }
 
-  /// Runs a change of a container when all earlier ones have ended.
+  /// Runs `body` under the container's FIFO lock.
   func inTurn<Value: Sendable>(
     of short: String, _ body: () async throws(ServiceError) -> Value
   ) async throws(ServiceError) -> Value {
@@ -325,19 +327,19 @@ package actor ContainerWatcher {
 // MARK: - Requests
 
 extension ContainerWatcher {
-  /// Attaches a container, now and after each of its starts.
+  /// Attaches a container and records the attachment so that it is restored on each start.
   package func attach(_ request: DockerAttachRequest) async throws(ServiceError) -> AttachmentReport
   {
     if let process = request.pid {
       let short = Self.short(request.container)
       return try await inTurn(of: short) { () throws(ServiceError) in
-        // Docker may have done it, for the proxy's network.
+        // Docker may already have attached the container through the proxy's network.
         if await isAttached(short, in: NamespaceSymlinks.namespace(of: process)),
           let report = await attachment(of: short)
         {
           return report
         }
-        // One that was detached by hand has what its environment says again.
+        // A restart undoes a manual detach: `WEAVE_CIDR` applies again.
         if records[short]?.addresses.isEmpty == true { try await record(nil, of: short) }
         return try await attach(short, process: process, wishes(of: short, request.addresses) ?? [])
       }
@@ -353,7 +355,7 @@ extension ContainerWatcher {
       chosen.addresses = report.addresses
       chosen.names = request.names ?? chosen.names
       if let more = request.labels { chosen.labels = (chosen.labels ?? [:]).merging(more) { $1 } }
-      // At its next start the addresses are as good as typed.
+      // Persist the isolation, because at the next start these addresses look static.
       chosen.isolated = request.isolated ?? (report.isolated == true ? true : chosen.isolated)
       chosen.multicastRoute = request.multicastRoute ?? chosen.multicastRoute
       chosen.hosts = request.hosts ?? chosen.hosts
@@ -364,7 +366,8 @@ extension ContainerWatcher {
     }
   }
 
-  /// Takes addresses from a container for good, or all of them; returns what was taken.
+  /// Permanently removes the requested addresses (all if none are given) from a container, and
+  /// reports them.
   package func detach(
     _ request: DockerAttachRequest
   ) async throws(ServiceError) -> [AttachmentReport] {
@@ -425,7 +428,7 @@ extension ContainerWatcher {
     return container
   }
 
-  /// The same request with identifier and addresses, if it names an attached container of Docker.
+  /// Fills in the full ID and addresses if the request names an attached Docker container.
   package func resolved(_ request: NameRequest) async -> NameRequest {
     guard let name = request.container, DockerName.isName(name),
       let container = try? await engine.container(name)
@@ -438,7 +441,7 @@ extension ContainerWatcher {
       addresses: request.addresses.isEmpty ? held.map(\.address) : request.addresses)
   }
 
-  /// The same attachments, with the identifiers of those that are Docker's.
+  /// Adds Docker container IDs to the attachments.
   package func identified(_ attachments: [AttachmentReport]) -> [AttachmentReport] {
     let containers = Dictionary(known.map { ($1.sandbox, $0) }) { first, _ in first }
     return attachments.map { attachment in
@@ -449,7 +452,7 @@ extension ContainerWatcher {
     }
   }
 
-  /// What is wrong with containers and networks, and with the file of Docker's settings at a path.
+  /// Returns current problems with containers, networks and the daemon.json at `path`.
   package func problems(settings path: String) async -> [String] {
     var found = failures.sorted { $0.key < $1.key }.map { "the container \($0): \($1)" }
     found += await networks.problems

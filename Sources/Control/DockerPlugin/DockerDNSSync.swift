@@ -3,13 +3,13 @@
 import Inet
 import Reports
 
-/// Tells the resolver which name servers Docker has for all its containers, and whether some that
-/// are not on the overlay ask at its address.
+/// Keeps the resolver informed of Docker's default DNS servers and of whether containers outside
+/// the overlay query it.
 actor DockerDNSSync {
   private let service: any DockerService
   /// The path of daemon.json.
   private let settings: String
-  /// Containers that name the resolver and may reach it only through the host, by short identifier.
+  /// The short IDs of containers that reach Weft's resolver only through the host.
   private var resolverClients: Set<String> = []
   private var servers: [IPv4Address] = []
   private var told: (servers: [IPv4Address], isAskedOnHost: Bool) = ([], false)
@@ -19,14 +19,14 @@ actor DockerDNSSync {
     self.settings = settings
   }
 
-  /// Reads Docker's settings; while they cannot be read, what they said before holds.
+  /// Rereads daemon.json, keeping the previous values on failure.
   func readSettings() async {
     guard let file = try? JSONValue(file: settings) else { return }
     servers = file["dns"].elements.compactMap { $0.string.flatMap { IPv4Address($0) } }
     await emit()
   }
 
-  /// Notes whether a container asks through the host.
+  /// Records whether a container reaches the resolver through the host.
   func record(_ short: String, asksOnHost: Bool) async {
     if asksOnHost { resolverClients.insert(short) } else { resolverClients.remove(short) }
     await emit()

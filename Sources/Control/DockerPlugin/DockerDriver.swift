@@ -5,24 +5,24 @@ import FoundationEssentials
 package import Logging
 import Reports
 
-/// Answers Docker's requests for networks and addresses.
+/// Dispatches Docker plugin requests to the network and IPAM drivers.
 package struct DockerDriver: Sendable {
-  /// Who knows a driver's networks; each has a socket of its own.
+  /// The libnetwork driver scope. Each scope has its own socket.
   package enum Scope: String, Sendable {
-    /// Each Docker knows its own.
+    /// Networks are local to one Docker engine.
     case local
-    /// A swarm does; it takes only managed plugins.
+    /// Networks are managed by Swarm, which accepts only managed plugins.
     case global
   }
 
   let networks: NetworkDriver
   let fixed: StaticIPReservations
-  /// Who attaches the proxy's containers; it is made after the driver.
+  /// Attaches the proxy's containers. Set after initialisation because it depends on the driver.
   package var watch: ContainerWatcher?
   private let addresses: IPAMDriver
   private let logger: Logger
 
-  /// Begins with the networks that there were.
+  /// Restores the networks stored in `records`.
   package init(
     _ service: any DockerService, records: DockerRecords, logger: Logger,
     random: @escaping @Sendable () -> UInt64
@@ -33,7 +33,6 @@ package struct DockerDriver: Sendable {
     addresses = IPAMDriver(service, fixed, random: random)
   }
 
-  /// Answers a request.
   package func answer(_ request: BufferedRequest, in scope: Scope) async -> JSONResponse {
     let path = request.path.dropFirst()
     do {
@@ -42,13 +41,13 @@ package struct DockerDriver: Sendable {
     } catch {
       let reason = Self.reason(error)
       logger.warning("refused", metadata: ["request": "\(path)", "reason": "\(reason)"])
-      // The two drivers' refusals are read from different fields.
+      // Docker reads IPAM and network driver errors from different fields.
       let refusal = [path.hasPrefix("IpamDriver.") ? "Error" : "Err": reason]
       return JSONResponse(200, (try? JSONCoding.compact(refusal)) ?? Data())
     }
   }
 
-  /// Docker shows it as it is.
+  /// Returns the error message, which Docker shows verbatim.
   private static func reason(_ error: any Error) -> String {
     switch error {
     case let error as ServiceError: error.message

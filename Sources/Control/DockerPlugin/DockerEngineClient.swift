@@ -8,17 +8,16 @@ import Inet
 import Reports
 import Synchronization
 
-/// Docker's own API.
+/// A client for the Docker Engine API.
 struct DockerEngineClient: Sendable {
-  /// What is heard of it.
+  /// An item of the Docker event stream.
   enum Update: Sendable {
-    /// From now on all changes are heard; earlier ones may have been missed.
+    /// The stream was opened; earlier events may have been missed.
     case connected
-    /// Something happened to the container of this identifier.
+    /// An event occurred for the container with this ID.
     case changed(String)
   }
 
-  /// The socket of its API.
   let socketPath: String
 
   private struct ContainerSummary: Decodable {
@@ -35,7 +34,7 @@ struct DockerEngineClient: Sendable {
     let Action: String
     let Actor: EventActor
 
-    /// Those that connect and disconnect are events of a network.
+    /// The affected container's ID. For connect and disconnect events, the actor is the network.
     var container: String? {
       Action.hasSuffix("connect") ? Actor.Attributes?["container"] : Actor.ID
     }
@@ -44,44 +43,42 @@ struct DockerEngineClient: Sendable {
   private static let filters: String =
     #"{"type":["container","network"],"event":["create","start","destroy","rename","connect"]}"#
 
-  /// A container by its name or identifier; nil if there is none.
-  ///
-  /// Docker answers for one that is being started only when that is over.
+  /// Inspects a container by name or ID; nil if it does not exist. Docker blocks this call while
+  /// the container is starting.
   func container(_ name: String) async throws(ServiceError) -> DockerContainer? {
     try await get("/containers/\(FormParameters.encoded(name))/json")
   }
 
-  /// The identifiers of the containers that run.
+  /// Returns the IDs of running containers.
   func running() async throws(ServiceError) -> [String] {
     let listed: [ContainerSummary]? = try await get("/containers/json")
     return listed?.map(\.Id) ?? []
   }
 
-  /// The identifiers of the containers that have ended with the code of a failed start.
+  /// Returns the IDs of containers whose exit code indicates a failed start.
   func failed() async throws(ServiceError) -> [String] {
     let filters: String = FormParameters.encoded(#"{"exited":["128","255"]}"#)
     let listed: [ContainerSummary]? = try await get("/containers/json?all=1&filters=\(filters)")
     return listed?.map(\.Id) ?? []
   }
 
-  /// Starts a container.
   func start(_ container: String) async throws(ServiceError) {
     try await post("/containers/\(container)/start", nil)
   }
 
-  /// The endpoints of all containers, those that do not run too, each by its network's name.
+  /// Returns the endpoints of all containers, including stopped ones, by container ID and network
+  /// name.
   func endpoints() async throws(ServiceError) -> [String: [String: DockerContainer.Endpoint]] {
     let listed: [ContainerSummary] = try await get("/containers/json?all=1") ?? []
     return Dictionary(listed.map { ($0.Id, $0.NetworkSettings?.Networks ?? [:]) }) { $1 }
   }
 
-  /// Whether there is a network.
   func hasNetwork(_ identifier: String) async throws(ServiceError) -> Bool {
     let listed: ContainerSummary? = try await get("/networks/\(FormParameters.encoded(identifier))")
     return listed != nil
   }
 
-  /// The subnets of all networks; throws unless it is a manager of a swarm that works.
+  /// Returns the subnets of all networks. Throws unless the engine is a manager of a healthy swarm.
   func subnetsOfManager() async throws(ServiceError) -> [IPv4Prefix] {
     let _: JSONValue? = try await get("/nodes")
     let networks: [JSONValue] = try await get("/networks") ?? []
@@ -89,7 +86,7 @@ struct DockerEngineClient: Sendable {
       .compactMap { IPv4Prefix($0["Subnet"].string ?? "") }
   }
 
-  /// What happens from now on; it ends when Docker does, or if news are not taken in time.
+  /// Streams Docker events. The stream ends if Docker exits or the buffer overflows.
   func news() -> AsyncStream<Update> {
     let exchange = HTTPExchange(
       socketPath: socketPath, timeout: .seconds(2), responseLengthMax: 4 << 20)
@@ -110,7 +107,8 @@ struct DockerEngineClient: Sendable {
     }
   }
 
-  /// Puts a container on a network, with options for the driver; if it is stopped, also anew.
+  /// Connects a container to a network with driver options. Replaces a stopped container's existing
+  /// endpoint.
   func connect(
     _ container: String, to network: String, options: [String: String]
   ) async throws(ServiceError) {
@@ -119,7 +117,6 @@ struct DockerEngineClient: Sendable {
       "/networks/\(network)/connect", ["Container": .text(container), "EndpointConfig": endpoint])
   }
 
-  /// Takes a container off a network.
   func disconnect(_ container: String, from network: String) async throws(ServiceError) {
     try await post("/networks/\(network)/disconnect", ["Container": .text(container)])
   }
@@ -140,7 +137,7 @@ struct DockerEngineClient: Sendable {
     let exchange = HTTPExchange(
       socketPath: socketPath, timeout: .seconds(10), responseLengthMax: 16 << 20)
     return await withCheckedContinuation { continuation in
-      // A queue of its own gets a thread, however many others wait.
+      // A private serial queue always gets a thread, however many other calls are blocked.
       DispatchQueue(label: "weft.docker").async {
         continuation.resume(
           returning: try? exchange.send(

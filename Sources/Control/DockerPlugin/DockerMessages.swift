@@ -3,9 +3,9 @@
 import Inet
 import Reports
 
-/// The bodies of Docker's requests, with what is read of them.
+/// Request bodies of the Docker plugin protocol, reduced to the fields that Weft uses.
 enum DockerRequest {
-  /// `IpamDriver.RequestPool`.
+  /// The body of `IpamDriver.RequestPool`.
   struct Pool: Decodable {
     let addressSpace: String?
     let pool: String?
@@ -20,7 +20,7 @@ enum DockerRequest {
     }
   }
 
-  /// `IpamDriver.RequestAddress` and `ReleaseAddress`.
+  /// The body of `IpamDriver.RequestAddress` and `ReleaseAddress`.
   struct Address: Decodable {
     struct Options: Decodable {
       let mac: String?
@@ -41,18 +41,18 @@ enum DockerRequest {
     }
   }
 
-  /// `NetworkDriver.CreateNetwork` and `DeleteNetwork`.
+  /// The body of `NetworkDriver.CreateNetwork` and `DeleteNetwork`.
   struct Network: Decodable {
     struct IPAMData: Decodable {
       let AddressSpace: String?
-      /// With the length of the prefix.
+      /// In CIDR notation.
       let Gateway: String?
       let Pool: String
     }
 
     struct CreateOptions: Decodable {
       let isInternal: Bool?
-      /// What stood behind `-o`.
+      /// The driver options from `docker network create -o`.
       let given: [String: String]?
 
       private enum CodingKeys: String, CodingKey {
@@ -67,12 +67,12 @@ enum DockerRequest {
     let IPv6Data: [IPAMData]?
   }
 
-  /// `NetworkDriver.AllocateNetwork`.
+  /// The body of `NetworkDriver.AllocateNetwork`.
   struct SwarmNetwork: Decodable {
     let Options: [String: String]?
   }
 
-  /// `NetworkDriver.CreateEndpoint`, `Join`, `Leave` and `DeleteEndpoint`.
+  /// The body of `NetworkDriver.CreateEndpoint`, `Join`, `Leave` and `DeleteEndpoint`.
   struct Endpoint: Decodable {
     struct Interface: Decodable {
       let address: String?
@@ -88,7 +88,7 @@ enum DockerRequest {
     let endpointID: String
     let sandboxKey: String?
     let interface: Interface?
-    /// Docker's own, and those of `--driver-opt`.
+    /// Docker's built-in options and the values of `--driver-opt`.
     let options: [String: JSONValue]?
 
     private enum CodingKeys: String, CodingKey {
@@ -101,63 +101,63 @@ enum DockerRequest {
   }
 }
 
-/// The bodies of our answers.
+/// Response bodies of the Docker plugin protocol.
 enum DockerResponse {
-  /// An answer without anything in it.
   struct Empty: Encodable {}
 
-  /// `Plugin.Activate`.
+  /// The response to `Plugin.Activate`.
   struct Activation: Encodable {
     let Implements = ["NetworkDriver", "IpamDriver"]
   }
 
-  /// `NetworkDriver.GetCapabilities`: whoever knows a network, it reaches other hosts.
+  /// The response to `NetworkDriver.GetCapabilities`. Connectivity is global in either scope.
   struct NetworkCapabilities: Encodable {
     let Scope: String
     let ConnectivityScope = "global"
   }
 
-  /// `IpamDriver.GetCapabilities`: an address is kept by the hardware address.
+  /// The response to `IpamDriver.GetCapabilities`. Allocations are keyed by MAC address.
   struct AddressCapabilities: Encodable {
     let RequiresMACAddress = true
     let RequiresRequestReplay = false
   }
 
-  /// `IpamDriver.GetDefaultAddressSpaces`.
+  /// The response to `IpamDriver.GetDefaultAddressSpaces`.
   struct AddressSpaces: Encodable {
-    /// By it a network is known whose addresses are ours.
+    /// Identifies networks that use Weft's IPAM driver.
     static let local = "weftlocal"
-    /// In it a swarm's manager asks.
+    /// The address space that Swarm managers use.
     static let global: String = "weftglobal"
 
     let LocalDefaultAddressSpace = local
     let GlobalDefaultAddressSpace = global
   }
 
-  /// `IpamDriver.RequestPool`.
+  /// The response to `IpamDriver.RequestPool`.
   struct Pool: Encodable {
     let PoolID: String
     let Pool: String
     let Data: [String: String]
   }
 
-  /// `IpamDriver.RequestAddress`.
+  /// The response to `IpamDriver.RequestAddress`.
   struct Address: Encodable {
     let Address: String
     let Data: [String: String] = [:]
   }
 
-  /// `NetworkDriver.AllocateNetwork`.
+  /// The response to `NetworkDriver.AllocateNetwork`.
   struct Options: Encodable {
     let Options: [String: String]
   }
 
-  /// `NetworkDriver.EndpointOperInfo`.
+  /// The response to `NetworkDriver.EndpointOperInfo`.
   struct EndpointInfo: Encodable {
     let Value: [String: String] = [:]
   }
 
-  /// `NetworkDriver.CreateEndpoint`, with what Docker did not say itself.
+  /// The response to `NetworkDriver.CreateEndpoint`. Contains only values that Docker did not
+  /// supply.
   struct Endpoint: Encodable {
     struct Interface: Encodable {
       var Address: String?
@@ -167,7 +167,7 @@ enum DockerResponse {
     let Interface: Interface?
   }
 
-  /// `NetworkDriver.Join`.
+  /// The response to `NetworkDriver.Join`.
   struct Join: Encodable {
     struct InterfaceNames: Encodable {
       let SrcName: String
@@ -176,14 +176,14 @@ enum DockerResponse {
 
     struct Route: Encodable {
       let Destination: String
-      /// By the interface itself, without a gateway.
+      /// 1 means an on-link route without a next hop.
       let RouteType: Int = 1
     }
 
-    /// Nil if the interface is in its container already.
+    /// Nil if the interface is already in the container.
     let InterfaceName: InterfaceNames?
     let StaticRoutes: [Route]
-    /// What is elsewhere goes by Docker's own bridge, but from a VLAN.
+    /// Set only for VLANs. Otherwise external traffic uses Docker's gateway bridge.
     var Gateway: String = ""
     var DisableGatewayService: Bool = false
   }

@@ -1,17 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Weft for Docker: a network driver and an address driver by the protocol of its plugins, and a
-// watch over its containers.
+// Docker integration: libnetwork network and IPAM drivers, and a container watcher.
 //
-// Docker asks by HTTP at a unix socket. `DockerDriver` hands each request to the `NetworkDriver` or
-// the `IPAMDriver`; `DockerMessages` are the bodies, `AddressPool` is what Docker calls a pool.
-// What they have to do they ask of the daemon, a `DockerService`.
+// Docker sends plugin requests over HTTP on a Unix socket. `DockerDriver` dispatches each
+// `DockerRequest` to `NetworkDriver` or `IPAMDriver`, which call the daemon through
+// `DockerService`.
 //
-// Docker tells a driver nothing of containers. `ContainerWatcher` hears of them from the
-// `DockerEngineClient`, gives each `DockerContainer` its names, and attaches those that are on no
-// network of ours. By `NamespaceSymlinks` these are the same to the daemon after each start. Those
-// that came by the proxy (`DockerProxy`) it attaches when Docker asks for their endpoint.
-// `StoppedContainers` and `StaticIPReservations` keep what a container needs for its next start.
+// The plugin protocol has no container information, so `ContainerWatcher` gets it from
+// `DockerEngineClient`. It registers DNS names and attaches containers that use `WEAVE_CIDR`, `weft
+// attach` or the API proxy (`DockerProxy`). `NamespaceSymlinks` gives these containers a stable
+// identity across restarts. `StoppedContainers` and `StaticIPReservations` preserve what a
+// container needs for its next start.
 //
-// Docker does not tell again of anything when one of the two is restarted. So a pool's identifier
-// is its subnet, an endpoint's is in the name of its interface, and the rest is in `DockerRecords`.
+// Docker replays nothing after either side restarts. An `AddressPool` ID therefore encodes its
+// subnet, an endpoint ID is part of its interface name, and other state is in `DockerRecords`.

@@ -5,63 +5,65 @@ package import ControlPlane
 package import Inet
 package import Reports
 
-/// What the daemon does for Docker beside what it does for others.
+/// The Docker-specific operations of the daemon.
 package protocol DockerService: ControlService {
   var control: ControlPlane { get }
 
-  /// Makes the interface of an endpoint, for Docker to move it into its container; gives its name,
-  /// and what Docker is to call it there.
+  /// Creates an endpoint's interface. Returns its name on the host and the name prefix that Docker
+  /// should use after moving it into the container.
   ///
-  /// If it `isSwarms`, a swarm's manager holds its address. If the request names an interface, it
-  /// is made in the container, and Docker has nothing to move.
+  /// `isSwarms` means that a Swarm manager owns the address. If the request names an interface, it
+  /// is created directly in the container.
   func join(
     _ endpoint: String, _ request: AttachRequest, isSwarms: Bool, mtu: Int?
   ) async throws(ServiceError) -> (name: String, prefix: String)
 
-  /// Deletes the interface of an endpoint, if it is there.
+  /// Deletes an endpoint's interface if it exists.
   func leave(_ endpoint: String) async throws(ServiceError)
 
-  /// Whether one of the host's interfaces has an address whose subnet reaches into this one.
+  /// Whether the subnet of any host interface overlaps `subnet`.
   func hasRoute(into subnet: IPv4Prefix) async -> Bool
 
-  /// The host's own addresses on the overlay, and the domain of names; nil if none are kept.
+  /// Returns the host's overlay addresses and the DNS domain; nil if DNS is disabled.
   func nameService() async -> (addresses: [IPv4Prefix], domain: String)?
 
-  /// Throws for the first name that no container can have.
+  /// Throws for the first invalid hostname.
   func checkNames(_ hostnames: [String]) async throws(ServiceError)
 
-  /// Gives a container a name on the network of each address.
+  /// Adds a DNS name for a container, scoped to the network of each address.
   func addAlias(_ request: NameRequest) async throws(ServiceError)
 
-  /// Says what becomes of queries for other names of the container that some paths lead to.
+  /// Sets the DNS forwarding options of the container with these namespace paths.
   func record(_ options: ResolverOptions, inNamespaces paths: [String]) async
 
-  /// Says which name servers Docker's settings have, and whether containers on its bridges ask us.
+  /// Sets the DNS servers from daemon.json, and whether containers on Docker's bridges use Weft's
+  /// resolver.
   func recordDocker(servers: [IPv4Address], isAskedOnHost: Bool) async
 
-  /// Says which labels the container has that some paths lead to, once it has its names.
+  /// Sets the labels of the container with these namespace paths. Call after registering its DNS
+  /// names.
   func introduce(_ namespaces: [String], labels: [String: String]) async
 
-  /// Throws if no container could be put on a VLAN now.
+  /// Throws if containers cannot currently be attached to the VLAN.
   func check(_ vlan: VLAN) async throws(ServiceError)
 
-  /// Makes the record of a network durable, or with nil removes it.
+  /// Persists a network record, or deletes it if nil.
   func keep(network: DockerRecords.Network?, as identifier: String) async throws(ServiceError)
 
-  /// The same for a container.
+  /// Persists a container record, or deletes it if nil.
   func keep(container: DockerRecords.Container?, as identifier: String) async throws(ServiceError)
 }
 
 extension DockerService {
-  /// As `release`, but a host that gives out no addresses just has none to take back.
+  /// Like `release`, but succeeds if IPAM is disabled or the release is not yet persisted.
   func takeBack(_ address: IPv4Address?, of holder: String) async throws(ServiceError) {
     do { _ = try await release(address, of: holder) } catch {
       guard error.kind == .notFound || error.isDone else { throw error }
     }
   }
 
-  /// Does a step that others follow, for which it is enough that it holds: what the store does not
-  /// take is tried again, and the status says so until then.
+  /// Runs `body`, ignoring the error for a change that was applied but not persisted. The store
+  /// retries the write and reports the problem in the status.
   func step(
     isolation: isolated (any Actor)? = #isolation, _ body: () async throws(ServiceError) -> Void
   ) async throws(ServiceError) {
@@ -71,51 +73,50 @@ extension DockerService {
   }
 }
 
-/// What is in the store for Docker; the names of fields are stored.
+/// The Docker plugin's persistent state. Field names are part of the storage format.
 package struct DockerRecords: Sendable {
-  /// A network of one of our drivers.
+  /// A Docker network that uses Weft's network driver.
   package struct Network: Codable, Equatable, Sendable {
-    /// Its addresses.
     let subnet: IPv4Prefix
-    /// Whether its containers have no way to the rest of the world.
+    /// Whether the network was created with `--internal` (no external connectivity).
     let isInternal: Bool
-    /// Whether its containers send multicast there.
+    /// Whether containers get a multicast route through this network.
     let hasMulticast: Bool
-    /// Whether a swarm's manager has its addresses from Weft.
+    /// Whether this is a Swarm network that uses Weft's IPAM driver.
     let isSwarms: Bool
-    /// Whether its containers are isolated; nil in records from before there was a choice.
+    /// Whether containers are restricted to their own addresses and subnets. Nil in older records.
     var isIsolated: Bool?
-    /// Its VLAN, like `eth1.100`; nil on the overlay.
+    /// Like `eth1.100`; nil for an overlay network.
     var vlan: String?
-    /// That VLAN's router.
+    /// The VLAN's default gateway.
     var gateway: IPv4Address?
-    /// The MTU of its containers in bytes, unless the overlay's is less.
+    /// The container MTU in bytes, capped by the overlay MTU.
     var mtu: Int?
-    /// Options that were to restrict its containers and do not, like `key=value`.
+    /// Restrictive Docker options that Weft does not enforce, as `key=value`.
     var unenforced: [String]?
   }
 
-  /// What somebody has chosen for a container by `weft attach` and `weft detach`.
+  /// A container's manual settings from `weft attach` and `weft detach`.
   package struct Container: Codable, Equatable, Sendable {
-    /// What it gets at each start; none: it stays detached, whatever its environment says.
+    /// The addresses to assign at each start. Empty means manually detached, overriding
+    /// `WEAVE_CIDR`.
     var addresses: [IPv4Prefix]
-    /// Its names; nil: those that Docker has for it.
+    /// DNS names; nil to derive them from Docker's metadata.
     var names: [String]?
-    /// Labels beside those that Docker has for it.
+    /// Labels added to the container's Docker labels.
     var labels: [String: String]?
-    /// As in `AttachRequest`.
+    /// See `AttachRequest.isolated`.
     var isolated: Bool?
-    /// As in `AttachRequest`.
+    /// See `AttachRequest.multicastRoute`.
     var multicastRoute: Bool?
-    /// As in `DockerAttachRequest`.
+    /// Extra /etc/hosts entries; see `DockerAttachRequest.hosts`.
     var hosts: [String]?
   }
 
-  /// By identifier.
+  /// Keyed by network ID.
   package var networks: [String: Network] = [:]
-  /// By short identifier.
+  /// Keyed by short container ID.
   package var containers: [String: Container] = [:]
 
-  /// Nothing, as on a new host.
   package init() {}
 }

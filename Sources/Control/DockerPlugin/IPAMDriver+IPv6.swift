@@ -4,10 +4,10 @@ import ControlAPI
 import Inet
 import Reports
 
-// Docker asks for a pool and an address of IPv6 after those of IPv4, and is told the ones that
-// stand for them. Nothing is kept.
+// Docker requests IPv6 pools and addresses after the IPv4 ones. They are derived from the IPv4
+// allocation, so no state is stored.
 extension IPAMDriver {
-  /// What Docker calls the one pool of IPv6.
+  /// The ID of the single IPv6 pool.
   static let ipv6Pool: String = "ipv6"
 
   private func prefix() async throws(ServiceError) -> ClusterPrefix {
@@ -18,7 +18,7 @@ extension IPAMDriver {
     return prefix
   }
 
-  /// The cluster's prefix, as the request does not say which subnet of IPv4 it belongs to.
+  /// Defaults to the whole cluster prefix, because the request does not identify its IPv4 subnet.
   func ipv6Pool(_ request: DockerRequest.Pool) async throws -> DockerResponse.Pool {
     let prefix: ClusterPrefix = try await prefix()
     guard request.addressSpace != DockerResponse.AddressSpaces.global else {
@@ -39,14 +39,14 @@ extension IPAMDriver {
       PoolID: Self.ipv6Pool, Pool: pool, Data: ["com.docker.network.gateway": pool])
   }
 
-  /// The one that stands for the address which the same endpoint has in one of the `networks`.
+  /// Returns the IPv6 address derived from the endpoint's IPv4 address.
   func ipv6Address(
     _ request: DockerRequest.Address, among networks: [IPv4Prefix]
   ) async throws -> DockerResponse.Address {
     let prefix: ClusterPrefix = try await prefix()
     let typed: IPv6Address? = request.address.flatMap { IPv6Address($0) }
     guard let mac: MACAddress = request.options?.mac.flatMap({ MACAddress($0) }) else {
-      // A gateway, which containers do not use, or an address that is left out.
+      // A request without a MAC address is for the unused gateway or an auxiliary address.
       return DockerResponse.Address(Address: "\(typed ?? prefix.base)/96")
     }
     let holder: AddressOwnerReport? = await service.holders().first {
@@ -58,7 +58,7 @@ extension IPAMDriver {
     let length: UInt8 = networks.first { $0.contains(own.address) }?.length ?? own.length
     let address: IPv6Prefix = prefix.prefix(of: IPv4Prefix(own.address, clamping: length))
     if let typed, typed != address.address {
-      // Docker does not give back what it has got so far.
+      // Docker does not release the IPv4 address after this failure.
       try? await service.takeBack(own.address, of: AddressOwnerReport.docker(mac))
       await fixed.keep(own.address)
       throw ServiceError(

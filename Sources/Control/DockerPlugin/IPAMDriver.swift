@@ -4,7 +4,7 @@ import ControlAPI
 import Inet
 import Reports
 
-/// Docker's IPAM driver: gives out addresses that nobody else in the cluster has.
+/// The Docker IPAM driver, which allocates addresses that are unique across the cluster.
 struct IPAMDriver: Sendable {
   let service: any DockerService
   let fixed: StaticIPReservations
@@ -19,7 +19,8 @@ struct IPAMDriver: Sendable {
     self.random = random
   }
 
-  /// Agrees to a subnet that is in no way of the `networks` that there are.
+  /// Handles `RequestPool`. Rejects a subnet that overlaps one of `networks` without being equal to
+  /// it.
   func pool(
     _ request: DockerRequest.Pool, in scope: DockerDriver.Scope, beside networks: [IPv4Prefix]
   ) async throws -> DockerResponse.Pool {
@@ -43,15 +44,15 @@ struct IPAMDriver: Sendable {
     try subnet.checkApart(from: networks)
     let pool = AddressPool(
       subnet: subnet, range: range, asker: scope == .local ? .engine : isManager ? .manager : .node)
-    // Unasked, Docker takes no subnet to which the host has a route, and asks again without end.
+    // Without --subnet, Docker rejects a pool that overlaps a host route and retries forever.
     let isRouted: Bool = named == nil && !isManager ? await service.hasRoute(into: subnet) : false
-    // Docker would have a gateway of its own; containers need none here.
+    // Supply a dummy gateway so that Docker does not allocate one.
     return DockerResponse.Pool(
       PoolID: pool.identifier, Pool: isRouted ? AddressPool.anySubnet : "\(subnet)",
       Data: ["com.docker.network.gateway": "\(subnet)"])
   }
 
-  /// Nil for an empty text.
+  /// Parses a subnet. Returns nil for a missing or empty string.
   private static func subnet(_ text: String?) throws -> IPv4Prefix? {
     guard let text, !text.isEmpty else { return nil }
     guard let prefix = IPv4Prefix(text) else {
@@ -63,7 +64,7 @@ struct IPAMDriver: Sendable {
     return prefix
   }
 
-  /// Gives the address that is named, or any of the pool.
+  /// Handles `RequestAddress`: claims the requested address, or allocates one from the pool.
   func address(
     _ request: DockerRequest.Address, among networks: [IPv4Prefix]
   ) async throws -> DockerResponse.Address {
@@ -84,8 +85,8 @@ struct IPAMDriver: Sendable {
     if pool.asker == .engine, let holder {
       try await fixed.give(wanted, to: holder)
     } else if pool.asker != .node, address != pool.subnet.network {
-      // Each host asks for the same gateway and for the same addresses that a network leaves out,
-      // and a new manager for all that the last one has. The first keeps them free.
+      // Conflicts are expected: every host claims the same gateway and auxiliary addresses, and a
+      // new manager reclaims the old one's addresses. The first claim keeps them reserved.
       do {
         try await withAllocationTimeout { try await service.claim(wanted, for: keeper(pool)) }
       } catch let error as ServiceError where error.kind == .conflict || pool.asker == .manager {}
@@ -93,16 +94,16 @@ struct IPAMDriver: Sendable {
     return DockerResponse.Address(Address: "\(wanted)")
   }
 
-  /// Who holds an address that was asked for without a container's hardware address.
+  /// Returns the IPAM owner for an address requested without a container MAC address.
   private func keeper(_ pool: AddressPool) -> String {
     pool.asker == .manager
       ? SwarmAddresses.holder(in: pool.subnet, number: random()) : Self.keeper(of: pool.subnet)
   }
 
-  /// Who holds the gateway of a network, and the addresses that it leaves out.
+  /// Returns the IPAM owner of a network's gateway and auxiliary addresses.
   static func keeper(of subnet: IPv4Prefix) -> String { "docker \(subnet)" }
 
-  /// Takes an address back; Docker may release what it has released already.
+  /// Handles `ReleaseAddress`. Docker may release the same address twice.
   func release(_ request: DockerRequest.Address) async throws {
     guard request.poolID != Self.ipv6Pool else { return }
     let pool = try AddressPool(identifier: request.poolID)

@@ -3,25 +3,25 @@
 import ControlAPI
 import FoundationEssentials
 
-/// A symbolic link for each container that weftd attaches itself, to its network namespace of now.
+/// Maintains a symlink from each container that weftd attaches to its current network namespace.
 ///
-/// Addresses are kept by the path of a namespace, and Docker has another one at each start.
+/// Allocations are keyed by namespace path, which Docker changes at each start. The symlink's path
+/// is stable.
 struct NamespaceSymlinks: Sendable {
-  /// Where they are, each called by a short identifier.
+  /// The directory of the symlinks, which are named by short container ID.
   let directory: String
 
-  /// What the interface is called in such a container; those of networks have a number.
+  /// The interface name in these containers. Interfaces of Docker networks have a numeric suffix.
   static let interface: String = "ethwe"
 
-  /// The path of a container's link.
   func path(_ container: String) -> String { "\(directory)/\(container)" }
 
-  /// Whether a container's link leads to a namespace.
+  /// Whether the container's symlink resolves to `namespace`.
   func leads(_ container: String, to namespace: String) -> Bool {
     Self.areSame(path(container), namespace)
   }
 
-  /// Makes a link where there is none.
+  /// Creates the container's symlink, which must not exist yet.
   func make(_ container: String, to namespace: String) throws(ServiceError) {
     do {
       try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
@@ -34,28 +34,26 @@ struct NamespaceSymlinks: Sendable {
     }
   }
 
-  /// Removes a link, if it is there.
   func remove(_ container: String) { try? FileManager.default.removeItem(atPath: path(container)) }
 
-  /// Whether a process has not ended.
+  /// Whether the process is still running.
   static func lives(_ process: Int32) -> Bool { destination(of: namespace(of: process)) != nil }
 
-  /// The path of a process's namespace.
   static func namespace(of process: Int32) -> String { "/proc/\(process)/ns/net" }
 
-  /// Whether a path leads to a namespace.
+  /// Whether the path resolves to an existing namespace.
   static func exists(_ path: String) -> Bool { number(of: path) != nil }
 
-  /// Whether two paths lead to the same namespace, or will when Docker has made it.
+  /// Whether two paths refer to the same namespace, even one that Docker has not created yet.
   static func areSame(_ one: String, _ other: String) -> Bool {
     if one == other || destination(of: one) == other { return true }
     return number(of: one).map { $0 == number(of: other) } ?? false
   }
 
-  /// The number of the namespace that a path leads to, by our link and that of a process.
+  /// Returns the namespace's inode number, following our symlink and then a /proc link.
   private static func number(of path: String) -> String? {
     let target: String = destination(of: path) ?? path
-    // Of a process it reads net:[NUMBER].
+    // A /proc link reads net:[INODE].
     if let name = [target, destination(of: target) ?? ""].first(where: { $0.hasPrefix("net:[") }) {
       return name.filter(\.isNumber)
     }

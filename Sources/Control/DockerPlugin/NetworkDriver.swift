@@ -5,9 +5,9 @@ import Inet
 import Logging
 import Reports
 
-/// Docker's network driver: keeps its networks, and has an interface made for each endpoint.
+/// The Docker network driver, which tracks networks and creates an interface per endpoint.
 actor NetworkDriver {
-  /// What an endpoint is to have once it joins a container.
+  /// An endpoint's addresses, saved by `CreateEndpoint` for `Join`.
   private struct Interface {
     let address: IPv4Prefix
     let mac: MACAddress
@@ -17,12 +17,14 @@ actor NetworkDriver {
   private let logger: Logger
   private var networks: [String: DockerRecords.Network]
   private var interfaces: [String: Interface] = [:]
-  /// The last of the joins that come after their answer, which take turns to choose a name.
+  /// The most recent deferred join. Deferred joins are chained so that they pick distinct interface
+  /// names.
   private var lateJoin: Task<Void, Never>?
 
-  /// Endpoints at most, and networks.
+  /// The limit on endpoints and, separately, on networks.
   private static let countMax: Int = 4096
-  /// The number of the first interface that we make in a container; Docker's own begin at 0.
+  /// The first suffix for interfaces that Weft creates inside a container. Docker numbers its own
+  /// from 0.
   private static let ownNumberMin: Int = 100
 
   init(_ service: any DockerService, networks: [String: DockerRecords.Network], logger: Logger) {
@@ -31,18 +33,18 @@ actor NetworkDriver {
     self.networks = networks
   }
 
-  /// The subnets of all networks on the overlay.
+  /// The subnets of all overlay networks.
   var subnets: [IPv4Prefix] { networks.values.filter { $0.vlan == nil }.map(\.subnet) }
 
-  /// Whether each network on the overlay is internal, by identifier.
+  /// Maps each overlay network's ID to whether it is internal.
   var internals: [String: Bool] { networks.filter { $0.value.vlan == nil }.mapValues(\.isInternal) }
 
-  /// The subnet of a network on the overlay.
+  /// Nil for a VLAN or unknown network.
   func subnet(of identifier: String) -> IPv4Prefix? {
     networks[identifier].flatMap { $0.vlan == nil ? $0.subnet : nil }
   }
 
-  /// A sentence for each network that restricts its containers less than its options say.
+  /// A warning for each network with restrictive options that Weft does not enforce.
   var problems: [String] {
     networks.sorted { $0.key < $1.key }.compactMap { identifier, network in
       network.unenforced.map {
@@ -55,7 +57,8 @@ actor NetworkDriver {
 
   // MARK: Networks
 
-  /// A swarm has a new network; its nodes get the options that are given back.
+  /// Handles `AllocateNetwork` for a new Swarm network. Docker passes the returned options to the
+  /// nodes.
   func allocate(_ request: DockerRequest.SwarmNetwork) throws -> DockerResponse.Options {
     if try VLAN(options: request.Options ?? [:]) == nil {
       _ = try NetworkOptions(request.Options ?? [:])
@@ -72,7 +75,7 @@ actor NetworkDriver {
         .invalidRequest,
         "IPv6 addresses must be allocated by Weft: add --ipam-driver weft, or omit --ipv6")
     }
-    // All that is to be known of it comes with each endpoint.
+    // The proxy's network needs no record: each endpoint carries its own settings.
     guard request.Options?.given?[ProxyEndpoint.networkOption] == nil else { return }
     guard let pools = request.IPv4Data, pools.count == 1,
       let subnet = IPv4Prefix(
@@ -127,16 +130,15 @@ actor NetworkDriver {
     try await forget(request.NetworkID)
   }
 
-  /// The identifiers of all networks.
   var identifiers: [String] { Array(networks.keys) }
 
-  /// A network is gone.
+  /// Deletes a network's record and releases its reserved addresses.
   ///
-  /// A store that fails holds up nothing. This throws only while weftd stops; the record then
-  /// stays, so that the next start tries again.
+  /// Store failures are ignored. Throws only during shutdown, leaving the record for the next start
+  /// to retry.
   func forget(_ identifier: String) async throws(ServiceError) {
     guard let gone = networks.removeValue(forKey: identifier) else { return }
-    // Docker gives them back only to a weftd that runs at that moment.
+    // Docker releases these addresses only if weftd is running when the network is removed.
     if gone.vlan == nil, !subnets.contains(gone.subnet) {
       try await service.takeBack(nil, of: IPAMDriver.keeper(of: gone.subnet))
     }
@@ -157,7 +159,7 @@ actor NetworkDriver {
         .unavailable, "the limit of \(Self.countMax) endpoints is reached; stop a container first")
     }
     let given = request.interface?.mac.flatMap { MACAddress($0) }
-    // As Docker makes them.
+    // Docker's scheme: 02:42 followed by the IPv4 address.
     let mac = given ?? MACAddress(bits: 0x0242_0000_0000 | UInt64(address.address.bits))
     interfaces[request.endpointID] = Interface(address: address, mac: mac)
     return DockerResponse.Endpoint(Interface: given == nil ? .init(MacAddress: "\(mac)") : nil)
@@ -171,10 +173,10 @@ actor NetworkDriver {
         .notFound,
         "weftd was restarted and does not know this endpoint: restart the container")
     }
-    // Without its record, as with a new store, a network is a plain one.
+    // A network without a record, for example after the store was replaced, gets default options.
     let network = request.networkID.flatMap { networks[$0] }
     if let network, network.vlan != nil { return try await join(request, interface, on: network) }
-    // But not one with Docker's own addresses: that is a VLAN, whose subnet may be in our range.
+    // Unless it uses Docker's IPAM: then it is a VLAN, whose subnet may overlap our range.
     if network == nil, scope != .global, await !hasOurAddress(interface) {
       throw ServiceError(.notFound, "weftd does not know this network: remove and create it again")
     }
@@ -183,7 +185,7 @@ actor NetworkDriver {
     let others: [AttachmentReport] = all.filter {
       $0.mac != interface.mac && NamespaceSymlinks.areSame($0.netns, request.sandboxKey ?? "")
     }
-    // A route that the container has already, by another network, would end its start.
+    // A route duplicated from another network would make the container fail to start.
     for other in others {
       let its = networks.values.first {
         $0.vlan == nil && other.addresses.contains(where: $0.subnet.covers)
@@ -211,21 +213,21 @@ actor NetworkDriver {
       StaticRoutes: routes.map { .init(Destination: $0) })
   }
 
-  /// Whether Docker, before 28, has yet to move the interface of the proxy's network.
+  /// Whether Docker (before 28) has yet to move the proxy network's interface into the container.
   private static func isAwaitedByProxy(_ attachment: AttachmentReport) -> Bool {
     DockerName.container(linkedBy: attachment.netns) != nil
       && !attachment.interface.hasPrefix(NamespaceSymlinks.interface)
   }
 
-  /// Makes an endpoint's interface once Docker has set up the one with this host's end, which it
-  /// would refuse beside ours.
+  /// Defers a join until Docker has configured the peer of veth `hostEnd`, which would fail with an
+  /// overlapping interface present.
   private func join(
     _ request: DockerRequest.Endpoint, in scope: DockerDriver.Scope, after hostEnd: String
   ) async {
     while await service.attachments().contains(where: {
       $0.hostInterface == hostEnd && Self.isAwaitedByProxy($0)
     }) {
-      // Docker deletes the endpoints of a start that fails.
+      // Docker deletes the endpoint if the start fails.
       guard interfaces[request.endpointID] != nil else { return }
       try? await Task.sleep(for: .milliseconds(2))
     }
@@ -239,9 +241,11 @@ actor NetworkDriver {
     }
   }
 
-  /// What an interface is called that we make in its container; nil if Docker is to move it there.
+  /// Returns a name if Weft must create the interface inside the container, or nil if Docker can
+  /// move it there.
   ///
-  /// Docker refuses an address whose subnet reaches into a route, such as that of `WEAVE_CIDR`.
+  /// Docker rejects an address whose subnet overlaps an existing route, such as one from
+  /// `WEAVE_CIDR`.
   private static func name(
     for interface: Interface, beside others: [AttachmentReport]
   ) throws(ServiceError) -> String? {
@@ -273,7 +277,7 @@ actor NetworkDriver {
     return own?.addresses.contains { $0.address == interface.address.address } ?? false
   }
 
-  /// A container on a VLAN has that network's router, and no bridge of Docker's beside it.
+  /// Joins a VLAN network, using the VLAN's gateway instead of Docker's gateway bridge.
   private func join(
     _ request: DockerRequest.Endpoint, _ interface: Interface, on network: DockerRecords.Network
   ) async throws -> DockerResponse.Join {
@@ -286,10 +290,10 @@ actor NetworkDriver {
       Gateway: network.gateway?.description ?? "", DisableGatewayService: true)
   }
 
-  /// Where a network's containers send by its interface, beside its subnet.
+  /// Returns the extra on-link routes for a network's containers.
   ///
-  /// Those of an internal one have no other way to the host's own addresses, which daemon.json
-  /// may name as their server.
+  /// Internal networks also need routes to the host's overlay addresses, which daemon.json may list
+  /// as DNS servers.
   private func routes(of network: DockerRecords.Network?) async throws(ServiceError) -> [String] {
     let multicast = network?.hasMulticast ?? true ? ["224.0.0.0/4"] : []
     guard let own = await service.nameService()?.addresses else { return multicast }
@@ -298,7 +302,7 @@ actor NetworkDriver {
     if !own.contains(where: { $0.covers(network.subnet) }),
       await service.allocation()?.range.covers(network.subnet) == true
     {
-      // The host needs a way back.
+      // The host needs a return route.
       try await service.step { () throws(ServiceError) in
         _ = try await service.expose(ExposeRequest(addresses: [.subnet(network.subnet)]))
       }
@@ -314,7 +318,7 @@ actor NetworkDriver {
 }
 
 extension VLAN {
-  /// The one that a network's options name; nil if they name none.
+  /// Parses the `vlan` and `parent` driver options. Returns nil if both are absent.
   fileprivate init?(options: [String: String]) throws {
     guard options["vlan"] != nil || options["parent"] != nil else { return nil }
     var request = AttachRequest()

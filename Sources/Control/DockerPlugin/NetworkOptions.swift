@@ -2,9 +2,9 @@
 
 import ControlAPI
 
-/// What stood behind `-o` when a network was made.
+/// The driver options from `docker network create -o`.
 struct NetworkOptions {
-  /// Ours, and the one of Weave Net.
+  /// Weft's option name and Weave Net's.
   private static let multicastKeys: [String] = ["multicast", "works.weave.multicast"]
   private static let mtuKey: String = "com.docker.network.driver.mtu"
   private static let bridge: String = "com.docker.network.bridge."
@@ -13,13 +13,12 @@ struct NetworkOptions {
   private(set) var isIsolated: Bool
   /// In bytes.
   private(set) var mtu: Int?
-  /// Those of Docker's own drivers that mean nothing here, like `key=value`.
+  /// The `com.docker.*` options that have no effect, as `key=value`.
   private(set) var ignored: [String] = []
-  /// Those among them that would keep containers from something.
+  /// The ignored options that were meant to restrict traffic.
   private(set) var unenforced: [String] = []
 
-  /// Throws for an option that would be without effect, other than Docker's own; those of a VLAN
-  /// are not looked at.
+  /// Throws for unknown options outside `com.docker.*`. VLAN options are validated elsewhere.
   init(_ options: [String: String], isOnVLAN: Bool = false) throws(ServiceError) {
     (hasMulticast, isIsolated) = (!isOnVLAN, !isOnVLAN)
     for (key, value) in options.sorted(by: { $0.key < $1.key }) {

@@ -4,22 +4,21 @@ import ControlAPI
 import Inet
 import Reports
 
-/// Holds the addresses that containers were given by `--ip` while those do not run.
-///
-/// Docker gives an address back at each stop, and the next container would get it.
+/// Reserves the `--ip` addresses of stopped containers. Docker releases an address at each stop, so
+/// another container could otherwise get it.
 actor StaticIPReservations {
-  /// Who has them meanwhile.
+  /// The IPAM owner of reserved addresses.
   static let holder: String = "docker, for stopped containers"
 
   private let service: any DockerService
-  /// Those of all containers that Docker has.
+  /// The static addresses of all containers, running or not.
   private var wanted: Set<IPv4Prefix> = []
-  /// Those that are on their way to a container.
+  /// Addresses that are being transferred to a container.
   private var leaving: [IPv4Address] = []
 
   init(_ service: any DockerService) { self.service = service }
 
-  /// Holds these from now on, wherever nobody has them, and no others.
+  /// Replaces the set of static addresses, reserving free ones and releasing obsolete reservations.
   func hold(_ addresses: Set<IPv4Prefix>) async {
     wanted = addresses
     let holders: [AddressOwnerReport] = await service.holders()
@@ -31,10 +30,10 @@ actor StaticIPReservations {
     for prefix in addresses where !taken.contains(prefix.address) { await keep(prefix.address) }
   }
 
-  /// Whether there are any.
+  /// Whether any container has a static address.
   var isInUse: Bool { !wanted.isEmpty }
 
-  /// Gives an address of a subnet, but none of these that has been free for a moment.
+  /// Allocates a dynamic address, skipping static addresses that are momentarily free.
   nonisolated func allocate(_ subnet: IPv4Prefix?, for holder: String) async throws -> IPv4Prefix {
     try await withAllocationTimeout { [self] in
       let had: [IPv4Prefix] = await service.addresses(of: holder)
@@ -48,17 +47,18 @@ actor StaticIPReservations {
     }
   }
 
-  /// Holds an address that has just become free, if it is one of them.
+  /// Reserves a just-released address if it is a static one.
   func keep(_ address: IPv4Address) async {
     guard !leaving.contains(address), let prefix = wanted.first(where: { $0.address == address })
     else { return }
-    // Another host may have it, or be away; that is found out at the container's start.
+    // Another host may hold the address or be unreachable; the container's next start reports that.
     try? await withAllocationTimeout(.seconds(2)) { [service] in
       try await service.claim(prefix, for: Self.holder)
     }
   }
 
-  /// Gives an address to whoever names it; as on Docker's bridge that may be another container.
+  /// Assigns a static address to `holder`. As on Docker's bridge, any container may request a
+  /// reserved address.
   func give(_ prefix: IPv4Prefix, to holder: String) async throws {
     leaving.append(prefix.address)
     defer { if let index = leaving.firstIndex(of: prefix.address) { leaving.remove(at: index) } }

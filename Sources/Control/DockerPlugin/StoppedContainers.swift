@@ -7,8 +7,8 @@ import Inet
 import Logging
 import Reports
 
-/// Keeps what containers that do not run need for their next start: the addresses that they were
-/// given by `--ip`, and the proxy's network. Starts those that Docker could not start without us.
+/// Preserves the static addresses and the proxy network that stopped containers need to start
+/// again, and starts containers that failed while weftd was down.
 actor StoppedContainers {
   private let engine: DockerEngineClient
   private let networks: NetworkDriver
@@ -19,7 +19,7 @@ actor StoppedContainers {
   private var isChecking: Bool = false
   private var isCheckDue: Bool = false
 
-  /// Works for a Docker that calls the driver by this `name`.
+  /// `name` is the driver's name in Docker.
   init(_ engine: DockerEngineClient, _ driver: DockerDriver, called name: String, logger: Logger) {
     self.engine = engine
     self.logger = logger
@@ -29,7 +29,7 @@ actor StoppedContainers {
     proxyNetwork = ProxyNetwork(DockerClient(socketPath: engine.socketPath), driver: name)
   }
 
-  /// Asks Docker for all its containers; many who call meanwhile share one more look.
+  /// Reconciles against Docker's container list. Concurrent calls coalesce into one extra pass.
   func reconcile() async {
     isCheckDue = true
     guard !isChecking else { return }
@@ -43,7 +43,8 @@ actor StoppedContainers {
     }
   }
 
-  /// Starts the containers that Docker did not restart for lack of the driver; it tries once.
+  /// Starts containers whose restart failed because the driver was missing. Docker does not retry
+  /// them.
   func startFailed() async {
     let signs: [String] = ["plugin \"\(driverName)\" not found", "/\(driverName).sock"]
     for identifier in (try? await engine.failed()) ?? [] {
@@ -75,7 +76,7 @@ actor StoppedContainers {
 
   private func reconnect(_ endpoints: [String: DockerContainer.Endpoint]) async {
     let members: [String: [String]] = Dictionary(grouping: endpoints.keys) {
-      // Before its first start a container knows the network by name alone.
+      // Before its first start, a container references the network by name only.
       endpoints[$0]?.NetworkID.flatMap { $0.isEmpty ? nil : $0 } ?? ProxyEndpoint.network
     }
     for (network, containers) in members where (try? await engine.hasNetwork(network)) == false {

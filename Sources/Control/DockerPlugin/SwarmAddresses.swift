@@ -4,29 +4,29 @@ import ControlAPI
 import Inet
 import Reports
 
-/// The addresses that this host holds for a swarm's manager.
+/// Garbage-collects the addresses allocated for a Swarm manager once their network is gone.
 ///
-/// A manager gives nothing back of a network that is removed while its tasks stop, and a new leader
-/// tells another host than the one that has them. So they go back when their network is gone.
+/// A manager does not release addresses if a network is removed while its tasks are stopping, and a
+/// new leader sends releases to a different host.
 struct SwarmAddresses {
-  /// For how many looks in a row a subnet has been that of no network.
+  /// The number of consecutive polls in which each subnet had no network.
   private var absences: [IPv4Prefix: Int] = [:]
 
-  /// Looks until the last tasks can be expected to have stopped.
+  /// The number of polls to wait for the last tasks to stop.
   private static let absenceCountMax: Int = 4
 
-  /// Who holds an address of a subnet; `number` tells it from the others.
+  /// Returns the IPAM owner name for a Swarm address; `number` makes it unique.
   static func holder(in subnet: IPv4Prefix, number: UInt64) -> String {
     "swarm \(subnet) \(String(number, radix: 36))"
   }
 
-  /// The subnet of such a holder; nil for any other.
+  /// Extracts the subnet from a Swarm owner name; nil for other owners.
   static func subnet(of holder: String) -> IPv4Prefix? {
     guard holder.hasPrefix("swarm ") else { return nil }
     return holder.split(separator: " ").dropFirst().first.flatMap { IPv4Prefix(String($0)) }
   }
 
-  /// Compares what is held with the swarm's networks, if this host is one of its managers.
+  /// Releases the addresses of removed networks. Does nothing unless this host is a Swarm manager.
   mutating func reconcile(_ service: any DockerService, _ engine: DockerEngineClient) async {
     let holders = await service.holders().map(\.holder)
     let held = Set(holders.compactMap(Self.subnet))
@@ -35,7 +35,7 @@ struct SwarmAddresses {
       uniqueKeysWithValues: held.subtracting(present).map { ($0, absences[$0, default: 0] + 1) })
     for holder in holders
     where Self.subnet(of: holder).flatMap({ absences[$0] }) ?? 0 >= Self.absenceCountMax {
-      // What fails is there at the next look.
+      // The next poll retries on failure.
       _ = try? await service.release(nil, of: holder)
     }
   }

@@ -5,16 +5,16 @@ import FoundationEssentials
 import Inet
 import Reports
 
-/// What is done before and after Docker creates a container.
+/// Rewrites container creation requests and connects the new container to the overlay.
 struct CreateInterceptor {
-  /// What goes to Docker in the place of a request's body.
+  /// The replacement body to forward to Docker.
   struct RewrittenRequest {
     let body: [UInt8]
-    /// Whether the container is to be connected with the `ProxyNetwork` then.
+    /// Whether to connect the created container to the `ProxyNetwork`.
     let isJoining: Bool
   }
 
-  /// What is read of `docker inspect`.
+  /// The fields of `docker inspect` that the proxy uses.
   private struct InspectResponse: Decodable {
     struct Configuration: Decodable {
       let Hostname: String?
@@ -35,7 +35,7 @@ struct CreateInterceptor {
 
   private let settings: ProxySettings
   private let docker: DockerClient
-  /// Docker before 25 makes two networks of one name for two who ask at once.
+  /// A lock file for network creation. Docker before 25 creates duplicates on concurrent requests.
   private let lockPath: String
 
   init(_ settings: ProxySettings, lockPath: String) {
@@ -44,14 +44,15 @@ struct CreateInterceptor {
     docker = DockerClient(socketPath: settings.engineSocket)
   }
 
-  /// Nil if the request is to pass as it is.
+  /// Rewrites a creation request. Returns nil to forward it unchanged.
   func change(_ message: BufferedMessage) throws(ProxyError) -> RewrittenRequest? {
     guard var request = CreateRequest(target: message.head.target, body: message.content),
       let networks = request.networks, let isOnOverlay = try hasOverlay(among: networks)
     else { return nil }
     let isAsked: Bool = request.environment.contains { $0.hasPrefix("WEAVE_CIDR=") }
     if isAsked, try Self.wishes(in: request.environment) == nil { return nil }
-    // Whoever makes networks keeps containers apart by them, which the overlay would undo.
+    // User-defined networks isolate containers, and attaching them all to the overlay would undo
+    // that.
     let isJoining: Bool = isAsked || settings.attachesAll && networks == ["bridge"]
     guard isJoining || isOnOverlay else { return nil }
     if let domain = try domain(), settings.setsResolver {
@@ -72,7 +73,8 @@ struct CreateInterceptor {
     }
   }
 
-  /// Whether one is Weft's and no VLAN; nil if one is not there, or gives no network of one's own.
+  /// Whether any network is a Weft overlay. Returns nil if one is missing or uses the `host` or
+  /// `null` driver.
   private func hasOverlay(among networks: some Sequence<String>) throws(ProxyError) -> Bool? {
     var isFound: Bool = false
     for name in networks where name != "bridge" {
@@ -85,7 +87,7 @@ struct CreateInterceptor {
     return isFound
   }
 
-  /// That of containers' names, without its dot; nil if weftd answers no container's queries.
+  /// Returns the DNS domain without its trailing dot; nil if weftd does not serve DNS on port 53.
   private func domain() throws(ProxyError) -> String? {
     let client = ControlClient(socketPath: settings.daemonSocket)
     do {
@@ -98,13 +100,13 @@ struct CreateInterceptor {
     }
   }
 
-  /// Connects the container that Docker's answer names; if that fails it is removed.
+  /// Connects the newly created container to the overlay, and removes the container if that fails.
   func join(_ answer: BufferedMessage) throws(ProxyError) {
     let created: JSONValue? = try? JSONCoding.decode(JSONValue.self, from: Data(answer.content))
     guard let identifier = created?["Id"].string, DockerName.isIdentifier(identifier) else {
       throw ProxyError(502, "Docker's response has no container ID")
     }
-    // Docker 28.0, with version 1.48 of the API, began to make the namespace first.
+    // Since Docker 28.0 (API 1.48), the namespace is created before endpoints join.
     let version: String = answer.head.values(of: "api-version").first ?? ""
     let isLate: Bool = Int(version.trimmingPrefix("1.")).map { $0 < 48 } ?? false
     do { try join(identifier, hasLateNamespace: isLate) } catch {
@@ -114,7 +116,7 @@ struct CreateInterceptor {
   }
 
   private func join(_ identifier: String, hasLateNamespace: Bool) throws(ProxyError) {
-    // Its image may have WEAVE_CIDR, too, and Docker may have chosen its name.
+    // Inspect, because the image may set WEAVE_CIDR and Docker may have generated the name.
     guard let container: InspectResponse = try docker.get("/containers/\(identifier)/json"),
       let addresses = try Self.wishes(in: container.Config.Env ?? [])
     else { return }
@@ -126,7 +128,7 @@ struct CreateInterceptor {
       root = try network.dataRoot()
       if root == nil { root = try network.create() }
     }
-    // Docker refuses to set an interface up whose subnet reaches into that of another one.
+    // Docker refuses to configure an interface whose subnet overlaps another's.
     let isOnOverlay: Bool? = try hasOverlay(among: (container.NetworkSettings.Networks ?? [:]).keys)
     let endpoint = ProxyEndpoint(
       container: identifier, addresses: addresses,

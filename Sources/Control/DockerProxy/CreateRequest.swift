@@ -4,13 +4,13 @@ import FoundationEssentials
 import Inet
 import Reports
 
-/// The request that creates a container, `POST /containers/create`, in any version of the API.
+/// A `POST /containers/create` request of any Docker API version.
 struct CreateRequest {
   private(set) var body: JSONValue
-  /// What the container is to be called; nil if Docker is to choose.
+  /// The requested container name; nil if Docker generates one.
   private let name: String?
 
-  /// Whether a head is that of such a request.
+  /// Whether `head` is a container creation request.
   static func isOne(_ head: HTTPMessageHead) -> Bool {
     var parts: ArraySlice<Substring> = head.target.prefix { $0 != "?" }.split(separator: "/")[...]
     if parts.first == "http:" { parts = parts.dropFirst(2) }
@@ -18,7 +18,7 @@ struct CreateRequest {
     return head.method == "POST" && parts == ["containers", "create"]
   }
 
-  /// Nil if it is none that Docker would take, so that Docker says why.
+  /// Returns nil for an invalid body, which is then forwarded so that Docker reports the error.
   init?(target: String, body bytes: [UInt8]) {
     guard let body = try? JSONCoding.decode(JSONValue.self, from: Data(bytes)),
       case .object = body
@@ -34,8 +34,7 @@ struct CreateRequest {
     }
   }
 
-  /// The runtime sets up for milliseconds what reads and writes JSON; a parent that has done so
-  /// saves each child the time.
+  /// Initialises JSON coding in the parent, saving each forked child several milliseconds.
   static func warmUp() {
     let sample: String = #"{"a":[1,0.5,true,null,"b",{}]}"#
     _ = try? JSONCoding.compact(CreateRequest(target: "?name=a", body: Array(sample.utf8))?.body)
@@ -48,7 +47,8 @@ struct CreateRequest {
 
   var environment: [String] { body[anyCase: "Env"].elements.compactMap(\.string) }
 
-  /// The names of the networks that it is to be on; nil if it is to have no network of its own.
+  /// The requested network names; nil if networking is disabled or shared with the host or another
+  /// container.
   var networks: Set<String>? {
     let mode: String = host[anyCase: "NetworkMode"].string ?? ""
     guard mode != "host", mode != "none", !mode.hasPrefix("container:"),
@@ -61,13 +61,12 @@ struct CreateRequest {
     return Set(names.map { $0.isEmpty || $0 == "default" ? "bridge" : $0 })
   }
 
-  /// Has the container ask this server first.
+  /// Makes `resolver` the container's first DNS server.
   mutating func put(resolver: IPv4Address) {
     let server: JSONValue = .text("\(resolver)")
     host[anyCase: "Dns"] = .list([server] + host[anyCase: "Dns"].elements.filter { $0 != server })
   }
 
-  /// Gives it a label.
   mutating func put(label: String) {
     switch body[anyCase: "Labels"] {
     case .null, .object: body[anyCase: "Labels"][label] = .text("true")
@@ -75,7 +74,7 @@ struct CreateRequest {
     }
   }
 
-  /// Makes its name its host name, as Weave Net does, unless it has one.
+  /// Defaults the hostname to the container name, as Weave Net does.
   mutating func putHostName(in domain: String) {
     let isUnset: Bool = ["Hostname", "Domainname"].allSatisfy {
       [.null, .text("")].contains(body[anyCase: $0])
@@ -83,7 +82,7 @@ struct CreateRequest {
     guard isUnset, let name, DockerName.isName(name), name.utf8.count < 64, domain.utf8.count < 64,
       host[anyCase: "UTSMode"].string != "host"
     else { return }
-    // Compose makes a container's successor as IDENTIFIER_NAME, and then renames it.
+    // Compose creates a replacement container as ID_NAME and then renames it.
     let head: Substring = name.prefix(while: \.isHexDigit)
     let rest: Substring = name[head.endIndex...]
     let isSuccessor: Bool =
@@ -94,7 +93,7 @@ struct CreateRequest {
 }
 
 extension JSONValue {
-  /// A member as Docker finds it, whatever the case of its key.
+  /// Accesses a member case-insensitively, as Docker does.
   fileprivate subscript(anyCase key: String) -> JSONValue {
     get { self[spelling(of: key)] }
     set { self[spelling(of: key)] = newValue }

@@ -3,11 +3,12 @@
 import CLinux
 import Glibc
 
-/// A socket or an end of a pipe that does not block; whoever has it closes it.
+/// A file descriptor, usually a non-blocking socket or pipe end. The owner must close it.
 ///
-/// Sound: the kernel's calls get texts and arrays that live for the call, with their own lengths.
+/// Sound: system calls receive only strings and arrays that outlive the call, with their own
+/// lengths.
 struct Descriptor: Equatable {
-  /// What the kernel has refused.
+  /// A failed system call.
   struct Failure: Error, CustomStringConvertible {
     /// An `errno`.
     let code: Int32
@@ -17,7 +18,7 @@ struct Descriptor: Equatable {
 
   let number: Int32
 
-  /// Takes what a function of the shim has given.
+  /// Wraps a C shim result, which is a descriptor or a negated `errno`.
   private static func made(_ result: Int32) throws(Failure) -> Descriptor {
     guard result >= 0 else { throw Failure(code: -result) }
     return Descriptor(number: result)
@@ -27,7 +28,7 @@ struct Descriptor: Equatable {
     try made(unsafe crelay_listen(path))
   }
 
-  /// Takes the lock of a file, which is made if need be, until the descriptor is closed.
+  /// Opens or creates a file and holds an exclusive `flock` until the descriptor is closed.
   static func locking(_ path: String, isWaiting: Bool) throws(Failure) -> Descriptor {
     let number: Int32 = unsafe open(path, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0o600)
     let file: Descriptor = try made(number < 0 ? -errno : number)
@@ -47,12 +48,12 @@ struct Descriptor: Equatable {
 
   func accept() throws(Failure) -> Descriptor { try Self.made(crelay_accept(number)) }
 
-  /// Connects with a socket if whoever is at the other end of this one could.
+  /// Connects to `path` with the credentials of this socket's peer.
   func connectAsPeer(to path: String) throws(Failure) -> Descriptor {
     try Self.made(unsafe crelay_connect_as(number, path))
   }
 
-  /// Appends at most `limit` bytes; gives their number, 0 at the end, or nil if none are there yet.
+  /// Appends at most `limit` bytes. Returns the count, 0 at EOF, or nil if the call would block.
   func read(into bytes: inout [UInt8], limit: Int) throws(Failure) -> Int? {
     var result: Int = 0
     bytes += unsafe [UInt8](unsafeUninitializedCapacity: limit) { buffer, count in
@@ -63,13 +64,13 @@ struct Descriptor: Equatable {
     return try Self.count(result)
   }
 
-  /// Gives how many of the bytes a socket took; nil if it has no room yet.
+  /// Returns the number of bytes sent, or nil if the call would block.
   func write(_ bytes: [UInt8]) throws(Failure) -> Int? {
     let count: Int = unsafe send(number, bytes, bytes.count, Int32(MSG_NOSIGNAL))
     return try Self.count(count < 0 ? -Int(errno) : count)
   }
 
-  /// As `read`, into a pipe or out of one.
+  /// Calls splice(2); one side must be a pipe. The result is the same as for `read`.
   func splice(to sink: Descriptor, limit: Int) throws(Failure) -> Int? {
     try Self.count(crelay_splice(number, sink.number, limit))
   }
@@ -86,15 +87,16 @@ struct Descriptor: Equatable {
 
   func close() { Glibc.close(number) }
 
-  /// As poll(2), with -1 for no limit of time.
+  /// Calls poll(2). A timeout of -1 waits indefinitely.
   static func wait(for wishes: inout [pollfd], milliseconds: Int32 = -1) {
     _ = unsafe poll(&wishes, nfds_t(wishes.count), milliseconds)
   }
 }
 
-/// The processes that this one has made.
+/// Forks and reaps child processes.
 enum ChildProcesses {
-  /// Runs `body` in a copy of this process, which has one thread; nil if none can be made.
+  /// Runs `body` in a forked child and returns its PID, or nil on failure. The caller must be
+  /// single-threaded.
   static func start(_ body: () -> Void) -> Int32? {
     let child: Int32 = crelay_fork()
     guard child == 0 else { return child > 0 ? child : nil }
@@ -102,7 +104,7 @@ enum ChildProcesses {
     _exit(0)
   }
 
-  /// One that has ended; nil if there is none.
+  /// Reaps one exited child without blocking and returns its PID.
   static func collect() -> Int32? {
     let child: Int32 = waitpid(-1, nil, WNOHANG)
     return child > 0 ? child : nil

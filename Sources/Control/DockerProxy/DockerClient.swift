@@ -4,9 +4,9 @@ import ControlClient
 import FoundationEssentials
 import Reports
 
-/// Asks Docker, and waits for its answers.
+/// A blocking client for the Docker Engine API.
 package struct DockerClient: Sendable {
-  /// What is read of `docker network inspect`.
+  /// The fields of `docker network inspect` that the proxy uses.
   struct Network: Decodable {
     let Driver: String
     let Options: [String: String]?
@@ -15,14 +15,13 @@ package struct DockerClient: Sendable {
 
   private let socketPath: String
 
-  /// A client of the API at this socket.
   package init(socketPath: String) { self.socketPath = socketPath }
 
   func network(_ name: String) throws(ProxyError) -> Network? {
     try get("/networks/\(FormParameters.encoded(name))")
   }
 
-  /// Nil if there is no such thing.
+  /// Returns nil on status 404.
   func get<Value: Decodable>(_ path: String) throws(ProxyError) -> Value? {
     let body: [UInt8]
     do { body = try send("GET", path) } catch {
@@ -35,7 +34,7 @@ package struct DockerClient: Sendable {
     return value
   }
 
-  /// Gives the body of a good answer.
+  /// Returns the response body. Throws for status 300 and above.
   func send(
     _ method: String, _ path: String, _ body: JSONValue? = nil
   ) throws(ProxyError) -> [UInt8] {

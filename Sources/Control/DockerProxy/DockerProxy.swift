@@ -1,15 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// A socket before Docker's, by which a plain `docker run` puts its container on the overlay.
+// A Docker API proxy that attaches containers from a plain `docker run` to the overlay.
 //
-// `ProxyServer` admits whom Docker's own socket admits, and has a process for each connection.
-// There a `ProxySession` passes requests and answers on, by a `StreamRelay` for each direction. It
-// reads only where a message ends (`HTTPMessageHead`, `HTTPBodyParser`); bodies go from socket to
-// socket by splice(2).
+// `ProxyServer` accepts the clients that may use Docker's own socket, and forks per connection. In
+// the child, a `ProxySession` forwards each direction through a `StreamRelay`. It parses only
+// message boundaries (`HTTPMessageHead`, `HTTPBodyParser`) and moves bodies with splice(2).
 //
-// One request is changed, that which creates a container (`CreateRequest`). `CreateInterceptor`
-// gives the container Weft's resolver, and before the answer is passed on connects it with the
-// `ProxyNetwork`. From then on Docker itself asks weftd's driver at each start, so that the proxy
-// keeps no state and a container does not need it again.
+// Only container creation (`CreateRequest`) is modified: `CreateInterceptor` sets Weft's resolver
+// and connects the container to the `ProxyNetwork` before forwarding the response. Docker then
+// calls weftd's driver at each start, so the proxy is stateless and not needed for restarts.
 //
-// It is a part of `weft`, not of weftd: connections outlast the daemon's restarts and upgrades.
+// The proxy runs in `weft`, not weftd, so that connections survive daemon restarts and upgrades.

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Finds the end of a body, by its length or its chunks (RFC 9112, 6.2 and 7.1).
+/// Finds the end of a fixed-length or chunked HTTP body (RFC 9112, sections 6.2 and 7.1).
 struct HTTPBodyParser {
-  /// What comes next in the stream.
+  /// The result of one parsing step.
   enum Step: Equatable {
-    /// So many bytes of the body, which need not have arrived; `content` are those without framing.
+    /// The next `count` bytes, which may not have arrived yet, belong to the body. `content`
+    /// excludes chunk framing.
     case piece(count: Int, content: Range<Int>)
     case incomplete
     case malformed
@@ -16,18 +17,18 @@ struct HTTPBodyParser {
     case chunk, trailer, end
   }
 
-  /// Bytes of the longest line before a chunk or after the last one, as in Docker.
+  /// The limit in bytes for a chunk-size or trailer line, as in Docker.
   private static let lineLengthMax: Int = 4096
 
   private var place: ParserState
 
-  /// A body of chunks.
+  /// Creates a parser for a chunked body.
   init() { place = .chunk }
 
-  /// A body of so many bytes.
+  /// Creates a parser for a body with a Content-Length.
   init(length: Int) { place = length == 0 ? .end : .whole(length: length) }
 
-  /// Looks at what has arrived behind the last piece.
+  /// Parses `bytes`, which must start right after the previous piece.
   mutating func next(in bytes: ArraySlice<UInt8>) -> Step {
     if case .end = place { return .end }
     if case .whole(let length) = place {
@@ -52,18 +53,17 @@ struct HTTPBodyParser {
   }
 }
 
-/// A message that is kept back until all of it has arrived.
+/// An HTTP message that is buffered completely before being forwarded.
 struct BufferedMessage {
-  /// How far it is.
   enum Progress { case incomplete, complete, malformed, tooLong }
 
-  /// Bytes of the longest one, with head and framing.
+  /// In bytes, including the head and chunk framing.
   static let lengthMax: Int = 16 << 20
 
   let head: HTTPMessageHead
-  /// Its body so far, without framing.
+  /// The body received so far, without chunk framing.
   private(set) var content: [UInt8] = []
-  /// Its bytes so far.
+  /// The number of input bytes consumed so far.
   private(set) var length: Int
   private var frames: HTTPBodyParser
 
@@ -73,7 +73,7 @@ struct BufferedMessage {
     self.frames = frames
   }
 
-  /// Reads on in bytes that begin with its head.
+  /// Resumes parsing. `bytes` must start with the message's head.
   mutating func read(_ bytes: [UInt8]) -> Progress {
     while true {
       var after: HTTPBodyParser = frames

@@ -1,26 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The first line and the fields of a request or an answer (HTTP/1.1, RFC 9112).
+/// The start line and headers of an HTTP/1.1 request or response (RFC 9112).
 struct HTTPMessageHead {
-  /// What the beginning of a stream is.
   enum ParseResult {
     case incomplete
-    /// No HTTP, or longer than Docker takes.
+    /// Not HTTP, or longer than Docker accepts.
     case malformed
-    /// A head of so many bytes.
+    /// `length` is the size of the head in bytes.
     case complete(HTTPMessageHead, length: Int)
   }
 
-  /// Bytes of the longest head, as in Docker.
+  /// In bytes; the same limit as Docker's.
   static let lengthMax: Int = (1 << 20) + 4096
   static let lineFeed = UInt8(ascii: "\n")
 
-  /// Method, target and version; or version, status and perhaps its phrase.
+  /// The start line: method, target and version, or version, status and optional reason phrase.
   private let words: [String]
-  /// The lines as they came, with their ends; the first has no name, the others one in lower case.
+  /// Each line's lowercased header name (empty for the start line), value and raw bytes.
   private let lines: [(name: String, value: String, bytes: ArraySlice<UInt8>)]
 
-  /// Finds a wrong line as soon as it has ended, as Docker does.
+  /// Parses a head. Like Docker, rejects a malformed line without waiting for the rest.
   static func read(_ bytes: [UInt8]) -> ParseResult {
     var words: [String] = []
     var lines: [(name: String, value: String, bytes: ArraySlice<UInt8>)] = []
@@ -38,7 +37,7 @@ struct HTTPMessageHead {
       } else if whole.count <= 2, line.isEmpty {
         return .complete(HTTPMessageHead(words: words, lines: lines), length: start)
       } else if line.startIndex != whole.startIndex || line.isEmpty {
-        // It continues the field before (section 5.2).
+        // Obsolete line folding (section 5.2).
         lines.append((lines[lines.count - 1].name, "", whole))
       } else if let colon = line.firstIndex(of: UInt8(ascii: ":")) {
         lines.append(
@@ -54,26 +53,26 @@ struct HTTPMessageHead {
 
   static func text(_ bytes: ArraySlice<UInt8>) -> String { String(decoding: bytes, as: UTF8.self) }
 
-  /// Without blanks and line ends around it.
+  /// Trims leading and trailing whitespace, including CR and LF.
   static func trimmed(_ bytes: ArraySlice<UInt8>) -> ArraySlice<UInt8> {
     let rest: ArraySlice<UInt8> = bytes.drop { $0 <= UInt8(ascii: " ") }
     return rest.lastIndex { $0 > UInt8(ascii: " ") }.map { rest[...$0] } ?? rest
   }
 
-  /// That of a request.
   var method: String { words[0] }
-  /// The path of a request, with its query.
+  /// The request path and query.
   var target: String { words[1] }
-  /// That of an answer; 0 if it has none.
+  /// The response status code; 0 if it is not numeric.
   var status: Int { Int(words[1]) ?? 0 }
 
-  /// The values of a field, whose name is given in lower case.
+  /// Returns all values of a header. `name` must be lowercase.
   func values(of name: String) -> [String] { lines.filter { $0.name == name }.map(\.value) }
 
-  /// How a request's body ends; nil if that is in doubt (section 6.3).
+  /// A parser for the request body; nil if the framing is ambiguous (RFC 9112, section 6.3).
   var requestBody: HTTPBodyParser? { body(otherwise: HTTPBodyParser(length: 0)) }
 
-  /// The same for the answer to a request; nil also if it ends with the connection.
+  /// Returns a parser for the response body; nil if the framing is ambiguous or the body extends to
+  /// EOF.
   func responseBody(to method: String) -> HTTPBodyParser? {
     if status == 101 { return nil }
     if method == "HEAD" || status < 200 || status == 204 || status == 304 {
@@ -93,7 +92,7 @@ struct HTTPMessageHead {
     return Int(text).map { HTTPBodyParser(length: $0) }
   }
 
-  /// The whole message with another body.
+  /// Serialises this head with a replacement body and a matching Content-Length.
   func message(with body: [UInt8]) -> [UInt8] {
     let replaced: Set<String> = ["content-length", "transfer-encoding", "expect"]
     return lines.filter { !replaced.contains($0.name) }.flatMap(\.bytes)

@@ -3,11 +3,11 @@
 import FoundationEssentials
 import Reports
 
-/// Why the proxy does not do what a client asks.
+/// An error that the proxy returns to a Docker client.
 package struct ProxyError: Error {
-  /// That of HTTP.
+  /// The HTTP status code.
   let status: Int
-  /// A sentence, which Docker's clients show as it is.
+  /// Docker clients show this message verbatim.
   package let message: String
 
   init(_ status: Int, _ message: String) {
@@ -15,7 +15,7 @@ package struct ProxyError: Error {
     self.message = message
   }
 
-  /// In the form of Docker's own errors; the connection ends after it.
+  /// The HTTP response, in Docker's error format and with `Connection: close`.
   var answer: [UInt8] {
     let body: Data = (try? JSONCoding.compact(["message": "weft: \(message)"])) ?? Data()
     let head: String =

@@ -2,24 +2,22 @@
 
 import Reports
 
-/// The network of Docker's by which the proxy's containers are on the overlay.
-///
-/// It has no subnet: what a container wants is in the options of its endpoint (`ProxyEndpoint`).
+/// The Docker network through which proxy-created containers join the overlay. It has no subnet:
+/// the requested addresses are in each endpoint's options (`ProxyEndpoint`).
 package struct ProxyNetwork: Sendable {
-  /// The label with the folder of Docker's data, for which Docker takes long to answer.
+  /// The label that caches Docker's data directory, because `/info` is slow.
   private static let rootLabel: String = "weft.data-root"
   private static let path: String = "/networks/\(ProxyEndpoint.network)"
 
   private let docker: DockerClient
   private let driver: String
 
-  /// That of a Docker which calls weftd's driver so.
   package init(_ docker: DockerClient, driver: String) {
     self.docker = docker
     self.driver = driver
   }
 
-  /// The folder of Docker's data; nil if the network is not there.
+  /// Returns Docker's data directory; nil if the network does not exist.
   func dataRoot() throws(ProxyError) -> String? {
     guard let network = try docker.network(ProxyEndpoint.network) else { return nil }
     guard let root = network.Labels?[Self.rootLabel] else {
@@ -29,7 +27,7 @@ package struct ProxyNetwork: Sendable {
     return root
   }
 
-  /// Makes the network, and gives the folder of Docker's data.
+  /// Creates the network and returns Docker's data directory.
   func create() throws(ProxyError) -> String {
     let facts: JSONValue? = try docker.get("/info")
     let root: String = facts?["DockerRootDir"].string ?? "/var/lib/docker"
@@ -40,14 +38,14 @@ package struct ProxyNetwork: Sendable {
       "Labels": .object([Self.rootLabel: .text(root)]),
     ])
     do { _ = try docker.send("POST", "/networks/create", network) } catch {
-      // Clients take 404 for a missing image, and would pull it.
+      // Do not forward a 404: clients would treat it as a missing image and pull.
       throw ProxyError(
         500, "Docker cannot create the network \(ProxyEndpoint.network): \(error.message)")
     }
     return root
   }
 
-  /// Has Docker ask the driver at each start of a container.
+  /// Connects a container to the network, so that Docker calls the driver at each start.
   func connect(_ container: String, options: [String: String]) throws(ProxyError) {
     let endpoint: JSONValue = .object(["DriverOpts": .object(options.mapValues { .text($0) })])
     let order: JSONValue = .object(["Container": .text(container), "EndpointConfig": endpoint])
@@ -56,8 +54,8 @@ package struct ProxyNetwork: Sendable {
     }
   }
 
-  /// Makes the network again for containers that could not start without it, as after
-  /// `docker network prune`, which sees only those that run.
+  /// Recreates the network and reconnects stopped containers, for example after `docker network
+  /// prune`, which considers only running ones.
   package func restore(for containers: [String]) throws(ProxyError) {
     if try dataRoot() == nil { _ = try create() }
     for container in containers {
@@ -66,7 +64,7 @@ package struct ProxyNetwork: Sendable {
         case .object(let options)? =
           facts?["NetworkSettings"]["Networks"][ProxyEndpoint.network]["DriverOpts"]
       else { continue }
-      // That takes the place of the endpoint which names the old network.
+      // Replaces the endpoint that refers to the old network.
       try connect(container, options: options.compactMapValues(\.string))
     }
   }

@@ -3,16 +3,17 @@
 import Glibc
 package import Reports
 
-/// Listens for Docker's clients.
+/// The proxy's listener.
 ///
-/// Each connection has a process of its own, as with sshd: one that fails harms no other, and all
-/// go on when the listener is stopped or replaced.
+/// Like sshd, it forks a process per connection, so a crash affects only one client and connections
+/// survive a listener restart.
 package struct ProxyServer {
-  /// Where `weft launch` has it listen.
+  /// The socket path that `weft launch` uses.
   package static let defaultSocketPath: String = "/run/weft-docker.sock"
-  /// Connections at most.
+  /// The maximum number of concurrent connections.
   private static let sessionCountMax: Int = 2048
-  /// Clients at most that are being told why they are refused; further ones are just cut off.
+  /// The maximum number of children that send a rejection. Further rejected clients are just
+  /// disconnected.
   private static let refusalCountMax: Int = 16
 
   private let socketPath: String
@@ -20,13 +21,12 @@ package struct ProxyServer {
   private var sessions: Set<Int32> = []
   private var refusals: Set<Int32> = []
 
-  /// Opens nothing yet.
   package init(socketPath: String, _ settings: ProxySettings) {
     self.socketPath = socketPath
     self.settings = settings
   }
 
-  /// Serves until a signal ends this process, which must have one thread.
+  /// Serves until the process is killed. The process must be single-threaded because it forks.
   package mutating func run() throws(RequestError) -> Never {
     let (lock, listener): (Descriptor, Descriptor)
     do {
@@ -38,7 +38,7 @@ package struct ProxyServer {
           + (error.code == EWOULDBLOCK ? "another proxy is listening there" : "\(error)"),
         accepted: "another path, or run as root")
     }
-    // splice(2) has no flag against it.
+    // splice(2) has no equivalent of MSG_NOSIGNAL.
     signal(SIGPIPE, SIG_IGN)
     CreateRequest.warmUp()
     while true {
@@ -73,7 +73,8 @@ package struct ProxyServer {
     }
   }
 
-  /// The kernel decides, by the client's rights to Docker's socket; nothing is read before.
+  /// Connects to Docker with the client's credentials, so that the kernel checks access before any
+  /// input is read.
   private func admit(_ client: Descriptor) throws(ProxyError) -> Descriptor {
     guard sessions.count < Self.sessionCountMax else {
       throw ProxyError(
@@ -89,7 +90,8 @@ package struct ProxyServer {
     }
   }
 
-  /// Clients take an answer that comes before their request for a broken connection.
+  /// Sends an error after waiting for the request, because clients treat an earlier response as a
+  /// broken connection.
   private static func sendError(_ client: Descriptor, _ refusal: ProxyError) {
     var wishes: [pollfd] = [pollfd(fd: client.number, events: Int16(POLLIN), revents: 0)]
     Descriptor.wait(for: &wishes, milliseconds: 2000)
@@ -99,20 +101,19 @@ package struct ProxyServer {
   }
 }
 
-/// With whom the proxy talks, and what it gives containers.
+/// The configuration of the Docker API proxy.
 package struct ProxySettings: Sendable {
-  /// The socket of Docker's own API.
+  /// The path of the Docker Engine API socket.
   package var engineSocket: String
-  /// That of weftd.
+  /// The path of weftd's API socket.
   package var daemonSocket: String
-  /// What Docker calls weftd's driver.
+  /// The name of Weft's network driver in Docker.
   package var driver: String = "weft"
   /// Whether containers without `WEAVE_CIDR` join the overlay.
   package var attachesAll: Bool = true
-  /// Whether containers get Weft's resolver, and their name as host name.
+  /// Whether to set containers' DNS server and hostname.
   package var setsResolver: Bool = true
 
-  /// The usual choices.
   package init(engineSocket: String, daemonSocket: String) {
     self.engineSocket = engineSocket
     self.daemonSocket = daemonSocket

@@ -2,22 +2,22 @@
 
 import Glibc
 
-/// A client's connection and its own one with Docker; one request is under way at a time.
+/// Relays one client connection to Docker, one request at a time.
 ///
-/// From the moment at which either side says something that is no HTTP, or Docker takes the
-/// connection over for a container's streams, all bytes pass without a look.
+/// If either side sends something other than HTTP, or Docker hijacks the connection for container
+/// streams, the rest is forwarded without parsing.
 final class ProxySession {
-  /// Where one direction is.
+  /// The parser state of one direction.
   private enum StreamState {
     case head
     case body(HTTPBodyParser)
     case held(BufferedMessage)
   }
 
-  /// A request whose answer has not ended.
+  /// A request whose response is not yet complete.
   private struct PendingRequest {
     let method: String
-    /// Whether the answer names a container that is to join the overlay.
+    /// Whether the response identifies a new container to connect to the overlay.
     var isJoining: Bool = false
   }
 
@@ -29,7 +29,7 @@ final class ProxySession {
   private var request: StreamState = .head
   private var answer: StreamState = .head
   private var exchange: PendingRequest?
-  /// Whether the head that is being passed is not the answer's last one (RFC 9110, 15.2).
+  /// Whether the current response is an interim 1xx (RFC 9110, section 15.2).
   private var isInterim: Bool = false
   private var isOpaque: Bool = false
   private var hasClientGone: Bool = false
@@ -43,11 +43,11 @@ final class ProxySession {
     answers = StreamRelay(from: docker, to: client)
   }
 
-  /// Returns when one side has closed, and the other has got all that it said.
+  /// Relays until one side has closed and all its data has been delivered.
   func run() {
     while true {
       while !isOpaque, readResponse() || readRequest() {}
-      // A container that Docker makes is connected, whether or not the client waits for that.
+      // Connect a created container even if the client has disconnected.
       let isJoining: Bool = exchange?.isJoining == true && !answers.isOver
       if hasClientGone, !isJoining, requests.isOver || requests.isPaused && !requests.wantsToWrite {
         return
@@ -62,7 +62,7 @@ final class ProxySession {
   private func wait(isReadingClient: Bool) {
     func wish(_ one: Descriptor, reads: Bool, writes: Bool, hasGone: Bool) -> pollfd {
       let events: Int32 = (reads ? POLLIN : 0) | (writes ? POLLOUT : 0)
-      // A hang-up is reported unasked, again and again.
+      // Exclude a closed socket, because poll always reports POLLHUP.
       return pollfd(fd: hasGone && events == 0 ? -1 : one.number, events: Int16(events), revents: 0)
     }
     var wishes: [pollfd] = [
@@ -83,14 +83,14 @@ final class ProxySession {
     answers.pass(.max)
   }
 
-  /// Answers in Docker's place; Docker then closes its connection, and so ours ends.
+  /// Sends an error response and half-closes the Docker connection, which ends the session.
   private func end(with refusal: ProxyError) {
     answers.replace(answers.inbox.count, by: refusal.answer)
     requests.abandon()
     docker.endWriting()
   }
 
-  /// Passes the next piece of a body; gives where that leads, or nil if more has to arrive.
+  /// Forwards the next part of a body. Returns the next state, or nil if more input is needed.
   private func pass(_ frames: HTTPBodyParser, by pump: StreamRelay) -> StreamState? {
     var frames: HTTPBodyParser = frames
     switch frames.next(in: pump.inbox[...]) {
@@ -104,7 +104,7 @@ final class ProxySession {
 
   // MARK: Requests
 
-  /// Takes one step in what the client has said; false if there is none to take.
+  /// Processes one step of client input. Returns false if no progress is possible.
   private func readRequest() -> Bool {
     guard requests.isAtRest, !requests.isOver else { return false }
     switch request {
@@ -115,7 +115,7 @@ final class ProxySession {
       guard let next = pass(frames, by: requests) else { return false }
       request = next
     case .held(var message):
-      // Or its content would be copied for each piece.
+      // Drop the second reference to avoid copying the buffer on each append.
       request = .head
       switch message.read(requests.inbox) {
       case .incomplete:
@@ -162,9 +162,9 @@ final class ProxySession {
     }
   }
 
-  // MARK: Answers
+  // MARK: Responses
 
-  /// The same for Docker.
+  /// Processes one step of Docker's response. Returns false if no progress is possible.
   private func readResponse() -> Bool {
     guard answers.isAtRest else { return false }
     switch answer {

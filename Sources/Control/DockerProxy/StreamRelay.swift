@@ -1,30 +1,30 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// One direction of a connection: moves bytes from a socket to another, and never waits.
+/// Forwards one direction of a connection without blocking.
 ///
-/// What is read waits in `inbox` until it is passed or dropped. It reads only when all that was
-/// passed has been written, so a slow reader holds up the writer and costs no memory.
+/// Input stays in `inbox` until it is passed or replaced. The relay reads only when all output is
+/// written, so a slow receiver applies backpressure.
 final class StreamRelay {
-  /// Bytes that are read at a time to be looked at.
+  /// The read size in bytes for data that must be parsed.
   private static let readLength: Int = 4096
   private static let pipeCapacity: Int = 1 << 20
 
   private let source: Descriptor
   private let sink: Descriptor
-  /// Made for the first long body, and closed with the process.
+  /// The pipe for splice(2), created for the first large body and closed at process exit.
   private var pipe: (outlet: Descriptor, inlet: Descriptor)?
-  /// Bytes in the pipe, which go before those of `outbox`.
+  /// The number of bytes in the pipe, which are written before `outbox`.
   private var pipedCount: Int = 0
   private var outbox: [UInt8] = []
-  /// Bytes that were passed before they have arrived.
+  /// The number of bytes marked for forwarding that have not been received yet.
   private var unseenCount: Int = 0
   private var hasSourceEnded: Bool = false
 
-  /// What has arrived and is neither passed nor dropped.
+  /// Received bytes that have not been passed or replaced.
   private(set) var inbox: [UInt8] = []
-  /// Whether nothing will be written any more.
+  /// Whether the relay has finished writing.
   private(set) var isOver: Bool = false
-  /// While set, little is read ahead, and the end of the source is not passed on before it.
+  /// While set, read-ahead is limited and EOF is not forwarded until `inbox` is empty.
   var isPaused: Bool = false
 
   init(from source: Descriptor, to sink: Descriptor) {
@@ -32,18 +32,18 @@ final class StreamRelay {
     self.sink = sink
   }
 
-  /// Whether `inbox` begins behind all that was passed.
+  /// Whether all bytes marked for forwarding have been received, so that parsing can resume.
   var isAtRest: Bool { unseenCount == 0 }
 
-  /// Whether it waits for the sink to have room.
+  /// Whether output is pending for the sink.
   var wantsToWrite: Bool { !isOver && (pipedCount > 0 || !outbox.isEmpty) }
 
-  /// Whether it waits for the source.
+  /// Whether the relay needs input from the source.
   var wantsToRead: Bool {
     !isOver && !wantsToWrite && !hasSourceEnded && (!isPaused || inbox.count < Self.readLength)
   }
 
-  /// Has the next bytes go to the sink as they are; `Int.max` for all that will ever come.
+  /// Forwards the next `count` bytes unchanged; `Int.max` forwards the rest of the stream.
   func pass(_ count: Int) {
     let present: Int = min(count, inbox.count)
     outbox += inbox[..<present]
@@ -51,19 +51,19 @@ final class StreamRelay {
     unseenCount = count - present
   }
 
-  /// Has other bytes go to the sink in the place of the first of `inbox`.
+  /// Sends `bytes` instead of the first `count` bytes of `inbox`.
   func replace(_ count: Int, by bytes: [UInt8]) {
     inbox.removeFirst(count)
     outbox += bytes
   }
 
-  /// Writes no more; whoever writes to the source is told so, as by the sink itself.
+  /// Stops writing and shuts down the source for reading, so that the sender's writes fail.
   func abandon() {
     isOver = true
     source.endReading()
   }
 
-  /// Reads or writes once; false if it would have to wait.
+  /// Performs one read or write. Returns false if it would block.
   func move() -> Bool {
     if wantsToWrite {
       do { return try write() } catch { abandon() }
@@ -75,7 +75,7 @@ final class StreamRelay {
       isOver = true
       sink.endWriting()
     } else {
-      // Half a message is for the other side to judge.
+      // Forward a truncated message and let the receiver reject it.
       pass(inbox.count)
     }
     return true
