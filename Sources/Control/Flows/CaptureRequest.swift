@@ -2,27 +2,27 @@
 
 package import Reports
 
-/// The body of `POST /captures`: copy frames as pcapng.
+/// The body of `POST /captures`, which starts a packet capture.
 package struct CaptureRequest: StrictRequest {
-  /// Frames that come in or leave at these ports; with neither ports nor peers, all that come in.
+  /// The containers or interfaces to capture on, in both directions. With no ports or peers, all
+  /// received frames are captured.
   package var ports: [String] = []
-  /// Frames from and to these hosts.
+  /// The remote hosts whose traffic is captured.
   package var peers: [String] = []
-  /// Classic BPF for Ethernet, as `tcpdump -ddd` prints it; empty: all frames.
+  /// A classic BPF filter for Ethernet, as printed by `tcpdump -ddd`. Empty matches all frames.
   package var filter: [[UInt32]] = []
-  /// Bytes of each frame at most; nil: all.
+  /// The maximum bytes captured per frame; nil for whole frames.
   package var snapLength: Int?
-  /// Frames after which it ends; nil: it has to be ended.
+  /// The number of frames to capture; nil to run until stopped.
   package var count: Int?
 
-  /// Ports and peers of one capture at most.
+  /// The maximum number of ports and peers combined.
   package static let placeCountMax: Int = 16
-  /// Instructions of a filter at most.
+  /// In BPF instructions.
   package static let filterLengthMax: Int = 512
-  /// The longest `snapLength`, and tcpdump's usual one.
+  /// Matches tcpdump's default snap length.
   package static let snapLengthMax: Int = 262_144
 
-  /// Every JSON key and what it accepts.
   package static let fields: [(name: String, accepted: String)] = [
     ("ports", "containers by name, address or pod, or interfaces; with peers \(placeCountMax)"),
     ("peers", "peers by name or nickname, or endpoints by address; with ports \(placeCountMax)"),
@@ -36,10 +36,8 @@ package struct CaptureRequest: StrictRequest {
     case snapLength = "snap_length"
   }
 
-  /// For all frames.
   package init() {}
 
-  /// Decodes a request; a key that is no field is refused with a `RequestError`.
   package init(from decoder: any Decoder) throws {
     try Self.rejectUnknownFields(decoder)
     let values = try decoder.container(keyedBy: CodingKeys.self)
@@ -50,7 +48,7 @@ package struct CaptureRequest: StrictRequest {
     count = try values.decodeIfPresent(Int.self, forKey: .count)
   }
 
-  /// Checks everything that can be known from the request alone.
+  /// Validates the request without consulting host state.
   package func check() throws(RequestError) {
     func validationError(_ message: String, _ field: String) -> RequestError {
       RequestError(message, field: field, accepted: Self.accepted(field))
@@ -70,7 +68,7 @@ package struct CaptureRequest: StrictRequest {
     guard filter.allSatisfy({ $0.count == 4 && $0[0...2].allSatisfy { $0 <= 255 } }) else {
       throw validationError("the filter has an invalid instruction", "filter")
     }
-    // Loads of the kernel's ancillary data, and jumps backwards, would take no frame in silence.
+    // Ancillary loads and backward jumps would silently match nothing.
     let isBeyond: Bool = filter.contains { one in
       let isLoad: Bool = one[0] & 6 == 0 && [0x20, 0x40, 0xA0].contains(one[0] & 0xE0)
       return (isLoad || one[0] == 5) && one[3] > 0xFFFF
@@ -85,7 +83,7 @@ package struct CaptureRequest: StrictRequest {
     if let count, count < 1 { throw validationError("\(count) frames cannot be captured", "count") }
   }
 
-  /// Each instruction of a checked filter as `struct sock_filter`, with its first byte lowest.
+  /// The filter as little-endian `struct sock_filter` values. Valid only after `check()`.
   package var program: [UInt64] {
     (filter.isEmpty ? [[6, 0, 0, 1]] : filter).map { (one: [UInt32]) -> UInt64 in
       let low: UInt32 = one[0] | one[1] << 16 | one[2] << 24
@@ -94,17 +92,16 @@ package struct CaptureRequest: StrictRequest {
   }
 }
 
-/// How far a capture is.
+/// The progress of a packet capture.
 package struct CaptureReport: Codable, Equatable, Sendable {
-  /// What its paths have.
+  /// The `{id}` in the capture's API paths.
   package var id: String
-  /// Frames that have been fetched.
+  /// The number of frames fetched so far.
   package var frames: UInt64 = 0
-  /// Frames that are missing, as they came faster than they were fetched.
+  /// The number of frames lost to buffer overflow.
   package var lost: UInt64 = 0
-  /// Whether it has ended, and all of it has been fetched.
+  /// Whether the capture has stopped and been fetched completely.
   package var ended: Bool = false
 
-  /// That of one which has just begun.
   package init(id: String) { self.id = id }
 }

@@ -4,34 +4,29 @@ package import Inet
 package import Policy
 package import Reports
 
-/// Why somebody does not reach somebody else, as far as one host can tell: the answer to
-/// `POST /diagnosis`.
+/// One host's explanation of why a client cannot reach a server: the response to `POST /diagnosis`.
 package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
-  /// One thing that was looked at.
+  /// The result of one connectivity check.
   package struct Finding: Codable, Equatable, Sendable {
-    /// What it means for the connection.
     package enum Level: String, Codable, Sendable {
       case ok, note, problem
     }
 
-    /// What it means for the connection.
     package let level: Level
     /// `name`, `service`, `subnet`, `policy`, `host` or `traffic`.
     package let topic: String
-    /// What was found, and what to do about it.
+    /// The result and the suggested fix.
     package let sentence: String
   }
 
-  /// In the order in which a connection meets them.
+  /// Ordered along the connection's path.
   package private(set) var findings: [Finding] = []
 
-  /// One without findings.
   package init() {}
 
-  /// Whether something is in the way.
   package var hasProblem: Bool { findings.contains { $0.level == .problem } }
 
-  /// A line for each finding.
+  /// The findings as a table.
   package var text: String {
     var table = TextTable([.left, .left, .left])
     for one in findings {
@@ -47,7 +42,8 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
     if !findings.contains(finding) { findings.append(finding) }
   }
 
-  /// A question cannot be answered; that may be the fault of hosts which are not heard.
+  /// Records that an endpoint could not be resolved, and lists unreachable peers as possible
+  /// causes.
   package mutating func record(unanswerable reason: String, connections: [ConnectionReport]) {
     add(.problem, "name", reason)
     for one in connections.filter({ $0.state != .established && $0.via == nil }).prefix(8) {
@@ -55,7 +51,7 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
     }
   }
 
-  /// The server is a service of Weft.
+  /// Checks the port and replica health of a load-balanced service.
   package mutating func record(
     _ report: BalancedServiceReport, port: UInt16, isUDP: Bool, title: (IPv4Address) -> String
   ) {
@@ -89,7 +85,7 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
     }
   }
 
-  /// A container of this host has to send to an address.
+  /// Checks that a local container's interfaces are up and have a route to `other`.
   package mutating func record(
     _ own: [AttachmentReport], called name: String, sendingTo other: IPv4Address, of title: String
   ) {
@@ -119,8 +115,7 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
       "\(fact); it is reachable only if the gateway \(gateway) forwards the traffic")
   }
 
-  /// Each end has the other in its subnets, or neither; where one lies within the other, it is not
-  /// so.
+  /// Detects nested subnets, where only one endpoint considers the other on-link.
   package mutating func record(
     _ ends: [(title: String, address: IPv4Address, subnets: [IPv4Prefix])]
   ) {
@@ -137,7 +132,7 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
     "\(prefix.network)/\(prefix.length)"
   }
 
-  /// What policies say.
+  /// Records the network policy verdict.
   package mutating func record(_ answer: PolicyTestResult, from client: String, to server: String) {
     let ends = [(client, answer.verdict.egress), (server, answer.verdict.ingress)]
     for (name, end) in ends where !end.admits {
@@ -151,13 +146,13 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
     add(.ok, "policy", rules.isEmpty ? "no policy restricts them" : "admitted by \(rules)")
   }
 
-  /// What policies would say if those that only report were in force.
+  /// Adds a note if a report-only policy would deny the connection.
   package mutating func record(tried verdict: PolicyVerdict) {
     guard let end = [verdict.egress, verdict.ingress].first(where: { !$0.admits }) else { return }
     add(.note, "policy", "a report-only policy would refuse it: \(end.rule ?? "")")
   }
 
-  /// One end is on another host.
+  /// Checks the mesh connection to the host of a remote endpoint.
   package mutating func record(host: String, reachedBy connections: [ConnectionReport]) {
     if let direct = connections.first(where: { $0.state == .established }) {
       guard direct.silent != true else {
@@ -188,14 +183,14 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
         + "running there and that no firewall blocks the mesh's ports, usually 6783 and 6784")
   }
 
-  /// Neither end is on this host.
+  /// Adds a note that neither endpoint is local.
   package mutating func recordOtherHosts() {
     add(
       .note, "host",
       "neither is on this host; run this on one of their hosts to check subnets and traffic")
   }
 
-  /// What became of the latest connection with each server; none if there was none.
+  /// Records the outcome of the most recent flow to each server.
   package mutating func record(latest flows: [FlowReport], wasRecording: Bool) {
     if flows.isEmpty {
       add(
@@ -208,7 +203,7 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
       let start: String =
         "the connection to \(flow.server.title) at \(flow.time.dropFirst(11).prefix(8)) UTC"
       switch (flow.verdict, flow.state) {
-      // Whether a policy refuses the next one is a finding of its own.
+      // Only a note: the current policy verdict is a separate finding.
       case (.refused, _): add(.note, "traffic", "\(start) was refused: \(flow.rule ?? "")")
       case (.dropped, _):
         add(.problem, "traffic", "\(start) was dropped as \(flow.dropReason ?? "")")
@@ -225,6 +220,6 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
 }
 
 extension ConnectionReport {
-  /// Whether it is a target that leads to this host, as where all hosts have one list of peers.
+  /// Whether the target is this host itself, which is common when all hosts share one peer list.
   package var isWithOurselves: Bool { problem.hasPrefix("this is ourselves") }
 }

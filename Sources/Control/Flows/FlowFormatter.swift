@@ -3,17 +3,16 @@
 import Inet
 import Reports
 
-/// Flows as `weft flows` prints them.
+/// Formats flows as the table of `weft flows`.
 package struct FlowFormatter {
   private let isSummary: Bool
-  /// Of each column so far, so that the lines of later pages stand under earlier ones.
+  /// Column widths, kept across pages so that streamed rows stay aligned.
   private var widths: [Int] = [12, 18, 24, 9, 12, 10, 9, 13, 13]
   private var hasTitles: Bool = false
 
-  /// For single connections, or for a summary.
   package init(isSummary: Bool) { self.isSummary = isSummary }
 
-  /// A line for each, the first time below one with titles.
+  /// Formats one row per flow. The first call also includes the header.
   package mutating func text(of flows: [FlowReport]) -> String {
     var rows: [[String]] = flows.map(cells)
     if !hasTitles {
@@ -56,7 +55,7 @@ package struct FlowFormatter {
     return "\(party.title)@\(host)"
   }
 
-  /// Three digits at most, in powers of 1000.
+  /// Formats a byte count with up to three digits and an SI suffix.
   private static func amount(_ bytes: UInt64) -> String {
     var (tenths, units): (UInt64, ArraySlice<String>) = (bytes / 100, ["k", "M", "G", "T", "P"])
     guard bytes >= 1000 else { return String(bytes) }

@@ -3,11 +3,12 @@
 import Inet
 package import Reports
 
-/// The parameters of `GET /flows`: which flows, and how many.
+/// The filters and limit of `GET /flows`.
 ///
-/// A flow has to meet each kind of condition that is there: all labels, and one of the others.
+/// Different parameters are ANDed. Repeated values of one parameter are ORed, except labels, which
+/// must all match.
 package struct FlowQuery: Equatable, Sendable {
-  /// Somebody as a user has named them.
+  /// Matches an endpoint by name, name prefix, address or subnet.
   private struct EndpointFilter: Equatable {
     let text: String
     let subnet: IPv4Prefix?
@@ -40,9 +41,9 @@ package struct FlowQuery: Equatable, Sendable {
     let transport: String?
   }
 
-  /// Flows of one answer at most.
+  /// The maximum number of flows per response.
   package static let countMax: Int = 16_384
-  /// Every parameter and what it accepts.
+  /// Each query parameter with a description of its valid values.
   package static let fields: [(name: String, accepted: String)] = [
     ("name", names), ("from", names), ("to", names),
     ("label", "a label of one end, like app=web or app"),
@@ -54,9 +55,9 @@ package struct FlowQuery: Equatable, Sendable {
   private static let names: String =
     "a container, pod, host or service, perhaps with * at the end; or an address or subnet"
 
-  /// How many at most.
+  /// The maximum number of flows to return.
   package var count: Int = 50
-  /// With it the answer has the records from this one on, and waits a moment for the first.
+  /// A cursor: return records from this sequence number on, waiting briefly for the first.
   package var after: UInt64?
   private var ends: [EndpointFilter] = []
   private var clients: [EndpointFilter] = []
@@ -65,10 +66,8 @@ package struct FlowQuery: Equatable, Sendable {
   private var ports: [Port] = []
   private var verdicts: [FlowReport.Verdict] = []
 
-  /// For all flows.
   package init(count: Int, after: UInt64? = nil) { (self.count, self.after) = (count, after) }
 
-  /// Reads and checks parameters.
   package init(_ parameters: FormParameters) throws(RequestError) {
     guard parameters.pairs.count <= 64 else {
       throw RequestError("there are too many conditions", accepted: "64 at most")
@@ -119,7 +118,6 @@ package struct FlowQuery: Equatable, Sendable {
     return Port(number: number, transport: parts.dropFirst().first)
   }
 
-  /// Whether a flow meets the conditions.
   package func matches(_ flow: FlowReport) -> Bool {
     func meets<Condition>(_ all: [Condition], _ test: (Condition) -> Bool) -> Bool {
       all.isEmpty || all.contains(where: test)

@@ -2,149 +2,139 @@
 
 package import Inet
 
-/// One connection; or, in a summary, all those between two ends that went to one port and fared
-/// alike.
+/// One connection or, in a summary, all connections with the same endpoints, server port and
+/// outcome.
 package struct FlowReport: Codable, Equatable, Sendable {
-  /// What Weft does with its frames.
+  /// The forwarding decision for a flow.
   package enum Verdict: String, Codable, CaseIterable, Sendable {
-    /// They pass.
     case forwarded
-    /// A policy refuses them.
+    /// Denied by a network policy.
     case refused
-    /// They are dropped for another reason.
+    /// Dropped for a reason other than policy.
     case dropped
-    /// They pass, and would not if the policies that only report were in force.
+    /// Forwarded, but a report-only policy would deny it.
     case wouldRefuse = "would-refuse"
   }
 
-  /// What its ends have made of it.
+  /// The observed connection state.
   package enum State: String, Codable, Sendable {
-    /// Nothing has come back.
+    /// No reply was seen.
     case unanswered
-    /// The server has reset it before it was established: nobody listens at the port.
+    /// Reset by the server during the handshake: nothing listens on the port.
     case rejected
-    /// The server has answered.
+    /// The server replied.
     case open
-    /// Both have closed it.
+    /// Closed by both sides.
     case closed
-    /// One has reset it later.
+    /// Reset after being established.
     case reset
   }
 
-  /// Who has an address.
+  /// The identity of a flow's client or server.
   package struct Endpoint: Codable, Hashable, Sendable {
-    /// What sort of thing it is.
     package enum Kind: String, Codable, Sendable {
       case container, pod, host
-      /// Nobody that a host of Weft tells of.
+      /// An address unknown to the cluster.
       case other
     }
 
-    /// Its address on the overlay; 0.0.0.0 if it has one of IPv6 alone.
+    /// The overlay IPv4 address; 0.0.0.0 for an IPv6-only endpoint.
     package var address: IPv4Address
-    /// The one that the connection has, if that is of IPv6.
+    /// Set for IPv6 flows.
     package var ipv6: IPv6Address?
-    /// What sort of thing it is.
     package var kind: Kind = .other
-    /// What people call it; a pod as `namespace/name`.
+    /// The display name; `namespace/name` for a pod.
     package var name: String?
-    /// The names by which policies choose it.
+    /// The DNS names that policies can select.
     package var names: [String]?
-    /// Its namespace, for policies; nil if none can choose it by labels or names.
+    /// The policy namespace; nil if policies cannot select the endpoint by label or name.
     package var namespace: String?
-    /// Nil if it has none.
     package var labels: [String: String]?
-    /// The host that it is, is on, or is reached through.
+    /// The host that runs or routes to this endpoint.
     package var host: String?
-    /// Whether it is, or is on, the host that has made the record.
+    /// Whether the endpoint is on the host that recorded the flow.
     package var local: Bool = false
 
-    /// Nobody that is known.
     package init(address: IPv4Address) { self.address = address }
 
-    /// Its name, or else its address.
     package var title: String { name ?? ipv6?.description ?? "\(address)" }
   }
 
-  /// The service that the client has asked for.
+  /// The service frontend that the client connected to.
   package struct Service: Codable, Hashable, Sendable {
-    /// Nil if it is gone by now.
+    /// Nil if the service has since been deleted.
     package var name: String?
-    /// Its address.
     package var address: IPv4Address
-    /// As that of a `Endpoint`.
+    /// Set for IPv6 flows.
     package var ipv6: IPv6Address?
-    /// Its port.
     package var port: UInt16
 
-    /// Describes it.
     package init(name: String?, at place: SocketAddress) {
       (self.name, address, port) = (name, place.address, place.port)
     }
   }
 
-  /// What one end has sent, with what was dropped.
+  /// Traffic in one direction, including dropped frames.
   package struct TrafficCounts: Codable, Equatable, Sendable {
-    /// A GSO packet counts as the frames that it stands for.
+    /// A GSO packet counts as its number of segments.
     package var frames: UInt64
-    /// With headers, but without the outer ones.
+    /// Includes inner headers but not encapsulation.
     package var bytes: UInt64
 
-    /// Pairs them.
     package init(frames: UInt64 = 0, bytes: UInt64 = 0) {
       (self.frames, self.bytes) = (frames, bytes)
     }
   }
 
-  /// The same in all records of a connection; nil in a summary.
+  /// Identifies the connection across records; nil in a summary.
   package var id: String?
-  /// When its first frame was seen, in a summary that of the latest (RFC 3339).
+  /// The RFC 3339 time of the first frame; in a summary, of the newest connection.
   package var time: String = ""
-  /// Whole seconds from then to its last frame; nil in a summary.
+  /// The time from the first to the last frame; nil in a summary.
   package var seconds: UInt64?
-  /// Whether this is its last record; nil in a summary.
+  /// Whether this is the connection's final record; nil in a summary.
   package var ended: Bool?
-  /// How many it stands for; nil except in a summary.
+  /// The number of aggregated connections; set only in a summary.
   package var connections: UInt64?
   /// `tcp`, `udp`, `sctp`, `icmp`, `icmpv6`, or the number of another protocol.
   package var transport: String
-  /// Who opened it.
+  /// The endpoint that opened the connection.
   package var client: Endpoint
   /// Nil in a summary, and for a protocol without ports.
   package var clientPort: UInt16?
-  /// Who was asked; behind a service, the replica.
+  /// The destination; for a service, the selected replica.
   package var server: Endpoint
   /// Nil for a protocol without ports.
   package var serverPort: UInt16?
-  /// Nil if it went to none.
+  /// Nil unless the client connected to a service.
   package var service: Service?
-  /// What Weft does with its frames.
   package var verdict: Verdict = .forwarded
-  /// The rule that refuses it or would, or those that admit it; nil if no policy is about it.
+  /// The policy rule that denies (or would deny) the flow, or the rules that allow it; nil if no
+  /// policy applies.
   package var rule: String?
-  /// True if it passes here, and `rule` refuses it on the other end's host.
+  /// True if the flow is forwarded here but `rule` denies it on the remote host.
   package var refusedElsewhere: Bool?
-  /// Why it is dropped, as `weft status` calls that; nil if it is not.
+  /// The drop reason as named by `weft status`, if the flow is dropped.
   package var dropReason: String?
-  /// What its ends have made of it; in a summary `open` stands for `closed` and `reset`, too.
+  /// In a summary, `open` also covers `closed` and `reset`.
   package var state: State = .open
-  /// True if it began before flows were recorded: the end with the higher port counts as client.
+  /// True if the connection predates the recording. The endpoint with the higher port is then
+  /// assumed to be the client.
   package var midstream: Bool?
-  /// What the client has sent.
+  /// Client-to-server traffic.
   package var sent = TrafficCounts()
-  /// What the server has.
+  /// Server-to-client traffic.
   package var received = TrafficCounts()
-  /// Those of both that were dropped.
+  /// The total for both directions.
   package var droppedFrames: UInt64 = 0
-  /// `kernel`, `worker` or both.
+  /// The datapaths that forwarded the flow: `kernel`, `worker` or both.
   package var carriedBy: [String] = []
 
-  /// One of which nothing else is known yet.
   package init(_ transport: String, from client: Endpoint, to server: Endpoint, port: UInt16?) {
     (self.transport, self.client, self.server, serverPort) = (transport, client, server, port)
   }
 
-  /// What `transport` says for the number of a protocol.
+  /// Returns the name of an IP protocol number.
   package static func transport(_ number: UInt8) -> String {
     switch number {
     case 1: "icmp"
@@ -169,36 +159,31 @@ package struct FlowReport: Codable, Equatable, Sendable {
   }
 }
 
-/// What all recordings since the daemon's start have had.
+/// Flow recording totals since the daemon started.
 package struct FlowCounts: Equatable, Sendable {
-  /// Whether there is one now.
   package var isRecording: Bool = false
-  /// Records that were made.
   package var records: UInt64 = 0
-  /// Connections of TCP, and frames of other protocols, that found no room in the table.
+  /// TCP connections and non-TCP frames not recorded because the flow table was full.
   package var lostInTable: UInt64 = 0
-  /// Records that were kept no more when the file could take them.
+  /// Records evicted before they could be written to the flow file.
   package var lostForFile: UInt64 = 0
 
-  /// Those of no recording.
   package init() {}
 }
 
-/// The answer to a `FlowQuery`.
+/// The response to a `FlowQuery`.
 package struct FlowPage: Codable, Equatable, Sendable {
-  /// The oldest first; in a summary those with the most connections.
+  /// Oldest first; in a summary, sorted by descending connection count.
   package var flows: [FlowReport] = []
-  /// For how long flows have been recorded; nil if they are not.
+  /// How long recording has been on; nil if it is off.
   package var recordingSeconds: UInt64?
-  /// What to ask for as `after`, to get the records that follow.
+  /// The cursor to pass as `after` for the next page.
   package var next: UInt64 = 0
-  /// Records since `after` that are kept no more; in a summary, connections it has no room for.
+  /// The number of records evicted since `after`; in a summary, the connections that did not fit.
   package var missed: UInt64 = 0
-  /// Connections of TCP, and frames of other protocols, that have found no room in the table since
-  /// recording began.
+  /// TCP connections and non-TCP frames lost to a full flow table since recording began.
   package var lost: UInt64 = 0
 
-  /// That of a host which records nothing.
   package init() {}
 
   private enum CodingKeys: String, CodingKey {

@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// What people ask and are told about connections and captures (docs/how-to/observing.md); values
-// only.
+// API value types for flow monitoring and packet capture (docs/how-to/observing.md).
 //
-// A `FlowReport` is one connection, or all of a kind; a `FlowQuery` chooses some, and a `FlowPage`
-// is its answer. `PolicySuggestion` makes policies of them. A `CaptureRequest` begins a capture,
-// of which a `CaptureReport` tells. A `ConnectivityDiagnosis` says why one container does not reach
-// another.
+// A `FlowQuery` returns a `FlowPage` of `FlowReport`s, from which `PolicySuggestion` generates
+// network policies. `CaptureRequest` starts a capture and `CaptureReport` shows its progress.
+// `ConnectivityDiagnosis` explains why one container cannot reach another.

@@ -5,23 +5,23 @@ import Inet
 package import Policy
 import Reports
 
-/// The policies that admit just the connections that were seen.
+/// Generates network policies that allow exactly the observed connections.
 ///
-/// There is one for each group of containers of which a host that recorded them has one: only there
-/// all of a container's connections are seen.
+/// A group of containers gets a policy only if it has a member on a recording host, because only a
+/// container's own host sees all its connections.
 package struct PolicySuggestion {
-  /// Containers that one selector chooses, or an address.
+  /// The containers that match one selector, or a single address.
   private struct Group: Hashable, Comparable {
-    /// What a policy for them is called, before it is made fit for that.
+    /// The policy name before sanitising.
     let title: String
-    /// Nil if no selector chooses them.
+    /// Nil if the group is identified by address.
     let namespace: String?
-    /// What is in the braces of the selector, or the address.
+    /// The selector's YAML without braces, or a CIDR.
     let selector: String
-    /// The namespace of a container that only its address chooses.
+    /// The namespace of a container that is identified by address.
     var home: String?
 
-    /// Where a policy for them belongs.
+    /// The namespace of the group's policy.
     var place: String { namespace ?? home ?? NetworkPolicy.defaultNamespace }
 
     static func < (left: Group, right: Group) -> Bool {
@@ -30,19 +30,19 @@ package struct PolicySuggestion {
     }
   }
 
-  /// Nil stands for protocols without ports.
+  /// A nil element represents protocols without ports.
   private typealias Ports = Set<Port?>
   private struct Port: Hashable {
     let transport: String
     let number: UInt16
   }
 
-  /// Labels that say what a container is for, the best first.
+  /// Label sets that identify a workload, in order of preference.
   private static let roles: [[String]] = [
     ["app.kubernetes.io/name"], ["app"], ["k8s-app"], ["com.docker.swarm.service.name"],
     ["com.docker.compose.project", "com.docker.compose.service"],
   ]
-  /// Labels that differ among the replicas or the versions of one thing.
+  /// Labels that vary between replicas or revisions of a workload.
   private static let fleeting: Set<String> = [
     "pod-template-hash", "controller-revision-hash", "pod-template-generation", "controller-uid",
     "batch.kubernetes.io/controller-uid", "statefulset.kubernetes.io/pod-name",
@@ -52,28 +52,27 @@ package struct PolicySuggestion {
   private let keys: [String]
   private let directions: [NetworkPolicy.Direction]
   private var rules: [Group: [NetworkPolicy.Direction: [Group: Ports]]] = [:]
-  /// Those with connections that began before the recording.
+  /// Groups with midstream connections, whose direction is a guess.
   private var guessed: Set<Group> = []
-  /// Connections that it admits.
+  /// The number of connections that the policies allow.
   package private(set) var connectionCount: UInt64 = 0
-  /// Those that it leaves out, as they did not come about.
+  /// The number of connections omitted because they failed.
   package private(set) var failedCount: UInt64 = 0
 
-  /// One of nothing yet, in which containers that have the labels `keys` are chosen by these.
+  /// `keys` are the preferred label keys for selectors.
   package init(keys: [String] = [], directions: [NetworkPolicy.Direction]) {
     self.keys = keys
     self.directions = directions
   }
 
-  /// Whether it has no policy.
   package var isEmpty: Bool { rules.isEmpty }
 
-  /// Admits a connection, or those of a summary, if it came about.
+  /// Adds rules that allow a flow or summary row, unless the connection failed.
   package mutating func add(_ flow: FlowReport) {
-    // An earlier record of a connection counts for the rules, but not once more.
+    // Count a connection only at its final record.
     let count: UInt64 = flow.connections ?? (flow.ended == false ? 0 : 1)
-    // Datagrams need no answer if they arrive. TCP without one may be a scan, and a ping would open
-    // all ports.
+    // Delivered UDP needs no reply. Unanswered TCP may be a scan, and allowing ping would open all
+    // ports.
     let isAnswered: Bool =
       flow.state != .unanswered && flow.state != .rejected
       && (flow.midstream != true || flow.state != .reset)
@@ -130,7 +129,7 @@ package struct PolicySuggestion {
 
   // MARK: YAML
 
-  /// All policies, as `weft policy apply` reads them.
+  /// The policies as YAML for `weft policy apply`.
   package var text: String {
     var taken: Set<String> = []
     let documents: [String] = rules.keys.sorted().map { subject in
@@ -182,7 +181,7 @@ package struct PolicySuggestion {
       + pods
   }
 
-  /// Whose an address is.
+  /// Returns a YAML comment that names the owner of an address.
   private static func remark(_ peer: Group) -> String {
     peer.namespace != nil || peer.selector.trimmingPrefix("\"").hasPrefix(peer.title)
       ? "" : "  # \(TerminalSanitiser.line(peer.title))"
@@ -198,13 +197,13 @@ package struct PolicySuggestion {
     return "ports: [\(entries.joined(separator: ", "))]"
   }
 
-  /// A name that Kubernetes takes (RFC 1123).
+  /// Converts a title to a valid Kubernetes name (RFC 1123).
   private static func name(for title: String) -> String {
     let words = title.lowercased().prefix(56).split { !$0.isASCII || !$0.isLetter && !$0.isNumber }
     return words.isEmpty ? "container" : words.joined(separator: "-")
   }
 
-  /// As it is if YAML reads that as this text, and else as JSON has it.
+  /// Returns a plain YAML scalar if that is unambiguous, otherwise a JSON string.
   private static func quoted(_ text: String) -> String {
     let words: Set<String> = ["y", "n", "yes", "no", "on", "off", "true", "false", "null"]
     let isPlain: Bool =

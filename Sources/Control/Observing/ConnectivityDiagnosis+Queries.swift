@@ -7,12 +7,12 @@ import Mesh
 package import Policy
 import Reports
 
-// Asks the control plane and the recorder for all that a diagnosis looks at.
+// Gathers the inputs of a diagnosis from the control plane and the flow recorder.
 extension ConnectivityDiagnosis {
-  /// Pairs of ends that are looked at.
+  /// The maximum number of client-server pairs to check.
   private static let pairCountMax: Int = 8
 
-  /// Finds out what is in the way of a connection; has flows recorded for the next question.
+  /// Diagnoses a connection, and starts flow recording so that a later diagnosis can see traffic.
   package init(
     _ question: PolicyTestRequest, control: ControlPlane, recorder: FlowRecorder
   ) async throws(ObservingError) {
@@ -35,7 +35,7 @@ extension ConnectivityDiagnosis {
     }
     let answers: [PolicyTestResult]
     do throws(ControlPlaneError) {
-      // Policies know no container by its namespace.
+      // Resolve names here, because policies cannot identify a container by network namespace.
       func spelled(_ text: String) -> String {
         let addresses: [IPv4Address] = flowLabels.addresses(called: text)
         return addresses.count == 1 ? "\(addresses[0])" : text
@@ -75,14 +75,14 @@ extension ConnectivityDiagnosis {
     record(latest: latest, wasRecording: wasRecording)
   }
 
-  /// `asked` is the address of the service that stands for the server.
+  /// Checks one client-server pair. `asked` is the service address, if the server is a replica.
   private mutating func inspect(
     at pair: PolicyTestResult, asked: IPv4Address?, _ flowLabels: FlowLabels,
     attachments: [AttachmentReport],
     connections: [ConnectionReport]
   ) {
     let ends: [FlowReport.Endpoint] = [pair.from, pair.to.address].map { flowLabels.party(at: $0) }
-    // The client's subnets decide; the server's only if the client is elsewhere.
+    // Check the client's subnets, or the server's if the client is remote.
     for (own, other) in zip(ends, ends.reversed()) where own.local && own.kind != .host {
       let spaces: [String] = attachments.filter {
         $0.addresses.contains { $0.address == own.address }

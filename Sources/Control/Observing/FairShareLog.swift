@@ -1,25 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The last records of many owners, numbered in order, of which none can push out the others'.
+/// A bounded log of numbered records in which one owner cannot crowd out the others.
 ///
-/// When it is full it gives up an eighth: the oldest records of those who have most.
+/// When full, it evicts an eighth of its capacity: the oldest records of the largest owners.
 struct FairShareLog<Owner: Hashable, Record> {
   private let countMax: Int
   private let first: UInt64
   private var entries: [(number: UInt64, owner: Owner, record: Record)] = []
   private var counts: [Owner: Int] = [:]
-  /// The number of the next record.
+  /// The sequence number of the next record.
   private(set) var next: UInt64
 
-  /// An empty one, whose first record has a number.
+  /// `first` is the first sequence number.
   init(countMax: Int, from first: UInt64) {
     (self.countMax, self.first, next) = (countMax, first, first)
   }
 
-  /// All that are kept, the oldest first.
+  /// The retained records, oldest first.
   var all: some Sequence<Record> { entries.lazy.map(\.record) }
 
-  /// Gives a record the next number.
   mutating func append(_ record: Record, of owner: Owner) {
     if entries.count >= countMax { makeRoom() }
     entries.append((next, owner, record))
@@ -30,7 +29,7 @@ struct FairShareLog<Owner: Hashable, Record> {
   private mutating func makeRoom() {
     var wanted: Int = max(1, countMax / 8)
     let sizes: [Int] = Array(counts.values)
-    // The largest share that leaves so much to give up.
+    // Find the largest per-owner quota that frees enough records.
     let share: Int =
       (0..<countMax).firstIndex(bisecting: { share in
         sizes.reduce(0) { $0 + max(0, $1 - share) } < wanted
@@ -45,8 +44,8 @@ struct FairShareLog<Owner: Hashable, Record> {
     counts = left
   }
 
-  /// Up to `count` wanted records from a number on, the number to go on with, and how many between
-  /// the two are kept no more.
+  /// Returns up to `count` matching records from `start` on, the next cursor, and the number of
+  /// evicted records in between.
   func read(
     from start: UInt64, count: Int, where isWanted: (Record) -> Bool
   ) -> (records: [Record], next: UInt64, missed: UInt64) {
@@ -63,7 +62,8 @@ struct FairShareLog<Owner: Hashable, Record> {
 }
 
 extension Range<Int> {
-  /// The first number from which on something is true; the range's end if there is none.
+  /// Binary-searches for the first value that satisfies a monotonic predicate. Returns `upperBound`
+  /// if none does.
   fileprivate func firstIndex(bisecting isTrue: (Int) -> Bool) -> Int {
     var (low, high): (Int, Int) = (lowerBound, upperBound)
     while low < high {

@@ -7,9 +7,9 @@ import Inet
 import Policy
 import Watching
 
-/// All that connections between two ends and to one port have in common.
+/// Metadata shared by all flows with the same endpoints and server port.
 final class FlowMetadata: Sendable {
-  /// Has the ends, the service, and what policies say.
+  /// A template with the endpoints, service and policy verdict.
   let report: FlowReport
 
   init(_ report: FlowReport) { self.report = report }
@@ -21,24 +21,24 @@ final class FlowMetadata: Sendable {
   }
 }
 
-/// Says who the ends of flows are and what policies make of them, by one legend.
+/// Annotates flows with endpoint identities and policy verdicts from one `FlowLabels` snapshot.
 struct FlowEnricher {
   private struct Key: Hashable {
     let client: IPv4Address
     let server: SocketAddress
     let transport: UInt8
     let service: SocketAddress?
-    /// Those of client, server and service, for IPv6.
+    /// The client, server and service addresses of an IPv6 flow.
     let ipv6: [IPv6Address?]?
   }
 
-  /// Answers of each sort that are kept.
+  /// The maximum number of entries in each cache.
   private static let keptCountMax: Int = 8192
 
   let flowLabels: FlowLabels
   private var kinds: [Key: FlowMetadata] = [:]
   private var owners: [IPv4Address: FlowReport.Endpoint] = [:]
-  /// Made when they are first needed, as that takes long in a large cluster.
+  /// Built lazily, because that is slow in a large cluster.
   private var inForce: FlowPolicyEvaluator?
   private var reportOnly: FlowPolicyEvaluator?
 
@@ -56,7 +56,8 @@ struct FlowEnricher {
     var report = FlowReport(
       FlowReport.transport(flow.transport), from: party(at: flow.client),
       to: party(at: flow.server), port: hasPorts ? server.port : nil)
-    // What is refused or has no replica gets no other address.
+    // A flow that is denied or has no replica is not translated, so its server is the service
+    // address.
     var asked: SocketAddress = flow.service ?? server
     let ipv6: IPv6Address? = flow.ipv6Service ?? flow.server.ipv6
     if let ipv6 { asked.address = flowLabels.embedded(in: ipv6) }
@@ -82,7 +83,7 @@ struct FlowEnricher {
     let found = inForce?.verdict(
       from: key.client, to: key.server, transport: key.transport, ipv6: ipv6)
     let ends: [PolicyVerdict.DirectionVerdict] = found.map { [$0.egress, $0.ingress] } ?? []
-    // One that passes here may be refused on the other host.
+    // A flow forwarded here may be denied on the remote host.
     let refusal: PolicyVerdict.DirectionVerdict? = ends.first { !$0.admits }
     let rules: [String] = ends.compactMap(\.rule)
     report.rule = refusal?.rule ?? (rules.isEmpty ? nil : rules.joined(separator: "; "))
@@ -110,7 +111,7 @@ struct FlowEnricher {
 }
 
 extension FlowLabels {
-  /// Who has an address.
+  /// Identifies the container, pod or host that owns an address.
   func party(at address: IPv4Address) -> FlowReport.Endpoint {
     var party = FlowReport.Endpoint(address: address)
     guard let owner = owner(of: address) else { return party }
@@ -122,7 +123,7 @@ extension FlowLabels {
     if owner.name == workload.fullName { party.kind = .pod }
     party.namespace = workload.namespace
     party.labels = workload.labels.isEmpty ? nil : workload.labels
-    // Each is there once more with the domain.
+    // Omit the fully qualified duplicate of each name.
     let short: Set<String> = Set(
       workload.names.filter { name in !workload.names.contains { name.hasPrefix($0 + ".") } })
     party.names = short.isEmpty ? nil : short.sorted()
@@ -131,6 +132,6 @@ extension FlowLabels {
 }
 
 extension Flow {
-  /// Whether it is of TCP, UDP or SCTP.
+  /// Whether the protocol is TCP, UDP or SCTP.
   var hasPorts: Bool { transport == 6 || transport == 17 || transport == 132 }
 }

@@ -5,32 +5,33 @@ import FoundationEssentials
 import Glibc
 import Reports
 
-/// A file of flows, one line of JSON each, which is rotated.
+/// A rotating flow log with one JSON record per line. It is reopened for each write, so external
+/// tools may move it.
 ///
-/// It is opened for each write, so somebody else may move it away. Sound: the kernel gets texts and
-/// buffers that live for the call.
+/// Sound: system calls receive only strings and buffers that outlive the call.
 package struct FlowFile: Equatable, Sendable {
-  /// A line that says how many records are missing there.
+  /// A log line that marks a gap in the records.
   private struct LostRecords: Encodable {
     let time: String
     let lost: UInt64
   }
 
-  /// Where the disk is waited for.
+  /// The queue for blocking disk I/O.
   private static let queue = DispatchQueue(label: "weft.flows", qos: .utility)
 
   private let path: String
   private let lengthMax: Int
   private let keptCount: Int
 
-  /// At `lengthMax` bytes it becomes `path.1`; `keptCount` such files stay.
+  /// The file is rotated to `path.1` at `lengthMax` bytes, keeping `keptCount` old files.
   package init(path: String, lengthMax: Int, keptCount: Int) {
     self.path = path
     self.lengthMax = lengthMax
     self.keptCount = keptCount
   }
 
-  /// Writes records behind a line for those that are `lost`, if any are; returns why it could not.
+  /// Appends records, preceded by a gap marker if `lost` is non-zero. Returns an error message on
+  /// failure.
   func append(_ records: [FlowRecord], lost: UInt64, clock: ObservingClock) async -> String? {
     await withCheckedContinuation { continuation in
       Self.queue.async {
@@ -45,7 +46,7 @@ package struct FlowFile: Equatable, Sendable {
     }
   }
 
-  /// Writes whole lines; returns why it could not.
+  /// Appends whole lines, rotating as needed. Returns an error message on failure.
   func append(lines: [Data]) -> String? {
     var rest: ArraySlice<Data> = lines[...]
     while !rest.isEmpty {
@@ -68,7 +69,7 @@ package struct FlowFile: Equatable, Sendable {
       let count: Int = unsafe write(descriptor, bytes, bytes.count)
       guard count == bytes.count else {
         let found: String = problem(count < 0 ? nil : "the disk is full")
-        // No half of a line stays.
+        // Do not leave a partial line.
         _ = ftruncate(descriptor, facts.st_size)
         return found
       }

@@ -7,11 +7,11 @@ import FoundationEssentials
 import Inet
 import Watching
 
-/// A flow at one moment, with what its numbers meant then.
+/// A snapshot of a flow with the metadata that applied at that time.
 struct FlowRecord: Sendable {
   let flow: Flow
   let kind: FlowMetadata
-  /// The rule that refuses it here.
+  /// The policy rule that denied the flow on this host.
   let refusal: String?
 
   var verdict: FlowReport.Verdict {
@@ -28,7 +28,7 @@ struct FlowRecord: Sendable {
     }
   }
 
-  /// All that queries ask about, which takes little time.
+  /// A cheap partial report with only the fields that queries filter on.
   var outline: FlowReport {
     var report: FlowReport = kind.report
     (report.verdict, report.state) = (verdict, state)
@@ -39,7 +39,7 @@ struct FlowRecord: Sendable {
     return report
   }
 
-  /// `offset` makes its times those since 1970.
+  /// Builds the full report. `offset` converts monotonic time to Unix time.
   func report(offset: UInt64) -> FlowReport {
     var report: FlowReport = outline
     report.id = "\(String(flow.started, radix: 36))-\(String(flow.slot, radix: 36))"
@@ -60,10 +60,10 @@ struct FlowRecord: Sendable {
   }
 }
 
-/// What some flows add up to.
+/// Aggregated counters of several flows.
 private struct FlowTotals {
   private(set) var count: UInt64 = 0
-  /// When the latest began.
+  /// The start time of the newest flow.
   private(set) var started: UInt64 = 0
   private var sent = FlowReport.TrafficCounts()
   private var received = FlowReport.TrafficCounts()
@@ -89,13 +89,12 @@ private struct FlowTotals {
   }
 }
 
-/// Who has talked to whom: a line for all connections between two ends that went to one port and
-/// fared alike.
+/// Aggregates connections into one row per client, server, port and outcome.
 struct FlowSummary {
   private struct Key: Hashable {
     let client: IPv4Address
     let server: IPv4Address
-    /// Another container may get the address later.
+    /// Part of the key because addresses are reused by other containers.
     let clientName: String?
     let serverName: String?
     let port: UInt16?
@@ -108,14 +107,14 @@ struct FlowSummary {
     let isRefusedElsewhere: Bool
   }
 
-  /// Lines at most.
+  /// The maximum number of rows.
   static let countMax: Int = 16_384
-  /// Those of them with one client, so that one which tries all ports hides nobody else.
+  /// The maximum rows per client, so that a port scan cannot evict other clients.
   static let quotaMax: Int = 2048
 
   private var lines: [Key: (latest: FlowRecord, tally: FlowTotals)] = [:]
   private var shares: [IPv4Address: Int] = [:]
-  /// Connections that are in no line.
+  /// The number of connections that were evicted or over quota.
   private(set) var missedCount: UInt64 = 0
 
   mutating func add(_ record: FlowRecord) {
@@ -137,7 +136,7 @@ struct FlowSummary {
     lines[key] = (record, tally)
   }
 
-  /// Gives up an eighth of the lines: those without an answer first, then those that are oldest.
+  /// Evicts an eighth of the rows: failed connections first, then the oldest.
   private mutating func makeRoom() {
     let ranked: [(key: Key, rank: UInt64)] = lines.map { key, line in
       (key, line.tally.started | (key.state == .open ? 1 << 63 : 0))
@@ -148,7 +147,7 @@ struct FlowSummary {
     }
   }
 
-  /// The lines that a query asks for, those with the most connections first.
+  /// Returns the matching rows, sorted by descending connection count.
   func reports(_ query: FlowQuery, offset: UInt64) -> [FlowReport] {
     let chosen = lines.filter { query.matches($0.value.latest.outline) }.sorted {
       ($0.value.tally.count, $0.value.tally.started) > (
@@ -166,32 +165,31 @@ struct FlowSummary {
   }
 }
 
-/// What is kept of the flows that sweeps have found: the last records, and a summary.
+/// Stores the recent flow records and a running summary.
 struct FlowJournal {
-  /// Records that are kept.
   static let recordCountMax: Int = 32_768
-  /// For how long a legend still names those that have gone since.
+  /// How long, in nanoseconds, replaced flow labels are kept to identify removed containers.
   private static let memory: UInt64 = 3 * ObservingClock.second
 
-  /// The present one first; the others with when they were replaced.
+  /// The current enricher first, then older ones with the time of their replacement.
   private var interpreters: [(interpreter: FlowEnricher, end: UInt64)]
-  /// Of flows that go on, by their slots.
+  /// The metadata of active flows, by flow table slot.
   private var kinds: [UInt32: FlowMetadata] = [:]
-  /// Each is of the port or peer that its client is behind.
+  /// Capacity is shared fairly among the ports and peers that clients are behind.
   private var records: FairShareLog<Location?, FlowRecord>
-  /// Of the flows that have ended.
+  /// Covers only flows that have ended.
   private var summary = FlowSummary()
 
-  /// One without records, whose first has a number.
+  /// `first` is the first record's sequence number.
   init(_ flowLabels: FlowLabels, from first: UInt64) {
     interpreters = [(FlowEnricher(flowLabels), .max)]
     records = FairShareLog(countMax: Self.recordCountMax, from: first)
   }
 
-  /// The number of the next record.
+  /// The sequence number of the next record.
   var next: UInt64 { records.next }
 
-  /// Flows are read by this legend from now on.
+  /// Switches to new flow labels, briefly retaining the previous ones.
   mutating func track(_ flowLabels: FlowLabels, at now: UInt64) {
     interpreters.removeAll { $0.end != .max && $0.end + Self.memory < now }
     guard !flowLabels.isSame(as: interpreters[0].interpreter.flowLabels) else { return }
@@ -209,7 +207,7 @@ struct FlowJournal {
   private mutating func kind(of flow: Flow) -> FlowMetadata {
     var kind: FlowMetadata = interpreters[0].interpreter.kind(of: flow)
     if let known = kinds[flow.slot] {
-      // A flow keeps the ends that it had, whoever has their addresses now.
+      // A flow keeps its original endpoints even if their addresses are reassigned.
       return kind.hasEnds(of: known) || kind.knownEndCount > known.knownEndCount ? kind : known
     }
     // A container may be gone before its last connection is swept.
@@ -221,7 +219,7 @@ struct FlowJournal {
     return kind
   }
 
-  /// Keeps what a sweep has found.
+  /// Records a flow reported by a flow table sweep.
   mutating func add(_ flow: Flow) -> FlowRecord {
     let record: FlowRecord = record(of: flow)
     kinds[flow.slot] = flow.hasEnded ? nil : record.kind
@@ -232,14 +230,15 @@ struct FlowJournal {
 
   // MARK: Queries
 
-  /// The records from a number on that a query asks for, and how far it has come.
+  /// Returns the matching records from `start` on, the next cursor and the number of evicted
+  /// records.
   func records(
     from start: UInt64, _ query: FlowQuery
   ) -> (records: [FlowRecord], next: UInt64, missed: UInt64) {
     records.read(from: start, count: query.count) { query.matches($0.outline) }
   }
 
-  /// The connections that began last, of those that have ended and those that are `running`.
+  /// Returns the most recently started matching connections, ended or `running`, oldest first.
   mutating func latest(_ query: FlowQuery, running: [Flow]) -> [FlowRecord] {
     let all: [FlowRecord] = records.all.filter(\.flow.hasEnded) + running.map { record(of: $0) }
     let newest = all.indices.sorted { all[$0].flow.started > all[$1].flow.started }
@@ -250,7 +249,7 @@ struct FlowJournal {
     return found.reversed()
   }
 
-  /// The summary with the flows that are `running`.
+  /// Returns the summary including the `running` flows.
   mutating func summary(running: [Flow]) -> FlowSummary {
     var whole: FlowSummary = summary
     for flow in running { whole.add(record(of: flow)) }

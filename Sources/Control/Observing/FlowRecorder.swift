@@ -9,8 +9,8 @@ import Reports
 import Tables
 import Watching
 
-/// Records this host's connections for as long as the configuration, a policy that only reports, or
-/// somebody who has asked wants that.
+/// Records this host's flows while the configuration, a report-only policy or an API client
+/// requires it.
 package actor FlowRecorder {
   private struct Recording {
     let table: FlowTable
@@ -18,7 +18,7 @@ package actor FlowRecorder {
     var journal: FlowJournal
   }
 
-  /// For how long a command has flows recorded.
+  /// How long a CLI request keeps recording on.
   package static let askedSeconds: UInt64 = 3600
   private static let sweepPause: Duration = .milliseconds(200)
 
@@ -28,22 +28,21 @@ package actor FlowRecorder {
   private let logger: Logger
   private var options: Configuration.Flows
   private var recording: Recording?
-  /// Whether a recording is being begun or ended.
+  /// Whether recording is starting or stopping.
   private var isChanging: Bool = false
   private var askedUntil: UInt64 = 0
-  /// The number of the first record of the next recording.
+  /// The first sequence number of the next recording.
   private var nextNumber: UInt64 = 0
-  /// The next record for the file, and the losses that it has been told of.
+  /// The next record to write to the flow file, and the loss count already written.
   private var written: (next: UInt64, lost: UInt64) = (0, 0)
   private var isWriting: Bool = false
-  /// What the tables of earlier recordings have lost, and the file.
+  /// Flows lost by the tables of earlier recordings, and records lost by the flow file.
   private var losses: (tables: UInt64, file: UInt64) = (0, 0)
   private var failure: String?
   private var fileFailure: String?
-  /// When the log last told of a connection that a rule would refuse.
+  /// The last time each report-only rule was logged, for rate limiting.
   private var logged: [String: UInt64] = [:]
 
-  /// One that does nothing until it runs.
   package init(
     _ options: Configuration.Flows, watch: MonitoringControl, clock: ObservingClock, logger: Logger,
     seed: @escaping @Sendable () -> UInt64
@@ -55,10 +54,9 @@ package actor FlowRecorder {
     self.seed = seed
   }
 
-  /// What is wrong, and what to do.
+  /// Current errors, for `weft status`.
   package var problems: [String] { [failure, fileFailure].compactMap(\.self) }
 
-  /// What all recordings have had.
   package var counts: FlowCounts {
     var counts = FlowCounts()
     (counts.isRecording, counts.records) = (recording != nil, recording?.journal.next ?? nextNumber)
@@ -67,7 +65,7 @@ package actor FlowRecorder {
     return counts
   }
 
-  /// Takes over what a reload has read.
+  /// Applies a reloaded configuration.
   package func configure(_ options: Configuration.Flows) {
     if options.flowFile != self.options.flowFile { fileFailure = nil }
     if self.options.file == nil, let recording {
@@ -76,7 +74,7 @@ package actor FlowRecorder {
     self.options = options
   }
 
-  /// Sweeps until the task is cancelled; then all flows end.
+  /// Periodically sweeps the flow table until cancelled, then ends all flows.
   package func run() async {
     // Separate tasks keep cancellation from cutting short the waits for workers and for the file.
     while !Task.isCancelled {
@@ -101,7 +99,7 @@ package actor FlowRecorder {
     return isTrying || options.isEnabled || options.file != nil || clock.now() < askedUntil
   }
 
-  // MARK: Beginning and end
+  // MARK: Start and stop
 
   private func awaitChange() async {
     while isChanging, (try? await Task.sleep(for: .milliseconds(10))) != nil {}
@@ -136,7 +134,7 @@ package actor FlowRecorder {
     defer { isChanging = false }
     try? await watch.change { $0.flows = nil }
     await sweep(isLast: true)
-    // A disk that hangs does not keep the daemon from ending.
+    // Wait at most 1 s, so that a hung disk cannot block shutdown.
     for _ in 0..<100 where isWriting { try? await Task.sleep(for: .milliseconds(10)) }
     nextNumber = recording?.journal.next ?? nextNumber
     losses.tables += recording?.table.lostCount ?? 0
@@ -162,7 +160,7 @@ package actor FlowRecorder {
     }
   }
 
-  /// One line in 10 s for each of up to 20 rules, as for those that do refuse.
+  /// Logs a report-only denial, at most once per 10 s for each of up to 20 rules.
   private func log(_ flow: FlowReport, at now: UInt64) {
     let rule: String = flow.rule ?? ""
     logged = logged.filter { now < $0.value + 10 * ObservingClock.second }
@@ -176,7 +174,7 @@ package actor FlowRecorder {
       ])
   }
 
-  /// Writes until the file has all records; sweeps go on meanwhile.
+  /// Writes pending records to the flow file without blocking sweeps.
   private func write() async {
     defer { isWriting = false }
     while let file = options.flowFile, let lost = recording?.table.lostCount,
@@ -196,21 +194,22 @@ package actor FlowRecorder {
 
   // MARK: Requests
 
-  /// Has flows recorded for some seconds from now on, at least.
+  /// Keeps recording on for at least `seconds` from now.
   package func sendQuery(forSeconds seconds: UInt64) async throws(ObservingError) -> FlowPage {
     askedUntil = max(askedUntil, clock.now() + seconds * ObservingClock.second)
     try await begin()
     return emptyPage
   }
 
-  /// Takes back all that was asked for; flows are still recorded if something else wants that.
+  /// Cancels client-requested recording. Recording continues if the configuration or a policy needs
+  /// it.
   package func stopAsking() async -> FlowPage {
     askedUntil = 0
     if await !isWanted() { await end() }
     return emptyPage
   }
 
-  /// Has what every answer has.
+  /// A page with the cursor and recording status but no flows.
   package var emptyPage: FlowPage {
     var page = FlowPage()
     page.next = recording?.journal.next ?? nextNumber
@@ -219,7 +218,8 @@ package actor FlowRecorder {
     return page
   }
 
-  /// The last connections; with `after` the records from there on, for which it waits up to 1 s.
+  /// Returns the latest connections or, with `query.after`, the following records, waiting up to 1
+  /// s for one.
   package func page(_ query: FlowQuery) async -> FlowPage {
     var found: (records: [FlowRecord], next: UInt64?, missed: UInt64) = ([], query.after, 0)
     if query.after == nil, let running = recording?.table.flows {
@@ -240,7 +240,7 @@ package actor FlowRecorder {
     return page
   }
 
-  /// Who has talked to whom since the recording began.
+  /// Returns the aggregated flows since recording began.
   package func summary(_ query: FlowQuery) -> FlowPage {
     var page: FlowPage = emptyPage
     guard let running = recording?.table.flows,

@@ -9,33 +9,34 @@ import Reports
 import Tables
 import Watching
 
-/// Has frames captured for one client at a time, who fetches them as pcapng.
-///
-/// Between two fetches they wait in the rings of workers and kernel.
+/// Runs one packet capture at a time and serves it as pcapng. Between fetches, frames wait in the
+/// worker and kernel rings.
 package actor PacketCapturer {
   fileprivate struct Session {
     let request: CaptureRequest
     var report: CaptureReport
-    /// Nil once all has been fetched.
+    /// Nil once all frames have been fetched.
     var buffers: CaptureBuffers?
     var writer: PcapngWriter
     var flowLabels: FlowLabels
     var locations: [Location?]
-    /// The writer's interface of each location, by the present legend.
+    /// Caches the pcapng interface ID of each port or peer until the flow labels change.
     var interfaces: [Location: UInt32] = [:]
-    /// Makes times those since 1970; the same throughout, so that they never go back.
+    /// Converts monotonic time to Unix time. Fixed per capture so that timestamps never go
+    /// backwards.
     let offset: UInt64
-    /// What the kernel had lost before.
+    /// The kernel's loss counter when the capture started.
     let lostBefore: UInt64
     var fetchedAt: UInt64
     var isStopped: Bool = false
   }
 
-  /// Bytes of each ring.
+  /// In bytes.
   static let ringLength: Int = 32 << 20
-  /// Bytes after which an answer takes no further frame.
+  /// The soft size limit of one response, in bytes.
   private static let answerLength: Int = 4 << 20
-  /// Without a fetch for so long a capture gives way to another one, and after the second it ends.
+  /// The time without a fetch after which a capture can be replaced (`contested`) or is discarded
+  /// (`alone`).
   private static let timeout: (contested: UInt64, alone: UInt64) = (
     3 * ObservingClock.second, 60 * ObservingClock.second
   )
@@ -45,14 +46,13 @@ package actor PacketCapturer {
   private let logger: Logger
   private var session: Session?
 
-  /// One without a capture.
   package init(watch: MonitoringControl, clock: ObservingClock, logger: Logger) {
     self.watch = watch
     self.clock = clock
     self.logger = logger
   }
 
-  /// Begins a capture, by a request that has passed `check()`.
+  /// Starts a capture. The request must have passed `check()`.
   package func begin(_ request: CaptureRequest) async throws(ObservingError) -> CaptureReport {
     let flowLabels: FlowLabels = await watch.control.completeFlowLabels()
     let now: UInt64 = clock.now()
@@ -95,7 +95,8 @@ package actor PacketCapturer {
     return report
   }
 
-  /// Follows containers and peers to where they are, and ends a capture that nobody fetches.
+  /// Updates the capture as its containers and peers change ports, and discards it if the client
+  /// stops fetching.
   private func supervise(_ id: String) async {
     while (try? await Task.sleep(for: .milliseconds(250))) != nil {
       let flowLabels: FlowLabels = await watch.control.flowLabels()
@@ -117,12 +118,11 @@ package actor PacketCapturer {
     await release(session.take()?.buffers)
   }
 
-  /// Has nobody write into buffers any more; a later capture may have taken their place already.
+  /// Detaches the buffers from the data plane, unless a newer capture has replaced them.
   private func release(_ buffers: CaptureBuffers?) async {
     try? await watch.change { if $0.capture === buffers { $0.capture = nil } }
   }
 
-  /// How far a capture is.
   package func report(of id: String) throws(ObservingError) -> CaptureReport {
     guard let report = session?.report, report.id == id else {
       throw .notFound(
@@ -131,7 +131,7 @@ package actor PacketCapturer {
     return report
   }
 
-  /// Captures no more; what there is can still be fetched.
+  /// Stops capturing. Buffered frames can still be fetched.
   package func stop(_ id: String) async throws(ObservingError) -> CaptureReport {
     _ = try report(of: id)
     if session?.isStopped == false {
@@ -142,7 +142,7 @@ package actor PacketCapturer {
     return try report(of: id)
   }
 
-  /// The next bytes of pcapng, in whole blocks; none if there were none for 0.2 s.
+  /// Returns the next complete pcapng blocks, or nothing after waiting 0.2 s.
   package func fetch(_ id: String) async throws(ObservingError) -> [UInt8] {
     for _ in 0..<20 {
       guard try !report(of: id).ended else { break }
@@ -161,13 +161,13 @@ package actor PacketCapturer {
   private func drain(_ own: inout Session) {
     guard let buffers = own.buffers else { return }
     if !own.hasEnough {
-      // A worker hands a batch over a moment after its frames' times.
+      // Lag by 2 ms, because workers publish a batch shortly after timestamping it.
       buffers.take(before: own.isStopped ? .max : clock.now() - 2_000_000) { frame, bytes in
         own.write(frame, bytes)
         return !own.hasEnough && own.writer.bytes.count < Self.answerLength
       }
       let lostCount: UInt64 = buffers.lostCount + (watch.control.captureLostCount &- own.lostBefore)
-      // What is lost behind the last frame that was wanted is not missed.
+      // Ignore losses after the requested frame count is reached.
       if !own.hasEnough { own.report.lost = lostCount }
     }
     guard own.isStopped, own.writer.bytes.isEmpty else { return }
@@ -202,7 +202,7 @@ extension FlowLabels {
 }
 
 extension CaptureRequest {
-  /// Those that it names; none if it is about all.
+  /// Resolves the requested ports and peers. An empty result means capture everywhere.
   fileprivate func locations(by flowLabels: FlowLabels) throws(RequestError) -> [Location] {
     var found: [Location] = []
     for port in ports { found += try flowLabels.locations(ofPort: port) }
@@ -215,7 +215,8 @@ extension CaptureRequest {
     return found
   }
 
-  /// The same later on, when some may be gone: one nil if all are.
+  /// Resolves the requested ports and peers that still exist. Returns `[nil]`, which matches
+  /// nothing, if all are gone.
   fileprivate func presentLocations(by flowLabels: FlowLabels) -> [Location?] {
     let found: [Location] =
       ports.flatMap { (try? flowLabels.locations(ofPort: $0)) ?? [] }

@@ -5,22 +5,22 @@ import Reports
 /// Writes one section of pcapng (draft-ietf-opsawg-pcapng), little-endian, with times in
 /// nanoseconds since 1970.
 struct PcapngWriter {
-  /// A port or peer.
+  /// A pcapng interface, representing a port or peer.
   struct Interface: Hashable {
     let name: String
     let description: String
   }
 
-  /// What has been written and not taken.
+  /// The output since the last `take()`.
   private(set) var bytes: [UInt8] = []
   private let snapLength: UInt32
   private var numbers: [Interface: UInt32] = [:]
 
-  /// Begins with one interface, without which libpcap reads no file.
+  /// Writes the section header and a first interface, which libpcap requires.
   init(host: String, snapLength: Int, first: Interface) {
     self.snapLength = UInt32(clamping: snapLength)
     block(0x0A0D_0D0A) { writer in
-      // The magic number, version 1.0, and a length that is not known.
+      // Byte-order magic, version 1.0 and an unspecified section length.
       for word: UInt32 in [0x1A2B_3C4D, 1, .max, .max] { writer.put(word) }
       writer.option(1, Array("captured on \(host)".utf8))
       writer.option(4, Array("weftd \(Version.text)".utf8))
@@ -28,17 +28,17 @@ struct PcapngWriter {
     _ = number(of: first)
   }
 
-  /// All that has been written since the last call.
+  /// Returns and clears the buffered output.
   mutating func take() -> [UInt8] {
     defer { bytes = [] }
     return bytes
   }
 
-  /// The number of an interface, which is described when it first comes.
+  /// Returns an interface's ID, writing its description block on first use.
   mutating func number(of interface: Interface) -> UInt32 {
     if let known = numbers[interface] { return known }
     block(1) { writer in
-      // Ethernet.
+      // LINKTYPE_ETHERNET.
       writer.put(1)
       writer.put(writer.snapLength)
       writer.option(2, Array(interface.name.utf8))
@@ -50,7 +50,7 @@ struct PcapngWriter {
     return number
   }
 
-  /// Writes the first bytes of a frame of `length` bytes.
+  /// Writes an Enhanced Packet Block. `length` is the frame's size before truncation.
   mutating func write(
     _ frame: [UInt8], length: Int, at interface: UInt32, time: UInt64, isOutbound: Bool,
     comment: String?
@@ -66,7 +66,7 @@ struct PcapngWriter {
     }
   }
 
-  /// Ends with the statistics of the first interface, which stand for all.
+  /// Writes an Interface Statistics Block that attributes all losses to the first interface.
   mutating func end(at time: UInt64, lost: UInt64) {
     block(5) { writer in
       writer.put(0)

@@ -2,11 +2,11 @@
 
 import CPage
 
-/// The files of the live page.
+/// The embedded static files of the web UI.
 ///
-/// Sound: each is a constant that ends with a zero.
+/// Sound: each file is a NUL-terminated C constant.
 package enum WebUIAssets {
-  /// The media type and the text of each, by its path.
+  /// The media type and contents of each file, by URL path.
   package static var all: [String: (type: String, text: String)] {
     let html = unsafe String(cString: cpage_html())
     let style = unsafe String(cString: cpage_style())
