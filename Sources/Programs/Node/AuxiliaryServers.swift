@@ -10,11 +10,10 @@ internal import Logging
 internal import Observing
 internal import Synchronization
 
-/// What the daemon serves beside the API's socket: Docker, ports of TCP, and flows.
+/// The daemon's services besides the API socket: the Docker plugin, TCP servers and flow recorder.
 struct AuxiliaryServers {
-  /// The daemon for whoever asks it.
   let service: ControlPlaneService
-  /// What is to run for as long as the daemon does.
+  /// The services to run for the daemon's lifetime.
   private(set) var all: [ServiceRunner.Service] = []
   let shutdown = ShutdownDeadline()
 
@@ -93,12 +92,12 @@ struct AuxiliaryServers {
   }
 }
 
-/// A server that is tried again while it cannot serve, which is no reason for the daemon to end.
+/// A non-essential server that is restarted on failure instead of stopping the daemon.
 private struct AuxiliaryServer: Sendable {
-  /// Serves until it is stopped, and says when clients can connect.
+  /// Serves until cancelled, calling `onRunning` once clients can connect.
   typealias Run = @Sendable (_ onRunning: @escaping @Sendable () -> Void) async throws -> Void
 
-  /// The key of the configuration that says where it listens.
+  /// The configuration key of the listen address.
   let key: String
   let outages: ServerOutages
   let logger: Logger
@@ -120,14 +119,13 @@ private struct AuxiliaryServer: Sendable {
   }
 }
 
-/// Why servers beside the API do not serve.
+/// The current errors of the auxiliary servers, for the status report.
 final class ServerOutages: Sendable {
   private let reasons: Mutex<[String: String]> = Mutex([:])
 
-  /// A sentence for each.
   var problems: [String] { reasons.withLock { $0.values.sorted() } }
 
-  /// A server has a problem, or with nil none any more; returns whether that is news.
+  /// Sets or clears a server's error. Returns whether it changed.
   @discardableResult
   fileprivate func record(_ problem: String?, of key: String) -> Bool {
     reasons.withLock { reasons in

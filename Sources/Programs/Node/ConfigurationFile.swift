@@ -8,26 +8,25 @@ internal import Inet
 internal import TOML
 internal import Tuning
 
-/// A configuration file, and the cores that it may name.
+/// Loads the daemon's configuration file and validates it against the host.
 package struct ConfigurationFile: Sendable {
   private let path: String
-  /// Those of the process's start, as later it keeps to the ones that the workers leave it, and the
-  /// isolated ones.
+  /// The usable cores: the start-up affinity mask plus isolated cores. Saved because the daemon
+  /// later narrows its affinity.
   private let cores: [Int]
 
-  /// Names the file for a machine as it was found at start.
+  /// `machine` must be the host's state at start-up.
   package init(path: String, machine: SystemInfo) {
     self.path = path
     cores = machine.cores + SystemFiles().isolatedCores
   }
 
-  /// Reads and checks the file against the machine as it is now.
+  /// Reads the file and validates it against the current host state. The error has one line per
+  /// problem.
   ///
-  /// A daemon that serves already names its ports: whoever else receives there is no reason to
-  /// refuse it other changes. `isServed` if another one serves this host, which has the ports of
-  /// the file, most likely, and is told of elsewhere. Interfaces and addresses that are missing are
-  /// mistakes unless the daemon `waits` for them. The error's description has a line for each
-  /// mistake.
+  /// UDP port conflicts are ignored for `ports`, which this daemon already uses, and for all ports
+  /// if another daemon is running (`isServed`). Missing interfaces and addresses are errors unless
+  /// `waits` is true.
   package func read(
     whileServing ports: Set<UInt16> = [], isServed: Bool = false, waits: Bool = true
   ) throws(DaemonError) -> Configuration {
@@ -35,7 +34,7 @@ package struct ConfigurationFile: Sendable {
     do { machine = try SystemInfo() } catch { throw DaemonError(.failed, error.description) }
     var facts = MachineFacts(machine)
     facts.cores = Set(cores)
-    // A killed daemon's tunnel sockets last a moment longer, and its successor closes them.
+    // A killed daemon's tunnel sockets linger until the new daemon closes them.
     let hasLeftovers: Bool = ports.isEmpty && facts.interfaces.contains("weft-gate")
     facts.udpReceivers.removeAll { isServed || hasLeftovers || ports.contains($0.port) }
     do {
@@ -48,7 +47,6 @@ package struct ConfigurationFile: Sendable {
 }
 
 extension MachineFacts {
-  /// What was found on this machine.
   init(_ machine: SystemInfo) {
     self.init(
       cores: Set(machine.cores), interfaces: machine.links.map(\.name),

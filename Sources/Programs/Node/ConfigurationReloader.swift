@@ -5,19 +5,17 @@ internal import Glibc
 internal import Logging
 internal import TOML
 
-/// Reads the configuration and the mesh's passwords again at each SIGHUP and has the daemon take
-/// over what it can.
+/// Reloads the configuration and mesh passwords on SIGHUP.
 ///
-/// A file with a mistake changes nothing. What needs a restart is named each time, as long as the
-/// file and the running daemon differ.
+/// An invalid file changes nothing. Changed keys that need a restart are logged at every reload.
 struct ConfigurationReloader: Sendable {
-  /// What the daemon runs with at the beginning.
+  /// The configuration at start-up.
   let configuration: Configuration
   let logger: Logger
   let threshold: LogThreshold
-  /// Reads and checks the file, given what is running; the error has a line for each mistake.
+  /// Reads and validates the file. The error has one line per problem.
   let read: @Sendable (_ running: Configuration) throws(DaemonError) -> Configuration
-  /// Hands reloadable values on to whom they concern.
+  /// Applies the reloadable values.
   let apply: @Sendable (Configuration) async -> Void
 
   func run() async {
@@ -26,7 +24,6 @@ struct ConfigurationReloader: Sendable {
     for await _ in hangups.events { await reload(&running) }
   }
 
-  /// Reads the file once.
   func reload(_ running: inout Configuration) async {
     let file: Configuration
     do {
@@ -43,7 +40,7 @@ struct ConfigurationReloader: Sendable {
     file.remarks.log(to: logger)
     let levelBefore = running.logLevel
     let changes = running.adopt(file)
-    // Whichever of the two levels writes more counts for what is said about the change.
+    // Log the reload at the more verbose of the old and new levels.
     threshold.level = min(levelBefore, running.logLevel)
     // In a separate task, so that a shutdown does not leave the change half applied.
     await Task { [running] in await apply(running) }.value
@@ -61,7 +58,6 @@ struct ConfigurationReloader: Sendable {
 }
 
 extension [ConfigurationIssue] {
-  /// Writes a warning for each.
   func log(to logger: Logger) {
     for issue in self { logger.warning("configuration", metadata: ["problem": "\(issue)"]) }
   }

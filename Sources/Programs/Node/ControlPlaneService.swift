@@ -12,22 +12,20 @@ import Policy
 internal import Reports
 internal import Store
 
-/// The control plane as the API knows it: the same calls, with errors as HTTP says them.
+/// Adapts the control plane to the API's service protocols, converting errors to `ServiceError`.
 struct ControlPlaneService: DockerService {
   let control: ControlPlane
   let recorder: FlowRecorder
   let capturer: PacketCapturer
-  /// Why there is no fast path although one is wanted.
+  /// Why the configured kernel fast path is unavailable.
   let fastPathBlocker: String?
-  /// Nil if no live page is served.
+  /// Nil if the web UI is disabled.
   var pageAccess: WebUIAccess?
-  /// What is wrong with the host itself.
+  /// The results of the periodic host checks.
   var hostProblems: HostProblems?
-  /// Who follows Docker, and the file of its settings; nil if nobody does.
+  /// The container watcher and the path of daemon.json; nil if Docker integration is disabled.
   var docker: (watch: ContainerWatcher, settings: String)?
-  /// Why servers beside the API do not serve.
   let outages = ServerOutages()
-  /// Who has used up a share of the connections of any server.
   let limitLog = ConnectionLimitLog()
 
   func detach(_ request: DetachRequest) async throws(ServiceError) -> [AttachmentReport] {
@@ -125,7 +123,7 @@ struct ControlPlaneService: DockerService {
     do { return try await control.expose(request) } catch { throw error.serviceError }
   }
 
-  // MARK: Names
+  // MARK: DNS
 
   func namesOverview() async -> DNSStatusReport? { await control.namesOverview() }
 

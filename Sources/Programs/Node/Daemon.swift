@@ -21,11 +21,10 @@ internal import Transport
 
 /// A running weftd.
 package struct Daemon: Sendable {
-  /// Why it runs no more.
   package enum ExitReason: Sendable {
-    /// It was stopped or replaced.
+    /// The daemon was stopped or replaced.
     case done
-    /// It was replaced by one that has ended, and is to start again.
+    /// The replacement daemon has exited, so this one must restart.
     case needed
   }
 
@@ -40,16 +39,13 @@ package struct Daemon: Sendable {
   private let logger: Logger
   private let threshold: LogThreshold
 
-  /// Settles which cores the workers get.
+  /// Selects the worker cores without changing the host.
   ///
-  /// Nothing is touched yet.
+  /// The default is all cores but the first, and at least one. With AF_XDP it is capped at the
+  /// underlay's queue count, because a worker without a queue must hand off its frames, at the cost
+  /// of a copy. With UDP sockets the cap is `socketWorkerCountMax`.
   ///
-  /// Without a list in the file it is all cores but the first, at least one. Where the underlay may
-  /// go through AF_XDP it is no more than it has queues: a worker without a queue has others carry
-  /// its frames, which costs a copy. UDP sockets are as many as there are workers, of which there
-  /// are `socketWorkerCountMax` at most.
-  ///
-  /// `file` is read again at each SIGHUP; `threshold` is the one that `logger` writes by.
+  /// `file` is reread on SIGHUP, and `threshold` controls the level of `logger`.
   package init(
     configuration: Configuration, file: ConfigurationFile, machine: SystemInfo, logger: Logger,
     threshold: LogThreshold
@@ -67,23 +63,21 @@ package struct Daemon: Sendable {
     coresLeft = machine.cores.filter { !cores.contains($0) }
   }
 
-  /// The workers' cores if the file names none; `queueCount` is the underlay's if it may go through
-  /// AF_XDP and is there.
+  /// Returns the default worker cores. `queueCount` is the underlay's, or nil if it cannot use
+  /// AF_XDP.
   static func defaultCores(of cores: [Int], queueCount: Int?) -> [Int] {
     let others = cores.count > 1 ? cores.dropFirst() : cores[...]
     let countMax = max(queueCount ?? WorkersSchema.socketWorkerCountMax, 1)
     return Array(others.prefix(min(countMax, Engine.workerCountMax)))
   }
 
-  /// Keeps this thread, and every one it will start, off the workers' cores; called before anything
-  /// else runs, so that a worker that never sleeps starves nobody.
-  ///
-  /// If the workers have all cores, nobody is kept off any.
+  /// Removes the worker cores from this thread's affinity, unless none would remain. Call before
+  /// starting other threads, so that busy-polling workers cannot starve them.
   package func leaveCoresToWorkers(_ machine: SystemInfo) {
     if !coresLeft.isEmpty { machine.restrict(to: coresLeft) }
   }
 
-  /// Ends what the kernel carries for a weftd that was killed; does nothing while one runs.
+  /// Removes the kernel fast path left by a killed weftd. Does nothing while a daemon is running.
   package static func endLease() {
     let claim = DaemonLockHolder(after: nil, at: "")
     do { try claim.take(canOverlap: false) } catch { return }
@@ -91,11 +85,10 @@ package struct Daemon: Sendable {
     claim.release()
   }
 
-  /// Runs until SIGTERM or SIGINT, or until another weftd has taken its place; SIGHUP has it read
-  /// its file again.
+  /// Runs until SIGTERM, SIGINT or replacement by another weftd. SIGHUP reloads the configuration.
   ///
-  /// Whatever happens, nothing is left behind that a file in the configuration did not ask to
-  /// keep. If it `isRolling` it stays, idle, after it was replaced.
+  /// Stopping removes all host state that the configuration does not ask to keep. With `isRolling`,
+  /// a replaced daemon stays on standby.
   package func run(
     replacing predecessor: PreviousDaemon? = nil, isRolling: Bool = false
   ) async throws(DaemonError) -> ExitReason {
@@ -143,7 +136,7 @@ package struct Daemon: Sendable {
       if predecessor == nil {
         await control.abandon()
       } else {
-        // The host was served, and the kernel is to go on as after a crash.
+        // After a takeover, leave the kernel fast path forwarding, as after a crash.
         await control.retire()
         await control.finishDraining()
       }
@@ -165,7 +158,7 @@ package struct Daemon: Sendable {
     return await standby?.wait() ?? .done
   }
 
-  /// Nil if there can be no socket for it; a successor then stops this daemon by SIGTERM.
+  /// Opens the handover socket. If that fails, a new daemon has to stop this one with SIGTERM.
   private func watchForSuccessor() -> HandoverListener? {
     do { return try HandoverListener(beside: configuration.api.socket) } catch {
       logger.warning("an upgrade will lose frames", metadata: ["problem": "\(error)"])
@@ -173,17 +166,16 @@ package struct Daemon: Sendable {
     }
   }
 
-  /// Whether the workers of two daemons can run at once: XDP and DPDK leave an interface to one.
+  /// Whether old and new workers can run concurrently during an upgrade. XDP and DPDK need
+  /// exclusive use of an interface.
   private var canOverlap: Bool {
     configuration.datapath != .engine && !isUnderlayOnXDP && configuration.dpdkDevices.isEmpty
   }
 
   private var isUnderlayOnXDP: Bool { [.xdp, .memif, .dpdk].contains(configuration.underlay.mode) }
 
-  /// Says that so few files may be open that no container could be attached; nil if they suffice.
-  ///
-  /// Asked before anything is touched, as swift-nio, which has some for each core, ends the process
-  /// where it gets none.
+  /// Returns an error message if the open file limit is too low to attach a container. Checked
+  /// first, because SwiftNIO aborts if it cannot open its per-core descriptors.
   static func shortageOfFiles(limit: Int, workers: Int, cores: Int) -> String? {
     let needed = 36 + 18 * workers + 3 * cores
     guard limit < needed else { return nil }
@@ -212,17 +204,17 @@ package struct Daemon: Sendable {
 
   private var coreList: String { cores.map { "\($0)" }.joined(separator: ",") }
 
-  /// What the start finds for others than the control plane.
+  /// Start-up state needed by the auxiliary servers.
   struct StartupResults {
     var records = DockerRecords()
-    /// Why there is no fast path although one is wanted.
+    /// Why the configured kernel fast path is unavailable.
     var fastPathBlocker: String?
     var hostProblems: HostProblems?
   }
 
-  /// The engine, with the kernel beside it if that is wanted and can be.
+  /// Returns the forwarding engine, with the kernel fast path if it is enabled and supported.
   ///
-  /// The host is claimed as late as can be: a predecessor serves until then.
+  /// Takes the daemon lock as late as possible, because the old daemon keeps serving until then.
   private func datapath(
     _ engine: Engine, _ found: inout StartupResults, _ claim: DaemonLockHolder
   ) throws(DaemonError) -> any ForwardingEngine {
@@ -298,10 +290,10 @@ package struct Daemon: Sendable {
     return started
   }
 
-  /// Opens what survived the last run.
+  /// Opens the store and loads the saved state.
   ///
-  /// One that cannot be written is still read, so that policies hold as they did, and is written as
-  /// soon as that can be. If it cannot be read no addresses are given out, and the options say why.
+  /// An unwritable store is still read, so that policies stay in force, and writes are retried. An
+  /// unreadable store disables allocation and records the reason in `options`.
   private func openStore(
     for options: inout ControlPlaneOptions, _ records: inout DockerRecords
   ) -> (writer: StoreWriter?, contents: ControlPlane.SavedState) {
@@ -326,7 +318,7 @@ package struct Daemon: Sendable {
     }
   }
 
-  /// The name of a host whose file gives it none; the store has it from now on.
+  /// Chooses and persists the peer name when the configuration has none.
   private func keepName(
     _ derived: PeerName, after known: MachineIdentity?, in writer: StoreWriter
   ) -> PeerName {
@@ -336,7 +328,7 @@ package struct Daemon: Sendable {
         "the store belongs to another machine; this host uses a different peer name",
         metadata: ["before": "\(known.name)", "name": "\(identity.name)"])
     }
-    // The control plane tries again what fails, and reports it.
+    // The control plane retries and reports failed writes.
     if identity != known { writer.save([identity.record], areLasting: true) { _ in } }
     return identity.name
   }
@@ -354,14 +346,14 @@ package struct Daemon: Sendable {
   }
 }
 
-/// Keeps the claim on the host for as long as the daemon runs.
+/// Holds the host's single-daemon lock for the daemon's lifetime.
 private final class DaemonLockHolder {
   private let predecessor: PreviousDaemon?
-  /// That of the API.
+  /// The API socket path.
   private let socket: String
   private var claim: DaemonLock?
   private var isHeld: Bool = false
-  /// The predecessor, if it goes on serving until it is relieved.
+  /// The old daemon, if it keeps forwarding during the handover.
   var retired: (any DrainingDaemon)?
 
   init(after predecessor: PreviousDaemon?, at socket: String) {
@@ -369,13 +361,13 @@ private final class DaemonLockHolder {
     self.socket = socket
   }
 
-  /// Whether a predecessor still has the host.
+  /// Whether the old daemon still holds the lock.
   var isAwaited: Bool { predecessor != nil && !isHeld }
 
-  /// Leaves the host to a successor.
+  /// Releases the lock for a new daemon.
   func release() { claim = nil }
 
-  /// Relieves the predecessor and claims the host, unless that is done.
+  /// Takes over from the old daemon, if any, and acquires the lock. Idempotent.
   func take(canOverlap: Bool) throws(DaemonError) {
     if isHeld { return }
     retired = try predecessor?.relieve(at: socket, canOverlap: canOverlap)
@@ -406,7 +398,7 @@ extension Daemon {
     return options
   }
 
-  /// What this machine is at present, which would be called `name`.
+  /// Returns this machine's current hardware identity with the given peer name.
   static func identity(called name: PeerName) -> MachineIdentity {
     var links: [HostNetwork.Link] = []
     if var netlink = try? NetlinkSocket() { links = (try? netlink.links()) ?? [] }
@@ -422,12 +414,10 @@ extension Daemon {
     return bridge.mac
   }
 
-  /// Links beside connections: sessions that nobody presented himself in yet.
+  /// Extra sessions allowed for handshakes in progress.
   private static let strangerRoom = 64
 
-  /// Opens the sockets of the mesh.
-  ///
-  /// It has room for as many links as the mesh has connections, in both directions.
+  /// Returns a factory for the mesh transport, sized for the connection limit in each direction.
   static func transport(
     _ logger: Logger, connectionCountMax: Int
   )

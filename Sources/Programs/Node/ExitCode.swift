@@ -1,22 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What weftd's exit status means; numbers are those of sysexits.h where it has one.
+/// weftd's exit codes, following sysexits.h where applicable.
 package enum ExitCode: Int32, Sendable {
-  /// It was stopped and has taken everything down, or the checked file is right.
+  /// A clean shutdown or a successful check.
   case stopped = 0
-  /// Something failed that is not the user's to mend.
+  /// An internal error.
   case failed = 1
-  /// The command line is wrong.
   case usage = 64
-  /// The host cannot serve as it is: another weftd runs here, the socket cannot be made.
+  /// A host resource is unavailable, for example because another weftd is running.
   case unavailable = 69
-  /// It needs to be root.
+  /// Root privileges are required.
   case permission = 77
-  /// The configuration file is wrong, or does not fit the host: an interface is missing.
+  /// The configuration is invalid or does not match the host.
   case configuration = 78
 }
 
-/// Why weftd does not start or go on: one sentence, and the status to exit with.
+/// A fatal error with its exit code.
 package struct DaemonError: Error, Equatable, CustomStringConvertible {
   package let code: ExitCode
   package let description: String

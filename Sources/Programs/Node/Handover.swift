@@ -5,44 +5,44 @@ internal import Forwarding
 internal import Inet
 internal import HostNetwork
 
-/// What two daemons say to each other when one takes the other's place (docs/how-to/restarts.md).
+/// The messages between the old and the new daemon during an upgrade (docs/how-to/restarts.md).
 ///
-/// Later versions have to understand these; a first word that is not known is ignored.
+/// Future versions must keep supporting them. An unknown initial message is ignored.
 enum HandoverMessage: String {
-  /// The successor is ready, which is the point of commitment; the predecessor is to end.
+  /// New to old: the new daemon is ready, so exit. This is the commit point.
   case stop
-  /// The same, but it may go on serving beside the successor.
+  /// New to old: like `stop`, but the old daemon may keep forwarding during the switch.
   case retire
-  /// So it does; the store and the host's ports are free. Its peers follow, as `LOCATION=NAME`.
+  /// Old to new: the store and listen ports are free. Followed by the peers as `LOCATION=NAME`.
   case retired
-  /// The successor's programs have all frames.
+  /// New to old: the new BPF programs now receive all frames.
   case switched
-  /// The predecessor has closed its sessions.
+  /// Old to new: the mesh sessions are closed.
   case closed
-  /// The successor knows all names; the answer has the sockets.
+  /// New to old: DNS records are synchronised. The reply passes the DNS sockets.
   case names
 
-  /// Where a daemon listens whose API is at a socket.
+  /// Returns the handover socket's path for an API socket.
   static func path(beside socket: String) -> String { socket + ".handover" }
 }
 
 extension MessageSocket {
-  /// Says a word; false if the other end is gone.
+  /// Returns false if the peer has disconnected.
   @discardableResult
   func sendMessage(_ word: HandoverMessage) -> Bool { send(word.rawValue) }
 
-  /// Waits for a word; nil if none comes.
+  /// Returns nil on timeout, disconnection or an unknown message.
   func receiveMessage(seconds: Int32) -> HandoverMessage? {
     receive(seconds: seconds).flatMap { HandoverMessage(rawValue: $0.text) }
   }
 
-  /// Says `retired`, with the peers that stations can be behind.
+  /// Sends `retired` with the mapping from forwarding locations to peers.
   func sendRetired(with peers: [Location: PeerName]) {
     let pairs: [String] = peers.prefix(4096).map { " \($0.key.bits)=\($0.value)" }
     send(HandoverMessage.retired.rawValue + pairs.joined())
   }
 
-  /// Waits for that; nil if it does not come.
+  /// Waits for `retired` and returns its peer mapping; nil if it does not arrive.
   func awaitRetired(seconds: Int32) -> [Location: PeerName]? {
     let words: [Substring] = receive(seconds: seconds)?.text.split(separator: " ") ?? []
     guard words.first == HandoverMessage.retired.rawValue[...] else { return nil }
@@ -53,7 +53,8 @@ extension MessageSocket {
     return peers
   }
 
-  /// Sends how many sockets each namespace has, and the clients; the namespace comes last.
+  /// Passes the DNS sockets, followed by the namespace descriptor. The text has the socket count
+  /// per namespace and the client addresses.
   func send(_ sockets: DNSSockets) {
     let counts: [String] = ["\(sockets.ofHost.count)", "\(sockets.ofResolver.count)"]
     send(
@@ -63,10 +64,9 @@ extension MessageSocket {
 }
 
 extension DNSSockets {
-  /// All of them.
   var descriptors: [Int32] { ofHost + ofResolver + [namespace].compactMap(\.self) }
 
-  /// Reads what `MessageSocket.send(_:)` has sent.
+  /// Decodes a message from `MessageSocket.send(_:)`.
   init(_ message: MessageSocket.Message) {
     self.init()
     let words: [String] = message.text.split(separator: " ").map(String.init)

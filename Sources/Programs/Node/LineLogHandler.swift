@@ -5,21 +5,21 @@ package import Logging
 import Reports
 import Synchronization
 
-/// Writes one line for each event to standard error: time, level, event, then key=value.
+/// Formats each log event as one line: time, level, message and key=value pairs.
 package struct LineLogHandler: LogHandler {
   package var metadata: Logger.Metadata = [:]
   private let threshold: LogThreshold
-  /// What this logger leaves out even if the threshold would let it pass.
+  /// This logger's own minimum level, in addition to the shared threshold.
   private var floor = Logger.Level.trace
   private let write: @Sendable (String) -> Void
 
-  /// A handler that hands complete lines, each with its newline, to `write`.
+  /// `write` receives complete, newline-terminated lines.
   package init(threshold: LogThreshold, write: @escaping @Sendable (String) -> Void) {
     self.threshold = threshold
     self.write = write
   }
 
-  /// The level that the threshold, or this logger's own, lets pass; whichever is less talkative.
+  /// The stricter of the shared threshold and this logger's own level.
   package var logLevel: Logger.Level {
     get { max(threshold.level, floor) }
     set { floor = newValue }
@@ -38,7 +38,7 @@ package struct LineLogHandler: LogHandler {
     write("\(time) \(event.level) \(LineLogHandler.plain("\(event.message)"))\(fields)\n")
   }
 
-  /// Quotes what has spaces or quotes in it, so that a line can be taken apart again.
+  /// Quotes a value if necessary to keep the line parseable.
   static func quoted(_ text: String) -> String {
     let needsQuotes =
       text.isEmpty || text.utf8.contains { $0 <= 32 || $0 == 34 || $0 == 61 || $0 == 127 }
@@ -47,21 +47,19 @@ package struct LineLogHandler: LogHandler {
     return "\"" + inner.joined(separator: "\\\"") + "\""
   }
 
-  /// Makes control characters harmless: an event is one line whatever it is about.
+  /// Escapes control characters so that an event stays on one line.
   static func plain(_ text: String) -> String {
     let scalars = text.unicodeScalars.map { $0 == "\n" || $0 == "\t" ? " " : $0 }
     return TerminalSanitiser.line(String(String.UnicodeScalarView(scalars)))
   }
 }
 
-/// The least important level that is still written, by every logger that shares it.
+/// A minimum log level that several loggers share and that can change at run time.
 package final class LogThreshold: Sendable {
   private let shared: Mutex<Logger.Level>
 
-  /// Begins at a level.
   package init(_ level: Logger.Level) { shared = Mutex(level) }
 
-  /// The level, as of now.
   package var level: Logger.Level {
     get { shared.withLock { $0 } }
     set { shared.withLock { $0 = newValue } }

@@ -6,37 +6,36 @@ package import Inet
 internal import Sealing
 internal import Store
 
-/// What a host without `mesh.name` is called, and by what its store knows it again; the names of
-/// its fields are stored.
+/// The persisted peer name of a host without `mesh.name`, with a hardware fingerprint. Field names
+/// are part of the storage format.
 ///
-/// A machine keeps its name when its machine-id changes. A clone has a copy of the store, too, but
-/// other hardware.
+/// The fingerprint lets a machine keep its name when its machine-id changes, and detects a clone
+/// with a copied store.
 struct MachineIdentity: Codable, Equatable {
-  /// The name of its one record.
+  /// The key of the single store record.
   static let recordName: String = "machine"
-  /// What has the next start derive a name anew.
+  /// Deletes the record, so that the next start derives a new name.
   static let removal = StoreChange(.identity, recordName, MachineIdentity?.none)
 
-  /// What it is called.
   private(set) var name: PeerName
-  /// What it would be called without a store (`DefaultPeerName`).
+  /// The name that `DefaultPeerName` derived for this machine.
   private let derived: PeerName
-  /// A digest of its board's UUID, which only root may read.
+  /// A digest of the DMI UUID. The UUID itself is readable only by root.
   private let board: [UInt8]?
-  /// The addresses of its NICs.
+  /// The MAC addresses of the NICs.
   private var cards: [MACAddress]
 
-  /// A machine as it is found, with the name that is derived from it.
+  /// `name` is the freshly derived peer name.
   init(name: PeerName, board: [UInt8]?, cards: [MACAddress]) {
     (self.name, derived) = (name, name)
     self.board = board.map { Array(SHA256.digest(of: $0).prefix(8)) }
     self.cards = cards.sorted { $0.bits < $1.bits }
   }
 
-  /// What has it stored.
+  /// The store change that persists this identity.
   var record: StoreChange { StoreChange(.identity, Self.recordName, self) }
 
-  /// The same with the name of the one that the store knows, if it is that machine.
+  /// Returns this identity with the stored peer name, if `known` describes the same machine.
   func succeeding(_ known: MachineIdentity?) -> MachineIdentity {
     guard let known else { return self }
     // At boot the NICs may not be there yet.
@@ -51,15 +50,14 @@ struct MachineIdentity: Codable, Equatable {
   }
 }
 
-/// What a host is called in the mesh when its configuration does not say.
-///
-/// It is the name that Weave Net gives the same host, so that a host keeps its place in a cluster
-/// when it changes from one to the other: drawn from the machine's own identity, and so the same
-/// after every restart.
+/// Derives a stable peer name from the machine's identity. It matches Weave Net's, so a migrated
+/// host keeps its identity in the cluster.
 package enum DefaultPeerName {
-  /// The name of the host whose files are below `root`, drawn at random if none can be read.
+  /// Derives the name from the machine-id and DMI UUID under `root`, or randomly if neither is
+  /// readable.
   ///
-  /// `bridge` is the address of an interface `weave`, if there is one, which was a name before.
+  /// `bridge`, the MAC address of an existing `weave` bridge, takes precedence because it was the
+  /// host's peer name.
   package static func derive(
     root: String = "/", bridge: MACAddress?, random: inout some RandomNumberGenerator
   ) -> PeerName {
@@ -78,7 +76,7 @@ package enum DefaultPeerName {
     first(of: ["sys/class/dmi/id/product_uuid", "sys/hypervisor/uuid"], below: root)
   }
 
-  /// The number as a unicast, locally administered address, which also is never unknown.
+  /// Forces the bits into a locally administered unicast MAC address, which is never zero.
   private static func local(_ bits: UInt64) -> PeerName {
     PeerName(bits: bits & ~(1 << 40) | 1 << 41)
   }

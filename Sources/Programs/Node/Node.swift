@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// One weftd: the only module that knows both planes, and puts them together.
+// Assembles weftd from the control plane and the data plane.
 //
-// Read `Daemon`: it takes a `Configuration` (module Config, from a strict TOML file), leaves the
-// workers' cores to them, starts the data plane's `Engine`, the `ControlPlane` on top of it, and
-// the API through `ControlPlaneService`, and takes all of it down again. At SIGHUP the
-// `ConfigurationReloader` reads the `ConfigurationFile` again. `LineLogHandler` writes one line for
-// each event that the `LogThreshold` lets pass. `ExitCode` is what the process says in the end.
+// Start with `Daemon`: it takes a `Configuration`, reserves the worker cores, starts the data
+// plane's `Engine`, the `ControlPlane` and the API (`ControlPlaneService`), and shuts them down.
+// `ConfigurationReloader` rereads the `ConfigurationFile` on SIGHUP. `PreviousDaemon` and
+// `ReplacementDaemon` are the two sides of an upgrade. `LineLogHandler` formats the log, and
+// `ExitCode` lists the exit codes.

@@ -8,11 +8,11 @@ internal import Glibc
 internal import HostNetwork
 internal import Inet
 
-/// The weftd that this one replaces; it serves while this one does all that needs no host.
+/// The running weftd that this process replaces. It keeps serving while the new daemon initialises.
 package struct PreviousDaemon: Sendable {
   private let process: pid_t
 
-  /// More than a daemon gives its requests to end.
+  /// Longer than a daemon's grace period for in-flight requests.
   private static let stopSecondsMax: Int = 30
 
   /// Throws unless the process is a weftd of this network namespace.
@@ -31,9 +31,8 @@ package struct PreviousDaemon: Sendable {
     }
   }
 
-  /// Whichever weftd serves at the socket of the API; nil if none does.
-  ///
-  /// Throws if its process cannot be seen from here.
+  /// Finds the weftd listening on the API socket; nil if none is running. Throws if its process is
+  /// not visible.
   package static func serving(at socket: String) throws(DaemonError) -> PreviousDaemon? {
     guard DaemonLock.isTaken else { return nil }
     guard let process = MessageSocket.listener(at: socket) else {
@@ -45,7 +44,8 @@ package struct PreviousDaemon: Sendable {
     return try PreviousDaemon(process: process)
   }
 
-  /// Throws if a successor with this configuration would fail once this one has made way for it.
+  /// Throws if the new daemon could not bind its ports or create its socket after the old one
+  /// stops.
   func checkRoom(for configuration: Configuration) throws(DaemonError) {
     let stays: String = "so the running weftd is not replaced"
     for port in HostFacts(configuration: configuration).ports {
@@ -61,7 +61,7 @@ package struct PreviousDaemon: Sendable {
     guard !FileManager.default.fileExists(atPath: directory) else { return }
     do {
       try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
-      // The API makes it with its own mode.
+      // The API server recreates the directory with the right mode.
       try FileManager.default.removeItem(atPath: directory)
     } catch {
       throw DaemonError(
@@ -70,22 +70,22 @@ package struct PreviousDaemon: Sendable {
     }
   }
 
-  /// As proc_pid_status(5) says; nil if there is no such process.
+  /// The contents of /proc/PID/status; nil if the process does not exist.
   private var status: String? {
     let path: String = "/proc/\(process)/status"
     return try? FileDescriptor.open(path, flags: O_RDONLY).read(limit: 4096, subject: path)
   }
 
-  /// Its sockets go with its last thread, which may outlive the first.
+  /// Whether all threads have exited. Sockets stay open until the last one does.
   private var hasEnded: Bool {
     guard let lines: [Substring] = status?.split(separator: "\n") else { return true }
     return lines.contains("State:\tZ (zombie)") && lines.contains("Threads:\t1")
   }
 
-  /// Takes its place at the service manager, and waits until it has left the host to us.
+  /// Becomes systemd's main process and waits for the old daemon to release the host.
   ///
-  /// Returns it if it goes on serving for a while, which it does only where that `canOverlap`. One
-  /// that does not listen beside the API's `socket`, as no earlier version does, is stopped.
+  /// Returns the old daemon if it keeps forwarding during the switch, which requires `canOverlap`.
+  /// An older version without a handover socket is stopped with SIGTERM.
   func relieve(at socket: String, canOverlap: Bool) throws(DaemonError) -> (any DrainingDaemon)? {
     SystemdNotifier.notify("MAINPID=\(getpid())")
     let connection: MessageSocket? = MessageSocket.connect(to: HandoverMessage.path(beside: socket))
@@ -96,7 +96,7 @@ package struct PreviousDaemon: Sendable {
       if let peers = connection.awaitRetired(seconds: Int32(Self.stopSecondsMax)) {
         return DrainingDaemonClient(connection: connection, peers: peers)
       }
-      // It may stay, idle, with `--rolling`; else it takes a moment to give DPDK's devices back.
+      // With `--rolling` it never exits; otherwise it needs a moment to release DPDK devices.
       if !DaemonLock.isTaken { tries = 500 }
     } else {
       kill(process, SIGTERM)
@@ -113,7 +113,8 @@ package struct PreviousDaemon: Sendable {
   }
 }
 
-/// A predecessor that serves until it is relieved, or this value ends.
+/// The connection to an old daemon that forwards until the handover completes or this value is
+/// destroyed.
 private struct DrainingDaemonClient: DrainingDaemon {
   private static let responseSecondsMax: Int32 = 10
 

@@ -5,26 +5,27 @@ internal import Glibc
 internal import HostNetwork
 internal import Logging
 
-/// What is left of a weftd of a DaemonSet after it was replaced.
+/// Keeps a replaced DaemonSet weftd alive but idle.
 ///
-/// It may not end: the kubelet would start it again, and it would take the host back. Nor may it
-/// end when its successor has failed: its pod would turn unready, upon which Kubernetes deletes it
-/// and rolls the failing image out to the next node.
+/// If it exited, the kubelet would restart it and it would take the host back. It must also stay if
+/// the new daemon fails: an unready pod would be deleted and the broken image rolled out to the
+/// next node.
 struct ReplacedDaemonStandby {
-  /// Looks in a row that find no weftd before it is needed; a successor claims the host in less.
+  /// The number of consecutive polls without a daemon before resuming. A new daemon takes the lock
+  /// sooner.
   private static let missedCountMax: Int = 10
   private static let pause: Duration = .milliseconds(200)
 
   private let logger: Logger
   private let signals: SignalStream
 
-  /// Keeps the signals that come from now on.
+  /// Starts catching SIGTERM and SIGINT.
   init(logger: Logger) async {
     self.logger = logger
     signals = await SignalStream(SIGTERM, SIGINT)
   }
 
-  /// Returns at a signal, or once nobody serves the host.
+  /// Waits for a termination signal, or until no daemon holds the host's lock.
   func wait() async -> Daemon.ExitReason {
     let ending: Daemon.ExitReason = await withTaskGroup(of: Daemon.ExitReason.self) {
       [signals] group in
@@ -47,12 +48,12 @@ struct ReplacedDaemonStandby {
   }
 }
 
-/// A file by which a probe tells that this weftd serves, and not the one that it is to replace,
-/// which answers at the same sockets.
+/// A readiness marker for this weftd. A socket probe could be answered by the daemon it is
+/// replacing.
 struct ReadyFile: Sendable {
   private let path: String
 
-  /// Removes what an earlier run has left; nil if the environment names no file.
+  /// Removes a stale file. Returns nil if `WEFT_READY_FILE` is unset.
   init?() {
     guard let path = ProcessInfo.processInfo.environment["WEFT_READY_FILE"], !path.isEmpty else {
       return nil
@@ -61,6 +62,6 @@ struct ReadyFile: Sendable {
     try? FileManager.default.removeItem(atPath: path)
   }
 
-  /// If it cannot be made, the probe fails and says so.
+  /// Creates the file. A failure surfaces through the readiness probe.
   func make() { _ = FileManager.default.createFile(atPath: path, contents: nil) }
 }

@@ -7,13 +7,13 @@ internal import Glibc
 internal import HostNetwork
 internal import Synchronization
 
-/// Waits for a weftd that is ready to take this one's place, and ends when one has come.
+/// Waits for a new weftd to request a handover.
 final class HandoverListener: Sendable {
   private let path: String
   private let listener: MessageSocket
   private let found: Mutex<ReplacementDaemon?> = Mutex(nil)
 
-  /// Listens beside the API's socket.
+  /// `socket` is the API socket's path.
   init(beside socket: String) throws(HostNetworkError) {
     path = HandoverMessage.path(beside: socket)
     listener = try MessageSocket.listen(at: path)
@@ -39,7 +39,7 @@ final class HandoverListener: Sendable {
     }
   }
 
-  /// Listens no more; returns who has come.
+  /// Stops listening and returns the new daemon, if one has connected.
   func end() -> ReplacementDaemon? {
     listener.shutDown()
     try? FileManager.default.removeItem(atPath: path)
@@ -47,18 +47,20 @@ final class HandoverListener: Sendable {
   }
 }
 
-/// The weftd that takes this one's place.
+/// The new weftd, as seen by the daemon it replaces.
 struct ReplacementDaemon: Sendable {
-  /// How long each step of its start may take, during which nobody serves the API.
+  /// The timeout for each handover step, during which the API is unavailable.
   private static let stepSecondsMax: Int32 = 30
 
   fileprivate let connection: MessageSocket
-  /// Whether it can start while this one's workers run.
+  /// Whether the new daemon can start while the old workers are running.
   fileprivate let allowsOverlap: Bool
 
-  /// Leaves the host to it, which `release` says; with an overlap step by step, if both can.
+  /// Hands the host over, calling `release` to drop the daemon lock. The daemons overlap if both
+  /// support it.
   ///
-  /// Throws if it ends before it carries frames. The kernel then goes on as after a crash.
+  /// Throws if the new daemon exits before it forwards traffic. The kernel fast path then keeps
+  /// running, as after a crash.
   func track(
     _ control: ControlPlane, canOverlap: Bool, release: () -> Void
   ) async throws(DaemonError) {
@@ -88,13 +90,13 @@ struct ReplacementDaemon: Sendable {
         + "only the kernel fast path forwards")
   }
 
-  /// Kills one that hangs: it has claimed the host, so that no other weftd could start.
+  /// Waits for the next message. Kills a hung daemon, whose lock would block any other weftd.
   private func receiveMessage() async -> HandoverMessage? {
     let end: ContinuousClock.Instant = .now + .seconds(Self.stepSecondsMax - 1)
     let word: HandoverMessage? = await blocking {
       connection.receiveMessage(seconds: Self.stepSecondsMax)
     }
-    // One that has ended closes the connection before the time is over.
+    // A daemon that exited closes the connection before the timeout.
     if word == nil, ContinuousClock.now > end, let process = connection.peer, process > 0 {
       kill(process, SIGKILL)
     }
@@ -102,7 +104,7 @@ struct ReplacementDaemon: Sendable {
   }
 }
 
-/// Runs something that waits on a thread of its own.
+/// Runs a blocking call on a separate thread.
 private func blocking<Value: Sendable>(_ body: @escaping @Sendable () -> Value) async -> Value {
   await withCheckedContinuation { continuation in
     DispatchQueue(label: "weft.handover").async { continuation.resume(returning: body()) }

@@ -4,15 +4,15 @@ import FoundationEssentials
 import Inet
 import Reports
 
-/// Which attachments were made for which containers of one network, a file for each.
+/// Records the namespace of each attachment of a network, one file per attachment.
 ///
-/// weftd knows a container by its namespace, which `GC` never names and `DEL` not always. The files
-/// are beside its socket, so they last as long as namespaces do.
+/// weftd identifies containers by namespace, which `GC` never supplies and `DEL` may omit. The
+/// files are next to weftd's socket, so like namespaces they disappear on reboot.
 struct AttachmentCache {
-  /// What an attachment is known by.
+  /// The values that identify an attachment in weftd.
   struct Entry: Codable {
     var netns: String
-    /// Tells it from a later one at the same path; nil until it is attached.
+    /// Distinguishes a later attachment at the same path; nil until attached.
     var mac: MACAddress?
   }
 
@@ -22,19 +22,17 @@ struct AttachmentCache {
     directory = URL(filePath: "\(invocation.socket).cni/\(invocation.network)")
   }
 
-  /// Everybody who has one.
+  /// The IDs of all cached attachments.
   var guests: [CNIAttachmentID] {
     ((try? FileManager.default.contentsOfDirectory(atPath: directory.path)) ?? []).compactMap {
       CNIAttachmentID(words: $0.split(separator: " "))
     }
   }
 
-  /// Nil if there is none.
   func read(_ attachmentID: CNIAttachmentID) -> Entry? {
     try? JSONDecoder().decode(Entry.self, from: Data(contentsOf: file(attachmentID)))
   }
 
-  /// Keeps one, in place of the one before.
   func write(_ cacheEntry: Entry, for attachmentID: CNIAttachmentID) throws(PluginError) {
     do {
       try FileManager.default.createDirectory(at: directory, withIntermediateDirectories: true)
@@ -44,7 +42,6 @@ struct AttachmentCache {
     }
   }
 
-  /// Removes one, if it is there.
   func remove(_ attachmentID: CNIAttachmentID) {
     try? FileManager.default.removeItem(at: file(attachmentID))
   }

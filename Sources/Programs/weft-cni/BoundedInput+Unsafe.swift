@@ -3,16 +3,16 @@
 import FoundationEssentials
 import Glibc
 
-/// What another program writes for this one.
+/// Reads another process's output with a size limit.
 ///
-/// Sound: the kernel fills an array, and is told its length.
+/// Sound: read(2) receives an array together with its length.
 enum BoundedInput {
-  /// Bytes that are read at most.
+  /// In bytes.
   private static let lengthMax: Int = 1 << 20
-  /// What some editors begin a file with, and other plugins would stumble over.
+  /// Stripped from the input, because delegated plugins would reject it.
   private static let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]
 
-  /// All of it; `subject` is what errors call it.
+  /// Reads to EOF. `subject` names the input in error messages.
   static func read(_ descriptor: Int32, _ subject: String) throws(PluginError) -> Data {
     var all = Data()
     var piece = [UInt8](repeating: 0, count: 16384)

@@ -1,31 +1,31 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// One interface of one container, as runtimes name it.
+/// The CNI identity of an attachment: container ID and interface name.
 struct CNIAttachmentID: Decodable, Hashable, CustomStringConvertible {
   let containerID: String
   let ifname: String
 
-  /// Two words, as neither has a blank.
+  /// Space-separated, since neither field can contain a space.
   var description: String { "\(containerID) \(ifname)" }
 }
 
 extension CNIAttachmentID {
-  /// Reads a description back.
+  /// Parses the two fields of `description`.
   init?(words: [Substring]) {
     guard words.count == 2 else { return nil }
     self.init(containerID: String(words[0]), ifname: String(words[1]))
   }
 }
 
-/// Who is still on a network, as `GC` says it.
+/// The attachments that a `GC` request lists as still valid.
 struct ValidAttachments: Decodable {
   private enum Key: String, CodingKey, CaseIterable {
     case valid = "cni.dev/valid-attachments"
-    /// What the specification called it at first.
+    /// The key in early versions of the specification.
     case earlier = "cni.dev/attachments"
   }
 
-  /// Nil if nothing is said.
+  /// Nil if the request has no list, in which case nothing is removed.
   private let guests: Set<CNIAttachmentID>?
 
   init(from decoder: any Decoder) throws {
@@ -36,7 +36,8 @@ struct ValidAttachments: Decodable {
     }
   }
 
-  /// Removes all that are not named, as far as it can; throws the first failure at the end.
+  /// Removes the `known` attachments that are no longer valid. Continues after errors and throws
+  /// the first.
   func sweep(
     _ known: [CNIAttachmentID], _ remove: (CNIAttachmentID) throws(PluginError) -> Void
   ) throws(PluginError) {

@@ -5,9 +5,8 @@ import ControlClient
 import Inet
 import Reports
 
-/// What this program was asked to do.
+/// A parsed and validated CNI call: command, environment and network configuration.
 struct CNIInvocation {
-  /// What is to be done.
   enum Command: String, CaseIterable {
     case add = "ADD"
     case delete = "DEL"
@@ -26,7 +25,7 @@ struct CNIInvocation {
       self = command
     }
 
-    /// The first of the supported versions that has it.
+    /// The earliest supported CNI version with this command.
     var since: String {
       switch self {
       case .add, .delete: "0.3.0"
@@ -36,7 +35,7 @@ struct CNIInvocation {
     }
   }
 
-  /// The configuration on standard input, with what is read of it.
+  /// The network configuration from standard input.
   struct Configuration: Decodable {
     struct Route: Codable, Equatable {
       var dst: String
@@ -59,9 +58,9 @@ struct CNIInvocation {
       var ips: [String]?
       var mac: String?
       var aliases: [String: [String]]?
-      /// A pod's, from runtimes that know this capability.
+      /// Pod annotations, from runtimes that support this capability.
       var annotations: [String: String]?
-      /// Rates and bursts in bits, by names like `ingressRate`.
+      /// Rates and bursts in bits, with keys like `ingressRate`.
       var bandwidth: [String: UInt64]?
 
       private enum CodingKeys: String, CodingKey {
@@ -70,7 +69,7 @@ struct CNIInvocation {
       }
     }
 
-    /// A truth value or a text.
+    /// A JSON Boolean or string, normalised to a string.
     struct BoolOrString: Decodable {
       let text: String
 
@@ -99,20 +98,20 @@ struct CNIInvocation {
     var args: Arguments?
     var dns: Resolver?
     var prevResult: CNIResult?
-    /// The socket of `weftd`, if it is not the usual one.
+    /// Overrides the path of weftd's API socket.
     var socket: String?
-    /// Whether containers are kept to their own addresses and subnets; they are without it.
+    /// Whether containers are restricted to their own addresses and subnets. Defaults to true.
     var isolated: Bool?
-    /// Whether containers get memif ports, or at which abstract socket.
+    /// Enables memif ports: true, false or an abstract socket name.
     var memif: BoolOrString?
   }
 
   let command: Command
   let configuration: Configuration
-  /// The configuration as it came.
+  /// The raw configuration JSON.
   let input: Data
   let containerID: String
-  /// The path of the container's network namespace; empty if that is gone.
+  /// The container's network namespace path; empty if it no longer exists.
   let namespace: String
   let interface: String
   /// The pairs in `CNI_ARGS`.
@@ -177,7 +176,7 @@ struct CNIInvocation {
     }
   }
 
-  /// Whether the specification allows it for a container or a network; files are named by both.
+  /// Whether `text` is a valid CNI container ID or network name, and therefore safe in a file name.
   private static func isIdentifier(_ text: String) -> Bool {
     1...128 ~= text.utf8.count
       && text.enumerated().allSatisfy { index, sign in
@@ -193,25 +192,22 @@ struct CNIInvocation {
     }
   }
 
-  /// Whether another plugin asks for addresses and makes the interface itself.
+  /// Whether this binary was called as another plugin's IPAM plugin.
   var isForAddresses: Bool {
     let type = configuration.type ?? ""
     return !Self.ownTypes.contains(type) && Self.ownTypes.contains(configuration.ipam?.type ?? "")
   }
 
-  /// The plugin that is to give addresses instead of `weftd`; nil if none is.
+  /// The IPAM plugin to delegate to; nil to allocate from weftd.
   var otherAddressPlugin: String? {
     configuration.ipam?.type.flatMap { $0.isEmpty || Self.ownTypes.contains($0) ? nil : $0 }
   }
 
-  /// The name of the network.
   var network: String { configuration.name ?? "" }
-  /// Whom it is about.
   var attachmentID: CNIAttachmentID { CNIAttachmentID(containerID: containerID, ifname: interface) }
-  /// The socket of `weftd`.
   var socket: String { configuration.socket ?? ControlClient.defaultSocketPath }
 
-  /// Who is to stay after `GC`.
+  /// Parses the attachments that `GC` must keep.
   func validAttachments() throws(PluginError) -> ValidAttachments {
     do { return try JSONDecoder().decode(ValidAttachments.self, from: input) } catch {
       throw PluginError(
@@ -219,7 +215,7 @@ struct CNIInvocation {
     }
   }
 
-  /// Throws if the interface had an address of IPv4 after `ADD` that is not among these.
+  /// Throws if an IPv4 address in `prevResult` is missing from `present`.
   func checkEarlierAddresses(areAmong present: [IPv4Prefix]) throws(PluginError) {
     let own = configuration.prevResult?.interfaces?.firstIndex {
       $0.name == interface && $0.sandbox == namespace
@@ -230,7 +226,7 @@ struct CNIInvocation {
     }
   }
 
-  /// Throws if `ADD` gave the interface a default route, and that does not lead to `present` now.
+  /// Throws if `prevResult` has a default gateway other than `present`.
   func checkEarlierGateway(is present: IPv4Address?) throws(PluginError) {
     let result: CNIResult? = configuration.prevResult
     let own = result?.interfaces?.firstIndex { $0.name == interface && $0.sandbox == namespace }
@@ -242,30 +238,29 @@ struct CNIInvocation {
       .changed, "\(interface) has lost its default route via \(gateway): restart the container")
   }
 
-  /// The limits that the runtime asks for; nil if there are none.
+  /// The rate limits from the runtime's `bandwidth` capability, if any.
   var bandwidth: Bandwidth? {
-    // containerd begins the names with capitals.
+    // containerd capitalises the keys.
     let given = configuration.runtimeConfig?.bandwidth ?? [:]
     let numbers = Dictionary(given.map { ($0.key.lowercased(), $0.value) }) { max($0, $1) }
     let limits: [Bandwidth.Limit?] = ["ingress", "egress"].map { direction in
       guard let rate = numbers["\(direction)rate"], rate > 0 else { return nil }
-      // Annotations have no burst. Runtimes say the largest number of 32 bits for them, by which
-      // hundreds of MB would pass without a limit.
+      // Annotations have no burst, so runtimes pass the 32-bit maximum. Ignore it, or hundreds of
+      // MB would bypass the limit.
       let burst = numbers["\(direction)burst"].flatMap { 1..<0x7FFF_FFF0 ~= $0 ? $0 : nil }
       return Bandwidth.Limit(rate: rate, burst: burst)
     }
     return limits == [nil, nil] ? nil : Bandwidth(ingress: limits[0], egress: limits[1])
   }
 
-  /// The version in which answers are written.
+  /// The CNI version for results.
   var version: String { configuration.cniVersion ?? "0.3.0" }
 
-  /// The annotation by which a pod chooses as the key `memif` does, and instead of it.
+  /// The pod annotation that overrides the `memif` key.
   static let memifAnnotation: String = "weft.memif"
 
-  /// The socket of the container's memif port; nil if it gets a veth.
-  ///
-  /// Never a file: whoever may write a pod is not to choose paths on the host.
+  /// Returns the container's memif socket, or nil for a veth. Only abstract sockets are allowed, so
+  /// that pod authors cannot choose host paths.
   func memif() throws(PluginError) -> String? {
     let annotated = configuration.runtimeConfig?.annotations?[Self.memifAnnotation]
     guard let text = annotated ?? configuration.memif?.text else { return nil }
@@ -280,7 +275,7 @@ struct CNIInvocation {
     return text
   }
 
-  /// The subnet of the configuration; nil if it has none.
+  /// Parses `ipam.subnet`, if set.
   func subnet() throws(PluginError) -> IPv4Prefix? {
     guard let text = configuration.ipam?.subnet, !text.isEmpty else { return nil }
     guard let subnet = IPv4Prefix(text), subnet.address == subnet.network else {
@@ -289,15 +284,15 @@ struct CNIInvocation {
     return subnet
   }
 
-  /// The destination that stands for all others.
+  /// The IPv4 default route's destination.
   static let everywhere: String = "0.0.0.0/0"
-  /// The same for IPv6.
+  /// The IPv6 default route's destination.
   static let everywhereInIPv6: String = "::/0"
 
-  /// Whether the container is to reach what is elsewhere by Weft: unless routes are listed without
-  /// that one, or an earlier plugin has made it.
+  /// Whether to add a default route: true unless `listed` omits it or an earlier plugin added one.
+  /// Throws for other routes.
   func hasDefaultRoute(among listed: [Configuration.Route]?) throws(PluginError) -> Bool {
-    // The route of IPv6 comes with that of IPv4.
+    // The IPv6 default route is added together with the IPv4 one.
     let routes = listed?.filter { $0.dst != Self.everywhereInIPv6 } ?? [.init(dst: Self.everywhere)]
     if let other = routes.first(where: { $0.dst != Self.everywhere }) {
       throw PluginError(
@@ -308,7 +303,7 @@ struct CNIInvocation {
     return !routes.isEmpty && !earlier.contains { $0.dst == Self.everywhere }
   }
 
-  /// Addresses that whoever starts the container has named.
+  /// Returns the static addresses requested in `runtimeConfig`, `args` or `CNI_ARGS`.
   func wantedAddresses(_ client: ControlClient) throws(PluginError) -> [IPv4Prefix] {
     let typed = arguments["IP"]?.split(separator: ",").map(String.init)
     let wanted = configuration.runtimeConfig?.ips ?? configuration.args?.cni?.ips ?? typed ?? []
@@ -326,12 +321,12 @@ struct CNIInvocation {
       else { throw PluginError(.configuration, "'\(text)' is not an address like 10.32.0.5") }
       return prefix
     }
-    // At `network reload` podman names the address of `--ip`, and again as one that was there.
+    // `podman network reload` passes the `--ip` address twice.
     var seen: Set<IPv4Address> = []
     return prefixes.filter { seen.insert($0.address).inserted }
   }
 
-  /// The gateway of the configuration; nil if it has none.
+  /// Parses `ipam.gateway` or the default route's `gw`, if set.
   func gateway() throws(PluginError) -> IPv4Address? {
     let route = configuration.ipam?.routes?.first { $0.dst == Self.everywhere }
     guard let text = configuration.ipam?.gateway ?? route?.gw, !text.isEmpty else { return nil }

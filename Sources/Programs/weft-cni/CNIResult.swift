@@ -4,13 +4,13 @@ import FoundationEssentials
 import Inet
 import Reports
 
-/// What came of `ADD`; also what a plugin gives to the next one.
+/// The result of `ADD`, also passed along a plugin chain as `prevResult`.
 struct CNIResult: Codable {
   struct Interface: Codable {
     var name: String
     var mac: String?
     var sandbox: String?
-    // What other plugins say of theirs is handed on.
+    // Decoded so that other plugins' values are passed on.
     var mtu: Int?
     var socketPath: String?
     var pciID: String?
@@ -20,7 +20,7 @@ struct CNIResult: Codable {
     var address: String
     var gateway: String?
     var interface: Int?
-    /// Only before version 1.0.
+    /// The IP version; used only before CNI 1.0.
     var version: String?
   }
 
@@ -30,7 +30,8 @@ struct CNIResult: Codable {
   var routes: [CNIInvocation.Configuration.Route]?
   var dns: CNIInvocation.Configuration.Resolver?
 
-  /// Addresses in the words of a version, and with a prefix those of IPv6 behind them.
+  /// Builds the `ips` list for a CNI version, appending the derived IPv6 addresses if `ipv6` is
+  /// set.
   static func addresses(
     _ prefixes: [IPv4Prefix], gateway: IPv4Address?, alsoIn ipv6: ClusterPrefix?, interface: Int?,
     for version: String
@@ -49,7 +50,7 @@ struct CNIResult: Codable {
       }
   }
 
-  /// As it is written.
+  /// Returns the result as JSON.
   func written() throws(PluginError) -> String {
     do { return String(decoding: try JSONCoding.compact(self), as: UTF8.self) } catch {
       throw PluginError(.unreadable, "the result cannot be written: \(error)")

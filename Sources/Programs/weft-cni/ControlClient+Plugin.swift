@@ -5,18 +5,18 @@ import Inet
 import Reports
 
 extension ControlClient {
-  /// Answers `STATUS`: throws unless a container could be added now.
+  /// Implements `STATUS`: throws unless a container can be added now.
   func checkService(withAddresses: Bool) throws(PluginError) {
     let allocation: AllocationReport?
     do { allocation = try call(API.status).allocation } catch {
       throw PluginError(.cutOff, "\(error)")
     }
-    // An idle one begins with the first container.
+    // An idle allocator starts with the first request.
     guard withAddresses, allocation?.phase != .ready, allocation?.phase != .idle else { return }
     throw PluginError(.unavailable, "cannot allocate addresses yet: see `weft status ipam`")
   }
 
-  /// Who has which addresses on this host.
+  /// Returns this host's allocations by owner ID.
   func addressesByHolder() throws(PluginError) -> [String: [IPv4Prefix]] {
     guard let answer = try? call(API.listOwners) else {
       throw PluginError(.later, "weftd on \(socketPath) lists no addresses: is it running?")

@@ -3,15 +3,15 @@
 import FoundationEssentials
 import Glibc
 
-/// Another program that gives out addresses, which is asked as we were.
+/// Runs an external CNI IPAM plugin with this invocation's input.
 ///
-/// Sound: texts and descriptors are handed to the kernel for the length of a call, and each
-/// descriptor is closed once. There is one thread, so the environment can be changed.
+/// Sound: strings and descriptors outlive the system calls they are passed to, and each descriptor
+/// is closed once. The process is single-threaded, so `setenv` is safe.
 struct DelegatedIPAMPlugin {
   private let path: String
   private let invocation: CNIInvocation
 
-  /// Looks for the program where the runtime has its plugins.
+  /// Finds the plugin in `CNI_PATH`.
   init(_ name: String, _ invocation: CNIInvocation) throws(PluginError) {
     let folders = (invocation.environment["CNI_PATH"] ?? "").split(separator: ":")
     let places = folders.map { "\($0)/\(name)" }
@@ -24,7 +24,7 @@ struct DelegatedIPAMPlugin {
     self.invocation = invocation
   }
 
-  /// What it gives to the container.
+  /// Runs `ADD` and parses the result.
   func add() throws(PluginError) -> CNIResult {
     let output = try run(.add)
     do { return try JSONDecoder().decode(CNIResult.self, from: output) } catch {
@@ -32,7 +32,7 @@ struct DelegatedIPAMPlugin {
     }
   }
 
-  /// Runs it with our own input and environment; returns what it prints.
+  /// Runs the plugin with our standard input and environment, and returns its output.
   @discardableResult
   func run(_ command: CNIInvocation.Command) throws(PluginError) -> Data {
     unsafe setenv("CNI_COMMAND", command.rawValue, 1)
@@ -67,7 +67,7 @@ struct DelegatedIPAMPlugin {
     return try answer.get()
   }
 
-  /// Its error with its own code, by which the runtime decides whether to try again.
+  /// Wraps the plugin's error, keeping the code that tells the runtime whether to retry.
   private func refusal(_ answer: Data) -> PluginError {
     var error =
       (try? JSONDecoder().decode(PluginError.self, from: answer))

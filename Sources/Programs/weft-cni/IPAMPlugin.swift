@@ -4,7 +4,7 @@ import ControlClient
 import Inet
 import Reports
 
-/// Gives addresses to a plugin that makes the interface itself.
+/// The CNI IPAM role: allocates addresses for another plugin that creates the interface.
 struct IPAMPlugin {
   private let invocation: CNIInvocation
   private let client: ControlClient
@@ -14,7 +14,7 @@ struct IPAMPlugin {
     client = ControlClient(socketPath: invocation.socket)
   }
 
-  /// Does what is asked; returns what is to be printed.
+  /// Runs the command and returns its output, if any.
   func run() throws(PluginError) -> String? {
     switch invocation.command {
     case .add: return try add().written()
@@ -28,7 +28,7 @@ struct IPAMPlugin {
     return nil
   }
 
-  /// By what addresses are kept; with the network, as `GC` is about one of them.
+  /// Returns the IPAM owner ID. It includes the network name because `GC` is per network.
   private func holder(_ attachmentID: CNIAttachmentID) -> String {
     "cni \(attachmentID) \(invocation.network)"
   }
@@ -66,7 +66,7 @@ struct IPAMPlugin {
 
   private func release(_ attachmentID: CNIAttachmentID) throws(PluginError) {
     do { try client.call(API.release, holder(attachmentID)) } catch {
-      // It had none, or never got as far.
+      // Status 400 means there was nothing to release.
       if case .refused(status: 400, _) = error { return }
       throw PluginError(error)
     }

@@ -4,7 +4,7 @@ import ControlClient
 import Inet
 import Reports
 
-/// Makes a container's interface.
+/// The main CNI role: creates and deletes a container's overlay interface.
 struct NetworkPlugin {
   private let invocation: CNIInvocation
   private let client: ControlClient
@@ -16,7 +16,7 @@ struct NetworkPlugin {
     cache = AttachmentCache(invocation)
   }
 
-  /// Does what is asked; returns what is to be printed.
+  /// Runs the command and returns its output, if any.
   func run() throws(PluginError) -> String? {
     switch invocation.command {
     case .add: return try add().written()
@@ -25,7 +25,7 @@ struct NetworkPlugin {
     case .status: try client.checkService(withAddresses: invocation.otherAddressPlugin == nil)
     case .collect: try invocation.validAttachments().sweep(cache.guests, remove)
     }
-    // Last, so that no address is given back while an interface has it.
+    // Delegate last, so that no address is released while an interface still has it.
     try otherPlugin()?.run(invocation.command)
     return nil
   }
@@ -46,7 +46,7 @@ struct NetworkPlugin {
       throw PluginError(
         .refused, "\(attachmentID.ifname) of \(report.netns) is attached already: delete it first")
     }
-    // Before anything is made, as this process may be killed at any moment.
+    // Write the cache entry first, because this process may be killed at any time.
     try cache.write(cacheEntry, for: attachmentID)
     var mayBeAttached = false
     do throws(PluginError) {
@@ -67,7 +67,7 @@ struct NetworkPlugin {
       try cache.write(cacheEntry, for: attachmentID)
       return result(report, at: home)
     } catch {
-      // If weftd cannot say whether the address is in use, it is left for DEL or GC.
+      // If the address may still be in use, leave it for DEL or GC.
       if !mayBeAttached || (try? remove(attachmentID)) != nil {
         cache.remove(attachmentID)
         _ = try? other?.run(.delete)
@@ -76,7 +76,7 @@ struct NetworkPlugin {
     }
   }
 
-  /// What earlier plugins have made, and after it what this one has.
+  /// Appends this attachment to `prevResult`.
   private func result(_ report: AttachmentReport, at home: IPConfiguration) -> CNIResult {
     var result = invocation.configuration.prevResult ?? CNIResult()
     result.cniVersion = invocation.version
@@ -84,7 +84,7 @@ struct NetworkPlugin {
     interfaces.append(.init(name: report.hostInterface))
     interfaces.append(
       .init(name: report.interface, mac: "\(report.mac)", sandbox: invocation.namespace))
-    // Earlier versions have neither field.
+    // These fields were added in CNI 1.1.0.
     if let memif = report.memif, invocation.version == "1.1.0" {
       interfaces[interfaces.count - 1].socketPath = memif.socket
       interfaces[interfaces.count - 1].mtu = memif.mtu
@@ -102,24 +102,24 @@ struct NetworkPlugin {
         result.routes?.append(.init(dst: CNIInvocation.everywhereInIPv6, gw: "\(other)"))
       }
     }
-    // Plugins in Go write an empty one for none.
+    // Go plugins write an empty object when there are no DNS settings.
     let resolvers = [invocation.configuration.dns, home.resolver, result.dns].compactMap(\.self)
     result.dns = resolvers.first { $0 != .init() } ?? resolver(for: report, at: home)
     return result
   }
 
-  /// What a container is to have.
+  /// The addresses, gateway and DNS settings for a container.
   private struct IPConfiguration {
     var addresses: [AddressArgument]
-    /// Nil: it reaches nobody elsewhere.
+    /// Nil for no default route.
     var gateway: IPv4Address?
-    /// Whether the gateway is this host, which answers queries for names as well.
+    /// Whether the gateway is this host, which also serves DNS.
     var isOurs: Bool = false
-    /// What another plugin says about names.
+    /// The DNS settings from a delegated IPAM plugin.
     var resolver: CNIInvocation.Configuration.Resolver?
   }
 
-  /// By what another plugin gives.
+  /// Builds the IP configuration from a delegated IPAM plugin's result.
   private func home(from given: CNIResult) throws(PluginError) -> IPConfiguration {
     let all = given.ips ?? []
     let prefixes = all.compactMap { IPv4Prefix($0.address) }
@@ -137,7 +137,7 @@ struct NetworkPlugin {
     return home
   }
 
-  /// With addresses of Weft's own.
+  /// Builds the IP configuration for Weft's own IPAM, exposing the host as the gateway if needed.
   private func home() throws(PluginError) -> IPConfiguration {
     let hasDefaultRoute = try invocation.hasDefaultRoute(
       among: invocation.configuration.ipam?.routes)
@@ -148,7 +148,7 @@ struct NetworkPlugin {
     guard hasDefaultRoute else { return home }
     home.gateway = try invocation.gateway()
     if home.gateway == nil {
-      // In the container's own subnet, or answers would not find back.
+      // The gateway must be in the container's subnet for replies to be routed back.
       let own = wanted.first.map { IPv4Prefix($0.network, clamping: $0.length) } ?? subnet
       home.gateway = try asking { () throws(ControlClientError) in
         try client.call(API.expose, ExposeRequest(addresses: own.map { [.subnet($0)] } ?? []))
@@ -159,7 +159,7 @@ struct NetworkPlugin {
     return home
   }
 
-  /// This host, for containers whose names are kept here; nil for pods, which have their own.
+  /// Returns DNS settings that point to weftd; nil for Kubernetes pods, which use cluster DNS.
   private func resolver(
     for report: AttachmentReport, at home: IPConfiguration
   ) -> CNIInvocation.Configuration.Resolver? {
@@ -183,7 +183,7 @@ struct NetworkPlugin {
     return mac
   }
 
-  /// What podman calls the container; pods have names in Kubernetes' own DNS.
+  /// The container's Podman name and aliases; empty for Kubernetes pods.
   private var names: [String] {
     guard invocation.arguments["K8S_POD_NAMESPACE"] == nil, let known = try? client.call(API.names)
     else { return [] }
@@ -195,7 +195,8 @@ struct NetworkPlugin {
 
   // MARK: DEL, GC and CHECK
 
-  /// What was written down at `ADD`, else what the runtime says; nil if neither knows a namespace.
+  /// Returns the entry cached by `ADD`, falling back to the runtime's values. Nil if the namespace
+  /// is unknown.
   private func cacheEntry(of attachmentID: CNIAttachmentID) -> AttachmentCache.Entry? {
     if let cacheEntry = cache.read(attachmentID) { return cacheEntry }
     guard attachmentID == invocation.attachmentID else { return nil }
@@ -203,7 +204,7 @@ struct NetworkPlugin {
       $0.name == attachmentID.ifname && $0.sandbox != nil
     }
     let netns = invocation.namespace.isEmpty ? earlier?.sandbox : invocation.namespace
-    // A DEL that is repeated must not hit the next container at the same path.
+    // A repeated DEL must not detach a newer container at the same path.
     let isTaken = cache.guests.contains {
       $0.ifname == attachmentID.ifname && cache.read($0)?.netns == netns
     }
@@ -222,7 +223,7 @@ struct NetworkPlugin {
       }
   }
 
-  /// Nothing is to be done for what is not there: runtimes ask more than once.
+  /// Detaches the container. Idempotent, because runtimes repeat `DEL`.
   private func remove(_ attachmentID: CNIAttachmentID) throws(PluginError) {
     if let report = try attachment(of: attachmentID, cacheEntry(of: attachmentID)) {
       let request = DetachRequest(netns: report.netns, interface: report.interface)
@@ -244,7 +245,7 @@ struct NetworkPlugin {
       throw PluginError(.changed, "\(place) passes no frames: \(report.detail)")
     }
     try invocation.checkEarlierAddresses(areAmong: report.addresses)
-    // The client of a memif port has its own routes.
+    // A memif client manages its own routes.
     if report.memif == nil { try invocation.checkEarlierGateway(is: report.gateway) }
   }
 }

@@ -4,9 +4,9 @@ import ControlClient
 import FoundationEssentials
 import Reports
 
-/// Why something cannot be done, as whoever asked reads it.
+/// A CNI error result.
 struct PluginError: Error, Decodable {
-  /// What went wrong, by the numbers of the specification.
+  /// The error codes of the CNI specification; 100 and above are Weft's own.
   enum Code: Int {
     case version = 1
     case environment = 4
@@ -15,15 +15,15 @@ struct PluginError: Error, Decodable {
     case configuration = 7
     case later = 11
     case unavailable = 50
-    /// Unavailable, and containers that are there reach nobody.
+    /// The plugin is unavailable and existing containers may have lost connectivity.
     case cutOff = 51
-    /// Weft's own: `weftd` refused.
+    /// weftd rejected the request.
     case refused = 100
-    /// Weft's own: the container is not as it was left.
+    /// `CHECK` found that the container's networking has changed.
     case changed = 101
   }
 
-  /// A `Code`, or that of another plugin.
+  /// A `Code`, or a delegated plugin's error code.
   let code: Int
   var msg: String
   var details: String?
@@ -33,7 +33,7 @@ struct PluginError: Error, Decodable {
     msg = message
   }
 
-  /// What `weftd` says, or that it does not.
+  /// Maps an API failure to a CNI error.
   init(_ error: ControlClientError) {
     switch error {
     case .notRunning(let path):
@@ -51,9 +51,9 @@ struct PluginError: Error, Decodable {
     let details: String?
   }
 
-  /// The error on standard output.
+  /// Returns the error's JSON for standard output.
   func answer(in version: String) -> String {
-    // Runtimes decode both texts, and show or log them as they are.
+    // Sanitise both strings, because runtimes display and log them verbatim.
     let answer = ErrorResponse(
       cniVersion: version, code: code, msg: TerminalSanitiser.line(msg),
       details: details.map(TerminalSanitiser.lines))
@@ -61,7 +61,7 @@ struct PluginError: Error, Decodable {
   }
 }
 
-/// Calls `weftd`.
+/// Runs an API call, converting its error to a `PluginError`.
 func asking<Value>(
   _ body: () throws(ControlClientError) -> Value
 ) throws(PluginError) -> Value {

@@ -2,15 +2,14 @@
 
 import Glibc
 
-/// What runtimes say in the environment.
+/// Reads the `CNI_*` environment variables.
 ///
-/// Sound: each text is copied before the next call.
+/// Sound: each `getenv` result is copied before the next call.
 enum RuntimeEnvironment {
   private static let names = [
     "CNI_COMMAND", "CNI_CONTAINERID", "CNI_NETNS", "CNI_IFNAME", "CNI_ARGS", "CNI_PATH",
   ]
 
-  /// The variables that are set.
   static func read() -> [String: String] {
     var values: [String: String] = [:]
     for name in names {

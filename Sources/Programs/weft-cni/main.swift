@@ -1,13 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Puts containers of podman, containerd and Kubernetes on the overlay, as they ask for it: by the
-// Container Network Interface, versions 0.3.0 to 1.1.0.
+// The CNI plugin (versions 0.3.0 to 1.1.0) for Podman, containerd and Kubernetes.
 //
-// It is started for each container, with what is wanted in the environment and a configuration on
-// standard input, and answers on standard output. `CNIInvocation` is what it was asked,
-// `NetworkPlugin` and `IPAMPlugin` the two roles in which it can be asked, `CNIResult` and
-// `PluginError` the two answers. `DelegatedIPAMPlugin` asks another program for addresses.
-// `AttachmentCache` say which attachment was made for which `CNIAttachmentID`.
+// The runtime runs it once per operation. `CNIInvocation` parses the environment and standard
+// input. The binary acts as either `NetworkPlugin` or `IPAMPlugin`, and prints a `CNIResult` or a
+// `PluginError`. `DelegatedIPAMPlugin` runs an external IPAM plugin, and `AttachmentCache` maps
+// each `CNIAttachmentID` to its namespace.
 
 import FoundationEssentials
 import Glibc
@@ -19,13 +17,13 @@ if CommandLine.arguments.dropFirst() == ["--version"] {
 }
 let environment = RuntimeEnvironment.read()
 if environment["CNI_COMMAND"] == "VERSION" {
-  // Asked for more often than all else together, and so answered before anything is read.
+  // VERSION is the most frequent call, so answer without reading standard input.
   print(SupportedVersions.answer)
   exit(0)
 }
 var input = Data()
 do throws(PluginError) {
-  // First, so that somebody who starts it by hand is told and not waited for.
+  // Check the command first, so that a manual run fails instead of blocking on input.
   let command = try CNIInvocation.Command(environment)
   input = try BoundedInput.read(STDIN_FILENO, "the configuration")
   let invocation = try CNIInvocation(command, environment, input)

@@ -2,7 +2,7 @@
 
 import FoundationEssentials
 
-/// Puts weft-cni and its list of plugins where the host's runtime looks for them.
+/// Installs the weft-cni binary and its conflist on the host.
 struct CNIInstaller {
   private static let listName: String = "10-weft.conflist"
 
@@ -11,7 +11,7 @@ struct CNIInstaller {
   private let programDirectory: String
   private let listDirectory: String
   private var hasList: Bool = false
-  /// When a list that could not be written is tried again.
+  /// When to retry after failing to write the conflist.
   private var next: ContinuousClock.Instant?
 
   init(_ settings: Settings) {
@@ -21,13 +21,13 @@ struct CNIInstaller {
     listDirectory = settings["WEFT_CNI_CONF_DIR"] ?? "/host/cni/net.d"
   }
 
-  /// The runtime does not call it before there is the list.
+  /// Installs the binary. The runtime does not call it until the conflist exists.
   func installProgram() throws(KubeError) {
     try copy(program, to: "\(programDirectory)/weft-cni", mode: 0o755)
     for problem in problems { Log.warning(problem) }
   }
 
-  /// Installs the list once weftd knows the policies: a pod that started sooner would be open.
+  /// Installs the conflist once weftd has the policies, so that no pod starts unprotected.
   mutating func runIfDue(to sender: ClusterStateSender, at now: ContinuousClock.Instant) {
     guard !hasList, sender.hasDelivered, now >= next ?? now else { return }
     do {
@@ -39,14 +39,14 @@ struct CNIInstaller {
     }
   }
 
-  /// Takes both off the host, the list first.
+  /// Removes the conflist and then the binary.
   func remove() throws(KubeError) {
     for path in ["\(listDirectory)/\(Self.listName)", "\(programDirectory)/weft-cni"] {
       try SystemCalls.remove(path)
     }
   }
 
-  /// What else on the host keeps pods from getting their network.
+  /// Warnings about missing chained plugins and CNI configurations that take precedence.
   var problems: [String] {
     struct ConfigList: Decodable {
       struct Plugin: Decodable { let type: String }

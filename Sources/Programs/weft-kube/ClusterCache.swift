@@ -4,9 +4,10 @@ import Inet
 import Policy
 import Reports
 
-/// All that policies and services are made of, kept current, and what has changed of it.
+/// A watched cache of the Kubernetes objects that policies and services depend on, with change
+/// tracking.
 struct ClusterCache {
-  /// What weftd may have otherwise than it is, by key.
+  /// The keys of objects that may have changed since the last update to weftd.
   private struct DirtyKeys {
     var pods: Set<String> = []
     var namespaces: Set<String> = []
@@ -23,9 +24,9 @@ struct ClusterCache {
   private var pods: ResourceWatcher<PodObject>
   private var services: ResourceWatcher<ServiceObject>
   private var slices: ResourceWatcher<EndpointSliceObject>
-  /// The keys of the pods whose status shows an address.
+  /// Pod keys by the IP address in their status.
   private var claims: [IPv4Address: [String]] = [:]
-  /// The keys of slices, by that of their Service.
+  /// EndpointSlice keys by Service key.
   private var owned: [String: [String]] = [:]
   private var pending = DirtyKeys()
 
@@ -39,28 +40,28 @@ struct ClusterCache {
     )
   }
 
-  /// By name; nil until they are listed.
+  /// Keyed by name; nil until the initial list completes.
   var nodes: [String: ClusterNode]? { nodeWatch.objects }
 
-  /// Whether everything is listed: a part would open or close what the whole does not.
+  /// Whether all initial lists are complete. Partial state would allow or deny the wrong traffic.
   var isListed: Bool {
     nodes != nil && namespaces.objects != nil && policies.objects != nil && pods.objects != nil
       && services.objects != nil && slices.objects != nil
   }
 
-  /// Whether a change in the cluster would be heard of now.
+  /// Whether all watches are open.
   var isWatching: Bool {
     nodeWatch.isWatching && namespaces.isWatching && policies.isWatching && pods.isWatching
       && services.isWatching && slices.isWatching
   }
 
-  /// Whether `takeChange` has something.
+  /// Whether there are pending changes for `takeChange`.
   var hasChanged: Bool {
     !pending.pods.isEmpty || !pending.namespaces.isEmpty || !pending.policies.isEmpty
       || !pending.services.isEmpty || pending.hasNode
   }
 
-  /// Those that `advance` reads.
+  /// The open watch requests to poll before calling `advance`.
   var transfers: [any HTTPTransfer] {
     [
       policies.isWatching ? pods.transfer : nil, policies.transfer, namespaces.transfer,
@@ -68,11 +69,11 @@ struct ClusterCache {
     ].compactMap(\.self)
   }
 
-  /// Takes in what has happened; returns whether more may be there.
+  /// Processes pending watch events. Returns whether more may be ready.
   mutating func advance(at now: ContinuousClock.Instant) -> Bool {
     let (wasWatching, own) = (policies.isWatching, nodes?[node]?.facts)
-    // Policies after pods, and no pods while policies are not watched: a pod must not be known
-    // before a policy that was made earlier.
+    // Read policies after pods, and pause pods while the policy watch is down, so that a pod is
+    // never seen before an older policy.
     let progress: [Bool] = [
       wasWatching ? pods.advance(at: now) : false, policies.advance(at: now),
       namespaces.advance(at: now), services.advance(at: now), slices.advance(at: now),
@@ -85,7 +86,7 @@ struct ClusterCache {
     return progress.contains(true)
   }
 
-  /// Nil until everything is listed.
+  /// Returns the full state; nil until the initial lists are complete.
   func state() -> KubernetesState? {
     guard isListed else { return nil }
     var state = KubernetesState()
@@ -97,7 +98,7 @@ struct ClusterCache {
     return state
   }
 
-  /// What has changed since the last call, or since `forgetChanges`.
+  /// Returns and clears the pending changes.
   mutating func takeChange() -> KubernetesDelta {
     func values<Value>(_ keys: Set<String>, _ value: (String) -> Value?) -> [String: Value?] {
       Dictionary(uniqueKeysWithValues: keys.map { ($0, value($0)) })
@@ -114,7 +115,7 @@ struct ClusterCache {
     return change
   }
 
-  /// The whole state is what is told next.
+  /// Discards the pending changes, for use when the full state is sent next.
   mutating func forgetChanges() { pending = DirtyKeys() }
 
   // MARK: Pods
@@ -125,7 +126,7 @@ struct ClusterCache {
       for address in before?.addresses ?? [] { Self.remove(key, from: &claims, at: address) }
       for address in now?.addresses ?? [] { claims[address, default: []].append(key) }
       if before != nil || now != nil { pending.pods.insert(key) }
-      // Others may have won or lost an address by it.
+      // Other pods with the same address may gain or lose it.
       for address in (before?.addresses ?? []) + (now?.addresses ?? []) {
         pending.pods.formUnion(claims[address] ?? [])
       }
@@ -140,7 +141,7 @@ struct ClusterCache {
   }
 
   private func workload(_ key: String) -> Workload? {
-    // Without the labels of its namespace a pod would pass a `NotIn`.
+    // Without its namespace's labels, a pod would wrongly match a `NotIn` selector.
     guard let pod = pods.objects?[key], pod.spec.nodeName != nil, var workload = pod.workload,
       namespaces.objects?[workload.namespace] != nil
     else { return nil }

@@ -3,22 +3,23 @@
 import Inet
 import Policy
 
-/// The little that is kept of a node of Kubernetes.
+/// The fields of a Kubernetes Node that Weft uses.
 struct ClusterNode: Equatable {
   var name: String
-  /// Where it is dialled: its internal address, else its external one; of IPv6 if it has no other.
+  /// The address to dial, preferring IPv4 to IPv6 and InternalIP to ExternalIP.
   var address: UnderlayAddress?
-  /// Whether it is of the system and an architecture that the DaemonSet selects.
+  /// Whether the node's OS and architecture match the DaemonSet's selector.
   var canRunWeft: Bool = true
-  /// Its condition `NetworkUnavailable`; nil if that is not there, or unknown.
+  /// The `NetworkUnavailable` condition; nil if absent, unknown or cleared by another network
+  /// plugin.
   var isNetworkUnavailable: Bool?
-  /// What its own weftd is told of it.
+  /// The node information that is sent to the node's own weftd.
   var facts = KubernetesState.Node()
 }
 
 extension ClusterNode: WatchableResource {
   static let paths: [String] = ["/api/v1/nodes"]
-  /// Kubernetes is made for 5,000.
+  /// Kubernetes supports 5,000 nodes.
   static let countMax: Int = 20_000
   static let pageLength: Int = 50
 
@@ -73,7 +74,7 @@ extension ClusterNode: WatchableResource {
       labels["kubernetes.io/os"] == "linux"
       && ["amd64", "arm64"].contains(labels["kubernetes.io/arch"] ?? "")
     let condition = object.status?.conditions?.first { $0.type == "NetworkUnavailable" }
-    // That another network is up says nothing of Weft, which the node may have left.
+    // A condition cleared by another network plugin says nothing about Weft.
     let isOurs: Bool = condition?.reason == NetworkCondition.Verdict.up.rawValue
     isNetworkUnavailable =
       condition?.status == "True" ? true : condition?.status == "False" && isOurs ? false : nil

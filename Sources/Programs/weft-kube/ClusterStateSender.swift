@@ -4,11 +4,11 @@ import ControlClient
 import Policy
 import Reports
 
-/// Whom a courier tells.
+/// The receiver of cluster state updates, normally weftd.
 protocol ClusterStateSink {
-  /// Replaces what it knows.
+  /// Replaces the whole state.
   func set(_ state: KubernetesState) throws(ControlClientError)
-  /// Changes that.
+  /// Applies an incremental change.
   func apply(_ change: KubernetesDelta) throws(ControlClientError)
 }
 
@@ -22,35 +22,36 @@ extension ControlClient: ClusterStateSink {
   }
 }
 
-/// Brings weftd the state of the cluster once, and from then on what changes.
+/// Sends weftd the full cluster state once, and then deltas.
 struct ClusterStateSender {
-  /// Changes that come sooner after a delivery go together.
+  /// The minimum interval between updates. Changes within it are batched.
   private static let pauseMin: Duration = .milliseconds(10)
-  /// From one sign that the cluster is watched to the next.
+  /// The interval of the heartbeats that confirm the watches are alive.
   private static let signPeriod: Duration = .seconds(ClusterReport.Kubernetes.ageSecondsMax / 4)
 
   private let clock: () -> ContinuousClock.Instant
   private var daemon: [Int]?
-  /// What that daemon has; nil if it needs the whole state.
+  /// The revision that weftd has; nil if it needs the full state.
   private var revision: UInt64?
-  /// Nothing is delivered before.
+  /// The earliest time for the next update.
   private var next: ContinuousClock.Instant?
   private var lastSign: ContinuousClock.Instant?
   private var backoff = Backoff()
-  /// Why the last delivery failed, which is not said again.
+  /// The last error, kept to avoid logging it repeatedly.
   private var problem: String?
 
   init(clock: @escaping () -> ContinuousClock.Instant) { self.clock = clock }
 
-  /// Whether weftd has the state, on its disk too.
+  /// Whether weftd has received and persisted the state.
   var hasDelivered: Bool { revision != nil }
 
-  /// How long changes that wait have to; nil if none do.
+  /// Returns the time until pending changes can be sent; nil if there are none.
   func pause(for mirror: ClusterCache) -> Duration? {
     mirror.hasChanged ? next.map { $0 - clock() } : nil
   }
 
-  /// Delivers if that is due; `daemon` tells one start of weftd from another, nil: it is away.
+  /// Sends an update if one is due. `daemon` identifies the running weftd instance, or is nil if
+  /// there is none.
   mutating func runIfDue(
     to mirror: inout ClusterCache, daemon: [Int]?, _ recipient: some ClusterStateSink
   ) {
@@ -63,7 +64,7 @@ struct ClusterStateSender {
     do {
       guard try deliver(&mirror, to: recipient, at: start) else { return }
       (problem, backoff) = (nil, Backoff())
-      // In a cluster that never rests, weftd has half of its time for other things.
+      // Under constant churn, leave weftd half its time for other work.
       next = clock() + min(max(Self.pauseMin, clock() - start), .seconds(1))
     } catch {
       if problem != "\(error)" { Log.warning("cannot sync policies and services: \(error)") }
@@ -71,7 +72,7 @@ struct ClusterStateSender {
     }
   }
 
-  /// Returns whether there was something to deliver.
+  /// Returns whether anything was sent.
   private mutating func deliver(
     _ mirror: inout ClusterCache, to recipient: some ClusterStateSink,
     at now: ContinuousClock.Instant
@@ -87,13 +88,13 @@ struct ClusterStateSender {
         revision = known &+ 1
         return true
       } catch {
-        // 409: weftd has another revision. 405: it is of a version that takes no changes.
+        // 409: revision mismatch. 405: an older weftd without delta support.
         guard case .refused(let status, _) = error, [405, 409].contains(status) else { throw error }
       }
     }
     guard var state = mirror.state() else { return false }
     mirror.forgetChanges()
-    // By chance, so that a change of another sender does not fit.
+    // A random revision keeps another sender's deltas from applying.
     state.revision = UInt64.random(in: 2..<1 << 52)
     try recipient.set(state)
     if revision == nil {

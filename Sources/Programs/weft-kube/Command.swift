@@ -4,7 +4,7 @@ import ControlClient
 import FoundationEssentials
 import Reports
 
-/// The command line.
+/// The weft-kube subcommands.
 enum Command {
   private static let usage = """
     usage: weft-kube prepare | follow | ready | remove | rest | --version | --help
@@ -20,7 +20,7 @@ enum Command {
     variables, which docs/how-to/kubernetes.md lists.
     """
 
-  /// Does what the arguments say; returns the exit code.
+  /// Runs a subcommand and returns the exit code.
   static func run(_ arguments: [String]) -> Int32 {
     let settings = Settings(ProcessInfo.processInfo.environment)
     SystemCalls.endOnSignals()
@@ -55,16 +55,16 @@ enum Command {
     try removal.check()
     try write(DaemonConfigFile(settings, keepsContainers: false), settings)
     try removal.run()
-    // Not every network that may follow sets it, and while it is true the node gets no pods.
+    // Delete the condition: it blocks scheduling, and the next network plugin may not clear it.
     persisting { () throws(KubeError) in try server.set(nil, of: name) }
     Log.info("Weft is removed from this node")
   }
 
-  /// Completes the file of weftd by what the cluster says, and writes it.
+  /// Completes weftd's configuration from the cluster state and writes it.
   private static func write(_ draft: DaemonConfigFile, _ settings: Settings) throws(KubeError) {
     let (server, name) = (try KubernetesClient(settings), try settings.nodeName())
     var file: DaemonConfigFile = draft
-    // A wrong setting stops the pod here, where its message is looked for.
+    // Validate here so that a bad setting fails the init container, where users look for the error.
     _ = try settings.replacesProxy()
     let cluster = persisting { () throws(KubeError) in try server.cluster() }
     let nodes = persisting { () throws(KubeError) in try server.nodes() }
@@ -98,7 +98,7 @@ enum Command {
       let (hasTurn, hadDelivered): (Bool, Bool) = (turn.take(), sender.hasDelivered)
       sender.runIfDue(
         to: &mirror, daemon: hasTurn ? SystemCalls.identity(ofFile: settings.socket) : nil, client)
-      // The whole state takes many times the room of what is kept.
+      // Encoding the full state takes many times the cache's memory.
       if sender.hasDelivered, !hadDelivered { SystemCalls.trimMemory() }
       installation.runIfDue(to: sender, at: .now)
       if hasTurn, let nodes = mirror.nodes { reconciler.runIfDue(to: nodes, at: .now) }
@@ -107,7 +107,7 @@ enum Command {
         readyFile = nil
       }
       guard !mayHaveMore else { continue }
-      // A new weftd, and the end of a pause, are noticed only by looking.
+      // Poll, because no event signals a weftd restart or the end of a backoff.
       let usual: Duration = sender.hasDelivered ? .milliseconds(500) : .milliseconds(100)
       CurlTransfer.wait(
         for: mirror.transfers, atMost: min(usual, sender.pause(for: mirror) ?? usual))
@@ -129,7 +129,7 @@ enum Command {
     }
   }
 
-  /// Tries until it works: on a new node the way to the API server comes only with kube-proxy.
+  /// Retries until success. On a new node the API server is unreachable until kube-proxy starts.
   private static func persisting<Value>(_ body: () throws(KubeError) -> Value) -> Value {
     var backoff = Backoff()
     while true {

@@ -3,15 +3,15 @@
 import CCurl
 import FoundationEssentials
 
-/// A request by libcurl, with the pod's service account.
+/// A libcurl request authenticated with the pod's service account.
 ///
-/// Sound: the handle is this object's alone, and closed once. What a call points to is copied
-/// before the next one.
+/// Sound: this object exclusively owns the handle and closes it once. Returned buffers are copied
+/// before the next call.
 @safe final class CurlTransfer: HTTPTransfer {
   private let handle: OpaquePointer
   private let origin: String
 
-  /// Begins a request; token and certificate are read anew for each, as the kubelet renews them.
+  /// Starts a request, rereading the token and CA certificate because the kubelet rotates them.
   init(_ request: KubernetesClient.Request, origin: String, account: String) throws(KubeError) {
     let words = try SystemCalls.read("\(account)/token").split { !(0x21...0x7E).contains($0) }
     guard words.count == 1, let token = words.first else {
@@ -45,7 +45,7 @@ import FoundationEssentials
       isLast: progress.is_over, retryAfter: .seconds(max(progress.retry_after, 0)))
   }
 
-  /// Returns when one of some transfers has news, upon a signal, or after a time.
+  /// Blocks until a transfer has data, a signal arrives or the timeout expires.
   static func wait(for transfers: [any HTTPTransfer], atMost time: Duration) {
     let handles: [OpaquePointer?] = unsafe transfers.map { unsafe ($0 as? CurlTransfer)?.handle }
       .filter { unsafe $0 != nil }

@@ -3,19 +3,19 @@
 import Inet
 import Reports
 
-/// The configuration of the weftd of one node.
+/// Generates a node's weftd configuration file.
 struct DaemonConfigFile {
-  /// Values in TOML, by section and key; the top of the file has no name.
+  /// TOML-encoded values by section and key. Top-level keys use the empty section name.
   private var sections: [String: [String: String]] = [:]
   private let otherPeers: [String]
 
-  /// All that the environment says.
+  /// Sets the values that come from environment variables.
   init(_ settings: Settings, keepsContainers: Bool = true) throws(KubeError) {
     otherPeers = try settings.otherPeers()
     let levels = ["trace", "debug", "info", "notice", "warning", "error", "critical"]
     set("", "log_level", text: try settings.word("WEFT_LOG_LEVEL", of: levels))
     set("api", "socket", text: settings.socket)
-    // Pods outlive the pod of Weft, and have their names in the cluster's own DNS.
+    // Pods outlive Weft's pod and use the cluster's DNS.
     set("attachments", "on_stop", text: keepsContainers ? "keep" : "remove")
     set("dns", "domain", text: "")
     let keepsSource = try settings.word("WEFT_KEEP_SOURCE", of: ["true", "false"])
@@ -44,7 +44,8 @@ struct DaemonConfigFile {
     set("workers", "cores", list: cores.map(\.description))
   }
 
-  /// Adds what the cluster says, where the environment has not said otherwise.
+  /// Adds the peer name, peers and interface from the cluster. Environment settings take
+  /// precedence.
   mutating func place(
     _ own: ClusterNode, among nodes: [String: ClusterNode], of cluster: NodePeerMapping,
     interface: String?
@@ -59,7 +60,8 @@ struct DaemonConfigFile {
     set("underlay", "interface", text: interface)
   }
 
-  /// Names the files of a secret, which only weftd reads; returns whether there is a password.
+  /// References the Secret's password files without reading them. Returns whether there is a
+  /// password.
   mutating func takePasswords(in directory: String, exists: (String) -> Bool) -> Bool {
     guard exists("\(directory)/password") else { return false }
     set("mesh", "password_file", text: "\(directory)/password")
@@ -68,7 +70,6 @@ struct DaemonConfigFile {
     return true
   }
 
-  /// The whole file.
   var text: String {
     var text = "# Written by weft-kube at each start of the pod.\n"
     for (section, values) in sections.sorted(by: { $0.key < $1.key }) {

@@ -3,16 +3,16 @@
 import Inet
 import Reports
 
-/// Decides which peers are gone for good: deleted from the cluster, and out of the mesh's reach.
+/// Decides when to reclaim the addresses of nodes that are both deleted and unreachable.
 ///
-/// One node takes their addresses first. All others follow later and mostly find nothing left. That
-/// makes up for a first one that fails, and tells each weftd to wait for that peer no more.
+/// One node acts first and the others later. The later attempts cover a failure of the first, and
+/// tell each weftd to stop waiting for the peer.
 struct DeletedNodeTracker {
   private let cluster: NodePeerMapping
   private let own: PeerReference
   private let grace: Duration
   private var members: Set<PeerReference> = []
-  /// Since when each is both deleted and out of reach.
+  /// When each peer became both deleted and unreachable.
   private var missing: [PeerReference: ContinuousClock.Instant] = [:]
 
   init(of cluster: NodePeerMapping, seenFrom node: String, grace: Duration) {
@@ -21,7 +21,7 @@ struct DeletedNodeTracker {
     own = cluster.peer(of: node)
   }
 
-  /// Compares the nodes with who has addresses; returns who is to be taken over now.
+  /// Compares the nodes with the IPAM ring's owners and returns the peers to take over now.
   mutating func due(
     nodes: some Sequence<String>, shares: [AllocationReport.PeerTotal],
     at now: ContinuousClock.Instant
@@ -32,23 +32,23 @@ struct DeletedNodeTracker {
     for peer in known.subtracting(members) where missing[peer] == nil { missing[peer] = now }
     let reachable = shares.filter(\.isReachable).map(\.owner)
     for peer in reachable { postpone(peer, at: now) }
-    // A node that is deleted itself is no heir.
+    // A deleted node must not take over addresses.
     guard members.contains(own) else { return [] }
     let isFirst = reachable.filter(members.contains).map(\.name).min() == own.name
     let wait = isFirst ? grace : grace * 2
     return missing.filter { now - $0.value >= wait }.keys.sorted { $0.name < $1.name }
   }
 
-  /// A peer has shown that it is there, so its time begins anew.
+  /// Restarts a peer's grace period.
   mutating func postpone(_ peer: PeerReference, at now: ContinuousClock.Instant) {
     if missing[peer] != nil { missing[peer] = now }
   }
 
-  /// Nobody has seen the mesh for a while, so everybody's time begins anew.
+  /// Restarts all grace periods, for use after a gap in observing the mesh.
   mutating func postponeAll(at now: ContinuousClock.Instant) {
     missing = missing.mapValues { _ in now }
   }
 
-  /// A peer was taken over.
+  /// Stops tracking a peer after its takeover.
   mutating func settle(_ peer: PeerReference) { missing[peer] = nil }
 }

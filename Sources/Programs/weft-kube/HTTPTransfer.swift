@@ -2,23 +2,23 @@
 
 import FoundationEssentials
 
-/// What has arrived of an answer.
+/// A part of a streamed HTTP response.
 struct ResponseChunk {
-  /// The status of HTTP; 0 until it is known.
+  /// The HTTP status code; 0 until it is received.
   var status: Int
   var bytes: [UInt8]
   var isLast: Bool
-  /// The field `Retry-After` (RFC 9110, section 10.2.3); zero without one.
+  /// The `Retry-After` header (RFC 9110, section 10.2.3); zero if absent.
   var retryAfter: Duration = .zero
 }
 
-/// A request that is under way.
+/// An HTTP request in progress.
 protocol HTTPTransfer: AnyObject {
-  /// More of the answer; if it is to wait for that, then a second at most.
+  /// Returns the next part of the response. If `waiting`, blocks for up to a second.
   func next(waiting: Bool) throws(KubeError) -> ResponseChunk
 }
 
-/// What the API server says instead of an answer.
+/// A Kubernetes `Status` object that reports an error.
 struct APIErrorStatus: Decodable {
   struct Details: Decodable { let retryAfterSeconds: UInt32? }
 
@@ -26,12 +26,12 @@ struct APIErrorStatus: Decodable {
   let message: String?
   let details: Details?
 
-  /// What it says of that; inside of a watch there are no header fields.
+  /// The retry delay from the body, since errors within a watch have no headers.
   var retryAfter: Duration { .seconds(details?.retryAfterSeconds ?? 0) }
 }
 
 extension HTTPTransfer {
-  /// The whole body, from the first piece on; throws if it is a refusal.
+  /// Reads the whole body, starting with `first`. Throws unless the status is 200.
   func body(from first: ResponseChunk) throws(KubeError) -> Data {
     var (piece, body) = (first, Data(first.bytes))
     while !piece.isLast {

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Why something cannot be done, and what to do about it.
+/// A weft-kube error with a suggested fix.
 struct KubeError: Error, Equatable, CustomStringConvertible {
   let description: String
-  /// The status of HTTP, if the API server has refused.
+  /// The HTTP status, for errors from the API server.
   let status: Int?
-  /// For how long it does not want to be asked again.
+  /// The retry delay that the server requested.
   private(set) var retryAfter: Duration = .zero
 
-  /// A server that asks for more is asked again after this, or one answer could end all changes.
+  /// Caps `Retry-After`, so that one response cannot stop updates indefinitely.
   private static let retryAfterMax: Duration = .seconds(600)
 
   init(_ description: String, status: Int? = nil) {
@@ -16,7 +16,7 @@ struct KubeError: Error, Equatable, CustomStringConvertible {
     self.status = status
   }
 
-  /// What the API server says, with advice.
+  /// Creates an error from an API server response.
   init(refusal status: Int, _ message: String?, retryAfter: Duration = .zero) {
     let advice =
       switch status {

@@ -3,14 +3,13 @@
 import FoundationEssentials
 import Reports
 
-/// The requests that are made of Kubernetes.
+/// A minimal blocking client for the Kubernetes API.
 struct KubernetesClient {
-  /// One of them.
   struct Request {
     var path: String
-    /// What is to be merged into the object; nil to read it.
+    /// The body of a PATCH request; nil for GET.
     var patch: String?
-    /// How long all of it may take.
+    /// The timeout for the whole request.
     var seconds: Int = 30
   }
 
@@ -23,16 +22,16 @@ struct KubernetesClient {
     let items: [Object]?
   }
 
-  /// Bytes of one page or one event at most; a node has some ten thousand.
+  /// The limit in bytes for a list page or watch event. A Node takes tens of kilobytes.
   static let responseLengthMax: Int = 16 << 20
-  /// What is said beyond that.
+  /// The error for exceeding `responseLengthMax`.
   static let tooLong = KubeError(
     "the API server's response exceeds \(responseLengthMax) bytes: look for an oversized object")
 
-  /// Begins a request.
+  /// Starts a request.
   let open: (Request) throws(KubeError) -> any HTTPTransfer
 
-  /// Which cluster this is: its first namespace lives as long as it does.
+  /// Identifies the cluster by the UID of its `kube-system` namespace.
   func cluster() throws(KubeError) -> NodePeerMapping {
     struct Namespace: Decodable {
       struct Metadata: Decodable { let uid: String }
@@ -42,12 +41,12 @@ struct KubernetesClient {
     return NodePeerMapping(identity: try Self.decode(Namespace.self, body).metadata.uid)
   }
 
-  /// All nodes as they are now, or the one of a name.
+  /// Lists all nodes, or only the named one.
   func nodes(named name: String? = nil) throws(KubeError) -> [String: ClusterNode] {
     try list(ClusterNode.self, at: ClusterNode.paths[0], named: name).objects
   }
 
-  /// The objects of a kind as they are now, by their keys, and where a watch goes on from them.
+  /// Lists a collection. Returns the objects by key and the resource version to watch from.
   func list<Object: WatchableResource>(
     _ kind: Object.Type, at collection: String, named name: String? = nil
   ) throws(KubeError) -> (objects: [String: Object], version: String) {
@@ -65,7 +64,7 @@ struct KubernetesClient {
     throw Object.tooMany
   }
 
-  /// Asks for all changes of a collection after a version, for some minutes.
+  /// Starts a watch from a resource version, with a random timeout of 5 to 10 minutes.
   func watch(_ collection: String, after version: String) throws(KubeError) -> any HTTPTransfer {
     let seconds = Int.random(in: 300...600)
     let path =
@@ -74,7 +73,7 @@ struct KubernetesClient {
     return try open(Request(path: path, seconds: seconds + 30))
   }
 
-  /// Sets the condition `NetworkUnavailable` of a node, or with nil removes it.
+  /// Sets a node's `NetworkUnavailable` condition, or deletes it if `verdict` is nil.
   func set(_ verdict: NetworkCondition.Verdict?, of node: String) throws(KubeError) {
     let now: String = Date().ISO8601Format()
     let fields: String? = verdict.map {
@@ -90,7 +89,7 @@ struct KubernetesClient {
         patch: #"{"status":{"conditions":[\#(condition)]}}"#))
   }
 
-  /// Whether a pod of Weft in a namespace is ready on a node.
+  /// Whether the node has a ready Weft pod.
   func hasReadyPod(on node: String, in namespace: String) throws(KubeError) -> Bool {
     struct Pod: Decodable {
       struct Condition: Decodable, Equatable { let type, status: String }
@@ -107,7 +106,6 @@ struct KubernetesClient {
     }
   }
 
-  /// Reads what the API server has sent.
   static func decode<Value: Decodable>(_ type: Value.Type, _ data: Data) throws(KubeError) -> Value
   {
     do { return try JSONDecoder().decode(type, from: data) } catch {
@@ -123,7 +121,7 @@ struct KubernetesClient {
 }
 
 extension KubernetesClient {
-  /// The one of the cluster that this pod runs in.
+  /// Creates a client with the in-cluster configuration.
   init(_ settings: Settings) throws(KubeError) {
     let (origin, account) = (try settings.origin(), settings.accountDirectory)
     self.init { (request) throws(KubeError) in

@@ -2,16 +2,15 @@
 
 import Reports
 
-/// A line for each event on standard error; the container's runtime adds the time.
+/// Logs to standard error without timestamps, which the container runtime adds.
 enum Log {
-  /// Something was done.
   static func info(_ text: String) { write("info", text) }
 
-  /// Something has failed, and will be tried again.
+  /// For failures that will be retried.
   static func warning(_ text: String) { write("warning", text) }
 
   private static func write(_ level: String, _ text: String) {
-    // Parts of it are others' words, which must not begin a line of their own.
+    // Escape newlines, because messages include untrusted text.
     SystemCalls.logError("\(level) \(TerminalSanitiser.line(text))")
   }
 }

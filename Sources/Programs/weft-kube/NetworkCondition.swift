@@ -3,12 +3,12 @@
 import Inet
 import Reports
 
-/// Decides on the condition `NetworkUnavailable` of nodes, which keeps new pods off them.
+/// Decides the `NetworkUnavailable` node condition, which keeps new pods off a node.
 ///
-/// Each node speaks for itself. For one whose pod of Weft is gone the others do, the first three by
-/// name, one after the other.
+/// Each node sets its own. If a node's Weft pod is gone, the first three reachable peers by name
+/// set it, after staggered delays.
 struct NetworkCondition {
-  /// What is said of a node; the words are its reason.
+  /// The raw value is the condition's `reason`.
   enum Verdict: String {
     case up = "WeftIsUp"
     case down = "WeftIsDown"
@@ -25,22 +25,23 @@ struct NetworkCondition {
     }
   }
 
-  /// For how long weftd may be away, as it is for a restart.
+  /// How long weftd may be down, to allow for restarts.
   static let timeout: Duration = .seconds(15)
   private static let speakerCount: Int = 3
 
   private let cluster: NodePeerMapping
   private let node: String
-  /// When weftd was last seen to serve, or first asked; one that hangs is slow to fail.
+  /// When weftd was last seen up, or first checked. Measured from here because a hung daemon fails
+  /// slowly.
   private var lastUp: ContinuousClock.Instant?
-  /// Since when nodes are out of reach that are said to have their network.
+  /// When each node that is marked available became unreachable.
   private var missing: [String: ContinuousClock.Instant] = [:]
 
   init(of cluster: NodePeerMapping, seenFrom node: String) {
     (self.cluster, self.node) = (cluster, node)
   }
 
-  /// What is to be said of this node; nil if it has been.
+  /// Returns the condition to set on this node; nil if no update is needed.
   mutating func own(
     among nodes: [String: ClusterNode], isUp: Bool, at now: ContinuousClock.Instant
   ) -> Verdict? {
@@ -51,7 +52,8 @@ struct NetworkCondition {
     return now - since >= Self.timeout && own.isNetworkUnavailable != true ? .down : nil
   }
 
-  /// The nodes that are `gone` unless their pod is ready; each comes again after the same time.
+  /// Returns the unreachable nodes to mark `gone` unless their pod is ready, and restarts their
+  /// timers.
   mutating func suspects(
     among nodes: [String: ClusterNode], shares: [AllocationReport.PeerTotal],
     at now: ContinuousClock.Instant

@@ -1,16 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Which weft-kube of a node tells weftd, while a new pod runs beside the old one.
-///
-/// Both see the same cluster at different moments, and would undo each other's changes.
+/// Elects one weft-kube per node to update weftd while old and new pods overlap. Two would
+/// overwrite each other's changes.
 struct NodeLeaderLock {
-  /// Locked by the one whose turn it is.
+  /// The file that the leader locks exclusively.
   private let turn: Int32?
-  /// Locked by all, shared.
+  /// The file on which every instance holds a shared lock.
   private let presence: Int32?
   private var isTaken: Bool = false
 
-  /// Its files are beside the socket of weftd; without them it is alone.
+  /// Opens lock files next to weftd's socket. If that fails, this instance assumes it is alone.
   init(socket: String) {
     (turn, presence) = (
       SystemCalls.openLock("\(socket).kube-turn"), SystemCalls.openLock("\(socket).kube")
@@ -18,12 +17,12 @@ struct NodeLeaderLock {
     if let presence { _ = SystemCalls.lock(presence, isShared: true) }
   }
 
-  /// Whether it is this one's turn, which then lasts until it ends.
+  /// Tries to become the leader. Leadership lasts until the process exits.
   mutating func take() -> Bool {
     isTaken = isTaken || turn.map { SystemCalls.lock($0) } ?? true
     return isTaken
   }
 
-  /// For one that is about to end: whether no other stays.
+  /// Returns whether this is the last instance. Call only when exiting.
   func leave() -> Bool { presence.map { SystemCalls.lock($0) } ?? true }
 }

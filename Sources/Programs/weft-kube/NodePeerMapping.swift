@@ -3,27 +3,27 @@
 import Inet
 import Reports
 
-/// Which peers of the mesh are the nodes of one cluster.
+/// Maps Kubernetes nodes to mesh peers.
 ///
-/// A node's nickname in the mesh is its name, and its name there is computed from that and the
-/// cluster. So a peer shows by itself that it is a node of ours, also long after it was deleted,
-/// and nobody has to keep a list. The computation must never change.
+/// The nickname is the node name, and the peer name is a hash of the nickname and the cluster ID.
+/// Membership can thus be verified without a stored list, even after a node is deleted. The hash
+/// must never change.
 struct NodePeerMapping {
-  /// Nodes that one of them dials at most; it hears of the others from these.
+  /// The maximum number of nodes to dial. The rest are discovered through gossip.
   static let targetCountMax: Int = 32
   private static let nicknameLengthMax: Int = 64
-  /// Marks a shortened name; no node has it in its own.
+  /// Marks a truncated nickname. Node names cannot contain it.
   private static let cut: Character = "~"
 
-  /// What no other cluster has.
+  /// The cluster's unique ID.
   let identity: String
 
-  /// The peer that a node is.
+  /// Returns the peer name and nickname of a node.
   func peer(of node: String) -> PeerReference {
     let nickname =
       node.utf8.count <= Self.nicknameLengthMax
       ? node : "\(node.prefix(47))\(Self.cut)\(String(Self.hash(node), radix: 16))"
-    // A unicast, locally administered address, as all names of peers are.
+    // Peer names are locally administered unicast MAC addresses.
     let bits = (Self.hash("\(identity)/\(nickname)") >> 16) & ~(1 << 40) | 1 << 41
     return PeerReference(name: PeerName(bits: bits), nickname: nickname)
   }
@@ -31,12 +31,12 @@ struct NodePeerMapping {
   /// Whether a peer is a node of this cluster, or was one.
   func owns(_ peer: PeerReference) -> Bool { self.peer(of: peer.nickname) == peer }
 
-  /// The name of the node that a peer is; nil if it was too long to be kept.
+  /// Returns a peer's node name; nil if the nickname was truncated.
   static func nodeName(of peer: PeerReference) -> String? {
     peer.nickname.contains(cut) ? nil : peer.nickname
   }
 
-  /// Whom a node dials: those that follow it by name, round and round, and other hosts.
+  /// Returns the dial targets: the next nodes in cyclic name order, plus `others`.
   static func targets(
     of own: String, among nodes: [String: ClusterNode], and others: [String]
   ) -> [String] {
@@ -46,7 +46,7 @@ struct NodePeerMapping {
     return Set(addresses.prefix(targetCountMax).map(\.description) + others).sorted()
   }
 
-  /// FNV-1a, stirred so that the last byte reaches all bits.
+  /// FNV-1a with a final avalanche step.
   private static func hash(_ text: String) -> UInt64 {
     var hash: UInt64 = 0xCBF2_9CE4_8422_2325
     for byte in text.utf8 { hash = (hash ^ UInt64(byte)) &* 0x100_0000_01B3 }

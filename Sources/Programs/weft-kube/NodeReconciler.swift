@@ -4,17 +4,15 @@ import ControlClient
 import Inet
 import Reports
 
-/// Compares what weftd does with what the nodes call for, and does what is missing.
-///
-/// It does so upon each change, and every few seconds without one, as weftd may be restarted.
+/// Reconciles weftd's peers, address takeovers and node conditions with the node list. Runs on each
+/// change and every few seconds, because weftd may restart.
 struct NodeReconciler {
-  /// What the environment says about it.
   struct Options {
     let node: String
-    /// That of the pods of Weft.
+    /// The namespace of Weft's pods.
     let namespace: String
     let otherPeers: [String]
-    /// How long a deleted node has to be out of reach before it loses its addresses.
+    /// How long a deleted node must be unreachable before its addresses are reclaimed.
     let grace: Duration
 
     init(_ settings: Settings) throws(KubeError) {
@@ -33,14 +31,14 @@ struct NodeReconciler {
   private let client: ControlClient
   private var departures: DeletedNodeTracker
   private var condition: NetworkCondition
-  /// The API server has asked not to be asked before.
+  /// The end of the API server's `Retry-After` period.
   private var quietUntil: ContinuousClock.Instant?
   private var nodes: [String: ClusterNode] = [:]
   private var lastRound: ContinuousClock.Instant?
-  /// How long weftd had run at the last round; nil if it did not answer.
+  /// weftd's uptime at the last round, to detect restarts; nil if it did not respond.
   private var uptime: UInt64?
   private var isExposed: Bool = false
-  /// What failed in the last round, which is not said again.
+  /// The last round's errors, kept to avoid logging them repeatedly.
   private var problems: Set<String> = []
 
   init(
@@ -55,7 +53,7 @@ struct NodeReconciler {
     condition = NetworkCondition(of: cluster, seenFrom: options.node)
   }
 
-  /// Makes a round if one is due.
+  /// Runs a reconciliation round if one is due.
   mutating func runIfDue(to nodes: [String: ClusterNode], at now: ContinuousClock.Instant) {
     let pause = nodes == self.nodes && isExposed ? Self.period : .seconds(1)
     if let lastRound, now - lastRound < pause { return }
@@ -66,7 +64,7 @@ struct NodeReconciler {
       (uptime, isExposed) = (nil, false)
       found.insert("\(error)")
     }
-    // None waits for another: the host's own address may be one that has to be taken over.
+    // Steps run independently: getting the host's address may depend on a takeover.
     func attempt(_ failure: String, isOfServer: Bool = true, _ step: () throws -> Void) {
       guard !isOfServer || now >= quiet ?? now else { return }
       do { try step() } catch {
@@ -84,7 +82,7 @@ struct NodeReconciler {
     quietUntil = quiet
     for problem in found.subtracting(problems).sorted() { Log.warning(problem) }
     if found.isEmpty, !problems.isEmpty { Log.info("recovered from earlier errors") }
-    // From its end, so that slow rounds leave time for the watch.
+    // Measure from the end of the round, so that slow rounds do not starve the watches.
     (problems, lastRound) = (found, .now)
   }
 
@@ -113,17 +111,18 @@ struct NodeReconciler {
   ) throws {
     for peer in departures.due(nodes: nodes.keys, shares: shares, at: now) {
       departures.postpone(peer, at: now)
-      // A watch may be behind, and a list is not.
+      // Confirm with a list, because the watch may lag.
       let present = try server.nodes(named: NodePeerMapping.nodeName(of: peer)).keys
       guard !present.map(cluster.peer).contains(peer) else { continue }
-      // weftd refuses if it reaches the peer at this moment.
+      // weftd rejects the takeover if the peer is reachable.
       let count = try client.call(API.takeOver, peer.name.description).count
       departures.settle(peer)
       Log.info("node \(peer.nickname) is gone: \(count) addresses taken over")
     }
   }
 
-  /// A node needs an address of its own before it has a pod, to reach those of other nodes.
+  /// Gives the node an overlay address, which it needs to reach remote pods even before it has its
+  /// own.
   private mutating func expose() throws {
     guard !isExposed else { return }
     let addresses = try client.call(API.expose, ExposeRequest(addresses: [])).addresses

@@ -4,10 +4,10 @@ import ControlClient
 import FoundationEssentials
 import Reports
 
-/// Takes Weft off a node on which it does not run any more.
+/// Uninstalls Weft from a node where it is no longer running.
 ///
-/// Only weftd knows all that it has made in the kernel, so one is started to take that over and to
-/// stop for good.
+/// Only weftd knows all its kernel state, so a temporary one is started to adopt that state and
+/// remove it on shutdown.
 struct NodeUninstaller {
   private let settings: Settings
   private let client: ControlClient
@@ -17,14 +17,14 @@ struct NodeUninstaller {
     client = ControlClient(socketPath: settings.socket)
   }
 
-  /// Throws if a weftd runs.
+  /// Throws if weftd is running.
   func check() throws(KubeError) {
     guard (try? client.call(API.status)) == nil else {
       throw KubeError("weftd is still running on this node: delete the Weft DaemonSet first")
     }
   }
 
-  /// Needs the file of a weftd that keeps no containers; may be run again.
+  /// Requires a configuration with `on_stop = "remove"`. Idempotent.
   func run() throws(KubeError) {
     try CNIInstaller(settings).remove()
     let process = try SystemCalls.start(["weftd", "--config", settings.daemonFile])
@@ -34,7 +34,7 @@ struct NodeUninstaller {
       throw KubeError("weftd failed to remove its interfaces and rules: see its output above")
     }
     let socketFolder: String = URL(filePath: settings.socket).deletingLastPathComponent().path
-    // Both are mounted, and so stay.
+    // Both directories are mount points, so only empty them.
     for directory in [settings.storeDirectory, socketFolder] where directory.hasSuffix("/weft") {
       for name in (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? [] {
         try SystemCalls.remove("\(directory)/\(name)")
@@ -42,7 +42,7 @@ struct NodeUninstaller {
     }
   }
 
-  /// Hands the node's addresses to a node that keeps Weft, if there is one.
+  /// Transfers the node's address ranges to a remaining peer, if any.
   private func leave() {
     _ = wait(seconds: 5) { $0.mesh?.peers ?? 1 > 1 }
     do { _ = try client.call(API.leave, true) } catch {

@@ -4,7 +4,7 @@ import Inet
 import Policy
 import Reports
 
-/// What is kept of any object's metadata.
+/// The fields of Kubernetes `ObjectMeta` that Weft uses.
 struct ObjectMetadata: Decodable, Equatable {
   let name: String
   let namespace: String?
@@ -15,7 +15,7 @@ struct ObjectMetadata: Decodable, Equatable {
   var fullName: String { "\(namespace ?? "")/\(name)" }
 }
 
-/// What is kept of a namespace.
+/// The fields of a Kubernetes Namespace that Weft uses.
 struct NamespaceObject: WatchableResource {
   static let paths: [String] = ["/api/v1/namespaces"]
 
@@ -30,7 +30,7 @@ extension NetworkPolicy: WatchableResource {
   var key: String { fullName }
 }
 
-/// What is kept of a pod.
+/// The fields of a Kubernetes Pod that Weft uses.
 struct PodObject: WatchableResource {
   struct Port: Decodable, Equatable {
     let name: String?
@@ -65,12 +65,13 @@ struct PodObject: WatchableResource {
 
   var key: String { metadata.fullName }
 
-  /// Of two that show one address the greater has it: the other's status is behind.
+  /// Breaks ties between pods that report the same IP. The greater value wins; the other status is
+  /// stale.
   var claim: (Int, String, String) {
     (metadata.deletionTimestamp == nil ? 1 : 0, metadata.creationTimestamp ?? "", metadata.name)
   }
 
-  /// Nil if it is not on the overlay; one that has ended still shows an address that is free.
+  /// Nil for host-network pods and for finished pods, whose status still shows a released address.
   var workload: Workload? {
     guard spec.hostNetwork != true, !["Succeeded", "Failed"].contains(status?.phase) else {
       return nil

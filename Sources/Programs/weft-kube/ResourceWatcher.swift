@@ -2,20 +2,20 @@
 
 import FoundationEssentials
 
-/// A kind of object that the API server lists and watches.
+/// A Kubernetes resource type that can be listed and watched.
 protocol WatchableResource: Decodable, Equatable {
-  /// Where it is; a server that does not have one of these is asked for the next.
+  /// The collection's API paths, tried in order on status 404.
   static var paths: [String] { get }
-  /// Objects that are kept at most.
+  /// The maximum number of cached objects.
   static var countMax: Int { get }
-  /// Objects that are asked for at once.
+  /// The page size of list requests.
   static var pageLength: Int { get }
-  /// What no other of its kind has.
+  /// Unique among objects of this type.
   var key: String { get }
 }
 
 extension WatchableResource {
-  /// Kubernetes is made for 150,000 pods.
+  /// Kubernetes supports 150,000 pods.
   static var countMax: Int { 200_000 }
   static var pageLength: Int { 100 }
   static var tooMany: KubeError {
@@ -23,10 +23,9 @@ extension WatchableResource {
   }
 }
 
-/// The objects of one kind, kept current: listed once, then watched from where the last watch
-/// ended.
+/// Keeps a cache of one resource type up to date using list and watch.
 struct ResourceWatcher<Object: WatchableResource> {
-  /// One line of a watch.
+  /// A watch event.
   private enum Event: Decodable {
     case present(Object, version: String)
     case deleted(Object, version: String)
@@ -54,10 +53,10 @@ struct ResourceWatcher<Object: WatchableResource> {
     }
   }
 
-  /// A watch that has lasted so long shows that the server is well.
+  /// A watch that lasts this long resets the backoff.
   private static var healthyTime: Duration { .seconds(30) }
 
-  /// By key; nil until they are listed, and as they were last while the server does not answer.
+  /// The objects by key; nil before the first list. Retained while the server is unreachable.
   private(set) var objects: [String: Object]?
   /// Whether the server has accepted a watch that is still open.
   private(set) var isWatching: Bool = false
@@ -65,21 +64,21 @@ struct ResourceWatcher<Object: WatchableResource> {
   private(set) var transfer: (any HTTPTransfer)?
 
   private let server: KubernetesClient
-  /// What those were that have changed since `takeChanges`; nil for one that is new.
+  /// The previous values of objects changed since `takeChanges`; nil for new objects.
   private var changes: [String: Object?] = [:]
-  /// Which of the kind's paths is asked.
+  /// The current index into `Object.paths`.
   private var pathIndex: Int = 0
-  /// Nil: they have to be listed.
+  /// The resource version to watch from; nil if a list is needed.
   private var version: String?
-  /// The beginning of an event whose end has not arrived.
+  /// A partially received event.
   private var line: [UInt8] = []
   private var backoff = Backoff()
-  /// When the transfer has begun, or the next one may.
+  /// When the current request started, or the earliest time for the next.
   private var start: ContinuousClock.Instant?
 
   init(_ server: KubernetesClient) { self.server = server }
 
-  /// Takes in what has happened, and waits only for a list; returns whether more may be there.
+  /// Processes pending events, blocking only for a list. Returns whether more may be ready.
   @discardableResult
   mutating func advance(at now: ContinuousClock.Instant) -> Bool {
     if let start, now < start { return false }
@@ -96,7 +95,7 @@ struct ResourceWatcher<Object: WatchableResource> {
       guard piece.isLast else { return !piece.bytes.isEmpty }
     } catch {
       failure = error
-      // 410: the server has forgotten our version. 504: it has not come as far, after a restore.
+      // 410: our version has expired. 504: it is ahead of the server, as after a restore.
       if error.status == 410 || error.status == 504 { version = nil }
       if error.status == 404 { (version, pathIndex) = (nil, (pathIndex + 1) % Object.paths.count) }
       let isUsual = error.status == 410 || error.status == 404 && pathIndex > 0
@@ -104,13 +103,13 @@ struct ResourceWatcher<Object: WatchableResource> {
     }
     let wasLong: Bool = start.map { now - $0 >= Self.healthyTime } ?? false
     if wasLong { backoff = Backoff() }
-    // A list may have taken long before it was refused, and the pause begins behind it.
+    // Start the backoff now, because a failed list may have taken a long time.
     let pause: Duration = wasLong && failure == nil ? .zero : backoff.next(after: failure)
     (transfer, line, start, isWatching) = (nil, [], max(now, .now) + pause, false)
     return pause == .zero
   }
 
-  /// What the objects were that have changed since the last call, by key; nil for one that is new.
+  /// Returns the previous values of the objects changed since the last call; nil for new objects.
   mutating func takeChanges() -> [String: Object?] {
     defer { changes = [:] }
     return changes
@@ -118,7 +117,7 @@ struct ResourceWatcher<Object: WatchableResource> {
 
   private mutating func set(_ object: Object?, for key: String) {
     let old: Object? = objects?[key]
-    // Most events are about something that is not kept.
+    // Most events change only fields that are not decoded.
     guard old != object else { return }
     if changes[key] == nil { changes.updateValue(old, forKey: key) }
     objects?[key] = object
@@ -148,7 +147,7 @@ struct ResourceWatcher<Object: WatchableResource> {
       guard line.count <= KubernetesClient.responseLengthMax else { throw KubernetesClient.tooLong }
       guard objects?.count ?? 0 <= Object.countMax else { throw Object.tooMany }
     } catch {
-      // From the same version the same would come again, unless the server is only busy.
+      // Relist, because resuming would repeat the error, unless the server is just throttling.
       if error.status != 429 { version = nil }
       throw error
     }

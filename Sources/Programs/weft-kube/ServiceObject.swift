@@ -4,9 +4,9 @@ import Inet
 import Policy
 import Reports
 
-/// What is kept of a Service.
+/// The fields of a Kubernetes Service that Weft uses.
 struct ServiceObject: WatchableResource {
-  /// Of a Service or of a slice; the API server does not check the numbers of the latter.
+  /// A Service or EndpointSlice port. The API server does not validate slice port numbers.
   struct Port: Decodable, Equatable {
     let name: String?
     let `protocol`: String?
@@ -55,7 +55,8 @@ struct ServiceObject: WatchableResource {
 
   var key: String { metadata.fullName }
 
-  /// As a node sees it; nil without a cluster IP, and if it asks for another proxy.
+  /// Builds the Service as seen from `node`. Returns nil if it has no cluster IP or selects another
+  /// proxy.
   func service(with slices: [EndpointSliceObject], at node: String) -> KubernetesService? {
     let texts: [String] = spec.clusterIPs ?? [spec.clusterIP ?? ""]
     let address: IPv4Address? = texts.compactMap { IPv4Address($0) }.first
@@ -88,7 +89,7 @@ struct ServiceObject: WatchableResource {
   ) -> [KubernetesService.Port] {
     (spec.ports ?? []).compactMap { port -> KubernetesService.Port? in
       guard let number = port.number, let transport = port.transport else { return nil }
-      // One that moves between slices is in both for a moment.
+      // Deduplicate: an endpoint moving between slices is briefly in both.
       var seen: Set<[UInt128]> = []
       let endpoints = slices.flatMap { $0.endpoints(of: port, at: node) }
         .sorted { $0.rank < $1.rank }.filter {
@@ -117,15 +118,14 @@ struct ServiceObject: WatchableResource {
     return part
   }
 
-  /// Not those of a balancer that makes connections of its own, which nobody is to pass by.
+  /// The load balancer IPs, except those with `ipMode: Proxy`, which must not be bypassed.
   private var balancerAddresses: [String] {
     let entrances = (status?.loadBalancer?.ingress ?? []).filter { $0.ipMode != "Proxy" }
     return entrances.compactMap(\.ip)
   }
 
-  /// Those of IPv4; none if they admit everybody.
-  ///
-  /// The API server lets blanks around them pass, and numbers that begin with zeros.
+  /// The IPv4 source ranges; empty if all sources are allowed. Tolerates whitespace and leading
+  /// zeros, as the API server does.
   private var sourceRanges: [IPv4Prefix] {
     let ranges: [IPv4Prefix] = (spec.loadBalancerSourceRanges ?? []).compactMap { text in
       let numbers = text.split { !$0.isNumber }.compactMap { UInt8($0) }
@@ -137,7 +137,7 @@ struct ServiceObject: WatchableResource {
   }
 }
 
-/// What is kept of an EndpointSlice.
+/// The fields of a Kubernetes EndpointSlice that Weft uses.
 struct EndpointSliceObject: WatchableResource {
   struct Conditions: Decodable, Equatable {
     let ready: Bool?
@@ -157,14 +157,14 @@ struct EndpointSliceObject: WatchableResource {
     let conditions: Conditions?
     let hints: Hints?
     let nodeName: String?
-    /// Has the node before Kubernetes 1.21.
+    /// Holds the node name before Kubernetes 1.21.
     let topology: [String: String]?
   }
 
   static let paths: [String] = ["v1", "v1beta1"].map {
     "/apis/discovery.k8s.io/\($0)/endpointslices"
   }
-  /// Each may have 1,000 endpoints.
+  /// Small, because a slice can have 1,000 endpoints.
   static let pageLength: Int = 40
 
   let metadata: ObjectMetadata
@@ -174,12 +174,12 @@ struct EndpointSliceObject: WatchableResource {
 
   var key: String { metadata.fullName }
   var isIPv6: Bool { addressType == "IPv6" }
-  /// The key of its Service.
+  /// The key of the owning Service.
   var owner: String {
     "\(metadata.namespace ?? "")/\(metadata.labels?["kubernetes.io/service-name"] ?? "")"
   }
 
-  /// Those that can answer for a port of the Service.
+  /// Returns the ready, or terminating but serving, endpoints of a Service port.
   func endpoints(of port: ServiceObject.Port, at node: String) -> [KubernetesService.Endpoint] {
     let name = port.name ?? ""
     let own = ports?.first { $0.name ?? "" == name && $0.transport == port.transport }
@@ -205,7 +205,7 @@ struct EndpointSliceObject: WatchableResource {
 }
 
 extension ObjectMetadata {
-  /// Whether it has the label by which kube-proxy leaves a Service or a slice out.
+  /// Whether the object has the headless label, which makes kube-proxy ignore it.
   fileprivate var isHeadless: Bool { labels?["service.kubernetes.io/headless"] != nil }
 }
 

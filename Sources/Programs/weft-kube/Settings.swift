@@ -4,7 +4,7 @@ import ControlClient
 import Inet
 import Reports
 
-/// What the environment says; an empty variable is as good as none.
+/// Settings from environment variables. Empty variables count as unset.
 struct Settings {
   private let environment: [String: String]
 
@@ -12,25 +12,22 @@ struct Settings {
     self.environment = environment.filter { !$0.value.isEmpty }
   }
 
-  /// A variable as it is.
   subscript(name: String) -> String? { environment[name] }
 
-  /// The socket of weftd.
   var socket: String { self["WEFT_SOCKET"] ?? ControlClient.defaultSocketPath }
-  /// Where the file of weftd is written.
+  /// The path of the generated weftd configuration.
   var daemonFile: String { self["WEFT_CONFIG"] ?? "/etc/weft/weft.toml" }
-  /// Where the secret with the passwords is mounted.
+  /// The mount point of the password Secret.
   var secretDirectory: String { self["WEFT_SECRET_DIR"] ?? "/etc/weft-secret" }
-  /// Where the pod's token and the cluster's certificate are.
+  /// The directory with the service account token and CA certificate.
   var accountDirectory: String {
     self["WEFT_ACCOUNT_DIR"] ?? "/var/run/secrets/kubernetes.io/serviceaccount"
   }
 
-  /// The folder of weftd's store.
   var storeDirectory: String { "/var/lib/weft" }
-  /// The file by which a container shows its probe that it has started; nil if there is none.
+  /// The file that signals readiness to the probe, if configured.
   var readyFile: String? { self["WEFT_READY_FILE"] }
-  /// That of this pod.
+  /// This pod's Kubernetes namespace.
   var namespace: String { self["WEFT_NAMESPACE"] ?? "kube-system" }
 
   /// The node that this pod runs on.
@@ -41,7 +38,7 @@ struct Settings {
     return name
   }
 
-  /// Where the API server is, as the beginning of a URL.
+  /// Returns the API server's base URL.
   func origin() throws(KubeError) -> String {
     guard let host = self["KUBERNETES_SERVICE_HOST"],
       host.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || ".-:".contains($0)) })
@@ -60,7 +57,7 @@ struct Settings {
   /// Whether the cluster runs without kube-proxy.
   func replacesProxy() throws(KubeError) -> Bool {
     guard try word("WEFT_REPLACE_KUBE_PROXY", of: ["true", "false"]) == "true" else { return false }
-    // The kubelet sets both to the cluster IP, which leads nowhere until weftd is told of it.
+    // The kubelet sets both to the cluster IP, which is unreachable until weftd knows the Service.
     guard self["KUBERNETES_SERVICE_HOST"] != self["KUBERNETES_PORT_443_TCP_ADDR"] ?? "" else {
       throw KubeError(
         "without kube-proxy the Service kubernetes is unreachable: set KUBERNETES_SERVICE_HOST and "
@@ -69,24 +66,22 @@ struct Settings {
     return true
   }
 
-  /// Hosts outside of the cluster that are dialled, too.
+  /// Returns additional peers to dial outside the cluster.
   func otherPeers() throws(KubeError) -> [String] {
     try list("WEFT_PEERS", of: "hosts like 192.0.2.1") { PeerTarget($0) == nil ? nil : $0 }
   }
 
-  /// A variable that is a whole number.
   func number(_ name: String, in range: ClosedRange<Int>) throws(KubeError) -> Int? {
     try value(name, "a whole number from \(range.lowerBound) to \(range.upperBound)") { text in
       Int(text).flatMap { range.contains($0) ? $0 : nil }
     }
   }
 
-  /// A variable that is one of some words.
   func word(_ name: String, of words: [String]) throws(KubeError) -> String? {
     try value(name, "one of \(words.joined(separator: ", "))") { words.contains($0) ? $0 : nil }
   }
 
-  /// A variable with commas or blanks between its values.
+  /// Parses a comma- or whitespace-separated variable.
   func list<Value>(
     _ name: String, of accepted: String, _ read: (String) -> Value?
   ) throws(KubeError) -> [Value] {
@@ -97,7 +92,7 @@ struct Settings {
     } ?? []
   }
 
-  /// A variable that `read` has to make sense of.
+  /// Parses a variable with `read`. Returns nil if it is unset and throws if it is invalid.
   func value<Value>(
     _ name: String, _ accepted: String, _ read: (String) -> Value?
   ) throws(KubeError) -> Value? {
@@ -106,7 +101,7 @@ struct Settings {
     return value
   }
 
-  /// The text if it is a network of at least four addresses.
+  /// Returns `text` if it is an IPv4 network of at least four addresses.
   static func network(_ text: String) -> String? {
     IPv4Prefix(text).flatMap { $0.address == $0.network && $0.length <= 30 ? text : nil }
   }

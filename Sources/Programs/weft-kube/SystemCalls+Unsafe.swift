@@ -7,28 +7,26 @@ import Inet
 import Reports
 import Synchronization
 
-/// What is asked of the kernel.
+/// System call wrappers for weft-kube.
 ///
-/// Sound: texts and bytes are lent for the length of a call. The list of interfaces is read before
-/// it is freed, and an address is read as one of IPv4 only if its family says so. The
-/// arguments of a program are freed after it is started.
+/// Sound: strings and buffers are borrowed only for the call. The interface list is read before it
+/// is freed, and an address is read only after its family is checked. Spawn arguments are freed
+/// after the process starts.
 enum SystemCalls {
   private static let isStopRequested: Atomic<Bool> = Atomic(false)
 
-  /// Whether SIGTERM or SIGINT has come since `delayEndOnSignals`.
+  /// Whether SIGTERM or SIGINT was received since `delayEndOnSignals`.
   static var isEnding: Bool { isStopRequested.load(ordering: .relaxed) }
 
-  /// Has SIGTERM and SIGINT end the process, also the first one of a container.
-  ///
-  /// There is nothing to save: all that it knows it can ask for again.
+  /// Exits immediately on SIGTERM and SIGINT, even as PID 1. There is no state to save.
   static func endOnSignals() {
     for number in [SIGTERM, SIGINT] { signal(number) { _exit(128 + $0) } }
     signal(SIGPIPE, SIG_IGN)
   }
 
-  /// Leaves the process 5 s after these signals for its last words.
+  /// Makes SIGTERM and SIGINT set `isEnding` and allow 5 s for cleanup.
   static func delayEndOnSignals() {
-    // A handler must not be the one that makes it.
+    // Force the lazy initialisation, which is not safe in a signal handler.
     isStopRequested.store(false, ordering: .relaxed)
     signal(SIGALRM) { _ in _exit(128 + SIGTERM) }
     for number in [SIGTERM, SIGINT] {
@@ -39,7 +37,7 @@ enum SystemCalls {
     }
   }
 
-  /// Starts a program of the `PATH`; returns its process.
+  /// Spawns a program from `PATH` and returns its PID.
   static func start(_ words: [String]) throws(KubeError) -> pid_t {
     let arguments: [UnsafeMutablePointer<CChar>?] = unsafe words.map { unsafe strdup($0) } + [nil]
     defer { for index in words.indices { unsafe free(arguments[index]) } }
@@ -51,28 +49,28 @@ enum SystemCalls {
     return process
   }
 
-  /// Ends a process of `start`; returns whether it ended well.
+  /// Sends SIGTERM to a child and waits. Returns whether it exited with status 0.
   static func end(_ process: pid_t) -> Bool {
     var status: Int32 = 0
     kill(process, SIGTERM)
     return unsafe waitpid(process, &status, 0) == process && status == 0
   }
 
-  /// Opens a file for `flock`, until the process ends; nil if that cannot be done.
+  /// Opens a lock file for the life of the process; nil on failure.
   static func openLock(_ path: String) -> Int32? {
     let file: Int32 = unsafe open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
     return file >= 0 ? file : nil
   }
 
-  /// Locks such a file; false if another process is in the way.
+  /// Tries to `flock` a file. Returns false if another process holds a conflicting lock.
   static func lock(_ file: Int32, isShared: Bool = false) -> Bool {
     flock(file, (isShared ? LOCK_SH : LOCK_EX) | LOCK_NB) == 0 || errno != EWOULDBLOCK
   }
 
-  /// Gives the kernel the memory that is free.
+  /// Returns free heap memory to the kernel.
   static func trimMemory() { ccurl_trim_memory() }
 
-  /// Removes a file, or a folder with all in it, if it is there.
+  /// Recursively removes a file or directory if it exists.
   static func remove(_ path: String) throws(KubeError) {
     guard identity(ofFile: path) != nil else { return }
     do { try FileManager.default.removeItem(atPath: path) } catch { throw failure("removed", path) }
@@ -85,24 +83,23 @@ enum SystemCalls {
     _ = unsafe write(STDERR_FILENO, shown, shown.utf8.count)
   }
 
-  /// Does nothing for a while.
   static func sleep(_ time: Duration) { usleep(UInt32(clamping: Int(time / .microseconds(1)))) }
 
-  /// What differs once a file is made anew; nil if there is none.
+  /// Returns the inode number and ctime, which change when a file is recreated; nil if it does not
+  /// exist.
   static func identity(ofFile path: String) -> [Int]? {
     var facts = stat()
     guard unsafe stat(path, &facts) == 0 else { return nil }
     return [Int(truncatingIfNeeded: facts.st_ino), facts.st_ctim.tv_sec, facts.st_ctim.tv_nsec]
   }
 
-  /// All of a file.
   static func read(_ path: String) throws(KubeError) -> Data {
     guard unsafe access(path, R_OK) == 0, let data = try? Data(contentsOf: URL(filePath: path))
     else { throw failure("read", path) }
     return data
   }
 
-  /// Writes a file so that others see the old one or all of the new one, also after a crash.
+  /// Replaces a file atomically, even across a crash.
   static func replace(_ path: String, with contents: Data, mode: UInt32) throws(KubeError) {
     let draft = path + ".new"
     unsafe unlink(draft)
@@ -110,7 +107,7 @@ enum SystemCalls {
     guard file >= 0 else { throw failure("written", path) }
     defer { unsafe unlink(draft) }
     do {
-      // Before it has its name: a program cannot be started while it is open for writing.
+      // Close before renaming: a binary cannot be executed while it is open for writing.
       defer { close(file) }
       var rest = contents
       while !rest.isEmpty {
@@ -123,7 +120,7 @@ enum SystemCalls {
     guard unsafe rename(draft, path) == 0 else { throw failure("written", path) }
   }
 
-  /// The interface that has an address; nil if none has, or the loopback.
+  /// Returns the name of the non-loopback interface with this address, if any.
   static func interface(with address: UnderlayAddress) -> String? {
     var first: UnsafeMutablePointer<ifaddrs>?
     guard unsafe getifaddrs(&first) == 0 else { return nil }
@@ -135,11 +132,11 @@ enum SystemCalls {
         unsafe own.pointee.sa_family == (address.isIPv6 ? AF_INET6 : AF_INET),
         unsafe entry.ifa_flags & UInt32(IFF_LOOPBACK) == 0
       else { continue }
-      // Where `sockaddr_in6` and `sockaddr_in` have it.
+      // The address offsets in `sockaddr_in6` and `sockaddr_in`.
       let bytes = unsafe UnsafeRawBufferPointer(
         start: UnsafeRawPointer(own) + (address.isIPv6 ? 8 : 4), count: address.bytes.count)
       guard unsafe Array(bytes) == address.bytes else { continue }
-      // After a colon comes the label of the address.
+      // Strip an address label suffix, as in eth0:1.
       let label = unsafe String(cString: entry.ifa_name)
       return String(label.prefix { $0 != ":" })
     }

@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Ties the weftd of a node to its cluster of Kubernetes, so that weftd itself needs no TLS.
+// Connects a node's weftd to the Kubernetes API, so that weftd itself needs no TLS. It is
+// single-threaded and uses blocking calls.
 //
-// `Command` is what it can be asked, `Settings` what the pod's environment says. `KubernetesClient`
-// makes requests, each a `HTTPTransfer`, and a `ResourceWatcher` keeps the objects of one kind
-// current by them. `NodePeerMapping` says which peer of the mesh a `ClusterNode` is. Before weftd
-// starts, `DaemonConfigFile` is written and `CNIInstaller` puts the plugin on the host. Then
-// `NodeReconciler` tells weftd whom to dial and whose addresses to take over, which
-// `DeletedNodeTracker` decides, and tells Kubernetes what `NetworkCondition` decides.
-// `ClusterCache` watches what policies and services are made of, and `ClusterStateSender` brings
-// its changes to weftd when it has the `NodeLeaderLock`. `NodeUninstaller` undoes it all. There is
-// one thread, and calls block.
+// `Command` has the subcommands, and `Settings` reads the environment. `KubernetesClient` sends
+// requests, and a `ResourceWatcher` caches one resource type. `NodePeerMapping` maps each
+// `ClusterNode` to a mesh peer.
+//
+// Before weftd starts, `DaemonConfigFile` and `CNIInstaller` prepare the host. `NodeReconciler`
+// then maintains weftd's peers, reclaims addresses (`DeletedNodeTracker`) and updates node
+// conditions (`NetworkCondition`). `ClusterStateSender` sends `ClusterCache` changes to weftd while
+// holding the `NodeLeaderLock`. `NodeUninstaller` removes Weft.
 
 import Glibc
 

@@ -6,7 +6,6 @@ import Inet
 import ReportText
 import Reports
 
-/// `weft attach`.
 struct AttachCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "attach",
@@ -160,7 +159,7 @@ struct AttachCommand: ParsableCommand {
   private var writesHosts: Bool { rewriteHosts || !addedHosts.isEmpty }
   private var chosenNames: [String]? { withoutDns ? [] : names.isEmpty ? nil : names }
 
-  /// What is asked for a namespace, and what instead if it is a container of Docker.
+  /// Builds the namespace request and, if a Docker container is named, the request to send instead.
   private func requests() throws -> (plain: AttachRequest, docker: DockerAttachRequest?) {
     let (addresses, container) = try namespace.read(words, by: ArgumentParsers.address)
     var plain = AttachRequest(
@@ -227,7 +226,7 @@ struct AttachCommand: ParsableCommand {
     let files = ContainerFiles(pid: report.pid ?? namespace.pid, netns: namespace.netns)
     if let server {
       let servers = server.containersServers.map { "nameserver \($0)\n" }
-      // With the domain to search each short name is a full one, which all networks hear.
+      // A search domain turns short names into FQDNs, which resolve across all subnets.
       let usual: IPv4Prefix? = try connection.daemon.call(API.status).allocation?.defaultSubnet
       let hearsAll: Bool =
         usual.map { subnet in report.addresses.contains { $0.covers(subnet) } } ?? true

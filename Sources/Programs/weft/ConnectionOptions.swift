@@ -5,7 +5,7 @@ import ControlClient
 import FoundationEssentials
 import Reports
 
-/// Where weftd is.
+/// The `--socket` option, with helpers for calling weftd.
 struct SocketOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
@@ -13,7 +13,7 @@ struct SocketOptions: ParsableArguments {
       valueName: "path"))
   var socket: String?
 
-  /// Asks weftd; an error has been printed when this throws.
+  /// Runs API calls. On failure, prints the error and throws an exit code.
   func withClient<Answer>(
     _ question: (ControlClient) throws(ControlClientError) -> Answer
   ) throws -> Answer {
@@ -31,7 +31,6 @@ struct SocketOptions: ParsableArguments {
 
   func call<Output>(_ request: APIRequest<Void, Output>) throws -> Output { try call(request, ()) }
 
-  /// Talks to weftd there.
   var client: ControlClient {
     let environment = ProcessInfo.processInfo.environment["WEFT_SOCKET"] ?? ""
     let usual = environment.isEmpty ? ControlClient.defaultSocketPath : environment
@@ -39,7 +38,7 @@ struct SocketOptions: ParsableArguments {
   }
 }
 
-/// Where weftd is and in what form its answer is printed.
+/// The `--socket` and `--json` options.
 struct ConnectionOptions: ParsableArguments {
   @OptionGroup var daemon: SocketOptions
 
@@ -65,15 +64,15 @@ struct ConnectionOptions: ParsableArguments {
   }
 }
 
-/// The exit codes that ArgumentParser does not know of; their names are those of `sysexits.h`.
+/// Prints API errors and maps them to `sysexits.h` codes.
 enum FailureExit {
-  /// Prints the error to standard error as one sentence; the result ends the program when thrown.
+  /// Prints the error and returns an exit code for the caller to throw.
   static func exit(_ error: ControlClientError) -> ExitCode {
     StandardError.write(TerminalSanitiser.line("weft: \(error)"))
     return code(error)
   }
 
-  /// Prints that containers can ask nobody for names.
+  /// Reports that containers cannot reach weftd's DNS server.
   static func exit(withoutServer names: DNSStatusReport) -> ExitCode {
     let reason = names.problems.first.map { " (\($0))" } ?? ""
     StandardError.write(

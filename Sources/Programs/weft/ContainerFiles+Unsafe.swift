@@ -4,17 +4,15 @@ import ArgumentParser
 import Glibc
 import Reports
 
-/// The files in a container's `/etc`.
+/// Accesses files in a container's `/etc`: `/etc/netns/NAME` for a named namespace, or the root
+/// file system of a process.
 ///
-/// Those of a named network namespace are the ones that `ip netns exec` puts in the place of the
-/// host's; those of a process are in its own file system.
-///
-/// Sound: the kernel's calls get texts and arrays that live for the call, and each descriptor is
-/// closed once.
+/// Sound: system calls receive only strings and arrays that outlive the call, and each descriptor
+/// is closed once.
 struct ContainerFiles {
   private let root: String
   private let folders: [String]
-  /// The name of the namespace; nil if a process says where the files are.
+  /// The namespace name; nil if the container is identified by PID.
   private let label: String?
 
   init(pid: Int32?, netns: String?) {
@@ -23,7 +21,7 @@ struct ContainerFiles {
     folders = label.map { ["netns", $0] } ?? ["etc"]
   }
 
-  /// Throws if nobody can say where the container's files are.
+  /// Throws for an unnamed namespace path, whose files cannot be located.
   static func check(_ namespace: NamespaceOptions) throws {
     guard let path = namespace.netns, ContainerNamespace.label(path) == path else { return }
     throw ValidationError(
@@ -31,7 +29,7 @@ struct ContainerFiles {
     )
   }
 
-  /// What the container calls itself; nothing if it does not say.
+  /// The namespace name or the container's `/etc/hostname`; empty if unknown.
   var hostNames: [String] {
     if let label { return [label] }
     let file = open("hostname", O_RDONLY)
@@ -44,8 +42,7 @@ struct ContainerFiles {
       DockerName.isName)
   }
 
-  /// Writes a file, in a folder that is made if need be; an error has been printed when this
-  /// throws.
+  /// Writes a file, creating its directory if needed. On failure, prints the error and throws.
   func write(_ text: String, to name: String) throws {
     let file = open(name, O_WRONLY | O_CREAT)
     guard file >= 0 else { throw failure(name, unsafe String(cString: strerror(errno))) }
@@ -66,9 +63,8 @@ struct ContainerFiles {
     }
   }
 
-  /// A descriptor, or -1 with `errno`.
-  ///
-  /// No link is followed below `root`: a container could have it lead to a file of the host.
+  /// Returns a descriptor, or -1 with `errno` set. Does not follow symlinks below `root`, which a
+  /// container could point at host files.
   private func open(_ name: String, _ access: Int32) -> Int32 {
     var directory = unsafe Glibc.open(root, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
     guard directory >= 0 else { return -1 }

@@ -5,7 +5,6 @@ import ControlClient
 import ReportText
 import Reports
 
-/// `weft dns-args`.
 struct DNSArgsCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "dns-args",

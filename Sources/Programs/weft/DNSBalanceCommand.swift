@@ -4,7 +4,6 @@ import ArgumentParser
 import Inet
 import Reports
 
-/// `weft dns-balance`.
 struct DNSBalanceCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "dns-balance",
@@ -46,7 +45,6 @@ struct DNSBalanceCommand: ParsableCommand {
 
   @OptionGroup var daemon: SocketOptions
 
-  /// A weight of one address.
   struct Weight: Sendable {
     let address: IPv4Address
     let number: UInt16

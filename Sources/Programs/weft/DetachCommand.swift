@@ -6,7 +6,6 @@ import Inet
 import ReportText
 import Reports
 
-/// `weft detach`.
 struct DetachCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "detach",
@@ -52,7 +51,7 @@ struct DetachCommand: ParsableCommand {
 
   @OptionGroup var connection: ConnectionOptions
 
-  /// What is asked if it is a container of Docker.
+  /// Returns nil unless the arguments name a Docker container.
   private func dockerRequest() throws -> DockerAttachRequest? {
     let (addresses, container) = try namespace.read(words, by: ArgumentParsers.heldOrSubnet)
     return container.map { DockerAttachRequest(container: $0, addresses: addresses) }

@@ -4,7 +4,6 @@ import ArgumentParser
 import ReportText
 import Reports
 
-/// `weft expose`.
 struct ExposeCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "expose",

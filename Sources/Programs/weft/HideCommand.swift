@@ -6,7 +6,6 @@ import Inet
 import ReportText
 import Reports
 
-/// `weft hide`.
 struct HideCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "hide",
@@ -50,7 +49,8 @@ struct HideCommand: ParsableCommand {
     try connection.show(report, as: { TextReport.line(of: $0.addresses) })
   }
 
-  /// An earlier `weft env --install` has made an exposed address Docker's name server.
+  /// Warns if a removed address is Docker's DNS server, as set by older versions of `weft env
+  /// --install`.
   private static func warnOfDocker(without hidden: [IPv4Prefix]) {
     let path: String = "/etc/docker/daemon.json"
     let servers: [JSONValue] = (try? JSONValue(file: path))?["dns"].elements ?? []
@@ -73,7 +73,7 @@ struct HideCommand: ParsableCommand {
     for typed in request.addresses where !meant.contains(where: { $0.address == typed.address }) {
       StandardError.write("weft: this host is not exposed at \(typed.address)")
     }
-    // To weftd none would mean all.
+    // weftd would treat an empty list as all addresses.
     guard !meant.isEmpty else {
       return AddressOwnerReport(holder: AddressOwnerReport.host, addresses: [])
     }

@@ -4,9 +4,9 @@ import ArgumentParser
 import Inet
 import Reports
 
-/// A container's `/etc/hosts` (hosts(5)).
+/// Generates a container's `/etc/hosts`.
 enum HostsFile {
-  /// The line for `NAME:ADDRESS`.
+  /// Converts a `NAME:ADDRESS` argument to a hosts line.
   static func entry(_ text: String) throws -> String {
     let parts = text.split(separator: ":", maxSplits: 1).map(String.init)
     guard parts.count == 2, DockerName.isName(parts[0]),
@@ -16,7 +16,8 @@ enum HostsFile {
     return "\(parts[1])\t\(parts[0])"
   }
 
-  /// The whole file: the container's own addresses first, as programs take the first for theirs.
+  /// Returns the file's contents. The container's addresses come first, because applications use
+  /// the first match.
   static func text(_ addresses: [IPv4Prefix], names: [String], more: [String]) -> String {
     var words: [String] = []
     for name in names.flatMap({ [$0, String($0.prefix { $0 != "." })] }) where !words.contains(name)

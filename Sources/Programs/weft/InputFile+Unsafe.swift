@@ -3,11 +3,11 @@
 import Glibc
 import Reports
 
-/// A file that the user names, which may be a pipe or have no end.
+/// Reads a user-supplied file, which may be a pipe or endless.
 ///
-/// Sound: `read` gets a buffer with its length, and texts are used only during their calls.
+/// Sound: `read` receives a buffer with its length, and strings are used only during the call.
 enum InputFile {
-  /// All of it, or a little more than `limit` bytes; `-` is standard input.
+  /// Reads to EOF, or until more than `limit` bytes are read. `-` means standard input.
   static func bytes(_ path: String, limit: Int) throws(RequestError) -> [UInt8] {
     let descriptor = unsafe path == "-" ? dup(STDIN_FILENO) : open(path, O_RDONLY)
     guard descriptor >= 0 else { throw failure(path) }

@@ -3,7 +3,6 @@
 import ArgumentParser
 import Reports
 
-/// `weft label`.
 struct LabelCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "label",
@@ -43,7 +42,7 @@ struct LabelCommand: ParsableCommand {
 }
 
 extension ArgumentParsers {
-  /// Words like `app=web`.
+  /// Parses arguments like `app=web`.
   static func labels(_ words: [String]) throws -> [String: String] {
     do { return try Labels.read(words) } catch { throw ValidationError(error.description) }
   }

@@ -4,7 +4,7 @@ import ArgumentParser
 import FoundationEssentials
 import Reports
 
-/// Which memif socket a command is about.
+/// The `--memif` and `--memif-socket` options.
 struct MemifOptions: ParsableArguments {
   @Flag(
     help: "Create a memif port with the socket \(MemifName.usual) in the container's namespace.")
@@ -20,10 +20,10 @@ struct MemifOptions: ParsableArguments {
     transform: Self.absolute)
   var memifSocket: String?
 
-  /// Nil for a veth.
+  /// The requested memif socket; nil for a veth.
   var socket: String? { memifSocket ?? (memif ? MemifName.usual : nil) }
 
-  /// Throws if the socket needs a namespace that is not named.
+  /// Throws if the socket requires `--netns` or `--pid` and neither was given.
   func check(_ namespace: NamespaceOptions, container: String?) throws {
     guard let socket else { return }
     guard container == nil else {

@@ -4,7 +4,6 @@ import ArgumentParser
 import Inet
 import Reports
 
-/// `weft dns-add`.
 struct DNSAddCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "dns-add",
@@ -43,7 +42,6 @@ struct DNSAddCommand: ParsableCommand {
   }
 }
 
-/// `weft dns-remove`.
 struct DNSRemoveCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "dns-remove",
@@ -77,7 +75,6 @@ struct DNSRemoveCommand: ParsableCommand {
   }
 }
 
-/// `weft dns-lookup`.
 struct DNSLookupCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "dns-lookup",
@@ -114,7 +111,7 @@ struct DNSLookupCommand: ParsableCommand {
   }
 }
 
-/// Which names a command is about: `[<ip> ...] [<container>] [-h <name>]`, as with Weave.
+/// Weave Net's DNS record arguments: `[<ip> ...] [<container>] [-h <name>]`.
 struct NameOptions: ParsableArguments {
   @Argument(
     help: ArgumentHelp(
@@ -127,7 +124,6 @@ struct NameOptions: ParsableArguments {
     help: ArgumentHelp("The name, with or without the domain.", valueName: "name"))
   var hostname: String?
 
-  /// What the command line says.
   var request: NameRequest {
     let addresses = places.prefix { IPv4Address($0) != nil }.compactMap { IPv4Address($0) }
     return NameRequest(
@@ -135,7 +131,6 @@ struct NameOptions: ParsableArguments {
       addresses: addresses)
   }
 
-  /// Refuses what stands where no argument can.
   func validate() throws {
     let request = request
     if let word = request.container, word.contains("::") || word.count(where: { $0 == "." }) == 3,

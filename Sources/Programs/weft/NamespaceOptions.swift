@@ -5,7 +5,7 @@ import FoundationEssentials
 import Inet
 import Reports
 
-/// Which container a command is about.
+/// The `--netns` and `--pid` options.
 struct NamespaceOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
@@ -20,7 +20,7 @@ struct NamespaceOptions: ParsableArguments {
   @Option(help: ArgumentHelp("A process in the container's network namespace.", valueName: "n"))
   var pid: Int32?
 
-  /// Reads arguments: addresses and, unless an option says which container it is, one of Docker.
+  /// Parses positional addresses and, without `--netns` or `--pid`, a Docker container name.
   func read(
     _ words: [String], by address: (String) throws -> AddressArgument
   ) throws -> (addresses: [AddressArgument], container: String?) {
@@ -38,26 +38,26 @@ struct NamespaceOptions: ParsableArguments {
   }
 }
 
-/// Readers for arguments, with errors that say what is accepted.
+/// Argument parsers whose errors describe the accepted syntax.
 enum ArgumentParsers {
-  /// An address, also behind `ip:`.
+  /// Parses a CIDR address with an optional `ip:` prefix.
   static func prefix(_ text: String) throws -> IPv4Prefix {
     if case .address(let prefix) = AddressArgument(text) { return prefix }
     throw validationError(text, accepted: "give one like 10.32.0.1/12")
   }
 
-  /// An address that somebody has, of which the prefix length does not matter.
+  /// Parses an already assigned address, for which the prefix length is optional.
   static func held(_ text: String) throws -> IPv4Prefix {
     let address = text.hasPrefix("ip:") ? String(text.dropFirst(3)) : text
     return try IPv4Address(address).map { IPv4Prefix($0, clamping: 32) } ?? prefix(text)
   }
 
-  /// The same, or the subnet of such an address.
+  /// Parses an already assigned address or a `net:` subnet.
   static func heldOrSubnet(_ text: String) throws -> AddressArgument {
     text.hasPrefix("net:") ? try address(text) : .address(try held(text))
   }
 
-  /// An address, or a subnet to get one of.
+  /// Parses a static address or a subnet to allocate from.
   static func address(_ text: String) throws -> AddressArgument {
     guard let argument = AddressArgument(text) else {
       throw validationError(
@@ -83,7 +83,7 @@ enum ArgumentParsers {
     return mac
   }
 
-  /// Lets a mistake in a request be one of the command line.
+  /// Converts a `RequestError` to a usage error.
   static func check<Value>(_ validated: () throws(RequestError) -> Value) throws {
     do {
       _ = try validated()

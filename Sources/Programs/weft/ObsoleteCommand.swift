@@ -2,9 +2,9 @@
 
 import Glibc
 
-/// Commands of Weave Net whose subject is gone; each answers in one sentence.
+/// Weave Net commands that do not apply to Weft. Each prints a one-line explanation.
 enum ObsoleteCommand {
-  /// Those that scripts may go on calling end with 0, and print nothing to standard output.
+  /// Commands that existing scripts may still call exit with 0 and leave standard output empty.
   private static let answers: [(commands: [String], code: Int32, sentence: String)] = [
     (["setup"], 0, "there are no images to pull; all is installed with this program"),
     (
@@ -20,7 +20,7 @@ enum ObsoleteCommand {
     (["stop-router", "stop-proxy", "stop-plugin"], 1, "'weft stop' stops everything"),
   ]
 
-  /// Ends the program if `command` is one of them.
+  /// Prints the explanation and exits if `command` is obsolete; otherwise returns.
   static func answer(_ command: String, isHelpWanted: Bool) {
     guard let answer = answers.first(where: { $0.commands.contains(command) }) else { return }
     StandardError.write("weft \(command): \(answer.sentence)")

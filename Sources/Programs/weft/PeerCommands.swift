@@ -3,7 +3,6 @@
 import ArgumentParser
 import Reports
 
-/// `weft connect`.
 struct ConnectCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "connect",
@@ -51,7 +50,6 @@ struct ConnectCommand: ParsableCommand {
   }
 }
 
-/// `weft forget`.
 struct ForgetCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "forget",
@@ -90,7 +88,6 @@ struct ForgetCommand: ParsableCommand {
   }
 }
 
-/// `weft rmpeer`.
 struct RemovePeerCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "rmpeer",

@@ -5,7 +5,6 @@ import Policy
 import ReportText
 import Reports
 
-/// `weft policy`.
 struct PolicyCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "policy", abstract: "Manage cluster-wide network policies.",

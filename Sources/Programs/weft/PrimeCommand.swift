@@ -3,7 +3,6 @@
 import ArgumentParser
 import Reports
 
-/// `weft prime`.
 struct PrimeCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "prime",

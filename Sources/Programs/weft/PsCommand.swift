@@ -6,7 +6,6 @@ import Inet
 import ReportText
 import Reports
 
-/// `weft ps`.
 struct PsCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "ps",
@@ -48,7 +47,7 @@ struct PsCommand: ParsableCommand {
       as: { WeaveCompatibility.isUsed ? WeaveText.containers($0) : TextReport.text($0) })
   }
 
-  /// In the order in which they were named.
+  /// Returns the selected attachments in argument order.
   private func listed(by client: ControlClient) throws(ControlClientError) -> [AttachmentReport] {
     var all: [AttachmentReport] = try client.call(API.listAttachments)
     guard !containers.isEmpty else {
@@ -61,7 +60,7 @@ struct PsCommand: ParsableCommand {
     return containers.flatMap { Self.meant(by: $0, among: all, client) }
   }
 
-  /// A name like "db" may be the beginning of somebody else's identifier, so it goes first.
+  /// Finds attachments by name, then by ID prefix, since a name like "db" is also a valid prefix.
   private static func meant(
     by word: String, among all: [AttachmentReport], _ client: ControlClient
   ) -> [AttachmentReport] {

@@ -3,7 +3,6 @@
 import ArgumentParser
 import Reports
 
-/// `weft report`.
 struct ReportCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "report",

@@ -3,7 +3,6 @@
 import ArgumentParser
 import Reports
 
-/// `weft reset`.
 struct ResetCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "reset",

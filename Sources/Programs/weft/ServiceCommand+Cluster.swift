@@ -6,9 +6,9 @@ import Policy
 import ReportText
 import Reports
 
-// The commands for services of all hosts.
+// The commands for cluster-wide services.
 extension ServiceCommand {
-  /// What `create` and `update` are told.
+  /// The options of `create` and `update`.
   struct Settings: ParsableArguments {
     @Argument(help: "The service name.")
     var name: String
@@ -44,7 +44,7 @@ extension ServiceCommand {
 
     @OptionGroup var connection: ConnectionOptions
 
-    /// Changes what was given of a service, and hands it to weftd.
+    /// Applies the options to `before` and sends the result to weftd.
     func send(_ before: BalancedService, isNew: Bool) throws {
       var service = before
       if !port.isEmpty { service.ports = try port.map { try read($0, "ports") } }
@@ -106,7 +106,7 @@ extension ServiceCommand {
     }
   }
 
-  /// Services of both kinds; in JSON they are one list.
+  /// Local, cluster-wide and Kubernetes services, encoded as one JSON array.
   struct Listing: Encodable {
     private let own: [ServiceReport]
     private var balanced: [BalancedServiceReport] = []
@@ -118,12 +118,12 @@ extension ServiceCommand {
         balanced = try client.call(API.listBalancedServices)
         kubernetes = try client.call(API.listKubernetesServices)
       } catch {
-        // The weftd that runs may be older than this program.
+        // An older weftd may lack these endpoints.
         guard case .refused(404, _) = error else { throw error }
       }
     }
 
-    /// Whether a name means a service of all hosts; one of this host goes first.
+    /// Whether `name` refers to a cluster-wide service. A local service takes precedence.
     func isBalanced(_ name: String) -> Bool {
       balanced.contains { $0.service.name == name } && !own.contains { $0.service.name == name }
     }

@@ -4,7 +4,6 @@ import ArgumentParser
 import ReportText
 import Reports
 
-/// `weft service`.
 struct ServiceCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "service",
@@ -35,7 +34,7 @@ struct ServiceCommand: ParsableCommand {
       Create.self, Update.self, Export.self, Import.self, Bind.self, Remove.self, ListAll.self,
     ])
 
-  /// A service and where it is to lead.
+  /// The service name and target arguments.
   struct Binding: ParsableArguments {
     @Argument(help: "The service name.")
     var name: String
@@ -51,7 +50,7 @@ struct ServiceCommand: ParsableCommand {
     var target: ServiceTarget
   }
 
-  /// What `export` and `import` are told.
+  /// The options of `export` and `import`.
   struct NewService: ParsableArguments {
     @OptionGroup var binding: Binding
 

@@ -3,12 +3,12 @@
 import Glibc
 import Reports
 
-/// Where errors are told.
+/// Writes to standard error with write(2), because loading full Foundation would dominate start-up
+/// time.
 ///
-/// By the kernel's call, as Foundation's way to it takes longer to load than all the rest of the
-/// program. Sound: the pointer is to the array's bytes and lives for the call.
+/// Sound: the pointer refers to the array's bytes and is used only during the call.
 enum StandardError {
-  /// Writes a line, in which nothing steers the terminal.
+  /// Writes a line with control characters escaped.
   static func write(_ line: String) {
     let bytes = Array("\(TerminalSanitiser.lines(line))\n".utf8)
     _ = unsafe Glibc.write(STDERR_FILENO, bytes, bytes.count)

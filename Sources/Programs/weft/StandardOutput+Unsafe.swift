@@ -3,19 +3,18 @@
 import Glibc
 import Reports
 
-/// Prints what cannot steer the terminal; throughout `weft` it hides the standard library's.
+/// Shadows `Swift.print` throughout `weft` to escape terminal control characters.
 func print(_ text: String, terminator: String = "\n") {
   Swift.print(TerminalSanitiser.lines(text), terminator: terminator)
 }
 
-/// Where answers are printed.
+/// Helpers for standard output.
 ///
-/// Sound: the kernel gets a value that lives for the call.
+/// Sound: `poll` receives a local value that outlives the call.
 enum StandardOutput {
-  /// Hands on what has been printed.
   static func flush() { fflush(nil) }
 
-  /// Ends the program as its first line would if nobody reads any more, as after `grep -q`.
+  /// Exits as if by SIGPIPE if the pipe's reader has closed, as after `grep -q`.
   static func endIfAbandoned() {
     var output = pollfd(fd: STDOUT_FILENO, events: 0, revents: 0)
     guard unsafe poll(&output, 1, 0) == 1, output.revents & Int16(POLLERR) != 0 else { return }

@@ -5,21 +5,14 @@ import ControlClient
 import ReportText
 import Reports
 
-/// `weft status`.
 struct StatusCommand: ParsableCommand {
   /// A part of the status that is printed on its own.
   enum Topic: String, ExpressibleByArgument, CaseIterable {
-    /// The MAC table.
     case macs
-    /// Who is connected with whom.
     case peers
-    /// How each peer is reached.
     case connections
-    /// Whom to be connected with.
     case targets
-    /// Who gives out which addresses.
     case ipam
-    /// The names of containers.
     case dns
   }
 

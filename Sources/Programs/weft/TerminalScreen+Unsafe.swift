@@ -3,23 +3,24 @@
 import Glibc
 import Reports
 
-/// The whole terminal, for as long as the value lives; or plain output where there is none.
+/// Full-screen terminal output, restored on `deinit`. Falls back to plain output without a
+/// terminal.
 ///
-/// Sound: each pointer is to a local value and lives for one call.
+/// Sound: each pointer refers to a local value and is used for one call.
 struct TerminalScreen: ~Copyable {
-  /// How the terminal was; nil if it is not taken.
+  /// The original terminal settings; nil in plain mode.
   private let former: termios?
 
-  /// Takes the terminal, if there is one and that `isWanted`.
+  /// Enters full-screen mode if `isWanted` and a terminal is attached.
   init(isWanted: Bool) {
     var mode = termios()
     let isTerminal = unsafe isatty(STDOUT_FILENO) == 1 && tcgetattr(STDIN_FILENO, &mode) == 0
     former = isWanted && isTerminal ? mode : nil
     guard former != nil else { return }
-    // Ctrl-C comes as a key, so that the terminal is given back as it was.
+    // Read Ctrl-C as a key, so that the terminal can be restored.
     mode.c_lflag &= ~tcflag_t(ECHO | ICANON | ISIG)
     unsafe tcsetattr(STDIN_FILENO, TCSANOW, &mode)
-    // The other screen, no cursor, long lines are cut (ECMA-48, with the modes of xterm).
+    // Switch to xterm's alternate screen, hide the cursor and disable line wrapping.
     Self.write("\u{1B}[?1049h\u{1B}[?25l\u{1B}[?7l")
   }
 
@@ -29,7 +30,7 @@ struct TerminalScreen: ~Copyable {
     unsafe tcsetattr(STDIN_FILENO, TCSANOW, &mode)
   }
 
-  /// Lines that fit.
+  /// The number of rows; `Int.max` in plain mode.
   var height: Int {
     var size = winsize()
     guard former != nil, unsafe ioctl(STDOUT_FILENO, UInt(TIOCGWINSZ), &size) == 0, size.ws_row > 0
@@ -37,7 +38,7 @@ struct TerminalScreen: ~Copyable {
     return Int(size.ws_row)
   }
 
-  /// Shows lines in the place of the last ones.
+  /// Redraws the screen.
   func show(_ lines: [String]) {
     let lines = lines.map(TerminalSanitiser.line)
     Self.write(
@@ -46,7 +47,7 @@ struct TerminalScreen: ~Copyable {
         : "\u{1B}[H" + lines.joined(separator: "\u{1B}[K\n") + "\u{1B}[J")
   }
 
-  /// Waits so long, or for a key; false if somebody wants it to end.
+  /// Waits for the timeout or a key press. Returns false if the user quits.
   func wait(milliseconds: Int32) -> Bool {
     var keys = pollfd(fd: former == nil ? -1 : STDIN_FILENO, events: Int16(POLLIN), revents: 0)
     guard unsafe poll(&keys, 1, milliseconds) > 0 else { return true }

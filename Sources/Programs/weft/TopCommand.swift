@@ -5,7 +5,6 @@ import ControlClient
 import ReportText
 import Reports
 
-/// `weft top`.
 struct TopCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "top",

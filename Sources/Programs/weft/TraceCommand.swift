@@ -6,7 +6,6 @@ import Inet
 import ReportText
 import Reports
 
-/// `weft trace`.
 struct TraceCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "trace",

@@ -3,14 +3,14 @@
 import ArgumentParser
 import Reports
 
-// The command-line tool: each command is one request to weftd and one answer printed.
+// The command-line client. Most commands send one request to weftd and print the response.
 //
-// `Weft` lists the commands. `ConnectionOptions`, `NamespaceOptions` and
-// `NameOptions` are what they share. `FailureExit` is the one place that turns errors into a
-// sentence and an exit code. `Docker/` has what Docker starts for each container, `Launch/` starts
-// weftd, `Netavark/` is the plugin for podman, and `Observing/` has flows and captures.
+// `Weft` lists the commands, which share `ConnectionOptions`, `NamespaceOptions` and `NameOptions`.
+// `FailureExit` maps API errors to messages and exit codes. `Docker/` has the proxy and OCI runtime
+// wrapper, `Launch/` starts weftd, `Netavark/` is the Podman plugin, and `Observing/` has flows and
+// captures.
 //
-// It is started for a moment, so it is made of little: `TidyTests` knows of what.
+// Start-up time matters, so `TidyTests` restricts this target's dependencies.
 
 @main
 struct Weft: ParsableCommand {
@@ -66,14 +66,14 @@ struct Weft: ParsableCommand {
     ])
 
   static func main() {
-    // Weave's script ran in a container without this flag.
+    // Ignore --local, which told Weave Net's script not to run in a container.
     let words = CommandLine.arguments.dropFirst().drop { $0 == "--local" }
-    // Before the parser is set up, as Docker waits for these several times in each start.
+    // Dispatch before the slow parser setup, because Docker runs these several times per start.
     switch words.first {
     case OCIRuntimeWrapper.command: OCIRuntimeWrapper.run(Array(words.dropFirst()))
     case OCIRuntimeWrapper.hookCommand: OCIRuntimeWrapper.runHook(Array(words.dropFirst()))
     case "config" where words.count == 1: return ShellEnvironment.showOption()
-    // These only print.
+    // These commands have no side effects, so skip them if the output pipe is closed.
     case "ps", "status", "report": StandardOutput.endIfAbandoned()
     default:
       NetavarkPlugin.answer(Array(words))
@@ -83,7 +83,7 @@ struct Weft: ParsableCommand {
       var command = try parseAsRoot(Array(words))
       try command.run()
     } catch {
-      // The parser would repeat the user's words as they are.
+      // Sanitise the message, because ArgumentParser echoes arguments verbatim.
       let (message, code) = (fullMessage(for: error), exitCode(for: error))
       if code.isSuccess || message.isEmpty { exit(withError: error) }
       StandardError.write(message)
@@ -92,7 +92,6 @@ struct Weft: ParsableCommand {
   }
 }
 
-/// `weft version`.
 struct VersionCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "version",
@@ -107,8 +106,8 @@ struct VersionCommand: ParsableCommand {
   }
 }
 
-/// The name of Weave Net's script: called so, by a link, `status` and `ps` print its texts.
+/// When invoked through a symlink named `weave`, `status` and `ps` use Weave Net's output formats.
 enum WeaveCompatibility {
-  /// Whether this program was called by it.
+  /// Whether the binary was invoked as `weave`.
   static var isUsed: Bool { CommandLine.arguments.first?.split(separator: "/").last == "weave" }
 }

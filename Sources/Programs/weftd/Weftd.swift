@@ -11,10 +11,9 @@ import Reports
 import Synchronization
 import TOML
 
-// The daemon's command line: read it, read the file, run, and exit with a status that says why.
-// Everything that happens in between is `Daemon`'s, in module Node.
+// The daemon's entry point: parses the command line, loads the configuration and maps errors to
+// exit codes. The daemon itself is `Daemon` in the `Node` module.
 
-/// `weftd`: one host of the overlay.
 @main
 struct Weftd: ParsableCommand {
   static let configuration = CommandConfiguration(
@@ -58,7 +57,7 @@ struct Weftd: ParsableCommand {
       """,
     version: version)
 
-  /// With the commit and its time, where the build knows them.
+  /// The version, with the commit and its time if the build recorded them.
   private static var version: String {
     let commit: [UInt8] = (0...UInt8.max).map(ccommit_byte).prefix { $0 != 0 }
     guard !commit.isEmpty else { return Daemon.version }
@@ -81,19 +80,18 @@ struct Weftd: ParsableCommand {
     help: "For a DaemonSet: replace any running weftd and, once replaced, stand by until SIGTERM.")
   var rolling: Bool = false
 
-  /// What `weft` has no means to do itself: `doctor FILE`, `end lease`, or a step of taking
-  /// Weave Net over.
+  /// A task delegated by `weft`: `doctor FILE`, `end lease` or a Weave Net migration step.
   @Option(parsing: .remaining, help: .private)
   var errand: [String] = []
 
-  /// Before the file and its secrets are read, and before there is another thread.
+  /// Disables core dumps before any secret is read or thread is started.
   static func main() {
     SystemInfo.forbidDumps()
     do {
       var command = try parseAsRoot()
       try command.run()
     } catch {
-      // The parser would repeat the user's words as they are.
+      // Sanitise the message, because ArgumentParser echoes arguments verbatim.
       let (message, code) = (fullMessage(for: error), exitCode(for: error))
       if code.isSuccess || message.isEmpty { exit(withError: error) }
       SystemdNotifier.log(TerminalSanitiser.lines(message) + "\n")
@@ -159,7 +157,7 @@ struct Weftd: ParsableCommand {
   private func serve(_ path: String) throws {
     SystemInfo.holdHangups()
     SystemInfo.raiseOpenFileLimit()
-    // A daemon that serves does not give way to one that would wait for a mistyped interface.
+    // Do not replace a working daemon with one that would wait for a mistyped interface.
     let isSuccessor: Bool = replace != nil || rolling && DaemonLock.isTaken
     let (configuration, file, machine) = try load(path, waits: !isSuccessor)
     guard SystemInfo.isRoot else {
@@ -182,7 +180,7 @@ struct Weftd: ParsableCommand {
     throw DaemonError(.failed, "cannot restart: \(machine.restartProcess()); start weftd manually")
   }
 
-  /// Runs the daemon to its end; only from here on are there other threads.
+  /// Blocks until the daemon exits. No other threads exist before this call.
   private func wait(
     for daemon: Daemon, replacing predecessor: PreviousDaemon?
   ) throws -> Daemon.ExitReason {

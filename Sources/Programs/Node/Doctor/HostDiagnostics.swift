@@ -13,9 +13,10 @@ internal import TOML
 internal import Tuning
 internal import XDP
 
-/// weftd's part of `weft doctor`: `HostFacts`, and what a daemon that runs has shown already.
+/// weftd's part of `weft doctor`: the `HostFacts` checks plus the prerequisites for starting a
+/// daemon.
 package struct HostDiagnostics {
-  /// What weftd needs, by the kernel's numbers; `CAP_SYS_ADMIN` stands for those of BPF.
+  /// The required capabilities and their bit numbers. `CAP_SYS_ADMIN` covers BPF.
   private static let capabilities: KeyValuePairs<String, Int> = [
     "CAP_NET_BIND_SERVICE": 10, "CAP_NET_BROADCAST": 11, "CAP_NET_ADMIN": 12, "CAP_NET_RAW": 13,
     "CAP_SYS_PTRACE": 19, "CAP_SYS_ADMIN": 21,
@@ -25,7 +26,7 @@ package struct HostDiagnostics {
   private let machine: SystemInfo
   private var found: [HostCheckResult] = []
 
-  /// The JSON of all findings, on one line, for a host with this configuration file.
+  /// Runs all checks for a configuration file and returns the results as one line of JSON.
   package static func report(of path: String) throws -> String {
     var examination = HostDiagnostics(machine: try SystemInfo())
     try examination.run(path)
@@ -69,7 +70,7 @@ package struct HostDiagnostics {
     _ advice: String = ""
   ) { found.append(HostCheckResult(check, level, text, advice: advice)) }
 
-  /// A file with mistakes does not keep the rest from being looked at.
+  /// Loads the configuration, falling back to defaults so that the other checks still run.
   private mutating func read(_ path: String) throws -> Configuration {
     do throws(DaemonError) {
       let file = ConfigurationFile(path: path, machine: machine)
@@ -123,7 +124,7 @@ package struct HostDiagnostics {
         + "weftd is down", "upgrade to Linux 5.19 or newer")
   }
 
-  /// A daemon that runs names them itself, also those at containers' pairs.
+  /// Reports tc programs that would run before Weft's. A running daemon reports these itself.
   private mutating func findEarlierPrograms(at name: String?) {
     guard let name, var netlink = try? NetlinkSocket(), let link = try? netlink.link(named: name)
     else { return }
@@ -147,7 +148,7 @@ package struct HostDiagnostics {
     }
   }
 
-  /// Those of a daemon that is started from here; a unit has its own.
+  /// Checks this process's limits and capabilities. A systemd unit may have different ones.
   private mutating func checkLimits(workers: Int, bytes: Int) {
     func value(_ file: String, _ words: String...) -> String {
       KernelProbes.lines(of: file).first { $0.starts(with: words) }?.dropFirst(words.count).first

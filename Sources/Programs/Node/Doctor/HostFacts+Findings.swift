@@ -7,10 +7,10 @@ internal import Inet
 internal import Reports
 
 extension HostFacts {
-  /// The first second of 2025; a clock before that was never set.
+  /// The start of 2025 in Unix time. An earlier clock was never set.
   private static let wallClockMin: Int = 1_735_689_600
 
-  /// What follows from the facts.
+  /// The results of all checks on these facts.
   var findings: [HostCheckResult] {
     let card: [HostCheckResult] = interface.map { [queues(of: $0), offloads(of: $0)] } ?? []
     return ciphers
@@ -28,17 +28,16 @@ extension HostFacts {
   }
 
   private var usesSockets: Bool {
-    // No frame of the overlay passes the tap.
+    // Overlay traffic does not pass through the tap device.
     if configuration.underlay.mode.isTapped { return false }
     guard let interface, configuration.underlay.mode != .socket else { return true }
-    // As `UnderlayModeSelector` decides: tc takes those that are on top of others, and XDP does
-    // not.
+    // Mirrors `UnderlayModeSelector`: tc supports stacked devices, and XDP does not.
     let stacked: [String?] = configuration.datapath == .engine ? [] : ["bridge", "bond", "vlan"]
     return configuration.underlay.mode != .xdp
       && !([nil, "veth"] + stacked).contains(interface.kind)
   }
 
-  /// Ports of segments mind neither queues nor offloads.
+  /// Whether the underlay uses AF_XDP, which depends on queue and offload settings.
   private var usesXDP: Bool {
     guard !usesSockets, !configuration.underlay.mode.isTapped else { return false }
     return configuration.datapath == .engine || configuration.underlay.mode == .xdp
@@ -140,7 +139,7 @@ extension HostFacts {
       ? [HostCheckResult(.firewall, .ok, "no local rule blocks Weft's ports")] : found
   }
 
-  /// The chains that keep a port closed in one direction.
+  /// Reports the firewall chains that block a port in one direction.
   private func closings(
     of port: Port, _ direction: SimulatedPacket.Direction, by filter: Ruleset,
     overIPv6: Bool = false
@@ -153,11 +152,11 @@ extension HostFacts {
       if isOutbound { packet.destination = other } else { packet.source = other }
       return filter.blockers(to: packet)
     }
-    // Rules for some addresses only will do if they are for all hosts of the file.
+    // Address-specific accept rules suffice if they cover all configured peers.
     let hosts: [IPv4Address] = overIPv6 ? [] : routes.compactMap(\.host.ipv4)
     let isOpenToAll: Bool = !hosts.isEmpty && hosts.allSatisfy { blockers(with: $0).isEmpty }
     return blockers(with: nil).filter { $0.isCertain || !isOpenToAll }.map { blocker in
-      // What passes the underlay's port never meets the filter, but fragments do.
+      // Unless sockets are used, UDP bypasses netfilter, except for fragments.
       let bites: Bool = blocker.isCertain && (!isUDP || usesSockets)
       let commands: [String] =
         [blocker.opening(port: port.number, isUDP: isUDP, isOutbound: isOutbound)]

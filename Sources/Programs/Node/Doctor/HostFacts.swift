@@ -9,23 +9,23 @@ internal import Reports
 internal import Sealing
 internal import XDP
 
-/// How the host is, as far as `weft doctor` and the daemon both ask; `findings` judges it.
+/// The host state that both `weft doctor` and the daemon check. `findings` evaluates it.
 struct HostFacts {
-  /// The interface to other hosts.
+  /// The underlay interface.
   struct Interface {
     var name: String
-    /// Nil for hardware.
+    /// The rtnetlink link kind; nil for a physical NIC.
     var kind: String?
     var mtu: Int = 1500
     var receiveQueues: Int = 1
     var transmitQueues: Int = 1
     var driver: String = ""
     var leavesChecksums: Bool = false
-    /// Whether it has addresses, and all of IPv6.
+    /// Whether the interface has only IPv6 addresses.
     var lacksIPv4: Bool = false
   }
 
-  /// A port of TCP or UDP.
+  /// A TCP or UDP port.
   struct Port: Equatable, CustomStringConvertible {
     /// `tcp` or `udp`.
     let kind: String
@@ -36,31 +36,31 @@ struct HostFacts {
 
   let configuration: Configuration
   var workerCount: Int = 1
-  /// Only to be shown: distributions bring new features to old numbers.
+  /// The kernel release, for display only, because distributions backport features.
   var release: String = ""
-  /// Whether AF_XDP takes frames that are longer than a chunk.
+  /// Whether the kernel supports AF_XDP multi-buffer frames.
   var takesFramesInPieces: Bool = false
   var interface: Interface?
-  /// To the hosts that the file names by address.
+  /// The routes to peers and VTEPs that are configured by IP address.
   var routes: [(host: UnderlayAddress, route: SocketRoute?)] = []
-  /// Nil if it cannot be read.
+  /// The host's nftables ruleset; nil if it cannot be read.
   var filter: Ruleset?
-  /// Who drops containers' queries, where the daemon does not look at the packet filter itself.
+  /// Firewall rules that drop container DNS queries. Checked only if Weft's firewall is disabled.
   var blockersToNames: [String] = []
   var isReversePathStrict: Bool = false
-  /// Interfaces by which routes lead to routers.
+  /// The number of interfaces with a gateway route.
   var uplinkCount: Int = 1
-  /// Seconds since 1970.
+  /// Unix time in seconds.
   var wallClock: Int = 0
   var isClockKept: Bool?
-  /// Why the library of ciphers is not used; nil if it is.
+  /// Why the cipher library is unavailable, if it is.
   var cipherProblem: String?
-  /// Tables of the kernel that drop packets when they are full.
+  /// Kernel tables that drop packets when full, each with its sysctl.
   var tables: [(name: String, count: Int, limit: Int, setting: String)] = []
 }
 
 extension HostFacts {
-  /// Looks around; what cannot be read is left out.
+  /// Inspects the host, skipping anything that cannot be read.
   init(_ configuration: Configuration, workerCount: Int, wallClock: Int) {
     self.init(configuration: configuration, workerCount: workerCount, wallClock: wallClock)
     release = (try? Sysctl("kernel/osrelease").value()) ?? ""
@@ -86,25 +86,25 @@ extension HostFacts {
       "net/netfilter/nf_conntrack_max")
   }
 
-  /// Whether some packets between hosts are of IPv6 for sure.
+  /// Whether some underlay traffic certainly uses IPv6.
   var usesIPv6: Bool {
     interface?.lacksIPv4 == true || configuration.mesh.listensOnIPv6Alone
       || routes.contains(where: \.host.isIPv6)
   }
 
-  /// Whether some may be of IPv4.
+  /// Whether some underlay traffic may use IPv4.
   var usesIPv4: Bool {
     routes.contains { !$0.host.isIPv6 }
       || interface?.lacksIPv4 != true && !configuration.mesh.listensOnIPv6Alone
   }
 
-  /// Where other hosts reach this one.
+  /// The ports that peers connect or send to.
   var ports: [Port] {
     (configuration.hasMesh ? [Port(kind: "tcp", number: configuration.mesh.port)] : [])
       + configuration.udpPorts.sorted().map { Port(kind: "udp", number: $0) }
   }
 
-  /// A setting of the kernel.
+  /// Reads an integer sysctl.
   static func number(_ path: String) -> Int? {
     (try? Sysctl(path).value()).flatMap { Int($0) }
   }
@@ -140,7 +140,8 @@ extension Configuration.Mesh {
 }
 
 extension HostFacts.Port {
-  /// The inode of a socket that has this port at an address, by proc_net(5); nil if it is free.
+  /// Returns the inode of a socket bound to this port and address, from /proc/net; nil if the port
+  /// is free.
   func socket(at address: UnderlayAddress) -> String? {
     let sockets: [[String]] = ["", "6"].flatMap {
       KernelProbes.lines(of: "/proc/net/\(kind)\($0)")
@@ -149,7 +150,7 @@ extension HostFacts.Port {
       guard fields.count > 9, kind == "udp" || fields[3] == "0A",
         UInt16(fields[1].suffix(4), radix: 16) == number
       else { return false }
-      // Words of 32 bits, each as it lies in memory.
+      // The address is printed as 32-bit words in host byte order.
       let digits: [Character] = Array(fields[1].dropLast(5))
       let bytes: [UInt8] = stride(from: 0, to: digits.count, by: 8).flatMap { start in
         let word: UInt32 = UInt32(String(digits[start...].prefix(8)), radix: 16) ?? 0

@@ -3,7 +3,7 @@
 internal import Logging
 internal import Reports
 
-/// The problems of the host that the daemon finds at its start, for as long as they last.
+/// Tracks the host problems found at start-up until they are fixed.
 actor HostProblems {
   private let logger: Logger
   private let clock: @Sendable () -> ContinuousClock.Instant
@@ -20,7 +20,8 @@ actor HostProblems {
     self.look = look
   }
 
-  /// A sentence for each; a host that was found well is not looked at again.
+  /// Returns the current problems, rechecking at most once a second. A healthy host is not
+  /// rechecked.
   func current() -> [String] {
     if let checkedAt, known.isEmpty || clock() < checkedAt + .seconds(1) { return known }
     let found: [String] = look().filter { $0.level == .problem }.map(\.sentence)
@@ -31,7 +32,7 @@ actor HostProblems {
     return found
   }
 
-  /// Looks even if nobody asks; not at once, as containers are waiting for their frames.
+  /// Runs the first check after a delay, so that it does not slow down start-up.
   func run() async {
     guard (try? await Task.sleep(for: .seconds(1))) != nil else { return }
     _ = current()

@@ -3,17 +3,17 @@
 internal import HostNetwork
 internal import Tuning
 
-/// The processes of this host, as `/proc` shows them.
+/// Process lookups in `/proc`.
 enum Processes {
-  /// Their numbers, ascending.
+  /// All PIDs in ascending order.
   static var all: [Int32] { SystemFiles().entries(of: "/proc").compactMap { Int32($0) }.sorted() }
 
-  /// The name of one's program.
+  /// Returns a process's command name.
   static func name(of process: Int32) -> String {
     KernelProbes.lines(of: "/proc/\(process)/comm").joined().joined(separator: " ")
   }
 
-  /// Who has a socket open; nil for the kernel's own.
+  /// Returns a process that has the socket open; nil for a kernel socket.
   static func owner(ofSocket inode: String) -> Int32? {
     all.first { process in
       SystemFiles().entries(of: "/proc/\(process)/fd").contains {

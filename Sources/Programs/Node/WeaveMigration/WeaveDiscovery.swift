@@ -7,13 +7,13 @@ internal import Inet
 internal import Reports
 internal import Tuning
 
-// Finds what a stopped Weave Net has left, and changes nothing.
+// Read-only discovery of the state left by a stopped Weave Net.
 extension WeaveMigrationState {
-  /// What containers of Weave Net have with its fast datapath; without it they have 65,535.
+  /// Weave Net's container MTU with fastdp. Without fastdp it is 65,535.
   static let defaultMTU: Int = 1376
   private static let dataLengthMax: UInt64 = 64 << 20
 
-  /// Fills in what the router's file and the kernel say.
+  /// Fills in the state from the Weave router's database and the kernel.
   mutating func survey() throws {
     let machine = try SystemInfo()
     guard !isRouterRunning(on: machine) else {
@@ -51,7 +51,7 @@ extension WeaveMigrationState {
     }
   }
 
-  /// What the router's file says; nil without one.
+  /// Reads the Weave router's database; nil if `dataPath` is nil.
   func data() throws(DaemonError) -> WeaveData? {
     guard let dataPath else { return nil }
     let path: String = URL(filePath: dataPath).resolvingSymlinksInPath().path
@@ -78,7 +78,7 @@ extension WeaveMigrationState {
       }
   }
 
-  /// The most lasting path of each namespace, by our number for it.
+  /// Returns the most stable path of each network namespace, by namespace ID.
   private func namespaces(_ netlink: inout NetlinkSocket) -> [Int32: String] {
     let named: [String] = SystemFiles().entries(of: "/run/netns").map { "/run/netns/\($0)" }
     var paths: [Int32: String] = [:]
@@ -104,7 +104,7 @@ extension WeaveMigrationState {
     )
     if let docker = known.first(where: { $0.namespace == path }) {
       pair.container = docker.identifier
-      // Docker has put it there itself, for one of its networks.
+      // Docker moved this interface in for one of its networks.
       if inner.name != AttachSpecification.defaultInterfaceName { pair.netns = docker.sandbox }
     }
     let hairpin: [[String]] = KernelProbes.lines(

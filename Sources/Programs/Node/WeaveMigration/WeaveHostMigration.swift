@@ -11,17 +11,16 @@ internal import Inet
 internal import Reports
 internal import Store
 
-/// Leaves a host of Weave Net as a stopped weftd would have left it, and the other way round.
+/// Converts a Weave Net host to the state of a stopped weftd, or back.
 ///
-/// Nothing of Weave Net is deleted. Containers keep their very interfaces, and with them routes and
-/// connections: only the host's ends leave the bridge.
+/// No Weave Net state is deleted. Containers keep their interfaces, routes and connections; only
+/// the host-side veth ends are detached from the bridge.
 package struct WeaveHostMigration {
   private let migrationState: WeaveMigrationState
   private let configuration: Configuration
 
-  /// Does a `WeaveMigrationState.Step` with the file at `path`; returns what is to be printed.
-  ///
-  /// `file` is the configuration that weftd has run with, if it has.
+  /// Runs a `WeaveMigrationState.Step` on the state file at `path` and returns its output. `file`
+  /// is weftd's configuration, if any.
   package static func run(_ step: String, at path: String, file: String?) throws -> String {
     guard let step = WeaveMigrationState.Step(rawValue: step),
       let bytes = FileManager.default.contents(atPath: path),
@@ -53,7 +52,7 @@ package struct WeaveHostMigration {
       "Weft has run here before: move its store \(configuration.storePath) away")
   }
 
-  // MARK: To Weft
+  // MARK: Migration
 
   private func take() throws {
     var netlink = try NetlinkSocket()
@@ -79,11 +78,11 @@ package struct WeaveHostMigration {
     if let bridge = try netlink.link(named: WeaveMigrationState.bridge),
       !migrationState.exposed.isEmpty
     {
-      // The first address of a subnet would take the others along.
+      // Reverse order, because deleting a primary address also deletes its secondaries.
       for prefix in migrationState.exposed.reversed() {
         try netlink.removeAddress(prefix, from: bridge.index)
       }
-      // Containers know the host by the bridge's hardware address.
+      // Reuse the bridge's MAC address, which containers have cached for the host.
       var options = HostVethPair.Options(queueCount: 1, mtu: mtu)
       options.mac = bridge.mac.flatMap { $0.isStation ? $0 : nil }
       _ = try HostVethPair.create(options)
@@ -108,9 +107,9 @@ package struct WeaveHostMigration {
     try netlink.setBridge(nil, of: link)
   }
 
-  // MARK: Back
+  // MARK: Rollback
 
-  /// Each part is done whatever happens to others, and all of it may be done again.
+  /// Rolls the migration back. Idempotent, and continues past individual failures.
   private func giveBack() throws {
     var netlink = try NetlinkSocket()
     var failures: [String] = []
@@ -138,9 +137,9 @@ package struct WeaveHostMigration {
     KernelPacketFilter().enforce(FirewallRules()) { _ in done.signal() }
     done.wait()
     guard failures.isEmpty else { throw DaemonError(.failed, failures.joined(separator: "\n")) }
-    // Weave Net will give the addresses of newer containers to others.
+    // Detach containers added since the migration, because Weave Net will reuse their addresses.
     for pair in try AttachmentListing.read().attachments { try pair.detach() }
-    // The ring goes on without this copy, which must never be believed again.
+    // Delete the store: its copy of the IPAM ring becomes stale and must never be reused.
     for path in ["-wal", ""].map({ configuration.storePath + $0 })
     where FileManager.default.fileExists(atPath: path) {
       try FileManager.default.removeItem(atPath: path)
@@ -163,14 +162,15 @@ package struct WeaveHostMigration {
     try setMTU(container.mtu, of: link, container.pair, &netlink)
   }
 
-  // MARK: Both ways
+  // MARK: Helpers
 
   private var linkDirectory: String {
     configuration.api.socket.split(separator: "/").dropLast().map { "/\($0)" }.joined()
       + "/\(DockerName.linkDirectory)"
   }
 
-  /// By what weftd knows a container of Docker that it attaches at each start; nil for others.
+  /// Returns the namespace symlink for a Docker container that weftd reattaches at each start; nil
+  /// for others.
   private func linkPath(of pair: AttachmentReport) -> String? {
     guard let identifier = pair.container,
       pair.interface == AttachSpecification.defaultInterfaceName,
@@ -179,7 +179,7 @@ package struct WeaveHostMigration {
     return "\(linkDirectory)/\(identifier)"
   }
 
-  /// Nil if the container has ended.
+  /// Returns the host end of the veth pair; nil if the container has exited.
   private func hostEnd(
     of container: WeaveMigrationState.Container, _ netlink: inout NetlinkSocket
   ) throws -> HostNetwork.Link? {
@@ -191,7 +191,7 @@ package struct WeaveHostMigration {
   ) throws {
     guard mtu != link.mtu, let inner = link.peerIndex else { return }
     let namespace = try NetworkNamespace(path: pair.netns)
-    // The number of a process may be another one's by now.
+    // The PID in the namespace path may have been reused.
     guard try netlink.number(of: namespace) == link.peerNamespace else { return }
     var changes = LinkChanges()
     changes.mtu = mtu
@@ -202,7 +202,7 @@ package struct WeaveHostMigration {
     }
   }
 
-  /// One that is down has no socket.
+  /// Sets Weave Net's VXLAN devices up or down. A device that is down releases its UDP port.
   private func setTunnels(up: Bool, _ netlink: inout NetlinkSocket) throws {
     var changes = LinkChanges()
     changes.isUp = up

@@ -6,7 +6,6 @@ import FoundationEssentials
 import Inet
 import Reports
 
-/// `weft env`.
 struct EnvCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "env",
@@ -37,7 +36,7 @@ struct EnvCommand: ParsableCommand {
         77    permission denied on weftd's socket
       """)
 
-  /// What is done with Docker's settings.
+  /// The mutually exclusive action flags.
   enum Change: String, EnumerableFlag {
     case install, uninstall, restore
 
@@ -57,13 +56,13 @@ struct EnvCommand: ParsableCommand {
 
   @OptionGroup var daemon: SocketOptions
 
-  /// What Docker calls the runtime.
+  /// The runtime's name in daemon.json.
   private static let name: String = "weft"
-  /// Where Docker reads its settings unless it is told otherwise.
   static let defaultSettings: String = "/etc/docker/daemon.json"
 
   private var backup: String { settings + ".before-weft" }
-  /// The file that says which name server is ours; Docker refuses keys that it does not know.
+  /// A side file that records the DNS server we added, since Docker rejects unknown keys in
+  /// daemon.json.
   private var receipt: String { settings + ".by-weft" }
 
   func run() throws {
@@ -88,7 +87,7 @@ struct EnvCommand: ParsableCommand {
     file["runtimes"][name]["runtimeArgs"].elements.first == .text(OCIRuntimeWrapper.command)
   }
 
-  /// The name servers without the one that we have added.
+  /// Returns the configured DNS servers, except the one we added.
   private func otherServers(in file: JSONValue) throws(RequestError) -> [JSONValue] {
     let ours = try JSONValue(file: receipt)["dns"]
     return file["dns"].elements.filter { $0 != ours }
@@ -115,7 +114,8 @@ struct EnvCommand: ParsableCommand {
     return after
   }
 
-  /// Names all that would keep Docker or its containers from starting, and throws if there is any.
+  /// Prints the reasons and throws if the new settings would stop Docker or its containers from
+  /// starting.
   private func check(_ after: JSONValue, beside status: StatusReport) throws {
     let commands = InstallationCheck.commandsOfThisHost()
     var found = InstallationCheck(settings: settings, after: after, commands: commands).blockers
@@ -133,14 +133,15 @@ struct EnvCommand: ParsableCommand {
     throw ExitCode.failure
   }
 
-  /// Containers that were made meanwhile name our runtime, so the name stays, for the real one.
+  /// Returns the settings without Weft. The runtime name stays as an alias of the real runtime,
+  /// because existing containers refer to it.
   private func uninstalled(_ before: JSONValue) throws -> JSONValue {
     guard Self.isInstalled(in: before) else { return before }
     let real = before["runtimes"][Self.name]["runtimeArgs"].elements.dropFirst(2)
     let (servers, first) = (try otherServers(in: before), try JSONValue(file: backup))
     var after = before
     after["dns"] = servers.isEmpty ? .null : .list(servers)
-    // Without the backup the default keeps our name, which leads to the same program as at first.
+    // Without a backup, keep our name as the default; it now points to the original runtime.
     if before["default-runtime"] == .text(Self.name), FileManager.default.fileExists(atPath: backup)
     {
       after["default-runtime"] = first["default-runtime"]
@@ -151,7 +152,7 @@ struct EnvCommand: ParsableCommand {
     return after
   }
 
-  /// The command that really starts containers.
+  /// Returns the command line of the underlying OCI runtime.
   private func runtime(of file: JSONValue) throws(RequestError) -> [JSONValue] {
     let name = file["default-runtime"].string ?? "runc"
     let entry = file["runtimes"][name]
@@ -172,7 +173,7 @@ struct EnvCommand: ParsableCommand {
     do {
       try files.createDirectory(
         at: file.deletingLastPathComponent(), withIntermediateDirectories: true)
-      // Settings may hold the password of a proxy; a file that is replaced keeps its mode.
+      // The settings may contain a proxy password. The atomic write preserves this mode.
       if path == backup {
         _ = files.createFile(atPath: path, contents: nil, attributes: [.posixPermissions: 0o600])
       }

@@ -3,21 +3,21 @@
 import FoundationEssentials
 import Reports
 
-/// What would keep Docker or its containers from starting after `weft env --install`.
+/// Finds conflicts that would stop Docker from starting after `weft env --install`.
 struct InstallationCheck {
-  /// Keys of Docker's file with their flags; dockerd does not start with both.
+  /// daemon.json keys and the equivalent flags. dockerd refuses to start if both are set.
   private static let flags: KeyValuePairs<String, String> = [
     "dns": "--dns", "runtimes": "--add-runtime", "default-runtime": "--default-runtime",
   ]
 
-  /// The path of Docker's file.
+  /// The path of daemon.json.
   let settings: String
-  /// What that is to have.
+  /// The proposed contents of daemon.json.
   let after: JSONValue
-  /// The command lines of dockerd, each with where it was found.
+  /// The dockerd command lines and their sources.
   let commands: [(place: String, words: [String])]
 
-  /// Those of the dockerd that runs here, and of its unit.
+  /// Returns the command lines of the running dockerd and its systemd unit.
   static func commandsOfThisHost() -> [(place: String, words: [String])] {
     var found: [(place: String, words: [String])] = []
     let id: Substring = WholeFile.text("/run/docker.pid").prefix(while: \.isNumber)
@@ -33,13 +33,13 @@ struct InstallationCheck {
     return found
   }
 
-  /// A sentence for each, with what to do.
+  /// The conflicts, each with a suggested fix.
   var blockers: [String] {
     var found: [String] = []
     for (place, words) in commands {
       let own: String = Self.value(of: "--config-file", in: words) ?? EnvCommand.defaultSettings
       guard own == settings else {
-        // A file that was named is for whichever Docker the user knows of.
+        // An explicit --settings file may belong to a different Docker instance.
         if settings == EnvCommand.defaultSettings {
           found.append("\(place) reads \(own), not \(settings): give --settings \(own)")
         }

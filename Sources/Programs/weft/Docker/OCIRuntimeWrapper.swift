@@ -6,20 +6,20 @@ import Glibc
 import Inet
 import Reports
 
-/// Attaches a container that has `WEAVE_CIDR` before its first process runs.
+/// Attaches a container with `WEAVE_CIDR` before its first process runs.
 ///
-/// Docker has no place for hooks. So it is told to start `weft runtime SOCKET RUNTIME …` in the
-/// place of runc, which adds a `createRuntime` hook to such a container's bundle (OCI runtime
-/// specification 1.0.2) and becomes the real runtime. Other containers start without weftd.
+/// Docker cannot configure OCI hooks, so it runs `weft runtime SOCKET RUNTIME …` instead of runc.
+/// The wrapper adds a `createRuntime` hook (OCI runtime specification 1.0.2) to the bundle and
+/// execs the real runtime. Other containers do not depend on weftd.
 enum OCIRuntimeWrapper {
-  /// The first argument by which this program is the runtime.
+  /// The subcommand that runs the runtime wrapper.
   static let command: String = "runtime"
-  /// The one by which it is the hook: `weft oci-hook [SOCKET]`.
+  /// The subcommand that runs the hook: `weft oci-hook [SOCKET]`.
   static let hookCommand: String = "oci-hook"
 
-  /// The file in a bundle in which the hook leaves the container's addresses.
+  /// The file in the bundle where the hook saves the container's addresses.
   private static let addressesFile: String = "weft-addresses"
-  /// How long the hook waits for a weftd that is being started.
+  /// How long the hook waits for weftd to start.
   private static let timeout: Duration = .seconds(15)
 
   /// This program's own path.
@@ -27,7 +27,7 @@ enum OCIRuntimeWrapper {
     (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")) ?? "weft"
   }
 
-  /// Becomes the runtime that the second argument names.
+  /// Adds the hook if needed, then execs the runtime named by the second argument.
   static func run(_ arguments: [String]) -> Never {
     guard arguments.count >= 2 else {
       fail("this command is run by Docker; see 'weft env --help'", code: 64)
@@ -48,7 +48,7 @@ enum OCIRuntimeWrapper {
   }
 
   private static func addHook(to path: String, socket: String) throws {
-    // Most containers have none, and reading all of the file takes milliseconds.
+    // Most containers lack WEAVE_CIDR, and parsing the JSON takes milliseconds.
     let bytes = FileManager.default.contents(atPath: path) ?? Data()
     guard bytes.firstRange(of: Data("\"WEAVE_CIDR=".utf8)) != nil else { return }
     var bundle = try JSONValue(file: path)
@@ -59,9 +59,8 @@ enum OCIRuntimeWrapper {
     try JSONCoding.compact(bundle).write(to: URL(filePath: path))
   }
 
-  /// Has the host name of a container that the hook has attached lead to its addresses.
-  ///
-  /// Not in the hook: Docker 28 writes the file anew between that and the start.
+  /// Maps an attached container's hostname to its overlay addresses. Not done in the hook, because
+  /// Docker 28 regenerates the file before the start.
   private static func rewriteHosts(of container: String, bundle path: String) {
     let addresses: [IPv4Address] = WholeFile.text("\(path)/\(addressesFile)").split(separator: " ")
       .compactMap { IPv4Address(String($0)) }
@@ -74,18 +73,18 @@ enum OCIRuntimeWrapper {
     let file = DockerHostsFile(
       path: mount?["source"].string ?? "", hostname: bundle["hostname"].string,
       domain: bundle["linux"]["sysctl"]["kernel.domainname"].string ?? bundle["domainname"].string)
-    // weftd does it again after the start, and says why it fails.
+    // weftd retries after the start and logs any failure.
     try? file.rewrite(for: container, addresses)
   }
 
-  /// What a runtime tells a hook on standard input.
+  /// The OCI container state that a hook receives on standard input.
   private struct State: Decodable {
     let id: String
     let pid: Int32
     let bundle: String
   }
 
-  /// Attaches the container; a failure ends its start, and Docker shows the sentence.
+  /// Attaches the container. A failure aborts the start, and Docker shows the message.
   static func runHook(_ arguments: [String]) -> Never {
     let input = sequence(state: ()) { _ in UInt8(exactly: getchar()) }.prefix(1 << 20)
     guard isatty(STDIN_FILENO) == 0,

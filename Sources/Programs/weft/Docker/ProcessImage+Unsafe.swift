@@ -2,11 +2,11 @@
 
 import Glibc
 
-/// The program that this process runs.
+/// A wrapper for execvp(3).
 ///
-/// Sound: the list ends with NULL, and its copies are freed only if the call comes back.
+/// Sound: the argument list is NULL-terminated, and its strings are freed only if the call returns.
 enum ProcessImage {
-  /// Becomes the program that the first word names (execvp(3)); returns only why it did not.
+  /// Execs the command. Returns only on failure, with the error message.
   static func replace(by words: [String]) -> String {
     let copies = unsafe words.map { unsafe strdup($0) }
     defer { for index in words.indices { unsafe free(copies[index]) } }

@@ -4,7 +4,6 @@ import ArgumentParser
 import DockerProxy
 import Reports
 
-/// `weft proxy`.
 struct ProxyCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "proxy",
@@ -48,16 +47,15 @@ struct ProxyCommand: ParsableCommand {
 }
 
 extension GeneratedConfigFile {
-  /// Where Docker's API is unless the file says otherwise.
   static let defaultEngineSocket: String = "/run/docker.sock"
 
-  /// Whether its daemon works with Docker.
+  /// Whether the file has a `[docker]` section.
   var hasDocker: Bool {
     values.contains { $0.key.hasPrefix("docker.") }
       || text.split(whereSeparator: \.isNewline).contains { $0.hasPrefix("[docker]") }
   }
 
-  /// What it says of the proxy; nil if there is to be none.
+  /// Nil if the Docker proxy is disabled.
   var proxySettings: ProxySettings? {
     guard hasDocker, texts(of: "docker.proxy") != ["false"] else { return nil }
     var settings = ProxySettings(

@@ -3,20 +3,19 @@
 import ControlClient
 import Glibc
 
-/// The commands by which a shell's `docker` goes through the proxy, and back.
-///
-/// They are meant for `eval`, which hides an exit code: what is wrong goes to standard error.
+/// Prints shell commands that point `docker` at the proxy or restore it. Errors go to standard
+/// error, because `eval` hides the exit code.
 enum ShellEnvironment {
-  /// Weave Net's name for where `DOCKER_HOST` led before.
+  /// The variable that saves the original `DOCKER_HOST`, as in Weave Net.
   private static let memory: String = "ORIG_DOCKER_HOST"
 
-  /// `DOCKER_HOST` as it is without the proxy.
+  /// The user's `DOCKER_HOST`, ignoring the proxy.
   static var ownDockerHost: String? {
     let now: String? = LaunchOptions.variable("DOCKER_HOST")
     return now == ProxyService.address ? LaunchOptions.variable(memory) : now
   }
 
-  /// Prints what leads to the proxy.
+  /// Prints the command that sets `DOCKER_HOST` to the proxy.
   static func enter() {
     guard isProxyRunning() else { return }
     if let other = ownDockerHost, !other.hasPrefix("unix://") {
@@ -25,12 +24,12 @@ enum ShellEnvironment {
     print("export DOCKER_HOST=\(ProxyService.address) \(memory)=\(quoted(ownDockerHost ?? ""))")
   }
 
-  /// Prints the same as an option of `docker`.
+  /// Prints the `docker -H` option for the proxy.
   static func showOption() {
     if isProxyRunning() { print("-H=\(ProxyService.address)") }
   }
 
-  /// Prints what leads back, unless `DOCKER_HOST` has been set otherwise since.
+  /// Prints the command that restores `DOCKER_HOST`, if it still points to the proxy.
   static func leave() {
     guard LaunchOptions.variable("DOCKER_HOST") == ProxyService.address else { return }
     let host: String =
@@ -38,7 +37,8 @@ enum ShellEnvironment {
     print("\(host); unset \(memory)")
   }
 
-  /// Starts it if it should run, as after an upgrade from a version without one; else says why not.
+  /// Starts the proxy if it is enabled but not running, as after an upgrade. Prints advice if it is
+  /// unavailable.
   private static func isProxyRunning() -> Bool {
     if ProxyService.isRunning { return true }
     let file: GeneratedConfigFile? = try? GeneratedConfigFile.read()

@@ -3,17 +3,17 @@
 import FoundationEssentials
 import Glibc
 
-/// Another program, which gets neither our open files nor the password.
+/// Runs an external program without passing on open descriptors or the mesh password.
 ///
-/// Sound: the copies of texts and the values for `posix_spawn` live until it returns, and are freed
-/// once. Our own arguments are overwritten within their lengths.
+/// Sound: the string copies and `posix_spawn` structures live until the call returns and are freed
+/// once. Our own arguments are overwritten only within their lengths.
 struct ChildProgram {
-  /// POSIX_SPAWN_SETSID, which Glibc hides.
+  /// POSIX_SPAWN_SETSID, which the Glibc module does not export.
   private static let ownSession: Int32 = 0x80
 
   private let path: String
 
-  /// Looks in `folders`, in PATH, and in the system's folders; nil if it is nowhere.
+  /// Searches `folders`, then `PATH`, then the system directories.
   init?(_ name: String, preferring folders: [String] = []) {
     let usual = "\(LaunchOptions.variable("PATH") ?? ""):/usr/local/sbin:/usr/sbin:/usr/bin"
     let all = folders + usual.split(separator: ":").map(String.init).filter { $0.hasPrefix("/") }
@@ -23,10 +23,9 @@ struct ChildProgram {
     path = "\(directory)/\(name)"
   }
 
-  /// The one at a path.
   init(path: String) { self.path = path }
 
-  /// Takes the value of one of our own options out of the list of processes.
+  /// Erases an option's value from this process's argv, so that `ps` does not show it.
   static func hideOwnArgument(of option: String) {
     let words = CommandLine.arguments
     for index in words.indices.dropFirst() {
@@ -38,7 +37,7 @@ struct ChildProgram {
     }
   }
 
-  /// Runs it to its end; the output has its errors, too.
+  /// Runs the program to completion, capturing standard output and standard error together.
   func run(_ arguments: [String]) throws -> (isSuccess: Bool, output: String) {
     var ends: [Int32] = [-1, -1]
     guard unsafe pipe(&ends) == 0 else { throw WholeFile.failure("start", path) }
@@ -50,19 +49,20 @@ struct ChildProgram {
     return (status == 0, String(decoding: output, as: UTF8.self))
   }
 
-  /// Starts it to outlast us and our terminal; the log of the start before is kept, too.
+  /// Starts the program in a new session with its output in `log`. The previous log becomes
+  /// `log.1`.
   func detach(_ arguments: [String], log: String) throws -> pid_t {
     unsafe rename(log, "\(log).1")
     let file = unsafe open(log, O_WRONLY | O_CREAT | O_APPEND, 0o600)
     guard file >= 0 else { throw WholeFile.failure("write", log) }
-    // It must not keep a file system busy.
+    // Do not let the child's working directory keep a file system busy.
     _ = unsafe chdir("/")
     return try spawn(arguments, closing: file, flags: Self.ownSession)
   }
 
   private func spawn(_ arguments: [String], closing output: Int32, flags: Int32) throws -> pid_t {
     defer { close(output) }
-    // What we have said comes before the wait for it, and before its errors.
+    // Flush so that our output appears before the child's.
     fflush(nil)
     let open = (try? FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd")) ?? []
     for file in open.compactMap({ Int32($0) }) where file > STDERR_FILENO {

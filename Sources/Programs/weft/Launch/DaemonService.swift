@@ -5,31 +5,30 @@ import FoundationEssentials
 import Glibc
 import Reports
 
-/// This host's weftd: a unit of systemd where there is one, else a process by itself.
+/// Starts and stops weftd, through systemd if available and otherwise directly.
 struct DaemonService {
   private static let unit: String = "weft.service"
   static let logDirectory: String = "/var/lib/weft"
   private static let logPath: String = "\(logDirectory)/weftd.log"
-  /// For a start or a stop; as long as systemd waits.
+  /// The start and stop timeout, equal to systemd's default.
   private static let secondsMax: Int = 90
 
   let client: ControlClient
-  /// Nil unless systemd is in charge.
+  /// Nil unless systemd manages the daemon.
   private let systemctl: ChildProgram?
-  /// Whether it is the daemon of the host's file.
+  /// Whether this is the daemon that `weft launch` manages.
   private let isLaunched: Bool
 
-  /// Finds out who is in charge of the daemon at this socket.
   init(socketPath: String, isLaunched: Bool = true) {
     self.isLaunched = isLaunched
     client = ControlClient(socketPath: socketPath)
     systemctl = isLaunched ? Self.manager(of: Self.unit) : nil
   }
 
-  /// Where people read the log.
+  /// The log file, or the command that shows the log.
   var logPlace: String { systemctl == nil ? Self.logPath : "journalctl -u weft" }
 
-  /// Waits until no other `weft` starts or stops the daemon; throws unless we are root.
+  /// Takes the lock that serialises launch and stop. Throws unless running as root.
   static func takeTurn() throws {
     guard geteuid() == 0 else {
       throw LaunchFailure("starting and stopping Weft requires root: use sudo", code: .permission)
@@ -37,7 +36,7 @@ struct DaemonService {
     try WholeFile.lockUntilExit(directory: "/run/weft")
   }
 
-  /// The weftd that was installed with this program, else any.
+  /// Finds weftd, preferring the one installed alongside this binary.
   static func program() throws -> ChildProgram {
     let own = link("/proc/self/exe")?.split(separator: "/").dropLast() ?? []
     let folders = [own, own.dropLast() + ["sbin"]].map { "/" + $0.joined(separator: "/") }
@@ -45,7 +44,7 @@ struct DaemonService {
     throw LaunchFailure("weftd not found next to weft or in PATH: install it", code: .unavailable)
   }
 
-  /// Whether something came true in time.
+  /// Polls a condition. Returns false on timeout.
   static func wait(seconds: Int, until isDone: () throws -> Bool) rethrows -> Bool {
     let deadline = ContinuousClock.now + .seconds(seconds)
     while try !isDone() {
@@ -55,7 +54,7 @@ struct DaemonService {
     return true
   }
 
-  /// Starts the daemon and waits until it answers; if it does not, nothing is left running.
+  /// Starts the daemon and waits for its API. On failure, nothing is left running.
   func start() throws {
     if let systemctl { return try start(by: systemctl) }
     try WholeFile.makeDirectory(Self.logDirectory, mode: 0o700)
@@ -69,10 +68,11 @@ struct DaemonService {
       code: .unavailable, quoting: WholeFile.text(Self.logPath))
   }
 
-  /// Ends the daemon, however it was started, and waits for that; false if none ran.
+  /// Stops the daemon, however it was started, and waits for it to exit. Returns false if none was
+  /// running.
   func stop() throws -> Bool {
     var didRun: Bool = try stopServing()
-    // One that is starting, or takes the place of the one that just ended, does not answer yet.
+    // A daemon that is still starting, or replacing the stopped one, is not listening yet.
     while isLaunched, let id = Self.launchedDaemon {
       let isOver: Bool = Self.wait(seconds: Self.secondsMax) {
         Self.hasEnded(id) || client.isServed()
@@ -87,7 +87,7 @@ struct DaemonService {
     return didRun
   }
 
-  /// A weftd of this network namespace that was started with the host's file.
+  /// The PID of a weftd in this network namespace that uses the launch configuration.
   private static var launchedDaemon: pid_t? {
     let all: [String] = (try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []
     return all.compactMap { pid_t($0) }.first { id in
@@ -115,7 +115,7 @@ struct DaemonService {
     return true
   }
 
-  /// Says whether systemd starts it at boot; without systemd nobody does.
+  /// Enables or disables the unit. Does nothing without systemd.
   func setStartAtBoot(_ isWanted: Bool) throws {
     try order(isWanted ? "enable" : "disable")
   }
@@ -124,7 +124,7 @@ struct DaemonService {
     let since = Int(Date().timeIntervalSince1970)
     let outcome = try systemctl.run(["start", Self.unit])
     if outcome.isSuccess, Self.wait(seconds: Self.secondsMax, until: client.isServed) { return }
-    // Or systemd would try for ever what was said to have failed.
+    // Otherwise systemd would keep restarting the unit after we report failure.
     try? order("stop")
     let journal = ChildProgram("journalctl")
     _ = try? journal?.run(["--sync"])
@@ -139,9 +139,9 @@ struct DaemonService {
     throw LaunchFailure("'systemctl \(verb) \(Self.unit)' failed:", quoting: outcome.output)
   }
 
-  /// systemctl, if systemd is in charge here and has this unit.
+  /// Returns systemctl if systemd is running and knows the unit.
   static func manager(of unit: String) -> ChildProgram? {
-    // From another network namespace the unit would serve another host than is meant.
+    // The unit runs in PID 1's network namespace, so do not use it from another one.
     guard FileManager.default.fileExists(atPath: "/run/systemd/system"),
       link("/proc/1/ns/net") == link("/proc/self/ns/net"),
       let systemctl = ChildProgram("systemctl")
@@ -150,7 +150,7 @@ struct DaemonService {
     return state?.output == "not-found\n" ? nil : systemctl
   }
 
-  /// Also if nobody has collected it; its last thread closes its files.
+  /// Whether all threads have exited, and so closed the process's files. A zombie counts.
   private static func hasEnded(_ id: pid_t) -> Bool {
     let lines = WholeFile.text("/proc/\(id)/status").split(separator: "\n")
     return lines.isEmpty || (lines.contains("State:\tZ (zombie)") && lines.contains("Threads:\t1"))

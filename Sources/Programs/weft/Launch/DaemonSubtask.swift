@@ -4,14 +4,14 @@ import FoundationEssentials
 import Glibc
 import Reports
 
-/// Work that weftd is started for, as it takes netlink.
+/// A one-off task that `weft` delegates to `weftd --errand` because it needs netlink.
 struct DaemonSubtask {
-  /// What weftd calls it.
+  /// The first argument of `--errand`.
   let name: String
-  /// What is said if it fails.
+  /// The error message if the task fails.
   let failure: String
 
-  /// Has it done with these files; returns what was printed.
+  /// Runs the task and returns its output.
   @discardableResult
   func run(_ paths: [String]) throws -> String {
     let (isSuccess, output) = try DaemonService.program().run(["--errand", name] + paths)
@@ -19,16 +19,16 @@ struct DaemonSubtask {
     return output
   }
 
-  /// Has a question about a file answered.
+  /// Runs the task on a file and decodes its JSON output.
   func answer<Answer: Decodable>(about path: String) throws -> Answer {
     let output: String = try run([path])
-    // Libraries may have warned before.
+    // Use the last line, because libraries may print warnings first.
     let last = Data((output.split(separator: "\n").last ?? "").utf8)
     if let answer = try? JSONCoding.decode(Answer.self, from: last) { return answer }
     throw LaunchFailure("cannot parse weftd's output: install the same version of weft and weftd")
   }
 
-  /// The same about bytes that are in no file.
+  /// Runs the task on a temporary file containing `bytes` and decodes its JSON output.
   func answer<Answer: Decodable>(about bytes: [UInt8]) throws -> Answer {
     try WholeFile.makeDirectory("/run/weft", mode: 0o755)
     let path: String = "/run/weft/\(name).\(getpid())"

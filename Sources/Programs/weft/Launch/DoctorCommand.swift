@@ -5,7 +5,6 @@ import ControlClient
 import Glibc
 import Reports
 
-/// `weft doctor`.
 struct DoctorCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "doctor",

@@ -3,11 +3,10 @@
 import ControlClient
 import Reports
 
-/// The text of the host's configuration.
-///
-/// Its last line has a checksum of the rest, which shows whether somebody has edited it.
+/// The configuration file that `weft launch` writes. A checksum in the last line detects manual
+/// edits.
 struct GeneratedConfigFile: Equatable {
-  /// A key with its value; each way to make one gives nil for no value.
+  /// One `key = value` line. The factory methods return nil for a nil value.
   struct Entry {
     let section: String
     let line: String
@@ -44,7 +43,7 @@ struct GeneratedConfigFile: Equatable {
 
   private init(text: String) { self.text = text }
 
-  /// A file with these keys, a mesh, and containers that outlast weftd.
+  /// Generates a file with the entries, a `[mesh]` section and `on_stop = "keep"`.
   init(_ entries: [Entry]) {
     let entries = entries + [Entry(section: "attachments", line: "on_stop = \"keep\"")]
     var body = "\(Self.heading) You may edit it; 'man weft.toml' lists every key.\n\n"
@@ -55,28 +54,27 @@ struct GeneratedConfigFile: Equatable {
     text = Self.marked(body)
   }
 
-  /// The file of this host, if there is one.
+  /// Returns nil if the file does not exist.
   static func read(_ path: String = path) throws -> GeneratedConfigFile? {
     try WholeFile.read(path).map { GeneratedConfigFile(text: String(decoding: $0, as: UTF8.self)) }
   }
 
-  /// Whether it has something that neither `weft launch` nor the installation wrote.
+  /// Whether the file was edited by hand.
   var isEdited: Bool {
     text.firstRange(of: Self.mark).map { Self.marked(String(text[..<$0.lowerBound])) } != text
   }
 
-  /// Whether it is as it was installed.
+  /// Whether this is the unmodified file from the package.
   var isStarter: Bool { !isEdited && !text.hasPrefix(Self.heading) }
 
-  /// Where its daemon answers.
+  /// The path of weftd's API socket.
   var socketPath: String { texts(of: "api.socket").first ?? ControlClient.defaultSocketPath }
 
-  /// Whom its daemon dials.
+  /// The value of `mesh.peers`.
   var peers: [PeerTarget] { texts(of: "mesh.peers").compactMap { PeerTarget($0) } }
 
-  /// The keys with their sections before them, like `mesh.port`, and their values as written.
-  ///
-  /// This is no reader of all TOML. It knows a key to a line, and lists of several lines.
+  /// The dotted keys, like `mesh.port`, with their raw values. Supports only a TOML subset: one key
+  /// per line, and multi-line arrays.
   var values: [(key: String, value: String)] {
     var found: [(key: String, value: String)] = []
     var section = ""
@@ -93,7 +91,7 @@ struct GeneratedConfigFile: Equatable {
     return found
   }
 
-  /// The value of a key, or the items of its list, without quotation marks.
+  /// Returns a key's value or array elements, unquoted.
   func texts(of key: String) -> [String] {
     guard let value = values.first(where: { $0.key == key })?.value else { return [] }
     let items =
@@ -103,7 +101,7 @@ struct GeneratedConfigFile: Equatable {
     }
   }
 
-  /// A line without its comment, and without blanks outside of quotation marks.
+  /// Strips the comment and unquoted whitespace from a line.
   private static func bare(_ line: Substring) -> String {
     var bare = ""
     var quote: Character?
@@ -119,7 +117,7 @@ struct GeneratedConfigFile: Equatable {
     return bare
   }
 
-  /// The text with its last line; the sum is that of cksum(1), so that a script can make it.
+  /// Appends the checksum line. The algorithm is that of cksum(1), so that scripts can generate it.
   private static func marked(_ body: String) -> String {
     let length = sequence(first: body.utf8.count) { $0 >> 8 }.prefix { $0 > 0 }
     var sum: UInt32 = 0

@@ -1,18 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// `LaunchCommand` and `StopCommand` are the commands. `LaunchOptions` and `ObsoleteFlags` read
-// Weave Net's command line, `UnderlayDetection` finds the interface, `GeneratedConfigFile` is the
-// text that comes of both, and `StagedConfiguration` puts it in place. `DaemonService` starts and
-// ends weftd, `ProxyService` the proxy for Docker, and `LaunchSummary` says
-// what came of it. `WeaveMigration` takes a stopped Weave Net over, and `DoctorCommand` looks at
-// the host; both send weftd on an `DaemonSubtask`.
+// `LaunchOptions` and `ObsoleteFlags` parse Weave Net's command line, and `UnderlayDetection`
+// selects the interface. The result is a `GeneratedConfigFile`, which `StagedConfiguration`
+// installs. `DaemonService` and `ProxyService` start and stop weftd and the Docker proxy, and
+// `LaunchSummary` prints the outcome. `WeaveMigration` and `DoctorCommand` delegate netlink work to
+// weftd through `DaemonSubtask`.
 
 import ArgumentParser
 import ControlClient
 import FoundationEssentials
 import Reports
 
-/// `weft launch`.
 struct LaunchCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "launch",
@@ -131,7 +129,7 @@ struct LaunchCommand: ParsableCommand {
           + "peers or settings (check the environment too); "
           + "to replace it and keep a backup, add --force")
     }
-    // Earlier versions wrote no section for Docker unless they were asked to.
+    // Older versions omitted [docker] by default; do not treat that as a changed setting.
     let earlier = GeneratedConfigFile(all.filter { $0.section != "docker" })
     if let old, !options.namesDocker, ControlClient(socketPath: old.socketPath).isServed(),
       !StagedConfiguration(file: earlier, password: password, old: old).changesSomething
@@ -142,7 +140,7 @@ struct LaunchCommand: ParsableCommand {
     try start(file, draft: draft.changesSomething ? draft : nil, move: move)
   }
 
-  /// A stopped Weave Net, at the first launch or if it is asked for.
+  /// Looks for a stopped Weave Net to migrate, on the first launch or with `--weave-data`.
   private func findWeave(
     old: GeneratedConfigFile?, options: inout LaunchOptions
   ) throws -> WeaveMigration? {
@@ -150,7 +148,7 @@ struct LaunchCommand: ParsableCommand {
       throw ValidationError("give only one of --weave-data and --no-weave")
     }
     let isFirst = old?.isStarter != false
-    // Without its file weftd would serve those containers without their password.
+    // Without the migrated configuration, weftd would run those containers without the password.
     if WeaveMigration.hasBegun, isFirst {
       throw LaunchFailure(
         "a migration from Weave Net was interrupted: run 'weft stop --to-weave' and launch again")
@@ -164,12 +162,12 @@ struct LaunchCommand: ParsableCommand {
     return try WeaveMigration(dataPath: weaveData, options: &options)
   }
 
-  /// The peers and the password, which may be those of the file before.
+  /// Returns the peer and password entries, which may be carried over from the old file.
   private func mesh(
     _ peers: [PeerTarget], isEncrypted: Bool, old: GeneratedConfigFile?
   ) -> [GeneratedConfigFile.Entry] {
     let peers = (resume ? old?.peers ?? [] : []) + peers
-    // A flag that was forgotten must not take the encryption off.
+    // Omitting the password flag must not disable encryption.
     let kept = options.noPassword ? nil : old?.texts(of: "mesh.password_file").first
     return [
       .list("mesh", "peers", peers.isEmpty ? nil : peers.map(\.description)),
@@ -196,7 +194,7 @@ struct LaunchCommand: ParsableCommand {
     } else {
       try draft?.putInPlace()
       if draft == nil { print("Starting with \(GeneratedConfigFile.path) as it is.") }
-      // One that has outlived weftd has the settings from before.
+      // A proxy that outlived weftd still has the old settings.
       if ProxyService.isRunning { try ProxyService.stop() }
       try service.start()
     }

@@ -2,9 +2,9 @@
 
 import ArgumentParser
 
-/// Why Weft was not started or stopped.
+/// A launch or stop error with its exit code.
 struct LaunchFailure: Error {
-  /// Exit codes, with the numbers of `sysexits.h`.
+  /// Exit codes from `sysexits.h`.
   enum Code: Int32 {
     case failed = 1
     case unavailable = 69
@@ -15,13 +15,13 @@ struct LaunchFailure: Error {
   private let text: String
   private let code: Code
 
-  /// A sentence, and below it what another program has said.
+  /// The last 20 lines of `output`, from another program, are quoted below the message.
   init(_ sentence: String, code: Code = .failed, quoting output: String = "") {
     text = sentence + output.split(separator: "\n").suffix(20).map { "\n  \($0)" }.joined()
     self.code = code
   }
 
-  /// Runs a command's work; a failure is printed and becomes the exit code.
+  /// Runs `work`, printing a `LaunchFailure` and converting it to an exit code.
   static func reportingErrors(_ work: () throws -> Void) throws {
     do {
       try work()

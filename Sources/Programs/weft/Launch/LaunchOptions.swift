@@ -3,9 +3,8 @@
 import ArgumentParser
 import FoundationEssentials
 
-/// The flags of `weft launch` that become keys of the configuration.
-///
-/// Only their form is looked at here. What values are right is known to weftd alone.
+/// The `weft launch` flags that map to configuration keys. Only their syntax is checked here; weftd
+/// validates the values.
 struct LaunchOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
@@ -139,27 +138,25 @@ struct LaunchOptions: ParsableArguments {
   @Option(help: ArgumentHelp("debug, info, warning or error (default: info).", valueName: "level"))
   var logLevel: String?
 
-  /// Whether something is asked for that is neither in `settings()` nor a password.
+  /// Whether a flag was given that is covered by neither `settings()` nor `secret()`.
   var hasOtherChoices: Bool {
     noPassword || dockerApi != nil || noProxy || noDefaultIpalloc || withoutDns
       || keepSource != nil
   }
 
-  /// The key `firewall.keep_source`.
-  ///
-  /// A host that was launched without it stays so, as its policies may admit hosts in the place of
-  /// their clients.
+  /// Returns the `firewall.keep_source` entry. It stays off on hosts that were launched without it,
+  /// whose policies may allow forwarding hosts instead of clients.
   func firewall(after old: GeneratedConfigFile?) -> [GeneratedConfigFile.Entry] {
     let before: Bool = old?.isStarter != false || old?.texts(of: "firewall.keep_source") == ["true"]
     return [.plain("firewall", "keep_source", keepSource ?? before ? true : nil)].compactMap { $0 }
   }
 
-  /// A variable of the environment, unless it is empty.
+  /// Returns an environment variable; nil if it is unset or empty.
   static func variable(_ name: String) -> String? {
     ProcessInfo.processInfo.environment[name].flatMap { $0.isEmpty ? nil : $0 }
   }
 
-  /// Takes from the environment what no flag has said.
+  /// Fills in unset options from environment variables.
   mutating func takeEnvironment() throws {
     func number(_ suffix: String) throws -> Int? {
       for name in ["WEFT_\(suffix)", "WEAVE_\(suffix)"] {
@@ -178,7 +175,7 @@ struct LaunchOptions: ParsableArguments {
     }
   }
 
-  /// What the file with the password is to hold; nil if none is given.
+  /// Returns the password file's contents; nil if no password was given.
   func secret() throws -> [UInt8]? {
     guard [password != nil, passwordFile != nil, noPassword].count(where: { $0 }) < 2 else {
       throw ValidationError("give only one of --password, --password-file and --no-password")
@@ -192,11 +189,11 @@ struct LaunchOptions: ParsableArguments {
     guard !password.isEmpty else {
       throw ValidationError("the password is empty: give one, or --no-password")
     }
-    // weftd takes one line break off the end, and routers of Weave Net need the very same bytes.
+    // weftd strips one trailing newline, but Weave Net peers need the exact bytes.
     return Array((password.utf8.last == UInt8(ascii: "\n") ? password + "\n" : password).utf8)
   }
 
-  /// The keys that the flags set.
+  /// Returns the configuration entries for the given flags.
   func settings() throws -> [GeneratedConfigFile.Entry] {
     let entries: [GeneratedConfigFile.Entry?] = [
       .text("", "log_level", logLevel),
@@ -219,10 +216,10 @@ struct LaunchOptions: ParsableArguments {
     return (entries + (try names())).compactMap { $0 }
   }
 
-  /// Whether a flag says how Docker is to be served.
+  /// Whether any Docker-related flag was given.
   var namesDocker: Bool { dockerApi != nil || noProxy || noDefaultIpalloc || withoutDns }
 
-  /// The section for Docker, which may be installed later.
+  /// Returns the `[docker]` entries, even if Docker is not installed yet.
   func docker() throws -> [GeneratedConfigFile.Entry] {
     let local = ShellEnvironment.ownDockerHost.flatMap { $0.hasPrefix("unix://") ? $0 : nil }
     let usual = GeneratedConfigFile.defaultEngineSocket
@@ -268,7 +265,8 @@ struct LaunchOptions: ParsableArguments {
     ]
   }
 
-  /// With Weave Net no text is no place, and a port alone is one at all addresses.
+  /// Normalises a listen address as Weave Net does: empty disables, and `:PORT` means all
+  /// addresses.
   private static func place(_ text: String) -> String? {
     text.isEmpty ? nil : text.hasPrefix(":") ? "0.0.0.0\(text)" : text
   }

@@ -6,12 +6,12 @@ import FoundationEssentials
 import Inet
 import Reports
 
-/// What is said once weftd answers: how it is, and what to do next.
+/// Prints the daemon's state and the next steps after a launch.
 struct LaunchSummary {
   let file: GeneratedConfigFile
   let service: DaemonService
 
-  /// Flags that the next host needs as well, by their keys.
+  /// The flags that other hosts must also use, by configuration key.
   private static let shared: KeyValuePairs<String, String> = [
     "mesh.port": "--port ", "mesh.trusted_subnets": "--trusted-subnets ", "overlay.mtu": "--mtu ",
     "ipam.range": "--ipalloc-range ", "ipam.default_subnet": "--ipalloc-default-subnet ",
@@ -21,7 +21,6 @@ struct LaunchSummary {
 
   private var isEncrypted: Bool { !file.texts(of: "mesh.password_file").isEmpty }
 
-  /// Asks weftd, and prints it.
   func show() throws {
     let status: StatusReport
     do { status = try service.client.call(API.status) } catch { throw FailureExit.exit(error) }
@@ -43,7 +42,7 @@ struct LaunchSummary {
     print("    \(joining(status))")
   }
 
-  /// Gives the first connection a moment, so that a wrong password or address shows at once.
+  /// Waits up to 3 s for a connection, so that a wrong password or address is reported immediately.
   private func showConnections() {
     var connections: [ConnectionReport] = []
     _ = DaemonService.wait(seconds: 3) {

@@ -3,13 +3,14 @@
 import ArgumentParser
 import Reports
 
-/// Flags and variables of `weave launch` whose subject is gone, with the sentence that they get.
+/// `weave launch` flags and environment variables that do not apply to Weft.
 struct ObsoleteFlags {
-  /// Flags, with `=` behind those that take a value, and variables, parted by blanks.
+  /// Space-separated flags and variables. A trailing `=` marks a flag that takes a value.
   let names: String
-  /// What there is instead.
+  /// The explanation shown to the user.
   let reason: String
-  /// Whether going on without it would leave the host open or alone.
+  /// Whether to fail instead of warning, because ignoring the flag would leave the host unprotected
+  /// or disconnected.
   var isRefused: Bool = false
 
   private static let all: [ObsoleteFlags] = [
@@ -53,7 +54,8 @@ struct ObsoleteFlags {
       names: "--print-peer-name", reason: "'weft status' shows the name", isRefused: true),
   ]
 
-  /// The peers among the words that no option has taken; all else is told of, or thrown.
+  /// Extracts peers from the unparsed arguments. Warns about obsolete flags and throws for unknown
+  /// ones.
   static func peers(
     among words: [String], options: inout LaunchOptions, isQuiet: Bool = false
   ) throws -> [PeerTarget] {

@@ -4,17 +4,16 @@ import DockerProxy
 import FoundationEssentials
 import Glibc
 
-/// This host's `weft proxy`: a unit of systemd where there is one, else a process by itself.
+/// Starts and stops `weft proxy`, through systemd if available and otherwise directly.
 enum ProxyService {
-  /// What `DOCKER_HOST` is for its clients.
+  /// The `DOCKER_HOST` value for the proxy.
   static let address: String = "unix://\(ProxyServer.defaultSocketPath)"
   private static let unit: String = "weft-proxy.service"
   private static let logPath: String = "\(DaemonService.logDirectory)/proxy.log"
 
-  /// Whether it listens.
   static var isRunning: Bool { SocketQueries.listener(at: ProxyServer.defaultSocketPath) != nil }
 
-  /// Starts it unless it runs, and waits until it listens.
+  /// Starts the proxy if needed and waits until it listens.
   static func start() throws {
     guard !isRunning else { return }
     var logPlace: String = logPath
@@ -32,11 +31,11 @@ enum ProxyService {
     }
   }
 
-  /// Has it take no more connections; those that it has go on.
+  /// Stops the listener. Existing connections continue.
   static func stop() throws {
     _ = try DaemonService.manager(of: unit)?.run(["stop", unit])
     if let id = SocketQueries.listener(at: ProxyServer.defaultSocketPath) {
-      // From other namespaces it cannot be seen, and is not ours to end.
+      // Leave a proxy in another PID namespace alone.
       guard id > 0, kill(id, SIGTERM) == 0 else { return }
       _ = DaemonService.wait(seconds: 20) { !isRunning }
     }

@@ -3,15 +3,16 @@
 import Inet
 import Reports
 
-/// What `weft launch` says if the default range overlaps a route of the host.
+/// Warns if the default allocation range overlaps a host route.
 ///
-/// weftd runs all the same, for addresses that are typed. A range that was chosen is refused.
+/// weftd still runs, with static addresses only. An explicitly configured range that overlaps is an
+/// error instead.
 enum RangeOverlap {
-  /// Ranges that clouds, and the defaults of Docker and podman, leave free most often.
+  /// Alternative ranges that rarely conflict with cloud, Docker or Podman defaults.
   private static let others: [IPv4Prefix] = ["10.48.0.0/12", "172.30.0.0/16", "100.96.0.0/12"]
     .compactMap { IPv4Prefix($0) }
 
-  /// Says on standard error how to mend it; false if there is nothing to say.
+  /// Prints the warning if it applies, and returns whether it did.
   static func warn(of allocation: AllocationReport?) -> Bool {
     guard let allocation, allocation.phase == .off else { return false }
     let taken: [IPv4Prefix] = routes()
@@ -25,7 +26,7 @@ enum RangeOverlap {
     return true
   }
 
-  /// Those of the main table but the default one; proc(5) prints them in the host's byte order.
+  /// Returns the main table's non-default routes. /proc prints addresses in host byte order.
   private static func routes() -> [IPv4Prefix] {
     WholeFile.text("/proc/net/route").split(separator: "\n").compactMap { line in
       let fields: [Substring] = line.split(separator: "\t")

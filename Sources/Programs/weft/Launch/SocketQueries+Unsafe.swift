@@ -3,12 +3,12 @@
 import Glibc
 import Inet
 
-/// What the kernel knows of addresses, routes and listeners.
+/// Address, route and listener lookups through the socket API.
 ///
-/// Sound: lists of the C library are read before they are freed, once; an address is read as one
-/// of a family only if its family says so; each buffer is as long as the call is told.
+/// Sound: libc's lists are read before being freed, and freed once. An address is read only after
+/// its family is checked, and each buffer is passed with its true length.
 enum SocketQueries {
-  /// The addresses of interfaces that are up; of IPv6 no link-local ones.
+  /// Returns the addresses of interfaces that are up, excluding IPv6 link-local ones.
   static func addresses() -> [(interface: String, address: UnderlayAddress)] {
     var first: UnsafeMutablePointer<ifaddrs>?
     guard unsafe getifaddrs(&first) == 0 else { return [] }
@@ -27,24 +27,25 @@ enum SocketQueries {
     return found
   }
 
-  /// The address from which a host would be reached; nothing is sent to it.
+  /// Returns the source address of the route to `host`, without sending it any packets.
   static func source(towards host: String) -> UnderlayAddress? {
     var hints = unsafe addrinfo()
     unsafe hints.ai_family = AF_UNSPEC
     var list: UnsafeMutablePointer<addrinfo>?
     guard unsafe getaddrinfo(host, "6783", &hints, &list) == 0 else { return nil }
     defer { unsafe freeaddrinfo(list) }
-    // The resolver puts first what can be reached.
+    // getaddrinfo sorts reachable addresses first.
     guard let target = unsafe list?.pointee else { return nil }
     let descriptor = unsafe socket(target.ai_family, Int32(SOCK_DGRAM.rawValue), 0)
     defer { close(descriptor) }
     guard unsafe connect(descriptor, target.ai_addr, target.ai_addrlen) == 0 else { return nil }
-    // The target's place has room for one of its family.
+    // Reuse the target's sockaddr, which has the right size for its family.
     var length: socklen_t = unsafe target.ai_addrlen
     return unsafe getsockname(descriptor, target.ai_addr, &length) == 0 ? read(target.ai_addr) : nil
   }
 
-  /// The process that listens at a unix socket; 0 if it cannot be seen, nil if there is none.
+  /// Returns the PID listening on a Unix socket: 0 if it cannot be determined, nil if there is no
+  /// listener.
   static func listener(at path: String) -> pid_t? {
     var address = sockaddr_un()
     address.sun_family = sa_family_t(AF_UNIX)
@@ -58,7 +59,7 @@ enum SocketQueries {
       }
     }
     guard result == 0 else { return errno == EAGAIN ? 0 : nil }
-    // The process is the first field of the answer, and the kernel leaves the rest out.
+    // The PID is the first member of `struct ucred`, and the kernel truncates the rest.
     var id: pid_t = 0
     var length = socklen_t(MemoryLayout<pid_t>.size)
     return unsafe getsockopt(descriptor, SOL_SOCKET, SO_PEERCRED, &id, &length) == 0 ? id : 0

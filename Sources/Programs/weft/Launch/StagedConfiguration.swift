@@ -2,21 +2,21 @@
 
 import FoundationEssentials
 
-/// A configuration and its password that are to take the place of those that are there.
+/// A new configuration file and password, ready to be validated and installed.
 struct StagedConfiguration {
   static let passwordPath: String = "\(GeneratedConfigFile.directory)/launch.password"
 
   let file: GeneratedConfigFile
-  /// Nil if there is none, or if it stays.
+  /// Nil if there is no password or it is unchanged.
   let password: [UInt8]?
   let old: GeneratedConfigFile?
 
-  /// Whether weftd would get something else than before.
+  /// Whether the file or password differs from the installed one.
   var changesSomething: Bool {
     file != old || (password != nil && password != (try? WholeFile.read(Self.passwordPath)))
   }
 
-  /// Has weftd check both, and only then replaces the files; says what is different now.
+  /// Validates with `weftd --check`, then replaces the files and prints what changed.
   func putInPlace() throws {
     try WholeFile.makeDirectory(GeneratedConfigFile.directory, mode: 0o755)
     try check()
@@ -33,7 +33,7 @@ struct StagedConfiguration {
     }
   }
 
-  /// Copies the file that is there, and says where to.
+  /// Backs up the installed file and prints the backup's path.
   static func keepCopy() throws {
     var number = 1
     var copy: String { "\(GeneratedConfigFile.path).~\(number)~" }
@@ -52,7 +52,7 @@ struct StagedConfiguration {
     }
     try WholeFile.replace(trial, by: Array(text.utf8), mode: 0o600)
     let outcome = try DaemonService.program().run(["--check", trial])
-    // Lines of a file that nobody will see are of no use.
+    // Strip the temporary file's name and line numbers.
     let remarks = outcome.output.split(separator: "\n").filter { !$0.hasPrefix(trial) }.map {
       $0.trimmingPrefix("weftd: \(trial)").drop { ":0123456789 ".contains($0) }
         .replacing(secret, with: Self.passwordPath)

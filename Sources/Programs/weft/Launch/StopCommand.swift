@@ -3,7 +3,6 @@
 import ArgumentParser
 import FoundationEssentials
 
-/// `weft stop`.
 struct StopCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "stop",
@@ -43,7 +42,7 @@ struct StopCommand: ParsableCommand {
       let service = DaemonService(socketPath: path, isLaunched: path == own)
       if path == own { try ProxyService.stop() }
       let didRun = try service.stop()
-      // The kernel would go on carrying frames for a weftd that was killed.
+      // Remove a kernel fast path left by a killed weftd.
       if !didRun { _ = try? DaemonSubtask(name: "end", failure: "").run(["lease"]) }
       try service.setStartAtBoot(false)
       guard !toWeave else { return try giveBack() }
@@ -58,7 +57,7 @@ struct StopCommand: ParsableCommand {
     }
   }
 
-  /// Without its file the next launch is a first one again.
+  /// Rolls back to Weave Net and removes the configuration, so that the next launch migrates again.
   private func giveBack() throws {
     let file: GeneratedConfigFile? = try GeneratedConfigFile.read()
     try WeaveMigration.giveBack(file: file == nil ? nil : GeneratedConfigFile.path)

@@ -2,14 +2,13 @@
 
 import Inet
 
-/// Which interface leads to the other hosts.
+/// Selects the underlay interface from the routing table.
 enum UnderlayDetection {
-  /// How names begin of interfaces that lead to this host's own containers and machines.
+  /// Name prefixes of local container and VM bridges.
   private static let inner: [String] = ["weft", "weave", "docker", "br-", "cni", "podman", "virbr"]
 
-  /// That of the route to one of `hosts`, else that of the default route, else the only one.
-  ///
-  /// Nil, which is told, where it would be a guess.
+  /// Returns the interface of the route to one of `hosts`, else of the default route, else the only
+  /// candidate. If the choice is ambiguous, returns nil and warns unless `isQuiet`.
   static func interface(towards hosts: [String], isQuiet: Bool = false) -> String? {
     let own = SocketQueries.addresses().filter { !["lo", "weft0"].contains($0.interface) }
     for host in hosts {
@@ -29,7 +28,7 @@ enum UnderlayDetection {
   }
 
   private static func ofDefaultRouteOfIPv6() -> String? {
-    // The second field is the prefix's length, the sixth the metric in eight digits.
+    // Field 2 is the prefix length, and field 6 the metric as eight hex digits.
     var best: (metric: Substring, name: Substring)?
     for line: Substring in WholeFile.text("/proc/net/ipv6_route").split(separator: "\n") {
       let fields: [Substring] = line.split(separator: " ")

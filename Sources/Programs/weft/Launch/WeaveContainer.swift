@@ -5,16 +5,16 @@ import ControlClient
 import FoundationEssentials
 import Reports
 
-/// The container in which `weave launch` has run the router; Docker keeps it after `weave stop`.
+/// The settings of the Weave router's container, which Docker keeps after `weave stop`.
 struct WeaveContainer {
-  /// Its flags, with the password.
+  /// The router's flags, including the password.
   private(set) var options: LaunchOptions
-  /// The peers of its command line.
+  /// The peers on the router's command line.
   private(set) var peers: [PeerTarget] = []
-  /// Where its file would be on the host.
+  /// The expected host path of the router's database.
   private(set) var dataPath: String?
 
-  /// Reads what `docker inspect` says; nil if that is about something else.
+  /// Parses `docker inspect` output. Returns nil if the container is not a Weave router.
   init?(_ container: JSONValue) throws {
     var words: [String] = container["Args"].elements.compactMap(\.string)
     guard container["Path"].string?.hasSuffix("weaver") == true else { return nil }
@@ -22,7 +22,7 @@ struct WeaveContainer {
       throw LaunchFailure(
         "Weave Net is running on this host: run 'weave stop' first, or add --no-weave")
     }
-    // Before anything is parsed, so that no complaint has it.
+    // Extract the password first, so that no parse error can print it.
     let password: String? =
       Self.remove("--password", from: &words)
       ?? container["Config"]["Env"].elements.compactMap(\.string)
@@ -32,7 +32,7 @@ struct WeaveContainer {
     {
       words = words.filter { $0 != "\(flag)=false" }.map { $0 == "\(flag)=true" ? flag : $0 }
     }
-    // The parser takes no empty value behind a sign.
+    // ArgumentParser rejects an empty value in the form --flag=.
     words = words.flatMap {
       $0.hasPrefix("--") && $0.hasSuffix("=") ? [String($0.dropLast()), ""] : [$0]
     }
@@ -54,7 +54,7 @@ struct WeaveContainer {
     }
   }
 
-  /// Takes an option out of a command line; returns its last value.
+  /// Removes all occurrences of an option and returns its last value.
   private static func remove(_ option: String, from words: inout [String]) -> String? {
     var value: String?
     while let index = words.firstIndex(where: { $0 == option || $0.hasPrefix("\(option)=") }) {
@@ -66,17 +66,17 @@ struct WeaveContainer {
   }
 }
 
-/// Questions to this host's Docker.
+/// The Docker Engine API queries needed for migration.
 struct DockerQueries {
   /// Nil without Docker.
   let socketPath: String?
 
-  /// What it says of a container; null if there is none, or no answer.
+  /// Inspects a container; `.null` if it does not exist or the request fails.
   func container(_ name: String) -> JSONValue {
     (try? get("/containers/\(FormParameters.encoded(name))/json")) ?? .null
   }
 
-  /// Those that run in a network namespace of their own.
+  /// Returns the running containers that have their own network namespace.
   func running() throws -> [WeaveMigrationState.RunningContainer] {
     try get("/containers/json").elements.compactMap(\.["Id"].string).compactMap { identifier in
       let found: JSONValue = try get("/containers/\(FormParameters.encoded(identifier))/json")
@@ -89,7 +89,7 @@ struct DockerQueries {
     }
   }
 
-  /// Null if Docker does not run, or knows no such thing.
+  /// Returns `.null` if Docker is not running or responds with 404.
   private func get(_ path: String) throws -> JSONValue {
     guard let socketPath, ControlClient(socketPath: socketPath).isServed() else { return .null }
     let exchange = HTTPExchange(

@@ -6,24 +6,25 @@ import FoundationEssentials
 import Inet
 import Reports
 
-/// The move of this host from a stopped Weave Net to Weft, and back.
+/// Migrates this host from a stopped Weave Net to Weft, and rolls it back.
 struct WeaveMigration {
-  /// What was taken over; written before anything is changed.
+  /// The rollback journal, written before any change is made.
   private static let journalPath: String = "\(directory)/from-weave.json"
   private static let directory: String = "/var/lib/weft"
-  /// Where a router in Kubernetes has its file.
+  /// The Weave router's database path on Kubernetes.
   private static let defaultDataPath: String = "/var/lib/weave/weave-netdata.db"
 
   private var migrationState = WeaveMigrationState()
-  /// What is said of the flags and the password.
+  /// Descriptions of the inherited flags and password, for the summary.
   private var settings: [String] = []
-  /// Whom the router dialled.
+  /// The Weave router's dial targets.
   private(set) var peers: [PeerTarget] = []
 
-  /// Whether something was taken over and not given back.
+  /// Whether a migration was started and not rolled back.
   static var hasBegun: Bool { exists(journalPath) }
 
-  /// Looks for Weave Net, and sets the options that nobody has set as it had them.
+  /// Detects Weave Net and fills in unset options from its settings. Returns nil if there is
+  /// nothing to migrate.
   init?(dataPath: String?, options: inout LaunchOptions) throws {
     let docker = DockerQueries(
       socketPath: GeneratedConfigFile(try options.docker()).texts(of: "docker.engine").first)
@@ -66,7 +67,7 @@ struct WeaveMigration {
       ? router?.peers ?? [] : migrationState.peers.compactMap { PeerTarget($0) }
   }
 
-  /// What is taken over, for people.
+  /// A human-readable summary of the migration.
   var lines: [String] {
     func list(_ items: [some Any]) -> String { items.map { "\($0)" }.joined(separator: " ") }
     var taken: [String] = settings
@@ -93,7 +94,7 @@ struct WeaveMigration {
     return lines.map { TextTable.printable($0) }
   }
 
-  /// Takes it over and has weftd started; if anything fails, all is given back.
+  /// Migrates the host and calls `start`, rolling back on any failure.
   func execute(for service: DaemonService, start: () throws -> Void) throws {
     let files: [(path: String, bytes: [UInt8]?)] = try [
       GeneratedConfigFile.path, StagedConfiguration.passwordPath,
@@ -125,20 +126,21 @@ struct WeaveMigration {
     finish(service.client)
   }
 
-  /// Puts containers and addresses back on the bridge; weftd has run with `file`, and has ended.
+  /// Moves containers and addresses back to the Weave bridge. weftd must be stopped; `file` is its
+  /// configuration.
   static func giveBack(file: String?) throws {
     try errand(.giveBack).run([journalPath] + [file].compactMap(\.self))
     try? FileManager.default.removeItem(atPath: journalPath)
   }
 
-  /// What takes a running daemon, and is no reason to go back.
+  /// Runs the steps that need a running daemon. Their failure does not trigger a rollback.
   private func finish(_ client: ControlClient) {
     for prefix in migrationState.exposed {
       do { _ = try client.call(API.expose, ExposeRequest(addresses: [.address(prefix)])) } catch {
         StandardError.write("weft: \(error); run 'weft expose \(prefix)' later")
       }
     }
-    // Not every namespace is called as a host may be, and not every host keeps names.
+    // Ignore errors: the namespace name may be an invalid hostname, or DNS may be disabled.
     for pair in migrationState.containers.map(\.pair) where pair.netns.hasPrefix("/run/netns/") {
       _ = try? client.call(
         API.addNames, NameRequest(container: String(pair.netns.trimmingPrefix("/run/netns/"))))
@@ -159,10 +161,10 @@ struct WeaveMigration {
 }
 
 extension LaunchOptions {
-  /// Takes a router's flags where there are none.
+  /// Fills in unset options from the Weave router's flags.
   ///
-  /// Not its paths, which are those of its container, nor the address of its API: ours can do more,
-  /// and every user of the host could.
+  /// Skips paths, which refer to its container, and `--http-addr`, which would give all local users
+  /// Weft's more powerful API.
   fileprivate mutating func fill(from router: LaunchOptions) {
     let texts: [WritableKeyPath<LaunchOptions, String?>] = [
       \.trustedSubnets, \.host, \.name, \.nickname, \.ipallocRange, \.ipallocDefaultSubnet,

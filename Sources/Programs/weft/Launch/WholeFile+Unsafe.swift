@@ -2,15 +2,15 @@
 
 import Glibc
 
-/// Small files, read and written in one piece.
+/// Reads and writes small files in one piece.
 ///
-/// Sound: the kernel's calls get texts and arrays that live for the call, with their own lengths,
-/// and no descriptor is closed twice.
+/// Sound: system calls receive only strings and arrays that outlive the call, with their own
+/// lengths. No descriptor is closed twice.
 enum WholeFile {
-  /// More than weftd takes of any file.
+  /// In bytes; larger than any configuration or password file that weftd accepts.
   private static let lengthMax: Int = 2 << 20
 
-  /// The bytes of a file or a pipe; nil if there is none.
+  /// Reads a file or pipe; nil if it does not exist.
   static func read(_ path: String) throws -> [UInt8]? {
     let file = unsafe open(path, O_RDONLY | O_CLOEXEC)
     if file < 0, errno == ENOENT { return nil }
@@ -24,7 +24,7 @@ enum WholeFile {
     String(decoding: (try? read(path)) ?? [], as: UTF8.self)
   }
 
-  /// Reads until the end.
+  /// Reads a descriptor to EOF.
   static func rest(of file: Int32, named name: String) throws -> [UInt8] {
     var bytes: [UInt8] = []
     var buffer = [UInt8](repeating: 0, count: 4096)
@@ -37,7 +37,7 @@ enum WholeFile {
     throw failure("read", name, code: EFBIG)
   }
 
-  /// Writes a file so that a crash leaves the old one or the new one, never with a wider mode.
+  /// Replaces a file atomically. The new contents are never more accessible than `mode`.
   static func replace(_ path: String, by bytes: [UInt8], mode: mode_t) throws {
     let part = "\(path).part"
     unsafe unlink(part)
@@ -54,12 +54,12 @@ enum WholeFile {
     guard fsync(file) == 0, unsafe rename(part, path) == 0 else { throw failure("write", path) }
   }
 
-  /// Makes a folder unless it is there.
+  /// Creates a directory if it does not exist.
   static func makeDirectory(_ path: String, mode: mode_t) throws {
     guard unsafe mkdir(path, mode) == 0 || errno == EEXIST else { throw failure("make", path) }
   }
 
-  /// Waits for the lock in a folder, and has it until this program ends.
+  /// Blocks until it acquires the directory's `launch.lock`, which is held until exit.
   static func lockUntilExit(directory: String) throws {
     try makeDirectory(directory, mode: 0o755)
     let path = "\(directory)/launch.lock"
@@ -67,7 +67,7 @@ enum WholeFile {
     guard file >= 0, flock(file, LOCK_EX) == 0 else { throw failure("lock", path) }
   }
 
-  /// What the kernel has refused, as a sentence.
+  /// Builds an error from a failed system call.
   static func failure(_ verb: String, _ path: String, code: Int32 = errno) -> LaunchFailure {
     let reason = unsafe String(cString: strerror(code))
     return LaunchFailure(

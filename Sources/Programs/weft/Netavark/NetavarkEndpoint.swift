@@ -4,29 +4,28 @@ import ControlClient
 import Inet
 import Reports
 
-/// One container of podman on one network.
-///
-/// Nothing is kept here: podman names the same namespace and interface when it takes it off.
+/// A Podman container's attachment to one network. Stateless, because teardown supplies the same
+/// namespace and interface.
 struct NetavarkEndpoint {
   private let network: NetavarkNetwork
   private let identifier: String
-  /// Its name, or that of its pod, and its aliases.
+  /// The container or pod name, and its aliases.
   private let words: [String]
-  /// By `--ip`; at `podman network reload` also those that it had, so one may come twice.
+  /// The `--ip` addresses. A set, because `podman network reload` passes duplicates.
   private let fixed: Set<IPv4Address>
-  /// By `--ip6`; the address in the end of each is among `fixed`.
+  /// The `--ip6` addresses. Their embedded IPv4 addresses are in `fixed`.
   private let fixedIPv6: [IPv6Address]
-  /// Without names, addresses and the host as the gateway.
+  /// The base request; `setUp` adds names, addresses and the host gateway.
   private let request: AttachRequest
-  /// By what weftd keeps the interface's addresses.
+  /// The IPAM owner ID of the interface's addresses.
   private let holder: String
 
   private var client: ControlClient { network.client }
 
-  /// Seconds for which weftd is waited for, as at boot or while it is upgraded.
+  /// How long to wait for weftd, for example during boot or an upgrade.
   private static let timeoutSeconds: Int = 15
 
-  /// Reads a call; throws for what can never succeed.
+  /// Parses and validates netavark's `setup` input.
   init(_ call: JSONValue, in netns: String) throws(RequestError) {
     let own: JSONValue = call["network_options"]
     let interface: String = try Self.interface(of: call)
@@ -77,7 +76,7 @@ struct NetavarkEndpoint {
       request.addresses = try network.subnets.flatMap(addresses)
       report = try client.call(API.attach, request)
     } catch {
-      // What was taken from a range; an interface that is there has its addresses by now.
+      // Release addresses reserved from --ip-range, unless an interface is using them.
       let exists = try client.call(API.listAttachments).contains {
         $0.netns == request.netns && $0.interface == request.interface
       }
@@ -104,7 +103,7 @@ struct NetavarkEndpoint {
     }
   }
 
-  /// Gives the host an address in the first subnet, unless it has one there; returns it.
+  /// Returns the host's address in the first subnet, allocating one if needed.
   private func exposeHost() throws -> IPv4Address? {
     guard let subnet = network.subnets.first else { return try expose([]) }
     let whole = AddressArgument.subnet(subnet.prefix)
@@ -118,14 +117,15 @@ struct NetavarkEndpoint {
     try client.call(API.expose, ExposeRequest(addresses: addresses)).addresses.first?.address
   }
 
-  /// What the container is to have in a subnet.
+  /// Returns the container's static addresses in the subnet, or else a dynamic one.
   private func addresses(in subnet: NetavarkNetwork.Subnet) throws -> [AddressArgument] {
     let own: [IPv4Address] = fixed.filter(subnet.prefix.contains).sorted()
     guard !own.isEmpty else { return [try any(of: subnet, for: holder)] }
     return own.map { .address(IPv4Prefix($0, clamping: subnet.prefix.length)) }
   }
 
-  /// An address of a range is reserved first, as it has the prefix length of the whole subnet.
+  /// Requests any address. With `--ip-range` it is allocated first, so that it can get the whole
+  /// subnet's prefix length.
   private func any(of subnet: NetavarkNetwork.Subnet, for holder: String) throws -> AddressArgument
   {
     guard let range = subnet.range,
@@ -136,7 +136,8 @@ struct NetavarkEndpoint {
     return .address(IPv4Prefix(found.address, clamping: subnet.prefix.length))
   }
 
-  /// What containers search; podman 5.4 drops the host's domains if a network names any.
+  /// The DNS search list. Includes the host's domains, which Podman 5.4 drops if a network supplies
+  /// any.
   private static var searchDomains: [String] {
     let lines = WholeFile.text("/etc/resolv.conf").split(separator: "\n").map {
       $0.split(whereSeparator: \.isWhitespace)
@@ -171,7 +172,8 @@ struct NetavarkEndpoint {
 
   // MARK: teardown
 
-  /// Detaches a container, whatever else is wrong with the call; one that is not there is no error.
+  /// Detaches a container without validating the rest of the input. A missing attachment is not an
+  /// error.
   static func tearDown(_ call: JSONValue, in netns: String) throws {
     let request = DetachRequest(netns: netns, interface: try interface(of: call))
     do { _ = try NetavarkNetwork.client(of: call["network"]).call(API.detach, request) } catch {
@@ -181,7 +183,7 @@ struct NetavarkEndpoint {
 }
 
 extension PortBinding {
-  /// One for each protocol of a mapping of podman; none if it is at an address of IPv6.
+  /// Converts a Podman port mapping to one binding per protocol. IPv6 host addresses are skipped.
   fileprivate static func all(of mapping: JSONValue) throws(RequestError) -> [PortBinding] {
     func number(_ key: String) throws(RequestError) -> UInt16 {
       if mapping[key] == .null { return 0 }

@@ -5,24 +5,25 @@ import FoundationEssentials
 import Inet
 import Reports
 
-/// A network of podman whose driver is Weft; podman keeps it, and hands it over with each call.
+/// A Podman network with the Weft driver. Podman stores the definition and passes it with each
+/// call.
 struct NetavarkNetwork {
-  /// Where containers get an address each.
+  /// A subnet in which each container gets one address.
   struct Subnet {
     let prefix: IPv4Prefix
-    /// The part of it that is given out, by `--ip-range`; nil: all.
+    /// The `--ip-range` to allocate from; nil for the whole subnet.
     let range: IPv4Prefix?
   }
 
   let subnets: [Subnet]
-  /// Whether nothing leads from it to the rest of the world, or back.
+  /// Whether the network has no external connectivity.
   let isInternal: Bool
-  /// Whether containers have names, and ask weftd for those of others.
+  /// Whether DNS is enabled for the network.
   let hasNames: Bool
-  /// Who is asked for all other names; none: whom the host asks.
+  /// The upstream DNS servers; empty to use the host's.
   let nameServers: [IPv4Address]
   let hasDefaultRoute: Bool
-  /// Where that leads; nil: to the container's own host.
+  /// The default gateway; nil for the container's host.
   let gateway: IPv4Address?
   let isIsolated: Bool
   let hasMulticastRoute: Bool
@@ -32,21 +33,21 @@ struct NetavarkNetwork {
   private static let options: [String] = [
     "gateway", "isolated", "multicast", "no_default_route", "socket",
   ]
-  /// How the options begin that are labels.
+  /// The prefix of options that set labels.
   private static let labelStart: String = "label."
-  /// Options of podman's bridge, which files that were written for it may have.
+  /// Options of Podman's bridge driver, which are ignored with a warning.
   private static let bridgeOptions: Set<String> = ["isolate", "metric", "mtu"]
   private static let addressExample: String = "an IPv4 address like 10.40.0.1"
 
-  /// Reads one; throws for a value that Weft cannot obey.
+  /// Parses Podman's network definition. Throws for unsupported values.
   init(_ network: JSONValue) throws(RequestError) {
     let options: JSONValue = network["options"]
     func flag(_ name: String) throws(RequestError) -> Bool? {
-      // podman's own drivers take these as well.
+      // Podman's own drivers also accept 0 and 1.
       if let number = ["0": false, "1": true][options[name].string ?? ""] { return number }
       return try options[name].read("the option \(name)", like: "true or false")
     }
-    // Those of IPv6 follow from the others.
+    // IPv6 subnets are derived from the IPv4 ones.
     subnets = try network["subnets"].elements.filter { $0.ipv6Subnet == nil }.map(Subnet.init)
     isInternal = network["internal"] == .flag(true)
     hasNames = network["dns_enabled"] == .flag(true)
@@ -61,14 +62,14 @@ struct NetavarkNetwork {
     client = Self.client(of: network)
   }
 
-  /// Talks to the weftd of a network.
+  /// Returns a client for the network's weftd socket.
   static func client(of network: JSONValue) -> ControlClient {
     ControlClient(
       socketPath: network["options"]["socket"].string ?? LaunchOptions.variable("WEFT_SOCKET")
         ?? ControlClient.defaultSocketPath)
   }
 
-  /// The labels among the options of a network, or of one container on it.
+  /// Extracts the `label.*` options of a network or container.
   static func labels(among options: JSONValue) throws(RequestError) -> [String: String] {
     try Labels.read(
       options.texts.filter { $0.key.hasPrefix(labelStart) }.map {
@@ -78,7 +79,7 @@ struct NetavarkNetwork {
 
   // MARK: create
 
-  /// Checks a new network; returns it as podman is to keep it.
+  /// Validates a new network and returns the definition for Podman to store.
   static func create(_ given: JSONValue) throws -> JSONValue {
     try checkFeatures(of: given)
     let network = try NetavarkNetwork(given)
@@ -97,12 +98,13 @@ struct NetavarkNetwork {
     {
       try addIPv6(to: &kept, typed: given["subnets"].elements.compactMap(\.ipv6Subnet), allocation)
     }
-    // With its own driver podman would give out the same addresses on every host.
+    // Podman's own IPAM would allocate the same addresses on every host.
     kept["ipam_options"]["driver"] = .text("weft")
     return kept
   }
 
-  /// Lists the subnet of IPv6 that belongs to each one of IPv4; throws if another one was typed.
+  /// Adds the derived IPv6 subnet for each IPv4 subnet. Throws if the user specified a different
+  /// one.
   private static func addIPv6(
     to network: inout JSONValue, typed: [IPv6Prefix], _ allocation: AllocationReport
   ) throws(RequestError) {
@@ -149,7 +151,8 @@ struct NetavarkNetwork {
     }
   }
 
-  /// The subnets of podman's networks with this driver, where it keeps those of root by default.
+  /// Returns the subnets of existing networks with this driver, from rootful Podman's default
+  /// directory.
   private static func otherSubnets(of driver: JSONValue) -> [IPv4Prefix] {
     let directory: String = "/etc/containers/networks"
     let names: [String] = (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
@@ -158,7 +161,7 @@ struct NetavarkNetwork {
       .flatMap(\.["subnets"].elements).compactMap { IPv4Prefix($0["subnet"].string ?? "") }
   }
 
-  /// Throws if it would hold another network or lie within one, other than the default subnet.
+  /// Throws if a subnet contains or lies within another network's. The default subnet is exempt.
   private func checkApart(from others: [IPv4Prefix]) throws {
     let usual: IPv4Prefix? = others.isEmpty ? nil : try client.call(API.defaultSubnet)
     for own in subnets.map(\.prefix) where own != usual {
@@ -187,7 +190,7 @@ struct NetavarkNetwork {
 }
 
 extension JSONValue {
-  /// What an element of a network's `subnets` names, if that is of IPv6.
+  /// The prefix of a `subnets` element, if it is IPv6.
   fileprivate var ipv6Subnet: IPv6Prefix? { IPv6Prefix(self["subnet"].string ?? "") }
 }
 
@@ -203,7 +206,7 @@ extension NetavarkNetwork.Subnet {
       try lease["start_ip"].read("--ip-range", like: ranged) ?? prefix.network
     let last: IPv4Address = try lease["end_ip"].read("--ip-range", like: ranged) ?? prefix.broadcast
     let part = IPv4Prefix(first, clamping: UInt8((first.bits ^ last.bits).leadingZeroBitCount))
-    // podman leaves out the first address of a range that was typed as a subnet.
+    // Podman omits the first address of a range given in CIDR notation.
     guard prefix.contains(first), prefix.contains(last), first.bits - part.network.bits <= 1,
       part.broadcast.bits - last.bits <= 1, part.length <= 30 || lease == .null
     else { throw RequestError("--ip-range is \(first)-\(last)", accepted: ranged) }
@@ -212,7 +215,7 @@ extension NetavarkNetwork.Subnet {
 }
 
 extension AttachRequest {
-  /// What all containers of a network ask for.
+  /// Creates a request with the network-wide settings.
   init(netns: String? = nil, pid: Int32? = nil, in network: NetavarkNetwork) {
     self.init(
       netns: netns, pid: pid, addresses: network.subnets.map { .subnet($0.prefix) }, names: [],

@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// podman and netavark start the program that is named like a network's driver, so `weft` is the
-// plugin itself, by a link in their folder. It speaks version 1.0.0 of netavark's plugin API.
+// The netavark plugin (API version 1.0.0) for Podman. netavark runs the binary named after the
+// network's driver, so `weft` is symlinked into its plugin directory.
 //
-// `NetavarkPlugin` reads a call and prints the answer. `NetavarkNetwork` is what `podman network
-// create` was given, and `NetavarkEndpoint` one container on such a network.
+// `NetavarkPlugin` dispatches the calls. `NetavarkNetwork` is a network definition, and
+// `NetavarkEndpoint` one container's attachment.
 
 import ControlClient
 import FoundationEssentials
 import Glibc
 import Reports
 
-/// The commands that podman and netavark give: JSON on standard input, and on standard output.
+/// The netavark plugin commands, which exchange JSON over standard input and output.
 enum NetavarkPlugin {
   private enum Call {
     case info, create
@@ -22,7 +22,7 @@ enum NetavarkPlugin {
       switch (words.first, words.count) {
       case ("info", 1): self = .info
       case ("create", 1): self = .create
-      // Without a namespace it is a command of Weave Net.
+      // Without a namespace argument, this is Weave Net's `setup` command.
       case ("setup", 2) where !words[1].hasPrefix("-"): self = .setUp(netns: words[1])
       case ("teardown", 2): self = .tearDown(netns: words[1])
       default: return nil
@@ -30,7 +30,7 @@ enum NetavarkPlugin {
     }
   }
 
-  /// Ends the program if the arguments are such a command.
+  /// Runs the command and exits if the arguments are a netavark call; otherwise returns.
   static func answer(_ words: [String]) {
     guard let call = Call(words) else { return }
     do {
@@ -82,7 +82,7 @@ extension JSONValue {
     if case .object(let members) = self { members.compactMapValues(\.string) } else { [:] }
   }
 
-  /// What a string stands for; nil if there is none or it is empty.
+  /// Parses a string value; nil if it is null or empty.
   func read<Value: LosslessStringConvertible>(
     _ subject: String, like example: String
   ) throws(RequestError) -> Value? {

@@ -6,7 +6,6 @@ import Flows
 import FoundationEssentials
 import Reports
 
-/// `weft capture`.
 struct CaptureCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "capture",
@@ -70,7 +69,7 @@ struct CaptureCommand: ParsableCommand {
   private func request() throws -> CaptureRequest {
     var request = CaptureRequest()
     (request.ports, request.peers, request.count) = (port, peer, count)
-    // As for tcpdump.
+    // As in tcpdump, 0 means no limit.
     request.snapLength = snapLength == 0 ? nil : snapLength
     try ArgumentParsers.check { () throws(RequestError) in
       if !filter.isEmpty { request.filter = try PcapFilter.compile(filter.joined(separator: " ")) }
@@ -87,7 +86,7 @@ struct CaptureCommand: ParsableCommand {
     }
     let interruption = SignalBlocker()
     var report: CaptureReport = try daemon.call(API.startCapture, request)
-    // Only now, so that a refusal leaves an earlier file alone.
+    // Open only after the capture starts, so that an error does not truncate an existing file.
     var output = CaptureOutput(file)
     if output.isOpen { StandardError.write("weft: capturing") }
     let end: ContinuousClock.Instant = .now + .seconds(seconds ?? .max)

@@ -5,18 +5,18 @@ import Glibc
 
 /// The file or pipe that a capture is written to.
 ///
-/// Sound: the kernel gets texts and buffers that live for the call.
+/// Sound: system calls receive only strings and buffers that outlive the call.
 struct CaptureOutput {
   private let path: String
-  /// Negative once nothing more can be written; it is closed with the program.
+  /// Negative after a failure. Closed at process exit.
   private var descriptor: Int32
-  /// Why not all was written; nil also if a pipe's reader has had enough.
+  /// The write error, if any. A closed pipe is not an error.
   private(set) var problem: String?
 
   /// Whether standard output is a terminal.
   static var isTerminal: Bool { isatty(STDOUT_FILENO) == 1 }
 
-  /// Opens a file that only its owner may read, or with `-` standard output.
+  /// Opens a file with mode 0600, or standard output for `-`.
   init(_ path: String) {
     self.path = path
     descriptor =
@@ -25,17 +25,17 @@ struct CaptureOutput {
     var facts = stat()
     guard path != "-", unsafe fstat(descriptor, &facts) == 0, facts.st_mode & S_IFMT == S_IFREG
     else { return }
-    // It may have been there. Some file systems have no modes.
+    // The file may already have existed. Ignore failure: some file systems have no modes.
     _ = fchmod(descriptor, 0o600)
   }
 
-  /// Whether somebody takes more.
+  /// False after a write error or once the pipe's reader has closed.
   var isOpen: Bool {
     var state = pollfd(fd: descriptor, events: 0, revents: 0)
     return unsafe descriptor >= 0 && poll(&state, 1, 0) <= 0
   }
 
-  /// Writes all bytes, or as many as are taken.
+  /// Writes all bytes, stopping at the first error.
   mutating func write(_ bytes: Data) {
     var done: Int = 0
     while done < bytes.count, descriptor >= 0 {
@@ -54,20 +54,21 @@ struct CaptureOutput {
   }
 }
 
-/// Holds back the signals that would end the program, so that it can finish its file.
+/// Blocks termination signals so that the capture file can be completed.
 ///
-/// Sound: each set of signals is a local value that lives for the call.
+/// Sound: each signal set is a local value that outlives the call.
 struct SignalBlocker {
   private static let signals: [Int32] = [SIGINT, SIGTERM, SIGHUP]
 
-  /// From now on, and SIGPIPE as well.
+  /// Blocks the termination signals and SIGPIPE.
   init() {
     var held = sigset_t()
     for number in Self.signals + [SIGPIPE] { unsafe sigaddset(&held, number) }
     unsafe sigprocmask(SIG_BLOCK, &held, nil)
   }
 
-  /// Whether one has come; a second one then ends the program.
+  /// Consumes a pending signal, if any, and then unblocks so that a second one terminates the
+  /// process.
   var hasCome: Bool {
     var (awaited, none): (sigset_t, timespec) = (sigset_t(), timespec())
     for number in Self.signals { unsafe sigaddset(&awaited, number) }

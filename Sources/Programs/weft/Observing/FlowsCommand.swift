@@ -7,7 +7,7 @@ import FoundationEssentials
 import Glibc
 import Reports
 
-/// Which flows somebody means.
+/// The filter options of `weft flows`.
 struct FlowFilterOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
@@ -30,7 +30,7 @@ struct FlowFilterOptions: ParsableArguments {
   @Option(help: "Only flows with this verdict: forwarded, refused, dropped or would-refuse.")
   var verdict: [String] = []
 
-  /// As the API takes them.
+  /// The filters as API query parameters.
   var parameters: [(name: String, value: String)] {
     let all: [(String, [String])] = [
       ("name", name), ("from", from), ("to", to), ("label", label), ("port", port),
@@ -40,7 +40,6 @@ struct FlowFilterOptions: ParsableArguments {
   }
 }
 
-/// `weft flows`.
 struct FlowsCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "flows", abstract: "Show the network flows on this host.",
@@ -152,7 +151,7 @@ struct FlowsCommand: ParsableCommand {
     for flow in flows { print(String(decoding: try JSONCoding.compact(flow), as: UTF8.self)) }
   }
 
-  /// Says that what is printed is not all.
+  /// Warns that the output is incomplete, if `count` is non-zero.
   static func warn(missing count: UInt64) {
     guard count > 0 else { return }
     StandardError.write("weft: \(count) connections are missing because the flow table was full")

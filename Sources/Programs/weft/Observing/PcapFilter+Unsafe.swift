@@ -4,12 +4,12 @@ import Flows
 import Glibc
 import Reports
 
-/// Has libpcap compile a filter; the library is loaded only for that
+/// Compiles capture filters with libpcap, which is loaded on demand
 /// (docs/internals/decisions/033-flows-and-captures.md).
 ///
 /// Sound: the three functions have had these signatures since libpcap 0.8, and `struct bpf_program`
-/// is a count and a pointer to as many instructions of 8 bytes. What libpcap allocates goes with
-/// the program.
+/// is a count and a pointer to that many 8-byte instructions. libpcap's allocations live until
+/// process exit.
 enum PcapFilter {
   private typealias OpenFunction = @convention(c) (Int32, Int32) -> OpaquePointer?
   private typealias CompileFunction =
@@ -17,9 +17,9 @@ enum PcapFilter {
     -> Int32
   private typealias ErrorFunction = @convention(c) (OpaquePointer?) -> UnsafePointer<CChar>?
 
-  /// The instructions for frames of Ethernet, each as `[code, jt, jf, k]`.
+  /// Compiles a filter for Ethernet to classic BPF instructions, each `[code, jt, jf, k]`.
   static func compile(_ text: String) throws(RequestError) -> [[UInt32]] {
-    // Debian and its kin have kept the older name.
+    // Debian and its derivatives use the older soname.
     guard
       let library = unsafe dlopen("libpcap.so.1", RTLD_NOW) ?? dlopen("libpcap.so.0.8", RTLD_NOW),
       let open = unsafe unsafeBitCast(dlsym(library, "pcap_open_dead"), to: OpenFunction?.self),

@@ -7,9 +7,8 @@ import FoundationEssentials
 import Policy
 import Reports
 
-/// `weft policy suggest`.
 struct SuggestPolicyCommand: ParsableCommand {
-  /// Bytes of a file at most.
+  /// In bytes.
   private static let fileLengthMax: Int = 256 << 20
 
   static let configuration = CommandConfiguration(

@@ -4,7 +4,6 @@ import ArgumentParser
 import Flows
 import Reports
 
-/// `weft ui`.
 struct UICommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "ui", abstract: "Print the URL of the web UI, with its access token.",

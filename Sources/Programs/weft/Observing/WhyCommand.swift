@@ -5,7 +5,6 @@ import Flows
 import Policy
 import Reports
 
-/// `weft why`.
 struct WhyCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "why",

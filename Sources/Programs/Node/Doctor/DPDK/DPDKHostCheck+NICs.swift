@@ -4,10 +4,10 @@ internal import Reports
 internal import Tuning
 
 extension DPDKHostCheck {
-  /// Drivers of the kernel that keep their NIC while DPDK uses it.
+  /// Kernel drivers that stay bound while DPDK uses the NIC.
   private static let bifurcatedDrivers: [String?] = ["mana", "mlx4_core", "mlx5_core"]
 
-  /// What keeps DPDK from the NIC at an address, or the host from giving it away.
+  /// Checks that DPDK can use the NIC at a PCI address and that the host does not need it.
   func findings(ofNICAt address: String) -> [HostCheckResult] {
     guard let nic = PCIDevice(address, in: files), nic.isNIC else {
       let all: [String] = files.entries(of: PCIDevice.bus)
@@ -22,7 +22,7 @@ extension DPDKHostCheck {
     }
     let own: String? = nic.ownDriver
     let isBifurcated: Bool = Self.bifurcatedDrivers.contains(own)
-    // No command to bind it is told while that would cut the host off.
+    // Do not suggest binding the NIC if that could disconnect the host.
     if let danger = danger(ofTaking: nic, withItsGroup: !isBifurcated) { return [danger] }
     let found: [HostCheckResult] =
       missing(own.flatMap(PollModeDrivers.driver(forKernelDriver:)))
@@ -113,7 +113,7 @@ extension DPDKHostCheck {
     files.exists("/usr/sbin/driverctl") ? "" : "apt install driverctl && "
   }
 
-  /// The firmware announces Intel's IOMMU in the table DMAR, and AMD's in IVRS.
+  /// Advice for enabling the IOMMU. The ACPI table DMAR indicates Intel's, and IVRS AMD's.
   private var adviceForIOMMU: String {
     let tables: [String] = files.entries(of: "/sys/firmware/acpi/tables")
     let words: [String] = files.lines(of: "/proc/cmdline").first ?? []

@@ -8,7 +8,7 @@ internal import Tuning
 extension DPDKHostCheck {
   private static let nodes: String = "/sys/devices/system/node"
 
-  /// Whether DPDK finds the huge pages that it needs, and near each NIC.
+  /// Checks for enough free huge pages, overall and on each NIC's NUMA node.
   var hugePageFindings: [HostCheckResult] {
     let physical: PCIDevice? = nics.first(where: \.isWithoutIOMMU)
     let wantsHugePages: Bool? = configuration.dpdk.usesHugePages
@@ -21,7 +21,7 @@ extension DPDKHostCheck {
         )
       ]
     }
-    // A daemon that runs has taken its pages from the free ones.
+    // A running daemon has already consumed its pages.
     guard !isServed else { return [] }
     let isNeeded: Bool = wantsHugePages == true || physical != nil
     let everywhere: String = "/sys/kernel/mm"
@@ -45,7 +45,7 @@ extension DPDKHostCheck {
     return far.isEmpty ? [HostCheckResult(.dpdk, .ok, "\(free) MiB of huge pages are free")] : far
   }
 
-  /// Whether a daemon that root starts from here may pin all that vfio maps for a NIC.
+  /// Checks that a daemon started from this process can lock the memory that VFIO maps.
   var lockedMemoryFindings: [HostCheckResult] {
     let (status, lockingCapability): (String, UInt64) = ("/proc/self/status", 1 << 14)
     let needed: Int = memory + frameMebibytes
@@ -62,13 +62,13 @@ extension DPDKHostCheck {
     ]
   }
 
-  /// Whether the workers, which poll, have cores to themselves, and near each NIC.
+  /// Checks that workers have dedicated cores on each NIC's NUMA node.
   var coreFindings: [HostCheckResult] {
     CPUPlacementCheck(pollers: workerCores, cores: cores, files: files, check: .dpdk)
       .findings(near: nics.compactMap { nic in nic.node.map { (nic.address, $0) } })
   }
 
-  /// DPDK's own, in MiB; without a figure in the file, what `needs_of` in `dpdk/eal.c` comes to.
+  /// DPDK's memory requirement in MiB. The default mirrors `needs_of` in `dpdk/eal.c`.
   private var memory: Int {
     let physical: [String] = nics.filter(\.isWithoutIOMMU).map(\.address)
     let ofWorker: Int = devices.reduce(2 + configuration.workers.frames / 4096) { sum, device in
@@ -84,21 +84,21 @@ extension DPDKHostCheck {
 
   private var hasSeveralNodes: Bool { files.cores("\(Self.nodes)/online").count > 1 }
 
-  /// Of huge pages of all sizes, whose folders are named like `hugepages-2048kB`.
+  /// Sums the free huge pages of all sizes, from directories like `hugepages-2048kB`.
   private func freeMebibytes(below directory: String) -> Int {
     files.entries(of: "\(directory)/hugepages").reduce(0) { sum, name in
       let size: Int = Int(name.filter(\.isNumber)) ?? 0
       func count(_ kind: String) -> Int {
         files.number("\(directory)/hugepages/\(name)/\(kind)_hugepages") ?? 0
       }
-      // Not those that are promised to a mapping, but those that the kernel may make on demand.
+      // Exclude reserved pages and include the overcommit allowance.
       let pages: Int =
         max(0, count("free") - count("resv")) + max(0, count("nr_overcommit") - count("surplus"))
       return sum + pages * size / 1024
     }
   }
 
-  /// The command that adds what DPDK lacks, on a node or on any.
+  /// Returns the command that reserves the missing huge pages, optionally on one NUMA node.
   private func reservation(below node: String?) -> String {
     let directory: String = node ?? "/sys/kernel/mm"
     let file: String = "\(directory)/hugepages/hugepages-2048kB/nr_hugepages"

@@ -7,38 +7,38 @@ internal import Inet
 internal import Reports
 internal import Tuning
 
-/// What a host lacks for the devices of DPDK that a file names, for `weft doctor` and
-/// `weftd --check`.
+/// Checks the host's prerequisites for the configured DPDK devices, for `weft doctor` and `weftd
+/// --check`.
 ///
-/// It only reads files: DPDK is not loaded, and nothing is bound. What it cannot know it leaves
-/// unsaid, as a problem fails a check, and with it a launch, a reload and an upgrade.
+/// It only reads files; it neither loads DPDK nor binds devices. Uncertain results are not
+/// reported, because a problem blocks launch, reload and upgrade.
 package struct DPDKHostCheck {
   let configuration: Configuration
   var files = SystemFiles()
-  /// The cores that the file may name, ascending.
+  /// The usable cores, in ascending order.
   var cores: [Int]
   var workerCores: [Int]
-  /// The IPv4 addresses of each interface that has some.
+  /// IPv4 addresses by interface name.
   var addresses: [String: [IPv4Address]] = [:]
-  /// Where weftd loads its library from.
+  /// The path of Weft's DPDK shared library.
   var libraryPath: String
-  /// Whether a weftd runs here.
+  /// Whether weftd is running on this host.
   var isServed: Bool = false
 
-  /// Nothing for a file that names no device of DPDK.
+  /// Empty if no DPDK device is configured.
   var findings: [HostCheckResult] {
     guard !devices.isEmpty else { return [] }
     let ofDevices: [HostCheckResult] = devices.flatMap { device in
       device.pciAddress.map(findings(ofNICAt:)) ?? findings(ofVirtual: device)
     }
-    // Many ports lack the same package.
+    // Deduplicate: several ports may need the same package.
     var found: [HostCheckResult] = [library]
     for finding in ofDevices where !found.contains(finding) { found.append(finding) }
     return found + hugePageFindings + lockedMemoryFindings + coreFindings
   }
 
   var devices: [DPDKDevice] { configuration.dpdkDevices }
-  /// Those of `devices` that are on the PCI bus.
+  /// The configured devices that are PCI NICs.
   var nics: [PCIDevice] {
     devices.compactMap { $0.pciAddress.flatMap { PCIDevice($0, in: files) } }.filter(\.isNIC)
   }
@@ -52,7 +52,7 @@ package struct DPDKHostCheck {
     HostCheckResult(.dpdk, .note, text, advice: advice)
   }
 
-  /// Says that the package of one of DPDK's drivers is missing, if it is.
+  /// Reports a poll mode driver whose package is not installed.
   func missing(_ driver: String?) -> [HostCheckResult] {
     guard let driver, let package = PollModeDrivers(files: files).missingPackage(for: driver)
     else { return [] }
@@ -90,7 +90,7 @@ package struct DPDKHostCheck {
 }
 
 extension DPDKHostCheck {
-  /// For a weftd that is started from this process.
+  /// Checks on behalf of a weftd started from this process.
   package init(_ configuration: Configuration, on machine: SystemInfo, isServed: Bool) {
     let files = SystemFiles()
     let queues: Int? = configuration.underlay.queueCount(on: machine)
@@ -102,7 +102,7 @@ extension DPDKHostCheck {
       addresses: machine.addresses, libraryPath: Engine.dpdkLibraryPath, isServed: isServed)
   }
 
-  /// The notes, as lines of `weftd --check`; throws them with the problems if there are any.
+  /// Returns the warnings for `weftd --check`. Throws all findings if any is a problem.
   package func remarks() throws(DaemonError) -> [String] {
     let found: [HostCheckResult] = findings.filter { $0.level != .ok }
     let lines: [String] = found.map { "\(configuration.file): dpdk: \($0.sentence)" }

@@ -3,10 +3,10 @@
 internal import Inet
 internal import Tuning
 
-/// Tells whether the host depends on an interface, and would miss it if DPDK took it.
+/// Detects whether the host depends on an interface that DPDK would take over.
 struct InterfaceUsageCheck {
   let files: SystemFiles
-  /// The IPv4 addresses by interface, which procfs does not tell.
+  /// IPv4 addresses by interface name, which procfs does not provide.
   let addresses: [String: [IPv4Address]]
 
   /// Why a device is in use, like `eth0 has the address 192.0.2.1`; nil if it is not.
@@ -16,7 +16,7 @@ struct InterfaceUsageCheck {
     return interfaces.lazy.compactMap(of(interface:)).first
   }
 
-  /// The same for an interface; a link-local address of IPv6, which each gets, is no use.
+  /// Returns why an interface is in use, or nil. IPv6 link-local addresses do not count.
   func of(interface name: String) -> String? {
     let directory: String = "/sys/class/net/\(name)"
     if let address = addresses[name]?.first { return "\(name) has the address \(address)" }

@@ -2,7 +2,7 @@
 
 import Tuning
 
-/// A function on the PCI bus, as sysfs shows it.
+/// A PCI function in sysfs.
 struct PCIDevice {
   static let bus: String = "/sys/bus/pci/devices"
 
@@ -10,33 +10,33 @@ struct PCIDevice {
   let address: String
   private let files: SystemFiles
 
-  /// Nil if there is none at this address.
+  /// Returns nil if no device has this address.
   init?(_ address: String, in files: SystemFiles) {
     (self.address, self.files) = (address, files)
     guard files.exists(directory) else { return nil }
   }
 
   var directory: String { "\(Self.bus)/\(address)" }
-  /// The kernel's driver that it is bound to.
+  /// The currently bound kernel driver.
   var driver: String? { files.name(behind: "\(directory)/driver") }
-  /// Nil without an IOMMU.
+  /// The IOMMU group; nil without an IOMMU.
   var group: String? { files.name(behind: "\(directory)/iommu_group") }
-  /// Its NUMA node; nil where the firmware does not say.
+  /// The NUMA node; nil if the firmware does not report one.
   var node: Int? { files.number("\(directory)/numa_node").flatMap { $0 < 0 ? nil : $0 } }
-  /// By the PCI base class of network controllers.
+  /// Whether the PCI base class is network controller.
   var isNIC: Bool { files.number("\(directory)/class").map { $0 >> 16 == 2 } ?? false }
-  /// Whether it can make virtual functions (SR-IOV).
+  /// Whether the device supports SR-IOV virtual functions.
   var offersFunctions: Bool { files.number("\(directory)/sriov_totalvfs") ?? 0 > 0 }
-  /// Whether vfio has it, also by one of the variants of `vfio-pci`.
+  /// Whether the device is bound to `vfio-pci` or a variant.
   var isOnVFIO: Bool { driver?.contains("vfio") ?? false }
 
-  /// Whether it is given physical addresses: by uio, or by vfio in its mode without an IOMMU.
+  /// Whether DMA uses physical addresses, with UIO or VFIO's no-IOMMU mode.
   var isWithoutIOMMU: Bool {
     ["uio_pci_generic", "igb_uio"].contains(driver)
       || files.word("\(directory)/iommu_group/name") == "vfio-noiommu"
   }
 
-  /// The others of its IOMMU group whose drivers keep vfio from opening that.
+  /// Other devices in the IOMMU group whose drivers prevent VFIO from opening it.
   var blockersInGroup: [PCIDevice] {
     files.entries(of: "\(directory)/iommu_group/devices").compactMap { PCIDevice($0, in: files) }
       .filter { other in
@@ -45,19 +45,19 @@ struct PCIDevice {
       }
   }
 
-  /// Its interfaces in this network namespace; nil if it has none in any.
+  /// The device's interfaces in this network namespace; nil if it has none in any namespace.
   var interfaces: [String]? {
-    // Those of virtio belong to a device below it.
+    // Virtio interfaces belong to a child device.
     let owners: [String] = ["."] + files.entries(of: directory).filter { $0.hasPrefix("virtio") }
     return owners.map { "\(directory)/\($0)/net" }.first(where: files.exists).map(files.entries)
   }
 
-  /// The kernel's driver for it, whichever it is bound to; nil if that cannot be told.
+  /// The device's native kernel driver, regardless of the current binding; nil if unknown.
   var ownDriver: String? {
     guard let vendor = files.number("\(directory)/vendor"),
       let model = files.number("\(directory)/device")
     else { return nil }
-    // One driver takes all devices of virtio, and it is often no module.
+    // One driver handles all virtio devices, and it is often built in.
     if vendor == 0x1AF4 { return "virtio-pci" }
     if let driver, !isOnVFIO, !driver.contains("uio"), driver != "pci-stub" { return driver }
     func digits(_ number: Int) -> String {

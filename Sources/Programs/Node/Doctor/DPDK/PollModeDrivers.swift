@@ -2,9 +2,9 @@
 
 import Tuning
 
-/// DPDK's drivers (PMDs): which a device needs, and which of Debian's packages are installed.
+/// Maps devices to DPDK poll mode drivers (PMDs) and their Debian packages.
 struct PollModeDrivers {
-  /// DPDK's driver for the NICs of each of the kernel's.
+  /// The PMD for each kernel driver.
   private static let ofKernelDriver: [String: String] = [
     "bnx2x": "bnx2x", "bnxt_en": "bnxt", "cxgb4": "cxgbe", "e1000": "e1000", "e1000e": "e1000",
     "ena": "ena", "enic": "enic", "fm10k": "fm10k", "gve": "gve", "i40e": "i40e", "iavf": "iavf",
@@ -12,7 +12,7 @@ struct PollModeDrivers {
     "ixgbevf": "ixgbe", "mlx4_core": "mlx4", "mlx5_core": "mlx5", "nfp": "nfp", "qede": "qede",
     "sfc": "sfc", "virtio-pci": "virtio", "vmxnet3": "vmxnet3",
   ]
-  /// DPDK's driver by how the names of its virtual devices begin.
+  /// The PMD for each virtual device name prefix.
   private static let ofVirtualDevice: KeyValuePairs<String, String> = [
     "net_af_packet": "af_packet", "net_af_xdp": "af_xdp", "net_bonding": "bond",
     "net_failsafe": "failsafe", "net_memif": "memif", "net_null": "null", "net_pcap": "pcap",
@@ -27,17 +27,15 @@ struct PollModeDrivers {
 
   let files: SystemFiles
 
-  /// The driver of a NIC; nil if it is not known here.
   static func driver(forKernelDriver name: String) -> String? { ofKernelDriver[name] }
 
-  /// The driver of a virtual device; nil if it is not known here.
   static func driver(forVirtualDevice name: String) -> String? {
     ofVirtualDevice.first { name.hasPrefix($0.key) }?.value
   }
 
-  /// The package to install for a driver; nil if it is there, or if DPDK is not Debian's.
+  /// Returns the package to install for a PMD; nil if it is installed or DPDK is not from Debian.
   func missingPackage(for driver: String) -> String? {
-    // `pmds-23.0` has those of ABI 23, with which the names of their packages end.
+    // `pmds-23.0` holds the drivers of ABI 23, which is also the package name suffix.
     let versions: [Int] = files.entries(of: Self.directory).compactMap { name in
       name.hasPrefix("pmds-") ? Int(name.dropFirst("pmds-".count).prefix { $0 != "." }) : nil
     }
