@@ -2,10 +2,9 @@
 
 /// An operation to be measured, with the state it works on.
 protocol Workload: ~Copyable {
-  /// Brings the state to where `run()` starts from; not measured.
+  /// Resets the state before each `run()`. Not measured.
   mutating func prepare()
 
-  /// The operation.
   mutating func run()
 
   /// Whether the last run did what the benchmark's name says.
@@ -17,9 +16,8 @@ struct Benchmark {
   let name: String
   let measure: (Meter) throws -> String
 
-  /// Measures what `make` returns.
-  ///
-  /// - `items`: what one run handles, frames for example; the result is for one of them.
+  /// Creates a benchmark whose result is divided by `items`, the number of items (such as frames)
+  /// that one run processes.
   init<Work: Workload & ~Copyable>(
     _ name: String, items: Int, _ make: @escaping () throws -> Work
   ) {
@@ -31,10 +29,9 @@ struct Benchmark {
   }
 }
 
-/// What the parameters of benchmarks are taken from.
 enum Parameter {
-  /// Frames drawn together.
+  /// Batch sizes, in frames.
   static let batches = [1, 16, 64]
-  /// Entries of a table.
+  /// Table sizes, in entries.
   static let tables = [16, 1024, 65_536]
 }

@@ -5,17 +5,17 @@ internal import Inet
 internal import Routing
 internal import Wire
 
-/// A hundred thousand connections to a station that has a thousand rules, of which the last admits.
+/// A conntrack workload: 100,000 connections to a container with 1000 filter rules, of which only
+/// the last matches.
 struct Connections {
-  /// What is done with them.
   enum Tracking {
-    /// Nothing: what all others cost besides.
+    /// No connection tracking: the baseline.
     case none
-    /// They have their entries.
+    /// Every connection already has a conntrack entry.
     case known
-    /// Each frame opens one.
+    /// Every frame opens a new connection.
     case new
-    /// They go to a frontend, and nothing is filtered.
+    /// Connections are translated by a service frontend, without filtering.
     case translated
   }
 
@@ -52,13 +52,13 @@ struct Connections {
   }
 
   private func client(_ number: Int) -> SocketAddress {
-    // A translated one has two entries.
+    // A translated connection takes two entries.
     let number = number % (tracking == .translated ? Self.count / 2 : Self.count)
     return SocketAddress(
       IPv4Address(bits: 0x0A21_0000 + UInt32(number % 256)), port: UInt16(32_768 + number / 256))
   }
 
-  /// Makes frames those of the next connections.
+  /// Rewrites the frames' source addresses and ports to those of the next connections.
   mutating func address(_ frames: inout [[UInt8]]) {
     for index in frames.indices {
       var frame = frames[index]
@@ -66,7 +66,7 @@ struct Connections {
       bytes.store(client(next).address, at: 26)
       bytes.store(client(next).port, at: 34)
       frames[index] = frame
-      // Long before its turn, so that its slot has left the first caches then.
+      // Remove the entry well in advance, so that its slot is cache-cold when it is reused.
       let later = ConnectionKey(local: Self.server, remote: client(next + 20_000), transport: 17)
       if let old = table?.find(later, .ingress) { table?.remove(old) }
       next += 1

@@ -6,27 +6,21 @@ internal import Routing
 internal import Sealing
 internal import Tables
 
-/// A model of two station ports, an underlay port and an endpoint, with known stations: half of
-/// them senders at one location, the other half receivers at another.
+/// A forwarding model with two access ports, an underlay port and a remote endpoint. Half of its
+/// MAC table entries are senders at one location, and half are receivers at another.
 struct Fabric: ~Copyable {
-  /// A station port.
   static let firstPort = PortIndex(0)
-  /// Another station port.
   static let secondPort = PortIndex(1)
-  /// Where outer frames come and go.
   static let underlay = PortIndex(2)
 
-  /// What readers read.
   let memory: SnapshotMemory
-  /// What decides.
   var model: ForwardingModel
-  /// Senders, and as many receivers.
+  /// The number of sender and receiver pairs.
   let pairCount: Int
 
-  /// The endpoint's location.
   static var endpoint: Location { Location(EndpointIndex(0)) }
 
-  /// Without `keys` nothing is sealed.
+  /// Traffic to the endpoint is encrypted only if `keys` is given.
   init(
     stations: Int, senders: Location, receivers: Location, sealsWith keys: FrameKeys? = nil
   ) throws {
@@ -50,7 +44,7 @@ struct Fabric: ~Copyable {
     self.model = model
   }
 
-  /// Isolates the first sender and the first receiver at the two station ports, in one subnet.
+  /// Enables isolation on both access ports, with the first sender and receiver in one subnet.
   mutating func isolate() throws {
     let addresses = [0x0A20_0001, 0x0A20_0002].map {
       IPv4Prefix(IPv4Address(bits: $0), clamping: 12)
@@ -65,7 +59,7 @@ struct Fabric: ~Copyable {
     guard model.commit() else { throw Refused() }
   }
 
-  /// The path to the endpoint; with `keys` what takes it is sealed in ESP, with a new key in them.
+  /// Returns the path to the endpoint. If `keys` is given, adds a new ESP key for the path.
   private static func path(sealsWith keys: FrameKeys?) throws -> EndpointPath {
     guard let keys else { return FrameBytes.pathToEndpoint }
     guard let base = SessionKey(bytes: [UInt8](repeating: 1, count: 32)) else { throw Refused() }
@@ -78,13 +72,13 @@ struct Fabric: ~Copyable {
     return path
   }
 
-  /// The model did not take what the benchmark needs.
+  /// The benchmark's setup was rejected.
   struct Refused: Error {}
 
-  /// The pair that frame number `index` of a batch belongs to; a batch is spread over the table.
+  /// Maps a batch index to a sender and receiver pair, spreading the batch over the MAC table.
   func pair(of index: Int) -> Int { index * max(1, pairCount / 64) % pairCount }
 
-  /// Frame number `index` of a batch, in outer headers if it comes from the endpoint.
+  /// Returns the frame for a batch index, VXLAN-encapsulated if `isOuter`.
   func frame(_ index: Int, length: Int, isOuter: Bool) -> [UInt8] {
     let pair = pair(of: index)
     let inner = FrameBytes.udp(
@@ -92,14 +86,12 @@ struct Fabric: ~Copyable {
     return isOuter ? FrameBytes.outer(inner) : inner
   }
 
-  /// A frame to everybody.
   func broadcast(_ index: Int, length: Int) -> [UInt8] {
     FrameBytes.udp(from: FrameBytes.sender(pair(of: index)), to: .broadcast, length: length)
   }
 }
 
 extension ForwardingModel {
-  /// The station is there.
   mutating func learn(_ mac: MACAddress, at location: Location) {
     learn(MACLearnEvent(mac: mac.bits, location: location), nowSeconds: 0)
   }

@@ -4,7 +4,7 @@ internal import Forwarding
 internal import Inet
 internal import Tables
 
-/// The snapshot as its writer publishes it.
+/// Benchmarks of snapshot publication.
 enum ForwardingBenchmarks {
   static var all: [Benchmark] {
     Parameter.tables.map { stations in
@@ -15,7 +15,7 @@ enum ForwardingBenchmarks {
   }
 }
 
-/// Moves one station and publishes that.
+/// Moves one MAC address and publishes a snapshot.
 private struct Publishing: ~Copyable, Workload {
   private let memory: SnapshotMemory
   private var writer: SnapshotWriter

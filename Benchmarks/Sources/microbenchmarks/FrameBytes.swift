@@ -6,11 +6,9 @@ internal import Wire
 
 /// The addresses and frames of all benchmarks: `sender(n)` sends UDP to `receiver(n)`.
 enum FrameBytes {
-  /// The network of all endpoints.
   static let network = VirtualNetwork(bits: 7)
-  /// Our address on the underlay.
+  /// The local underlay address.
   static let ownAddress = IPv4Address(bits: 0xC000_02FE)
-  /// The endpoint's.
   static let endpointAddress = IPv4Address(bits: 0xC000_0201)
   private static let ownMAC = MACAddress(bits: 0x0200_0000_AA00)
   private static let hopMAC = MACAddress(bits: 0x0200_0000_BB00)
@@ -23,13 +21,12 @@ enum FrameBytes {
     MACAddress(bits: 0x0200_1000_0000 + UInt64(number))
   }
 
-  /// How the endpoint is reached.
   static let pathToEndpoint = EndpointPath(
     sourceMAC: ownMAC, destinationMAC: hopMAC, source: .init(ownAddress),
     destination: .init(endpointAddress), destinationPort: 4789, network: network,
     innerLengthMax: 1514)
 
-  /// What the endpoint puts in front of frames to us.
+  /// The outer headers of packets from the remote endpoint.
   static let fromEndpoint = VXLANTemplate(
     sourceMAC: hopMAC, destinationMAC: ownMAC, source: endpointAddress, destination: ownAddress,
     destinationPort: 4789, network: network)
@@ -48,7 +45,7 @@ enum FrameBytes {
     return bytes
   }
 
-  /// `inner` as it comes from the endpoint.
+  /// Encapsulates `inner` as the remote endpoint would.
   static func outer(_ inner: [UInt8]) -> [UInt8] {
     var header = [UInt8](repeating: 0, count: VXLANTemplate.length)
     var span = header.mutableSpan

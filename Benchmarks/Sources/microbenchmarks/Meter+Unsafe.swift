@@ -3,24 +3,23 @@
 internal import CCounting
 internal import Glibc
 
-/// Runs a workload often enough and takes its measure.
+/// Runs a workload repeatedly and measures its instruction count or time.
 ///
-/// Proof of safety: the counter copies the name it is given, and the clock writes one local value.
+/// Proof of safety: callgrind copies the name, and `clock_gettime` writes one local value.
 struct Meter {
-  /// What is measured.
   enum Quantity {
     /// Machine instructions; callgrind counts them and writes them to a file.
     case instructions
-    /// Wall time, which says something about this machine at this moment only.
+    /// Wall-clock time, which depends on the machine and its load.
     case time
   }
 
-  /// The workload did something else than its name says.
+  /// The workload failed its `isAsExpected` check.
   struct Unexpected: Error, CustomStringConvertible {
     let description = "a run left a state that it should not; see isAsExpected of its workload"
   }
 
-  /// Runs before the first one that counts, after which no ring and no buffer grows any more.
+  /// The number of unmeasured runs needed for rings and buffers to reach a steady state.
   static var warmUpCount: Int { 32 }
 
   private let quantity: Quantity
@@ -31,9 +30,8 @@ struct Meter {
     self.name = name
   }
 
-  /// Measures runs of `work`, each of which handles `items`.
-  ///
-  /// Returns how many items were counted, or the time for one.
+  /// Measures `work`, which processes `items` per run. Returns the number of items counted, or the
+  /// time per item.
   func measure<Work: Workload & ~Copyable>(_ work: inout Work, items: Int) throws -> String {
     for _ in 0..<Meter.warmUpCount {
       work.prepare()
@@ -46,7 +44,7 @@ struct Meter {
     }
   }
 
-  /// As many runs as it takes to make one run's share of whatever happens once negligible.
+  /// Counts instructions over enough runs to amortise one-time costs.
   private func count<Work: Workload & ~Copyable>(_ work: inout Work, items: Int) -> String {
     let runs = max(32, 1024 / items)
     ccounting_watch()
@@ -60,7 +58,7 @@ struct Meter {
     return "\(runs * items)"
   }
 
-  /// The median of rounds of many runs each.
+  /// Returns the median time per item over 11 rounds.
   private func time<Work: Workload & ~Copyable>(_ work: inout Work, items: Int) -> String {
     let runs = max(256, 65_536 / items)
     var rounds: [Double] = []
@@ -78,7 +76,7 @@ struct Meter {
     return "\(Meter.rounded(median)) ns, \(Meter.rounded(1000 / median)) million a second"
   }
 
-  /// A call of its own, so that nothing is moved in front of the counter's start or behind its end.
+  /// Not inlined, so that the compiler cannot move work out of the measured region.
   @inline(never)
   private func perform<Work: Workload & ~Copyable>(_ work: inout Work) { work.run() }
 

@@ -1,12 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Runs the data plane's parts one by one, so that what each of them costs can be counted.
+// Microbenchmarks of the individual parts of the data plane.
 //
-// A `Workload` is an operation with the state it works on; a `Benchmark` gives it a name and says
-// how many items one run of it handles. `Meter` runs a benchmark and takes its measure:
-// instructions if the program runs under callgrind, as `Benchmarks/check` does, or time. The files
-// named …Benchmarks hold the benchmarks of one module each; `Scene` and `MemorySwitch` are what
-// those of the data plane work on.
+// A `Workload` is an operation and its state; a `Benchmark` adds a name and the item count per run.
+// `Meter` measures either time or, under callgrind (see `Benchmarks/check`), instructions. Each
+// …Benchmarks file covers one module. `Scene` and `Fabric` are the data plane's fixtures.
 
 internal import CCounting
 internal import Glibc

@@ -5,7 +5,7 @@ internal import Inet
 internal import Routing
 internal import Tables
 
-/// The model that decides what is published.
+/// Benchmarks of `ForwardingModel` updates.
 enum RoutingBenchmarks {
   static var all: [Benchmark] {
     Parameter.tables.flatMap { stations in
@@ -19,7 +19,7 @@ enum RoutingBenchmarks {
   }
 }
 
-/// Hears that one station has moved, and publishes that.
+/// Learns that one MAC address has moved and publishes a snapshot.
 private struct Moving: ~Copyable, Workload {
   private var fabric: Fabric
   private var move = 0
@@ -42,7 +42,7 @@ private struct Moving: ~Copyable, Workload {
   var isAsExpected: Bool { isPublished && fabric.model.counts.moved == UInt64(move) }
 }
 
-/// Hears of new stations, and publishes them together.
+/// Learns a batch of new MAC addresses and publishes one snapshot.
 private struct Learning: ~Copyable, Workload {
   static var count: Int { 64 }
 

@@ -5,10 +5,10 @@ internal import Forwarding
 internal import Tables
 internal import XDP
 
-/// What a stage finds in front of it: frames in memory, a batch of them and a snapshot.
+/// The inputs of a pipeline stage: frame memory, a batch and a snapshot.
 ///
-/// Proof of safety: frames are written at addresses of `memory`'s own chunks, and are shorter than
-/// a chunk behind its headroom; the snapshot stays valid as `reader` and `fabric` are held.
+/// Proof of safety: frames are written to chunks taken from `memory` and fit after the headroom.
+/// Retaining `reader` and `fabric` keeps the snapshot valid.
 struct Scene: ~Copyable {
   var batch: Batch
   var memory: FrameMemory
@@ -18,10 +18,10 @@ struct Scene: ~Copyable {
   private let fabric: Fabric
   private let frameBytes: MappedMemory
   private let learnRing: RingMemory<MACLearnEvent>
-  /// The frames as they came in.
+  /// The frame descriptors as received, before any stage.
   let arrived: [Frame]
 
-  /// Frames from senders to receivers, in outer headers if the senders are behind the endpoint.
+  /// Builds a batch, which is encapsulated if the senders are at the remote endpoint.
   init(
     frames: Int, stations: Int = 1024, senders: Location = Location(Fabric.firstPort),
     receivers: Location = Fabric.endpoint
@@ -52,7 +52,7 @@ struct Scene: ~Copyable {
     reset(origin: senders)
   }
 
-  /// The batch as it was drawn, before any stage.
+  /// Restores the batch to its state before the first stage.
   mutating func reset(origin: Location) {
     for index in 0..<batch.count {
       batch.frames[index] = arrived[index]
@@ -61,7 +61,7 @@ struct Scene: ~Copyable {
     }
   }
 
-  /// Whether the snapshot knows every sender where its frame came from.
+  /// Whether the MAC table maps each frame's source address to the frame's origin.
   var areSendersKnown: Bool {
     (0..<batch.count).allSatisfy { index in
       let value = snapshot.stations.value(for: batch.sourceKeys[index])
@@ -69,7 +69,6 @@ struct Scene: ~Copyable {
     }
   }
 
-  /// Whether every frame has this verdict.
   func hasVerdict(_ verdict: Verdict) -> Bool {
     (0..<batch.count).allSatisfy { batch.verdicts[$0] == verdict }
   }

@@ -3,7 +3,7 @@
 internal import Dataplane
 internal import Forwarding
 
-/// The stages of a breath, one at a time, over batches.
+/// Benchmarks of individual pipeline stages.
 enum StageBenchmarks {
   static var all: [Benchmark] {
     Parameter.batches.flatMap { frames in
@@ -21,7 +21,7 @@ enum StageBenchmarks {
     } + tables(frames: 64, stations: 16) + tables(frames: 64, stations: 65_536)
   }
 
-  /// The stages whose work may depend on how much the table holds.
+  /// Benchmarks of the stages whose cost may depend on the MAC table size.
   private static func tables(frames: Int, stations: Int) -> [Benchmark] {
     [
       Benchmark("Dataplane.learn.\(frames)-frames.\(stations)-stations", items: frames) {
@@ -34,7 +34,7 @@ enum StageBenchmarks {
   }
 }
 
-/// Frames of the endpoint lose their outer headers.
+/// Decapsulates VXLAN packets.
 private struct OpenWork: ~Copyable, Workload {
   var scene: Scene
 
@@ -52,7 +52,7 @@ private struct OpenWork: ~Copyable, Workload {
   }
 }
 
-/// Addresses become keys.
+/// Parses MAC addresses into lookup keys.
 private struct ParseWork: ~Copyable, Workload {
   var scene: Scene
 
@@ -69,7 +69,7 @@ private struct ParseWork: ~Copyable, Workload {
   }
 }
 
-/// Senders are where the snapshot says they are.
+/// Runs MAC learning with all source addresses already known.
 private struct LearnWork: ~Copyable, Workload {
   var scene: Scene
 
@@ -87,7 +87,7 @@ private struct LearnWork: ~Copyable, Workload {
   var isAsExpected: Bool { scene.hasVerdict(.undecided) && scene.areSendersKnown }
 }
 
-/// Receivers are behind the endpoint.
+/// Looks up destination addresses located at the remote endpoint.
 private struct LookUpWork: ~Copyable, Workload {
   var scene: Scene
 
@@ -102,7 +102,7 @@ private struct LookUpWork: ~Copyable, Workload {
   var isAsExpected: Bool { scene.hasVerdict(.forward(Fabric.endpoint)) }
 }
 
-/// Frames get outer headers.
+/// Encapsulates frames in VXLAN.
 private struct EncapsulateWork: ~Copyable, Workload {
   var scene: Scene
 

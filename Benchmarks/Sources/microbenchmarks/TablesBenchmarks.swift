@@ -5,7 +5,7 @@ internal import Inet
 internal import Tables
 internal import XDP
 
-/// Tables and rings.
+/// Benchmarks of hash tables and rings.
 enum TablesBenchmarks {
   static var all: [Benchmark] {
     Parameter.tables.flatMap { entries in
@@ -30,7 +30,7 @@ enum TablesBenchmarks {
   }
 }
 
-/// Looks keys up in the table of stations, as a reader of a snapshot does.
+/// Looks up keys in a snapshot's MAC table.
 private struct LookingUp: ~Copyable, Workload {
   static var count: Int { 64 }
 
@@ -67,7 +67,7 @@ private struct LookingUp: ~Copyable, Workload {
   var isAsExpected: Bool { foundCount == (areKeysKnown ? Self.count : 0) }
 }
 
-/// Stores keys, all of them new to the table or none.
+/// Inserts new keys or overwrites existing ones.
 private struct TableWriting: ~Copyable, Workload {
   static var count: Int { 64 }
 
@@ -145,7 +145,7 @@ private struct RingFilling: ~Copyable, Workload {
   var isAsExpected: Bool { appendedCount == 64 }
 }
 
-/// Takes descriptors that were published and gives their slots back.
+/// Consumes descriptors and releases their ring slots.
 private struct RingDraining: ~Copyable, Workload {
   private let memory: RingMemory<XDPDescriptor>
   private var producer: ProducerRing<XDPDescriptor>

@@ -3,7 +3,7 @@
 internal import Inet
 internal import Wire
 
-/// Headers: reading, writing, hashing and summing them.
+/// Benchmarks of header parsing and writing, flow hashing and checksums.
 enum WireBenchmarks {
   static var all: [Benchmark] {
     [
@@ -35,7 +35,7 @@ enum WireBenchmarks {
   }
 }
 
-/// Reads a frame and makes a number of it, which is not 0.
+/// A function under test that reduces a frame to a nonzero value.
 private protocol FrameFunction {
   static func number(of frame: Span<UInt8>) -> UInt64
 }
@@ -90,7 +90,7 @@ private struct FrameReading<Function: FrameFunction>: Workload {
   var isAsExpected: Bool { sum == expected && sum != 0 }
 }
 
-/// Makes a number, which is not 0, of the words that a worker loads of a frame.
+/// A function under test that reduces a frame's header words to a nonzero value.
 private protocol WordFunction {
   static func number(of words: HeaderWords, vxlan: UInt64, frameLength: Int) -> UInt64
 }
@@ -110,7 +110,7 @@ private enum QuickHashing: WordFunction {
   }
 }
 
-/// Applies a function to copies of a frame's words.
+/// Applies a function to copies of a frame's header words.
 private struct WordReading<Function: WordFunction>: Workload {
   static var count: Int { 64 }
 
@@ -144,7 +144,7 @@ private struct WordReading<Function: WordFunction>: Workload {
   var isAsExpected: Bool { sum == expected && sum != 0 }
 }
 
-/// Puts outer headers in front of frames.
+/// Writes VXLAN outer headers from a template.
 private struct TemplateWriting: Workload {
   static var count: Int { 64 }
 
@@ -164,7 +164,7 @@ private struct TemplateWriting: Workload {
   }
 
   var isAsExpected: Bool {
-    // What follows the first header in the buffer is taken for its inner frame.
+    // The bytes after the first header serve as its inner frame.
     guard case .opened(let opened) = parseVXLAN(bytes.span) else { return false }
     return opened.innerLength == 64
   }

@@ -6,8 +6,8 @@ internal import Sealing
 internal import Tables
 internal import Telemetry
 
-/// Whole breaths of a worker over ports in memory, from the RX ring to the TX ring, and the memory
-/// of its frames.
+/// Benchmarks of complete worker iterations (RX ring to TX ring, on in-memory ports) and of frame
+/// allocation.
 enum WorkerBenchmarks {
   static var all: [Benchmark] {
     Parameter.batches.flatMap { frames in
@@ -41,21 +41,21 @@ enum WorkerBenchmarks {
     return Benchmark("Dataplane.breathe.\(name)", items: options.frames) { try Breath(options) }
   }
 
-  /// Between two stations, each frame of another connection.
+  /// Local switching, with each frame belonging to a different connection.
   private static func tracked(_ kind: String, _ tracking: Connections.Tracking) -> Benchmark {
     Benchmark("Dataplane.connections.\(kind).1000-rules", items: 64) {
       try Breath(Breath.Options(frames: 64, stations: 2, to: secondPort, tracking: tracking))
     }
   }
 
-  /// From a station to the endpoint, in ESP.
+  /// Forwarding from an access port to the remote endpoint, encrypted with ESP.
   private static func sealed(length: Int) -> Benchmark {
     Benchmark("Dataplane.breathe.encapsulate-sealed.64-frames.\(length)-bytes", items: 64) {
       try Breath(Breath.Options(frames: 64, length: length, isEncrypted: true))
     }
   }
 
-  /// From a station to the other station port and to the endpoint.
+  /// Flooding from one access port to the other and to the remote endpoint.
   private static func flood(length: Int) -> Benchmark {
     Benchmark("Dataplane.breathe.flood.16-frames.\(length)-bytes", items: 16) {
       try Breath(Breath.Options(frames: 16, length: length, receiversPerFrame: 2))
@@ -63,22 +63,20 @@ enum WorkerBenchmarks {
   }
 }
 
-/// A worker with frames waiting at one of its ports.
+/// One iteration of a worker with frames queued on one port.
 private struct Breath: ~Copyable, Workload {
-  /// What waits where.
   struct Options {
     var frames: Int
     var length = 64
     var stations = 1024
     var from = Location(Fabric.firstPort)
     var to = Fabric.endpoint
-    /// 1 for known receivers; more if the receivers are unknown and floods reach so many.
+    /// 1 for known unicast; otherwise the number of copies of each flooded frame.
     var receiversPerFrame: UInt64 = 1
-    /// Whether what is for the endpoint is sealed.
     var isEncrypted = false
-    /// Whether both station ports are isolated, each with one station.
+    /// Whether both access ports are isolated, each with one MAC address.
     var isIsolated: Bool = false
-    /// Nil if the frames are the same each time.
+    /// The conntrack workload, or nil to send the same frames in every run.
     var tracking: Connections.Tracking?
   }
 
@@ -131,7 +129,7 @@ private struct Breath: ~Copyable, Workload {
     }
   }
 
-  /// Breaths that open the connections.
+  /// The number of iterations needed to open all connections.
   private var openingCount: Int { connections == nil ? 0 : Connections.count / 64 }
 
   mutating func prepare() {
@@ -152,7 +150,7 @@ private struct Breath: ~Copyable, Workload {
   }
 }
 
-/// Takes chunks and gives them back.
+/// Allocates and frees frame chunks.
 private struct ChunkTaking: ~Copyable, Workload {
   private var memory: FrameMemory
   private var chunks = [64 of UInt32](repeating: 0)

@@ -21,9 +21,9 @@
 #include <unistd.h>
 
 enum {
-  /// Bytes in one call.
+  /// Bytes per `send` or `recv`.
   CHUNK = 64 * 1024,
-  /// The stream repeats after this many bytes, which is a prime: a lost or doubled segment shows.
+  /// The period of the test pattern. It is prime so that lost or duplicated segments are detected.
   PERIOD = 65521,
   CALL_MICROSECONDS = 50 * 1000,
   DATAGRAM_MAX = 2048,
@@ -45,7 +45,7 @@ static struct sockaddr_in endpoint(uint32_t address, uint16_t port) {
   };
 }
 
-/// Closes a socket after a failure and gives the errno of it.
+/// Closes a socket after a failure and returns the negated errno.
 static int give_up(int descriptor) {
   int error = errno;
   close(descriptor);
@@ -132,7 +132,7 @@ int claboratory_connect(uint32_t address, bool is_ipv6, uint16_t port, bool is_c
   int descriptor = open_stream(is_ipv6, is_cubic);
   if (descriptor < 0)
     return descriptor;
-  // A connection may take longer than a later call.
+  // Allow a longer timeout for `connect` than for later calls.
   struct timeval limit = {.tv_sec = 5};
   union stream_end place = stream_end(address, is_ipv6, port);
   if (setsockopt(descriptor, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit) < 0 ||
@@ -141,7 +141,7 @@ int claboratory_connect(uint32_t address, bool is_ipv6, uint16_t port, bool is_c
   return descriptor;
 }
 
-/// Two and a bit periods of the stream, so that any chunk of it is in one piece.
+/// One period of the test pattern plus one chunk, so that every chunk is contiguous.
 static uint8_t pattern[PERIOD + CHUNK];
 static pthread_once_t pattern_is_there = PTHREAD_ONCE_INIT;
 
@@ -226,7 +226,7 @@ int64_t claboratory_ping(int descriptor, uint64_t number, uint32_t length) {
     ssize_t got = recv(descriptor, answer, sizeof answer, 0);
     if (got < 0 && errno != EAGAIN && errno != EINTR)
       return -errno;
-    // What is not the answer is a late one to an earlier question.
+    // Ignore late replies to earlier requests.
     if (got == (ssize_t)length && memcmp(question, answer, length) == 0)
       return (int64_t)(now() - started);
   }
@@ -247,7 +247,7 @@ int64_t claboratory_echo(int descriptor, uint64_t until) {
 }
 
 int64_t claboratory_longest_packet(int interface_index, bool is_outgoing, uint64_t until) {
-  // Without a protocol it takes nothing of other interfaces before it is bound.
+  // Protocol 0 receives nothing until the socket is bound to the interface.
   int descriptor = socket(AF_PACKET, SOCK_RAW | SOCK_CLOEXEC, 0);
   if (descriptor < 0)
     return -errno;
@@ -260,7 +260,7 @@ int64_t claboratory_longest_packet(int interface_index, bool is_outgoing, uint64
     return give_up(descriptor);
   int64_t longest = 0;
   while (now() < until) {
-    // Up to the protocol of IPv4.
+    // Enough to include the IPv4 protocol field.
     uint8_t head[ETH_HLEN + 10];
     socklen_t place_length = sizeof place;
     ssize_t length =
@@ -269,7 +269,7 @@ int64_t claboratory_longest_packet(int interface_index, bool is_outgoing, uint64
       return give_up(descriptor);
     if (length < (ssize_t)sizeof head || (place.sll_pkttype == PACKET_OUTGOING) != is_outgoing)
       continue;
-    // The mesh's sessions are TCP, and GRO joins those whatever becomes of the tunnel.
+    // Skip TCP: GRO coalesces mesh sessions whether or not it coalesces tunnel traffic.
     if (place.sll_protocol == htons(ETH_P_IP) && head[sizeof head - 1] != IPPROTO_TCP &&
         length > longest)
       longest = length;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Many short connections, and one that trickles.
+// TCP workloads: many short connections, and one low-rate stream.
 
 #define _GNU_SOURCE
 #include "CLaboratory.h"
@@ -11,7 +11,7 @@
 #include <poll.h>
 #include <unistd.h>
 
-/// Connections under way at a time.
+/// The number of concurrent connections.
 enum { WIDTH = 32 };
 
 int claboratory_serve_connections(int listener, uint64_t until) {
@@ -27,11 +27,11 @@ int claboratory_serve_connections(int listener, uint64_t until) {
   return 0;
 }
 
-/// It ends with a reset, so that no port waits a minute to be used again.
+/// Starts a non-blocking connection that closes with a reset, to avoid TIME_WAIT.
 static struct pollfd dial(const struct sockaddr_in* server) {
   int stream = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
   setsockopt(stream, SOL_SOCKET, SO_LINGER, &(struct linger){1, 0}, sizeof(struct linger));
-  // A failure shows when it is polled.
+  // Errors are reported by `poll`.
   (void)connect(stream, (const struct sockaddr*)server, sizeof *server);
   return (struct pollfd){stream, POLLIN};
 }

@@ -154,6 +154,6 @@ void cprobe_free_copier(uint64_t number) {
 void cprobe_copy(uint64_t number) {
   struct copier* copier = copier_of(number);
   memcpy(copier->to, copier->from, copier->length);
-  // Nobody reads the copy, so that a compiler could leave it out.
+  // Prevent the compiler from eliminating the unused copy.
   __asm__ volatile("" : : "r"(copier->to) : "memory");
 }

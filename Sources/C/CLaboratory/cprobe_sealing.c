@@ -30,7 +30,7 @@ uint64_t cprobe_make_sealer(struct cprobe_texts texts) {
     return 0;
   sealer->texts = texts;
   sealer->length = (size_t)texts.count * texts.stride;
-  // Shared, as a worker's frame memory is, so that both have pages of the same kind.
+  // A shared mapping, to get the same kind of pages as a worker's frame memory.
   sealer->memory =
       mmap(NULL, sealer->length, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
   if (sealer->memory == MAP_FAILED) {
@@ -49,12 +49,12 @@ void cprobe_free_sealer(uint64_t number) {
   free(sealer);
 }
 
-/// Seals or opens one text where it is.
+/// Encrypts or decrypts one message in place.
 static inline bool change(enum cprobe_cipher cipher, bool seals, uint8_t* text, uint32_t length,
                           const uint8_t* nonce, const uint8_t* key) {
   switch (cipher) {
   case CPROBE_SECRETBOX:
-    // The tag is before the text: it stays where it is.
+    // Placing the tag before the message avoids moving it.
     return (seals ? crypto_secretbox_easy(text - tag_length, text, length, nonce, key)
                   : crypto_secretbox_open_easy(text, text - tag_length, length + tag_length, nonce,
                                                key)) == 0;
@@ -71,7 +71,7 @@ static inline bool change(enum cprobe_cipher cipher, bool seals, uint8_t* text, 
   }
 }
 
-/// Seals or opens texts in a row; returns how many could be.
+/// Encrypts or decrypts consecutive messages. Returns the number that succeeded.
 static inline uint64_t change_all(const struct sealer* sealer, bool seals, uint32_t first,
                                   uint32_t count, uint64_t round) {
   const struct cprobe_texts texts = sealer->texts;

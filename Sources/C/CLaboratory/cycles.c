@@ -4,7 +4,7 @@
 
 uint64_t cprobe_spend_cycles(uint64_t count) {
   uint64_t sum = 0, step = 1;
-  // Of a register, as processors fold the addition of a constant.
+  // Add a register, because CPUs can fold additions of constants.
   __asm__ volatile("" : "+r"(step));
   for (uint64_t round = 0; round < count / 32; round++) {
 #pragma unroll

@@ -1,29 +1,27 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The load program's commands, one on each line of standard input. Each is answered with "ok" on a
-// line of its own, and so is the start.
+// The load generator reads one command per line from standard input. It prints "ok" at startup and
+// after each command.
 //
-//     core N                   runs on this core
-//     probe N                  measures the distance to that one, before and after each slice
-//     port N PATH              connects a port by our own memif client
-//     silent PATH              connects one that is never used
-//     traffic WAY SIZE FLOWS   plain, encap, decap, seal or encap6; bytes of the inner frame
-//     answer COUNT             the receiver sends a frame back on so many flows
-//     prove                    sends on each flow and compares all that arrives; prints
+//     core N                   pin to core N
+//     probe N                  measure the latency to core N before and after each slice
+//     port N PATH              connect port N with the built-in memif client
+//     silent PATH              connect an idle port
+//     traffic WAY SIZE FLOWS   plain, encap, decap, seal or encap6; inner frame size
+//     answer COUNT             send a reply from the receiver on COUNT flows
+//     prove                    send on every flow and verify every frame; print
 //                              "proof LOST WRONG"
-//     run COUNT MICROSECONDS   sends for so many slices of this length; prints for each
+//     run COUNT MICROSECONDS   send for COUNT time slices; print for each
 //                              "slice FRAMES NANOSECONDS WAITED LOST WRONG DISTANCE DISTANCE"
-//     pace RATE MICROSECONDS   offers so many frames a second, and drops those that are due while
-//                              the window is full; prints
+//     pace RATE MICROSECONDS   offer RATE frames/s, dropping while the window is full; print
 //                              "paced OFFERED ARRIVED NANOSECONDS LOST WRONG"
-//     time RATE MICROSECONDS   the same, but frames wait instead; then prints for each bucket of
-//     the
-//                              times from being due to arriving "bucket NANOSECONDS FRAMES"
+//     time RATE MICROSECONDS   like pace, but queue frames; also print a histogram of latency
+//                              from the scheduled send time: "bucket NANOSECONDS FRAMES"
 //
-// Frames enter the switch by port 0 and leave it by port 1. With `seal` only the switch's peer can
-// read them. Port 2 is then the peer's underlay and port 3 its container, and this program is the
-// wire between the two hosts. It passes on all but the load, and of that a few frames, which have
-// to come out at port 3.
+// Frames enter the switch on port 0 and leave on port 1. With `seal`, only the switch's peer can
+// decrypt them. Port 2 is then the peer's underlay, port 3 is its container, and this program links
+// the two hosts. It relays all control traffic and a sample of the load, which must arrive on port
+// 3.
 
 #ifndef _GNU_SOURCE
 #define _GNU_SOURCE
@@ -43,25 +41,25 @@
 
 enum { ENTRANCE, OUTLET, PEER_UNDERLAY, PEER_CONTAINER, PORTS };
 enum {
-  /// Frames under way at most, so that a switch loses none for lack of room at the sink.
+  /// The maximum number of frames in flight, so that the sink's ring never overflows.
   WINDOW = 768,
-  /// Of so many bursts one frame is compared; or sent to the peer, which takes this core's time.
+  /// Sampling intervals for verifying a frame, and for relaying one to the peer on this core.
   COMPARED_BURSTS = 64,
   OPENED_BURSTS = 4096,
   MILLISECOND = 1000 * 1000,
   ESP = 50,
-  /// Frames by which the generator may be behind its pace and still catch up.
+  /// The maximum number of overdue frames that the generator catches up on.
   BACKLOG = 256,
-  /// Nanoseconds for which a switch is fed before a trial, which has it awake and in the caches.
+  /// Warm-up time in nanoseconds before a trial, to wake the switch and fill its caches.
   WARMING = 5 * MILLISECOND,
 };
 
 static struct load_port* ports[PORTS];
 static struct load_traffic traffic;
-/// Frames that the switch took and gave; that the peer was given and has opened; that were wrong.
+/// Frames sent to and received from the switch, relayed to and decrypted by the peer, and corrupt.
 static uint64_t sent, received, relayed, opened, wrong;
 static uint32_t next_flow;
-/// Whether every frame is compared, and then how many of each flow were right.
+/// While set, every frame is verified and counted per flow in `arrivals`.
 static bool is_proving;
 static uint32_t arrivals[LOAD_FLOWS_MAX];
 
@@ -80,7 +78,7 @@ uint64_t load_now(void) {
   return (uint64_t)time.tv_sec * 1000000000 + (uint64_t)time.tv_nsec;
 }
 
-/// Takes a line from the switch's cache, many at a time; stores would do so one after the other.
+/// Prefetches a cache line for writing. Prefetches overlap, whereas stores would miss serially.
 static inline void prefetch_to_write(const uint8_t* line) {
 #ifdef __x86_64__
   __asm__ volatile("prefetchw %0" : : "m"(*line));
@@ -89,7 +87,7 @@ static inline void prefetch_to_write(const uint8_t* line) {
 #endif
 }
 
-/// Writes the cache lines with headers anew, as a real sender has to. The payload stays.
+/// Rewrites the header cache lines, as a real sender must. The payload is unchanged.
 static inline void write_heads(uint8_t** buffers, unsigned count, const unsigned length) {
   for (unsigned index = 0; index < count; index++)
     for (unsigned line = 0; line < length; line += 64)
@@ -133,7 +131,7 @@ static void compare(const uint8_t* frame, uint32_t length) {
     arrivals[flow]++;
 }
 
-/// Counts by the length alone. What has another one is the host's own, or will be missed.
+/// Counts unencrypted test frames by length. Other lengths are host traffic or count as loss.
 static void sink_clear(const uint8_t** frames, const uint32_t* lengths, unsigned count) {
   static unsigned bursts;
   unsigned fitting = 0;
@@ -148,7 +146,7 @@ static void sink_clear(const uint8_t** frames, const uint32_t* lengths, unsigned
       compare(frames[index], lengths[index]);
 }
 
-/// Looks into each frame, because one of the mesh's session can be as long as those of the load.
+/// Counts encrypted test frames. Checks for ESP, as mesh TCP segments can have the same length.
 static void sink_sealed(const uint8_t** frames, const uint32_t* lengths, unsigned count) {
   static unsigned bursts;
   bool is_sampled = ++bursts % OPENED_BURSTS == 0;
@@ -166,7 +164,7 @@ static void sink_sealed(const uint8_t** frames, const uint32_t* lengths, unsigne
 
 static bool has_peer(void) { return ports[PEER_UNDERLAY] && ports[PEER_CONTAINER]; }
 
-/// Takes a burst from a port, and does with it what is done at that port.
+/// Receives a burst and handles it according to the port's role.
 static inline unsigned take(const int number) {
   struct load_port* port = ports[number];
   const uint8_t* frames[LOAD_BURST];
@@ -191,16 +189,16 @@ static unsigned take_from_peer(void) {
   return has_peer() ? take(PEER_UNDERLAY) + take(PEER_CONTAINER) : 0;
 }
 
-/// Serves all ports without haste: the peer works on this core.
+/// Polls all ports, sleeping when idle because the peer shares this core.
 static void attend(void) {
   if (take(ENTRANCE) + take(OUTLET) + take_from_peer() == 0)
     usleep(20);
 }
 
-/// Waits for what is under way; gives how many frames never came, or came twice.
+/// Waits for frames in flight. Returns the number lost or duplicated.
 static uint64_t drain(void) {
   uint64_t begun = load_now();
-  // At first without a pause, in which the switch's core would halt and could be moved.
+  // Spin first: a sleep would let the switch's vCPU halt and possibly migrate.
   while (sent != received && load_now() < begun + MILLISECOND)
     take(OUTLET);
   while ((sent > received || relayed > opened) && load_now() < begun + 1000 * MILLISECOND)
@@ -220,7 +218,7 @@ static void answer(uint32_t flows) {
     for (int turn = 0; flow % 32 == 31 && turn < 3; turn++)
       attend();
   }
-  // The switch learns meanwhile.
+  // Give the switch time to learn.
   for (uint64_t end = load_now() + 50 * MILLISECOND; load_now() < end;)
     attend();
 }
@@ -282,11 +280,11 @@ static void pace(unsigned rate, uint64_t length) {
   uint64_t lost = drain(), first = sent, offered = 0, passed = 0, skipped = 0;
   wrong = 0;
   for (uint64_t begun = load_now(); passed < length; passed = load_now() - begun) {
-    // First, so that only the switch fills the window.
+    // Receive first, so that only the switch's delay fills the window.
     while (take(OUTLET) == LOAD_BURST) {
     }
     uint64_t due = (uint64_t)((double)passed * rate / 1e9) - offered - skipped;
-    // What the generator itself has missed was never offered.
+    // Frames that the generator was too slow to send do not count as offered.
     skipped += due > BACKLOG ? due - BACKLOG : 0;
     unsigned count = due < LOAD_BURST ? (unsigned)due : LOAD_BURST;
     uint64_t room = WINDOW - (sent - received);
@@ -299,7 +297,7 @@ static void pace(unsigned rate, uint64_t length) {
          sent - first, passed, lost, wrong);
 }
 
-/// Frames leave in their order, so the number of each says when it was due.
+/// Measures latency. Frames stay in order, so a frame's index gives its scheduled send time.
 static void time_frames(unsigned rate, uint64_t length) {
   static uint64_t buckets[LOAD_BUCKETS];
   memset(buckets, 0, sizeof buckets);
@@ -308,8 +306,7 @@ static void time_frames(unsigned rate, uint64_t length) {
   const double interval = 1e9 / rate;
   const uint64_t total = (uint64_t)((double)length / interval) + 1, begun = load_now();
   wrong = 0;
-  // A switch that is too slow for the pace gets some time more; what is left then counts as so
-  // late.
+  // Allow a slow switch extra time. Frames still missing then are recorded with their delay so far.
   while (timed < total && passed < 2 * length + 1000 * MILLISECOND) {
     uint64_t due = (uint64_t)((double)passed / interval) + 1;
     due = (due < total ? due : total) - (sent - first);
@@ -378,13 +375,14 @@ void load_serve(struct load_port* entrance, struct load_port* outlet) {
   ports[OUTLET] = outlet;
   if (getrlimit(RLIMIT_NOFILE, &files) == 0)
     setrlimit(RLIMIT_NOFILE, &(struct rlimit){files.rlim_max, files.rlim_max});
-  // Whoever reads the answers is not woken between two slices; poll sees all that is unread.
+  // Buffer output to avoid waking the reader between slices. Unbuffered input keeps `poll`
+  // accurate.
   setvbuf(stdout, output, _IOFBF, sizeof output);
   setvbuf(stdin, NULL, _IONBF, 0);
   for (;;) {
     puts("ok");
     fflush(stdout);
-    // The two hosts go on talking while other switches are measured.
+    // Keep relaying mesh traffic while other switches are measured.
     struct pollfd input = {.fd = STDIN_FILENO, .events = POLLIN};
     while (has_peer() && ports[OUTLET] && poll(&input, 1, 20) == 0)
       while (take(OUTLET) + take_from_peer() > 0) {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The load program: generator and sink on one core, for a switch between two ports in shared
-// memory. It is built twice, into pktbench with our own memif client, and with DPDK's drivers by
-// Benchmarks/dpdk-load.c. load.c has its commands.
+// A single-core traffic generator and sink for a switch between two shared-memory ports. It is
+// built into pktbench with its own memif client, and into Benchmarks/dpdk-load.c with DPDK's
+// drivers. See load.c for the commands.
 
 #pragma once
 
@@ -10,16 +10,15 @@
 #include <stdint.h>
 
 enum {
-  /// Frames in one call of a driver, at most.
+  /// The maximum number of frames per driver call.
   LOAD_BURST = 64,
-  /// Descriptors of a ring.
+  /// Descriptors per ring.
   LOAD_RING = 1024,
-  /// Bytes of a buffer: an odd number of cache lines, so that frames begin in all sets of a cache.
+  /// The buffer size: an odd number of cache lines, to spread frames over all cache sets.
   LOAD_BUFFER = 25 * 64,
 };
 
-/// Times are counted as HdrHistogram does: exactly below 128 ns, then in 64 buckets for each power
-/// of two.
+/// Latency buckets as in HdrHistogram: exact below 128 ns, then 64 per power of two.
 enum { LOAD_BUCKETS = 59 * 64 };
 
 static inline unsigned load_bucket(uint64_t nanoseconds) {
@@ -27,20 +26,20 @@ static inline unsigned load_bucket(uint64_t nanoseconds) {
   return shift * 64 + (unsigned)(nanoseconds >> shift);
 }
 
-/// The longest time in a bucket.
+/// Returns a bucket's inclusive upper bound in nanoseconds.
 static inline uint64_t load_bucket_limit(unsigned bucket) {
   unsigned shift = bucket < 128 ? 0 : bucket / 64 - 1;
   return ((uint64_t)(bucket - shift * 64 + 1) << shift) - 1;
 }
 
-/// A client's end of a port. A driver's own state follows it in memory.
+/// The operations of a port driver. The driver's private state follows in memory.
 struct load_port {
-  /// Gives `count` buffers to write frames into, or false. They hold what `load_fill` writes, or
-  /// an earlier frame of this port.
+  /// Reserves `count` TX buffers or returns false. They hold the `load_fill` pattern or an earlier
+  /// frame.
   bool (*claim)(struct load_port*, uint8_t** buffers, unsigned count);
-  /// Sends the claimed buffers with `length` bytes each; gives how many the ring took.
+  /// Sends the claimed buffers with `length` bytes each. Returns the number enqueued.
   unsigned (*send)(struct load_port*, unsigned count, uint32_t length);
-  /// Gives up to `LOAD_BURST` frames, which stay until `release`.
+  /// Receives up to `LOAD_BURST` frames, which are valid until `release`.
   unsigned (*receive)(struct load_port*, const uint8_t** frames, uint32_t* lengths);
   void (*release)(struct load_port*, unsigned count);
 };
@@ -48,31 +47,29 @@ struct load_port {
 /// Writes the payload's pattern over a whole buffer.
 void load_fill(uint8_t* buffer);
 
-/// Carries out the commands of standard input until it ends. Ports that are null are opened by the
-/// command `port`.
+/// Executes commands from standard input until EOF. The `port` command opens ports passed as NULL.
 void load_serve(struct load_port* entrance, struct load_port* outlet);
 
-/// Says why on standard error and ends the process with status 1.
+/// Prints an error to standard error and exits with status 1.
 _Noreturn void load_fail(const char* format, ...) __attribute__((format(printf, 1, 2)));
 
 /// Nanoseconds of CLOCK_MONOTONIC.
 uint64_t load_now(void);
 
-/// Connects to the memif server at a socket's file, or at an abstract name behind @, as interface 0
-/// with one queue each way.
+/// Connects to a memif server as interface 0, with one queue per direction. A leading @ in `path`
+/// selects an abstract socket.
 struct load_port* load_connect_memif(const char* path, bool is_silent);
 
-// Of such a port: `send` for frames that differ in length; whether the server is there; the end.
+// Operations specific to memif ports. `load_send_memif` takes a length per frame.
 
 unsigned load_send_memif(struct load_port*, const uint32_t* lengths, unsigned count);
 bool load_is_memif_connected(struct load_port*);
 void load_close_memif(struct load_port*);
 
-/// Keeps the calling thread on a core.
 void load_pin(int core);
 
 /// Starts the thread on another core with which `load_distance` exchanges cache lines.
 void load_start_probe(int core);
 
-/// Nanoseconds that a cache line takes from this core to that one; 0 without such a thread.
+/// Returns the core-to-core cache line latency in nanoseconds, or 0 without a probe thread.
 unsigned load_distance(void);

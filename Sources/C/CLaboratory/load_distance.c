@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// How far two cores are apart. In a virtual machine that changes with where the host puts them,
-// and every rate of shared memory changes with it.
+// Measures core-to-core latency. In a VM it varies with vCPU placement and affects all
+// shared-memory throughput.
 
 #ifndef _GNU_SOURCE
 #define _GNU_SOURCE
@@ -14,7 +14,7 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 
-/// Many lines, because the time also depends on which part of the shared cache a line belongs to.
+/// Use many cache lines, because latency also depends on a line's slice of the shared cache.
 enum { LINES = 33, TURNS = 32 };
 
 static struct {
@@ -32,7 +32,7 @@ void load_pin(int core) {
     load_fail("core %d cannot be used", core);
 }
 
-/// Counts a line up whenever its number has this parity.
+/// Ping-pongs a cache line, incrementing its counter whenever it has the given parity.
 static void exchange(int line, unsigned parity) {
   for (int turn = 0; turn < TURNS; turn++) {
     unsigned seen;
@@ -45,7 +45,7 @@ static void exchange(int line, unsigned parity) {
 
 static void* answer(void* core) {
   load_pin((int)(intptr_t)core);
-  // The switch spins on this core. Without the right to go before it, answers only begin later.
+  // Preempt the switch, which spins on this core. A failure only delays the first reply.
   pthread_setschedparam(pthread_self(), SCHED_FIFO, &(struct sched_param){.sched_priority = 1});
   for (;;) {
     if (sem_wait(&is_asked) != 0)

@@ -27,7 +27,7 @@ static void put(uint8_t* bytes, uint32_t number) {
 
 static uint32_t get(const uint8_t* bytes) { return (uint32_t)bytes[0] << 8 | bytes[1]; }
 
-/// RFC 1071, over the IPv4 header of a frame; 0 if it has the right one.
+/// Returns the RFC 1071 checksum of a frame's IPv4 header, which is 0 for a valid header.
 static uint32_t checksum(const uint8_t* frame) {
   uint32_t sum = 0;
   for (int offset = 14; offset < 34; offset += 2)
@@ -35,7 +35,7 @@ static uint32_t checksum(const uint8_t* frame) {
   return 0xFFFF - (sum % 0xFFFF ?: 0xFFFF);
 }
 
-/// Ethernet, IPv4 and UDP without a checksum.
+/// Writes Ethernet, IPv4 and UDP headers, with a zero UDP checksum.
 static void put_headers(uint8_t* frame, uint32_t length, struct end from, struct end to,
                         uint32_t source_port, uint32_t port) {
   static const uint8_t fixed[12] = {8, 0, 0x45, 0, 0, 0, 0, 0, 0x40, 0, 64, 17};
@@ -52,7 +52,7 @@ static void put_headers(uint8_t* frame, uint32_t length, struct end from, struct
   put(frame + 38, length - 34);
 }
 
-/// Makes `frame` the inner frame in VXLAN between two hosts.
+/// Encapsulates `frame` in VXLAN.
 static void wrap(struct load_frame* frame, struct end from, struct end to) {
   static const uint8_t vxlan[8] = {8, 0, 0, 0, 0, 0, 42, 0};
   memmove(frame->bytes + OUTER, frame->bytes, frame->length);
@@ -63,7 +63,7 @@ static void wrap(struct load_frame* frame, struct end from, struct end to) {
   memcpy(frame->bytes + HEADERS, vxlan, sizeof vxlan);
 }
 
-/// Makes IPv6 of the outer header, which leaves UDP without a checksum (RFC 6936).
+/// Converts the outer header to IPv6, keeping the zero UDP checksum (RFC 6936).
 static void widen(struct load_frame* frame) {
   uint8_t* bytes = frame->bytes;
   uint8_t header[42] = {0x86, 0xDD,      0x60,      0,    0,
@@ -81,7 +81,7 @@ void load_make_traffic(struct load_traffic* traffic, enum load_way way, uint32_t
                        uint32_t flows) {
   struct load_frame inner = {.length = size, .port = 34}, answer = {.length = 64, .port = 36};
   load_fill(inner.bytes);
-  // The payload is what lies in the buffers, behind the headers that are sent.
+  // Align the payload with the pattern already in the TX buffers after the outer headers.
   if (way == LOAD_DECAP)
     memmove(inner.bytes, inner.bytes + OUTER, size);
   put_headers(inner.bytes, size, sender, receiver, LOAD_FIRST_PORT, DISCARD_PORT);
@@ -99,12 +99,12 @@ void load_make_traffic(struct load_traffic* traffic, enum load_way way, uint32_t
     widen(&traffic->answer);
     traffic->leaving = size + IPV6_OUTER;
   }
-  // Ethernet and IPv4; SPI, number and IV; UDP, VXLAN, frame and trailer, padded; the tag.
+  // Ethernet and IPv4; SPI, sequence number and IV; UDP, VXLAN, frame and trailer, padded; tag.
   if (way == LOAD_SEAL)
     traffic->leaving = 34 + 16 + (16 + size + 2 + 3) / 4 * 4 + 16;
 }
 
-/// Left to the switch: type of service, identification, flags, time to live, UDP's source port.
+/// Verifies the outer IPv4 headers. The switch may choose TOS, ID, DF, TTL and UDP source port.
 static bool has_outer_headers(const uint8_t* frame, const uint8_t* model) {
   return memcmp(frame, model, 15) == 0 && get(frame + 16) == get(model + 16) &&
          (get(frame + 20) & 0x3FFF) == 0 && frame[22] > 0 && frame[23] == model[23] &&
@@ -112,8 +112,8 @@ static bool has_outer_headers(const uint8_t* frame, const uint8_t* model) {
          memcmp(frame + 36, model + 36, OUTER - 36) == 0;
 }
 
-/// Left to the switch: traffic class, flow label, hop limit, UDP's source port. Its checksum has to
-/// be there, and right (RFC 8200, section 8.1).
+/// Verifies the outer IPv6 headers, including the mandatory UDP checksum (RFC 8200, section 8.1).
+/// The switch may choose traffic class, flow label, hop limit and UDP source port.
 static bool has_ipv6_headers(const uint8_t* frame, const uint8_t* model, uint32_t length) {
   uint32_t sum = 17 + length - 54;
   for (uint32_t offset = 22; offset < length; offset++)

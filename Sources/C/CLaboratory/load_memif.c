@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A client of memif, protocol 2.0: one region, one ring each way, frames in one buffer each. It
-// polls, and wakes a server that asks for it.
+// A polling memif 2.0 client with one region, one ring per direction and single-buffer frames. It
+// sends interrupts if the server requests them.
 //
-//     region   ring to the server │ ring to us │ buffers to send │ buffers to receive into
+//     region   TX ring │ RX ring │ TX buffers │ RX buffers
 
 #ifndef _GNU_SOURCE
 #define _GNU_SOURCE
@@ -27,7 +27,7 @@ enum { ACK = 1, HELLO, INIT, ADD_REGION, ADD_RING, CONNECT, CONNECTED, DISCONNEC
 enum { VERSION = 0x0200, COOKIE = 0x3E31F20, NO_INTERRUPTS = 1, TO_SERVER = 1, RING_BITS = 10 };
 _Static_assert(1 << RING_BITS == LOAD_RING, "the server is told the rings' size");
 
-/// All messages have 128 bytes, in the host's byte order and without padding.
+/// A memif control message: 128 bytes, packed, in host byte order.
 struct __attribute__((packed)) message {
   uint16_t type;
   union __attribute__((packed)) {
@@ -82,9 +82,9 @@ struct client {
   struct load_port port;
   struct region* region;
   int channel, interrupt;
-  /// Of the ring to the server: where the next frame goes, and its tail when it was last seen.
+  /// The TX ring's next slot and cached tail.
   uint16_t head, tail;
-  /// Of the ring to us: the next frame.
+  /// The RX ring's next slot.
   uint16_t next;
 };
 
@@ -99,7 +99,7 @@ static bool claim(struct load_port* port, uint8_t** buffers, unsigned count) {
   return true;
 }
 
-/// `stride` is 0 if all frames have the first length.
+/// Enqueues the claimed buffers. A `stride` of 0 uses `lengths[0]` for all frames.
 static inline unsigned publish(struct load_port* port, const uint32_t* lengths,
                                const unsigned stride, unsigned count) {
   struct client* client = (struct client*)port;
@@ -111,7 +111,7 @@ static inline unsigned publish(struct load_port* port, const uint32_t* lengths,
                             .offset = offsetof(struct region, sent) + slot * LOAD_BUFFER};
   }
   client->head += count;
-  // In this order for all cores, or a server that goes to sleep meanwhile is not woken.
+  // Sequential consistency prevents a lost wakeup if the server is about to sleep.
   atomic_store(&ring->head, client->head);
   if (!(atomic_load(&ring->flags) & NO_INTERRUPTS))
     eventfd_write(client->interrupt, 1);
@@ -200,7 +200,7 @@ static int dial(const char* path) {
   return channel;
 }
 
-/// Tells of a ring, and gives the eventfd of its interrupts.
+/// Sends ADD_RING and returns the ring's interrupt eventfd.
 static int add_ring(int channel, const char* path, uint16_t flags, uint32_t offset) {
   int interrupt = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
   if (interrupt < 0)
@@ -223,11 +223,11 @@ struct load_port* load_connect_memif(const char* path, bool is_silent) {
   *client = (struct client){.port = {claim, send_claimed, receive, release}, .region = region};
   region->sending.cookie = region->receiving.cookie = COOKIE;
   region->receiving.flags = NO_INTERRUPTS;
-  // Pages that nobody touches take no memory.
+  // Leave an idle port's pages untouched to save memory.
   for (int slot = 0; slot < LOAD_RING && !is_silent; slot++)
     load_fill(region->sent[slot]);
 
-  // The socket stays open: its end is the link's.
+  // Keep the socket open: closing it takes the link down.
   int channel = client->channel = dial(path);
   struct message hello = expect(channel, path, HELLO);
   if (hello.hello.oldest > VERSION || hello.hello.newest < VERSION ||
@@ -239,14 +239,14 @@ struct load_port* load_connect_memif(const char* path, bool is_silent) {
   client->interrupt = add_ring(channel, path, TO_SERVER, offsetof(struct region, sending));
   close(add_ring(channel, path, 0, offsetof(struct region, receiving)));
   ask(channel, path, (struct message){CONNECT, .name = "pktbench"}, -1);
-  // Only now, since a server may reset the cursors when it connects.
+  // Fill the RX ring last, because the server may reset the ring indices on connect.
   client->next = (uint16_t)-LOAD_RING;
   release(&client->port, LOAD_RING);
   return &client->port;
 }
 
 bool load_is_memif_connected(struct load_port* port) {
-  // All that a server says to a connected client is goodbye.
+  // After connecting, the only message from the server is DISCONNECT.
   return poll(&(struct pollfd){((struct client*)port)->channel, POLLIN}, 1, 0) <= 0;
 }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Sends, counts and reflects, on any `tester_port`.
+// The tester's send, count and reflect logic, independent of the port driver.
 
 #include "tester_port.h"
 #include "tester_wire.h"
@@ -14,14 +14,14 @@
 #include <unistd.h>
 
 enum {
-  /// Sequence numbers below the highest of which it is known whether they came.
+  /// The size of the duplicate detection window, in sequence numbers.
   WINDOW = 1 << 20,
   MILLISECOND = 1000 * 1000,
-  /// After so long without a frame, and outside of a run, it naps between two polls.
+  /// The idle time after which a receiver with no active run sleeps between polls.
   CALM = 200 * MILLISECOND,
 };
 
-/// The frames that take turns, one behind the other, each behind two bytes with its length.
+/// The round-robin list of frames to send, each prefixed with a 2-byte length.
 struct load {
   uint8_t* bytes;
   size_t length, capacity, next;
@@ -34,15 +34,15 @@ struct tester {
   bool is_sender, is_reflecting, is_captured;
   struct tester_order order;
   struct load load;
-  /// Whom ARP was asked for.
+  /// The IPv4 address being resolved by ARP.
   uint32_t next_hop;
-  /// When sending began, and when frame 0 was due, which is later once a backlog was given up.
+  /// The start of sending, and frame 0's scheduled time, which advances when a backlog is skipped.
   uint64_t begun, origin;
   uint64_t first_arrival, last_frame;
   struct tester_port_status at_beginning;
-  /// One more than the highest sequence number, and which of those below it came.
+  /// The highest sequence number plus one, and a bitmap of the received numbers below it.
   uint64_t horizon, seen[WINDOW / 64];
-  /// By flow: the low bits of one more than its highest sequence number.
+  /// Per flow: the low 32 bits of the highest sequence number plus one.
   uint32_t flow_horizons[TESTER_FLOWS_MAX];
   uint64_t buckets[LOAD_BUCKETS];
   uint8_t pattern[TESTER_LENGTH_MAX];
@@ -78,7 +78,7 @@ bool tester_admit_mac(int interface, uint64_t mac) {
   struct packet_mreq request = {
       .mr_ifindex = interface, .mr_type = PACKET_MR_UNICAST, .mr_alen = 6};
   wire_set_big(request.mr_address, 6, mac);
-  // It stays open, and has no protocol, so it gets no frames.
+  // The membership lasts while this socket is open. Protocol 0 receives no frames.
   const int holder = socket(AF_PACKET, SOCK_RAW | SOCK_CLOEXEC, 0);
   return !setsockopt(holder, SOL_PACKET, PACKET_ADD_MEMBERSHIP, &request, sizeof request);
 }
@@ -120,7 +120,7 @@ void tester_prepare(struct tester* tester, struct tester_order order) {
 
 // --- Single frames
 
-/// A frame for which there is no room is not sent: whoever waits for it asks again.
+/// Sends a control frame, or drops it if the TX ring is full; the protocol retries.
 static void send_one(struct tester* tester, const uint8_t* frame, uint32_t length) {
   uint8_t* buffer;
   unsigned count = tester->port->claim(tester->port, &buffer, 1);
@@ -196,7 +196,7 @@ static void hear_as_receiver(struct tester* tester, const uint8_t* frame, uint32
   struct tester_state* state = &tester->state;
   const uint8_t kind = frame[WIRE_KIND];
   const uint64_t word = wire_little(frame + WIRE_WORDS, 8);
-  // A message of the last run may be late. A run that is under way began with another receiver.
+  // Ignore late messages from the previous run, and runs that started with another receiver.
   if (kind == TESTER_BEGIN && state->phase == TESTER_WAITING && run != tester->order.run &&
       !frame[WIRE_WORDS + 9]) {
     tester_prepare(tester, (struct tester_order){.run = run, .flows = (uint32_t)word});
@@ -224,7 +224,7 @@ static void hear_as_receiver(struct tester* tester, const uint8_t* frame, uint32
 
 // --- Counting
 
-/// Notes a sequence number; false if it came before.
+/// Records a sequence number. Returns false for a duplicate.
 static inline bool is_new(struct tester* tester, uint64_t sequence) {
   if (sequence >= tester->horizon + WINDOW) {
     memset(tester->seen, 0, sizeof tester->seen);
@@ -249,7 +249,7 @@ static inline void count(struct tester* tester, uint32_t length, uint64_t now) {
   tester->state.last_heard = now;
 }
 
-/// Gives whether it is intact and new.
+/// Counts a sequence-numbered frame. Returns false if it is corrupt or a duplicate.
 static inline bool count_numbered(struct tester* tester, const uint8_t* frame, uint32_t length,
                                   uint64_t now) {
   struct tester_tally* tally = &tester->state.tally;
@@ -310,7 +310,7 @@ static inline enum fate hear(struct tester* tester, const uint8_t* frame, uint32
   return is_for_us && wire_is_udp(frame) ? FOREIGN_DATAGRAM : KEPT;
 }
 
-/// Sends frames back, and waits a moment for room; gives how many of the first went.
+/// Reflects frames, waiting up to 1 ms for TX space. Returns the number sent.
 static unsigned reflect(struct tester* tester, const uint8_t** frames, const uint32_t* lengths,
                         unsigned count, uint64_t now) {
   struct tester_port* port = tester->port;
@@ -328,7 +328,7 @@ static unsigned reflect(struct tester* tester, const uint8_t** frames, const uin
   return done;
 }
 
-/// Takes a burst; gives its frames.
+/// Receives and handles a burst. Returns its frame count.
 static unsigned take(struct tester* tester) {
   struct tester_port* port = tester->port;
   const uint8_t* frames[LOAD_BURST];
@@ -365,7 +365,7 @@ void tester_listen(struct tester* tester, uint64_t nanoseconds) {
     if (!tester->is_sender && state->phase == TESTER_WAITING && now > tester->last_frame + CALM)
       usleep(50);
     else
-      // Whoever is to bring the frames may be waiting for this core.
+      // The thread that delivers the frames may be waiting for this core.
       sched_yield();
   }
 }
@@ -417,7 +417,7 @@ static inline size_t after(const struct load* load, size_t place, uint32_t lengt
   return place + 2 + length == load->length ? 0 : place + 2 + length;
 }
 
-/// Gives how many the port took.
+/// Sends up to `wanted` test frames. Returns the number that the port accepted.
 static unsigned generate(struct tester* tester, unsigned wanted, uint64_t now) {
   struct tester_port* port = tester->port;
   struct tester_state* state = &tester->state;
@@ -441,7 +441,7 @@ static unsigned generate(struct tester* tester, unsigned wanted, uint64_t now) {
     flow = flow + 1 == order->flows ? 0 : flow + 1;
     wire_set_little(frame + WIRE_RUN, 3, order->run);
     wire_set_little(frame + WIRE_SEQUENCE, 6, sequence);
-    // At a pace its time counts from when it was due, so that a stall counts for all it holds up.
+    // When paced, stamp the scheduled send time to avoid coordinated omission.
     const uint64_t due = interval > 0 ? tester->origin + (uint64_t)(sequence * interval) : now;
     wire_set_little(frame + WIRE_DUE, 6, due < now ? due : now);
   }
@@ -475,7 +475,7 @@ bool tester_send(struct tester* tester, uint64_t nanoseconds) {
   uint64_t now = load_now();
   if (tester->begun == 0) {
     tester->begun = tester->origin = now;
-    // Messages that were dropped while the link came up are not the load's.
+    // Exclude control messages that were dropped while the link came up.
     tester->at_beginning = tester->port->status(tester->port);
   }
   for (const uint64_t end = now + nanoseconds; now < end; now = load_now()) {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A tester's port by DPDK. The tester is the one worker of weftd's library, so it has the same
-// drivers, refusals and zero-copy, and nothing is compiled on the machine.
+// The tester's DPDK driver. It acts as the only worker of libweft-dpdk.so, so it shares weftd's
+// drivers, checks and zero-copy support, and needs no compiler at run time.
 
 #include "tester_port.h"
 
@@ -21,7 +21,7 @@ struct device {
   uint32_t queue_count, current;
   struct weft_dpdk_chunks chunks;
   struct weft_dpdk_frame claimed[LOAD_BURST], received[LOAD_BURST];
-  /// Frames that the library has taken from the device and could not hand over.
+  /// Received frames that the library dropped.
   uint64_t refused;
   uint32_t free[CHUNKS], successors[CHUNKS];
   uint16_t owners[CHUNKS];
@@ -36,7 +36,7 @@ static unsigned claim(struct tester_port* port, uint8_t** buffers, unsigned coun
   count = count < device->chunks.free_count ? count : device->chunks.free_count;
   for (unsigned index = 0; index < count; index++) {
     const uint32_t chunk = device->free[--device->chunks.free_count];
-    // Frames begin in different sets of a cache.
+    // Spread frames over cache sets.
     device->claimed[index].address = chunk * CHUNK + WEFT_DPDK_HEADROOM + chunk % 16 * 64;
     buffers[index] = device->chunks.base + device->claimed[index].address;
   }
@@ -66,7 +66,7 @@ static unsigned receive(struct tester_port* port, const uint8_t** frames, uint32
   device->refused += receipt.homeless_count + receipt.too_long_count + receipt.damaged_count;
   for (uint32_t index = 0; index < count; index++) {
     const struct weft_dpdk_frame frame = device->received[index];
-    // Of a frame in several chunks, which is no tester's, the first piece is enough.
+    // Multi-buffer frames are never test frames, so the first buffer is enough.
     const uint32_t room = CHUNK - frame.address % CHUNK;
     frames[index] = device->chunks.base + frame.address;
     lengths[index] = frame.length < room ? frame.length : room;
@@ -101,7 +101,7 @@ static struct tester_port_status status(struct tester_port* port) {
                                      .is_gone = link.needs_reset};
 }
 
-/// The chunks stay, as DPDK keeps its description of them.
+/// Leaves the chunks mapped, because they remain registered with DPDK.
 static void close_device(struct tester_port* port) {
   struct device* device = (struct device*)port;
   if (device->handle)
@@ -110,7 +110,7 @@ static void close_device(struct tester_port* port) {
 }
 
 static bool start(struct device* device, const char* name, const char* devargs, char* sentence) {
-  // No core is a worker's alone.
+  // A dummy core: the tester reserves none.
   const uint32_t core = 1023;
   const struct weft_dpdk_options options = {.cores = &core,
                                             .worker_count = 1,

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A tester's port as a client of memif. What finds no room in the ring to us, the server counts.
+// The tester's memif client driver. RX ring overflows are counted by the server.
 
 #include "tester_port.h"
 

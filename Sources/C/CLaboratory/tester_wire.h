@@ -1,23 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The frames between two testers: UDP over IPv4 without options and without a checksum of UDP.
-// Numbers in the payload are little-endian.
+// The protocol between two testers: UDP over IPv4, without IP options or a UDP checksum. Payload
+// integers are little-endian.
 //
-//     every payload    mark (2) │ kind (1) │ run (3)
-//     of the load      … │ sequence number (6) │ when it was due (6) │ pattern
-//     of the others    … │ words (8 each)
+//     common header    magic (2) │ kind (1) │ run ID (3)
+//     test frame       … │ sequence number (6) │ scheduled time (6) │ pattern
+//     control message  … │ words (8 each)
 //
 //     sender                          receiver
 //     BEGIN flows, is captured   ─►
 //                                ◄─   READY is reflecting; or BUSY
-//     the load                   ─►
+//     test frames                ─►
 //     END sent, dropped          ─►
-//                                ◄─   REPORT its tally
+//                                ◄─   REPORT counters
 //     CLOSE sent, dropped        ─►
 //
-// The sender repeats itself until it has an answer, and BEGIN each second as a sign of life. Frames
-// of a capture have no room for a number, so in such a run the load is whatever comes from the
-// sender's MAC address to the receiver's.
+// The sender retransmits until it gets a reply, and repeats BEGIN every second as a keepalive.
+// Replayed captures have no sequence numbers, so every frame from the sender's MAC address to the
+// receiver's then counts as a test frame.
 
 #pragma once
 
@@ -27,7 +27,7 @@
 
 enum wire_kind { WIRE_LOAD = 0, WIRE_READY = TESTER_CLOSE + 1, WIRE_BUSY, WIRE_REPORT };
 
-/// Places in a frame.
+/// Field offsets in a frame.
 enum {
   WIRE_SOURCE_MAC = 6,
   WIRE_TYPE = 12,
@@ -45,11 +45,11 @@ enum {
 };
 
 enum {
-  /// Another one with each change of this file.
+  /// The magic number. Change it whenever the protocol changes.
   WIRE_MARK_VALUE = 0xB7E1,
   WIRE_WORD_COUNT = sizeof(struct tester_tally) / 8,
   WIRE_MESSAGE_LENGTH = WIRE_WORDS + 8 * WIRE_WORD_COUNT,
-  /// Flows differ in their source port, and beyond so many in the other one, too.
+  /// Flows vary the source port and, once those are exhausted, the destination port.
   WIRE_FIRST_SOURCE_PORT = 1024,
   WIRE_SOURCE_PORTS = 64000,
   WIRE_FIRST_PORT = 50000,
@@ -80,7 +80,7 @@ static inline void wire_set_little(uint8_t* bytes, unsigned length, uint64_t val
   memcpy(bytes, &value, length);
 }
 
-/// Of a frame of at least 42 bytes: whether it is a whole datagram without options.
+/// Whether a frame (of at least 42 bytes) is unfragmented IPv4 UDP without options.
 static inline bool wire_is_udp(const uint8_t* frame) {
   return wire_big(frame + WIRE_TYPE, 3) == 0x080045 && frame[WIRE_IP + 9] == 17 &&
          (wire_big(frame + WIRE_IP + 6, 2) & 0x3FFF) == 0;
@@ -101,14 +101,14 @@ static inline void wire_set_flow(uint8_t* frame, uint32_t flow) {
   wire_set_big(frame + WIRE_UDP + 2, 2, WIRE_FIRST_PORT + flow / WIRE_SOURCE_PORTS);
 }
 
-/// Writes all before the payload's kind.
+/// Writes the Ethernet, IPv4 and UDP headers and the magic number.
 static inline void wire_write_headers(uint8_t* frame, uint32_t length, struct tester_station from,
                                       struct tester_station to) {
   memset(frame, 0, WIRE_MARK);
   wire_set_macs(frame, from.mac, to.mac);
   wire_set_big(frame + WIRE_TYPE, 3, 0x080045);
   wire_set_big(frame + WIRE_IP + 2, 2, length - WIRE_IP);
-  // Not to be fragmented, 64 hops, UDP.
+  // DF, TTL 64, UDP.
   wire_set_big(frame + WIRE_IP + 6, 4, 0x40004011);
   wire_set_big(frame + WIRE_SOURCE, 4, from.address);
   wire_set_big(frame + WIRE_DESTINATION, 4, to.address);
@@ -128,7 +128,7 @@ static inline void wire_swap(uint8_t* first, unsigned length) {
   wire_set_little(first + length, length, value);
 }
 
-/// Makes a frame of at least 14 bytes go back; its checksums stay right.
+/// Swaps source and destination addresses and ports, preserving checksums. Requires 14 bytes.
 static inline void wire_turn(uint8_t* frame, uint32_t length) {
   wire_swap(frame, 6);
   if (length < WIRE_MARK || !wire_is_udp(frame))
@@ -137,12 +137,12 @@ static inline void wire_turn(uint8_t* frame, uint32_t length) {
   wire_swap(frame + WIRE_UDP, 2);
 }
 
-/// ARP for IPv4 over Ethernet (RFC 826): what each such frame has from its type on, and places.
+/// ARP for IPv4 over Ethernet (RFC 826): the EtherType and fixed header, then field offsets.
 #define WIRE_ARP 0x0806000108000604ULL
 enum { WIRE_ARP_OPERATION = 20, WIRE_ARP_SENDER = 22, WIRE_ARP_TARGET = 32 };
 enum { WIRE_ARP_REQUEST = 1, WIRE_ARP_REPLY };
 
-/// Writes a frame of `TESTER_LENGTH_MIN` bytes; a request goes to everybody.
+/// Writes an ARP frame of `TESTER_LENGTH_MIN` bytes. Requests are broadcast.
 static inline void wire_write_arp(uint8_t* frame, unsigned operation, struct tester_station from,
                                   struct tester_station to) {
   memset(frame, 0, TESTER_LENGTH_MIN);

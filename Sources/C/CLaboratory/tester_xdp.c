@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A tester's port by AF_XDP: a socket with memory of its own for each queue. The first one sends.
+// The tester's AF_XDP driver: one socket and UMEM per queue. Only queue 0 transmits.
 
 #define _GNU_SOURCE
 #include "tester_port.h"
@@ -34,23 +34,23 @@ struct device {
   unsigned index;
   struct cxdp_program program;
   int link;
-  /// Chunks that are free for sending; the last one is taken first.
+  /// A stack of free TX chunks.
   uint64_t free[SENDING];
   unsigned free_count;
   uint64_t send_drops;
-  /// What the NIC has missed since it was opened, and its counter of that, which has 32 bits.
+  /// The NIC's missed frames since opening, and the last value of its 32-bit counter.
   uint64_t missed;
   uint32_t missed_counter;
-  /// The queue of the last burst, and where in its ring that begins.
+  /// The queue and RX ring position of the last burst.
   uint32_t current, position;
   uint32_t queue_count;
   struct queue queues[];
 };
 
-/// Has the kernel send what is on the ring, and takes back what it has sent.
+/// Kicks the TX ring and reclaims completed chunks.
 static void flush(struct device* device) {
   struct queue* queue = &device->queues[0];
-  // In copy mode this is the answer for a frame that the driver has dropped.
+  // In copy mode, EBUSY means that the driver dropped a frame.
   if (xsk_ring_prod__needs_wakeup(&queue->transmit) &&
       cxdp_wakeup(xsk_socket__fd(queue->socket)) == EBUSY)
     device->send_drops++;
@@ -109,7 +109,7 @@ static void release(struct tester_port* port, unsigned count) {
   struct device* device = (struct device*)port;
   struct queue* queue = &device->queues[device->current];
   uint32_t position = 0;
-  // The ring has room for twice the chunks that there are.
+  // Cannot fail: the fill ring has twice as many slots as there are chunks.
   xsk_ring_prod__reserve(&queue->fill, count, &position);
   for (unsigned index = 0; index < count; index++)
     *xsk_ring_prod__fill_addr(&queue->fill, position + index) =
@@ -129,7 +129,7 @@ static void look_at_interface(struct device* device, struct tester_port_status* 
       continue;
     const struct rtnl_link_stats* counters = one->ifa_data;
     const uint32_t counter = counters->rx_missed_errors + counters->rx_fifo_errors;
-    // A NIC that is reset begins anew.
+    // A NIC reset restarts the counter.
     if ((int32_t)(counter - device->missed_counter) > 0)
       device->missed += counter - device->missed_counter;
     device->missed_counter = counter;
@@ -170,7 +170,7 @@ static void close_device(struct tester_port* port) {
   free(device);
 }
 
-/// Gives 0 or a negated errno.
+/// Returns 0 or a negated errno.
 static int open_queue(struct device* device, uint32_t number, bool is_native) {
   struct queue* queue = &device->queues[number];
   queue->length = (size_t)CHUNK * (RECEIVING + (number == 0 ? SENDING : 0));
@@ -189,13 +189,13 @@ static int open_queue(struct device* device, uint32_t number, bool is_native) {
   for (uint32_t chunk = 0; chunk < RECEIVING; chunk++)
     *xsk_ring_prod__fill_addr(&queue->fill, position + chunk) = (uint64_t)chunk * CHUNK;
   xsk_ring_prod__submit(&queue->fill, RECEIVING);
-  // Without a mode the kernel takes zero-copy where the driver has it.
+  // Without a mode flag, the kernel uses zero-copy if the driver supports it.
   const struct xsk_socket_config wishes = {.rx_size = RECEIVING,
                                            .tx_size = SENDING,
                                            .libxdp_flags = XSK_LIBXDP_FLAGS__INHIBIT_PROG_LOAD,
                                            .bind_flags =
                                                XDP_USE_NEED_WAKEUP | (is_native ? 0 : XDP_COPY)};
-  // The kernel frees the queue of a process that has just ended a moment later.
+  // The kernel releases the queue of an exited process asynchronously.
   for (int tries = 0; tries < 100; tries++) {
     result = xsk_socket__create(&queue->socket, device->name, number, queue->umem, &queue->receive,
                                 &queue->transmit, &wishes);

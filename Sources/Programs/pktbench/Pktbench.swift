@@ -1,24 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// The benchmark: what our data plane does, beside others that do the same.
+// pktbench measures Weft and compares it with competitors.
 //
-// A `Scenario` measures one thing; `Scenarios.all` lists them, and each is a subcommand
-// (`ScenarioCommand`) and a kind of scenario file (`ScenarioFile`). Command/ reads what to measure
-// into a `ScenarioPlan`; Framework/ runs it (`ScenarioRunner`, `ScenarioRun`), measures ours and
-// theirs in turn (`PairedBenchmark`), and takes everything down when somebody presses ^C
-// (`Interruption`). Results/ is what comes out: a `BenchmarkReport` of `BenchmarkResult`s. Machine/
-// says where: `MachineReport`, `ProcessorTimes`. Pipeline/, Table/, Publish/ and Sealing/ have the
-// scenarios that need no network; Live/ has those with a real kernel, on the benches of
-// Laboratory/. SharedMemory/ has whole daemons between ports in shared memory
-// (`SharedMemoryComparison`). Daemon/ has their control planes: services, names, addresses and
-// restarts. Search/ looks for rates without loss, and Page/ makes a page of a report.
-// Tester/ sends, counts and reflects on the ports of real machines.
-// Replay/ measures nothing: it runs capture files through the switch.
+// Each `Scenario` in `Scenarios.all` is available as a subcommand (`ScenarioCommand`) and from a
+// file (`ScenarioFile`).
+//
+// - Command/ parses options into a `ScenarioPlan`.
+// - Framework/ runs it (`ScenarioRunner`), alternates Weft and the competitor (`PairedBenchmark`),
+//   and cleans up on ^C (`Interruption`).
+// - Results/ and Page/ store and render a `BenchmarkReport`; Machine/ describes the host.
+// - Pipeline/, Table/, Publish/ and Sealing/ hold the scenarios that need no network.
+// - Live/ holds the scenarios that use the kernel, on testbeds from Laboratory/.
+// - SharedMemory/ measures complete daemons with memif and vhost-user ports.
+// - Daemon/ measures services, DNS, address allocation and restarts.
+// - Search/ finds lossless rates.
+// - Tester/ sends, counts and reflects traffic on real machines.
+// - Replay/ runs capture files through the switch.
 
 import ArgumentParser
 import Reports
 
-/// `pktbench`: what Weft's data plane does beside others, measured.
+/// The root command.
 @main
 struct Pktbench: ParsableCommand {
   static let configuration = CommandConfiguration(

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What pktbench's containers do: one stream of bytes, or datagrams that go and come back, over
-// plain sockets. Addresses and ports are in host byte order, times are of CLOCK_MONOTONIC.
-// Functions return 0 or more, or a negated errno.
+// TCP stream and UDP echo workloads for pktbench's containers. Addresses and ports are in host byte
+// order; deadlines are CLOCK_MONOTONIC nanoseconds. Functions return a negated errno on failure.
 
 #pragma once
 
@@ -12,61 +11,60 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/// Switches an ethtool feature with a one-word command of an interface in this thread's namespace.
+/// Issues an `ethtool_value` command for an interface in this thread's network namespace.
 int claboratory_set_feature(int interface_index, uint32_t command, uint32_t value);
 
-/// Lets the calling thread go before all ordinary ones of its core, as soon as it has work.
+/// Gives the calling thread real-time priority (SCHED_FIFO).
 int claboratory_go_first(void);
 
-/// Opens a listening TCP socket, with cubic or with the congestion control of the machine.
+/// Opens a listening TCP socket that uses CUBIC or the default congestion control.
 ///
-/// With `is_ipv6` the address is the end of one in fd00::/96, here and in `claboratory_connect`.
+/// With `is_ipv6`, `address` is a suffix in fd00::/96, as in `claboratory_connect`.
 int claboratory_listen(uint32_t address, bool is_ipv6, uint16_t port, bool is_cubic);
 
-/// Takes one connection, or gives -EAGAIN after some time; the socket's calls end after 50 ms.
+/// Accepts a connection, or returns -EAGAIN on timeout. The socket has 50 ms I/O timeouts.
 int claboratory_accept(int listener);
 
-/// Connects; the socket's calls end after 50 ms.
+/// Returns a connected TCP socket with 50 ms I/O timeouts.
 int claboratory_connect(uint32_t address, bool is_ipv6, uint16_t port, bool is_cubic);
 
-/// Sends bytes that follow from their place in the stream, the first of them at `offset`, until a
-/// time; gives how many were taken.
+/// Sends the test pattern from stream position `offset` until the deadline. Returns the bytes sent.
 int64_t claboratory_send(int descriptor, uint64_t offset, uint64_t until);
 
-/// Receives such bytes until a time and compares each; gives how many, -EBADMSG if one is wrong,
-/// -ENODATA if the stream has ended and there was none.
+/// Receives and verifies the test pattern until the deadline. Returns the byte count, -EBADMSG on a
+/// mismatch, or -ENODATA at the end of the stream.
 int64_t claboratory_receive(int descriptor, uint64_t offset, uint64_t until);
 
-/// Ends the stream that is sent.
+/// Shuts down the socket for writing.
 int claboratory_finish(int descriptor);
 
-/// Segments that TCP sent again so far.
+/// Returns the socket's total number of TCP retransmissions.
 int64_t claboratory_retransmissions(int descriptor);
 
-/// Opens a UDP socket between two addresses, whose calls end after 50 ms.
+/// Returns a connected UDP socket with 50 ms I/O timeouts.
 int claboratory_open_datagrams(uint32_t local, uint32_t remote, uint16_t port);
 
-/// Sends a datagram or a request of `length` bytes and waits for its like; gives the nanoseconds
-/// between, or -ETIMEDOUT after half a second.
+/// Sends `length` bytes and waits for the echo. Returns the round-trip time in nanoseconds, or
+/// -ETIMEDOUT after 500 ms.
 int64_t claboratory_ping(int descriptor, uint64_t number, uint32_t length);
 
-/// Sends back every datagram or request until a time; gives how many.
+/// Echoes messages until the deadline and returns their count.
 int64_t claboratory_echo(int descriptor, uint64_t until);
 
-/// Takes connections until a time, sends each one byte, and closes it.
+/// Accepts connections until the deadline, sending one byte on each and closing it.
 int claboratory_serve_connections(int listener, uint64_t until);
 
-/// Keeps 32 connections to such a server under way until a time; gives how many got their byte.
+/// Keeps 32 connections to `claboratory_serve_connections` in flight until the deadline. Returns
+/// the number completed.
 int64_t claboratory_make_connections(uint32_t address, uint16_t port, uint64_t until);
 
-/// Sends 20 kB by one end of a connection if there is room, and waits 2 ms; gives the bytes that
-/// have come to the other end.
+/// Sends up to 20 kB without blocking, waits 2 ms, and returns the bytes read from `receiver`.
 int64_t claboratory_trickle(int sender, int receiver);
 
-/// Watches an interface of this thread's namespace until a time, in one direction; gives the bytes
-/// of the longest frame with IPv4 that is not TCP, as a tunnel's are, or 0.
+/// Captures one direction of an interface in this thread's namespace until the deadline. Returns
+/// the length of the longest tunnel (non-TCP IPv4) frame, or 0.
 int64_t claboratory_longest_packet(int interface_index, bool is_outgoing, uint64_t until);
 
-/// Is the load program for ports in shared memory, with our own memif client, until standard input
-/// ends; `load.c` has its commands. A failure ends the process with a sentence.
+/// Runs the memif load generator until standard input closes; see `load.c` for its commands. Exits
+/// the process on failure.
 void claboratory_serve_load(void);

@@ -1,21 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A tester (RFC 2544) on one port: what `pktbench send`, `sink` and `reflect` do for each frame.
-// tester_wire.h has what two of them say to each other.
+// A single-port RFC 2544 tester: the data path of `pktbench send`, `sink` and `reflect`. See
+// tester_wire.h for the protocol.
 //
-// One thread at a time uses a tester. Addresses are in host byte order, a MAC address with its
-// first byte highest. Times are nanoseconds of CLOCK_MONOTONIC.
+// Not thread-safe. Addresses are in host byte order; a MAC address has its first byte most
+// significant. Times are CLOCK_MONOTONIC nanoseconds.
 
 #pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
 
-/// Bytes of a frame, without frame check sequence.
+/// Frame length limits in bytes, excluding the FCS.
 #define TESTER_LENGTH_MIN 60
 #define TESTER_LENGTH_MAX 1518
 #define TESTER_FLOWS_MAX 1000000
-/// Bytes of a buffer for a sentence, with its terminating zero.
+/// The size of a message buffer, including the terminating NUL.
 #define TESTER_SENTENCE_LENGTH 768
 
 /// A MAC address and an IPv4 address.
@@ -24,121 +24,121 @@ struct tester_station {
   uint32_t address;
 };
 
-/// What has arrived of one run.
+/// Receive counters of one test run.
 struct tester_tally {
-  /// Those that were intact, each once.
+  /// Intact frames, excluding duplicates.
   uint64_t frames, bytes;
-  /// Of these, the ones that came after a later one of their flow.
+  /// Intact frames that arrived out of order within their flow.
   uint64_t reordered;
-  /// Neither is among `frames`.
+  /// Not included in `frames`.
   uint64_t duplicates, damaged;
-  /// Frames of any kind for which the port had no room meanwhile.
+  /// Frames of any kind that the port dropped during the run.
   uint64_t port_drops;
-  /// Those that a reflector has got rid of.
+  /// Frames sent back by a reflector.
   uint64_t reflected;
-  /// From the first to the last.
+  /// The time between the first and the last frame.
   uint64_t nanoseconds;
 };
 
-/// Who has answered a sender.
+/// The kind of peer that responded to a sender.
 enum tester_peer {
   TESTER_NOBODY,
   TESTER_SINK,
   TESTER_REFLECTOR,
-  /// Somebody who sends everything back unread, such as testpmd with macswap.
+  /// A plain loopback, such as testpmd in macswap mode.
   TESTER_LOOP,
-  /// A sink or a reflector that is in another sender's run.
+  /// A sink or reflector that is serving another sender.
   TESTER_BUSY,
 };
 
-/// Where a receiver is in a run.
+/// The state of a test run at the receiver.
 enum tester_phase { TESTER_WAITING, TESTER_RUNNING, TESTER_ENDED, TESTER_CLOSED };
 
-/// All that a tester knows.
+/// A snapshot of a tester's counters and state.
 struct tester_state {
-  /// All frames of the port, also those that are no load.
+  /// Port totals, including non-test traffic.
   uint64_t port_received, port_sent, port_drops;
-  /// Of the present run: the frames that the sender's port took, and those that it dropped then.
+  /// Frames of this run that the sender's port accepted, and how many of them it then dropped.
   uint64_t sent, unsent;
-  /// Only a sender knows their bytes, and the time that it took.
+  /// Valid on the sender only.
   uint64_t sent_bytes, sending_nanoseconds;
-  /// What has arrived here, and what a sender was told by its peer.
+  /// The local receive counters, and those that the peer reported to the sender.
   struct tester_tally tally, reported;
-  /// Answers to a sender's question for the tally.
+  /// The number of counter reports received from the peer.
   uint64_t report_count;
   /// When the last frame of the run arrived.
   uint64_t last_heard;
-  /// The other end; a sender's has no MAC address until ARP has found it.
+  /// The peer's addresses. On a sender, the MAC address is 0 until ARP resolves it.
   struct tester_station other;
   enum tester_peer peer;
   enum tester_phase phase;
-  /// Whether frames can leave; whether they never will again.
+  /// Whether the link is up, and whether it is permanently down.
   bool is_up, is_gone;
 };
 
-/// What a sender is to do in one run.
+/// A sender's parameters for one test run.
 struct tester_order {
-  /// Tells its frames from those of other runs; 24 bits, not 0.
+  /// A nonzero 24-bit run ID, included in each frame.
   uint32_t run;
   uint32_t flows;
-  /// Frames a second; 0: as many as the port takes.
+  /// Frames per second, or 0 for no limit.
   double rate;
-  /// It ends after so many frames or so much time.
+  /// The run ends when either limit is reached.
   uint64_t count, nanoseconds;
-  /// Frames by which it may be behind its pace and still catch up; 0: any number.
+  /// The maximum number of overdue frames to catch up on, or 0 for no limit.
   uint64_t backlog;
 };
 
-/// What a sender says besides its load.
+/// Control messages from the sender.
 enum tester_message { TESTER_BEGIN = 1, TESTER_END, TESTER_CLOSE };
 
 struct tester;
 
-// Each gives null and says why in `sentence`, or else describes the port there.
+// The open functions write a port description to `sentence`, or an error if they return NULL.
 
-/// All queues of an interface by AF_XDP; its XDP program goes with the process.
+/// Opens all queues of an interface with AF_XDP. The XDP program is detached on exit.
 struct tester* tester_open_xdp(const char* interface, uint32_t queue_count, char* sentence);
-/// A device of DPDK, by libweft-dpdk.so; once in a process.
+/// Opens a DPDK device through libweft-dpdk.so. At most once per process.
 struct tester* tester_open_dpdk(const char* name, const char* devargs, char* sentence);
-/// As the client of a memif server; a failure to connect ends the process with a sentence.
+/// Connects to a memif server. Exits the process if the connection fails.
 struct tester* tester_open_memif(const char* socket, char* sentence);
 
 void tester_close(struct tester*);
 
-/// Has a NIC's filter pass frames for one more MAC address, until this process ends.
+/// Adds a MAC address to a NIC's receive filter until the process exits.
 bool tester_admit_mac(int interface, uint64_t mac);
 
 /// The port's own MAC address; 0 if it has none.
 uint64_t tester_port_mac(const struct tester*);
-/// Who it is. It answers ARP for that address.
+/// Sets the tester's own addresses, for which it answers ARP requests.
 void tester_set_station(struct tester*, struct tester_station);
 struct tester_state tester_read(struct tester*);
-/// Takes what arrives for so long, or until a receiver's run closes.
+/// Receives until the timeout or, on a receiver, until the run closes.
 void tester_listen(struct tester*, uint64_t nanoseconds);
 
-// A sender.
+// Sender functions.
 
-/// Whom it sends to, and from now on it is a sender.
+/// Sets the destination and makes the tester a sender.
 void tester_aim(struct tester*, struct tester_station);
-/// Asks by ARP; the answer becomes the MAC address of `other`.
+/// Sends an ARP request. The reply sets the MAC address in `tester_state.other`.
 void tester_resolve(struct tester*, uint32_t next_hop);
-/// Appends to the frames that take turns: a datagram that is numbered, or a frame of a capture,
-/// which gets our MAC addresses. All have to be of one kind. False if there is no memory, or if the
-/// length is out of range.
+/// Adds a frame to the round-robin send list: a sequence-numbered datagram, or a captured frame
+/// whose MAC addresses are rewritten. The kinds must not be mixed. Returns false if out of memory
+/// or the length is out of range.
 bool tester_add_datagram(struct tester*, uint32_t length);
 bool tester_add_captured(struct tester*, const uint8_t* bytes, uint32_t length);
-/// Forgets the last run.
+/// Resets the counters for a new run.
 void tester_prepare(struct tester*, struct tester_order);
 void tester_say(struct tester*, enum tester_message);
-/// Sends for so long; returns whether more is to be sent.
+/// Sends for up to `nanoseconds`. Returns false once the run is complete.
 bool tester_send(struct tester*, uint64_t nanoseconds);
-/// Round trips of the run in a bucket of load.h, and the longest time in it; 0 past the last.
+/// The count and upper bound of an RTT histogram bucket (see load.h); 0 past the last bucket.
 uint64_t tester_bucket_count(const struct tester*, uint32_t bucket);
 uint64_t tester_bucket_limit(uint32_t bucket);
 
-// A receiver.
+// Receiver functions.
 
-/// Whether it sends back what is for its MAC address: a run's load, and any UDP over IPv4.
+/// Enables reflection of test frames and other IPv4 UDP sent to the tester's MAC address.
 void tester_set_reflecting(struct tester*, bool);
-/// Leaves the present run, and takes the next sender's.
+/// Leaves the current run so that the next sender is accepted.
 void tester_await_run(struct tester*);

@@ -1,10 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What plain C needs for what the forwarding tables do: the competitors `c-probe` and `copy` of
-// pktbench. `cprobe_sealing.h` has another one, `libsodium`. Nothing else depends on this module.
+// Plain C baselines for the forwarding tables: pktbench's `c-probe` and `copy` competitors.
 //
-// Whoever calls this may hold no pointers, so that a probe and a copier are numbers: what
-// `cprobe_make` and `cprobe_make_copier` return, until they are given back.
+// Objects are passed as integer handles so that Swift callers need no unsafe pointers.
 
 #pragma once
 
@@ -18,18 +16,17 @@
 /// Frames that `cprobe_write_headers` goes through in one pass.
 #define CPROBE_FRAMES 4096
 
-/// Makes a table for `entries` keys: linear probing at a load of one half at most, in one piece of
-/// memory, with slots of an 8-byte key and an 8-byte value. Returns 0 if there is no memory for it.
+/// Creates a contiguous linear-probing hash table with 8-byte keys and values and a load factor of
+/// at most 0.5. Returns 0 if out of memory.
 uint64_t cprobe_make(uint64_t entries);
 
-/// Gives a probe's memory back.
 void cprobe_free(uint64_t probe);
 
-/// Stores `value`, which is below 64, for `key`, which is neither 0 nor above 48 bits nor there.
+/// Inserts an entry. `key` must be new, nonzero and at most 48 bits; `value` must be below 64.
 void cprobe_put(uint64_t probe, uint64_t key, uint64_t value);
 
-/// Says which key is looked up in place `index`, which is below CPROBE_WANTED. The first
-/// CPROBE_FRAMES of them are also the destinations of the frames.
+/// Sets the lookup key at `index`, which must be below CPROBE_WANTED. The first CPROBE_FRAMES keys
+/// are also the frames' destinations.
 void cprobe_want(uint64_t probe, uint64_t index, uint64_t key);
 
 /// Looks every wanted key up, 32 at a time: hash and prefetch all of them, then probe. Returns the
@@ -40,14 +37,13 @@ uint64_t cprobe_look_up(uint64_t probe);
 /// in front of it and patches two lengths in them. Returns the sum of the values.
 uint64_t cprobe_write_headers(uint64_t probe);
 
-/// Makes two blocks of `length` bytes that were written before. Returns 0 if there is no memory.
+/// Allocates two pre-faulted blocks of `length` bytes. Returns 0 if out of memory.
 uint64_t cprobe_make_copier(uint64_t length);
 
-/// Gives the blocks' memory back.
 void cprobe_free_copier(uint64_t copier);
 
 /// Copies the first block to the second.
 void cprobe_copy(uint64_t copier);
 
-/// Works for about so many cycles of the processor; returns how many.
+/// Spins for about `count` CPU cycles and returns the number spent.
 uint64_t cprobe_spend_cycles(uint64_t count);

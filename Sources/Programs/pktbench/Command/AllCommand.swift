@@ -3,7 +3,7 @@
 import ArgumentParser
 import HostNetwork
 
-/// `pktbench all`: the standard set, with the competitors that are there.
+/// `pktbench all`: runs the standard suite against the installed competitors.
 struct AllCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "all", abstract: "Run the standard benchmark set (under ten minutes).",

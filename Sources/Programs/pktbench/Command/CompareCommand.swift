@@ -4,7 +4,7 @@ import ArgumentParser
 import Foundation
 import Reports
 
-/// `pktbench compare`: what has changed between two runs beyond noise.
+/// `pktbench compare`: reports statistically significant differences between two runs.
 struct CompareCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "compare",
@@ -52,12 +52,12 @@ struct CompareCommand: ParsableCommand {
   }
 }
 
-/// The differences of all measures that two runs share.
+/// A comparison of the measurements that two runs have in common.
 struct RunComparison {
   let differences: [ResultDifference]
-  /// What bears on them.
+  /// Caveats printed below the table.
   private let notes: [String]
-  /// What the later run has no figure for, as it has failed.
+  /// Failures in the later run.
   private let failures: [String]
 
   init(
@@ -79,7 +79,7 @@ struct RunComparison {
     if (old.cpu, old.cores, old.kernel) != (new.cpu, new.cores, new.kernel) {
       notes += ["The machines differ:", old.lines[0], new.lines[0]]
     }
-    // A search gives no figure without loss if it has found no such rate.
+    // A rate search omits its zero-loss result if it finds no lossless rate.
     let gone: [String] = before.measures.filter { lossless in
       var partner: BenchmarkResult = lossless
       partner.name = String(lossless.name.dropLast(".none".count))
@@ -90,7 +90,6 @@ struct RunComparison {
     self.notes = notes + failures.map { "Failed: \($0)" }
   }
 
-  /// A table, and the notes.
   var lines: [String] {
     var table = TextTable(columns: [
       ("MEASURE", .left), ("BEFORE", .right), ("AFTER", .right), ("UNIT", .left),
@@ -109,7 +108,7 @@ struct RunComparison {
     return table.lines() + (notes.isEmpty ? [] : [""] + notes.map(TextTable.printable))
   }
 
-  /// Throws if CI is not to pass.
+  /// Throws on a regression or failure, or if no measurement is comparable.
   func evaluate() throws(ScenarioError) {
     let bad: Int = differences.count { $0.verdict == .worse || $0.verdict == .void }
     guard bad == 0 else {

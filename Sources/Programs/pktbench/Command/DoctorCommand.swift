@@ -6,7 +6,7 @@ import Reports
 import TOML
 import Tuning
 
-/// `pktbench doctor`: what limits the figures of this machine.
+/// `pktbench doctor`: reports machine settings that limit benchmark results.
 struct DoctorCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "doctor", abstract: "Check this machine's tuning and suggest improvements.",
@@ -33,7 +33,7 @@ struct DoctorCommand: ParsableCommand {
     }
   }
 
-  /// What is right and what is not, for the cores that scenarios take.
+  /// Runs the tuning checks for the benchmark cores and, optionally, a NIC.
   static func findings(interface: String? = nil) throws -> [HostCheckResult] {
     let machine = try SystemInfo()
     let name: String? = try interface.map { wanted in

@@ -5,7 +5,7 @@ import CLaboratory
 import Foundation
 import HostNetwork
 
-/// `pktbench load`: sends through a daemon that somebody else has started.
+/// `pktbench load`: sends traffic through an already running daemon.
 struct LoadCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "load",
@@ -51,7 +51,7 @@ struct LoadCommand: ParsableCommand {
 
   private func send(in run: ScenarioRun) throws -> String {
     guard SystemInfo.isRoot else { throw ScenarioError(.permission, "load requires root") }
-    // The load program has a /run of its own.
+    // The load generator has a private /run.
     let root: String = "/proc/\(ProcessInfo.processInfo.processIdentifier)/root"
     let sockets: [PortSocket] = [port, underlay].map {
       PortSocket(path: root + URL(filePath: $0).resolvingSymlinksInPath().path, kind: .memif)
@@ -70,7 +70,7 @@ struct LoadCommand: ParsableCommand {
   }
 }
 
-/// The load program with our own client, which pktbench starts as a process of its own.
+/// A hidden subcommand that runs the built-in memif load generator as a child process.
 struct LoadServer: ParsableCommand {
   static let name: String = "serve-load"
   static let configuration = CommandConfiguration(

@@ -3,7 +3,7 @@
 import ArgumentParser
 import Foundation
 
-/// `pktbench report`: shows results that were measured before.
+/// `pktbench report`: renders a saved result file.
 struct ReportCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "report", abstract: "Render a result file as a table or an HTML page.",

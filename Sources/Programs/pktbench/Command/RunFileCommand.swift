@@ -3,7 +3,7 @@
 import ArgumentParser
 import TOML
 
-/// `pktbench run FILE`: runs what a scenario file says.
+/// `pktbench run FILE`: runs a scenario file.
 struct RunFileCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "run",

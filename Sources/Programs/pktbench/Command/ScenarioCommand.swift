@@ -2,10 +2,10 @@
 
 import ArgumentParser
 
-/// What to measure; scenario files have the same for keys.
+/// A scenario's command-line options, which are also the keys of scenario files.
 ///
-/// All scenarios read all options, so that each can say what it accepts; their help shows those
-/// that they take.
+/// Every scenario parses all options so that it can give specific errors. Help hides unsupported
+/// options.
 struct ScenarioOptions<Measured: Scenario>: ParsableArguments {
   @Option(
     name: .customLong("size"), parsing: .upToNextOption,
@@ -179,14 +179,14 @@ struct ScenarioOptions<Measured: Scenario>: ParsableArguments {
   @Option(help: ArgumentHelp("Duration of each sample, in seconds.", valueName: "seconds"))
   var seconds: Double?
 
-  /// The help of an option that only some scenarios have.
+  /// Returns help text that is hidden unless the scenario supports the option.
   private static func help(
     _ text: String, _ valueName: String?, if exists: Bool
   ) -> ArgumentHelp {
     ArgumentHelp(text, valueName: valueName, visibility: exists ? .default : .hidden)
   }
 
-  /// What was said, without what was not.
+  /// The options given by the user, without defaults.
   var requested: ScenarioRequest {
     ScenarioRequest(
       sizes: sizes.isEmpty ? nil : sizes, entries: entries.isEmpty ? nil : entries,
@@ -207,14 +207,13 @@ struct ScenarioOptions<Measured: Scenario>: ParsableArguments {
   }
 }
 
-/// The value of an option that is a switch.
 enum OnOrOff: String, CaseIterable, ExpressibleByArgument {
   case on, off
 
   var isOn: Bool { self == .on }
 }
 
-/// What happens with the results.
+/// Output options.
 struct ResultOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
@@ -231,7 +230,7 @@ struct ResultOptions: ParsableArguments {
   var quiet = false
 }
 
-/// `pktbench SCENARIO`: runs the scenario with what the command line says.
+/// `pktbench SCENARIO`: runs one scenario with command-line options.
 struct ScenarioCommand<Measured: Scenario>: ParsableCommand {
   static var configuration: CommandConfiguration {
     CommandConfiguration(
@@ -266,7 +265,7 @@ extension OptionProblems {
 }
 
 extension ScenarioDescription {
-  /// The help's text: how it measures, what the options take.
+  /// The scenario's help text: its method, option values and exit codes.
   var discussion: String {
     let numbers = { (numbers: [Int]) in numbers.map(String.init).joined(separator: " ") }
     var lines = ["VALUES"]

@@ -15,12 +15,12 @@ struct ScenarioFile {
     "client", "weftd", "hold",
   ]
 
-  /// Reads and checks a file; throws every mistake at once, in the order of the lines.
+  /// Reads and validates a file. Throws all errors together, in line order.
   static func load(path: String) throws(ConfigurationErrors) -> ScenarioFile {
     try read(try TOMLFile.members(path: path), file: path, Scenarios.all)
   }
 
-  /// Checks a file's text; `file` is its name for messages.
+  /// Parses and validates TOML text. `file` is used only in error messages.
   static func parse(
     text: String, file: String, scenarios: [any Scenario.Type] = Scenarios.all
   ) throws(ConfigurationErrors) -> ScenarioFile {
@@ -50,7 +50,7 @@ struct ScenarioFile {
   }
 }
 
-/// Turns a file's members into wishes, collecting every mistake on the way.
+/// Converts TOML keys to a `ScenarioRequest`, collecting all errors.
 private struct ScenarioFileReader {
   var issues: ConfigurationIssues
   let members: [String: TOMLNode]
@@ -164,7 +164,7 @@ private struct ScenarioFileReader {
         issues.add(line: element.line, key: key, "\(element.kind)", accepted: "a list of \(kind)")
       }
     }
-    // A list that lost its wrong elements must not be complained about again.
+    // Discard a partly invalid list to avoid follow-on errors.
     return values.count == elements.count ? values : nil
   }
 }

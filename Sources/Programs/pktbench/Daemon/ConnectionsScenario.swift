@@ -3,9 +3,8 @@
 import CLaboratory
 import Foundation
 
-/// `pktbench connections`: what policies and services cost.
+/// `pktbench connections`: the overhead of network policies and services.
 enum ConnectionsScenario: Scenario {
-  /// Whom it is compared with.
   enum Competitor: String, CaseIterable {
     case plain, iptables, nftables
     case kernel = "kernel-vxlan"
@@ -97,7 +96,7 @@ enum ConnectionsScenario: Scenario {
     return measures
   }
 
-  /// What it adds to a frame that a worker decides and enters its connection.
+  /// Measures the extra nanoseconds for a worker to evaluate rules and create a conntrack entry.
   private static func decision(by program: String, in netns: LabNamespace) throws -> Sample {
     let names: [String] = ["unfiltered", "opened"].map { "Dataplane.connections.\($0)" }
     let times: [Double] = try netns.output(of: [program, "time"] + names).split(separator: "\n")
@@ -108,7 +107,7 @@ enum ConnectionsScenario: Scenario {
     return Sample(value: max(1, times[1] - times[0]))
   }
 
-  /// The same for that benchmark's rules as one set of nftables, by datagrams to oneself.
+  /// Measures the extra nanoseconds for the same rules as an nftables set, using loopback UDP.
   private static func lookUpInSet(in netns: LabNamespace) throws -> Sample {
     try netns.run("ip link set lo up", "ip address replace 10.33.0.1/32 dev lo")
     let elements: [String] = (0..<1000).map {

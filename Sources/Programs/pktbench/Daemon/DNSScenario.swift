@@ -3,7 +3,7 @@
 import Foundation
 import Inet
 
-/// `pktbench names`: how fast a daemon answers queries.
+/// `pktbench names`: the daemon's DNS throughput and latency.
 enum DNSScenario: Scenario {
   static let unbound: String = "unbound"
 
@@ -57,7 +57,7 @@ enum DNSScenario: Scenario {
   }
 }
 
-/// A server at the loopback address of a room, and the queries for all its names.
+/// A DNS server on a namespace's loopback address, with a dnsperf query file for its records.
 private struct DNSServerUnderTest {
   let process: LabProcess
   private let netns: LabNamespace
@@ -97,19 +97,19 @@ private struct DNSServerUnderTest {
   {
     (self.process, self.netns, directory) = (process, netns, try run.makeDirectory())
     cores = try BenchmarkCores.available()
-    // All files have one length, so that dnsperf has the same work with each; the step is a prime.
+    // A fixed query count keeps dnsperf's own work constant. The stride is prime.
     let queries: [String] = (0..<100_000).map { Self.name($0 * 7919 % 100_000 % count) + " A\n" }
     try Data(queries.joined().utf8).write(to: URL(filePath: directory + "/queries"))
-    // A thread may end meanwhile.
+    // Retry, because taskset fails if a thread exits meanwhile.
     try process.wait(until: "keeps to its core", in: run) {
       (try? netns.run("taskset -a -p -c \(cores.worker) \(process.identifier)")) != nil
     }
     try process.wait(until: "answers", in: run) { (try? query(seconds: 0.05)) != nil }
   }
 
-  /// The lines of dnsperf, if all queries were answered without an error.
+  /// Runs dnsperf and returns its output lines. Throws unless every query succeeded.
   private func query(seconds: Double, _ options: [String] = []) throws -> [Substring] {
-    // Reading from a pipe would take processor time from what is measured.
+    // Write to a file, because reading a pipe would take CPU time from the measurement.
     try netns.output(
       of: ["sh", "-c", #"exec "$@" >"$0" 2>&1"#, directory + "/output"]
         + ["taskset", "-c", "\(cores.generator)", "dnsperf", "-s", "127.0.0.1"]

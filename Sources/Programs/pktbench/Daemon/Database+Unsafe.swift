@@ -2,15 +2,14 @@
 
 import CSQLite
 
-/// A file of SQLite: the store of a daemon that does not run, or one to compare with.
+/// An SQLite database: a stopped daemon's store, or a baseline for comparison.
 ///
-/// Proof of safety: the handle is valid from the end of `init` to `deinit` and never leaves this
-/// class, which is not `Sendable`. A statement is finalised in the call that made it, and SQLite's
-/// message is copied before the next call.
+/// Proof of safety: the handle is valid from the end of `init` to `deinit` and never escapes this
+/// non-`Sendable` class. Each statement is finalised by the call that prepared it, and error
+/// messages are copied before the next SQLite call.
 @safe final class Database {
   private let handle: OpaquePointer?
 
-  /// Opens it, or makes it.
   init(path: String) throws(ScenarioError) {
     var opened: OpaquePointer?
     let result: Int32 = unsafe sqlite3_open(path, &opened)

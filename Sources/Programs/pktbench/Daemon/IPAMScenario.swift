@@ -5,7 +5,7 @@ import Foundation
 import Inet
 import Reports
 
-/// `pktbench addresses`: how long a daemon takes to give out an address.
+/// `pktbench addresses`: the daemon's IP address allocation latency.
 enum IPAMScenario: Scenario {
   static let bareWrite: String = "sqlite"
 
@@ -29,7 +29,7 @@ enum IPAMScenario: Scenario {
     defaultCompetitors: [bareWrite, StandaloneDaemon.few], pairs: 7, seconds: 0.2, needsRoot: true)
 
   private static let callerCount: Int = 64
-  /// SQLite's log grows to 1,000 pages and is then written over, which costs the disk much less.
+  /// Enough writes to grow SQLite's WAL to 1,000 pages, after which it is reused and much faster.
   private static let warmingWrites: Int = 1100
 
   static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [BenchmarkResult] {
@@ -86,7 +86,7 @@ enum IPAMScenario: Scenario {
     return daemon
   }
 
-  /// With the settings and the table of `Store`.
+  /// Returns a closure that durably inserts one row, with the settings and schema of `Store`.
   private static func bareWriter(in run: ScenarioRun) throws -> () throws -> Void {
     let database = try Database(path: try run.makeDirectory() + "/bare.db")
     try database.run(
@@ -101,7 +101,7 @@ enum IPAMScenario: Scenario {
     return write
   }
 
-  /// The microseconds of calls, which are made and numbered for so long.
+  /// Calls `body` with increasing indices for `seconds`. Returns the latencies in microseconds.
   private static func time(seconds: Double, _ body: (Int) throws -> Void) throws -> SampleStatistics
   {
     let end: UInt64 = Stopwatch.now + UInt64(seconds * 1e9)

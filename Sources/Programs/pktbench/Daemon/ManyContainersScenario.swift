@@ -8,7 +8,7 @@ import Inet
 import Reports
 import Synchronization
 
-/// `pktbench crowd`: a daemon with hundreds of containers ends and starts under a stream.
+/// `pktbench crowd`: traffic interruption while a daemon with hundreds of containers restarts.
 enum ManyContainersScenario: Scenario {
   static let description = ScenarioDescription(
     name: "crowd", abstract: "Traffic interruption while a weftd with many containers restarts.",
@@ -53,9 +53,9 @@ private final class ManyContainersHost {
   private var daemon: LabDaemon
   private let staying: [(netns: LabNamespace, addresses: [IPv4Address])]
   private let rules: String
-  /// The host's own addresses, which are not the containers' matter.
+  /// The host's own addresses, which the leak check ignores.
   private let exposed: Set<IPv4Address>
-  /// The sender's and the receiver's.
+  /// The sending and receiving sockets.
   private let sockets: (Int32, Int32)
   private let run: ScenarioRun
 
@@ -100,7 +100,8 @@ private final class ManyContainersHost {
     (self.hosts, self.daemon, self.run) = (hosts, daemon, run)
   }
 
-  /// Milliseconds without a byte, at the longest, while the daemon ends by a signal and starts.
+  /// Stops the daemon with `signal` and restarts it. Returns the longest traffic gap in
+  /// milliseconds.
   func pause(by signal: Int32, seconds: Double) throws -> Double {
     let end = Deadline()
     let stream: PinnedTask<UInt64> = PinnedTask(in: daemon.host, core: nil) { [sockets] in
@@ -115,7 +116,7 @@ private final class ManyContainersHost {
       }
       return longest
     }
-    // After a failure, too.
+    // Also stop the stream on failure.
     defer { end.moment.store(0, ordering: .relaxed) }
     try run.wait(seconds: 0.1)
     try daemon.stop(by: signal)
@@ -125,7 +126,8 @@ private final class ManyContainersHost {
     return Double(try stream.wait()) / 1e6
   }
 
-  /// Throws unless everybody knows of just the containers that have stayed; ends the daemon.
+  /// Throws unless the daemon, kernel and store list exactly the remaining containers. Stops the
+  /// daemon.
   func checkWhatIsLeft() throws {
     _ = try daemon.balancedStatus()
     let wanted: Set<IPv4Address> = Set(staying.flatMap(\.addresses))
@@ -136,7 +138,7 @@ private final class ManyContainersHost {
       ("interfaces", links.ranges(of: "alias weft2").count == staying.count),
       ("rules", try daemon.host.output(of: ["nft", "list", "ruleset"]) == rules),
     ]
-    // The host's own port and the underlay are among them.
+    // The map also contains the host port and the underlay.
     if let count = try filteredInterfaceCount() {
       checks.append(("tables in the kernel", count == staying.count + 2))
     }
@@ -180,7 +182,7 @@ private final class ManyContainersHost {
   }
 }
 
-/// A moment of `Stopwatch` that one thread sets and another waits for.
+/// A `Stopwatch` deadline shared between threads.
 private final class Deadline: Sendable {
   let moment: Atomic<UInt64> = Atomic(.max)
 }

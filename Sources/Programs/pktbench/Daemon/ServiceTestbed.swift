@@ -7,11 +7,12 @@ import HostNetwork
 import Inet
 import Reports
 
-/// A client on one host, and on another a receiver of streams and two servers with 8 replicas each.
+/// Two hosts: one with a client, the other with a stream receiver and 16 service replicas in two
+/// namespaces.
 final class ServiceTestbed {
   static let service = IPv4Address(bits: 0x0A20_0064)
   static let streamService = IPv4Address(bits: 0x0A20_0063)
-  /// The service's address for iptables, which is behind the client's host.
+  /// The service address for iptables DNAT, routed through the client's host.
   static let translated = IPv4Address(bits: 0x0A60_0001)
 
   private static let gateway: String = "10.32.0.254"
@@ -27,7 +28,7 @@ final class ServiceTestbed {
   private var first: TwoHostTopology.Side { installation.hosts.sides[0] }
   private var daemon: LabDaemon { installation.daemons[0] }
 
-  /// Joins them by two daemons, or by the kernel's bridge and VXLAN; each sample takes `seconds`.
+  /// Connects the hosts with Weft or with a kernel bridge and VXLAN. Each sample lasts `seconds`.
   init(isWeft: Bool, seconds: Double, in run: ScenarioRun) throws {
     installation = try EndToEndTestbed(
       isWeft ? "weft" : "kernel-vxlan", isWeft ? .weftd([.init(), .init()]) : .kernel,
@@ -55,12 +56,12 @@ final class ServiceTestbed {
       try first.host.run("ip address add \(Self.gateway)/24 dev bridge0")
       try first.host.configure { (_) throws(HostNetworkError) in
         _ = try Sysctl("net/ipv4/ip_forward").set("1")
-        // Answers come over the bridge, and have to be translated back.
+        // Replies are bridged and need reverse NAT.
         _ = try Sysctl("net/bridge/bridge-nf-call-iptables").set("1")
       }
     }
     try first.container.run("ip route add \(Self.translated) via \(Self.gateway)")
-    // Meanwhile stations are learned, and hosts settle on an overlay.
+    // Warm up: learn MAC addresses and select an overlay.
     _ = try stream(to: nil)
   }
 
@@ -78,7 +79,7 @@ final class ServiceTestbed {
     ])
   }
 
-  /// Rules as kube-proxy writes them, with ours in the middle; none for 0.
+  /// Installs kube-proxy-style DNAT rules, with the measured service in the middle. 0 clears them.
   func setDNAT(serviceCount: Int) throws {
     let others: [IPv4Address] = (0..<UInt32(max(0, serviceCount - 1))).map {
       IPv4Address(bits: 0x0A61_0000 + $0)
@@ -97,7 +98,7 @@ final class ServiceTestbed {
     try first.host.output(of: ["iptables-restore", directory + "/rules"])
   }
 
-  /// Short connections to port 80 of an address.
+  /// Measures the rate of short TCP connections to port 80 of `address`.
   func connections(to address: IPv4Address) throws -> Sample {
     let end: UInt64 = Stopwatch.now + UInt64(seconds * 1e9)
     let serving: [PinnedTask<Int32>] = servers.map { netns, listener in
@@ -112,7 +113,7 @@ final class ServiceTestbed {
     return Sample(frames: Int(count), seconds: seconds)
   }
 
-  /// One stream to the receiver, or to an address that stands for it.
+  /// Measures one TCP stream through a service address, or directly if `address` is nil.
   func stream(to address: IPv4Address?) throws -> Sample {
     var course: TCPTestStream.Parameters = try installation.courses(count: 1)[0]
     course.published = address
@@ -124,7 +125,7 @@ final class ServiceTestbed {
       frames: Int(outcome.counted), seconds: seconds, lost: Int(outcome.sent - outcome.received))
   }
 
-  /// The same, under a policy that has everybody's connections tracked in both directions.
+  /// Measures a direct stream under a policy that tracks all connections in both directions.
   func streamUnderPolicy() throws -> Sample {
     let policy: String = """
       {"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "all"},

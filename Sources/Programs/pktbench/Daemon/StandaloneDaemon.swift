@@ -2,9 +2,9 @@
 
 import Foundation
 
-/// A `weftd` that is alone in its mesh, and answers for names at its loopback address.
+/// Starts a `weftd` without peers that serves DNS on its loopback address.
 enum StandaloneDaemon {
-  /// What a daemon with many entries is compared with: one with `fewCount`.
+  /// The name of the baseline competitor: a daemon with only `fewCount` entries.
   static let few: String = "few"
   static let fewCount: Int = 1000
 
@@ -12,7 +12,7 @@ enum StandaloneDaemon {
     let hosts = try TwoHostTopology("weftd", mtu: 1450)
     try hosts.addressWires()
     run.atEnd { extendLifetime(hosts) }
-    // It asks no other server.
+    // A dummy upstream server that is never queried.
     let resolvers: String = try run.makeDirectory() + "/resolv.conf"
     try Data("nameserver 192.0.2.53\n".utf8).write(to: URL(filePath: resolvers))
     let sections: String = """
@@ -29,9 +29,8 @@ enum StandaloneDaemon {
 }
 
 extension LabDaemon {
-  /// Its successor, with a row in its store for each of the numbers, which `values` calls `n`.
-  ///
-  /// A request for each of 100,000 would take a minute.
+  /// Restarts the daemon after inserting a row into its store for each number, which the SQL in
+  /// `values` can refer to as `n`. Adding 100,000 entries through the API would take a minute.
   func restarted(
     adding values: String, to table: String, for numbers: Range<Int>
   ) throws

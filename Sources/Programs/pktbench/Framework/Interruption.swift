@@ -4,21 +4,19 @@ import Dispatch
 import Glibc
 import Synchronization
 
-/// Whether the user wants a run to end.
+/// A thread-safe cancellation flag for a run.
 final class Interruption: Sendable {
-  /// What an interrupted scenario throws.
+  /// The error thrown by an interrupted scenario.
   static let error = ScenarioError(.interrupted, "interrupted; nothing was recorded")
 
   private let requested = Mutex(false)
   private let semaphore = DispatchSemaphore(value: 0)
 
-  /// Nobody wants it to end yet.
   init() {}
 
-  /// Whether it was requested.
   var isRequested: Bool { requested.withLock { $0 } }
 
-  /// Requests the end; returns whether that had been requested before.
+  /// Requests cancellation. Returns true if it was already requested.
   @discardableResult
   func request() -> Bool {
     let before = requested.withLock { requested in
@@ -29,20 +27,20 @@ final class Interruption: Sendable {
     return before
   }
 
-  /// Waits; returns true, and at once, if the end is requested.
+  /// Sleeps for `seconds`, or returns true as soon as cancellation is requested.
   func wait(seconds: Double) -> Bool {
     guard semaphore.wait(timeout: .now() + seconds) == .success else { return false }
-    // Whoever waits next must not wait either.
+    // Keep the semaphore signalled for later waiters.
     semaphore.signal()
     return true
   }
 }
 
-/// Turns ^C, SIGTERM and SIGHUP into interruptions for as long as it lives.
+/// Converts SIGINT, SIGTERM and SIGHUP into cancellation for its lifetime.
 ///
-/// The first signal asks the scenario to end, which then takes down what it made. If it has not
-/// ended after `graceSeconds`, or at a second signal, the clean-ups run here, and the process ends.
-/// Programs that a scenario starts are in process groups of their own, where ^C does not reach.
+/// The first signal lets the scenario stop and clean up. After `graceSeconds` or a second signal,
+/// the cleanup handlers run here and the process exits. Child processes have their own process
+/// groups and do not receive ^C.
 final class SignalTrap {
   /// How long a scenario may take to end by itself.
   static let graceSeconds = 10.0
@@ -50,7 +48,6 @@ final class SignalTrap {
   private static let numbers = [SIGINT, SIGTERM, SIGHUP]
   private let sources: [any DispatchSourceSignal]
 
-  /// Begins to take signals.
   init(_ run: ScenarioRun) {
     let queue = DispatchQueue(label: "pktbench.signals")
     let (interruption, cleanUps) = (run.interruption, run.cleanUps)

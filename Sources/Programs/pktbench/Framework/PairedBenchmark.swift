@@ -1,31 +1,29 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What one side did while it was measured.
+/// One measurement of Weft or of a competitor.
 struct Sample: Equatable, Sendable {
-  /// Frames that came through, or whatever else is counted.
+  /// The number of frames delivered, or of bytes or requests, depending on the unit.
   var frames: Int
-  /// How long that took.
   var seconds: Double
-  /// Processor time of the whole machine meanwhile; nil if it was not looked at.
+  /// Machine-wide CPU time, if measured.
   var cpuSeconds: Double?
-  /// The share of the worker's breaths that found nothing; nil for competitors.
+  /// The fraction of idle worker iterations. Nil for competitors.
   var idleShare: Double?
-  /// How long the forwarding core was at work; nil where that cannot be told.
+  /// The forwarding core's busy time, if known.
   var busySeconds: Double?
-  /// Frames that the forwarding core dealt with; nil if they are `frames`.
+  /// Frames processed by the forwarding core, if different from `frames`.
   var forwarded: Int?
-  /// Frames that the generator got rid of; nil where that is of no interest.
+  /// Frames sent by the generator, if recorded.
   var offered: Int?
-  /// Frames that came through, those included that were still under way at the end.
+  /// Frames delivered, including those still in flight when the sample ended.
   var delivered: Int?
-  /// What the sides are compared by, where that is not frames in a second.
+  /// The result to compare, if it is not the rate.
   var value: Double?
-  /// Frames that nobody can account for.
+  /// Frames neither delivered nor counted as dropped.
   var lost: Int
-  /// Where frames were dropped, in words; nil where that is of no interest.
+  /// A description of where frames were dropped.
   var drops: String?
 
-  /// Gathers what was seen.
   init(
     frames: Int, seconds: Double, cpuSeconds: Double? = nil, idleShare: Double? = nil,
     lost: Int = 0
@@ -37,49 +35,45 @@ struct Sample: Equatable, Sendable {
     self.lost = lost
   }
 
-  /// One that is nothing but its figure.
   init(value: Double) {
     self.init(frames: 0, seconds: 0)
     self.value = value
   }
 
-  /// Frames in a second.
+  /// Frames per second.
   var rate: Double { seconds > 0 ? Double(frames) / seconds : 0 }
 
-  /// Nanoseconds of the forwarding core for each frame; nil where that cannot be told.
+  /// Forwarding core nanoseconds per frame, if known.
   var busyPerFrame: Double? {
     let frames = forwarded ?? frames
     return busySeconds.flatMap { frames > 0 ? $0 * 1e9 / Double(frames) : nil }
   }
 
-  /// Frames for a second of processor time; nil if none was seen.
+  /// Frames per CPU second, if measured.
   var perCPUSecond: Double? { cpuSeconds.flatMap { $0 > 0 ? Double(frames) / $0 : nil } }
 }
 
-/// Measures ours and theirs in turn and compares them pair by pair.
+/// Measures Weft and a competitor alternately and compares them pairwise.
 ///
-/// The order is ours, theirs, theirs, ours, ours, theirs, …: what drifts on the machine meanwhile
-/// then favours neither side. A ratio is formed within each pair, from samples that follow each
-/// other, and the median is taken of the ratios, not of the rates.
+/// The order is ABBA, so that drift in machine performance favours neither side. The result is the
+/// median of the per-pair ratios, not the ratio of the medians.
 struct PairedBenchmark {
-  /// What is compared, at which size, with whom.
+  /// The name and parameters that identify a measurement.
   struct Parameters: Equatable {
     var name: String
     var size: Int?
     var entries: Int?
-    /// Packets that are dealt with together, and peers that they go to.
+    /// The batch size in packets.
     var batch: Int?
     var peers: Int?
-    /// The competitor; nil to measure ours alone.
+    /// The competitor, or nil to measure only Weft.
     var against: String?
-    /// What the figures are.
     var unit = BenchmarkResult.Unit.framesPerSecond
 
-    /// The name, and the size if it has one.
     var title: String { name + (size.map { ", \($0) bytes" } ?? "") }
   }
 
-  /// What was seen in one pair.
+  /// Consecutive samples of Weft and the competitor.
   struct Pair: Equatable {
     var ours: Sample
     var theirs: Sample?
@@ -89,9 +83,7 @@ struct PairedBenchmark {
   /// How many pairs are measured; at least 1.
   let count: Int
 
-  /// Measures all pairs: `ours` measures our side once, `theirs` the competitor.
-  ///
-  /// Without `theirs` ours is measured alone, that many rounds.
+  /// Takes `count` samples of Weft (`ours`) and, if given, of the competitor (`theirs`).
   func measure(
     in run: ScenarioRun, ours: () throws -> Sample, theirs: (() throws -> Sample)? = nil
   ) throws -> BenchmarkResult {
@@ -108,7 +100,7 @@ struct PairedBenchmark {
     }
   }
 
-  /// Measures all pairs, each by one call of `pair`, which is told whether ours comes first.
+  /// Measures `count` pairs, alternating which side goes first.
   func measurePairs(
     in run: ScenarioRun, _ pair: (_ isOursFirst: Bool) throws -> Pair
   ) throws -> BenchmarkResult {
@@ -122,10 +114,8 @@ struct PairedBenchmark {
     return try PairedBenchmark.measure(of: subject, from: pairs)
   }
 
-  /// The figures of pairs, which follow from their rates unless `Sample.value` is set, and their
-  /// ratios as one measure.
-  ///
-  /// Throws if one side moved no frame at all, as no ratio means anything then.
+  /// Aggregates pairs into a result, using each sample's `value` or else its rate. Throws if any
+  /// sample is zero, since ratios would be meaningless.
   static func measure(
     of subject: Parameters, from pairs: [Pair]
   ) throws(ScenarioError) -> BenchmarkResult {

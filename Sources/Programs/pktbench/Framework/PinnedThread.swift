@@ -5,9 +5,9 @@ import Foundation
 import HostNetwork
 import Synchronization
 
-/// Where the measuring thread runs.
+/// CPU pinning for the measuring thread.
 enum PinnedThread {
-  /// Runs `body` on the last core this thread may run on; afterwards it may run where it could.
+  /// Runs `body` pinned to the last allowed core, then restores the thread's affinity.
   static func onLastCore<Result>(
     _ run: ScenarioRun, for name: String, _ body: () throws -> Result
   ) throws -> Result {
@@ -22,12 +22,12 @@ enum PinnedThread {
   }
 }
 
-/// Work on one core of a room, beside what else is done, with an outcome to be waited for.
+/// A background thread in a network namespace, optionally pinned, whose result can be awaited.
 final class PinnedTask<Value: Sendable>: Sendable {
   private let outcome = Mutex<Result<Value, any Error>?>(nil)
   private let isDone = DispatchSemaphore(value: 0)
 
-  /// Begins at once, on any core if none is named; `body` ends by itself.
+  /// Starts `body` immediately. It cannot be cancelled.
   init(in netns: LabNamespace, core: Int?, _ body: @escaping @Sendable () throws -> Value) {
     Thread.detachNewThread { [self] in
       let result = Result {
@@ -41,7 +41,7 @@ final class PinnedTask<Value: Sendable>: Sendable {
     }
   }
 
-  /// Waits for its end; may be called again.
+  /// Blocks until the task finishes. May be called repeatedly.
   func wait() throws -> Value {
     isDone.wait()
     isDone.signal()

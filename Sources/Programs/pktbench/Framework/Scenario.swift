@@ -1,68 +1,60 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Something that can be measured, by one subcommand and one kind of scenario file.
+/// A benchmark with its own subcommand, registered in `Scenarios.all`.
 ///
-/// A scenario is listed in `Scenarios.all`; the command line, the reader of scenario files, their
-/// help and their checks all come from its description.
+/// Its options, help and validation, for both the command line and scenario files, derive from
+/// `description`.
 protocol Scenario: SendableMetatype {
-  /// What it is called and which options it takes.
   static var description: ScenarioDescription { get }
 
-  /// Measures everything that `plan` asks for.
+  /// Runs the measurements in `plan`.
   ///
-  /// What it makes on the machine it registers with `run.atEnd` before it makes it, and it looks
-  /// for interruptions between any two steps that take long.
+  /// Implementations must register cleanup with `run.atEnd` before creating a resource, and check
+  /// for interruption between long steps.
   static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [BenchmarkResult]
 }
 
-/// Numbers that an option takes.
+/// The range and defaults of a numeric option.
 struct NumberSetting: Equatable, Sendable {
-  /// What is accepted.
   let range: ClosedRange<Int>
-  /// What is measured if nothing is said.
+  /// The default values.
   let fallback: [Int]
-  /// What is counted, like `bytes` or `entries`.
+  /// The unit shown in help, such as `bytes` or `entries`.
   let unit: String
 }
 
-/// What there is to know about a scenario before it runs.
+/// A scenario's name, help text, options and defaults. Unsupported options are nil.
 struct ScenarioDescription: Sendable {
   /// The subcommand, and `scenario` in a file.
   let name: String
-  /// What it measures, in one sentence.
+  /// A one-sentence summary.
   let abstract: String
-  /// How it measures and what the figures mean, in paragraphs for `--help`.
+  /// The methodology, shown by `--help`.
   let method: String
-  /// Lengths of frames, without frame check sequence; nil if the scenario has no frames.
+  /// Frame sizes, excluding the FCS.
   var sizes: NumberSetting?
-  /// Sizes of the forwarding table, or of another; nil if the scenario has no use for them.
+  /// Table sizes.
   let entries: NumberSetting?
-  /// What they count, for the help.
+  /// The help text for `--entries`.
   var entriesMeaning: String = "Forwarding table entries"
-  /// How many packets are dealt with together; nil if the scenario has no use for it.
+  /// Batch sizes, in packets.
   var batches: NumberSetting?
-  /// To how many peers they go; nil if the scenario has no use for it.
+  /// Numbers of destination peers.
   var peers: NumberSetting?
-  /// MTUs of the wire between two hosts, one of which is measured; nil if the scenario has no use
-  /// for it.
-  ///
-  /// The longest frames, which are those of `sizes`, fit the usual one.
+  /// The MTU of the link between the hosts. The range of `sizes` assumes the default MTU.
   var wireMTU: NumberSetting?
-  /// Whom it can be compared with besides if frames are to travel encrypted; nil if they cannot.
+  /// Additional competitors for `--encrypted`, or nil if encryption is unsupported.
   var competitorsOfEncrypted: [String]?
-  /// Whether it takes `StreamOptions`.
+  /// Whether the scenario accepts `StreamOptions`.
   var hasStreams = false
-  /// Whether it takes `SharedMemoryOptions`.
+  /// Whether the scenario accepts `SharedMemoryOptions`.
   var hasSharedMemory = false
-  /// Whom it can be compared with.
   var competitors: [String]
-  /// Whom it is compared with if nothing is said.
   var defaultCompetitors: [String]
-  /// How many pairs are measured if nothing is said; rounds, without a competitor.
+  /// The default number of sample pairs, or of rounds without a competitor.
   let pairs: Int
-  /// How long a side of a pair is measured if nothing is said.
+  /// The default duration of one sample.
   let seconds: Double
-  /// Whether only root can run it.
   let needsRoot: Bool
 }
 

@@ -2,16 +2,15 @@
 
 import TOML
 
-/// What somebody asked of a scenario, on the command line or in a file; nil where nothing was said.
+/// Unvalidated options from the command line or a scenario file. Omitted options are nil.
 struct ScenarioRequest: Equatable, Sendable {
   var sizes: [Int]?
   var entries: [Int]?
   var batches: [Int]?
   var peers: [Int]?
   var wireMTU: Int?
-  /// Whether frames are to travel encrypted.
   var isEncrypted: Bool?
-  /// Competitors; empty to measure ours alone.
+  /// The competitors. Empty measures only Weft.
   var against: [String]?
   var pairs: Int?
   var seconds: Double?
@@ -19,62 +18,58 @@ struct ScenarioRequest: Equatable, Sendable {
   var sharedMemory = SharedMemoryOptions()
 }
 
-/// What a scenario is to measure: wishes that were checked, and its own values for the rest.
+/// Validated scenario options with defaults applied. Lists that do not apply are empty.
 struct ScenarioPlan: Equatable, Sendable {
-  /// Bytes of a frame, without frame check sequence; empty if the scenario has no frames.
+  /// Frame sizes in bytes, excluding the FCS.
   var sizes: [Int]
-  /// Entries of the forwarding table; empty if the scenario has no use for them.
+  /// Table sizes.
   var entries: [Int]
-  /// Packets that are dealt with together; empty if the scenario has no use for it.
+  /// Batch sizes, in packets.
   var batches: [Int] = []
-  /// Peers that packets go to; empty if the scenario has no use for it.
+  /// Numbers of destination peers.
   var peers: [Int] = []
-  /// The MTU of the wire between two hosts, where there are two.
+  /// The MTU of the link between the hosts.
   var wireMTU = TwoHostTopology.defaultWireMTU
-  /// Whether frames travel encrypted, which only some scenarios can have.
   var isEncrypted = false
-  /// Competitors; empty to measure ours alone.
+  /// The competitors. Empty measures only Weft.
   var against: [String]
-  /// Pairs to measure in turn; rounds, without a competitor.
+  /// The number of sample pairs, or of rounds without a competitor.
   var pairs: Int
-  /// How long each side of a pair is measured.
+  /// The duration of one sample.
   var seconds: Double
-  /// Streams through whole daemons; nil if there are none.
+  /// Settings for TCP streams through complete daemons, if used.
   var streams: StreamSetting?
-  /// A whole daemon between ports in shared memory; nil between others.
+  /// Settings for a daemon with shared-memory ports, if used.
   var sharedMemory: SharedMemorySetting?
 }
 
-/// Why a wish cannot be granted.
+/// A validation error in one option.
 struct OptionProblem: Error, Equatable {
   /// The option's name without dashes, which is also the key in a file.
   let option: String
-  /// What is wrong.
   let message: String
-  /// What would have been right.
+  /// A description of the valid values.
   let accepted: String
 }
 
-/// Everything that is wrong with a scenario's options.
+/// All validation errors in a scenario's options.
 struct OptionProblems: Error, Equatable {
-  /// At least one.
+  /// Never empty.
   let problems: [OptionProblem]
 }
 
 extension ScenarioDescription {
-  /// Pairs that can be asked for.
   static let pairsRange = 1...101
-  /// Seconds that can be asked for.
   static let secondsRange = 0.001...60.0
-  /// Values that one option takes at most.
+  /// The maximum number of values for a list option.
   static let valuesMax = 16
 
-  /// The plan for these wishes; throws everything that is wrong with them at once.
+  /// Validates a request and applies defaults. Throws all errors together.
   func plan(for requested: ScenarioRequest) throws(OptionProblems) -> ScenarioPlan {
     try over(wireMTU: requested.wireMTU).between(portsOf: requested).checked(requested)
   }
 
-  /// The same over a wire of another MTU than the usual one, whose longest frames are others.
+  /// Returns a copy with the maximum frame size adjusted to the link MTU.
   private func over(wireMTU: Int?) -> ScenarioDescription {
     guard let wireMTU, let setting = self.wireMTU, setting.range.contains(wireMTU),
       let usual = setting.fallback.first, let sizes
@@ -143,7 +138,7 @@ extension ScenarioDescription {
       sharedMemory: requested.sharedMemorySetting)
   }
 
-  /// The numbers that an option of this scenario takes; nil if it has no such option.
+  /// Returns a numeric option's range and defaults, or nil if it is unsupported.
   private func setting(_ option: String) -> NumberSetting? {
     switch option {
     case "size": sizes
@@ -154,7 +149,7 @@ extension ScenarioDescription {
     }
   }
 
-  /// What an option of this scenario takes, in words.
+  /// Describes an option's valid values.
   func accepted(_ option: String) -> String {
     switch option {
     case "size": sizes?.accepted ?? "no lengths of frames for \(name)"
@@ -180,7 +175,7 @@ extension ScenarioDescription {
     }
   }
 
-  /// What is wrong with an option's numbers, if anything is.
+  /// Returns an error message if the values are invalid.
   func problem(_ numbers: [Int], in setting: NumberSetting) -> String? {
     if numbers.isEmpty { return "no number is given" }
     if numbers.count > Self.valuesMax { return "\(numbers.count) numbers are too many" }
@@ -204,12 +199,11 @@ extension ScenarioDescription {
 }
 
 extension NumberSetting {
-  /// The numbers it takes, in words.
+  /// A description of the valid values.
   var accepted: String {
     "up to \(ScenarioDescription.valuesMax) numbers of \(unit) \(interval)"
   }
 
-  /// From the least to the greatest.
   var interval: String {
     "from \(range.lowerBound) to \(range.upperBound)"
   }

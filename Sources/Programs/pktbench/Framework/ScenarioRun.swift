@@ -5,15 +5,13 @@ import FoundationEssentials
 import Glibc
 import Synchronization
 
-/// What a running scenario is given: somebody to tell, and somebody to clean up after it.
+/// The context of a running scenario: progress reporting, cancellation and cleanup.
 final class ScenarioRun: Sendable {
-  /// Whether and since when the run is to end.
   let interruption: Interruption
-  /// What is to be undone in the end.
   let cleanUps: CleanUps
   private let sink: @Sendable (String) -> Void
 
-  /// A run that tells its progress to `sink`, one line at a time, without line breaks.
+  /// `sink` receives progress lines without a trailing newline.
   init(
     interruption: Interruption = Interruption(), cleanUps: CleanUps = CleanUps(),
     progress sink: @escaping @Sendable (String) -> Void = { _ in }
@@ -23,18 +21,17 @@ final class ScenarioRun: Sendable {
     self.sink = sink
   }
 
-  /// Says what is being done, in one line.
+  /// Reports a line of progress.
   func report(_ line: String) { sink(line) }
 
-  /// Has `body` run when the scenario is over, however it ends: what was registered last runs
-  /// first.
+  /// Registers a cleanup handler. Handlers run in reverse order however the scenario ends, possibly
+  /// on another thread.
   ///
-  /// To be called before the thing to be removed is made, so that nothing is left if making it is
-  /// interrupted; `body` therefore takes it as no error if the thing is not there. It may run on
-  /// another thread.
+  /// Register before creating the resource so that an interruption cannot leak it. `body` must
+  /// tolerate a missing resource.
   func atEnd(_ body: @escaping @Sendable () -> Void) { cleanUps.add(body) }
 
-  /// Makes a folder that is gone when the run is over, with a path short enough for sockets.
+  /// Creates a temporary directory for this run, with a path short enough for Unix sockets.
   func makeDirectory() throws -> String {
     let directory: String = Self.newDirectory().path
     atEnd { try? FileManager.default.removeItem(atPath: directory) }
@@ -43,26 +40,26 @@ final class ScenarioRun: Sendable {
     return directory
   }
 
-  /// A place for a folder, which the next run removes if this process is killed.
+  /// Returns a unique temporary path that the next run removes if this process is killed.
   static func newDirectory() -> URL {
     URL(filePath: "\(top)/\(folderStart)\(getpid())-\(UUID().uuidString.prefix(8))")
   }
 
-  /// Where folders are made: in `TMPDIR`, unless that is below `/run`, which programs in rooms have
-  /// for themselves.
+  /// The parent of temporary directories: `TMPDIR`, unless it is under `/run`, which is private to
+  /// each `LabProcess`.
   private static var top: String {
     let wished: String = FileManager.default.temporaryDirectory.resolvingSymlinksInPath().path
     return (wished + "/").hasPrefix("/run/") ? "/tmp" : wished
   }
 
-  /// How the folders of this namespace of processes are called, up to their owner's number.
+  /// The directory name prefix for this PID namespace. The owner's PID follows it.
   private static let folderStart: String = {
     let link: String? = try? FileManager.default.destinationOfSymbolicLink(
       atPath: "/proc/self/ns/pid")
     return "pktbench-\((link ?? "").filter(\.isNumber))-"
   }()
 
-  /// Removes the folders of runs that were killed; all else of theirs has gone with their process.
+  /// Removes the temporary directories of killed runs. Their other resources died with the process.
   static func removeLeftovers() {
     let manager: FileManager = .default
     for name in (try? manager.contentsOfDirectory(atPath: top)) ?? []
@@ -77,44 +74,41 @@ final class ScenarioRun: Sendable {
     }
   }
 
-  /// Throws if the user wants the run to end.
+  /// Throws if the run was interrupted.
   func check() throws(ScenarioError) {
     if interruption.isRequested { throw Interruption.error }
   }
 
-  /// Lets time pass; throws at once if the user wants the run to end.
+  /// Sleeps, but throws as soon as the run is interrupted.
   func wait(seconds: Double) throws(ScenarioError) {
     if interruption.wait(seconds: seconds) { throw Interruption.error }
   }
 
-  /// Lets time pass until a moment of `Stopwatch`; throws as the other one does.
+  /// Sleeps until a `Stopwatch` time, but throws as soon as the run is interrupted.
   func wait(until moment: UInt64) throws(ScenarioError) {
     let now = Stopwatch.now
     if moment > now { try wait(seconds: Double(moment - now) / 1e9) }
   }
 }
 
-/// What has to be undone when a run is over, each thing once.
+/// A thread-safe stack of cleanup handlers.
 final class CleanUps: Sendable {
   private let bodies = Mutex<[@Sendable () -> Void]>([])
 
-  /// Registers something.
   func add(_ body: @escaping @Sendable () -> Void) { bodies.withLock { $0.append(body) } }
 
-  /// Undoes everything registered so far, the last first.
-  ///
-  /// May be called from several threads and again; each thing is undone once.
+  /// Runs the handlers in reverse order, each exactly once, even if called concurrently.
   func run() {
     while let body = bodies.withLock({ $0.popLast() }) { body() }
   }
 }
 
-/// The clock that short times are measured with.
+/// A monotonic clock.
 enum Stopwatch {
-  /// Nanoseconds since some moment; never goes back.
+  /// Nanoseconds since an arbitrary origin.
   static var now: UInt64 { DispatchTime.now().uptimeNanoseconds }
 
-  /// What it costs to look twice, in nanoseconds: the median of many tries.
+  /// Returns the median time between two consecutive clock reads, in nanoseconds.
   static func cost() -> UInt64 {
     let tries = (0..<1001).map { _ in
       let first = now

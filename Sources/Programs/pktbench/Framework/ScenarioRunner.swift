@@ -5,15 +5,15 @@ import Foundation
 import HostNetwork
 import Reports
 
-/// Runs a measurement from its start to its results.
+/// Runs a benchmark command: checks prerequisites, handles signals, cleans up and writes results.
 struct ScenarioRunner {
-  /// The command's, for messages.
+  /// The command name, for messages.
   let name: String
   let needsRoot: Bool
   let output: ReportOutput
   let isQuiet: Bool
 
-  /// Runs one scenario; throws the status to exit with.
+  /// Runs one scenario. Throws an `ExitCode` on failure.
   static func run(
     _ scenario: any Scenario.Type, _ plan: ScenarioPlan, results: ResultOptions
   ) throws {
@@ -22,7 +22,7 @@ struct ScenarioRunner {
       .run { run, report in report.measures = try scenario.measure(plan, in: run) }
   }
 
-  /// Has `measure` fill a report, and shows that; throws the status to exit with.
+  /// Calls `measure` to fill a report, then writes it. Throws an `ExitCode` on failure.
   func run(_ measure: (ScenarioRun, inout BenchmarkReport) throws -> Void) throws {
     try perform { run in
       let report: BenchmarkReport = try measured(measure, in: run)
@@ -37,7 +37,7 @@ struct ScenarioRunner {
     }
   }
 
-  /// Gives `body` a run that ^C interrupts, and cleans up after it; throws the status to exit with.
+  /// Runs `body` with signal handling and cleanup. Throws an `ExitCode` on failure.
   func perform(_ body: (ScenarioRun) throws -> Void) throws {
     try Self.reportingErrors {
       try output.check()
@@ -73,7 +73,7 @@ struct ScenarioRunner {
     return report
   }
 
-  /// Runs `body`; tells its error, and throws that one's status to exit with.
+  /// Runs `body`, printing any error and converting it to an `ExitCode`.
   static func reportingErrors(_ body: () throws -> Void) throws {
     do { try body() } catch {
       let known = error as? ScenarioError ?? ScenarioError(.failed, "\(error)")

@@ -1,13 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Random numbers that follow from a seed (SplitMix64), so that every run sees the same traffic.
+/// A seeded SplitMix64 generator, for reproducible traffic.
 struct SeededRandom: RandomNumberGenerator, Sendable {
   private var state: UInt64
 
-  /// Starts a sequence; equal seeds give equal sequences.
   init(seed: UInt64) { state = seed }
 
-  /// The next 64 bits.
   mutating func next() -> UInt64 {
     state &+= 0x9E37_79B9_7F4A_7C15
     var mixed = state
@@ -16,6 +14,6 @@ struct SeededRandom: RandomNumberGenerator, Sendable {
     return mixed ^ mixed >> 31
   }
 
-  /// A number below `bound`, which is above 0.
+  /// Returns a value in `0..<bound`. `bound` must be positive.
   mutating func number(below bound: Int) -> Int { Int(next() % UInt64(bound)) }
 }

@@ -1,20 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What `pktbench all` measures, one step after the other.
+/// The sequence of benchmarks that `pktbench all` runs.
 struct StandardSuite {
   /// One run of a scenario.
   struct Step: Sendable {
     let title: String
     let scenario: any Scenario.Type
-    /// With all the competitors that it may have.
+    /// The options, including competitors that may not be installed.
     let requested: ScenarioRequest
-    /// About how many samples of one side it takes for each pair, which is what takes its time.
+    /// The approximate number of samples per requested pair, for estimating the run time.
     let samples: Double
-    /// The share of the set's seconds that is enough for its samples.
+    /// A factor applied to the suite's sample duration.
     var brevity: Double = 1
-    /// About how many seconds it takes to set up.
+    /// The approximate setup time in seconds.
     var setUp: Double = 5
-    /// A program or a competitor without which it is left out.
+    /// A required program or competitor. The step is skipped if it is missing.
     var tool: String?
   }
 
@@ -47,7 +47,7 @@ struct StandardSuite {
     ),
   ]
 
-  /// What `--full` adds, for the tables of `docs/reference/performance.md`.
+  /// The additional steps of `--full`, for the tables in `docs/reference/performance.md`.
   static let furtherSteps: [Step] = [
     stream("TCP, four streams", .init(counts: [4]), against: ["kernel-vxlan"], samples: 4),
     memif("VXLAN into memif", DecapScenario.self, against: ["ovs-dpdk", "testpmd"], samples: 8),
@@ -121,7 +121,7 @@ struct StandardSuite {
       samples: samples)
   }
 
-  /// For each competitor that is not on this machine, how to get it.
+  /// Returns installation instructions for each missing competitor.
   func absentCompetitors() -> [String: String] {
     var looks: [String: () throws -> Void] = [
       "ovs-dpdk": {
@@ -149,7 +149,7 @@ struct StandardSuite {
     }
   }
 
-  /// Measures all steps; what one of them has made is gone before the next begins.
+  /// Runs all steps, cleaning up after each.
   func measure(in run: ScenarioRun, into report: inout BenchmarkReport) throws {
     let absent: [String: String] = absentCompetitors()
     let notes: [String] = absent.sorted { $0.key < $1.key }.map(\.value)
@@ -172,7 +172,7 @@ struct StandardSuite {
     }
   }
 
-  /// When a step begins; the estimate follows how long the steps before it took.
+  /// Estimates the time remaining at step `number`, scaled by how long earlier steps took.
   func secondsLeft(at number: Int, after passed: Double) -> Double {
     let costs: [Double] = steps.map { $0.setUp + $0.samples * $0.brevity * Double(pairs) * seconds }
     let (done, left): (Double, Double) = (

@@ -2,7 +2,7 @@
 
 import HostNetwork
 
-/// Which core sends and which one works; live scenarios need both.
+/// The cores for the traffic generator and the worker.
 struct BenchmarkCores: Equatable, Sendable {
   let generator: Int
   let worker: Int

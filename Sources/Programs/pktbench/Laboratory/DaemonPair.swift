@@ -4,11 +4,8 @@ import Foundation
 import HostNetwork
 import Inet
 
-/// Two hosts with the built `weftd`, peers of a mesh; the first has containers that say nothing.
-///
-/// Their engines carry all frames.
+/// Two peered `weftd` hosts with the kernel fast path disabled. The first has idle containers.
 final class DaemonPair: Sendable {
-  /// The programs that it takes.
   static let programs = ["weftd", "weft"]
 
   /// The process of the first daemon.
@@ -18,18 +15,18 @@ final class DaemonPair: Sendable {
   private let hosts: TwoHostTopology
   private let containers: [LabNamespace]
 
-  /// A program that was built with this one, at whose side it is; nil if it is not there.
+  /// Finds an executable built or installed alongside pktbench.
   static func program(_ name: String) -> URL? {
     let own = URL(filePath: "/proc/self/exe").resolvingSymlinksInPath()
     let directory = own.deletingLastPathComponent()
-    // Installed, weftd is in sbin.
+    // Packages install weftd in sbin.
     return [directory, directory.deletingLastPathComponent().appending(path: "sbin")]
       .map { $0.appending(path: name) }.first {
         FileManager.default.isExecutableFile(atPath: $0.path)
       }
   }
 
-  /// The path of such a program; throws if it is not there.
+  /// Like `program(_:)`, but throws if the executable is missing.
   static func path(of name: String) throws(ScenarioError) -> String {
     guard let program = program(name) else {
       throw ScenarioError(.unavailable, "\(name) not found next to pktbench; build it too")
@@ -37,7 +34,7 @@ final class DaemonPair: Sendable {
     return program.path
   }
 
-  /// Starts both, has them find each other, and attaches `count` containers to the first.
+  /// Starts both daemons, waits for them to connect, and attaches `count` containers to the first.
   init(containers count: Int, cores: BenchmarkCores, in run: ScenarioRun) throws {
     let hosts = try TwoHostTopology("weftd", mtu: 1450)
     self.hosts = hosts
@@ -55,7 +52,7 @@ final class DaemonPair: Sendable {
     }
   }
 
-  /// Ends both and removes what they left; once more does nothing.
+  /// Stops both daemons and removes their files. Idempotent.
   func end() {
     for daemon in daemons { daemon.end() }
   }

@@ -5,8 +5,7 @@ import Glibc
 import HostNetwork
 import Inet
 
-// What a kernel competitor is made of, and what interfaces counted: requests that the product
-// itself never makes.
+// Netlink requests used only by benchmarks: kernel bridge and VXLAN setup, and interface counters.
 
 /// A kernel VXLAN device with one remote endpoint (RFC 7348).
 struct VXLANDevice: Sendable {
@@ -20,7 +19,7 @@ struct VXLANDevice: Sendable {
 }
 
 extension NetlinkSocket {
-  /// Makes a bridge that does not learn the hard way: no spanning tree, no snooping.
+  /// Creates a bridge with STP and multicast snooping disabled.
   mutating func createBridge(_ name: String, mtu: Int) throws(HostNetworkError) -> InterfaceIndex {
     try createDevice(name, kind: "bridge", mtu: mtu) { data in
       data.append(Int(IFLA_BR_STP_STATE), UInt32(0))
@@ -28,7 +27,7 @@ extension NetlinkSocket {
     }
   }
 
-  /// Makes a VXLAN device without learning and without outer UDP checksums, its fastest form.
+  /// Creates a VXLAN device in its fastest configuration: no learning or outer UDP checksums.
   mutating func createVXLAN(_ device: VXLANDevice) throws(HostNetworkError) -> InterfaceIndex {
     try createDevice(device.name, kind: "vxlan", mtu: device.mtu) { data in
       data.append(Int(IFLA_VXLAN_ID), device.network)
@@ -55,7 +54,6 @@ extension NetlinkSocket {
     return try index(of: name)
   }
 
-  /// The number of an interface that is there.
   mutating func index(of name: String) throws(HostNetworkError) -> InterfaceIndex {
     guard let link = try link(named: name) else { throw .interfaceMissing(name: name) }
     return link.index
@@ -72,7 +70,7 @@ extension NetlinkSocket {
     try request(message, call: "RTM_SETLINK", subject: "a bridge's port")
   }
 
-  /// Enters where an address is, for good, so that nobody asks for it.
+  /// Adds a static ARP entry.
   mutating func addPermanentNeighbour(
     _ address: IPv4Address, at mac: MACAddress, on interface: InterfaceIndex
   ) throws(HostNetworkError) {
@@ -87,15 +85,14 @@ extension NetlinkSocket {
     try request(message, call: "RTM_NEWNEIGH", subject: "\(address)")
   }
 
-  /// Enters where a station is into a forwarding table: the bridge's of a port, or a VXLAN
-  /// device's own, with the endpoint the station is behind.
+  /// Adds a static FDB entry to the bridge or, if `endpoint` is given, to the VXLAN device.
   mutating func addStation(
     _ mac: MACAddress, on interface: InterfaceIndex, behind endpoint: IPv4Address? = nil
   ) throws(HostNetworkError) {
     var header = ndmsg()
     header.ndm_family = UInt8(AF_BRIDGE)
     header.ndm_ifindex = interface.rawValue
-    // To a bridge, permanent means its own address.
+    // A bridge treats a permanent entry as a local address.
     header.ndm_state = UInt16(endpoint == nil ? NUD_NOARP : NUD_NOARP | NUD_PERMANENT)
     header.ndm_flags = UInt8(endpoint == nil ? NTF_MASTER : NTF_SELF)
     var message = NetlinkMessage(
@@ -105,18 +102,17 @@ extension NetlinkSocket {
     try request(message, call: "RTM_NEWNEIGH", subject: "\(mac)")
   }
 
-  /// Frames that were to leave by the interface and did not (`tx_dropped`).
+  /// Returns the interface's `tx_dropped` counter.
   mutating func transmitDropped(_ name: String) throws(HostNetworkError) -> UInt64 {
     try statistic(7, of: name)
   }
 
-  /// Frames that arrived at the interface and got no further (`rx_dropped`); of a veth with an XDP
-  /// program those that no socket had room for.
+  /// Returns the interface's `rx_dropped` counter. On a veth with XDP, it counts socket overflows.
   mutating func receiveDropped(_ name: String) throws(HostNetworkError) -> UInt64 {
     try statistic(6, of: name)
   }
 
-  /// One of the words of struct rtnl_link_stats64.
+  /// Reads a field of `struct rtnl_link_stats64` by index.
   private mutating func statistic(
     _ word: Int, of name: String
   ) throws(HostNetworkError) -> UInt64 {

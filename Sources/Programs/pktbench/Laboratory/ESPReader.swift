@@ -4,14 +4,14 @@ import Inet
 import Sealing
 import Wire
 
-/// What a host that shares our keys would read out of our ESP packets.
+/// Decrypts and verifies Weft's ESP packets as the remote peer would.
 final class ESPReader {
   private let keys: FrameKeys
   private let place: UInt16
   private let tunnel: Tunnel
   private let network: VirtualNetwork?
 
-  /// Reads what the host at the tunnel's near end sends, which is the first one.
+  /// Creates a reader for packets from the first host, the tunnel's local end.
   init(_ tunnel: Tunnel) throws {
     let keys = FrameKeys()
     guard let link = try WeftTransport.esp(isFirst: false).link,
@@ -24,7 +24,7 @@ final class ESPReader {
     self.place = place
   }
 
-  /// The frame in a packet; nil if the packet is not as it should be.
+  /// Returns the inner frame, or nil if the packet is invalid.
   func frame(in packet: [UInt8]) -> [UInt8]? {
     guard case .opened(let opened) = parseESP(packet.span), opened.source.ipv4 == tunnel.local,
       opened.destination.ipv4 == tunnel.remote, let ethernet = EthernetHeader(packet.span),

@@ -5,23 +5,23 @@ import HostNetwork
 import Inet
 import Reports
 
-/// The two ends of a path, joined as people do it: by commands, offloads as they come.
+/// A TCP path configured as users would do it, with ordinary commands and default offloads.
 ///
-/// Containers that do not talk over the overlay are on the first host. The machine outside has the
-/// room of the second container, and a link of its own to the first host, `port2`.
+/// For non-overlay paths, containers are on the first host. The external machine uses the second
+/// container's namespace and connects to the first host on `port2`.
 final class EndToEndTestbed {
-  /// What joins them.
+  /// The network implementation under test.
   enum Kind: Equatable, Sendable {
-    /// The first host's and the second one's.
+    /// Weft, with options for each host.
     case weftd([LabDaemon.Options])
     /// A bridge, with a VXLAN device between two hosts, and with nftables for NAT.
     case kernel
     case wireGuard
   }
 
-  /// The first host's address among its containers.
+  /// The first host's address on the container network.
   private static let gateway = IPv4Address(bits: 0x0A20_00FE)
-  /// Its address towards the machine outside, and that one's (RFC 5737).
+  /// The addresses of the first host and the external machine on their link (RFC 5737).
   private static let publicAddress = IPv4Address(bits: 0xC633_6401)
   private static let outsideAddress = IPv4Address(bits: 0xC633_6402)
 
@@ -36,16 +36,15 @@ final class EndToEndTestbed {
   private var hostCount: Int { path == .overlay ? 2 : 1 }
   private var isOverIPv6: Bool { setting.ipv6?.isOutside == true }
   private var hasGateway: Bool { path.isTranslated || path == .host }
-  /// Those whose containers take part.
+  /// The sides whose containers are used.
   private var attached: ArraySlice<TwoHostTopology.Side> { hosts.sides.prefix(hasGateway ? 1 : 2) }
 
-  /// Whether the second host's kernel sees what comes over the wire, which AF_XDP would take first.
+  /// Whether packets reach the second host's network stack instead of being redirected to AF_XDP.
   var isReceivedByTheKernel: Bool {
     guard case .weftd(let options) = kind else { return true }
     return options[1].datapath != "engine" && options[1].underlayMode == nil
   }
 
-  /// Sets it up.
   init(_ name: String, _ kind: Kind, _ testCase: StreamTestCase, in run: ScenarioRun) throws {
     hosts = try TwoHostTopology(name, mtu: 1450, hasOffloads: true)
     (self.kind, path, setting, self.run) = (kind, testCase.path, testCase.setting, run)
@@ -57,7 +56,7 @@ final class EndToEndTestbed {
       try hosts.addressWires()
     }
     for side in hosts.sides {
-      // The laboratory's own pair lacks offloads.
+      // Replace the default veth pair, which has offloads disabled.
       try side.host.run("ip link delete port0")
       if path == .overlay { try setOffloads(of: "port1", in: side.host) }
     }
@@ -71,14 +70,14 @@ final class EndToEndTestbed {
       try Self.add(
         "fd00::\(side.address)", to: daemons.isEmpty ? "eth0" : "ethwe", in: side.container)
     }
-    // The machine outside gets no route back, so nothing but NAT lets a stream pass.
+    // The external machine has no return route, so streams work only through NAT.
     if hasGateway { try hosts.sides[0].container.run("ip route add default via \(Self.gateway)") }
   }
 
-  /// So many streams along the path, and as many back if they go both ways.
+  /// Returns the parameters for `count` streams per direction.
   ///
-  /// A single one is sent on the first core and received on the second. Several are left to the
-  /// kernel, which may have more cores for them.
+  /// A single stream's sender and receiver are pinned to separate cores. Multiple streams are
+  /// unpinned so that they can use more cores.
   func courses(count: Int) throws -> [TCPTestStream.Parameters] {
     let (first, second): (TwoHostTopology.Side, TwoHostTopology.Side) = (
       hosts.sides[0], hosts.sides[1]
@@ -104,12 +103,12 @@ final class EndToEndTestbed {
     }
   }
 
-  /// The ports of the first host that lead to the same ones of its container.
+  /// The host ports that are forwarded to the same ports on the container.
   private func publishedPorts() throws -> [UInt16] {
     path == .inward ? try courses(count: setting.counts.max() ?? 1).map { $0.port } : []
   }
 
-  /// Gives an interface an address of IPv6, which the laboratory has switched off.
+  /// Re-enables IPv6 on an interface and adds an address.
   private static func add(_ address: String, to interface: String, in netns: LabNamespace) throws {
     try netns.configure { (_) throws(HostNetworkError) in
       _ = try Sysctl("net/ipv6/conf/\(interface)/disable_ipv6").set("0")
@@ -123,7 +122,7 @@ final class EndToEndTestbed {
     try netns.run(
       "ethtool -K \(interface) tx-udp_tnl-segmentation off tx-udp_tnl-csum-segmentation off")
     guard setting.link == .wire else { return }
-    // A veth has GRO only for what comes from an end without TSO.
+    // A veth applies GRO only if its peer has TSO disabled.
     try netns.run(
       "ethtool -K \(interface) gso off tso off tx-udp-segmentation off tx-gso-list off gro on")
   }
@@ -160,7 +159,7 @@ final class EndToEndTestbed {
   private func makeBridges() throws {
     for side in hosts.sides.prefix(hostCount) {
       try side.host.configure { (_) throws(HostNetworkError) in
-        // Where br_netfilter is loaded, bridged packets would go through the firewall's hooks.
+        // Keep bridged packets out of netfilter if br_netfilter is loaded.
         _ = try Sysctl("net/bridge/bridge-nf-call-iptables").set("0")
       }
       try side.host.run("ip link add bridge0 up type bridge")
@@ -226,7 +225,7 @@ final class EndToEndTestbed {
     try side.container.run("ip address add \(side.address)/24 dev eth0", "ip link set eth0 up")
   }
 
-  /// How each daemon's frames have travelled so far, in words; throws if they do not add up.
+  /// Returns a summary of each daemon's frame counters. Throws if they do not balance.
   func accounts() throws -> [String] {
     try daemons.map { daemon in
       let status: StatusReport = try daemon.balancedStatus()
@@ -241,7 +240,7 @@ final class EndToEndTestbed {
     }
   }
 
-  /// Ends its programs.
+  /// Stops the daemons and tunnel processes.
   func close() {
     for daemon in daemons { daemon.end() }
     for host in routed { host.end() }

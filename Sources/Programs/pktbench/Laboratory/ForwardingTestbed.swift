@@ -4,18 +4,16 @@ import Foundation
 import HostNetwork
 import Inet
 
-/// A host under test between two others, each in a room of its own.
+/// A host under test between a traffic generator and a sink, each in its own network namespace.
 ///
 ///     near: near0 ── port0 :host: port1 ── far0 :far
 ///
-/// `port0` is a container's, `port1` the wire or another container's. The generator is at the near
-/// end and the sink at the far one, or the other way round for what comes from the wire. Transmit
-/// offloads are off at all ends but `port0`, and interfaces do not speak by themselves, so that
-/// every frame counted is one of the generator's.
+/// `port0` is a container port; `port1` is the underlay or another container. Traffic flows from
+/// near to far, or the reverse for decapsulation. TX offloads are off except on `port0`, and
+/// interfaces send nothing themselves, so only generated frames are counted.
 final class ForwardingTestbed: Sendable {
-  /// What is built between `port0` and `port1`, in messages.
+  /// The name of the switch under test, for messages.
   let name: String
-  /// What the generator sends.
   let flows: TrafficProfile
   let host: LabNamespace
   /// The host's end of the container's veth.
@@ -27,7 +25,7 @@ final class ForwardingTestbed: Sendable {
   private let sink: TrafficSink
   private let generator: TrafficGenerator
 
-  /// The wire's MTU, which has room for the outer headers of a frame of 1500.
+  /// The underlay MTU, large enough for an encapsulated 1500-byte packet.
   static let wireMTU = 1600
   static let hostAddress = IPv4Address(bits: 0xC000_0201)
   static let remoteAddress = IPv4Address(bits: 0xC000_0202)
@@ -35,7 +33,6 @@ final class ForwardingTestbed: Sendable {
   static let remoteMAC = MACAddress(bits: 0x02_00_00_00_02_02)
   static let network = VirtualNetwork(bits: 42)
 
-  /// Makes rooms, pairs, generator and sink.
   init(_ name: String, flows: TrafficProfile, generatorCore: Int) throws {
     let near = try LabNamespace("near")
     let host = try LabNamespace("host")
@@ -69,11 +66,11 @@ final class ForwardingTestbed: Sendable {
     self.far = far
   }
 
-  /// Sends and says what became of it.
+  /// Sends the load and returns the measurement.
   ///
-  /// Rates are of the time in which the generator ran; what was still under way at its end only
-  /// counts for the frame accounting. `dropped` reads what the host under test counted as dropped
-  /// so far, apart from its two ports; `atEnd` is called when the generator has stopped.
+  /// Frames still in flight when the generator stops count for loss accounting but not for the
+  /// rate. `dropped` returns the switch's total drops, excluding its two ports. `atEnd` is called
+  /// when the generator stops.
   func run(
     _ load: OfferedLoad, dropped: () throws -> UInt64, atEnd: () throws -> Void = {}
   ) throws -> Sample {
@@ -93,8 +90,7 @@ final class ForwardingTestbed: Sendable {
     return sample
   }
 
-  /// Sends one frame of each flow and throws unless all arrive as they should, in packets that the
-  /// reader opens if there is one.
+  /// Sends one frame per flow and throws unless all arrive intact. `reader` decrypts them if given.
   func prove(reading reader: ESPReader? = nil) throws {
     let (netns, interface) = flows.way == .decap ? (near, "near0") : (far, "far0")
     let receiver = try netns.visit { try FrameSampler(interface: interface) }
@@ -126,8 +122,8 @@ final class ForwardingTestbed: Sendable {
     }
   }
 
-  /// Sends until something arrives at the far end, which may take a moment after a port was opened,
-  /// and waits until nothing is under way.
+  /// Sends until frames arrive, which can take a moment on a new port, then waits for them to
+  /// drain.
   func warmUp() throws {
     let before = try sink.count()
     for _ in 0..<100 {
@@ -140,8 +136,7 @@ final class ForwardingTestbed: Sendable {
     throw ScenarioError(.unavailable, "\(name): no frame arrives at the far end")
   }
 
-  /// Sends until something arrives, as interfaces that were just set up drop for a moment, and then
-  /// until nothing is under way.
+  /// Like `warmUp()`, while frames are redirected to `receiver`.
   private func warmUp(_ receiver: FrameSampler) throws {
     for _ in 0..<100 {
       _ = try generator.run(OfferedLoad(seconds: 5), limit: 16)
@@ -165,7 +160,7 @@ final class ForwardingTestbed: Sendable {
       arrived: try sink.count(), atSender: atStart, atLastPort: atEnd, between: try dropped())
   }
 
-  /// The counts once nothing has moved for a while, at most a few seconds from now.
+  /// Waits up to a few seconds for the counters to stop changing, and returns them.
   private func settled(_ dropped: () throws -> UInt64) throws -> FrameCounts {
     var last = try counts(dropped)
     var stillness = 0
@@ -181,17 +176,17 @@ final class ForwardingTestbed: Sendable {
   func close() { generator.close() }
 }
 
-/// What became of frames so far.
+/// Cumulative delivery and drop counters.
 private struct FrameCounts: Equatable {
   var arrived: UInt64
-  /// Dropped where the generator hands them over, at the host's other port, and in between.
+  /// Drops at the generator's veth, at the host's egress port, and inside the host.
   var atSender: UInt64
   var atLastPort: UInt64
   var between: UInt64
 
   var dropped: UInt64 { atSender + atLastPort + between }
 
-  /// Where frames were dropped since an earlier look, in words.
+  /// Describes the drops since an earlier snapshot.
   func drops(since earlier: FrameCounts) -> String {
     "at the sender's veth \(atSender - earlier.atSender), "
       + "in the host \(between - earlier.between), "
@@ -200,14 +195,13 @@ private struct FrameCounts: Equatable {
 }
 
 extension NetlinkSocket {
-  /// Keeps an interface from speaking IPv6, and has the stack finish every frame it sends.
+  /// Disables IPv6 and TX offloads on an interface.
   mutating func silenceInterface(_ name: String) throws(HostNetworkError) {
     try Sysctl("net/ipv6/conf/\(name)/disable_ipv6").set("1")
     try Offloads().finishFrames(of: name)
   }
 
-  /// Sets an interface of this room up, quiet; it checksums and cuts what the stack sends only
-  /// `withOffloads`.
+  /// Brings an interface up with IPv6 disabled. Also disables TX offloads unless `withOffloads`.
   mutating func raise(
     _ name: String, withOffloads: Bool = false
   ) throws(HostNetworkError) -> InterfaceIndex {

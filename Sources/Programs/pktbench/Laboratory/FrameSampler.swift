@@ -8,7 +8,7 @@ import Synchronization
 import Tables
 import XDP
 
-/// Takes frames in at the far end of the wire, to look at a few of them.
+/// An AF_XDP receiver that copies out frames for verification.
 final class FrameSampler: Sendable {
   let socket: XDPSocket
   private let state: Mutex<State>
@@ -36,7 +36,7 @@ final class FrameSampler: Sendable {
 
   private static let chunkCount = 256
 
-  /// Binds queue 0 of an interface of the calling thread's room.
+  /// Binds to queue 0 of an interface in the calling thread's network namespace.
   init(interface: String) throws {
     let memory = try MappedMemory(
       length: FrameSampler.chunkCount * UMEM.chunkLength, name: "pktbench-receiver")
@@ -66,14 +66,12 @@ final class FrameSampler: Sendable {
   func close() { socket.close() }
 }
 
-/// The far end of the wire: counts every frame and drops it, in the driver.
-///
-/// The program is the one of ports, which without a socket drops and counts.
+/// Counts and drops frames in XDP, using the port program without a socket.
 final class TrafficSink: Sendable {
   private let program: XDPProgram
   private let attachment: XDPAttachment
 
-  /// Attaches to an interface of the calling thread's room.
+  /// Attaches to an interface in the calling thread's network namespace.
   init(interface: InterfaceIndex) throws {
     let program = try XDPProgram(.port)
     attachment = try program.attach(
@@ -85,7 +83,7 @@ final class TrafficSink: Sendable {
   /// Frames that arrived.
   func count() throws -> UInt64 { try program.missedCount() }
 
-  /// Gives the frames of queue 0 to a socket instead, or to nobody again.
+  /// Redirects queue 0 to a socket, or resumes dropping if `socket` is nil.
   func redirect(to socket: XDPSocket?) throws {
     if let socket {
       try program.setSocket(socket.descriptor, queue: 0)

@@ -2,11 +2,11 @@
 
 import HostNetwork
 
-/// Frames of one size from the first host's container, counted at the second one's.
+/// Sends fixed-size frames from the first host's container and counts them at the second's.
 struct FrameSource {
   private let generator: TrafficGenerator
   private let sink: TrafficSink
-  /// Frames in a second; nil for as many as the kernel takes.
+  /// Frames per second, or nil for no limit.
   private var pace: Double?
 
   init(_ hosts: TwoHostTopology, size: Int, core: Int) throws {
@@ -20,25 +20,23 @@ struct FrameSource {
       core: core)
   }
 
-  /// Chooses the pace at which the most arrives.
-  ///
-  /// Whoever cannot keep up may get nothing done at all at full speed, because receiving comes
-  /// before everything else.
+  /// Finds the offered rate with the highest throughput. At full speed, a slow switch can suffer
+  /// receive livelock.
   mutating func findPace() throws {
     var best = 0.0
     for pace in [5_000, 10_000, 20_000, 40_000, 80_000, 160_000, nil] as [Double?] {
       let rate = try sample(0.5, pace: pace).rate
-      // Whoever is beyond its limit needs a while to come back.
+      // Stop at the first decline, since an overloaded switch is slow to recover.
       guard rate > best else { return }
       best = rate
       self.pace = pace
     }
   }
 
-  /// Sends a few frames and gives what arrived.
+  /// Takes a short, low-rate sample to check connectivity.
   func trickle() throws -> Sample { try sample(0.2, pace: 1000) }
 
-  /// Sends at the best pace and gives what arrived in that time.
+  /// Takes a sample at the rate chosen by `findPace`.
   func sample(_ seconds: Double) throws -> Sample { try sample(seconds, pace: pace) }
 
   private func sample(_ seconds: Double, pace: Double?) throws -> Sample {

@@ -6,18 +6,16 @@ import Foundation
 import HostNetwork
 import Inet
 
-/// Containers' veths of a host under test, all of whose other ends are in one room and silent.
-///
-/// They are there to be served, not to be busy.
+/// Idle veth pairs that simulate many containers on a host. Their peers share one namespace.
 final class IdlePorts: Sendable {
   /// The host's ends.
   let links: [Link]
   private let netns: LabNamespace
 
-  /// How many are made between two looks at the user.
+  /// The number of ports handled between checks for interruption.
   static let batch = 100
 
-  /// Makes `count` pairs, all up.
+  /// Creates `count` veth pairs and brings them up.
   init(_ count: Int, at host: LabNamespace, in run: ScenarioRun) throws {
     let netns = try LabNamespace("crowd")
     for place in [host, netns] {
@@ -43,9 +41,7 @@ final class IdlePorts: Sendable {
     self.netns = netns
   }
 
-  /// Each container says once that it is there, as `weft attach` has it do.
-  ///
-  /// Returns how many frames that were.
+  /// Sends gratuitous ARP from each container, as `weft attach` does. Returns the frame count.
   func announce() throws -> Int {
     try netns.configure { (netlink) throws(HostNetworkError) in
       let ends = try netlink.links().filter { $0.name != "lo" }
@@ -60,7 +56,8 @@ final class IdlePorts: Sendable {
 }
 
 extension NetlinkSocket {
-  /// Makes pairs whose ends here have neither ARP nor, by the room's default, IPv6.
+  /// Creates veth pairs with ARP disabled on the local ends. IPv6 is off by the namespace's
+  /// default.
   fileprivate mutating func makePairs(
     _ numbers: Range<Int>, peersIn netns: LabNamespace
   ) throws(HostNetworkError) -> [Link] {
@@ -77,9 +74,8 @@ extension NetlinkSocket {
   }
 }
 
-/// Many ports besides the two busy ones.
 extension WeftHost {
-  /// Opens a port for each of a crowd; returns how many seconds each took.
+  /// Opens a data plane port for each idle veth. Returns the seconds taken per port.
   func serve(_ crowd: IdlePorts, in run: ScenarioRun) throws -> [Double] {
     let links = crowd.links
     let engine = try engine()
@@ -91,7 +87,7 @@ extension WeftHost {
     }
   }
 
-  /// Has each of a crowd, which is served, send a little, and waits until all of it was received.
+  /// Sends gratuitous ARP on every idle port and waits until the worker has received all of it.
   func handle(_ crowd: IdlePorts, in run: ScenarioRun) throws {
     let before = FrameAccounting(values: try counters()).received
     let wanted = try before + UInt64(crowd.announce())
@@ -104,7 +100,7 @@ extension WeftHost {
       .failed, "the ports got \(received - before) of \(wanted - before) frames sent to them")
   }
 
-  /// Asks for the state of each port of a crowd, as a status does; returns seconds for each.
+  /// Queries each idle port's status. Returns the seconds taken per port.
   func inspect(at crowd: IdlePorts, in run: ScenarioRun) throws -> [Double] {
     let engine = try engine()
     return try inBatches(of: crowd.links.count, in: run) { number in
@@ -116,7 +112,7 @@ extension WeftHost {
     }
   }
 
-  /// Closes the ports of a crowd; returns how many seconds each took.
+  /// Closes the idle ports. Returns the seconds taken per port.
   func leave(_ crowd: IdlePorts, in run: ScenarioRun) throws -> [Double] {
     let engine = try engine()
     return try inBatches(of: crowd.links.count, in: run) { number in
@@ -126,7 +122,7 @@ extension WeftHost {
     }
   }
 
-  /// Does something for each of `count` ports inside of the host's room, and measures each time.
+  /// Runs and times `body` for each port index, in the host's network namespace.
   private func inBatches(
     of count: Int, in run: ScenarioRun, _ body: @escaping @Sendable (Int) throws -> Void,
     progress: (Int) -> String?

@@ -3,21 +3,19 @@
 import HostNetwork
 import Inet
 
-/// The kernel's way: a bridge with the container's veth and, towards the wire, a VXLAN device.
+/// The kernel competitor: a Linux bridge with a veth and a VXLAN device.
 ///
-/// Everything is entered beforehand: stations, endpoint, neighbour. The path is the kernel's
-/// fastest, without learning at the tunnel and without checksums.
+/// It uses the fastest configuration: static FDB and ARP entries, and no tunnel learning or
+/// checksums.
 struct KernelSwitch: SwitchUnderTest {
   let bench: ForwardingTestbed
 
-  /// Builds it between the bench's two ports.
-  ///
-  /// Packets from the generator are handled on `cores` (RPS), or if nil where they arrive.
+  /// Connects the testbed's two ports. If `cores` is given, enables RPS on those cores.
   init(bench: ForwardingTestbed, cores: [Int]?) throws {
     self.bench = bench
     let (near, far, way) = (bench.nearPort.index, bench.farPort.index, bench.flows.way)
     try bench.host.configure { (netlink) throws(HostNetworkError) in
-      // Where br_netfilter is loaded, bridged packets would go through the firewall's hooks.
+      // Keep bridged packets out of netfilter if br_netfilter is loaded.
       for family in ["ip", "ip6", "arp"] {
         try Sysctl("net/bridge/bridge-nf-call-\(family)tables").set("0")
       }
@@ -51,7 +49,7 @@ struct KernelSwitch: SwitchUnderTest {
 }
 
 extension NetlinkSocket {
-  /// Makes the VXLAN device over the wire, with the host's address and its neighbour.
+  /// Creates the VXLAN device, and adds the underlay's address and static ARP entry.
   mutating func createTunnel(
     _ tunnel: Tunnel, over wire: InterfaceIndex
   ) throws(HostNetworkError) -> InterfaceIndex {

@@ -6,32 +6,31 @@ import HostNetwork
 import Inet
 import Reports
 
-/// A real `weftd` on one of two hosts; the second dials the first.
-///
-/// It has a `/run` of its own, and its files in a folder that `end` takes away.
+/// A `weftd` process on one of two hosts; the second dials the first. It has a private `/run` and a
+/// temporary directory that `end` removes.
 final class LabDaemon: Sendable {
-  /// Which daemon it is, and what its file says.
+  /// The daemon's executable and configuration.
   struct Options: Equatable, Sendable {
-    /// Nil: the one beside this program.
+    /// The path of `weftd`, or nil for the one next to pktbench.
     var program: String?
-    /// Nil leaves the key out, which older builds do not know.
+    /// Nil omits the key, for builds that do not support it.
     var datapath: String?
     var underlayMode: String?
     var isEncrypted: Bool = false
     var isOverIPv6: Bool = false
-    /// Further sections of its file.
+    /// Extra TOML appended to the configuration.
     var sections: String = ""
   }
 
   let process: LabProcess
   let host: LabNamespace
   private let program: String
-  /// The path of the `weft` beside it, or else of ours.
+  /// The path of the `weft` CLI next to the daemon, or else next to pktbench.
   private let client: String
   private let directory: URL
   private let run: ScenarioRun
 
-  /// Starts it on the host of this number, with one worker.
+  /// Starts a daemon with one worker on the host with index `number`.
   convenience init(
     _ options: Options, on number: Int, of hosts: TwoHostTopology, core: Int, in run: ScenarioRun
   ) throws {
@@ -70,7 +69,7 @@ final class LabDaemon: Sendable {
     try self.init(program, in: directory, on: side.host, run)
   }
 
-  /// Starts the same program with the same files, after `stop`.
+  /// Restarts a stopped daemon with the same executable and files.
   convenience init(succeeding former: LabDaemon) throws {
     try self.init(former.program, in: former.directory, on: former.host, former.run)
   }
@@ -92,28 +91,27 @@ final class LabDaemon: Sendable {
 
   var api: ControlClient { ControlClient(socketPath: directory.path + "/weft.sock") }
 
-  /// The file of its store.
   var storePath: String { directory.path + "/weft.db" }
 
-  /// Sends it a signal, and waits until it has ended; its files stay.
+  /// Signals the daemon and waits for it to exit. Keeps its files.
   func stop(by signal: Int32) throws(ScenarioError) {
     guard process.end(by: signal, seconds: 60) else {
       throw ScenarioError(.failed, "weftd did not exit; last output: \(process.lastLines)")
     }
   }
 
-  /// Waits until frames can pass to the other host.
+  /// Waits until the connection to the other host is established.
   func awaitPeer() throws {
     try process.wait(until: "finds the other one", in: run) { try connection() != nil }
   }
 
-  /// How frames pass to the other host; nil if they do not.
+  /// Returns the established peer connection, if any.
   func connection() throws -> ConnectionReport? {
     let all: [ConnectionReport] = try query(["status", "connections"])
     return all.first { $0.state == .established }
   }
 
-  /// Its status, once the frames in it add up.
+  /// Waits until the frame accounting balances, and returns the status.
   func balancedStatus() throws -> StatusReport {
     var status: StatusReport = try query(["status"])
     try process.wait(until: "accounts for all frames", or: .failed, in: run) {
@@ -129,7 +127,7 @@ final class LabDaemon: Sendable {
     try command(["attach", "--netns", container.path, "\(address)/12"] + options)
   }
 
-  /// Runs `weft` with these words, and gives what it has printed.
+  /// Runs the `weft` CLI against this daemon and returns its output.
   @discardableResult
   func command(_ words: [String]) throws -> String {
     try run.check()
@@ -140,7 +138,7 @@ final class LabDaemon: Sendable {
     try JSONCoding.decode(Answer.self, from: Data(try command(words + ["--json"]).utf8))
   }
 
-  /// Ends it and removes what it left; once more does nothing.
+  /// Kills the daemon and removes its files. Idempotent.
   func end() {
     process.end()
     try? FileManager.default.removeItem(at: directory)

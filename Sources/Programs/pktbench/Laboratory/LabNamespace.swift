@@ -5,22 +5,19 @@ import Foundation
 import HostNetwork
 import Laboratory
 
-/// A network namespace of the laboratory, which nobody else knows.
-///
-/// It has no name, only descriptors of this process. So it goes with the process, however that
-/// ends, and takes its interfaces with it.
+/// An anonymous network namespace. Only this process's descriptors keep it alive, so it and its
+/// interfaces are deleted even if the process crashes.
 final class LabNamespace: Sendable {
-  /// What it is for, in messages.
+  /// A label for messages.
   let name: String
   let namespace: NetworkNamespace
 
-  /// Makes an empty one.
   init(_ name: String) throws(HostNetworkError) {
     self.name = name
     namespace = try NetworkNamespace.make()
   }
 
-  /// Runs `body` inside, on a thread of its own, with a netlink socket of the room.
+  /// Runs `body` on a separate thread in the namespace, with a netlink socket.
   func configure<Value: Sendable>(
     _ body: @escaping @Sendable (inout NetlinkSocket) throws(HostNetworkError) -> Value
   ) throws(HostNetworkError) -> Value {
@@ -30,14 +27,14 @@ final class LabNamespace: Sendable {
     }
   }
 
-  /// Runs `body` inside, whatever its errors are.
+  /// Runs `body` on a separate thread in the namespace.
   func visit<Value: Sendable>(
     _ body: @escaping @Sendable () throws -> Value
   ) throws -> Value {
     try namespace.run { () throws(HostNetworkError) in Result { try body() } }.get()
   }
 
-  /// Has packets that arrive at an interface handled on these cores (RPS), or where they arrive.
+  /// Sets an interface's RPS cores. An empty list disables RPS.
   func spreadReceiving(at interface: String, over cores: [Int]) throws(ScenarioError) {
     let mask = LabNamespace.mask(of: cores)
     do {
@@ -56,7 +53,7 @@ final class LabNamespace: Sendable {
     }
   }
 
-  /// Cores as the kernel writes sets of them: groups of 32 bits, the highest first.
+  /// Formats a kernel CPU mask: comma-separated 32-bit hex groups, most significant first.
   static func mask(of cores: [Int]) -> String {
     let groups = (cores.max() ?? 0) / 32
     return (0...groups).reversed().map { group in
@@ -78,14 +75,13 @@ final class LabNamespace: Sendable {
 }
 
 extension LabNamespace {
-  /// By what other programs can name it.
+  /// A path by which other processes can open the namespace.
   var path: String {
     "/proc/\(ProcessInfo.processInfo.processIdentifier)/fd/\(namespace.rawDescriptor)"
   }
 
-  /// Runs a program inside, and gives what it has printed; throws that if it fails.
-  ///
-  /// The program ends with this process, however that ends.
+  /// Runs a command in the namespace and returns its output. Throws if it fails. The child is
+  /// killed if this process exits.
   @discardableResult
   func output(of command: [String]) throws -> String {
     do {
@@ -101,7 +97,7 @@ extension LabNamespace {
     }
   }
 
-  /// Runs commands inside, whose words have blanks between them and none within.
+  /// Runs commands in the namespace. Arguments are split on spaces, without quoting.
   func run(_ lines: String...) throws {
     for line in lines { try output(of: line.split(separator: " ").map { String($0) }) }
   }

@@ -6,13 +6,13 @@ import HostNetwork
 import Laboratory
 import Synchronization
 
-/// Somebody else's program, running in a room, with its input and output in our hands.
+/// A child process in a network namespace, with piped input and output.
 ///
-/// The thread that started it waits until it has ended, because the kernel kills the program when
-/// that thread goes: it cannot outlive this process, however that ends. It sees a `/run` and a
-/// `/sys/fs/bpf` of its own, so that nothing it writes there stays.
+/// A parent-death signal stops it from outliving pktbench. That signal is tied to the spawning
+/// thread, which therefore waits for the child. Private `/run` and `/sys/fs/bpf` mounts keep it
+/// from leaving files there.
 final class LabProcess: Sendable {
-  /// What it is called in messages.
+  /// A label for messages.
   let name: String
   private let process: ChildProcess
   private let toChild = Pipe()
@@ -20,10 +20,10 @@ final class LabProcess: Sendable {
   private let text = Mutex("")
   private let ended = DispatchSemaphore(value: 0)
 
-  /// Starts a program with its arguments; it is looked for like a shell does.
+  /// Starts a command, searching `PATH`.
   init(_ name: String, _ command: [String], in netns: LabNamespace) throws(ScenarioError) {
     self.name = name
-    // Writing to a program that has ended must be an error, not our end.
+    // Writing to an exited child must fail instead of killing this process.
     Glibc.signal(SIGPIPE, SIG_IGN)
     let ends: [FileHandle] = [toChild.fileHandleForReading, fromChild.fileHandleForWriting]
     defer { for end in ends { try? end.close() } }
@@ -38,7 +38,7 @@ final class LabProcess: Sendable {
     }
   }
 
-  /// Has the program find what it needs, and end when its parent does.
+  /// A shell script that sets up the private mounts and parent-death signal, then runs the command.
   private static let preparation = """
     mount -t bpf bpf /sys/fs/bpf && mount -t tmpfs tmpfs /run && \
     exec setpriv --pdeathsig KILL stdbuf -oL "$@"
@@ -63,7 +63,7 @@ final class LabProcess: Sendable {
     return try outcome.withLock { $0 }.get()
   }
 
-  /// What it has said since the last call, once that ends with `mark`.
+  /// Waits until the buffered output ends with `mark`, then returns and clears it.
   func output(endingWith mark: String, seconds: Double) throws(ScenarioError) -> String {
     let deadline = Date(timeIntervalSinceNow: seconds)
     while true {
@@ -81,7 +81,8 @@ final class LabProcess: Sendable {
       "\(name) \(process.isRunning ? "does not answer" : "has ended"); last output: \(lastLines)")
   }
 
-  /// Waits for so many seconds at least, or until it ends; `deed` is what it should have done.
+  /// Polls `isDone`. Throws on timeout or if the process exits; `deed` names the condition in the
+  /// error.
   func wait(
     until deed: String, or status: ExitStatus = .unavailable, seconds: Int = 30,
     in run: ScenarioRun, _ isDone: () throws -> Bool
@@ -94,18 +95,17 @@ final class LabProcess: Sendable {
     throw ScenarioError(status, "\(name) never \(deed); last output: \(lastLines)")
   }
 
-  /// What it said last.
+  /// The last three lines of output, for error messages.
   var lastLines: String {
     text.withLock { $0 }.split(separator: "\n").suffix(3).joined(separator: "; ")
   }
 
-  /// The number of its process, which is its own, as everything in front of it gives way to it.
+  /// The program's PID. All wrapper commands `exec`, so it is preserved.
   var identifier: Int32 { process.id }
 
-  /// Whether it has not ended.
   var isRunning: Bool { process.isRunning }
 
-  /// Writes a line to its input.
+  /// Writes a line to the process's standard input.
   func sendMessage(_ line: String) throws(ScenarioError) {
     do {
       try toChild.fileHandleForWriting.write(contentsOf: Data((line + "\n").utf8))
@@ -114,13 +114,11 @@ final class LabProcess: Sendable {
     }
   }
 
-  /// Takes it off the processor.
   func pause() { process.signal(SIGSTOP) }
 
-  /// Puts it back.
   func resume() { process.signal(SIGCONT) }
 
-  /// Ends it, and waits a while until it is gone, which it returns; once more does nothing.
+  /// Signals the process and returns whether it exited within `seconds`. Idempotent.
   @discardableResult
   func end(by signal: Int32 = SIGKILL, seconds: Double = 10) -> Bool {
     process.signal(signal)
@@ -130,9 +128,9 @@ final class LabProcess: Sendable {
   }
 }
 
-/// Other people's programs, whose packages are called as they are.
+/// Checks for third-party programs whose package has the same name.
 enum ExternalTool {
-  /// Throws unless it is in `PATH`.
+  /// Throws unless the program is in `PATH`.
   static func require(_ name: String) throws(ScenarioError) {
     let folders: [Substring] = (ProcessInfo.processInfo.environment["PATH"] ?? "")
       .split(separator: ":")

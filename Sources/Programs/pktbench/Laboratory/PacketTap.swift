@@ -3,12 +3,12 @@
 import CLaboratory
 import HostNetwork
 
-/// Watches how long the tunnel's packets are at a host's end of the wire, where tcpdump would: on
-/// their way out after GSO, on their way in after GRO.
+/// Measures tunnel packet sizes on a host's underlay as tcpdump would see them: after GSO on
+/// egress, after GRO on ingress.
 struct PacketTap {
   private let task: PinnedTask<Int64>
 
-  /// Begins at once, and ends at a moment of `Stopwatch`.
+  /// Starts capturing until the `Stopwatch` time `end`.
   init(at side: TwoHostTopology.Side, isOutgoing: Bool, until end: UInt64) {
     let interface: Int32 = side.wire.index.rawValue
     task = PinnedTask(in: side.host, core: nil) {
@@ -16,7 +16,7 @@ struct PacketTap {
     }
   }
 
-  /// Waits for its end, and gives the bytes of the longest frame; 0 if there was none.
+  /// Waits for the capture to finish. Returns the longest frame's length, or 0 if there was none.
   func longest() throws -> Int {
     let result: Int64 = try task.wait()
     guard result >= 0 else {

@@ -6,12 +6,12 @@ import Glibc
 import Inet
 import Synchronization
 
-/// Small datagrams or requests by TCP from one room to another and back, one at a time.
+/// Measures UDP or TCP round-trip time between two namespaces, one request at a time.
 final class RoundTripProbe: Sendable {
   private let asker: LabNamespace
   private let answerer: LabNamespace
   private let cores: BenchmarkCores?
-  /// Whether both ends go before all ordinary threads of their cores.
+  /// Whether the client and server threads use SCHED_FIFO.
   private let goesFirst: Bool
   private let run: ScenarioRun
   private let question: Int32
@@ -21,9 +21,8 @@ final class RoundTripProbe: Sendable {
   /// Ethernet, IPv4 and UDP headers.
   static let headersLength = 14 + 20 + 8
 
-  /// Opens a UDP socket in each container.
-  ///
-  /// Both ends go first, so that a worker that spins on the same core does not keep them waiting.
+  /// Opens a UDP socket in each container. Both ends use SCHED_FIFO so that a worker spinning on
+  /// the same core cannot delay them.
   init(between hosts: TwoHostTopology, cores: BenchmarkCores, in run: ScenarioRun) throws {
     (asker, answerer, goesFirst) = (hosts.sides[0].container, hosts.sides[1].container, true)
     self.cores = cores
@@ -40,7 +39,7 @@ final class RoundTripProbe: Sendable {
     }
   }
 
-  /// Opens a TCP connection, whose ends are ordinary threads.
+  /// Opens a TCP connection. Both ends run at normal priority.
   init(along course: TCPTestStream.Parameters, in run: ScenarioRun) throws {
     let listener: Int32 = try course.listen()
     defer { Glibc.close(listener) }
@@ -56,10 +55,10 @@ final class RoundTripProbe: Sendable {
     (cores, self.run) = (course.cores, run)
   }
 
-  /// The median of round trips with `length` bytes of payload, in microseconds; the progress has
-  /// more, under `name`.
+  /// Measures the median RTT in microseconds for `length` payload bytes, and logs details under
+  /// `name`.
   func sample(of name: String, length: Int, pause: Double, seconds: Double) throws -> Sample {
-    // The first ones find a port that was just opened, and cold memory.
+    // Warm up the port and caches.
     _ = try times(length: UInt32(length), pause: 0, seconds: min(0.1, seconds))
     let processor = ProcessorTimes.now()
     let times = try times(length: UInt32(length), pause: pause, seconds: seconds)
@@ -74,8 +73,7 @@ final class RoundTripProbe: Sendable {
     return sample
   }
 
-  /// Sends `length` bytes for this long, at least 16 times, with a pause in between, and gives how
-  /// long each was under way there and back; those that were lost are not among them.
+  /// Pings for `seconds`, and at least 16 times, sleeping `pause` seconds before each request.
   private func times(length: UInt32, pause: Double, seconds: Double) throws -> Times {
     let ending = AtomicFlag()
     let (question, answer, goesFirst, run) = (self.question, self.answer, self.goesFirst, self.run)
@@ -124,17 +122,15 @@ final class RoundTripProbe: Sendable {
 }
 
 extension RoundTripProbe {
-  /// How long datagrams took.
+  /// The results of a series of pings.
   struct Times: Equatable, Sendable {
-    /// Datagrams sent.
     var sent = 0
-    /// How long those took that came back.
+    /// The round-trip times of the answered requests.
     var nanoseconds: [Double] = []
 
-    /// The middle one; nil if none came back.
     var median: Double? { SampleStatistics(nanoseconds)?.median }
 
-    /// The time within which this share of them came back; nil if none did.
+    /// Returns the RTT quantile for `share` (0 to 1), or nil if there were no replies.
     func within(_ share: Double) -> Double? {
       let sorted = nanoseconds.sorted()
       guard !sorted.isEmpty else { return nil }
@@ -143,7 +139,6 @@ extension RoundTripProbe {
   }
 }
 
-/// Says once, from one thread to another, that something is over.
 private final class AtomicFlag: Sendable {
   private let value = Atomic<Bool>(false)
 

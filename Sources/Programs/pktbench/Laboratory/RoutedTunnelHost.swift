@@ -2,14 +2,13 @@
 
 import Foundation
 
-/// Another program's encrypted tunnel on one of the two hosts; it routes the containers' packets.
+/// One end of a wireguard-go or Nebula tunnel, which routes the containers' packets.
 ///
-/// The host takes what its container sends to the other one by answering to that one's hardware
-/// address.
+/// The host takes on the remote container's MAC address in order to receive its traffic.
 final class RoutedTunnelHost {
   private let process: LabProcess
 
-  /// The MTU of their tunnels over a wire; neither knows longer packets than 9000 bytes.
+  /// The tunnel MTU. Neither program supports packets over 9000 bytes.
   static func mtu(over tunnel: Tunnel) -> Int { min(tunnel.wireMTU, 9000) - 80 }
 
   /// Throws if the program is not installed.
@@ -26,7 +25,7 @@ final class RoutedTunnelHost {
     }
   }
 
-  /// Starts one on each host.
+  /// Starts a tunnel endpoint on each host.
   static func pair(
     _ name: String, on hosts: TwoHostTopology, directory: URL
   ) throws -> [RoutedTunnelHost] {
@@ -61,7 +60,6 @@ final class RoutedTunnelHost {
       name, ["env"] + values + ["sh", "-ec", RoutedTunnelHost.preparation + program], in: side.host)
   }
 
-  /// Ends it.
   func end() { process.end() }
 
   private static let preparation = """

@@ -1,17 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What is built between the two ports of a bench and moves frames from one to the other.
+/// A switch implementation that forwards between a testbed's two ports.
 protocol SwitchUnderTest {
   var bench: ForwardingTestbed { get }
-  /// Takes its place on the processor, if it had left it.
+  /// Resumes a switch suspended by `rest`.
   func wake() throws
-  /// Throws unless a frame of each flow arrives as it should; it is awake.
+  /// Throws unless a frame of each flow arrives intact. The switch must be awake.
   func prove() throws
-  /// Leaves the processor to whoever is measured next.
+  /// Suspends a busy-polling switch so that it does not disturb other measurements.
   func rest() throws
-  /// Measures once, while awake.
+  /// Takes one sample. The switch must be awake.
   func sample(_ load: OfferedLoad) throws -> Sample
-  /// Takes everything down.
   func close()
 }
 
@@ -20,7 +19,7 @@ extension SwitchUnderTest {
   func prove() throws { try bench.prove() }
   func rest() throws {}
 
-  /// Awake for as long as `body` takes.
+  /// Wakes the switch for the duration of `body`.
   func awake<Value>(_ body: () throws -> Value) throws -> Value {
     try wake()
     let result = Result { try body() }
@@ -29,11 +28,10 @@ extension SwitchUnderTest {
   }
 }
 
-/// What a generator is to send.
+/// The duration and rate of generated traffic.
 struct OfferedLoad: Equatable, Sendable {
-  /// For how long.
   var seconds: Double
-  /// Frames in a second; nil for as many as the kernel takes.
+  /// Frames per second, or nil for no limit.
   var pace: Double?
 }
 

@@ -5,39 +5,37 @@ import Foundation
 import Inet
 import Synchronization
 
-/// One TCP stream from one room to another, every byte of it compared.
+/// A TCP stream between two namespaces that verifies every byte.
 ///
-/// It follows a timetable: what arrives before `begin` only gets it going, what arrives until `end`
-/// is counted, and then all that is still under way is awaited.
+/// It warms up until the schedule's `begin`, counts bytes until `end`, then drains.
 struct TCPTestStream {
-  /// Moments of the monotonic clock, in nanoseconds.
+  /// The measurement interval, in `Stopwatch` nanoseconds.
   struct Schedule: Sendable {
     let begin: UInt64
     let end: UInt64
   }
 
-  /// Where one of its ends is.
   struct Endpoint: Sendable {
     let netns: LabNamespace
     let address: IPv4Address
   }
 
-  /// From whom to whom it goes, and how.
+  /// A stream's endpoints and socket options.
   struct Parameters: Sendable {
     let from: Endpoint
     let to: Endpoint
-    /// What the sender connects to, where NAT stands before the receiver.
+    /// The address to connect to if the receiver is behind NAT.
     var published: IPv4Address?
-    /// Tells it from other streams at the same time.
+    /// The stream's index among concurrent streams, which determines its port.
     var number: Int = 0
-    /// Where it is sent and received; nil leaves that to the kernel.
+    /// The cores of the sender and receiver, or nil to leave them unpinned.
     var cores: BenchmarkCores?
-    /// Whether both ends use cubic, whatever the machine's congestion control is.
+    /// Whether to force CUBIC congestion control.
     var isCubic: Bool = false
-    /// Whether the ends' addresses are the last bytes of those in fd00::/96 that it goes between.
+    /// Whether to use IPv6, with the endpoints' addresses embedded in fd00::/96.
     var isIPv6: Bool = false
 
-    /// The receiver's port, before and behind NAT.
+    /// The destination port, which NAT does not change.
     var port: UInt16 { UInt16(5001 + number) }
 
     /// Opens the receiver's listening socket.
@@ -52,7 +50,7 @@ struct TCPTestStream {
       return listener
     }
 
-    /// Connects; the calling thread is in the sender's room.
+    /// Connects to the receiver. Must be called in the sender's namespace.
     func connect() throws -> Int32 {
       let socket: Int32 = claboratory_connect((published ?? to.address).bits, isIPv6, port, isCubic)
       try TCPTestStream.check(Int64(socket), "connect")
@@ -60,24 +58,22 @@ struct TCPTestStream {
     }
   }
 
-  /// What came of it.
   struct Outcome: Equatable, Sendable {
-    /// Bytes between the two moments.
+    /// Bytes received during the measurement interval.
     var counted: Int64
-    /// Bytes sent and received in all.
+    /// Total bytes, including warm-up and draining.
     var sent: Int64
     var received: Int64
-    /// Segments that were sent again.
     var retransmissions: Int64
   }
 
   private let sender: PinnedTask<(sent: Int64, retransmissions: Int64)>
   private let receiver: PinnedTask<(counted: Int64, received: Int64)>
 
-  /// Bytes of the stream in a full packet, behind IPv4, TCP and its time stamps.
+  /// The payload of a full TCP segment over IPv4, with the timestamp option.
   static func segmentLength(mtu: Int) -> Int { mtu - 20 - 32 }
 
-  /// Begins to send on the first core and to receive on the second.
+  /// Starts a stream between the two containers, with pinned sender and receiver.
   init(
     between hosts: TwoHostTopology, cores: BenchmarkCores, _ timetable: Schedule,
     in run: ScenarioRun
@@ -87,7 +83,7 @@ struct TCPTestStream {
     )
   }
 
-  /// Begins to send and to receive.
+  /// Starts the sender and receiver threads.
   init(_ course: Parameters, _ timetable: Schedule, in run: ScenarioRun) throws {
     let listener = try course.listen()
     receiver = PinnedTask(in: course.to.netns, core: course.cores?.worker) {
@@ -99,7 +95,7 @@ struct TCPTestStream {
     }
   }
 
-  /// Waits for the end of both.
+  /// Waits for the stream to finish and returns its counters.
   func outcome() throws -> Outcome {
     let sent = Result { try sender.wait() }
     let received = try receiver.wait()
@@ -152,7 +148,7 @@ struct TCPTestStream {
     return (counted, early + counted + late)
   }
 
-  /// Receives until a moment or the end of the stream.
+  /// Receives until the deadline or EOF. Returns the byte count.
   private static func take(
     _ socket: Int32, after offset: Int64, until end: UInt64, _ run: ScenarioRun
   ) throws -> Int64 {
@@ -171,7 +167,7 @@ struct TCPTestStream {
     return taken
   }
 
-  /// How long a call goes on before it looks whether the run is to end.
+  /// The interval between checks for interruption, in nanoseconds.
   private static let slice: UInt64 = 50_000_000
 
   @discardableResult
@@ -183,12 +179,11 @@ struct TCPTestStream {
 }
 
 extension TwoHostTopology.Side {
-  /// Its container as the end of a stream.
   var end: TCPTestStream.Endpoint { TCPTestStream.Endpoint(netns: container, address: address) }
 }
 
 extension TCPTestStream.Schedule {
-  /// Waits for its end, and gives the processor time of the machine since its beginning.
+  /// Waits for the interval to end and returns the machine-wide CPU time used during it.
   func busySeconds(in run: ScenarioRun) throws -> Double? {
     try run.wait(until: begin)
     let processor = ProcessorTimes.now()

@@ -3,19 +3,18 @@
 import Foundation
 import HostNetwork
 
-/// DPDK's testpmd over AF_XDP, which hands every frame from one port to the other and looks at none
-/// of them: what the sockets alone cost.
+/// DPDK's testpmd in I/O forwarding mode over AF_XDP: a baseline for the cost of the sockets alone.
 ///
-/// It polls without a pause, on the core of our worker; so it is stopped but for its samples.
+/// It busy-polls on the worker's core, so it is suspended between samples.
 struct TestpmdSwitch: SwitchUnderTest {
   let bench: ForwardingTestbed
   private let process: LabProcess
 
-  /// What has to be installed for it.
+  /// The required Debian packages.
   static let packages = "dpdk-dev and librte-net-af-xdp23"
   private static let prompt = "testpmd> "
 
-  /// Throws what to install if it is not there.
+  /// Throws with installation instructions if testpmd is missing.
   static func check() throws(ScenarioError) {
     let folders = (ProcessInfo.processInfo.environment["PATH"] ?? "").split(separator: ":")
     let paths = folders.map { "\($0)/dpdk-testpmd" }
@@ -26,7 +25,7 @@ struct TestpmdSwitch: SwitchUnderTest {
         + "testpmd out of --against")
   }
 
-  /// Starts it between the bench's two ports and leaves it stopped.
+  /// Starts testpmd on the testbed's two ports and suspends it.
   init(bench: ForwardingTestbed, cores: BenchmarkCores, in run: ScenarioRun) throws {
     self.bench = bench
     let process = try LabProcess(
@@ -69,7 +68,7 @@ struct TestpmdSwitch: SwitchUnderTest {
     return sample
   }
 
-  /// Frames that the kernel could not give it, and those that it could not send.
+  /// Returns the kernel's RX drops plus testpmd's TX drops.
   private func dropped() throws -> UInt64 {
     let missed = try bench.host.configure { (netlink) throws(HostNetworkError) in
       try netlink.receiveDropped("port0")
@@ -92,16 +91,14 @@ struct TestpmdSwitch: SwitchUnderTest {
   }
 }
 
-/// What `show fwd stats all` says.
+/// The parsed output of testpmd's `show fwd stats all`.
 struct TestpmdStatistics: Equatable {
-  /// Frames it received and could not send.
+  /// TX drops.
   private(set) var dropped: UInt64 = 0
-  /// Spent in turns that found something.
+  /// Time spent in non-idle iterations.
   private(set) var busySeconds = 0.0
 
-  /// Reads the sum of all ports; nil if there is none.
-  ///
-  /// Before the first frame there is no line about cycles.
+  /// Parses the totals for all ports. The CPU cycles line is absent until the first frame.
   init?(_ text: String) {
     let lines = text.split(separator: "\n").drop { !$0.contains("Accumulated forward statistics") }
     let sent = lines.first { $0.contains("TX-packets:") }

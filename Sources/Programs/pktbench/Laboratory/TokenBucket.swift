@@ -1,24 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Lets frames go at a pace, in small bursts.
-///
-/// What could not be sent in time is not made up for: after a pause the next burst is no longer
-/// than any other, so that a generator that was kept from its core does not flood the forwarder.
+/// A frame rate limiter. Its small capacity keeps a preempted generator from flooding the switch
+/// when it resumes.
 struct TokenBucket {
-  /// Frames in a burst at most.
+  /// The bucket's capacity, in frames.
   static let burstMax = 32
 
   private let framesPerNanosecond: Double
   private var tokens = 0.0
   private var last: UInt64
 
-  /// An empty bucket; `pace` is in frames a second and above 0.
+  /// Creates an empty bucket. `pace` is in frames per second and must be positive.
   init(pace: Double, at nanoseconds: UInt64) {
     framesPerNanosecond = pace / 1e9
     last = nanoseconds
   }
 
-  /// Takes what may go now, from 0 to `burstMax` frames.
+  /// Removes and returns the available whole tokens.
   mutating func take(at nanoseconds: UInt64) -> Int {
     let passed = nanoseconds > last ? nanoseconds - last : 0
     last = max(last, nanoseconds)
@@ -28,7 +26,7 @@ struct TokenBucket {
     return whole
   }
 
-  /// Puts back what was taken and did not go.
+  /// Returns unused tokens to the bucket.
   mutating func giveBack(_ frames: Int) {
     tokens = min(tokens + Double(frames), Double(TokenBucket.burstMax))
   }

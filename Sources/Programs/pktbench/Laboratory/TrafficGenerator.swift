@@ -8,10 +8,9 @@ import Synchronization
 import Tables
 import XDP
 
-/// Sends through an AF_XDP socket on a container's interface, as fast as it can or at a pace.
+/// An AF_XDP traffic generator with optional rate limiting, running on a pinned thread.
 ///
-/// The frames are written once; every send is a descriptor and, in the kernel, one copy. It runs on
-/// a thread of its own that is pinned to one core.
+/// Frames are built once, so each send costs one descriptor and one kernel copy.
 final class TrafficGenerator: Sendable {
   /// Frames that the kernel took.
   private let sentCount = Atomic<Int>(0)
@@ -21,7 +20,7 @@ final class TrafficGenerator: Sendable {
   private let netns: LabNamespace
   private let core: Int
 
-  /// Binds queue 0 of an interface in a room.
+  /// Binds to queue 0 of an interface in `netns`.
   init(netns: LabNamespace, interface: String, flows: TrafficProfile, core: Int) throws {
     self.netns = netns
     self.core = core
@@ -42,7 +41,7 @@ final class TrafficGenerator: Sendable {
     rings = Mutex(GeneratorRings(socket: socket, size: flows.sentLength))
   }
 
-  /// Sends at most `limit` frames; returns how many the kernel took, and in how many seconds.
+  /// Sends at most `limit` frames. Returns the number sent and the elapsed time.
   func run(_ load: OfferedLoad, limit: Int = .max) throws -> (frames: Int, seconds: Double) {
     let core = UInt32(self.core)
     return try netns.visit {
@@ -76,7 +75,7 @@ struct GeneratorRings: ~Copyable {
     var appended = 0
     var now = start
     while appended < limit, now < end {
-      // A round of many bursts for each look at the clock, but for those that keep a pace.
+      // Without a rate limit, send several bursts per clock read.
       for _ in 0..<(bucket == nil ? 16 : 1) where appended < limit {
         let allowed = bucket?.take(at: Stopwatch.now) ?? 256
         let added = append(min(limit - appended, allowed))
@@ -85,7 +84,7 @@ struct GeneratorRings: ~Copyable {
         let completed = complete()
         appended += added
         taken += completed
-        // All frames are under way on another core: waiting costs this one nothing.
+        // All frames are in flight on another core, so sleeping loses no throughput.
         if added == 0, completed == 0, bucket == nil { usleep(20) }
       }
       now = Stopwatch.now

@@ -7,32 +7,29 @@ import Wire
 ///
 /// Competitors see the same frames in the same order.
 struct TrafficProfile: Sendable {
-  /// Bytes of a frame between containers, without its frame check sequence.
+  /// The inner frame size in bytes, excluding the FCS.
   let size: Int
-  /// Which way they go.
   let way: TrafficDirection
 
-  /// The sending station.
   static let source = MACAddress(bits: 0x02_00_00_00_00_01)
-  /// The receiving stations.
   static let destinations = (0..<16).map { MACAddress(bits: 0x02_00_00_00_01_00 + UInt64($0)) }
-  /// Frames that differ.
+  /// The number of flows.
   static let count = 512
 
   private static let firstPort = 10_000
   private static let headersLength = 14 + 20 + 8
 
-  /// What the remote host puts in front of its frames.
+  /// The outer headers of packets from the remote host.
   private static let envelope = VXLANTemplate(
     sourceMAC: ForwardingTestbed.remoteMAC, destinationMAC: ForwardingTestbed.wireMAC,
     source: ForwardingTestbed.remoteAddress,
     destination: ForwardingTestbed.hostAddress, destinationPort: 4789,
     network: ForwardingTestbed.network)
 
-  /// Bytes of what the generator sends for a frame.
+  /// The length of a generated frame, including any outer headers.
   var sentLength: Int { way == .decap ? size + VXLANTemplate.length : size }
 
-  /// Writes what the generator sends for flow `number` into `bytes`, which has `sentLength` bytes.
+  /// Writes the frame for flow `number`. `bytes` must have `sentLength` elements.
   func write(_ number: Int, into bytes: inout MutableSpan<UInt8>) {
     guard way == .decap else { return writeInner(number, into: &bytes, at: 0) }
     var header = [UInt8](repeating: 0, count: VXLANTemplate.length)
@@ -43,7 +40,7 @@ struct TrafficProfile: Sendable {
     writeInner(number, into: &bytes, at: VXLANTemplate.length)
   }
 
-  /// The flow for which exactly these bytes have to come out at the far end; nil if none.
+  /// Verifies a frame received by the sink. Returns its flow index, or nil if it is invalid.
   func flow(of bytes: [UInt8]) -> Int? {
     guard way == .encap else { return flow(ofInner: bytes) }
     guard case .opened(let opened) = parseVXLAN(bytes.span),
@@ -61,7 +58,7 @@ struct TrafficProfile: Sendable {
       ofInner: Array(bytes[opened.innerOffset..<(opened.innerOffset + opened.innerLength)]))
   }
 
-  /// The flow whose frame this is; nil if none.
+  /// Verifies an unencapsulated frame. Returns its flow index, or nil if it is invalid.
   func flow(ofInner frame: [UInt8]) -> Int? {
     guard frame.count == size else { return nil }
     let number = Int(frame[34]) << 8 + Int(frame[35]) - TrafficProfile.firstPort

@@ -4,21 +4,20 @@ import Forwarding
 import Inet
 import Sealing
 
-/// A VXLAN tunnel over a wire, as one of its two hosts sees it.
+/// The parameters of a VXLAN tunnel, from one host's point of view.
 struct Tunnel: Equatable, Sendable {
   var network: VirtualNetwork
-  /// This host's end of the wire.
+  /// The local underlay address.
   var local: IPv4Address
   var localMAC: MACAddress
-  /// The other host's end.
+  /// The remote underlay address.
   var remote: IPv4Address
   var remoteMAC: MACAddress
-  /// The wire's MTU.
   var wireMTU: Int
   /// The containers' MTU.
   var innerMTU: Int
 
-  /// The tunnel of a bench with one host under test, with room for frames of any length.
+  /// The tunnel of `ForwardingTestbed`, which fits full-size frames.
   static let ofBench = Tunnel(
     network: ForwardingTestbed.network, local: ForwardingTestbed.hostAddress,
     localMAC: ForwardingTestbed.wireMAC,
@@ -28,15 +27,15 @@ struct Tunnel: Equatable, Sendable {
 
   /// The UDP port of VXLAN (RFC 7348).
   static let port: UInt16 = 4789
-  /// Bytes that the tunnel adds to a frame within a packet on the wire.
+  /// The outer IPv4, UDP and VXLAN header bytes.
   static let overhead = 20 + 8 + 8
 
-  /// Bytes of the longest frame that goes over the wire in one piece.
+  /// Returns the longest inner frame that fits the underlay MTU.
   func frameLengthMax(by overlay: Overlay, isEncrypted: Bool) -> Int {
     switch (overlay, isEncrypted) {
     case (.vxlan, false): wireMTU - Tunnel.overhead
     case (.vxlan, true):
-      // The text is a multiple of 4 bytes: UDP, VXLAN, the frame, and at least 2 behind it.
+      // The ESP payload is a multiple of 4 bytes: UDP, VXLAN, the frame and a 2-byte trailer.
       (wireMTU - 20 - FrameKey.Layout.espTextOffset - FrameKey.Layout.espTagLength) / 4 * 4
         - 8 - 8 - 2
     case (.sleeve, false): wireMTU - 20 - 8 - 6 - 14
@@ -44,10 +43,10 @@ struct Tunnel: Equatable, Sendable {
     }
   }
 
-  /// The address of IPv6 that stands in for one of the wire's.
+  /// Returns the IPv6 counterpart of an underlay address.
   static func ipv6(_ address: IPv4Address) -> String { "2001:db8::\(address)" }
 
-  /// As the other host sees it.
+  /// The same tunnel from the remote host's point of view.
   var fromTheOtherEnd: Tunnel {
     var other = self
     (other.local, other.remote) = (remote, local)

@@ -3,25 +3,24 @@
 import Forwarding
 import Sealing
 
-/// What carries frames between two hosts in `sleeve` and `encrypted`.
+/// The tunnel implementations compared by the `sleeve` and `encrypted` scenarios.
 enum TunnelKind: Equatable, Sendable {
-  /// Our sleeve over AF_XDP, sealed with a suite or, without one, in clear.
+  /// Weft's sleeve over AF_XDP, unencrypted if the suite is nil.
   case sleeve(CipherSuite?)
-  /// Our VXLAN over AF_XDP.
+  /// Weft's VXLAN over AF_XDP.
   case vxlan
-  /// The same in ESP.
+  /// Weft's VXLAN in ESP over AF_XDP.
   case esp
-  /// VXLAN in clear on a wire that cuts and joins packets for whoever asks, with containers as
-  /// `weft attach` makes them.
+  /// Weft's VXLAN over AF_XDP, with GSO and GRO enabled on the underlay and containers.
   case offloadedXDP
-  /// Our VXLAN over the kernel's UDP sockets, with the same wire and containers.
+  /// Weft's VXLAN over UDP sockets, with the same offloads as `offloadedXDP`.
   case sockets
   /// Two real Weave Net routers.
   case weave(isEncrypted: Bool)
-  /// Another program of this name, which routes.
+  /// A third-party layer 3 tunnel, by program name.
   case routed(String)
 
-  /// What it is called in results, as a competitor.
+  /// The name in results when this tunnel is the competitor.
   var name: String {
     switch self {
     case .sleeve(nil), .sleeve(.secretbox): "sleeve"
@@ -35,7 +34,7 @@ enum TunnelKind: Equatable, Sendable {
     }
   }
 
-  /// What it is called in results, as ours.
+  /// The name in results when this tunnel is the subject.
   var measureName: String {
     switch self {
     case .sleeve(.secretbox): "sleeve.sealed"
@@ -45,11 +44,10 @@ enum TunnelKind: Equatable, Sendable {
     }
   }
 
-  /// Whether the wire's ends cut and join packets, and the containers' are as `weft attach` makes
-  /// them.
+  /// Whether the underlay has GSO and GRO, and containers have the offloads set by `weft attach`.
   var hasOffloads: Bool { self == .sockets || self == .offloadedXDP }
 
-  /// The longest frame that goes over a wire in one piece.
+  /// Returns the longest inner frame that fits the underlay MTU.
   func frameLengthMax(over tunnel: Tunnel) -> Int {
     switch self {
     case .sleeve(let suite): tunnel.frameLengthMax(by: .sleeve, isEncrypted: suite != nil)
@@ -60,7 +58,7 @@ enum TunnelKind: Equatable, Sendable {
     }
   }
 
-  /// How our frames travel, the first host's side if `isFirst`; nil if it is not ours.
+  /// Returns Weft's transport for the first or second host, or nil for a third-party tunnel.
   func transport(isFirst: Bool) throws -> WeftTransport? {
     switch self {
     case .vxlan, .offloadedXDP: WeftTransport()

@@ -6,7 +6,7 @@ import Foundation
 import HostNetwork
 import Inet
 
-/// Two hosts that something joins, ready to be measured: a stream, or frames of one size.
+/// Two hosts connected by a tunnel, measured with a TCP stream or with fixed-size frames.
 final class TunnelTestbed {
   private let tunnelKind: TunnelKind
   private let hosts: TwoHostTopology
@@ -20,7 +20,6 @@ final class TunnelTestbed {
   private let mtu: Int
   private var frames: FrameSource?
 
-  /// Builds them with a wire of this MTU.
   init(
     _ tunnelKind: TunnelKind, size: Int, wireMTU: Int, cores: BenchmarkCores, in run: ScenarioRun
   ) throws {
@@ -43,7 +42,7 @@ final class TunnelTestbed {
       routed = try RoutedTunnelHost.pair(name, on: hosts, directory: directory)
     default: routed = []
     }
-    // A stream's ends share the cores with the workers; single frames have the first to themselves.
+    // TCP endpoints share cores with the workers. The frame generator gets its own core.
     let workerCores = [isStream ? cores.generator : cores.worker, cores.worker]
     weft = try TunnelTestbed.weft(tunnelKind, hosts, workerCores)
     for host in weft { try host.start() }
@@ -67,14 +66,14 @@ final class TunnelTestbed {
     }
   }
 
-  /// Sends until something arrives: routers have to find each other first.
+  /// Sends traffic until some arrives, giving the routers time to connect.
   private func wakeUp() throws {
     var problem = "nothing arrives"
     for _ in 0..<60 {
       do {
         if try (frames?.trickle() ?? stream(0.2)).frames > 0 { return }
       } catch {
-        // A stream that cannot be set up is tried again, as long as nobody wants an end.
+        // Retry unless interrupted.
         problem = "\(error)"
       }
       try run.check()
@@ -83,7 +82,6 @@ final class TunnelTestbed {
     throw ScenarioError(.unavailable, "\(tunnelKind.name), at the second host: \(problem)")
   }
 
-  /// Measures once.
   func sample(_ seconds: Double) throws -> Sample {
     let before = try losses()
     let sample = try oneSample(seconds)
@@ -103,7 +101,7 @@ final class TunnelTestbed {
 
   private func work() throws -> [WorkerLoopCounts] { try weft.map { try $0.work() } }
 
-  /// What both workers together were at work; nil if they are not ours.
+  /// Returns both workers' combined busy time, or nil for a third-party tunnel.
   private func busySeconds(since earlier: [WorkerLoopCounts]) throws -> Double? {
     guard !weft.isEmpty else { return nil }
     return zip(try work(), earlier).reduce(0) { $0 + $1.0.busySeconds(since: $1.1) }
@@ -124,8 +122,7 @@ final class TunnelTestbed {
     return sample
   }
 
-  /// Waits for the second moment and gives the processor time between both: the machine's, and our
-  /// workers'.
+  /// Waits until `end` and returns the machine's and the workers' CPU time since `begin`.
   private func processorTime(
     from begin: UInt64, to end: UInt64
   ) throws -> (machine: Double?, workers: Double?) {
@@ -136,9 +133,7 @@ final class TunnelTestbed {
     return (processor.flatMap { ProcessorTimes.now()?.since($0).busySeconds }, busy)
   }
 
-  /// What our workers dropped, by reason, in words; empty for others.
-  ///
-  /// Throws if a worker's frames do not add up.
+  /// Returns the workers' drop counters. Throws if their frame accounting does not balance.
   private func losses() throws -> DropCounts {
     var counts = DropCounts()
     for host in weft {
@@ -160,11 +155,11 @@ final class TunnelTestbed {
   }
 }
 
-/// Drops of workers by reason.
+/// Worker drop counters by reason.
 private struct DropCounts {
   var byReason: [String: UInt64] = [:]
 
-  /// What was added since an earlier look, in words; empty if nothing.
+  /// Describes the drops since an earlier snapshot. Empty if there were none.
   func since(_ earlier: DropCounts) -> String {
     let added = byReason.compactMap { reason, count -> String? in
       let new = count &- (earlier.byReason[reason] ?? 0)

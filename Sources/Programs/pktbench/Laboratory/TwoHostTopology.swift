@@ -5,13 +5,12 @@ import CLinux
 import HostNetwork
 import Inet
 
-/// Two hosts with a container each, joined by a wire, every one in a room of its own.
+/// Two linked hosts with one container each, all in separate network namespaces.
 ///
 ///     container: eth0 ── port0 :host: port1 ── port1 :host: port0 ── eth0 :container
 ///
-/// Checksums, segmentation and reassembly are left to the stack at the containers' ends and at both
-/// ends of the wire, if not said otherwise. Everybody knows everybody's hardware address
-/// beforehand.
+/// By default, checksum offload, GSO and GRO are off in the containers and on the link. ARP entries
+/// are static.
 final class TwoHostTopology: Sendable {
   /// One host and its container.
   struct Side: Sendable {
@@ -21,19 +20,17 @@ final class TwoHostTopology: Sendable {
     let port: Link
     /// The host's end of the wire.
     let wire: Link
-    /// The container's hardware address.
     let mac: MACAddress
     let address: IPv4Address
     /// The tunnel as this host sees it.
     let tunnel: Tunnel
   }
 
-  /// What joins the hosts, in messages.
+  /// The name of the implementation under test, for messages.
   let name: String
-  /// The first one's container asks or sends, the second one's answers or receives.
+  /// The client or sender side, then the server or receiver side.
   let sides: [Side]
 
-  /// The wire's MTU if nothing else is said, which is that of most networks.
   static let defaultWireMTU = 1500
   private static let macs = [
     MACAddress(bits: 0x02_00_00_00_03_01), MACAddress(bits: 0x02_00_00_00_03_02),
@@ -42,17 +39,17 @@ final class TwoHostTopology: Sendable {
     IPv4Address(bits: 0x0A20_0001), IPv4Address(bits: 0x0A20_0002),
   ]
 
-  /// The tunnel over the wire, but for the containers' MTU, as the first host sees it.
+  /// Returns the tunnel from the first host's point of view, with the default `innerMTU`.
   static func tunnel(wireMTU: Int) -> Tunnel {
     var tunnel = Tunnel.ofBench
     tunnel.wireMTU = wireMTU
     return tunnel
   }
 
-  /// Makes rooms and pairs; containers have this MTU.
+  /// Creates the namespaces and veth pairs. `mtu` is the containers' MTU.
   ///
-  /// With `hasOffloads` the wire's ends cut and join packets, as NICs do, and the
-  /// containers' are as `weft attach` makes them: without checksums and TSO, with GSO and GRO.
+  /// With `hasOffloads`, the link has NIC-like offloads, and containers match `weft attach`: GSO
+  /// and GRO, but no checksum offload or TSO.
   init(
     _ name: String, mtu: Int, wireMTU: Int = TwoHostTopology.defaultWireMTU,
     hasOffloads: Bool = false
@@ -110,7 +107,7 @@ final class TwoHostTopology: Sendable {
       tunnel: tunnel)
   }
 
-  /// Gives the wire's ends addresses, for those whose packets the kernel sends.
+  /// Adds underlay addresses and ARP entries, for tunnels that use the kernel's IP stack.
   func addressWires() throws {
     for side in sides {
       try side.host.configure { (netlink) throws(HostNetworkError) in
@@ -123,15 +120,14 @@ final class TwoHostTopology: Sendable {
     }
   }
 
-  /// The hardware address of the other side's container.
+  /// Returns the MAC address of the other side's container.
   func otherMAC(than side: Side) -> MACAddress {
     sides.first { $0.mac != side.mac }?.mac ?? side.mac
   }
 }
 
 extension LabNamespace {
-  /// Has an interface take and hand on packets as they are on the wire, neither cut late (GSO) nor
-  /// joined (GRO).
+  /// Disables GSO and GRO on an interface.
   func withoutReassembly(_ interface: InterfaceIndex) throws {
     let number = interface.rawValue
     let commands = [UInt32(CLINUX_ETHTOOL_SGSO), LabNamespace.setGenericReceiveOffload]

@@ -5,15 +5,15 @@ import Forwarding
 import HostNetwork
 import XDP
 
-/// What joins two hosts: our data plane on both, or the kernel's bridge and VXLAN device on both.
+/// Two hosts connected by VXLAN, using either Weft's data plane or the kernel's bridge and VXLAN.
 final class VXLANTestbed: Sendable {
   let hosts: TwoHostTopology
-  /// One on each host; none for the kernel.
+  /// One data plane per host. Empty when testing the kernel.
   private let weft: [WeftHost]
-  /// Whether it may run only while it is measured, as it never leaves its cores to others.
+  /// Whether the workers busy-poll, and so must run only while measured.
   private let isSpinning: Bool
 
-  /// Our data plane, one worker on each host, the first host's on the first of `cores`.
+  /// Uses Weft's data plane, with each host's worker on the corresponding element of `cores`.
   init(weft name: String, mtu: Int, cores: [Int], idle: IdleMode) throws {
     let hosts = try TwoHostTopology(name, mtu: mtu)
     self.hosts = hosts
@@ -28,7 +28,7 @@ final class VXLANTestbed: Sendable {
     if !isSpinning { try weft.forEach { try $0.start() } }
   }
 
-  /// The kernel's way, with everything entered beforehand.
+  /// Uses the kernel's bridge and VXLAN device, with static FDB entries.
   init(kernel name: String, mtu: Int) throws {
     let hosts = try TwoHostTopology(name, mtu: mtu)
     self.hosts = hosts
@@ -52,12 +52,12 @@ final class VXLANTestbed: Sendable {
         try Sysctl("net/ipv6/conf/bridge0/disable_ipv6").set("1")
         return tunnel
       }
-      // What comes out of the tunnel must not be joined again either.
+      // Disable GRO after decapsulation too.
       try side.host.withoutReassembly(tunnel)
     }
   }
 
-  /// Runs what spins, for as long as `body` takes.
+  /// Runs `body`, starting busy-polling workers for its duration.
   func awake<Value>(_ body: () throws -> Value) throws -> Value {
     guard isSpinning else { return try body() }
     defer { weft.forEach { $0.stop() } }
@@ -65,9 +65,8 @@ final class VXLANTestbed: Sendable {
     return try body()
   }
 
-  /// What our workers and sockets lost so far, in words; nil for the kernel.
-  ///
-  /// Throws if a worker's frames do not add up.
+  /// Returns worker and socket drops, or nil when testing the kernel. Throws if the frame
+  /// accounting does not balance.
   func losses() throws -> FrameLosses? {
     guard !weft.isEmpty else { return nil }
     var losses = FrameLosses()
@@ -84,15 +83,15 @@ final class VXLANTestbed: Sendable {
   }
 }
 
-/// Frames that did not get through on two hosts.
+/// The drop counters of workers and their AF_XDP ports.
 struct FrameLosses: Equatable, Sendable {
-  /// Those that arrived at one port and came no further.
+  /// The kernel's RX drops on one port.
   struct PortDrops: Equatable, Sendable {
     /// The RX ring was full.
     var ringFull: UInt64 = 0
     /// Times the kernel found no chunk on the fill ring.
     var withoutChunk: UInt64 = 0
-    /// Dropped for other reasons than a full ring, the lack of a chunk among them.
+    /// All drops other than a full RX ring, including those due to an empty fill ring.
     var otherwise: UInt64 = 0
   }
 
@@ -100,12 +99,9 @@ struct FrameLosses: Equatable, Sendable {
   var byWorkers: UInt64 = 0
   var ports: [String: PortDrops] = [:]
 
-  /// None yet.
   init() {}
 
-  /// What one host's worker and its ports lost so far.
-  ///
-  /// Throws if the worker's frames do not add up.
+  /// Reads one host's drop counters. Throws if its frame accounting does not balance.
   init(of host: WeftHost) throws {
     _ = try host.dropped()
     byWorkers = FrameAccounting(values: try host.counters()).dropped.reduce(0, +)
@@ -118,7 +114,7 @@ struct FrameLosses: Equatable, Sendable {
     }
   }
 
-  /// What was added since an earlier look.
+  /// Returns the difference from an earlier snapshot.
   func since(_ earlier: FrameLosses) -> FrameLosses {
     var added = FrameLosses()
     added.byWorkers = byWorkers &- earlier.byWorkers
@@ -132,7 +128,7 @@ struct FrameLosses: Equatable, Sendable {
     return added
   }
 
-  /// In words, without ports that lost nothing.
+  /// A summary that omits ports without drops.
   var text: String {
     let lines = ports.sorted { $0.key < $1.key }.compactMap { name, port -> String? in
       guard port != PortDrops() else { return nil }

@@ -8,7 +8,7 @@ final class WeaveHost {
   private let process: LabProcess
   private let directory: URL
 
-  /// Starts one on each host; the second dials the first.
+  /// Starts a router on each host. The second dials the first.
   static func pair(on hosts: TwoHostTopology, isEncrypted: Bool) throws -> [WeaveHost] {
     guard let program = WeaveProgram.path else {
       throw ScenarioError(
@@ -30,7 +30,7 @@ final class WeaveHost {
     try Data().write(to: directory.appendingPathComponent("resolv.conf"))
     let port = side.port.index
     try side.host.configure { (netlink) throws(HostNetworkError) in
-      // It listens there, too.
+      // The router also listens on loopback.
       try netlink.change(try netlink.index(of: "lo"), .up)
       let bridge = try netlink.createBridge("weave", mtu: 65_535)
       try netlink.setMaster(bridge, of: port)
@@ -52,7 +52,6 @@ final class WeaveHost {
     ]
   }
 
-  /// Ends it.
   func end() {
     process.end()
     try? FileManager.default.removeItem(at: directory)

@@ -10,26 +10,23 @@ import Sealing
 import Synchronization
 import XDP
 
-/// The data plane of weftd with one worker on one host of the laboratory, in this process.
-///
-/// The tables hold what the control plane would have put there: stations, endpoint, next hop.
+/// An in-process Weft data plane with one worker. Its forwarding tables are filled statically,
+/// without a control plane.
 final class WeftHost: Sendable {
-  /// What it connects, and where it works.
   struct Options: Sendable {
     let netns: LabNamespace
     /// The host's end of a container's veth.
     let near: Link
     /// The host's end of the wire, or of another container's veth.
     let far: Link
-    /// The tunnel over the wire; nil if there is none.
+    /// Nil for local switching.
     let tunnel: Tunnel?
-    /// Stations behind each of the two.
+    /// The MAC addresses behind each port.
     let nearStations: [MACAddress]
     let farStations: [MACAddress]
     /// The worker's core.
     let core: Int
     let idle: IdleMode
-    /// How frames travel through the tunnel.
     var transport = WeftTransport()
   }
 
@@ -47,13 +44,11 @@ final class WeftHost: Sendable {
     self.options = options
     memory = try SnapshotMemory(pageCount: 1024, entryCountMax: 4096)
     var model = try ForwardingModel(memory: memory, seed: 1, options: .init())
-    // A sealed tunnel needs a key first, which a running engine keeps.
+    // A peer link may need keys, which require a running engine, so `start` fills its tables.
     if options.transport.link == nil { try fill(&model) { _ in nil } }
   }
 
-  /// Enters ports, the tunnel and stations, and publishes them.
-  ///
-  /// `begin` gives keys to the data plane.
+  /// Adds the ports, tunnel and MAC addresses, and publishes a snapshot. `begin` installs the keys.
   private func fill(
     _ model: inout ForwardingModel, begin: (WeftTransport.PeerLink) throws -> WeftHost.KeySlots?
   ) throws {
@@ -126,7 +121,7 @@ final class WeftHost: Sendable {
     }
   }
 
-  /// Closes the ports and ends the worker; its counters begin anew at the next start.
+  /// Closes the ports and stops the worker. The next `start` resets the counters.
   func stop() {
     running.withLock { engine in
       defer { engine = nil }
@@ -155,10 +150,10 @@ final class WeftHost: Sendable {
     return account.dropped.reduce(0, +) + (try portStatuses().reduce(0) { $0 + $1.missing })
   }
 
-  /// What the engine holds and may hold.
+  /// Returns the engine's memory usage and limits.
   func budget() throws -> MemoryBudget { try engine().budget() }
 
-  /// The worker's turns so far.
+  /// Returns the worker's loop counters.
   func work() throws -> WorkerLoopCounts {
     let values = try counters()
     return WorkerLoopCounts(
@@ -168,16 +163,14 @@ final class WeftHost: Sendable {
       nanoseconds: Stopwatch.now)
   }
 
-  /// What the kernel and the worker counted at both ports, the container's first.
+  /// Returns the status of the near and far ports, in that order.
   func portStatuses() throws -> [PortStatus] {
     let engine = try engine()
     let far = options.transport.usesSockets ? WeftHost.socketPort : WeftHost.farPort
     return [WeftHost.nearPort, far].compactMap { engine.status(of: $0) }
   }
 
-  /// The worker's counters as of between two batches.
-  ///
-  /// A worker whose core is taken away within a batch is waited for.
+  /// Returns a consistent snapshot of the worker's counters, waiting if it was preempted mid-batch.
   func counters() throws -> [UInt64] {
     let engine = try engine()
     for _ in 0..<500 {
@@ -187,7 +180,7 @@ final class WeftHost: Sendable {
     throw ScenarioError(.unavailable, "the worker's counters cannot be read for 5 s")
   }
 
-  /// The engine, which runs.
+  /// Returns the engine, or throws if it is not running.
   func engine() throws(ScenarioError) -> Engine {
     guard let engine = running.withLock({ $0 }) else {
       throw ScenarioError(.failed, "the data plane on \(options.netns.name) is not running")
@@ -197,30 +190,28 @@ final class WeftHost: Sendable {
 }
 
 extension PortStatus {
-  /// Frames that arrived and were never seen by the worker; those without a chunk on the fill ring
-  /// count as dropped, too.
+  /// Frames that the kernel dropped before the worker, including on an empty fill ring.
   fileprivate var missing: UInt64 {
     kernelDrops.receiveDropped + kernelDrops.receiveRingFull + kernelDrops.missed
   }
 }
 
-/// A worker's breaths, those of them that found nothing, and how long the others took.
+/// A snapshot of a worker's total and idle loop iterations and its busy time.
 struct WorkerLoopCounts: Equatable, Sendable {
   var all: UInt64
   var idle: UInt64
-  /// Spent in breaths that found something, by the worker's clock.
+  /// Clock ticks spent in non-idle iterations.
   var busyTicks: UInt64
-  /// The worker's clock, and the time.
+  /// The time of the snapshot, in worker clock ticks and in nanoseconds.
   var ticks: UInt64
   var nanoseconds: UInt64
 
-  /// The share of empty ones since an earlier look, from 0 to 1.
+  /// Returns the fraction of idle iterations since an earlier snapshot.
   func idleShare(since earlier: WorkerLoopCounts) -> Double {
     let turns = all &- earlier.all
     return turns > 0 ? Double(idle &- earlier.idle) / Double(turns) : 0
   }
 
-  /// Time at work since an earlier look.
   func busySeconds(since earlier: WorkerLoopCounts) -> Double {
     let passed = ticks &- earlier.ticks
     guard passed > 0 else { return 0 }
@@ -230,7 +221,7 @@ struct WorkerLoopCounts: Equatable, Sendable {
 }
 
 extension WeftHost {
-  /// Where the data plane has the keys.
+  /// The data plane's slots for the encryption and decryption keys.
   typealias KeySlots = (sealing: UInt16, opening: UInt16)
 
   /// Adds the other host as a peer that is reached over a link.
@@ -276,7 +267,7 @@ extension WeftHost {
     return path
   }
 
-  /// By what the other host's ESP packets are known when they arrive.
+  /// The inbound ESP security associations.
   var securityAssociations: Set<SecurityAssociation> {
     guard let tunnel = options.tunnel, let link = options.transport.link,
       link.overlay == .vxlan, let keys = link.keys
@@ -287,7 +278,7 @@ extension WeftHost {
     ]
   }
 
-  /// The sockets, if outer packets go through them.
+  /// The request that opens the UDP socket port, if the transport uses sockets.
   var socketRequest: SocketPortRequest? {
     guard options.transport.usesSockets, let tunnel = options.tunnel else { return nil }
     return SocketPortRequest(

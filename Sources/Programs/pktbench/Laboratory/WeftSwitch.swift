@@ -3,18 +3,16 @@
 import Dataplane
 import Forwarding
 
-/// Our way: the data plane of weftd with one worker, between a bench's two ports.
+/// Weft's data plane with one worker, forwarding between a testbed's two ports.
 struct WeftSwitch: SwitchUnderTest {
   let bench: ForwardingTestbed
   let host: WeftHost
-  /// Whether it may run only while it is measured, as it never leaves its core to others.
+  /// Whether the worker busy-polls, and so must run only while measured.
   private let isSpinning: Bool
-  /// What reads its packets at the far end; nil if they are in clear.
+  /// Decrypts packets for verification. Nil without encryption.
   private let reader: ESPReader?
 
-  /// Builds it between the bench's two ports; a spinning one runs from `wake` to `rest`.
-  ///
-  /// If it `isEncrypted`, VXLAN is sent in ESP.
+  /// Starts the worker, unless it spins, in which case `wake` does. `isEncrypted` selects ESP.
   init(
     bench: ForwardingTestbed, core: Int, idle: IdleMode = .adaptive, isEncrypted: Bool = false
   ) throws {

@@ -4,26 +4,25 @@ import Forwarding
 import Inet
 import Sealing
 
-/// How frames travel between two hosts of ours.
+/// The encapsulation and encryption between two Weft hosts.
 struct WeftTransport: Sendable {
   /// A link between two peers, as one of them sees it.
   struct PeerLink: Sendable {
     let overlay: Overlay
     let own: PeerName
     let remote: PeerName
-    /// Nil: nothing is sealed.
+    /// Nil for an unencrypted link.
     let keys: Keys?
   }
 
-  /// The keys of one end.
   struct Keys: Sendable {
     let sealing: FrameKey
     let opening: FrameKey
   }
 
-  /// Nil: VXLAN in clear, and the other host is a configured endpoint.
+  /// The mesh link, or nil for unencrypted VXLAN to a static endpoint.
   var link: PeerLink?
-  /// Whether the kernel's UDP sockets carry the outer packets, with segmentation and reassembly.
+  /// Whether outer packets use UDP sockets with GSO and GRO instead of AF_XDP.
   var usesSockets = false
 
   /// The UDP port that outer packets go to.
@@ -33,19 +32,19 @@ struct WeftTransport: Sendable {
   }
 
   static let sleevePort: UInt16 = 6783
-  /// Where peers expect VXLAN.
+  /// The UDP port for VXLAN between mesh peers.
   static let meshPort: UInt16 = 6784
 
   private static let names = [
     PeerName(bits: 0x02_00_00_00_00_01), PeerName(bits: 0x02_00_00_00_00_02),
   ]
 
-  /// Sleeve, sealed with a suite or without one in clear, as the first or the second host sees it.
+  /// Returns a sleeve transport for the first or second host, unencrypted if `suite` is nil.
   static func sleeve(_ suite: CipherSuite?, isFirst: Bool) throws -> WeftTransport {
     try peers(by: .sleeve, isFirst: isFirst, keys: suite.map { try keys($0, .sleeve, isFirst) })
   }
 
-  /// VXLAN in ESP, as the first or the second host sees it.
+  /// Returns a VXLAN-in-ESP transport for the first or second host.
   static func esp(isFirst: Bool) throws -> WeftTransport {
     try peers(by: .vxlan, isFirst: isFirst, keys: keys(.aes256gcm, .esp, isFirst))
   }
@@ -82,6 +81,6 @@ struct WeftTransport: Sendable {
 }
 
 extension PeerName {
-  /// The short number of a peer of the laboratory.
+  /// A testbed peer's short ID: the low 12 bits of its name.
   var laboratoryShortID: ShortID? { ShortID(UInt16(truncatingIfNeeded: bits & 0xFFF)) }
 }

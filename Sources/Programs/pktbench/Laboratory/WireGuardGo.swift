@@ -2,9 +2,9 @@
 
 import Foundation
 
-/// The competitor's programs, which may be unpacked anywhere.
+/// Locates the wireguard-go executables.
 struct WireGuardGo: Equatable, Sendable {
-  /// The variable of the environment with the path of `wireguard-go`.
+  /// The environment variable that overrides the path of `wireguard-go`.
   static let variable: String = "WEFT_WIREGUARD_GO"
 
   /// The path of `wireguard-go`.
@@ -12,7 +12,7 @@ struct WireGuardGo: Equatable, Sendable {
   /// The path of `wg`, which configures it.
   let tool: String
 
-  /// Takes the one that the variable names, or else that of `PATH`; `wg` may be beside it.
+  /// Finds `wireguard-go` by `variable` or in `PATH`, and `wg` next to it or in `PATH`.
   static func find(
     in environment: [String: String] = ProcessInfo.processInfo.environment
   ) throws(ScenarioError) -> WireGuardGo {
@@ -38,7 +38,7 @@ struct WireGuardGo: Equatable, Sendable {
     return WireGuardGo(program: program.path, tool: tool.path)
   }
 
-  /// The version that it gives itself, like `v0.0.20250522`.
+  /// Returns the reported version, such as `v0.0.20250522`.
   func version() throws -> String {
     let text: String = try LabNamespace("wireguard-go").output(of: [program, "--version"])
     return text.prefix { $0 != "\n" }.split(separator: " ").last.map { String($0) } ?? "unknown"

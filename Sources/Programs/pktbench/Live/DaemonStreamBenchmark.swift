@@ -2,9 +2,9 @@
 
 import Foundation
 
-/// Streams through whole daemons and through a competitor, in turn.
+/// Compares TCP performance through complete daemons with a competitor.
 struct DaemonStreamBenchmark {
-  /// The variable of the environment with the path of `other-build`.
+  /// The environment variable with the path of the `other-build` competitor's weftd.
   static let otherBuild: String = "WEFT_OTHER_WEFTD"
   /// Bytes of a request, and of its response.
   static let requestLength: Int = 64
@@ -15,12 +15,12 @@ struct DaemonStreamBenchmark {
 
   private var setting: StreamSetting { testCase.setting }
 
-  /// Measures each path beside each competitor of the plan that has it, or alone.
+  /// Measures each path against every applicable competitor, or alone.
   static func measures(
     _ plan: ScenarioPlan, _ setting: StreamSetting, in run: ScenarioRun
   ) throws -> [BenchmarkResult] {
     let competitors: [StreamCompetitor] = plan.against.compactMap { StreamCompetitor(rawValue: $0) }
-    // What is missing is told before anything has taken its time.
+    // Report missing prerequisites before any slow work.
     if let program = setting.program, !FileManager.default.isExecutableFile(atPath: program) {
       throw ScenarioError(.unavailable, "--weftd: \(program) is not executable; accepted: a weftd")
     }
@@ -46,7 +46,7 @@ struct DaemonStreamBenchmark {
     return URL(filePath: path).path
   }
 
-  /// Ours, if there is no `competitor`.
+  /// Sets up the testbed for a competitor, or for Weft if `competitor` is nil.
   private func install(_ competitor: StreamCompetitor?) throws -> EndToEndTestbed {
     let ours: String? = setting.program.map { URL(filePath: $0).path }
     let kind: EndToEndTestbed.Kind =
@@ -80,7 +80,7 @@ struct DaemonStreamBenchmark {
     let theirs: EndToEndTestbed? = try testCase.competitor.map { try install($0) }
     defer { theirs?.close() }
     let sides: [EndToEndTestbed] = [ours, theirs].compactMap { $0 }
-    // Meanwhile stations are learned, and hosts settle on an overlay.
+    // Warm up: learn MAC addresses and select an overlay.
     run.report("warming up")
     for side in sides { _ = try streams(side, count: 1, seconds: min(plan.seconds, 2)) }
     let longest: BenchmarkResult.ValuePair? = try longestPacket(ours).map { length in
@@ -107,16 +107,17 @@ struct DaemonStreamBenchmark {
     return measures
   }
 
-  /// Bytes of the longest packet of a stream at the receiving host's end of a wire, after its GRO;
-  /// nil without a wire between hosts, and where AF_XDP takes the packets before.
+  /// Returns the longest packet after GRO on the receiving host's underlay, or nil if no physical
+  /// link is emulated or AF_XDP intercepts the packets.
   ///
-  /// It has a stream of its own, as a tap costs time. Throws if the wire is none.
+  /// Uses a separate stream because capturing is slow. Throws if the link passes GSO packets
+  /// unsegmented.
   private func longestPacket(_ side: EndToEndTestbed) throws -> Double? {
     guard testCase.path == .overlay, setting.link == .wire, !setting.isRoundTrip,
       side.isReceivedByTheKernel
     else { return nil }
     let fullFrame: Int = side.hosts.sides[0].tunnel.wireMTU + 14
-    // On a busy machine the time may be over before the stream is under way.
+    // On a busy machine, the capture may end before the stream starts.
     for _ in 0..<20 {
       let end: UInt64 = Stopwatch.now + 300_000_000
       let taps: [PacketTap] = side.hosts.sides.enumerated().map { number, host in

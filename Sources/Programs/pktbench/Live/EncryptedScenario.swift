@@ -2,7 +2,8 @@
 
 import Sealing
 
-/// VXLAN in ESP between two hosts, beside our other ways and other encrypted tunnels.
+/// `pktbench encrypted`: VXLAN in ESP, compared with Weft's other transports and third-party
+/// tunnels.
 enum EncryptedScenario: Scenario {
   static let description: ScenarioDescription = {
     var description = base
@@ -53,7 +54,7 @@ enum EncryptedScenario: Scenario {
     return measures
   }
 
-  /// The competitor of this name; nil if it takes no part at this size.
+  /// Returns the named competitor, or nil if it does not support this frame size.
   private static func competitor(_ name: String, size: Int) -> TunnelKind? {
     switch name {
     case "vxlan": .vxlan

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// From a container's veth through the table and VXLAN onto the wire, beside the kernel's VXLAN.
+/// `pktbench encap`: VXLAN encapsulation rate, compared with the kernel's.
 enum EncapScenario: Scenario {
   static let description: ScenarioDescription = {
     var description = ScenarioDescription.live(
@@ -24,7 +24,7 @@ enum EncapScenario: Scenario {
   }
 }
 
-/// From the wire out of VXLAN through the table onto a container's veth, beside the kernel's VXLAN.
+/// `pktbench decap`: VXLAN decapsulation rate, compared with the kernel's.
 enum DecapScenario: Scenario {
   static let description = ScenarioDescription.live(
     .decap, abstract: "Maximum VXLAN decapsulation rate, from the underlay to a veth.",
@@ -38,7 +38,7 @@ enum DecapScenario: Scenario {
   }
 }
 
-/// From one container's veth through the table onto another's, beside the kernel's bridge.
+/// `pktbench bridge`: local forwarding rate, compared with a Linux bridge.
 enum BridgeScenario: Scenario {
   static let description = ScenarioDescription.live(
     .bridge, abstract: "Maximum forwarding rate between two local veths.",

@@ -2,7 +2,7 @@
 
 import TOML
 
-/// What an idle worker costs, and what an idle daemon does.
+/// `pktbench idle`: the CPU usage of an idle worker and an idle daemon.
 enum IdleScenario: Scenario {
   static let description = ScenarioDescription(
     name: "idle", abstract: "CPU usage of an idle worker and an idle daemon.",
@@ -18,7 +18,6 @@ enum IdleScenario: Scenario {
     sizes: NumberSetting(range: 60...1500, fallback: [64], unit: "bytes"), entries: nil,
     competitors: [], defaultCompetitors: [], pairs: 3, seconds: 3, needsRoot: true)
 
-  /// How many containers the daemon has.
   static let containerCount = 32
 
   static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [BenchmarkResult] {
@@ -26,7 +25,7 @@ enum IdleScenario: Scenario {
     let measures = try plan.sizes.map { try worker(size: $0, plan, cores, run) }
     let missing = DaemonPair.programs.filter { DaemonPair.program($0) == nil }
     guard missing.isEmpty else {
-      // It is to be heard with --quiet, too.
+      // Print this even with --quiet.
       ScenarioRunner.logError(
         "idle.daemon is NOT measured: beside pktbench there is no \(listed(missing, "and")); "
           + "build all products (swift build -c release) and start it from there")
@@ -35,7 +34,7 @@ enum IdleScenario: Scenario {
     return measures + [try daemon(plan, cores, run)]
   }
 
-  /// The thread of a worker with two ports.
+  /// Measures an idle worker thread with two ports.
   private static func worker(
     size: Int, _ plan: ScenarioPlan, _ cores: BenchmarkCores, _ run: ScenarioRun
   ) throws -> BenchmarkResult {
@@ -44,7 +43,7 @@ enum IdleScenario: Scenario {
     let ours = try WeftSwitch(bench: bench, core: cores.worker)
     defer { ours.close() }
     try bench.prove()
-    // What was sent last may still be under way.
+    // Let in-flight frames drain.
     try run.wait(seconds: 0.1)
     var measure = try shares("idle", plan, run) {
       let before = try workerSeconds()
@@ -55,7 +54,7 @@ enum IdleScenario: Scenario {
     return measure
   }
 
-  /// A whole daemon with silent containers.
+  /// Measures a complete daemon with idle containers.
   private static func daemon(
     _ plan: ScenarioPlan, _ cores: BenchmarkCores, _ run: ScenarioRun
   ) throws -> BenchmarkResult {
@@ -67,11 +66,11 @@ enum IdleScenario: Scenario {
     return measure
   }
 
-  /// The share of a core that all threads of a daemon take.
+  /// Measures a daemon's total CPU usage as a percentage of one core.
   static func share(
     of daemon: LabProcess, named name: String, _ plan: ScenarioPlan, _ run: ScenarioRun
   ) throws -> BenchmarkResult {
-    // What there is to do after a start is done soon.
+    // Let startup work finish.
     try run.wait(seconds: min(2, plan.seconds))
     return try shares(name, plan, run) {
       let process = "\(daemon.identifier)"
@@ -85,7 +84,7 @@ enum IdleScenario: Scenario {
     }
   }
 
-  /// The share of a core in each round; `sample` gives processor seconds.
+  /// Measures CPU usage over several rounds. `sample` returns the CPU seconds used in one round.
   private static func shares(
     _ name: String, _ plan: ScenarioPlan, _ run: ScenarioRun, _ sample: () throws -> Double
   ) throws -> BenchmarkResult {

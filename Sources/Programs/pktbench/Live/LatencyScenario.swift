@@ -3,7 +3,7 @@
 import Dataplane
 import Forwarding
 
-/// How long a small datagram takes between containers of two hosts, there and back.
+/// `pktbench latency`: UDP round-trip time between containers on two hosts.
 enum LatencyScenario: Scenario {
   static let description = ScenarioDescription(
     name: "latency", abstract: "UDP round-trip time between containers on two hosts.",
@@ -23,7 +23,7 @@ enum LatencyScenario: Scenario {
     competitors: ["spin", "kernel-vxlan"], defaultCompetitors: ["spin", "kernel-vxlan"], pairs: 5,
     seconds: 2.5, needsRoot: true)
 
-  /// What lets workers fall asleep.
+  /// An idle gap, in seconds, long enough for adaptive workers to sleep.
   fileprivate static let pause = 0.002
 
   static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [BenchmarkResult] {
@@ -31,7 +31,7 @@ enum LatencyScenario: Scenario {
   }
 }
 
-/// Round trips through ours and through others, in turn.
+/// Compares Weft's round-trip time with each competitor's.
 private struct LatencyComparison {
   let plan: ScenarioPlan
   let run: ScenarioRun

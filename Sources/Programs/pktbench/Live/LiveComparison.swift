@@ -3,26 +3,21 @@
 import Dataplane
 import Forwarding
 
-/// Ours and a kernel's switch on benches of their own, compared in alternating pairs.
-///
-/// What `encap`, `decap` and `bridge` have in common, which differ in the way frames go, and
-/// `loss`, which differs from `encap` in what it looks for.
+/// Compares Weft with competitors over veth ports, each on its own testbed. Shared by the `encap`,
+/// `decap`, `bridge` and `loss` scenarios.
 struct LiveComparison {
   let way: TrafficDirection
   let plan: ScenarioPlan
   let run: ScenarioRun
-  /// The scenario's name.
   let name: String
-  /// Measures ours and, if there is a competitor, theirs; both are awake.
+  /// A custom measurement of Weft and an optional competitor, both of which are awake.
   typealias Pairing = ([any SwitchUnderTest], PairedBenchmark.Parameters) throws ->
     [BenchmarkResult]
-  /// Nil: as much as goes, one side after the other.
+  /// Nil measures maximum throughput.
   let pairing: Pairing?
   let cores: BenchmarkCores
 
-  /// Takes two cores, which must be there, as must be competitors that are programs.
-  ///
-  /// Measures as much as goes, if nothing else is said.
+  /// Throws unless two cores and the required external programs are available.
   init(
     _ way: TrafficDirection, _ plan: ScenarioPlan, in run: ScenarioRun, name: String? = nil,
     pairing: Pairing? = nil
@@ -36,7 +31,7 @@ struct LiveComparison {
     if plan.against.contains("testpmd") { try TestpmdSwitch.check() }
   }
 
-  /// Every size with every competitor, or alone.
+  /// Measures every frame size against every competitor, or alone.
   func measures() throws -> [BenchmarkResult] {
     var measures: [BenchmarkResult] = []
     for size in plan.sizes {
@@ -76,18 +71,18 @@ struct LiveComparison {
     }
   }
 
-  /// Measures one side once, and has it awake meanwhile.
+  /// Wakes a switch and takes one full-speed sample.
   func sample(_ forwarder: any SwitchUnderTest) throws -> Sample {
     try forwarder.awake { try forwarder.sample(OfferedLoad(seconds: plan.seconds)) }
   }
 
-  /// Builds a competitor on a bench of its own.
+  /// Creates the named competitor on its own testbed.
   private func forwarder(_ name: String, _ flows: TrafficProfile) throws -> any SwitchUnderTest {
     switch name {
     case "spin": return try weft(name, flows, .spin, isEncrypted: plan.isEncrypted)
     case "vxlan": return try weft(name, flows, .adaptive, isEncrypted: false)
     case "testpmd":
-      // It changes nothing in a frame: what arrives is what was sent.
+      // testpmd does not encapsulate, so expect unchanged frames.
       let bench = try bench(name, TrafficProfile(size: flows.size, way: .bridge))
       return try closing(bench) { try TestpmdSwitch(bench: bench, cores: cores, in: run) }
     default:
@@ -111,7 +106,7 @@ struct LiveComparison {
     try ForwardingTestbed(name, flows: flows, generatorCore: cores.generator)
   }
 
-  /// What is built on the bench, which is closed if that fails.
+  /// Returns the result of `build`, closing the testbed if it throws.
   private func closing<Built>(
     _ bench: ForwardingTestbed, _ build: () throws -> Built
   ) throws -> Built {
@@ -128,7 +123,7 @@ struct LiveComparison {
 }
 
 extension TrafficDirection {
-  /// Measures frames that go this way, between the ports that the plan asks for.
+  /// Measures this direction over veth or shared-memory ports, according to the plan.
   func measures(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [BenchmarkResult] {
     guard let setting = plan.sharedMemory else {
       return try LiveComparison(self, plan, in: run).measures()
@@ -138,7 +133,7 @@ extension TrafficDirection {
 }
 
 extension ScenarioDescription {
-  /// A live scenario: what it measures, how, and against which kernel switch.
+  /// Describes a forwarding scenario. `competitor` is the kernel's equivalent.
   static func live(
     _ way: TrafficDirection, abstract: String, method: String, competitor: String
   ) -> ScenarioDescription {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The highest rates that go from a container into VXLAN without loss, and latency below them.
+/// `pktbench loss`: the highest lossless VXLAN encapsulation rate, and latency under load.
 enum LossScenario: Scenario {
   static let description = ScenarioDescription(
     name: "loss", abstract: "Highest VXLAN encapsulation rate with no loss and with 0.5 % loss.",

@@ -4,7 +4,7 @@ import Dataplane
 import Forwarding
 import HostNetwork
 
-/// Very many ports on one host, two of them busy: what they take, and what they cost those two.
+/// `pktbench ports`: the memory and throughput cost of many idle ports.
 enum PortsScenario: Scenario {
   static let description = ScenarioDescription(
     name: "ports",
@@ -46,7 +46,7 @@ enum PortsScenario: Scenario {
   }
 }
 
-/// A host with many ports beside one with two.
+/// Compares a host that has many ports with one that has two.
 private struct PortsComparison {
   let size: Int
   let count: Int
@@ -90,7 +90,7 @@ private struct PortsComparison {
     return measures
   }
 
-  /// The two busy ports among the others, and alone.
+  /// Measures throughput between the two busy ports, with and without the idle ports.
   private func rate(_ many: WeftSwitch) throws -> BenchmarkResult {
     try many.bench.prove()
     let subject = PairedBenchmark.Parameters(
@@ -115,7 +115,7 @@ private struct PortsComparison {
       core: live.cores.worker)
   }
 
-  /// Throws if the machine has not enough memory or files for so many ports.
+  /// Throws if there is not enough memory or the open file limit is too low.
   private func requireRoom() throws {
     let files = SystemInfo.raiseOpenFileLimit()
     guard files >= count * 4 + 200 else {

@@ -3,7 +3,8 @@
 import Foundation
 import Sealing
 
-/// Sleeve between two hosts, plain and sealed, beside Weave Net's own and other tunnels.
+/// `pktbench sleeve`: sleeve with and without encryption, compared with Weave Net and other
+/// tunnels.
 enum SleeveScenario: Scenario {
   static let description = ScenarioDescription(
     name: "sleeve", abstract: "Weave Net's sleeve overlay between containers on two hosts.",
@@ -47,7 +48,7 @@ enum SleeveScenario: Scenario {
     return measures
   }
 
-  /// What is measured beside what.
+  /// Returns the pairs of tunnels to compare for the named competitors.
   static func testCases(
     _ against: [String], size: Int
   ) -> [(ours: TunnelKind, theirs: TunnelKind?)] {
@@ -68,7 +69,7 @@ enum SleeveScenario: Scenario {
   }
 }
 
-/// The Weave Net router to measure beside ours, which is not part of this project.
+/// Locates the external Weave Net router executable.
 enum WeaveProgram {
   static let path = ProcessInfo.processInfo.environment["WEAVE_ROUTER"]
 }

@@ -4,7 +4,8 @@ import Dataplane
 import Forwarding
 import Foundation
 
-/// TCP between containers: through the bare engine, or with offloads through whole daemons.
+/// `pktbench stream`: TCP throughput through the bare data plane or, with offloads, complete
+/// daemons.
 enum StreamScenario: Scenario {
   static let description = ScenarioDescription(
     name: "stream",
@@ -79,7 +80,7 @@ enum StreamScenario: Scenario {
   }
 }
 
-/// Streams through ours and through the kernel's tunnel, in turn.
+/// Compares TCP throughput over Weft's data plane and kernel VXLAN.
 private struct StreamComparison {
   let plan: ScenarioPlan
   let run: ScenarioRun
@@ -120,13 +121,13 @@ private struct StreamComparison {
       count: plan.pairs)
   }
 
-  /// A short stream, of which every byte arrives.
+  /// Checks connectivity with a short stream.
   private func prove(_ junction: VXLANTestbed) throws {
     _ = try stream(through: junction, start: 0, seconds: 0.05)
   }
 
   private func sample(_ junction: VXLANTestbed) throws -> Sample {
-    // Half a second is enough for TCP to find its pace over a wire without delay.
+    // Half a second is enough for TCP to ramp up on a link without delay.
     try stream(through: junction, start: min(0.5, plan.seconds / 2), seconds: plan.seconds)
   }
 

@@ -2,29 +2,29 @@
 
 import ArgumentParser
 
-/// From whom to whom a stream goes.
+/// The source and destination of a TCP test stream.
 enum StreamPath: String, CaseIterable, Sendable, ExpressibleByArgument {
   /// Between containers of two hosts.
   case overlay
   /// Between containers of one host.
   case local
-  /// From a container to a machine outside, masqueraded.
+  /// From a container to an external machine, masqueraded.
   case outward
-  /// From that machine to a published port.
+  /// From an external machine to a published port.
   case inward
   /// From the host to its own container.
   case host
 
-  /// Whether it leads through the host's NAT, to or from a machine outside.
+  /// Whether the path goes through the host's NAT.
   var isTranslated: Bool { self == .outward || self == .inward }
 
-  /// Whether it leaves the host.
+  /// Whether the path leaves the host.
   var hasLink: Bool { self == .overlay || isTranslated }
 
-  /// The kernel's own way to do the same.
+  /// The equivalent kernel competitor.
   var kernelRival: StreamCompetitor { self == .overlay ? .kernelVXLAN : .kernelBridge }
 
-  /// What it is called in results.
+  /// The path's name in results.
   var measureName: String {
     switch self {
     case .overlay: "two-hosts"
@@ -34,20 +34,20 @@ enum StreamPath: String, CaseIterable, Sendable, ExpressibleByArgument {
   }
 }
 
-/// Who carries the frames of one of our hosts.
+/// The forwarding mode of a Weft host in the `stream` scenario.
 enum StreamDatapath: String, CaseIterable, Sendable, ExpressibleByArgument {
   case automatic
-  /// The workers, by AF_XDP on all ports.
+  /// Workers forward all frames, using AF_XDP on every port.
   case engine
   /// As `automatic`, but with AF_XDP on the underlay.
   case xdpUnderlay = "xdp-underlay"
 }
 
-/// Which packets of the overlay are of IPv6.
+/// The layers that use IPv6.
 enum StreamIPv6: String, CaseIterable, Sendable, ExpressibleByArgument {
-  /// The containers'.
+  /// Container traffic.
   case inside
-  /// The hosts'.
+  /// The underlay.
   case outside
   case both
 
@@ -63,7 +63,7 @@ enum StreamCompetitor: String, CaseIterable, Sendable {
   case engine
   case otherBuild = "other-build"
 
-  /// The paths that it has; the first is measured if none is named.
+  /// The supported paths. The first is the default.
   var paths: [StreamPath] {
     switch self {
     case .kernelVXLAN, .wireGuard: [.overlay]
@@ -73,7 +73,7 @@ enum StreamCompetitor: String, CaseIterable, Sendable {
   }
 }
 
-/// What was said about streams through whole daemons; nil where nothing was.
+/// Unvalidated options of the `stream` scenario. Omitted options are nil.
 struct StreamOptions: Equatable, Sendable {
   var hasOffloads: Bool?
   var hostCount: Int?
@@ -87,7 +87,7 @@ struct StreamOptions: Equatable, Sendable {
   var datapaths: [StreamDatapath]?
   var ipv6: StreamIPv6?
 
-  /// The options beside `offloads` that were given.
+  /// The names of the options given, other than `offloads`.
   var given: [String] {
     let options: [(name: String, isGiven: Bool)] = [
       ("hosts", hostCount != nil), ("path", paths != nil), ("streams", counts != nil),
@@ -98,25 +98,25 @@ struct StreamOptions: Equatable, Sendable {
     return options.filter { $0.isGiven }.map { $0.name }
   }
 
-  /// The paths that were named, or meant by a number of hosts.
+  /// The paths given by `--path` or implied by `--hosts`.
   var namedPaths: [StreamPath]? { paths ?? hostCount.map { [$0 == 1 ? .local : .overlay] } }
 }
 
-/// Which streams go through whole daemons, and between whom.
+/// Validated settings for TCP streams through complete daemons.
 struct StreamSetting: Equatable, Sendable {
-  /// What the veth between two machines takes in one piece.
+  /// The segmentation behaviour of the link between two machines.
   enum Link: Equatable, Sendable {
-    /// All GSO packets.
+    /// Passes all GSO packets unsegmented.
     case veth
-    /// All but a tunnel's.
+    /// Segments only tunnelled GSO packets.
     case cut
-    /// None; the receiver has GRO.
+    /// Segments all packets, like a physical link. The receiver uses GRO.
     case wire
   }
 
-  /// Each is measured; nil leaves the path to each competitor.
+  /// The paths to measure, or nil for each competitor's default.
   var paths: [StreamPath]?
-  /// Streams at a time in each direction; each number is measured.
+  /// The numbers of concurrent streams per direction to measure.
   var counts: [Int] = [1]
   var isBothWays: Bool = false
   var link: Link = .veth
@@ -124,9 +124,9 @@ struct StreamSetting: Equatable, Sendable {
   /// Whether requests and responses are timed instead of a stream.
   var isRoundTrip: Bool = false
   var isIsolated: Bool = false
-  /// One for both of our hosts, or the sender's and the receiver's.
+  /// One mode for both hosts, or the sender's followed by the receiver's.
   var datapaths: [StreamDatapath] = [.automatic]
-  /// The path of our `weftd`; nil for the one beside this program.
+  /// The path of `weftd`, or nil for the one next to pktbench.
   var program: String?
   /// Nil if all is IPv4.
   var ipv6: StreamIPv6?
@@ -134,7 +134,7 @@ struct StreamSetting: Equatable, Sendable {
   static let hostCounts = NumberSetting(range: 1...2, fallback: [2], unit: "hosts")
   static let counts = NumberSetting(range: 1...16, fallback: [1], unit: "streams")
 
-  /// Each path beside each competitor that has it, or alone if there is none.
+  /// Pairs each path with each competitor that supports it.
   func testCases(against competitors: [StreamCompetitor]) -> [StreamTestCase] {
     guard !competitors.isEmpty else { return (paths ?? [.overlay]).map { testCase(on: $0, nil) } }
     guard let paths else { return competitors.map { testCase(on: $0.paths[0], $0) } }
@@ -143,7 +143,7 @@ struct StreamSetting: Equatable, Sendable {
     }
   }
 
-  /// Leaves out what means nothing on the path; some competitors can only encrypt.
+  /// Clears settings that do not apply to the path, and enables encryption against WireGuard.
   private func testCase(on path: StreamPath, _ competitor: StreamCompetitor?) -> StreamTestCase {
     var setting: StreamSetting = self
     setting.isEncrypted = path == .overlay && (isEncrypted || competitor == .wireGuard)
@@ -153,13 +153,13 @@ struct StreamSetting: Equatable, Sendable {
   }
 }
 
-/// Ours on one path, beside one competitor or alone.
+/// One path to measure, with an optional competitor.
 struct StreamTestCase: Equatable, Sendable {
   let path: StreamPath
   let competitor: StreamCompetitor?
   let setting: StreamSetting
 
-  /// What so many streams are called in results.
+  /// Returns the result name for `count` concurrent streams.
   func name(count: Int) -> String {
     let isUsual: Bool = setting.datapaths.allSatisfy { $0 == .automatic }
     let parts: [String?] = [
@@ -178,7 +178,7 @@ extension ScenarioRequest {
     (against ?? []).compactMap { StreamCompetitor(rawValue: $0) }
   }
 
-  /// Those that were given and that only whole daemons can follow.
+  /// The given options that require complete daemons.
   private var optionsOfDaemons: [String] {
     var options: [String] = streams.given
     if isEncrypted == true { options.append("encrypted") }
@@ -187,7 +187,7 @@ extension ScenarioRequest {
     return options
   }
 
-  /// The kernel's ways on the paths that were named; nil if none was.
+  /// The kernel competitors for the requested paths, or nil if no path was given.
   var defaultStreamCompetitors: [String]? {
     streams.namedPaths.map { paths in
       StreamCompetitor.allCases.filter { competitor in
@@ -197,7 +197,7 @@ extension ScenarioRequest {
     }
   }
 
-  /// What they mean to `stream`; nil without offloads.
+  /// The stream settings with defaults applied, or nil if offloads are off.
   var streamSetting: StreamSetting? {
     guard streams.hasOffloads ?? !optionsOfDaemons.isEmpty else { return nil }
     let link: StreamSetting.Link =
@@ -210,7 +210,7 @@ extension ScenarioRequest {
       ipv6: streams.ipv6)
   }
 
-  /// Which of them do not go together in `stream`.
+  /// Conflicts among the `stream` options.
   var streamProblems: [OptionProblem] {
     var problems: [OptionProblem] = []
     func add(_ option: String, _ message: String, _ accepted: String) {
@@ -247,7 +247,7 @@ extension ScenarioRequest {
     return problems + (setting.paths.map { self.problems(of: $0, setting) } ?? [])
   }
 
-  /// Why the paths that were named cannot be measured so.
+  /// Returns conflicts between the requested paths and the other settings.
   private func problems(of paths: [StreamPath], _ setting: StreamSetting) -> [OptionProblem] {
     guard streams.paths == nil || streams.hostCount == nil else {
       return [OptionProblem(option: "hosts", message: "--path says it", accepted: "one of the two")]

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// One of ours and one of theirs between two hosts, at one size.
+/// Compares two tunnels between two hosts at one frame size.
 struct TunnelComparison {
   let size: Int
   let plan: ScenarioPlan
   let run: ScenarioRun
   let cores: BenchmarkCores
 
-  /// From this size on a TCP stream is measured instead of single frames.
+  /// The smallest frame size that is measured with TCP instead of individual frames.
   static let streamSizeMin = 576
 
   func measure(_ ours: TunnelKind, _ theirs: TunnelKind?) throws -> BenchmarkResult {

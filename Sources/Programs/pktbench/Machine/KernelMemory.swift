@@ -2,20 +2,20 @@
 
 import Foundation
 
-/// What the kernel keeps for itself, from `/proc/meminfo`, in bytes.
+/// Kernel memory usage in bytes, from `/proc/meminfo`.
 struct KernelMemory: Equatable, Sendable {
-  /// All memory that is neither free, nor a process's, nor a cache that would be given up.
+  /// All memory that is not free, process memory or reclaimable cache.
   ///
-  /// It holds what no counter names, such as the pages that a veth's queue keeps for packets, and
-  /// also pages that each core keeps at hand, by which it varies by some tens of MiB.
+  /// Includes uncounted pages such as veth packet buffers, and per-CPU free lists, which make it
+  /// vary by tens of MiB.
   var used: Int
-  /// What the kernel counts of it: slab that cannot be given up, vmalloc, page tables, memory for
-  /// each core, stacks.
+  /// The itemised part of `used`: unreclaimable slab, vmalloc, page tables, per-CPU data and
+  /// stacks.
   var counted: Int
-  /// What could be given to whoever asks.
+  /// `MemAvailable`.
   var available: Int
 
-  /// Reads the file's text; nil if a line is missing.
+  /// Parses `/proc/meminfo`. Returns nil if a field is missing.
   init?(_ text: String) {
     var values: [Substring: Int] = [:]
     for line in text.split(separator: "\n") {
@@ -45,7 +45,7 @@ struct KernelMemory: Equatable, Sendable {
     self.available = available
   }
 
-  /// The middle of several looks within a second, as both figures vary.
+  /// Returns the median of several readings over about a second.
   static func settled(in run: ScenarioRun) throws -> KernelMemory {
     var looks: [KernelMemory] = []
     for _ in 0..<11 {
@@ -63,7 +63,7 @@ struct KernelMemory: Equatable, Sendable {
     return middle
   }
 
-  /// Bytes of memory that this process has, shared ones included; 0 if the kernel does not say.
+  /// Returns this process's resident set size in bytes, or 0 if unknown.
   static func resident() -> Int {
     let text = FileManager.default.contents(atPath: "/proc/self/statm") ?? Data()
     let words = String(decoding: text, as: UTF8.self).split(separator: " ")

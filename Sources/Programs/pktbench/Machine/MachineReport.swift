@@ -3,9 +3,9 @@
 import Foundation
 import Reports
 
-/// The machine that figures come from, and what else it did meanwhile.
+/// The benchmark machine's hardware and its load during the run.
 struct MachineReport: Codable, Equatable, Sendable {
-  /// The load average over one minute, as of two moments.
+  /// The one-minute load average before and after the run.
   struct Load: Codable, Equatable, Sendable {
     var before: Double
     var after: Double
@@ -15,21 +15,19 @@ struct MachineReport: Codable, Equatable, Sendable {
   var cpu: String
   /// Cores that are online.
   var cores: Int
-  /// The kernel's release.
   var kernel: String
   /// Bytes of memory.
   var memory: UInt64
   /// Whether this is a virtual machine.
   var hypervisor: Bool
-  /// Load averages before and after the run.
   var loadAverage: Load
-  /// The share of processor time over the run that the hypervisor gave to others, from 0 to 1.
+  /// The hypervisor's steal time during the run, as a fraction of all CPU time.
   var steal: Double
   /// How long the run took.
   var seconds: Double
   /// Weft's version.
   var weft: String
-  /// Cycles of a core in a nanosecond, as measured after the run.
+  /// The CPU frequency, measured after the run.
   var gigahertz: Double?
 
   enum CodingKeys: String, CodingKey {
@@ -52,15 +50,14 @@ struct MachineReport: Codable, Equatable, Sendable {
   }
 }
 
-/// Looks at the machine when a run begins and when it ends.
+/// Samples machine load at the start and end of a run.
 struct MachineLoadMonitor {
-  /// Gives a file of `/proc`, or nothing if it cannot be read.
+  /// Reads a `/proc` file, returning an empty string on failure.
   private let read: (String) -> String
   private let times: ProcessorTimes?
   private let load: Double
   private let started: ContinuousClock.Instant
 
-  /// Begins to watch.
   init(reading read: @escaping (String) -> String = MachineLoadMonitor.contents) {
     self.read = read
     times = MachineLoadMonitor.times(read)
@@ -68,7 +65,7 @@ struct MachineLoadMonitor {
     started = .now
   }
 
-  /// What the machine is, and what happened since.
+  /// Describes the machine and its load since this monitor was created.
   func report() -> MachineReport {
     let processors = ProcessorList(read("/proc/cpuinfo"))
     let now = MachineLoadMonitor.times(read)

@@ -1,18 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// What single files of /proc say, from their text. Files that are not as expected leave the value
-// that says "unknown": an empty name, 0, false.
+// Parsers for /proc files. Malformed input yields an empty string, 0 or false.
 
-/// `/proc/cpuinfo`.
+/// The parsed contents of `/proc/cpuinfo`.
 struct ProcessorList: Equatable {
-  /// The first processor's model; empty if the file does not say.
+  /// The first CPU's model name.
   private(set) var model = ""
-  /// Processors listed.
   private(set) var count = 0
-  /// Whether the processor says that it is a hypervisor's (x86 only).
+  /// Whether the CPU has the `hypervisor` flag (x86 only).
   private(set) var isVirtual = false
 
-  /// Reads the file's text.
   init(_ text: String) {
     for line in text.split(separator: "\n") {
       guard let colon = line.firstIndex(of: ":") else { continue }
@@ -29,12 +26,10 @@ struct ProcessorList: Equatable {
   }
 }
 
-/// `/proc/meminfo`.
+/// The total memory, from `/proc/meminfo`.
 struct MemorySize: Equatable {
-  /// Bytes of memory; 0 if the file does not say.
   private(set) var bytes: UInt64 = 0
 
-  /// Reads the file's text.
   init(_ text: String) {
     let line = text.split(separator: "\n").first { $0.hasPrefix("MemTotal:") }
     let words = line?.split(separator: " ") ?? []
@@ -44,12 +39,10 @@ struct MemorySize: Equatable {
   }
 }
 
-/// `/proc/loadavg`.
+/// The load average, from `/proc/loadavg`.
 struct LoadAverage: Equatable {
-  /// Over the last minute; 0 if the file does not say.
   private(set) var oneMinute = 0.0
 
-  /// Reads the file's text.
   init(_ text: String) {
     guard let word = text.split(separator: " ").first, let load = Double(word), load.isFinite,
       load >= 0

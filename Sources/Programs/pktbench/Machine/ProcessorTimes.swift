@@ -4,20 +4,19 @@ import CLaboratory
 import Foundation
 import Glibc
 
-/// Time that all cores together spent since the machine started, from `/proc/stat`.
+/// CPU time since boot, summed over all cores, from `/proc/stat`.
 struct ProcessorTimes: Equatable, Sendable {
-  /// At work: user, nice, system, interrupts and softirq; a guest's time is part of user's.
+  /// User (including guest), nice, system, IRQ and softirq time.
   let busySeconds: Double
-  /// With nothing to do, or waiting for a disk.
+  /// Idle and iowait time.
   let idleSeconds: Double
-  /// Ready to work while the hypervisor ran somebody else.
+  /// Hypervisor steal time.
   let stolenSeconds: Double
 
-  /// Reads the line `cpu` of `/proc/stat`'s text; nil if it is not as proc(5) has it.
-  ///
-  /// The kernel counts in ticks, of which `ticksPerSecond`, above 0, make a second.
+  /// Parses the `cpu` line of `/proc/stat`. Returns nil if it is malformed or `ticksPerSecond` is
+  /// not positive.
   init?(stat: String, ticksPerSecond: Double) {
-    // With a line for each interrupt the file is long, and only its first line is of interest.
+    // The file can be long, and only the first line is needed.
     guard let line = stat.prefix(512).split(separator: "\n").first, ticksPerSecond > 0 else {
       return nil
     }
@@ -38,7 +37,7 @@ struct ProcessorTimes: Equatable, Sendable {
     stolenSeconds = stolen
   }
 
-  /// The times now; nil where the kernel does not tell.
+  /// Reads the current times, if available.
   static func now() -> ProcessorTimes? {
     guard let bytes = FileManager.default.contents(atPath: "/proc/stat") else { return nil }
     return ProcessorTimes(
@@ -46,7 +45,7 @@ struct ProcessorTimes: Equatable, Sendable {
       ticksPerSecond: Double(sysconf(Int32(_SC_CLK_TCK))))
   }
 
-  /// What was spent since an earlier look; counters that went back count as standing still.
+  /// Returns the difference from an earlier reading, clamped at zero.
   func since(_ earlier: ProcessorTimes) -> ProcessorTimes {
     ProcessorTimes(
       busy: max(0, busySeconds - earlier.busySeconds),
@@ -54,16 +53,16 @@ struct ProcessorTimes: Equatable, Sendable {
       stolen: max(0, stolenSeconds - earlier.stolenSeconds))
   }
 
-  /// The stolen share of all time, from 0 to 1.
+  /// Steal time as a fraction of the total.
   var stolenShare: Double {
     let all = busySeconds + idleSeconds + stolenSeconds
     return all > 0 ? stolenSeconds / all : 0
   }
 }
 
-/// How fast the processor really runs, which turbo and virtual machines hide.
+/// Measures the actual CPU frequency, which turbo modes and virtual machines obscure.
 enum ProcessorClock {
-  /// Cycles in a nanosecond: the best of a few chains of additions, of which each takes one cycle.
+  /// Times chains of dependent one-cycle additions and returns the best rate.
   static func gigahertz() -> Double {
     let rates: [Double] = (0..<20).map { _ in
       let start: UInt64 = Stopwatch.now

@@ -4,14 +4,14 @@ import Foundation
 
 /// Processor time of the threads of a process, from `/proc/PID/task`.
 struct ThreadTimes: Equatable {
-  /// One thread: its name, and what its file `schedstat` says.
+  /// One thread's name and CPU time.
   struct Entry: Equatable {
-    /// Its number.
+    /// The thread ID.
     let thread: String
     let name: String
     let seconds: Double
 
-    /// Reads the texts of `comm` and `schedstat`; nil if they are not as proc(5) has them.
+    /// Parses a thread's `comm` and `schedstat` files. Returns nil if malformed.
     init?(thread: String, comm: String, schedstat: String) {
       let words = schedstat.split { $0 == " " || $0 == "\n" }
       guard words.count >= 3, let nanoseconds = UInt64(words[0]) else { return nil }
@@ -23,12 +23,11 @@ struct ThreadTimes: Equatable {
 
   let entries: [Entry]
 
-  /// The threads of this process that there are now.
   static func own() -> ThreadTimes { ThreadTimes(ofProcess: "self") }
 
   init(entries: [Entry]) { self.entries = entries }
 
-  /// The threads that a process has now, by its number; none if there is no such process.
+  /// Reads the threads of a PID or of `self`. Empty if the process does not exist.
   init(ofProcess process: String) {
     let directory = "/proc/\(process)/task"
     let threads = (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
@@ -39,14 +38,14 @@ struct ThreadTimes: Equatable {
     }
   }
 
-  /// The time of all these threads since an earlier look, at which some may not have been there.
+  /// Returns the CPU time used since an earlier reading, including by new threads.
   func seconds(since earlier: ThreadTimes) -> Double {
     let before = Dictionary(
       earlier.entries.map { ($0.thread, $0.seconds) }, uniquingKeysWith: { first, _ in first })
     return entries.reduce(0) { $0 + max(0, $1.seconds - (before[$1.thread] ?? 0)) }
   }
 
-  /// The time of all threads whose name begins so; nil if there is none.
+  /// Returns the total CPU time of threads whose name has `prefix`, or nil if none match.
   func seconds(named prefix: String) -> Double? {
     let own = entries.filter { $0.name.hasPrefix(prefix) }
     return own.isEmpty ? nil : own.reduce(0) { $0 + $1.seconds }

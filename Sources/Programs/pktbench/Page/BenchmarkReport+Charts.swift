@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The curves that a run's measures make.
 extension BenchmarkReport {
-  /// A number that a scenario can be run over.
+  /// A benchmark parameter that can be a chart's x-axis.
   private struct Axis: Sendable {
     let name: String
     let unit: String
     let key: any WritableKeyPath<BenchmarkResult, Int?> & Sendable
-    /// Steps that make a curve.
+    /// The minimum number of distinct values needed for a chart.
     var stepCountMin: Int = 3
   }
 
@@ -20,7 +19,8 @@ extension BenchmarkReport {
     Axis(name: "peers", unit: "peers", key: \BenchmarkResult.peers),
   ]
 
-  /// Those that are valid; of a case that was measured at two distances, the one with more pairs.
+  /// The valid results. If a case was measured at two core distances, keeps the one with more
+  /// pairs.
   var plotted: [BenchmarkResult] {
     let valid: [BenchmarkResult] = measures.filter { $0.lost == 0 }
     return valid.grouped { one in
@@ -35,7 +35,7 @@ extension BenchmarkReport {
     return Self.axes.flatMap { Self.charts(of: whole, over: $0) } + latencyCharts
   }
 
-  /// One for each group of measures that differ in nothing but this number and their competitor.
+  /// Returns a chart for each group of results that differ only in `axis` and competitor.
   private static func charts(of measures: [BenchmarkResult], over axis: Axis) -> [LineChart] {
     func title(_ measure: BenchmarkResult) -> String {
       var rest: BenchmarkResult = measure
@@ -95,12 +95,12 @@ extension BenchmarkReport {
 }
 
 extension BenchmarkResult {
-  /// The stage of the pipeline that it is of; nil for other measures.
+  /// The stage name, if this is a single pipeline stage's result.
   var stage: String? {
     name.hasPrefix("pipeline.stage.") ? String(name.trimmingPrefix("pipeline.stage.")) : nil
   }
 
-  /// The parts of a name like `latency.memif.50.p99`; nil for other measures.
+  /// The components of a latency result's name, such as `latency.memif.50.p99`.
   var latencyPoint: (family: String, load: Int, percentile: String)? {
     guard let match = name.wholeMatch(of: /(latency\..+)\.([0-9]+)\.(p[0-9.]+)/),
       let load = Int(match.2)
@@ -110,7 +110,7 @@ extension BenchmarkResult {
 }
 
 extension [BenchmarkResult] {
-  /// Those with the same key together, in the order in which the keys first come.
+  /// Groups results by key, in order of first appearance.
   func grouped(by key: (BenchmarkResult) -> String) -> [[BenchmarkResult]] {
     var places: [String: Int] = [:]
     var groups: [[BenchmarkResult]] = []

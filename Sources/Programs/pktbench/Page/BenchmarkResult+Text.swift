@@ -2,7 +2,7 @@
 
 import Foundation
 
-/// A measure as a page says it.
+/// Display names and units for HTML and Markdown reports.
 extension BenchmarkResult {
   private static let titles: [String: String] = [
     "stream.two-hosts.wire.x1": "TCP between containers, over a wire",
@@ -44,7 +44,7 @@ extension BenchmarkResult {
     "iptables": "DNAT on Weft", "c-probe": "plain C",
   ]
 
-  /// Whether it is compared with something that could take Weft's place, and not with a yardstick.
+  /// Whether the competitor is an alternative to Weft rather than a synthetic baseline.
   var hasRealCompetitor: Bool {
     let yardsticks: Set<String> = [
       "plain", "few", "sqlite", "c-probe", "one-worker", "alone", "libsodium",
@@ -69,7 +69,7 @@ extension BenchmarkResult {
       ?? latencyPoint.map { "Latency at \($0.load) %, \($0.percentile)" }
   }
 
-  /// The competitor's name for people; empty without one.
+  /// The competitor's display name, or an empty string.
   var competitor: String {
     guard let against else { return "" }
     if name == "connections.service", against == "kernel-vxlan" { return "DNAT on kernel VXLAN" }
@@ -77,7 +77,7 @@ extension BenchmarkResult {
     return (Self.competitors[against] ?? against) + (isInClear ? ", in clear" : "")
   }
 
-  /// The unit in which people say its figures, and how many of `unit` that is.
+  /// The display unit, and its size as a multiple of `unit`.
   var shownUnit: (name: String, size: Double) {
     switch Unit(rawValue: unit) {
     case .bytesPerSecond: ("Gbit/s", 1e9 / 8)
@@ -87,10 +87,10 @@ extension BenchmarkResult {
     }
   }
 
-  /// One of its figures, with that unit.
+  /// Formats a value in the display unit.
   func shown(_ value: Double) -> String { "\(digits(value / shownUnit.size)) \(shownUnit.name)" }
 
-  /// How many cores the whole machine had busy for each side; nil if nobody looked.
+  /// The average number of busy cores for each side, if CPU time was measured.
   var busyCores: ValuePair? {
     guard !isSmallerBetter, name != "names", let spent = perCPUSecond else { return nil }
     return ValuePair(
@@ -98,7 +98,7 @@ extension BenchmarkResult {
   }
 }
 
-/// A number with three digits that count.
+/// Formats a number with about three significant digits.
 func digits(_ value: Double) -> String {
   String(format: abs(value) >= 100 ? "%.0f" : abs(value) >= 10 ? "%.1f" : "%.2f", value)
 }

@@ -2,7 +2,7 @@
 
 import Foundation
 
-/// A piece of HTML, in which whatever is put in as a string stays text, as results come from files.
+/// HTML that escapes interpolated strings, since results may come from untrusted files.
 struct HTMLFragment: ExpressibleByStringInterpolation {
   struct StringInterpolation: StringInterpolationProtocol {
     fileprivate var source: String = ""
@@ -21,7 +21,7 @@ struct HTMLFragment: ExpressibleByStringInterpolation {
       }
     }
 
-    /// A length or a place, to a tenth.
+    /// Formats a coordinate or length to one decimal place.
     mutating func appendInterpolation(_ number: Double) {
       source += String(format: "%.1f", number.isFinite ? number : 0)
     }

@@ -2,29 +2,29 @@
 
 import Foundation
 
-/// Curves over a few steps, which are equally far apart, as SVG.
+/// An SVG line chart with evenly spaced x-axis categories.
 struct LineChart {
   struct Curve {
     let name: String
-    /// For each step; nil where it was not measured.
+    /// One value per step, or nil if not measured.
     let values: [Double?]
-    /// The class of `PageStyle` with its colour and dashes.
+    /// The CSS class, from `PageStyle`.
     let style: String
   }
 
   let title: String
-  /// What the steps count, and what the values do.
+  /// The x-axis label. `unit` labels the y-axis.
   let stepUnit: String
   let unit: String
   let steps: [String]
   let curves: [Curve]
   var isLogarithmic: Bool = false
 
-  // The plot's edges in a picture of 420 by 250.
+  // The plot area within the 420 × 250 view box.
   private static let (left, right, top, bottom): (Double, Double, Double, Double) =
     (48, 410, 24, 208)
 
-  /// The values at the grid's lines, rising.
+  /// The y-axis tick values, in ascending order.
   private var ticks: [Double] {
     let values: [Double] = curves.flatMap(\.values).compactMap(\.self).filter {
       (1e-9...1e18).contains($0)
@@ -61,7 +61,7 @@ struct LineChart {
       """
   }
 
-  /// A file of its own, with title and legend, for light and dark pages.
+  /// A standalone SVG document with a title and legend, for light and dark themes.
   var svg: String {
     let legend: [HTMLFragment] = curves.enumerated().map { number, curve in
       let start: Double = Self.left + 120 * Double(number)

@@ -2,11 +2,11 @@
 
 import Foundation
 
-/// A page of Markdown whose tables are written from a run.
+/// Updates the benchmark tables in a Markdown file.
 ///
-/// What stands between a line `<!-- pktbench: PATTERN -->` and a line `<!-- /pktbench -->` is
-/// replaced by a table of the measures whose subject, as `compare` prints it, begins with that
-/// regular expression. For the pattern `machine` it is the machine and the run.
+/// The lines between `<!-- pktbench: PATTERN -->` and `<!-- /pktbench -->` are replaced by a table
+/// of the results whose `subject` starts with that regular expression. The pattern `machine`
+/// inserts the machine description.
 struct MarkdownPage {
   private static let closing: Substring = "<!-- /pktbench -->"
 
@@ -70,7 +70,7 @@ struct MarkdownPage {
     }
   }
 
-  /// Names come from files, and stay text.
+  /// Escapes Markdown syntax in names from result files.
   private static func plain(_ text: String) -> String {
     text.filter { !$0.isNewline }.replacing(/[\\|<\[*`]/) { "\\" + $0.0 }
   }

@@ -2,9 +2,9 @@
 
 import Glibc
 
-/// How the page looks, light and dark, in a blue and an orange that the colour-blind tell apart.
+/// The report's CSS, with light and dark themes and a colour-blind-safe palette.
 enum PageStyle {
-  /// Where a ratio lies on a track from a quarter to eight, in percent.
+  /// Returns a ratio's position, in percent, on a logarithmic scale from ¼ to 8.
   static func place(of ratio: Double) -> Double { min(100, max(0, 20 * (log2(ratio) + 2))) }
 
   static let colours: HTMLFragment = """

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A run as one file of HTML, which loads nothing and runs no script.
+/// Renders a report as one self-contained HTML file without scripts.
 struct ReportPage {
   private let report: BenchmarkReport
 
-  /// A ratio within this factor of 1 is called level.
+  /// Ratios within this factor of 1 count as a tie.
   private static let levelFactor: Double = 1.1
 
   init(_ report: BenchmarkReport) { self.report = report }
@@ -36,7 +36,7 @@ struct ReportPage {
     report.machine.lines.map { $0.drop { $0 != " " }.drop { $0 == " " } }.joined(separator: " · ")
   }
 
-  /// Of measures that make a curve only the first, and none of latency under load.
+  /// The headline comparisons: the first result of each series, excluding latency under load.
   private var compared: [BenchmarkResult] {
     let all: [BenchmarkResult] = report.plotted.filter { $0.ratio != nil && $0.latencyPoint == nil }
     let real: [BenchmarkResult] = all.filter(\.hasRealCompetitor)
@@ -60,7 +60,7 @@ struct ReportPage {
       + (verdicts.count == 1 ? " comparison" : " comparisons")
   }
 
-  /// A row for each, with its ratio on a logarithmic scale from a quarter to eight.
+  /// A bar chart of the headline ratios, on a logarithmic scale.
   private var comparisons: HTMLFragment {
     guard !compared.isEmpty else { return "" }
     let marks: [HTMLFragment] = [(0.25, "¼"), (0.5, "½"), (1, "1"), (2, "2"), (4, "4"), (8, "8")]
@@ -99,7 +99,7 @@ struct ReportPage {
       """
   }
 
-  /// What each stage takes, with the smallest table.
+  /// A chart of the per-frame cost of each stage, with the smallest table.
   private var stages: [HTMLFragment] {
     let all: [BenchmarkResult] = report.plotted.filter { $0.stage != nil }.grouped(by: \.name).map {
       $0[0]

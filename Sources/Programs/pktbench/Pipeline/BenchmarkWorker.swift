@@ -5,13 +5,12 @@ import Forwarding
 import Foundation
 import Synchronization
 
-/// A worker with memory ports and frames of its own, to run on a core of its own beside others that
-/// read the same tables.
+/// A pinned worker with private ports and frame memory, which can share tables with other workers.
 final class BenchmarkWorker: Sendable {
   private let core: Int
   private let way: Mutex<FullPipelineBenchmark>
 
-  /// Builds it; the first lane of several fills the tables that the others share.
+  /// Creates new forwarding tables unless `tables` is given.
   init(
     _ options: PipelineSwitch.Options, sharing tables: PipelineTables? = nil, index: Int,
     core: Int
@@ -20,13 +19,12 @@ final class BenchmarkWorker: Sendable {
     way = Mutex(try FullPipelineBenchmark(options, sharing: tables, index: index))
   }
 
-  /// The tables it reads.
   var tables: PipelineTables { way.withLock { $0.pipeline.tables } }
 
-  /// Frames that its frame accounting does not explain.
+  /// Returns the number of frames unaccounted for.
   func lost() throws -> Int { try way.withLock { way throws in try way.lost() } }
 
-  /// Runs lanes at the same time, each for `seconds`, and adds up what they did.
+  /// Runs the workers concurrently for `seconds` and combines their results.
   static func measure(
     _ lanes: [BenchmarkWorker], seconds: Double, in run: ScenarioRun
   ) throws -> WorkerSamples {
@@ -70,28 +68,26 @@ final class BenchmarkWorker: Sendable {
     while !gate.isAbandoned {
       try run.check()
       let took = try way.burst()
-      // What reaches beyond the end is not counted.
+      // Discard a burst that runs past the deadline.
       guard Stopwatch.now < end || bursts.isEmpty else { break }
       bursts.append(took)
     }
-    // The others shall not be alone for the rest of their time.
+    // Keep up the load until the other workers finish.
     gate.finish()
     while !gate.haveAllFinished { _ = try way.burst() }
     return bursts
   }
 }
 
-/// What lanes did while they were measured together.
-///
-/// A sample's seconds are what a lane spent in breaths, in the mean of the lanes, so that its rate
-/// is the sum of their rates.
+/// The combined results of concurrent workers. A sample's duration is the mean time in the worker
+/// loop, so its rate is the sum of the workers' rates.
 struct WorkerSamples: Equatable, Sendable {
-  /// All that was done.
+  /// The result over all bursts.
   let whole: Sample
-  /// The same if every burst had taken as long as that lane's burst in the middle.
+  /// The result based on each worker's median burst time.
   let middle: Sample
 
-  /// Sums up how long each burst of each lane took, in nanoseconds; each lane has some.
+  /// `lanes` holds each worker's burst times in nanoseconds. None may be empty.
   init(_ lanes: [[UInt64]]) {
     let frames = lanes.reduce(0) { $0 + $1.count } * PipelineSwitch.burst
     let spent = lanes.reduce(0) { $0 + Double($1.reduce(0, +)) }
@@ -104,7 +100,7 @@ struct WorkerSamples: Equatable, Sendable {
   }
 }
 
-/// Has threads begin at the same moment, and tells when all have finished.
+/// Starts threads simultaneously and tracks when all have finished.
 private final class StartBarrier: Sendable {
   private let count: Int
   private let begun = Atomic<Int>(0)
@@ -113,16 +109,15 @@ private final class StartBarrier: Sendable {
 
   init(count: Int) { self.count = count }
 
-  /// Returns when all threads have come here; they spin, so as not to be late.
+  /// Spins until all threads have arrived.
   func begin() {
     begun.wrappingAdd(1, ordering: .acquiringAndReleasing)
     while begun.load(ordering: .acquiring) < count, !isAbandoned {}
   }
 
-  /// This thread has finished.
   func finish() { finished.wrappingAdd(1, ordering: .acquiringAndReleasing) }
 
-  /// One thread has failed; nobody waits for it.
+  /// Releases all waiters after a thread fails.
   func abandon() { abandoned.store(true, ordering: .relaxed) }
 
   var isAbandoned: Bool { abandoned.load(ordering: .relaxed) }

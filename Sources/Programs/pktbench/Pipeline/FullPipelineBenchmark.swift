@@ -12,8 +12,7 @@ struct FullPipelineBenchmark: ~Copyable {
   /// How long each burst of the round took, in nanoseconds.
   private var bursts: [UInt64]
 
-  /// A switch with a worker that serves both ports; `index` is its line in the tables, which are
-  /// its own or those that it shares.
+  /// Creates a switch with one worker. `index` is the worker's snapshot reader slot.
   init(
     _ options: PipelineSwitch.Options, sharing tables: PipelineTables? = nil, index: Int = 0
   ) throws {
@@ -31,10 +30,8 @@ struct FullPipelineBenchmark: ~Copyable {
     _ = worker.runIteration()
   }
 
-  /// Breathes until `seconds` of breathing have passed; returns nanoseconds for each frame of the
-  /// burst in the middle.
-  ///
-  /// Only breaths are inside the time. Between bursts, frames arrive and leave outside of it.
+  /// Runs bursts for `seconds` of worker time. Returns the median burst's nanoseconds per frame.
+  /// Filling and draining the rings is not timed.
   mutating func round(seconds: Double, in run: ScenarioRun) throws -> Double {
     let wanted = UInt64(seconds * 1e9)
     var spent: UInt64 = 0
@@ -48,12 +45,12 @@ struct FullPipelineBenchmark: ~Copyable {
     return PipelineSwitch.perFrame(&bursts)
   }
 
-  /// Has a burst arrive, breathes it through, has it leave; returns the nanoseconds of the breaths.
+  /// Forwards one burst and returns the nanoseconds spent in the worker loop.
   mutating func burst() throws -> UInt64 {
     try pipeline.fill()
     var drawn = 0
     let started = Stopwatch.now
-    // A worker that works takes eight breaths; one that does not must not be waited for.
+    // A burst needs eight iterations. The limit guards against a stuck worker.
     for _ in 0..<64 where drawn < PipelineSwitch.burst { drawn += worker.runIteration() }
     let took = Stopwatch.now - started
     guard drawn == PipelineSwitch.burst else {
@@ -63,8 +60,7 @@ struct FullPipelineBenchmark: ~Copyable {
     return took
   }
 
-  /// What the last round did, without the bursts during which other programs had the core: those
-  /// that took much longer than the one in the middle.
+  /// Returns the last round's totals, excluding preempted bursts (over eight times the median).
   func steadySample() -> Sample {
     let sorted = bursts.sorted()
     let limit = 8 * (sorted.isEmpty ? 0 : sorted[sorted.count / 2])
@@ -73,10 +69,10 @@ struct FullPipelineBenchmark: ~Copyable {
       frames: steady.count * PipelineSwitch.burst, seconds: Double(steady.reduce(0, +)) / 1e9)
   }
 
-  /// Frames that the frame accounting does not explain; throws if frames did not take the way they
-  /// should have.
+  /// Returns the number of frames and chunks unaccounted for. Throws if frames were dropped or
+  /// flooded.
   mutating func lost() throws -> Int {
-    // Takes the last completions back.
+    // Reclaim the last TX completions.
     _ = worker.runIteration()
     guard let values = pipeline.ends.counters.values() else {
       throw ScenarioError(.failed, "the worker's counters cannot be read")

@@ -5,14 +5,12 @@ import Inet
 import Routing
 import Synchronization
 
-/// The control plane's part of a pipeline benchmark, which any thread may play.
+/// Thread-safe access to a pipeline benchmark's forwarding model, in place of the control plane.
 final class PipelineControl: Sendable {
   private let model: Mutex<ForwardingModel>
 
-  /// Takes over a model that nobody else uses any more.
   init(_ model: consuming sending ForwardingModel) { self.model = Mutex(model) }
 
-  /// Hands out the model to one thread at a time.
   func withModel<Result>(
     _ body: (inout ForwardingModel) throws -> sending Result
   ) rethrows -> sending Result {
@@ -22,7 +20,7 @@ final class PipelineControl: Sendable {
   /// The generation of the published snapshot.
   var generation: UInt64 { withModel { $0.generation } }
 
-  /// Moves far station `number` to another endpoint and publishes that; false if it was refused.
+  /// Moves remote MAC address `number` to another endpoint. Returns false if publishing fails.
   func move(_ number: Int, round: Int) -> Bool {
     withModel { model in
       let endpoint = EndpointIndex(UInt16((number + round) % PipelineTopology.endpointCount))

@@ -68,7 +68,7 @@ enum PipelineScenario: Scenario {
     }
   }
 
-  /// A whole way, in turn with the C probe.
+  /// Compares a full pipeline path with the C baseline.
   private static func compared(
     _ options: PipelineSwitch.Options, _ plan: ScenarioPlan, _ run: ScenarioRun
   ) throws -> BenchmarkResult {

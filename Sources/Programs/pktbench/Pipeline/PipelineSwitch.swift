@@ -7,52 +7,43 @@ import Routing
 import Tables
 import XDP
 
-/// What several switches can have in common.
+/// Forwarding tables that several `PipelineSwitch` instances can share.
 struct PipelineTables: Sendable {
-  /// Where the tables are.
   let snapshots: SnapshotMemory
-  /// What the control plane does, on whatever thread.
   let control: PipelineControl
 }
 
-/// Two memory ports, a worker's memory and a table of stations: a switch that lacks only somebody
-/// who breathes.
+/// A worker's environment: two in-memory ports, frame memory and a MAC table.
 ///
-/// This object plays the kernel: `fill()` lets frames arrive, `drain()` lets them leave. Both copy
-/// and count, and neither is ever inside a measured time.
+/// It simulates the kernel: `fill()` delivers frames and `drain()` completes transmissions. Neither
+/// is timed.
 final class PipelineSwitch {
-  /// What is built.
   struct Options: Equatable {
     var way: PipelinePath
     var size: Int
     var entries: Int
   }
 
-  /// Frames that arrive at once: eight batches, which is what a ring holds.
+  /// Frames per burst: eight batches, which fill a ring.
   static let burst = 8 * Batch.capacity
-  /// Chunks of frame memory: those of a default worker would only make setting up slower.
+  /// Fewer chunks than a default worker has, to speed up setup.
   static let chunkCount = 4096
 
   let options: Options
   let ends: WorkerResources
   let snapshots: SnapshotMemory
-  /// Where frames arrive.
   let input: MemoryPort
-  /// Where they leave.
   let output: MemoryPort
-  /// What the control plane does, on whatever thread.
   let control: PipelineControl
   private var traffic: PipelineTraffic
-  /// Frames that arrived.
   private(set) var arrivedCount = 0
-  /// Frames that left.
   private(set) var leftCount = 0
 
-  /// Builds it; with `shared`, another switch of the same options, with its tables.
+  /// `shared`, if given, must come from a switch with the same options.
   init(_ options: Options, sharing shared: PipelineTables? = nil) throws {
     self.options = options
     ends = try WorkerResources(frameCount: PipelineSwitch.chunkCount)
-    // A page of the table holds 256 entries when it is full; there is room for two sparse tables.
+    // A full page holds 256 entries. Leave space for two sparse tables.
     let stationCount = options.entries + PipelineTopology.nearCount
     snapshots =
       try shared?.snapshots
@@ -82,10 +73,9 @@ final class PipelineSwitch {
     }
   }
 
-  /// Its tables, for others to share.
   var tables: PipelineTables { PipelineTables(snapshots: snapshots, control: control) }
 
-  /// A burst of frames arrives; throws if the rings had no room, as a benchmark's always have.
+  /// Puts a burst of frames on the RX ring. Throws if it does not fit, which indicates a bug.
   func fill() throws {
     for _ in 0..<PipelineSwitch.burst {
       traffic.advance()
@@ -96,16 +86,14 @@ final class PipelineSwitch {
     }
   }
 
-  /// Every frame that was sent leaves.
+  /// Empties the TX rings.
   func drain() {
     leftCount += output.transmit()
     leftCount += input.transmit()
   }
 
-  /// Nanoseconds for each frame of the burst in the middle.
-  ///
-  /// A burst takes microseconds and a turn of another program milliseconds: few bursts are
-  /// interrupted by one, and those are not in the middle.
+  /// Returns the median burst's nanoseconds per frame. Bursts are much shorter than a time slice,
+  /// so the median excludes preemption.
   static func perFrame(_ bursts: inout [UInt64]) -> Double {
     bursts.sort()
     return bursts.isEmpty ? 0 : Double(bursts[bursts.count / 2]) / Double(burst)
@@ -132,7 +120,7 @@ final class PipelineSwitch {
         : Location(EndpointIndex(UInt16(number % PipelineTopology.endpointCount)))
       model.learn(
         MACLearnEvent(mac: PipelineTopology.farMAC(number).bits, location: location), nowSeconds: 0)
-      // Nobody reads yet, so that each publication gives the pages of the one before back.
+      // With no readers yet, each commit frees the previous snapshot's pages.
       if number % 1024 == 1023 { _ = model.commit() }
     }
     let wanted = UInt64(options.entries + PipelineTopology.nearCount)

@@ -4,24 +4,22 @@ import Forwarding
 import Inet
 import Wire
 
-/// A way that frames take through the switch.
+/// A forwarding path through the switch.
 enum PipelinePath: String, CaseIterable, Sendable {
-  /// From a container to stations behind endpoints.
+  /// From a container to remote endpoints.
   case encapsulate
-  /// From stations behind endpoints to a container.
+  /// From remote endpoints to a container.
   case decapsulate
-  /// From one container to stations behind another.
+  /// Between two local ports.
   case local
 }
 
-/// Who is where in a pipeline benchmark.
-///
-/// A few stations are behind the first port. As many as the table shall have entries are behind
-/// endpoints, evenly, or behind the second port.
+/// The addresses in a pipeline benchmark. A few near MAC addresses are on the first port. The far
+/// ones are spread evenly over remote endpoints, or are on the second port.
 enum PipelineTopology {
-  /// Stations behind the first port.
+  /// The number of MAC addresses on the first port.
   static let nearCount = 16
-  /// Endpoints that stations are behind.
+  /// The number of remote endpoints.
   static let endpointCount = 64
   static let network = VirtualNetwork(bits: 7)
   static let vxlanPort: UInt16 = 4789
@@ -46,20 +44,20 @@ enum PipelineTopology {
   }
 }
 
-/// Frames of one way, one after the other, with far stations in random order.
+/// Generates frames for one path, with random MAC addresses and flows.
 struct PipelineTraffic {
   private let way: PipelinePath
   private let farCount: Int
   private var random: SeededRandom
-  /// The frame of this moment; it is changed into the next one.
+  /// The current frame, which `advance()` rewrites in place.
   private(set) var bytes: [UInt8]
   private let envelopes: [VXLANTemplate]
   private let size: Int
 
-  /// Where the inner frame's UDP source port is, from its start.
+  /// The UDP source port's offset in the inner frame.
   private static let sourcePortOffset = 34
 
-  /// Frames of `size` bytes, the inner ones where there are two.
+  /// `size` is the inner frame size in bytes.
   init(_ way: PipelinePath, size: Int, farCount: Int, seed: UInt64) {
     self.way = way
     self.size = size

@@ -8,11 +8,11 @@ import Tables
 enum PipelineStage: String, CaseIterable, Sendable {
   case receive, open, parse, learn, lookup, encapsulate, send
 
-  /// The way whose frames go through it.
+  /// The path used to measure this stage.
   var way: PipelinePath { self == .open ? .decapsulate : .encapsulate }
 }
 
-/// Measures the stages one by one, each over the same eight batches before the next has its turn.
+/// Times each pipeline stage separately, running it over eight batches before the next stage.
 struct StageBenchmark: ~Copyable {
   private let pipeline: PipelineSwitch
   private let ports: PortTable
@@ -26,7 +26,7 @@ struct StageBenchmark: ~Copyable {
   /// How long each burst of the round took in each stage, in nanoseconds.
   private var bursts: [[UInt64]]
 
-  /// A switch without a worker; this type does what one does, in another order.
+  /// Sets up a switch without a `Worker`, since the stages are called directly.
   init(_ options: PipelineSwitch.Options) throws {
     let pipeline = try PipelineSwitch(options)
     let learnRing = try RingMemory<MACLearnEvent>(capacity: 64, name: "pktbench-hints")
@@ -45,8 +45,8 @@ struct StageBenchmark: ~Copyable {
     _ = ports.flushQueues(memory: &memory)
   }
 
-  /// Goes through all stages until they took `seconds` together; returns nanoseconds for each frame
-  /// of the burst in the middle by stage, in the order of `PipelineStage.allCases`.
+  /// Runs for `seconds`. Returns each stage's median nanoseconds per frame, in
+  /// `PipelineStage.allCases` order.
   mutating func round(seconds: Double, in run: ScenarioRun) throws -> [Double] {
     let wanted = UInt64(seconds * 1e9)
     for stage in bursts.indices { bursts[stage].removeAll(keepingCapacity: true) }
@@ -65,7 +65,7 @@ struct StageBenchmark: ~Copyable {
     return bursts.indices.map { PipelineSwitch.perFrame(&bursts[$0]) }
   }
 
-  /// Frames that came and did not leave.
+  /// The difference between frames received and sent.
   var lost: Int { abs(pipeline.arrivedCount - pipeline.leftCount) }
 
   private mutating func receive() {
@@ -126,7 +126,6 @@ struct StageBenchmark: ~Copyable {
 }
 
 extension PipelineStage {
-  /// Its place among all stages.
   var index: Int {
     PipelineStage.allCases.firstIndex(of: self) ?? 0
   }

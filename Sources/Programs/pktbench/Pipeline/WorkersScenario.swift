@@ -3,9 +3,9 @@
 import Forwarding
 import HostNetwork
 
-/// `pktbench workers`: two workers that share their tables, beside one.
+/// `pktbench workers`: the scaling of workers that share forwarding tables.
 enum WorkersScenario: Scenario {
-  /// What the two are compared with.
+  /// The name of the single-worker baseline.
   static let alone = "one-worker"
 
   static let description = ScenarioDescription(
@@ -53,7 +53,7 @@ enum WorkersScenario: Scenario {
     return measures
   }
 
-  /// The numbers of workers on the curve of a machine with so many cores.
+  /// Returns the worker counts to measure: powers of two, then the maximum.
   static func counts(coreCount: Int) -> [Int] {
     let most: Int = min(coreCount, SnapshotMemory.workerCountMax)
     return sequence(first: 1) { $0 * 2 }.prefix { $0 < most } + [most]
@@ -91,7 +91,7 @@ enum WorkersScenario: Scenario {
     var subject = PairedBenchmark.Parameters(
       name: "workers", size: options.size, entries: options.entries, against: plan.against.first)
     let pairs = PairedBenchmark(subject: subject, count: plan.pairs)
-    // Each station is seen once, so that no mark is left to be set.
+    // Warm up so that every MAC table entry is already marked as seen.
     _ = try BenchmarkWorker.measure(lanes, seconds: plan.seconds, in: run)
     var middle: (ours: [Sample], theirs: [Sample]) = ([], [])
     func ours() throws -> Sample {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// `pktbench publish`: changing a table that workers read.
+/// `pktbench publish`: the cost of updating forwarding tables while workers read them.
 enum PublishScenario: Scenario {
   static let description = ScenarioDescription(
     name: "publish",
@@ -33,10 +33,9 @@ enum PublishScenario: Scenario {
     defaultCompetitors: [Competitor.copy.rawValue, Competitor.quiet.rawValue], pairs: 7,
     seconds: 0.5, needsRoot: false)
 
-  /// Seconds of breathing between two changes, in `publish.cost`.
+  /// Seconds of worker time between updates in `publish.cost`.
   private static let changePeriod = 0.001
 
-  /// Whom changes are compared with.
   enum Competitor: String {
     case copy, quiet
   }

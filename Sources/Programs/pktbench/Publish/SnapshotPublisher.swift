@@ -4,7 +4,7 @@ import CLinux
 import Foundation
 import Synchronization
 
-/// Moves stations from another core, one publication each time it is asked.
+/// A pinned thread that moves one MAC address and publishes a snapshot on each request.
 final class SnapshotPublisher: Sendable {
   private struct Totals {
     var published = 0
@@ -17,7 +17,7 @@ final class SnapshotPublisher: Sendable {
   private let isQuiet = Atomic<Bool>(false)
   private let books = Mutex(Totals())
 
-  /// Starts a thread on `core`, and waits until it is there.
+  /// Starts the thread and waits until it runs on `core`.
   init(_ control: PipelineControl, entries: Int, core: Int) {
     let hasBegun = DispatchSemaphore(value: 0)
     Thread { [self] in
@@ -39,23 +39,22 @@ final class SnapshotPublisher: Sendable {
     hasBegun.wait()
   }
 
-  /// Asks for a publication and does not wait for it; quietly, the thread is only woken.
+  /// Triggers an update asynchronously. With `quietly`, the thread wakes but does nothing.
   func request(quietly: Bool = false) {
     isQuiet.store(quietly, ordering: .relaxed)
     requested.signal()
   }
 
-  /// Publications so far.
   var publishedCount: Int { books.withLock(\.published) }
 
-  /// Waits until nothing is published any more.
+  /// Stops the thread and waits for it to exit.
   func end() {
     isStopping.store(true, ordering: .relaxed)
     requested.signal()
     hasEnded.wait()
   }
 
-  /// What was published, for progress.
+  /// A summary for the progress output.
   var report: String {
     books.withLock { "\($0.published) publications, \($0.refused) put off for lack of pages" }
   }

@@ -8,33 +8,32 @@ import Inet
 import Synchronization
 import Tables
 
-/// A published table in which stations move.
+/// Measures the time to move a MAC address and publish a snapshot.
 struct TableUpdateBenchmark: ~Copyable {
   private let workload: LookupWorkload
   private var table: MACLookupBenchmark
   private var random = SeededRandom(seed: 2)
   private var round = 0
 
-  /// Changes that are timed together.
+  /// The number of updates timed together.
   static let count = 64
 
-  /// Publishes a table of this many stations.
   init(entries: Int) throws {
     workload = LookupWorkload(entries: entries, seed: 1)
     table = try MACLookupBenchmark(workload)
   }
 
-  /// Bytes of all pages of the snapshot.
+  /// The snapshot size in bytes.
   var length: Int { table.length }
 
-  /// Begins to read on another core, as worker 1.
+  /// Starts a concurrent snapshot reader on `core`, as worker 1.
   func startReader(core: Int) -> BusySnapshotReader {
     BusySnapshotReader(
       memory: table.memory, keys: workload.stations.prefix(4096).map(SnapshotKey.station),
       core: core)
   }
 
-  /// Moves stations for this long, one with each publication.
+  /// Publishes single-entry updates for `seconds`.
   mutating func publish(seconds: Double, in run: ScenarioRun) throws -> Sample {
     try MedianTimer.measure(seconds: seconds, items: TableUpdateBenchmark.count, in: run) {
       for _ in 0..<TableUpdateBenchmark.count {
@@ -46,7 +45,7 @@ struct TableUpdateBenchmark: ~Copyable {
   }
 }
 
-/// Reads snapshots without pause, as a worker does that has much to do.
+/// A thread that reads snapshots continuously, like a busy worker.
 final class BusySnapshotReader: Sendable {
   private let isStopping = Atomic<Bool>(false)
   private let hasEnded = DispatchSemaphore(value: 0)
@@ -72,14 +71,14 @@ final class BusySnapshotReader: Sendable {
     hasBegun.wait()
   }
 
-  /// Waits until nothing is read any more.
+  /// Stops the thread and waits for it to exit.
   func end() {
     isStopping.store(true, ordering: .relaxed)
     hasEnded.wait()
   }
 }
 
-/// The competitor `copy`: two blocks of memory.
+/// The `copy` baseline: a memcpy the size of the whole snapshot.
 final class MemcpyBaseline {
   private let handle: UInt64
 
@@ -94,7 +93,7 @@ final class MemcpyBaseline {
     if handle != 0 { cprobe_free_copier(handle) }
   }
 
-  /// Copies for this long, all of it each time.
+  /// Copies repeatedly for `seconds` and returns the median time.
   func copy(seconds: Double, in run: ScenarioRun) throws -> Sample {
     try MedianTimer.measure(seconds: seconds, items: 1, in: run) { cprobe_copy(handle) }
   }

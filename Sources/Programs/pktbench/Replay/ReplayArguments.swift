@@ -5,7 +5,7 @@ import Forwarding
 import Foundation
 import Inet
 
-/// The address of one host.
+/// A unicast IPv4 address argument.
 struct ReplayAddress: ExpressibleByArgument {
   let address: IPv4Address
 
@@ -15,11 +15,11 @@ struct ReplayAddress: ExpressibleByArgument {
   }
 }
 
-/// `IN.pcap`, `IN.pcap,OUT.pcap` or `,OUT.pcap`.
+/// A port's capture files: `IN.pcap`, `IN.pcap,OUT.pcap` or `,OUT.pcap`.
 struct ReplayFiles: ExpressibleByArgument, Equatable {
-  /// What comes from the port; nil if nothing does.
+  /// The file of frames to receive on the port, if any.
   let input: String?
-  /// What gets the frames sent through it; nil if they are only counted.
+  /// The file for transmitted frames, or nil to only count them.
   let output: String?
 
   init?(argument: String) {
@@ -31,7 +31,7 @@ struct ReplayFiles: ExpressibleByArgument, Equatable {
   }
 }
 
-/// `ADDRESS:VNI`.
+/// A VXLAN endpoint argument: `ADDRESS:VNI`.
 struct ReplayEndpoint: ExpressibleByArgument {
   let endpoint: ReplaySwitch.Endpoint
 
@@ -45,7 +45,7 @@ struct ReplayEndpoint: ExpressibleByArgument {
   }
 }
 
-/// `loss=1,seed=7`: rates in percent and where the random numbers start.
+/// A fault injection argument such as `loss=1,seed=7`, with rates in percent.
 struct ReplayFaults: ExpressibleByArgument {
   let settings: FaultSettings
 
@@ -76,14 +76,12 @@ struct ReplayFaults: ExpressibleByArgument {
   }
 }
 
-/// Which file a path leads to, however it is written: links and detours are followed.
+/// A file's identity, for detecting different paths to the same file.
 enum ResolvedFile: Hashable {
-  /// A file that is there, whatever its names.
   case existing(device: UInt64, inode: UInt64)
-  /// A file that is not there yet, by its path.
+  /// A file that does not exist yet, identified by its normalised path.
   case absent(String)
 
-  /// Looks where `path` leads.
   init(_ path: String) {
     let target = URL(filePath: path).resolvingSymlinksInPath()
     let attributes = try? FileManager.default.attributesOfItem(atPath: target.path)

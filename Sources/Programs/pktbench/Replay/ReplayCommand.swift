@@ -4,7 +4,7 @@ import ArgumentParser
 import Dataplane
 import Forwarding
 
-/// `pktbench replay`: capture files through the switch, without a kernel and without privileges.
+/// `pktbench replay`: runs capture files through the switch in user space, without privileges.
 struct ReplayCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "replay",
@@ -78,9 +78,8 @@ struct ReplayCommand: ParsableCommand {
   }
 }
 
-/// What became of the frames of a replay.
+/// The frame counters after a replay.
 struct ReplayResult {
-  /// One port's frames.
   struct Port {
     let name: String
     let counts: PcapPort.Counts
@@ -98,14 +97,14 @@ struct ReplayResult {
     }
   }
 
-  /// Whether every frame has an end, in the worker's frame accounting and in the files.
+  /// Whether the worker's frame accounting balances and matches the port counters.
   var isBalanced: Bool {
     account.isBalanced && account.held == 0
       && account.received == ports.reduce(0) { $0 + $1.counts.delivered }
       && account.sent == ports.reduce(0) { $0 + $1.counts.sent }
   }
 
-  /// For people.
+  /// A human-readable summary.
   var text: String {
     var lines = ports.map { port in
       let counts = port.counts

@@ -9,8 +9,7 @@ import Telemetry
 import Wire
 import XDP
 
-/// One worker between ports of capture files, and the control plane's part that it cannot do
-/// without: it learns.
+/// A single worker with pcap-backed ports and MAC learning.
 final class ReplaySwitch {
   /// A remote VXLAN endpoint.
   struct Endpoint {
@@ -18,7 +17,6 @@ final class ReplaySwitch {
     let network: VirtualNetwork
   }
 
-  /// How a switch is made.
   struct Options {
     var underlay: ReplayFiles?
     var stations: [ReplayFiles]
@@ -29,7 +27,7 @@ final class ReplaySwitch {
 
   static let stationPortCountMax = 256
   static let underlayPort = PortIndex(UInt16(stationPortCountMax))
-  /// Ours in the underlay.
+  /// The local underlay MAC address.
   static let ownMAC = MACAddress(bits: 0x02_00_00_00_00_01)
   /// The next hop to every endpoint.
   static let hopMAC = MACAddress(bits: 0x02_00_00_00_00_02)
@@ -111,7 +109,7 @@ final class ReplaySwitch {
     }
   }
 
-  /// Runs all files to their ends; every frame has gone where it goes when this returns.
+  /// Replays all input files and flushes the output.
   func run() throws -> ReplayResult {
     var last: UInt64 = 0
     while let port = nextPort, let record = port.upcoming {
@@ -124,14 +122,14 @@ final class ReplaySwitch {
       }
       try runIteration(at: last)
     }
-    // What a fault keeps goes on after some hundred breaths without a frame.
+    // Fault injection releases held frames after a few hundred idle iterations.
     for _ in 0..<10_000 where try runIteration(at: last) > 0 {}
     for port in ports { try port.finish() }
     guard let values = ends.counters.values() else { throw ReplayError.stuck }
     return ReplayResult(account: FrameAccounting(values: values), ports: ports)
   }
 
-  /// The port whose next frame is the oldest; the first of them if there are several.
+  /// The port with the earliest pending frame. Ties go to the first port.
   private var nextPort: PcapPort? {
     var oldest: PcapPort?
     for port in ports {
@@ -157,7 +155,6 @@ final class ReplaySwitch {
   }
 }
 
-/// A replay cannot go on.
 enum ReplayError: Error, CustomStringConvertible {
   /// More addresses than the tables hold.
   case tablesFull

@@ -3,38 +3,37 @@
 import Foundation
 import Reports
 
-/// All that a run found, and on which machine; the whole of the result file.
+/// All results of a run with the machine description: the root of the JSON result file.
 struct BenchmarkReport: Codable, Equatable, Sendable {
-  /// Raised when a key changes its meaning or goes away.
+  /// The schema version. Increment it when a key is removed or changes meaning.
   static let schema = 1
 
   var schema = BenchmarkReport.schema
   var machine: MachineReport
   var measures: [BenchmarkResult]
-  /// For each competitor that was left out as it is not on the machine, how to get it.
+  /// Installation instructions for competitors that were skipped.
   var absent: [String]?
-  /// What a reader has to know about the figures; nil if nothing.
+  /// Notes on interpreting the results.
   var caveats: [String]?
   /// The steps of the standard set that failed, each with its reason.
   var failures: [String]?
-  /// What `pktbench doctor` has found to limit the machine.
+  /// The findings of `pktbench doctor`.
   var limits: [String]?
 
-  /// Gathers a run's results.
   init(machine: MachineReport, measures: [BenchmarkResult]) {
     self.machine = machine
     self.measures = measures
   }
 
-  /// Frames of ours that nobody can account for.
+  /// The total number of frames unaccounted for.
   var lost: Int { measures.reduce(0) { $0 &+ $1.lost } }
 
-  /// The result file's text, with a line break at the end.
+  /// Encodes the report as JSON with a trailing newline.
   func json() throws -> String { try JSONCoding.pretty(self) + "\n" }
 }
 
 extension BenchmarkReport {
-  /// Bytes of a result file at most; the standard set has a hundredth of that.
+  /// The maximum result file size in bytes, about 100 times that of the standard suite.
   private static let fileLengthMax: Int = 8 << 20
 
   /// Reads a result file.

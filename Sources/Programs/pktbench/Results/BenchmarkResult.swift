@@ -1,11 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// One line of a result: what ours does beside a competitor, or alone, at one size.
+/// One measurement of Weft (`ours`) and, optionally, a competitor (`theirs`).
 ///
-/// Every scenario reports in this form. What does not apply to a measure is nil, and its key is
-/// then absent from the JSON, never null.
+/// Fields that do not apply are nil and are omitted from the JSON.
 struct BenchmarkResult: Codable, Equatable, Sendable {
-  /// What the figures of pairs are.
   enum Unit: String, Sendable {
     case framesPerSecond = "frames/s"
     case bytesPerSecond = "bytes/s"
@@ -18,54 +16,53 @@ struct BenchmarkResult: Codable, Equatable, Sendable {
     case nanosecondsPerKey = "ns/key"
     case nanosecondsPerChange = "ns/change"
 
-    /// Whether the smaller figure is the better one, as of times.
+    /// True for durations, false for rates.
     var isLessBetter: Bool { !rawValue.hasSuffix("/s") }
 
-    /// A sample's figure: its own value if it has one, otherwise what follows from its rate.
+    /// Returns the sample's explicit value, or else one derived from its rate.
     func figure(of sample: Sample) -> Double {
       sample.value ?? (isLessBetter ? 1e9 / sample.rate : sample.rate)
     }
 
-    /// How many times as good ours is.
+    /// Returns the performance ratio. Above 1, Weft is better.
     func ratio(of ours: Sample, to theirs: Sample) -> Double {
       isLessBetter
         ? figure(of: theirs) / figure(of: ours) : figure(of: ours) / figure(of: theirs)
     }
   }
 
-  /// A figure of each side.
+  /// A value for Weft and one for the competitor.
   struct ValuePair: Codable, Equatable, Sendable {
     var ours: Double
     var theirs: Double?
   }
 
-  /// Ours over theirs, pair by pair; of times the other way round, so that more is always better.
+  /// Statistics of the per-pair performance ratios. Above 1, Weft is better.
   struct Ratio: Codable, Equatable, Sendable {
     var median: Double
     var min: Double
     var max: Double
-    /// Pairs measured in turn.
     var pairs: Int
-    /// That of each pair; nil in files of earlier versions.
+    /// The ratio of each pair. Nil in older result files.
     var rounds: [Double]?
   }
 
-  /// How far ours was apart in the rounds of a measure without a competitor.
+  /// The spread across rounds of a measurement without a competitor.
   struct Range: Codable, Equatable, Sendable {
     var min: Double
     var max: Double
     var rounds: Int
   }
 
-  /// How far the generator's core was from the switch's.
+  /// The latency between the generator's core and the switch's.
   struct CoreDistance: Codable, Equatable, Sendable {
     enum Proximity: String, Codable, Sendable {
       case near, far
     }
 
-    /// Nil if the machine showed one distance only.
+    /// Nil unless the latency was bimodal.
     var place: Proximity?
-    /// What a cache line took from one to the other.
+    /// The one-way cache line transfer time.
     var nanoseconds: Double
     /// Pairs, or rounds, that were measured at this distance.
     var pairs: Int
@@ -73,61 +70,53 @@ struct BenchmarkResult: Codable, Equatable, Sendable {
 
   /// What was measured, like `encap` or `pipeline.stage.lookup`.
   var name: String
-  /// Bytes of a frame, without its frame check sequence; nil where there are no frames.
+  /// The frame size in bytes, excluding the FCS.
   var size: Int?
-  /// Entries of the forwarding table; nil where it does not matter.
+  /// The table size.
   var entries: Int?
-  /// Packets that are dealt with together; nil where it does not matter.
+  /// The batch size in packets.
   var batch: Int?
-  /// Peers that packets go to in turn; nil where it does not matter.
+  /// The number of destination peers.
   var peers: Int?
-  /// Workers at the same time; nil where their number is not what is varied.
+  /// The number of workers, if the scenario varies it.
   var workers: Int?
-  /// Flows that take turns; nil where their number cannot be chosen.
+  /// The number of flows, if configurable.
   var flows: Int?
-  /// Whose driver sent and counted in shared memory, `dpdk` or `own`; nil with other ports.
+  /// The shared-memory load generator's driver: `dpdk` or `own`.
   var client: String?
-  /// Nil where it was not looked at.
   var cores: CoreDistance?
-  /// The best of the competitor's settings, with which it was measured; nil if it has only one.
+  /// The competitor's best configuration, if several were tried.
   var theirSetting: String?
-  /// The competitor's version, where it is a program that tells.
   var theirVersion: String?
-  /// Bytes of the longest frame at the receiver's end of a wire, after GRO; nil if nobody looked.
+  /// The longest frame on the receiver's underlay after GRO, in bytes.
   var longestPacket: ValuePair?
-  /// The share of its time in which the generator had nothing to do, from 0 to 1.
-  ///
-  /// Up to 0.05 it was the limit, and that side's rate is a lower bound.
+  /// The fraction of time that the generator was idle. At 0.05 or below, the generator was the
+  /// bottleneck and the rate is a lower bound.
   var generatorWaiting: ValuePair?
-  /// The competitor's name; nil if ours was measured alone.
+  /// The competitor's name.
   var against: String?
-  /// The median of ours, in `unit`.
+  /// Weft's median, in `unit`.
   var ours: Double
-  /// The median of theirs, in `unit`.
+  /// The competitor's median, in `unit`.
   var theirs: Double?
-  /// What the figures count, like `frames/s` or `ns/frame`.
+  /// For example, `frames/s` or `ns/frame`.
   var unit: String
-  /// True if the smaller figure is the better one, as of times; otherwise nil.
-  ///
-  /// The ratio is then theirs over ours.
+  /// True if lower values are better, in which case the ratio is inverted. Otherwise nil.
   var isLessBetter: Bool?
   /// Frames for each second of processor time, all cores and interrupts included.
   var perCPUSecond: ValuePair?
-  /// Nanoseconds of the forwarding core for each frame, its waiting left out; nil if neither side
-  /// tells.
+  /// The forwarding core's busy nanoseconds per frame.
   var forwarderTime: ValuePair?
-  /// The share of our worker's breaths that found nothing, from 0 to 1.
-  ///
-  /// Above 0.05 the generator was the limit, and the ratio is a lower bound.
+  /// The fraction of idle worker iterations. Above 0.05, the generator was the bottleneck and the
+  /// ratio is a lower bound.
   var idleBreaths: Double?
-  /// How ours compares; nil if it was measured alone.
+  /// Present only with a competitor.
   var ratio: Ratio?
-  /// How steady ours was; nil beside a competitor, where `ratio` says it.
+  /// Present only without a competitor.
   var range: Range?
-  /// Our figure of each round; nil where a scenario keeps none.
+  /// Weft's value in each round, if recorded.
   var rounds: [Double]?
-  /// Frames of either side that nobody can account for, or that were counted twice, summed over all
-  /// rounds; 0 in every valid run.
+  /// Frames unaccounted for or counted twice, over both sides and all rounds. 0 in a valid run.
   var lost: Int
 
   enum CodingKeys: String, CodingKey {
@@ -143,10 +132,9 @@ struct BenchmarkResult: Codable, Equatable, Sendable {
     case workers, flows, client, cores, ratio, range, rounds, lost
   }
 
-  /// Whether one of our rounds is more than 10 % from their median.
+  /// Whether any of Weft's rounds differs from the median by more than 10 %.
   var isNoisy: Bool { rounds?.contains { abs($0 - ours) > 0.1 * ours } ?? false }
 
-  /// Gathers the figures of a measure; the others can be set afterwards.
   init(name: String, size: Int?, ours: Double, unit: String, lost: Int) {
     self.name = name
     self.size = size
@@ -156,16 +144,14 @@ struct BenchmarkResult: Codable, Equatable, Sendable {
   }
 }
 
-/// The middle and the ends of a few figures of the same thing.
+/// The median and range of a set of values.
 struct SampleStatistics: Equatable, Sendable {
   let median: Double
   let min: Double
   let max: Double
   let count: Int
 
-  /// Sums figures up; nil if there are none, or if one is not a finite number.
-  ///
-  /// The median of an even number of figures is the mean of the two in the middle.
+  /// Returns nil if there are no values or any is not finite.
   init?(_ figures: [Double]) {
     let sorted = figures.sorted()
     guard let first = sorted.first, let last = sorted.last, figures.allSatisfy(\.isFinite) else {

@@ -2,7 +2,7 @@
 
 import FoundationEssentials
 
-/// Where results go: to the terminal as a table, and to the files that options name.
+/// Writes a report as a terminal table and as optional JSON and HTML files.
 struct ReportOutput: Equatable {
   /// Paths; `-` is standard output, instead of the table.
   let json: String?
@@ -12,7 +12,7 @@ struct ReportOutput: Equatable {
     [("--json", json), ("--html", html)].compactMap { option, path in path.map { (option, $0) } }
   }
 
-  /// Throws if it is clear already that a file cannot be written, as a run takes minutes.
+  /// Checks that the output files are writable before a long run starts.
   func check() throws(ScenarioError) {
     guard json == nil || json != html else {
       throw ScenarioError(.usage, "--json and --html name the same place; accepted: one for each")
@@ -34,7 +34,7 @@ struct ReportOutput: Equatable {
     }
   }
 
-  /// Writes all; whoever reads a file at the same time sees the old or the new one whole.
+  /// Writes all outputs. Files are replaced atomically.
   func write(_ report: BenchmarkReport) throws(ScenarioError) {
     if !files.contains(where: { $0.path == "-" }) { print(report.text(), terminator: "") }
     for (option, path) in files {

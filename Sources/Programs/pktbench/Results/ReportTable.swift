@@ -4,7 +4,7 @@ import Foundation
 import Reports
 
 extension BenchmarkReport {
-  /// The report for people: a line about the machine, a line for each measure.
+  /// Renders the machine description, result table and notes as plain text.
   func text() -> String {
     let remarks: [String] = (warnings + notes + (absent ?? [])).flatMap { ["", $0] }
     return
@@ -12,7 +12,7 @@ extension BenchmarkReport {
       + remarks.map(TextTable.printable)).joined(separator: "\n") + "\n"
   }
 
-  /// Why figures are missing or not to be trusted.
+  /// Warnings about failed, invalid or noisy measurements.
   var warnings: [String] {
     var warnings: [String] = (failures ?? []).map { "Failed: \($0)" }
     if lost != 0 { warnings.append("VOID: \(lost) frames are unaccounted for.") }
@@ -25,7 +25,7 @@ extension BenchmarkReport {
     return warnings
   }
 
-  /// A row for each measure, without the columns that no measure has anything for.
+  /// One row per result, omitting empty columns.
   private var table: TextTable {
     let rows = measures.map(\.cells)
     let columns = BenchmarkResult.columns.indices.filter { column in
@@ -36,7 +36,7 @@ extension BenchmarkReport {
     return table
   }
 
-  /// What the figures alone would not tell.
+  /// Notes on interpreting the results.
   var notes: [String] {
     var notes: [String] = caveats ?? []
     if measures.contains(where: { ($0.idleBreaths ?? 0) > BenchmarkResult.idleBreathsMax }) {
@@ -52,7 +52,7 @@ extension BenchmarkReport {
     return notes + versions
   }
 
-  /// A sentence for each competitor that has told its version.
+  /// One line per competitor with a known version.
   var versions: [String] {
     let all: [String] = measures.compactMap { measure in
       measure.theirVersion.map { "\(measure.against ?? "The competitor") is version \($0)." }
@@ -62,13 +62,13 @@ extension BenchmarkReport {
 }
 
 extension BenchmarkResult {
-  /// From here on the generator was the limit, not the worker.
+  /// The worker idle fraction above which the generator is the bottleneck.
   static let idleBreathsMax = 0.05
 
-  /// Up to here it was the limit, too.
+  /// The generator idle fraction at or below which the generator is the bottleneck.
   static let generatorWaitingMin: Double = 0.05
 
-  /// A cell for what does not apply.
+  /// The placeholder for an empty cell.
   fileprivate static let nothing = "-"
 
   fileprivate static let columns: [(title: String, alignment: TextTable.Alignment)] = [
@@ -115,7 +115,7 @@ extension BenchmarkResult {
   }
 }
 
-/// A figure with three to four digits that count.
+/// Formats a number with three or four significant digits, using k and M suffixes.
 func figure(_ value: Double) -> String {
   switch abs(value) {
   case 1e6...: String(format: "%.3f M", value / 1e6)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// How one measure differs between two runs, and whether that is more than noise.
+/// The change in one measurement between two runs, and its statistical significance.
 struct ResultDifference: Equatable, Sendable {
   enum Verdict: String, Sendable {
     case better, worse
@@ -12,18 +12,18 @@ struct ResultDifference: Equatable, Sendable {
     case void
   }
 
-  /// A difference counts if chance would give one as large less often than this.
+  /// The p-value below which a difference is significant.
   static let significance: Double = 0.01
 
   let before: BenchmarkResult
   let after: BenchmarkResult
   /// Whether the ratios to a competitor are compared, in which the machine's drift cancels.
   let isOfRatios: Bool
-  /// How many times as good it has become.
+  /// The improvement factor. Below 1, the result got worse.
   let gain: Double
   let verdict: Verdict
 
-  /// Compares two figures of the same thing; a change by less than `threshold`, a share, is none.
+  /// Compares two results, ignoring relative changes smaller than the fraction `threshold`.
   init(
     from before: BenchmarkResult, to after: BenchmarkResult, threshold: Double,
     usesRatios: Bool = true
@@ -50,8 +50,7 @@ struct ResultDifference: Equatable, Sendable {
     verdict = !isBeyond ? .same : gain > 1 ? .better : .worse
   }
 
-  /// How often two samples of one distribution lie as far apart: the exact two-sided test of Mann
-  /// and Whitney.
+  /// Returns the p-value of the exact two-sided Mann-Whitney U test.
   static func chance(_ first: [Double], _ second: [Double]) -> Double {
     let above: Double = first.reduce(0) { sum, one in
       sum + second.reduce(0) { $0 + (one > $1 ? 1 : one == $1 ? 0.5 : 0) }
@@ -60,9 +59,9 @@ struct ResultDifference: Equatable, Sendable {
     return chance(of: Int(statistic.rounded(.up)), first.count, second.count)
   }
 
-  /// The same for a U of at most `statistic`.
+  /// Returns the two-sided p-value of U = `statistic` for the given sample sizes.
   private static func chance(of statistic: Int, _ first: Int, _ second: Int) -> Double {
-    // Row j holds P(U = u) for samples of i and j; the greatest figure is of one or of the other.
+    // Row j holds P(U = u) for sample sizes i and j. Recur on which sample has the largest value.
     let certain: [Double] = [1] + [Double](repeating: 0, count: statistic)
     var rows: [[Double]] = Array(repeating: certain, count: second + 1)
     for one in stride(from: 1, through: first, by: 1) {
@@ -78,7 +77,7 @@ struct ResultDifference: Equatable, Sendable {
 }
 
 extension BenchmarkResult {
-  /// What it is a figure of: the same in all runs, and in one run for one measure alone.
+  /// A label that identifies this measurement: unique within a run and stable across runs.
   var subject: String {
     let numbers: [(Int?, String)] = [
       (size, "B"), (entries, entriesWord), (batch, "in a batch"),
@@ -91,7 +90,7 @@ extension BenchmarkResult {
     return parts.compactMap(\.self).joined(separator: ", ")
   }
 
-  /// What its entries are.
+  /// The noun for what `entries` counts.
   var entriesWord: String {
     switch name.prefix(while: { $0 != "." }) {
     case "names": "names"
@@ -102,10 +101,9 @@ extension BenchmarkResult {
     }
   }
 
-  /// Whether the smaller figure is the better one.
   var isSmallerBetter: Bool { isLessBetter ?? Unit(rawValue: unit)?.isLessBetter ?? false }
 
-  /// The figures of its rounds; of a file that has only their spread, the least favourable ones.
+  /// Returns the per-round values. If only the range is stored, assumes the widest possible spread.
   fileprivate func rounds(ofRatio: Bool) -> [Double]? {
     if let known = ofRatio ? ratio?.rounds : rounds { return Array(known.prefix(101)) }
     let spread: Range? =

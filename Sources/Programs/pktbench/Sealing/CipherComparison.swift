@@ -3,7 +3,7 @@
 import CLaboratory
 import Sealing
 
-/// Ours and theirs, sealing and opening packets of one kind.
+/// Compares Weft's encryption and decryption with libsodium's for one packet format.
 struct CipherComparison {
   let options: CipherWorkload.Options
   let plan: ScenarioPlan
@@ -13,11 +13,11 @@ struct CipherComparison {
   private static let windowLength = 128
   private static let all = 0..<CipherWorkload.packetCount
 
-  /// How both sides seal, and how they open.
+  /// Returns the encryption and decryption results.
   func measures() throws -> [BenchmarkResult] {
     var ours = try CipherWorkload(options)
     let theirs = plan.against.isEmpty ? nil : try LibsodiumBaseline(options)
-    // Each side's memory and code are in the caches as far as they fit when the first pair begins.
+    // Warm the caches for both sides.
     for _ in 0..<3 {
       try prove {
         ours.seal($0)
@@ -75,7 +75,7 @@ struct CipherComparison {
     }
   }
 
-  /// Seals over and over.
+  /// Measures encryption.
   private func sealing(_ seal: (Range<Int>) -> Int) throws -> Sample {
     var first = 0
     return try MedianTimer.measure(seconds: plan.seconds, items: Self.windowLength, in: run) {
@@ -85,7 +85,7 @@ struct CipherComparison {
     }
   }
 
-  /// Opens over and over what is sealed outside of the time.
+  /// Measures decryption. Re-encrypting the packets is not timed.
   private func opening(
     _ seal: (Range<Int>) -> Int, open: (Range<Int>) -> Int
   ) throws -> Sample {
@@ -101,7 +101,7 @@ struct CipherComparison {
 
   private var title: String { "\(options.form.rawValue), \(options.size) bytes" }
 
-  /// Throws unless all packets were dealt with.
+  /// Throws unless the operation succeeded for all packets.
   private func demandAll(_ count: Int, of packets: Range<Int>, _ what: String) throws {
     guard count != packets.count else { return }
     throw ScenarioError(
@@ -118,16 +118,15 @@ struct CipherComparison {
   }
 }
 
-/// The competitor `libsodium`: its calls that seal or open one text, with a key in hand.
+/// The `libsodium` baseline: one bare library call per message.
 final class LibsodiumBaseline {
-  /// As users call it.
   static let name = "libsodium"
 
   private let handle: UInt64
-  /// Counts how often the first text was sealed.
+  /// The number of encryption passes, from which nonces are derived.
   private var round: UInt64 = 0
 
-  /// Makes texts as long as ours, at the same places of as many chunks.
+  /// Creates messages with the same lengths and memory layout as Weft's packets.
   init(_ options: CipherWorkload.Options) throws {
     handle = cprobe_make_sealer(
       cprobe_texts(
@@ -145,13 +144,13 @@ final class LibsodiumBaseline {
     if handle != 0 { cprobe_free_sealer(handle) }
   }
 
-  /// Seals some texts, beginning anew with the first one; returns how many that were.
+  /// Encrypts messages and returns the number that succeeded. Index 0 starts a new round.
   func seal(_ texts: Range<Int>) -> Int {
     if texts.lowerBound == 0 { round += 1 }
     return Int(cprobe_seal(handle, UInt32(texts.lowerBound), UInt32(texts.count), round))
   }
 
-  /// Opens some texts, which are sealed; returns how many opened.
+  /// Decrypts messages and returns the number that succeeded.
   func open(_ texts: Range<Int>) -> Int {
     Int(cprobe_open(handle, UInt32(texts.lowerBound), UInt32(texts.count), round))
   }

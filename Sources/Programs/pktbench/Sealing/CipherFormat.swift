@@ -4,9 +4,8 @@ import CLaboratory
 import Sealing
 import Wire
 
-/// How frames are sealed in a measure of `seal`.
+/// The ciphers and packet formats of the `seal` scenario. All but `esp` are sleeve datagrams.
 enum CipherFormat: String, CaseIterable, Sendable {
-  /// In sleeve's datagrams.
   case secretbox
   case aes256gcm
   case chacha20poly1305
@@ -30,33 +29,31 @@ enum CipherFormat: String, CaseIterable, Sendable {
     }
   }
 
-  /// Bytes of a packet before its text.
+  /// The offset of the encrypted payload in a packet.
   var textOffset: Int {
     self == .esp ? FrameKey.Layout.espTextOffset : FrameKey.Layout.sleeveTextOffset
   }
 
-  /// Bytes of the text before the frame: a record's header, or those of UDP and VXLAN.
+  /// The encrypted bytes before the frame: a sleeve record header, or UDP and VXLAN headers.
   var headerLength: Int { self == .esp ? 8 + 8 : 14 }
 
-  /// Bytes of the text behind a frame: ESP's padding, its length, and what the text is.
+  /// The encrypted bytes after the frame: ESP's padding, pad length and next header.
   func trailerLength(frame size: Int) -> Int {
     self == .esp ? ESPEncapsulation.trailerLength(innerLength: size) : 0
   }
 
-  /// Bytes of the text, which is what is encrypted.
+  /// The length of the encrypted payload.
   func textLength(frame size: Int) -> Int {
     headerLength + size + trailerLength(frame: size)
   }
 
-  /// Bytes of a packet.
   func packetLength(frame size: Int) -> Int {
     textOffset + textLength(frame: size) + (self == .esp ? FrameKey.Layout.espTagLength : 0)
   }
 
-  /// The keys to seal and to open with of what goes to peer number `peer`, at most 64; nil if there
-  /// is no memory for them.
+  /// Returns the encryption and decryption keys for one of up to 64 peers, or nil if out of memory.
   func keys(peer: Int) -> (sealing: FrameKey, opening: FrameKey)? {
-    // Any will do: it is not secret here.
+    // Benchmark keys need not be secret.
     guard let base = SessionKey(bytes: (0..<32).map { UInt8($0 + peer) }) else { return nil }
     let key = { (isEncrypting: Bool) in
       self == .secretbox

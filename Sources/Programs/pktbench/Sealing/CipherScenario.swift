@@ -2,7 +2,7 @@
 
 import Sealing
 
-/// `pktbench seal`: what sealing and opening cost a worker.
+/// `pktbench seal`: the cost of encryption and decryption in a worker.
 enum CipherScenario: Scenario {
   static let description: ScenarioDescription = {
     var description = ScenarioDescription(

@@ -6,32 +6,29 @@ import Sealing
 import Tables
 import Wire
 
-/// What a worker does to seal frames and to open packets, in frame memory like a worker's.
+/// Encrypts and decrypts packets as a worker does, with one packet per chunk of frame memory.
 struct CipherWorkload: ~Copyable {
-  /// What is measured at once.
   struct Options: Equatable, Sendable {
     var form: CipherFormat
-    /// Bytes of a frame.
+    /// The frame size in bytes.
     var size: Int
-    /// Packets that are sealed together.
+    /// Packets per crypto batch.
     var batch: Int
-    /// Peers to which frames go in turn, each with a key of its own.
+    /// The number of peers, each with its own key, used round-robin.
     var peers: Int
 
-    /// What is before all frames in ESP.
+    /// The outer headers of ESP packets.
     let template = VXLANTemplate(
       sourceMAC: ForwardingTestbed.wireMAC, destinationMAC: ForwardingTestbed.remoteMAC,
       source: ForwardingTestbed.hostAddress,
       destination: ForwardingTestbed.remoteAddress, destinationPort: Tunnel.port,
       network: VirtualNetwork(bits: 0x123_ABC))
 
-    /// Where the text begins in a chunk.
+    /// The offset of the encrypted payload in a chunk.
     var textStart: Int { CipherWorkload.frameStart - form.headerLength }
   }
 
-  /// Packets, each in a chunk of its own.
   static let packetCount = 1024
-  /// Bytes of a chunk.
   static let chunkLength = MappedMemory.pageLength
   /// Where a frame begins in its chunk.
   static let frameStart = 256
@@ -42,7 +39,7 @@ struct CipherWorkload: ~Copyable {
   private var frames: FrameMemory
   private var batch: CryptoBatch
 
-  /// Gives a frame to each chunk and two keys to each peer.
+  /// Fills each chunk with a frame and creates each peer's keys.
   init(_ options: Options) throws {
     let memory = try MappedMemory(length: CipherWorkload.length, name: "pktbench-frames")
     keyAssignment = try PacketKeyAssignment(options)
@@ -60,23 +57,22 @@ struct CipherWorkload: ~Copyable {
     packet * CipherWorkload.chunkLength + CipherWorkload.frameStart
   }
 
-  /// What frame `packet` has at a place.
+  /// Returns the test pattern byte at `index` of a frame.
   private static func byte(_ index: Int, of packet: Int) -> UInt8 {
     UInt8(truncatingIfNeeded: index &* 7 &+ packet)
   }
 
-  /// Seals what is in some chunks; returns how many packets that became.
+  /// Encrypts packets and returns the number that succeeded.
   mutating func seal(_ packets: Range<Int>) -> Int {
     keyAssignment.seal(packets, with: &batch, in: &frames)
   }
 
-  /// Opens the packets in some chunks and looks at what surrounds their frames; returns how many of
-  /// them were right.
+  /// Decrypts packets and parses their headers. Returns the number that are valid.
   mutating func open(_ packets: Range<Int>) -> Int {
     keyAssignment.open(packets, with: &batch, in: &frames)
   }
 
-  /// Whether every frame is what it was in the beginning.
+  /// Whether every frame still matches the test pattern.
   mutating func hasItsFrames() -> Bool {
     let size = keyAssignment.options.size
     let memory = frames.mutableBytes(at: 0, length: CipherWorkload.length)
@@ -92,11 +88,11 @@ struct CipherWorkload: ~Copyable {
   }
 }
 
-/// Which packet has which key, and how all of them are sealed and opened.
+/// Assigns a peer's keys to each packet, and encrypts and decrypts packets in batches.
 private struct PacketKeyAssignment {
   let options: CipherWorkload.Options
   private let keys = FrameKeys()
-  /// By packet.
+  /// Key slots, indexed by packet.
   private let sealing: [UInt16]
   private let opening: [UInt16]
 
@@ -160,7 +156,7 @@ private struct PacketKeyAssignment {
 }
 
 extension CipherWorkload.Options {
-  /// A packet with this key.
+  /// Returns the crypto batch descriptor of packet `number`.
   @inline(__always)
   fileprivate func packet(_ number: Int, key: UInt16) -> CryptoBatch.Packet {
     let start = number &* CipherWorkload.chunkLength &+ textStart &- form.textOffset
@@ -169,7 +165,7 @@ extension CipherWorkload.Options {
       length: UInt32(truncatingIfNeeded: form.packetLength(frame: size)), key: key)
   }
 
-  /// Writes what a packet has around its frame, but for what sealing writes.
+  /// Writes a packet's headers and trailer, except for the fields set by encryption.
   @inline(__always)
   fileprivate func writeHeaders(at start: Int, into memory: inout MutableSpan<UInt8>) {
     let text = start &+ form.textOffset
@@ -188,7 +184,7 @@ extension CipherWorkload.Options {
     ESPEncapsulation.writeTrailer(into: &trailer)
   }
 
-  /// Whether an opened packet holds one frame of the right length.
+  /// Whether a decrypted packet contains a frame of the expected length.
   @inline(__always)
   fileprivate func isWhole(at start: Int, in memory: borrowing MutableSpan<UInt8>) -> Bool {
     if form == .esp {

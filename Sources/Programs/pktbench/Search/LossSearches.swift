@@ -1,23 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Rounds of searches for the rates without loss on one side or two, and their measures.
+/// Repeats `RateSearch` for Weft and an optional competitor, and aggregates the results.
 struct LossSearches {
   /// A switch with its generator.
   struct Side {
     let name: String
-    /// Gives the frames in a second that the generator gets rid of at most.
+    /// Measures the generator's maximum rate in frames per second.
     let loadMax: () throws -> Double
-    /// Makes a trial; also gives the frames that nobody can account for.
+    /// Runs one trial. Also returns the number of frames unaccounted for.
     let trial: (RateSearch.TrialRequest) throws -> (RateSearch.Trial, unaccounted: Int)
   }
 
-  /// Ours, and perhaps a competitor.
+  /// Weft, then the competitor if there is one.
   let sides: [Side]
   let plan: ScenarioPlan
   let run: ScenarioRun
 
-  /// A measure for each goal that all sides have met in all rounds; the one without loss is called
-  /// `NAME.none`.
+  /// Returns a result for each loss goal that all sides met in every round. The zero-loss result is
+  /// named `NAME.none`.
   func measures(of subject: PairedBenchmark.Parameters) throws -> [BenchmarkResult] {
     var rounds: [[RateSearch]] = []
     var unaccounted: Int = 0

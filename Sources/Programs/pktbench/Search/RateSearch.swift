@@ -1,38 +1,37 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Looks for the highest rates without loss and with 0.5 % (RFC 2544, 26.1), as MLRsearch does
+/// Finds the highest rates with zero and 0.5 % loss (RFC 2544, 26.1), following MLRsearch
 /// (draft-ietf-bmwg-mlrsearch).
 ///
-/// Both goals share all trials. Short trials narrow the interval; only trials of full length make a
-/// load a lower bound, and a load is judged by the larger part of its trials' time, so that one
-/// stall of the machine decides nothing.
+/// Both goals share all trials. Short trials narrow the interval, but only full trials establish a
+/// lower bound. A load is classified by the majority of its trial time, so one stall is not
+/// decisive.
 ///
-/// It asks for one trial after the other: `next` says which, `take` is told what came of it. So
-/// searches on several sides can take turns (`inTurn`).
+/// The caller runs the trial in `next` and passes the result to `take`, which lets `inTurn`
+/// interleave several searches.
 struct RateSearch {
-  /// A trial to make.
+  /// The offered load and duration of a trial.
   struct TrialRequest: Equatable {
-    /// Frames in a second.
+    /// Frames per second.
     var load: Double
     var seconds: Double
   }
 
-  /// What a trial gave.
+  /// The result of a trial.
   struct Trial: Equatable {
-    /// Frames offered, and in how many seconds.
+    /// Frames offered.
     var sent: Int
     var seconds: Double
-    /// Those that arrived.
     var arrived: Int
 
-    /// Frames offered in a second.
+    /// The offered rate in frames per second.
     var rate: Double { seconds > 0 ? Double(sent) / seconds : 0 }
 
-    /// The share that was lost, from 0 to 1; what arrives twice does not make up for it.
+    /// The loss ratio, clamped at 0 if duplicates arrive.
     var lostShare: Double { sent > 0 ? Double(max(0, sent - arrived)) / Double(sent) : 1 }
   }
 
-  /// The share of frames that may be lost.
+  /// The permitted loss ratio.
   enum Goal: Double, CaseIterable {
     /// The partial drop rate, PDR.
     case partialDrop = 0.005
@@ -46,44 +45,44 @@ struct RateSearch {
     /// Whether short trials count as those of full length.
     let isRough: Bool
 
-    /// How far apart the bounds may be in the end, as a share of the upper one.
+    /// The target gap between the bounds, relative to the upper bound.
     var width: Double { isRough ? 4 * RateSearch.width : RateSearch.width }
   }
 
   private struct Record {
     let isFull: Bool
     let trial: Trial
-    /// Its place among all trials.
+    /// The trial's sequence number.
     let number: Int
   }
 
   private enum BoundKind { case lower, upper, undecided }
 
-  /// How far apart the bounds may be at the end, as a share of the upper one.
+  /// The final gap between the bounds, relative to the upper bound.
   static let width: Double = 0.02
-  /// Loads below this share of the highest are not looked at.
+  /// The lowest load tried, as a fraction of the maximum.
   static let floor: Double = 0.01
-  /// The length of a short trial, as a share of a full one.
+  /// A short trial's duration, as a fraction of a full trial's.
   private static let shortShare: Double = 0.1
-  /// Full trials that a load is judged by: the draft's duration sum, at an exceed ratio of 0.5.
+  /// The number of full trials that classify a load: MLRsearch's duration sum, at exceed ratio 0.5.
   private static let trialSum: Double = 3
-  /// After so many the search ends with the bounds that it has.
+  /// The trial limit, after which the search keeps its current bounds.
   private static let trialCountMax: Int = 150
 
   private let loadMax: Double
   private let seconds: Double
   private var records: [Double: [Record]] = [:]
   private(set) var trialCount: Int = 0
-  /// Nil if the search is over.
+  /// The next trial to run, or nil when the search is complete.
   private(set) var next: TrialRequest?
 
-  /// Searches up to `loadMax` frames a second, with full trials of so many seconds.
+  /// `loadMax` is in frames per second, and `seconds` is the duration of a full trial.
   init(loadMax: Double, seconds: Double) {
     (self.loadMax, self.seconds) = (loadMax, seconds)
     next = choose()
   }
 
-  /// Runs searches whose trials take turns; which side goes first changes from turn to turn.
+  /// Runs several searches with interleaved trials, alternating which goes first.
   static func inTurn(
     _ searches: inout [RateSearch], _ trial: (_ side: Int, TrialRequest) throws -> Trial
   ) rethrows {
@@ -96,7 +95,7 @@ struct RateSearch {
     }
   }
 
-  /// Takes what came of the trial `next`.
+  /// Records the result of the trial requested by `next`.
   mutating func take(_ trial: Trial) {
     guard let order = next else { return }
     records[order.load, default: []].append(
@@ -105,11 +104,10 @@ struct RateSearch {
     next = trialCount < Self.trialCountMax ? choose() : nil
   }
 
-  /// Frames in a second at which a goal is met; nil if at none.
-  ///
-  /// A generator that was kept from its core was slower than asked, and only what it did counts.
+  /// Returns the highest rate that meets the goal, if any. This is the achieved rate, which is
+  /// below the requested one if the generator was preempted.
   func rate(for goal: Goal) -> Double? {
-    // What meets a stricter goal meets this one, whatever noise did to loads below it.
+    // A rate that meets a stricter goal also meets this one, despite noise at lower loads.
     Goal.allCases.filter { $0.rawValue <= goal.rawValue }.compactMap { goal in
       guard let lower = bounds(Target(goal: goal, isRough: false)).lower else { return nil }
       let good: [Record] = records[lower, default: []].filter { $0.isFull && meets($0, goal) }
@@ -121,7 +119,7 @@ struct RateSearch {
     record.trial.lostShare <= goal.rawValue
   }
 
-  /// The draft's load classification, in units of a full trial.
+  /// MLRsearch's load classification, in units of a full trial.
   private func classify(_ load: Double, _ target: Target) -> BoundKind {
     var (good, bad, shortExcess): (Double, Double, Double) = (0, 0, 0)
     for record in records[load, default: []] {
@@ -172,14 +170,15 @@ struct RateSearch {
     if let begun = open.first(where: { records[$0]?.contains(where: \.isFull) == true }) {
       return begun
     }
-    // What short trials have found: the best load that held, and then the next above it.
+    // Start from the short trials: the highest passing load, then the next one above it.
     let rough = Target(goal: target.goal, isRough: true)
     if let hint = open.last(where: { classify($0, rough) == .lower }) ?? open.first { return hint }
     guard let upper else { return loadMax }
     return lower.map { ($0 * upper).squareRoot() } ?? max(loadMin, upper * 0.7)
   }
 
-  /// Whether an upper bound has lost too much once more, so that it was not a bad minute's.
+  /// Whether the upper bound failed again after the lower bound's first full trial, which rules out
+  /// transient noise.
   private func holds(_ upper: Double, after lower: Double, _ goal: Goal) -> Bool {
     guard let last = records[upper]?.last, let other = records[lower]?.first(where: \.isFull)
     else { return true }

@@ -3,34 +3,35 @@
 import Foundation
 import HostNetwork
 
-/// The load program as it is on this machine: built with DPDK's drivers, or with our own client.
+/// The load generator executable, using either DPDK's drivers or the built-in memif client.
 struct LoadClient: Sendable {
   let choice: ClientChoice
   let program: String
-  /// Those of its buffers if it is DPDK's, and of testpmd's.
+  /// The page size for the DPDK load generator and testpmd.
   var pages: DPDK.Pages = .huge
 
   private static let source: String = "Benchmarks/dpdk-load.c"
   private static let advice: String = "install DPDK's headers (Debian: libdpdk-dev gcc pkg-config)"
 
-  /// The one that is in pktbench itself.
+  /// Returns pktbench's built-in load generator.
   static func own() throws(ScenarioError) -> LoadClient {
     LoadClient(choice: .own, program: try DaemonPair.path(of: "pktbench"))
   }
 
-  /// The one that is wished for; without a wish DPDK's, or else our own with a warning.
+  /// Returns the requested generator. Defaults to DPDK, falling back to the built-in one with a
+  /// warning.
   static func prepare(_ wish: ClientChoice?, in run: ScenarioRun) throws -> LoadClient {
     guard wish != .own else { return try own() }
     do {
       return try build(in: run)
     } catch let error as ScenarioError where error.status == .unavailable && wish == nil {
-      // It is to be heard with --quiet, too.
+      // Print this even with --quiet.
       ScenarioRunner.logError("the client is NOT DPDK's but our own: \(error)")
       return try own()
     }
   }
 
-  /// What the compiler needs to find DPDK.
+  /// Returns DPDK's compiler flags from pkg-config.
   static func compilerFlags() throws -> String {
     let command: [String] = ["pkg-config", "--cflags", "--libs-only-L", "libdpdk"]
     guard let flags = try? LabNamespace("compiler").output(of: command) else {
@@ -55,7 +56,8 @@ struct LoadClient: Sendable {
     return LoadClient(choice: .dpdk, program: program)
   }
 
-  /// Weft's sources, or what the package has of them: above this program or the current folder.
+  /// Finds the generator's sources, in a checkout or package, above the executable or working
+  /// directory.
   private static func repository() throws(ScenarioError) -> String {
     for start in ["/proc/self/exe", "/proc/self/cwd"] {
       var parts: [Substring] = URL(filePath: start).resolvingSymlinksInPath().path
@@ -71,15 +73,15 @@ struct LoadClient: Sendable {
   }
 }
 
-/// What all programs of DPDK have in common here.
+/// EAL options and huge page setup shared by all DPDK processes.
 enum DPDK {
-  /// What a program's memory is made of.
+  /// The page size of a DPDK process's memory.
   enum Pages: Sendable {
     case huge
-    /// For tests, which change no setting of the machine.
+    /// For tests, which must not change system settings.
     case small
 
-    /// No NIC is touched, and memory is in no file that could stay behind.
+    /// EAL options that touch no NIC and leave no files behind.
     var options: [String] {
       [
         "--no-pci", "--no-telemetry", "--iova-mode=va", "--single-file-segments",
@@ -89,15 +91,14 @@ enum DPDK {
     }
   }
 
-  /// Of 2 MiB; Open vSwitch takes about 400, each other program about 20.
+  /// The number of 2 MiB pages. Open vSwitch needs about 400, and other processes about 20 each.
   private static let hugePages: Int = 768
   private static var limit: Sysctl { Sysctl("vm/nr_overcommit_hugepages") }
-  /// A file in a run's folder, by which a later run knows that the limit was not set back.
+  /// A marker file that tells a later run that the huge page limit was not restored.
   static let hugePageMark: String = "huge-pages"
 
-  /// Lets the kernel make huge pages on demand until the run ends.
-  ///
-  /// Such pages go back with their process, however it ends; only the limit is set back.
+  /// Raises the huge page overcommit limit until the run ends. The pages themselves are freed when
+  /// their process exits.
   static func allowHugePages(in run: ScenarioRun) throws {
     guard let before = try limit.value().flatMap({ Int($0) }) else {
       throw ScenarioError(.unavailable, "DPDK needs huge pages, and this kernel has none")
@@ -108,7 +109,7 @@ enum DPDK {
     run.atEnd { withdrawHugePages() }
   }
 
-  /// Takes one run's share back, as another run may have added its own meanwhile.
+  /// Subtracts one run's allowance, preserving any increase made by a concurrent run.
   static func withdrawHugePages() {
     guard let text = try? limit.value(), let now = Int(text) else { return }
     _ = try? limit.set("\(max(0, now - hugePages))")

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The running load program at the ports of one switch; `load.c` of CLaboratory has its commands.
+/// A load generator process connected to one switch. See CLaboratory's `load.c` for its commands.
 struct LoadProcess: Sendable {
   /// The sockets at which frames enter a switch and leave it.
   struct Sockets: Sendable {
@@ -11,7 +11,7 @@ struct LoadProcess: Sendable {
     var both: [PortSocket] { [entrance, outlet] }
   }
 
-  /// What the switch has to do to a frame.
+  /// The operation that the switch is expected to perform.
   enum SwitchOperation: String, Sendable {
     case plain, encap, decap, seal
     case encapOverIPv6 = "encap6"
@@ -26,7 +26,7 @@ struct LoadProcess: Sendable {
     }
   }
 
-  /// The addresses in its frames, as `load_frames.h` has them.
+  /// The addresses in generated frames. Must match `load_frames.h`.
   static let sender: (mac: String, address: String) = ("02:00:00:00:00:01", "10.32.0.1")
   static let receiver: (mac: String, address: String) = ("02:00:00:00:00:02", "10.32.0.2")
   static let nearHost: (mac: String, address: String) = ("02:00:00:00:01:01", "192.0.2.1")
@@ -34,12 +34,12 @@ struct LoadProcess: Sendable {
   static let ipv6Hosts: (near: String, far: String) = ("2001:db8::1", "2001:db8::2")
   static let network: Int = 42
 
-  /// The switch, in messages.
+  /// The switch's name, for messages.
   let name: String
   private let process: LabProcess
   private let run: ScenarioRun
 
-  /// Starts it on a core and has it connect.
+  /// Starts the generator on `core` and connects it to the switch.
   init(
     _ client: LoadClient, at sockets: Sockets, of name: String, core: Int, in run: ScenarioRun
   ) throws {
@@ -57,9 +57,8 @@ struct LoadProcess: Sendable {
     for (number, socket) in sockets.both.enumerated() { try query("port \(number) \(socket.path)") }
   }
 
-  /// Gives a command, and returns the numbers in each line of its answer.
-  ///
-  /// Nothing here runs for the first `seconds`, so that both cores are left alone.
+  /// Sends a command and returns the integers on each response line. Sleeps for `seconds` before
+  /// polling, to avoid disturbing the measurement.
   @discardableResult
   func query(_ command: String, taking seconds: Double = 0) throws -> [[Int]] {
     try process.sendMessage(command)
@@ -73,7 +72,7 @@ struct LoadProcess: Sendable {
     try process.output(endingWith: "ok\n", seconds: 60)
   }
 
-  /// Changes to other frames, and brings the switch to where it knows both ends and all flows.
+  /// Selects the traffic, and primes the switch with both MAC addresses and all flows.
   func begin(_ job: SwitchOperation, size: Int, flows: Int) throws {
     try query("traffic \(job.rawValue) \(size) \(flows)")
     // Until the switch is ready, frames are lost.
@@ -85,7 +84,7 @@ struct LoadProcess: Sendable {
     try query("answer \(flows)")
   }
 
-  /// Throws unless frames of all flows arrive, each once and right in all bytes.
+  /// Throws unless frames of every flow arrive intact and exactly once.
   func prove() throws {
     let proof: [Int] = try query("prove").first ?? []
     guard proof.count == 2 else { throw ScenarioError(.failed, "\(name): the load has no proof") }
@@ -95,13 +94,13 @@ struct LoadProcess: Sendable {
     }
   }
 
-  /// Sends at a pace, and drops what is due while too many are under way.
+  /// Sends at a fixed rate, counting frames as lost while the in-flight window is full.
   func trial(_ order: RateSearch.TrialRequest) throws -> (RateSearch.Trial, unaccounted: Int) {
     let total: [Int] = try paced("pace", order)[0]
     return (.init(sent: total[0], seconds: Double(total[2]) / 1e9, arrived: total[1]), total[3])
   }
 
-  /// Sends at a pace, and tells how long after it was due each frame arrived.
+  /// Sends at a fixed rate and measures latency from each frame's scheduled send time.
   func latencies(_ order: RateSearch.TrialRequest) throws -> LatencyHistogram {
     let lines: [[Int]] = try paced("time", order)
     guard lines[0][3] == 0 else {
@@ -121,7 +120,7 @@ struct LoadProcess: Sendable {
     return lines
   }
 
-  /// Sends as fast as frames come back; throws if one is wrong.
+  /// Sends at full speed and returns a sample per 0.1 s. Throws if a frame is corrupt.
   func slices(seconds: Double) throws -> [LoadSample] {
     let count: Int = max(1, Int((seconds * 10).rounded()))
     let microseconds: Int = Int(seconds * 1e6) / count

@@ -2,26 +2,26 @@
 
 import Glibc
 
-/// What the load program saw in about a tenth of a second.
+/// The load generator's measurements for one time slice of about 0.1 s.
 struct LoadSample: Equatable, Sendable {
   var frames: Int
   var seconds: Double
-  /// The share of that time in which the generator had nothing to do.
+  /// The fraction of time that the generator was idle.
   var waiting: Double
   var lost: Int
-  /// Nanoseconds of a cache line from core to core, before and afterwards; 0 if not measured.
+  /// Core-to-core latency in nanoseconds before and after the slice, or 0 if not measured.
   var distances: [Double]
 
-  /// Frames in a second.
+  /// Frames per second.
   var rate: Double { Double(frames) / seconds }
 
-  /// The median of something that slices have; 0 of none.
+  /// Returns the median of a property over slices, or 0 if there are none.
   static func median(_ slices: [LoadSample], _ figure: (LoadSample) -> Double) -> Double {
     SampleStatistics(slices.map(figure))?.median ?? 0
   }
 }
 
-/// The slices of ours and of a competitor in one pair; without a competitor theirs are nil.
+/// The time slices of Weft and an optional competitor in one sample pair.
 struct LoadSamplePair: Equatable, Sendable {
   var ours: [LoadSample]
   var theirs: [LoadSample]?
@@ -29,19 +29,19 @@ struct LoadSamplePair: Equatable, Sendable {
   var slices: [LoadSample] { ours + (theirs ?? []) }
 }
 
-/// Pairs in which the two cores were equally far apart.
+/// Sample pairs measured at a similar core-to-core latency.
 struct ComparablePairs: Equatable, Sendable {
-  /// Nil if the machine showed one distance only.
+  /// Nil unless the latency was bimodal.
   var place: BenchmarkResult.CoreDistance.Proximity?
   var pairs: [LoadSamplePair]
 
-  /// The far heap's median is at least so many times the near one's.
+  /// The minimum ratio between the medians of the far and near latency clusters.
   private static let contrast: Double = 1.4
 
-  /// Sorts slices by distance, near first.
+  /// Partitions slices into near and far clusters, in that order.
   ///
-  /// One in which it changed is left out, and so is a pair that has slices of one side only. If
-  /// nothing remains they stay unsorted.
+  /// Drops slices during which the latency changed, and pairs left with only one side. Returns a
+  /// single unpartitioned group if nothing remains.
   static func sorted(_ pairs: [LoadSamplePair]) -> [ComparablePairs] {
     let unsorted: [ComparablePairs] = [ComparablePairs(place: nil, pairs: pairs)]
     guard let limit = limit(pairs.flatMap { $0.slices }.flatMap { $0.distances }) else {
@@ -61,10 +61,10 @@ struct ComparablePairs: Equatable, Sendable {
     return heaps.isEmpty ? unsorted : heaps
   }
 
-  /// The least distance of the far heap; nil if there is only one.
+  /// Returns the lowest latency of the far cluster, or nil if the distribution is unimodal.
   ///
-  /// Otsu's method on logarithms. A heap has a tenth of all at least, so that a few disturbed
-  /// readings are none.
+  /// Uses Otsu's method on logarithms. Each cluster needs 10 % of the readings, to exclude
+  /// outliers.
   static func limit(_ distances: [Double]) -> Double? {
     let sorted: [Double] = distances.filter { $0 > 0 }.sorted()
     let least: Int = max(3, sorted.count / 10)
@@ -86,7 +86,7 @@ struct ComparablePairs: Equatable, Sendable {
     return far >= near * contrast ? sorted[best.cut] : nil
   }
 
-  /// Their figures: a side's rate in a pair is the median of its slices.
+  /// Aggregates the pairs, using the median slice rate as each side's value.
   func measure(of subject: PairedBenchmark.Parameters) throws(ScenarioError) -> BenchmarkResult {
     func sample(_ slices: [LoadSample]) -> Sample {
       Sample(value: LoadSample.median(slices) { $0.rate })

@@ -3,12 +3,10 @@
 import Foundation
 import HostNetwork
 
-/// Open vSwitch with DPDK between two ports of vhost-user: a learning bridge, and for VXLAN a
-/// second one for the underlay.
-///
-/// It runs from a folder, so that no service of the machine starts.
+/// The OVS-DPDK competitor with two vhost-user ports: a learning bridge, plus an underlay bridge
+/// for VXLAN. It runs from unpacked packages so that no system service starts.
 struct OpenVSwitch: SharedMemorySwitch {
-  /// The variable of the environment that names the folder.
+  /// The environment variable with the directory of the unpacked packages.
   static let variable: String = "WEFT_OVS"
 
   let load: LoadProcess
@@ -17,13 +15,13 @@ struct OpenVSwitch: SharedMemorySwitch {
   private let bench: SharedMemoryBench
 
   private static let daemon: String = "/usr/lib/openvswitch-switch-dpdk/ovs-vswitchd-dpdk"
-  /// Of its exact-match cache (EMC) and its signature-match cache (SMC); the first is its default.
+  /// The exact-match cache (EMC) and signature-match cache (SMC) settings to try, default first.
   private static let settings: [[String]] = [
     ["emc-insert-inv-prob=100", "smc-enable=false"], ["emc-insert-inv-prob=1", "smc-enable=false"],
     ["emc-insert-inv-prob=0", "smc-enable=false"], ["emc-insert-inv-prob=0", "smc-enable=true"],
   ]
 
-  /// Its programs, with their files in a folder of ours.
+  /// Runs Open vSwitch programs with their state in a temporary directory.
   private struct Tools {
     let root: String
     let directory: String
@@ -34,7 +32,7 @@ struct OpenVSwitch: SharedMemorySwitch {
       return ["env"] + places + [root + program] + arguments
     }
 
-    /// Changes its database; the words of `lines` have blanks between them and none within.
+    /// Runs ovs-vsctl. `lines` is split on spaces, and `last` is appended verbatim.
     func change(_ lines: [String], then last: [String] = []) throws {
       let words: [String] = lines.flatMap { $0.split(separator: " ") }.map { String($0) }
       try netns.output(of: command("/usr/bin/ovs-vsctl", ["--timeout=60"] + words + last))
@@ -46,7 +44,7 @@ struct OpenVSwitch: SharedMemorySwitch {
     }
   }
 
-  /// The folder with its files; throws how to get them.
+  /// Returns the Open vSwitch directory, or throws with installation instructions.
   static func root() throws(ScenarioError) -> String {
     guard let root = ProcessInfo.processInfo.environment[variable],
       FileManager.default.isExecutableFile(atPath: root + daemon)
@@ -60,7 +58,7 @@ struct OpenVSwitch: SharedMemorySwitch {
     return URL(filePath: root).path
   }
 
-  /// Starts it with one thread that polls, and leaves it stopped.
+  /// Starts Open vSwitch with one PMD thread and suspends it.
   init(on bench: SharedMemoryBench) throws {
     let tools = Tools(
       root: try Self.root(), directory: try bench.run.makeDirectory(),
@@ -97,7 +95,7 @@ struct OpenVSwitch: SharedMemorySwitch {
         "--retry --no-wait init -- set Open_vSwitch . other_config:dpdk-init=true",
         "other_config:pmd-cpu-mask=\(mask(bench.cores.worker))",
         "other_config:dpdk-lcore-mask=\(mask(bench.cores.generator))",
-        // Its flows outlast the time in which it is stopped.
+        // Keep datapath flows from expiring while the process is suspended.
         "other_config:max-idle=3600000",
       ], then: ["other_config:dpdk-extra=\"\(DPDK.Pages.huge.options.joined(separator: " "))\""])
     return try bench.start(
@@ -132,17 +130,17 @@ struct OpenVSwitch: SharedMemorySwitch {
     try tools.runCommand("fdb/add", "outer", "far", "0", far.mac)
   }
 
-  /// Tries each setting twice, and stays with the one that had the best slices.
+  /// Tries each cache setting twice and selects the fastest.
   func begin(size: Int, flows: Int) throws -> String? {
     try load.begin(.init(bench.way), size: size, flows: flows)
     let order: [Int] = Array(Self.settings.indices)
     var trials: [[LoadSample]] = order.map { _ in [] }
     for number in order + order.reversed() {
       try choose(Self.settings[number])
-      // The first one fills the caches.
+      // The first slice warms the caches.
       trials[number] += try load.slices(seconds: 0.3).dropFirst()
     }
-    // Settings are compared at one distance, if all were seen at it.
+    // Compare settings at the same core-to-core latency if possible.
     let all: [LoadSample] = trials.flatMap { $0 }
     let heaps: [[[LoadSample]]] =
       ComparablePairs.limit(all.flatMap { $0.distances }).map { limit in

@@ -2,19 +2,19 @@
 
 import Foundation
 
-/// A whole daemon and its competitors between ports in shared memory, in alternating pairs.
+/// Compares a complete daemon with its competitors over shared-memory ports.
 struct SharedMemoryComparison {
   private let plan: ScenarioPlan
   private let setting: SharedMemorySetting
   private let bench: SharedMemoryBench
   private let competitors: [SharedMemoryCompetitor]
   private let program: String
-  /// Nil: as much as goes.
+  /// Nil measures maximum throughput.
   private let pacing: SharedMemoryRateTest?
 
   private var run: ScenarioRun { bench.run }
 
-  /// Finds or builds all that it takes; what is missing is told before anything has taken its time.
+  /// Checks prerequisites and builds the load generator before any measurement starts.
   init(
     _ way: TrafficDirection, _ plan: ScenarioPlan, _ setting: SharedMemorySetting,
     in run: ScenarioRun,
@@ -61,7 +61,7 @@ struct SharedMemoryComparison {
     return parts.compactMap { $0 }.joined(separator: ".")
   }
 
-  /// Every size and number of flows with every competitor, or alone.
+  /// Measures every frame size and flow count against every competitor, or alone.
   func measures() throws -> [BenchmarkResult] {
     run.report("\(name): starting the switches")
     let ours = try SharedMemoryWeft("weft", program: program, features, on: bench)
@@ -122,7 +122,7 @@ struct SharedMemoryComparison {
     }
   }
 
-  /// A measure for each distance that the cores had.
+  /// Measures throughput. Returns one result per core-to-core latency cluster.
   private func rates(
     _ ours: SharedMemoryWeft, _ theirs: (any SharedMemorySwitch)?,
     _ subject: PairedBenchmark.Parameters
@@ -133,7 +133,7 @@ struct SharedMemoryComparison {
     var measures: [BenchmarkResult] = try ComparablePairs.sorted(pairs).map {
       try $0.measure(of: subject)
     }
-    // Also of the slices that were left out.
+    // Include losses in discarded slices.
     measures[0].lost = pairs.flatMap { $0.slices }.reduce(0) { $0 + $1.lost }
     return measures
   }
@@ -158,7 +158,7 @@ struct SharedMemoryComparison {
 
   private func sample(_ side: any SharedMemorySwitch) throws -> [LoadSample] {
     try side.awake {
-      // The other side has had the caches.
+      // Rewarm the caches after the other side's run.
       let warming: [LoadSample] = try side.load.slices(seconds: min(0.1, plan.seconds))
       var slices: [LoadSample] = try side.load.slices(seconds: plan.seconds)
       if !slices.isEmpty { slices[0].lost += warming.reduce(0) { $0 + $1.lost } }
@@ -166,7 +166,7 @@ struct SharedMemoryComparison {
     }
   }
 
-  /// Keeps ours busy for a profiler; each second is a round.
+  /// Keeps Weft under load for profiling. Each second counts as a round.
   private func hold(_ ours: SharedMemoryWeft, seconds: Double) throws -> [LoadSamplePair] {
     ScenarioRunner.logError(
       "holding for \(seconds) s: weftd is process \(ours.host.process.identifier), "

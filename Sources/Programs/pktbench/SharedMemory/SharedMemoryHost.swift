@@ -4,21 +4,20 @@ import Foundation
 import HostNetwork
 import Reports
 
-/// A real `weftd` whose ports and underlay are in shared memory, started from a file in a
-/// namespace.
+/// A `weftd` process in its own namespace, with shared-memory ports and underlay.
 struct SharedMemoryHost {
-  /// A MAC address and an address of IP.
+  /// A MAC address and an IP address.
   typealias AddressPair = (mac: String, address: String)
 
   /// A container's port.
   struct Port {
-    /// Also that of its socket.
+    /// Also the socket's file name.
     var name: String
     var end: AddressPair
     var kind: SharedMemoryPortKind = .memif
   }
 
-  /// What its file says.
+  /// The daemon's executable and configuration.
   struct Layout {
     var program: String
     var core: Int
@@ -30,10 +29,10 @@ struct SharedMemoryHost {
     var mesh: Mesh = .absent
   }
 
-  /// Whether it is a peer of a mesh; without a password the other host is a `[[vtep]]`.
+  /// The mesh configuration. Without encryption, the remote host is a static `[[vtep]]`.
   enum Mesh: Equatable {
     case absent
-    /// As a policy needs one.
+    /// A mesh without peers, since policies require a mesh.
     case alone
     case encrypted(dials: Bool)
   }
@@ -46,7 +45,7 @@ struct SharedMemoryHost {
 
   private static let tap: String = "wire0"
 
-  /// Starts it and waits until all its ports are there.
+  /// Starts the daemon and waits until all its ports are open.
   init(_ layout: Layout, on bench: SharedMemoryBench) throws {
     let directory: String = try bench.run.makeDirectory()
     let netns = try LabNamespace("weftd")
@@ -55,7 +54,7 @@ struct SharedMemoryHost {
       guard layout.underlay.address.contains(":") else {
         return try Sysctl("net/ipv6/conf/default/disable_ipv6").set("1")
       }
-      // What the host says into its tap would count as wrong frames, so it is over at once.
+      // Minimise the host's own IPv6 traffic, which the sink would count as corrupt frames.
       _ = try Sysctl("net/ipv6/conf/default/addr_gen_mode").set("1")
       _ = try Sysctl("net/ipv6/conf/default/router_solicitations").set("0")
       return try Sysctl("net/ipv6/conf/default/mldv2_unsolicited_report_interval").set("1")
@@ -134,13 +133,13 @@ struct SharedMemoryHost {
 
   func status() throws -> StatusReport { try query(["status"]) }
 
-  /// Whether frames pass to the other host in ESP.
+  /// Whether an ESP connection to the other host is established.
   func hasESP() throws -> Bool {
     let connections: [ConnectionReport] = try query(["status", "connections"])
     return connections.contains { $0.state == .established && $0.security?.packets == .esp }
   }
 
-  /// Whether all its ports have a client, and are kept to their addresses.
+  /// Whether every port is isolated and has a connected client.
   func arePortsReady() throws -> Bool {
     let attachments: [AttachmentReport] = try query(["ps"])
     return attachments.count {
@@ -149,7 +148,7 @@ struct SharedMemoryHost {
       == layout.ports.count
   }
 
-  /// Restricts both directions of all its ports to the load's connections.
+  /// Applies a policy that allows only the test traffic, on both ingress and egress.
   func applyPolicy() throws {
     let ends: String = "[{ipBlock: {cidr: 10.32.0.0/12}}]"
     let policy: String = """

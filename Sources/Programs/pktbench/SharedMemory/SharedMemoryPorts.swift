@@ -2,10 +2,10 @@
 
 import ArgumentParser
 
-/// A kind of port in shared memory, named as `weftd` names its mode.
+/// A shared-memory port type. Raw values match `weftd`'s port modes.
 enum SharedMemoryPortKind: String, CaseIterable, Sendable, ExpressibleByArgument {
   case memif
-  /// DPDK's vhost-user, which stands for a NIC, too.
+  /// DPDK's vhost-user, which also substitutes for a NIC.
   case dpdk
 }
 
@@ -14,26 +14,26 @@ struct SharedMemoryPorts: Equatable, Sendable {
   var containers: SharedMemoryPortKind = .memif
   var underlay: SharedMemoryPortKind = .memif
 
-  /// Whether one of them is DPDK's, so that the worker never sleeps.
+  /// Whether any port uses DPDK, in which case the worker never sleeps.
   var hasDPDK: Bool { containers == .dpdk || underlay == .dpdk }
 
-  /// Where frames that go a way enter the host.
+  /// Returns the ingress port type for a traffic direction.
   func entrance(of way: TrafficDirection) -> SharedMemoryPortKind {
     way == .decap ? underlay : containers
   }
 
-  /// Where they leave it.
+  /// Returns the egress port type for a traffic direction.
   func outlet(of way: TrafficDirection) -> SharedMemoryPortKind {
     way == .encap ? underlay : containers
   }
 }
 
-/// The socket at which a switch serves such a port.
+/// A switch's memif or vhost-user server socket.
 struct PortSocket: Sendable {
   var path: String
   var kind: SharedMemoryPortKind
 
-  /// The devargs of its server; `number` tells a program's devices apart.
+  /// Returns the server's DPDK devargs. `number` must be unique within the process.
   func server(_ number: Int) -> String {
     switch kind {
     case .memif: "net_memif\(number),role=server,socket-abstract=no,socket=\(path)"
@@ -41,7 +41,7 @@ struct PortSocket: Sendable {
     }
   }
 
-  /// Those of its client, which asks for no offloads.
+  /// Returns the DPDK devargs of a client without offloads.
   func client(_ number: Int) -> String {
     switch kind {
     case .memif: "net_memif\(number),socket-abstract=no,socket=\(path),zero-copy=yes"

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What is measured at a pace between ports in shared memory: loss, and then latency under load.
+/// Measures lossless rates and latency under load over shared-memory ports.
 struct SharedMemoryRateTest {
   let plan: ScenarioPlan
   let run: ScenarioRun
 
-  /// Measures ours and perhaps a competitor, which are ready for the frames; `subject` is named
-  /// like `loss.memif`.
+  /// Measures Weft and an optional competitor after `begin`. The subject's name must start with
+  /// `loss`.
   func measures(
     of sides: [any SharedMemorySwitch], _ subject: PairedBenchmark.Parameters
   ) throws -> [BenchmarkResult] {

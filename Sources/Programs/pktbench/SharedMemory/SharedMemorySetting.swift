@@ -2,28 +2,28 @@
 
 import ArgumentParser
 
-/// The kinds of ports that frames can be measured between.
+/// The values of `--ports`.
 enum PortChoice: String, CaseIterable, Sendable, ExpressibleByArgument {
   case veth, memif, dpdk
 }
 
-/// Whose driver the load program has at its ports.
+/// The load generator's port driver: DPDK or the built-in memif client.
 enum ClientChoice: String, CaseIterable, Sendable, ExpressibleByArgument {
   case dpdk, own
 }
 
-/// The competitors between ports in shared memory.
+/// The competitors for shared-memory benchmarks.
 enum SharedMemoryCompetitor: String, CaseIterable, Sendable {
   case openVSwitch = "ovs-dpdk"
   case testpmd
-  /// Our own daemon without encryption, policy and silent ports.
+  /// Weft without encryption, policy or idle ports.
   case plain
   case otherBuild = "other-build"
-  /// Our own daemon over IPv4, while ours has IPv6.
+  /// Weft on an IPv4 underlay, as the baseline for Weft on IPv6.
   case ipv4
 }
 
-/// What was said about ports in shared memory; nil where nothing was.
+/// Unvalidated options for shared-memory benchmarks. Omitted options are nil.
 struct SharedMemoryOptions: Equatable, Sendable {
   var ports: PortChoice?
   var underlay: SharedMemoryPortKind?
@@ -34,7 +34,7 @@ struct SharedMemoryOptions: Equatable, Sendable {
   var program: String?
   var holdSeconds: Double?
 
-  /// The options beside `ports` that were given.
+  /// The names of the options given, other than `ports`.
   var given: [String] {
     let options: [(name: String, isGiven: Bool)] = [
       ("underlay", underlay != nil), ("flows", flows != nil), ("policy", hasPolicy != nil),
@@ -45,32 +45,32 @@ struct SharedMemoryOptions: Equatable, Sendable {
   }
 }
 
-/// How a whole daemon is measured between ports in shared memory.
+/// Validated settings for benchmarking a daemon with shared-memory ports.
 struct SharedMemorySetting: Equatable, Sendable {
   var ports = SharedMemoryPorts()
-  /// Flows of UDP that take turns; each number is measured.
+  /// The UDP flow counts to measure.
   var flows: [Int] = [1]
   var hasPolicy: Bool = false
-  /// Further ports of memif, whose clients are connected and send nothing.
+  /// The number of additional connected but idle memif ports.
   var silentCount: Int = 0
-  /// Nil: DPDK's if it is installed.
+  /// Nil selects DPDK if it is installed.
   var client: ClientChoice?
-  /// The path of `weftd`; nil for the one beside this program.
+  /// The path of `weftd`, or nil for the one next to pktbench.
   var program: String?
-  /// For how long ours runs alone instead of being compared; nil if it is compared.
+  /// If set, runs only Weft for this long, for profiling.
   var holdSeconds: Double?
-  /// Those of the load program and of testpmd.
+  /// The page size for the load generator and testpmd.
   var pages: DPDK.Pages = .huge
 
   static let flowCounts: NumberSetting = .init(range: 1...60_000, fallback: [1], unit: "flows")
   static let silentCounts: NumberSetting = .init(range: 0...1000, fallback: [0], unit: "ports")
-  /// Longer frames would be as long as a heartbeat in ESP, by which the sink tells them apart.
+  /// The sink distinguishes test frames from ESP heartbeats by length, which limits the size.
   static let sizes: NumberSetting = .init(range: 60...1420, fallback: [64, 1400], unit: "bytes")
   static let holdRange: ClosedRange<Double> = 0.1...3600
 }
 
 extension ScenarioRequest {
-  /// What is measured between ports in shared memory; nil between veths.
+  /// The shared-memory settings with defaults applied, or nil for veth ports.
   var sharedMemorySetting: SharedMemorySetting? {
     guard let kind = sharedMemory.ports.flatMap({ SharedMemoryPortKind(rawValue: $0.rawValue) })
     else {
@@ -87,7 +87,7 @@ extension ScenarioRequest {
 }
 
 extension ScenarioDescription {
-  /// The same between ports in shared memory, if the wishes ask for those.
+  /// Returns a copy with the sizes and competitors for shared-memory ports, if those are requested.
   func between(portsOf requested: ScenarioRequest) -> ScenarioDescription {
     guard hasSharedMemory, let setting = requested.sharedMemorySetting else { return self }
     let isBurdened: Bool =
@@ -107,7 +107,7 @@ extension ScenarioDescription {
     return description
   }
 
-  /// What is wrong with the options of ports in shared memory.
+  /// Validates the shared-memory options.
   func sharedMemoryProblems(_ requested: ScenarioRequest) -> [OptionProblem] {
     guard hasSharedMemory else {
       let given: [String] =
@@ -170,7 +170,7 @@ extension ScenarioDescription {
     }
   }
 
-  /// The lines of the help about values with `--ports memif` or `dpdk`.
+  /// Help text for the option values with `--ports memif` or `dpdk`.
   static let sharedMemoryValues: [String] = [
     "VALUES WITH --ports memif OR dpdk",
     "  --underlay memif or dpdk, but not with bridge; default: as --ports",
@@ -182,7 +182,7 @@ extension ScenarioDescription {
     "             ovs-dpdk testpmd, or plain with --encrypted, --policy or --silent",
   ]
 
-  /// How ports in shared memory are measured.
+  /// Help text for the shared-memory methodology.
   static let sharedMemoryMethod: String = """
     With --ports memif or dpdk, a full weftd runs in its own namespace, with learning and \
     isolation enabled and one worker on the second core. A generator on the first core sends and \

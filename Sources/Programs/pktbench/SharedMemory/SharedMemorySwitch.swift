@@ -2,25 +2,23 @@
 
 import Foundation
 
-/// A switch between two ports in shared memory, with its load program.
-///
-/// Its programs end with the run.
+/// A switch with two shared-memory ports and its load generator. Both stop when the run ends.
 protocol SharedMemorySwitch {
   var load: LoadProcess { get }
-  /// What never sleeps, and so is stopped while others are measured.
+  /// The busy-polling process, if any, to suspend while other switches are measured.
   var spinner: LabProcess? { get }
 
-  /// Makes it ready for these frames; gives the setting that it has chosen, if it has several.
+  /// Prepares for this traffic. Returns the chosen tuning setting, if the switch has several.
   func begin(size: Int, flows: Int) throws -> String?
 
-  /// Throws unless it has done what it is said to do.
+  /// Throws unless the switch forwards correctly with the configured features active.
   func verify(flows: Int) throws
 }
 
 extension SharedMemorySwitch {
   func verify(flows: Int) throws { try load.prove() }
 
-  /// Has it on its core for `body`.
+  /// Resumes the switch for the duration of `body`.
   func awake<Value>(_ body: () throws -> Value) rethrows -> Value {
     spinner?.resume()
     defer { spinner?.pause() }
@@ -28,16 +26,16 @@ extension SharedMemorySwitch {
   }
 }
 
-/// What the sides of one run share.
+/// The configuration shared by all switches in a comparison.
 struct SharedMemoryBench {
   let way: TrafficDirection
-  /// Those of our daemon and of testpmd; Open vSwitch has only vhost-user.
+  /// The port types of Weft and testpmd. Open vSwitch always uses vhost-user.
   var ports = SharedMemoryPorts()
   let client: LoadClient
   let cores: BenchmarkCores
   let run: ScenarioRun
 
-  /// Starts the load program for a switch, once that listens.
+  /// Waits for a switch's sockets and starts its load generator.
   func load(
     at sockets: LoadProcess.Sockets, of name: String, server: LabProcess
   ) throws -> LoadProcess {
@@ -58,12 +56,12 @@ struct SharedMemoryBench {
   }
 }
 
-/// DPDK's testpmd between the same kinds of ports as ours, which hands frames on unread.
+/// DPDK's testpmd in I/O forwarding mode, with the same port types as Weft.
 struct SharedMemoryTestpmd: SharedMemorySwitch {
   let load: LoadProcess
   let spinner: LabProcess?
 
-  /// Starts it and leaves it stopped.
+  /// Starts testpmd and suspends it.
   init(on bench: SharedMemoryBench) throws {
     let directory: String = try bench.run.makeDirectory()
     let sockets: LoadProcess.Sockets = .init(

@@ -2,9 +2,9 @@
 
 import Reports
 
-/// Our side: a whole `weftd` between two ports in shared memory, and with a password its peer.
+/// A complete `weftd` with two shared-memory ports, plus a peer daemon if traffic is encrypted.
 struct SharedMemoryWeft: SharedMemorySwitch {
-  /// What it bears besides forwarding.
+  /// Features enabled in addition to plain forwarding.
   struct EnabledFeatures: Equatable {
     var isEncrypted: Bool = false
     var hasPolicy: Bool = false
@@ -17,10 +17,10 @@ struct SharedMemoryWeft: SharedMemorySwitch {
   private let features: EnabledFeatures
   private let bench: SharedMemoryBench
 
-  /// Its worker polls DPDK's ports; beside memif alone it sleeps by itself.
+  /// The worker busy-polls only if it has DPDK ports.
   var spinner: LabProcess? { bench.ports.hasDPDK ? host.process : nil }
 
-  /// Starts it and connects all clients; one that never sleeps is left stopped.
+  /// Starts the daemon and connects all clients. A busy-polling daemon is left suspended.
   init(
     _ name: String, program: String, _ features: EnabledFeatures, on bench: SharedMemoryBench
   ) throws {
@@ -43,7 +43,8 @@ struct SharedMemoryWeft: SharedMemorySwitch {
     if bench.way != .encap { layout.ports.append(receiver) }
     layout.mesh =
       features.isEncrypted ? .encrypted(dials: true) : features.hasPolicy ? .alone : .absent
-    // The peer only shakes hands and opens samples, so it has memif and the generator's core.
+    // The peer only handles the handshake and decrypts samples, so it uses memif on the generator's
+    // core.
     let far: SharedMemoryHost.Layout = .init(
       program: program, core: bench.cores.generator, underlay: LoadProcess.farHost,
       nextHop: LoadProcess.nearHost, ports: [Port(name: receiver.name, end: receiver.end)],

@@ -3,23 +3,23 @@
 import CLaboratory
 import Inet
 
-/// Who is in the table, and whom somebody looks for: the same for ours and for the C probe.
+/// The MAC table contents and lookup sequence shared by Weft and the C baseline.
 struct LookupWorkload: Sendable {
-  /// The stations, all different and none of them zero.
+  /// Distinct, nonzero MAC addresses.
   let stations: [MACAddress]
-  /// Places in `stations` of those that are looked for, one after the other.
+  /// The lookup sequence, as indices into `stations`.
   let wanted: [Int]
 
-  /// How many are looked for in one pass.
+  /// Lookups per pass.
   static let wantedCount = Int(CPROBE_WANTED)
 
-  /// Random addresses of which any may be looked for at any time.
+  /// Generates random addresses and a uniformly random lookup sequence.
   init(entries: Int, seed: UInt64) {
     var random = SeededRandom(seed: seed)
     var known: Set<UInt64> = []
     var stations: [MACAddress] = []
     while stations.count < entries {
-      // Nobody's address is a group's, and none is zero.
+      // Make the address unicast and nonzero.
       let bits = random.next() & 0xFEFF_FFFF_FFFF | 1
       if known.insert(bits).inserted { stations.append(MACAddress(bits: bits)) }
     }
@@ -28,9 +28,8 @@ struct LookupWorkload: Sendable {
   }
 }
 
-/// The competitor `c-probe`: what plain C needs to look the same stations up.
+/// The `c-probe` baseline: a minimal hash table in C.
 final class CTableBaseline {
-  /// As users call it.
   static let name = "c-probe"
   /// Frames in one pass of `writeHeaders()`.
   static let frameCount = Int(CPROBE_FRAMES)
@@ -60,15 +59,14 @@ final class CTableBaseline {
     if handle != 0 { cprobe_free(handle) }
   }
 
-  /// Looks every wanted station up, for this long in all; the pass in the middle counts.
+  /// Repeats the lookup sequence for `seconds` and returns the median pass.
   func lookUp(seconds: Double, in run: ScenarioRun) throws -> Sample {
     try MedianTimer.measure(seconds: seconds, items: LookupWorkload.wantedCount, in: run) {
       guard cprobe_look_up(handle) == expected else { throw CTableBaseline.isWrong }
     }
   }
 
-  /// Looks up and writes headers in front of every frame, for this long in all; the pass in the
-  /// middle counts.
+  /// Repeats lookup and encapsulation of all frames for `seconds` and returns the median pass.
   func writeHeaders(seconds: Double, in run: ScenarioRun) throws -> Sample {
     try MedianTimer.measure(seconds: seconds, items: CTableBaseline.frameCount, in: run) {
       guard cprobe_write_headers(handle) == expectedOfFrames else { throw CTableBaseline.isWrong }
@@ -81,14 +79,11 @@ final class CTableBaseline {
     .failed, "the C probe returned a wrong value; this is a bug")
 }
 
-/// The same work over and over, of which the time in the middle is taken.
-///
-/// A pass takes much less time than a turn of another program: few are interrupted by one, and
-/// those are not in the middle.
+/// Times repeated passes of a workload. Passes are much shorter than a time slice, so their median
+/// excludes preemption.
 enum MedianTimer {
-  /// Makes passes over `items` until they took `seconds` together.
-  ///
-  /// What `prepare` does before each of them takes no part in the time.
+  /// Runs `pass`, which processes `items`, for a total of `seconds`. `prepare` runs untimed before
+  /// each.
   static func measure(
     seconds: Double, items: Int, in run: ScenarioRun, prepare: () throws -> Void = {},
     pass: () throws -> Void

@@ -5,7 +5,7 @@ import Forwarding
 import Inet
 import Tables
 
-/// Our table of stations in a published snapshot, and somebody who reads it as a worker does.
+/// Measures lookups in a published MAC table, performed as a worker would.
 struct MACLookupBenchmark: ~Copyable {
   let memory: SnapshotMemory
   private var writer: SnapshotWriter
@@ -13,17 +13,17 @@ struct MACLookupBenchmark: ~Copyable {
   private let wanted: [UInt64]
   private let expected: UInt64
 
-  /// Publishes everybody in `workload`, read by worker 0.
+  /// Publishes the workload's addresses and creates a reader as worker 0.
   init(_ workload: LookupWorkload) throws {
     let count = workload.stations.count
-    // A page of the table holds 256 entries when it is full; there is room for two sparse tables.
+    // A full page holds 256 entries. Leave space for two sparse tables.
     let memory = try SnapshotMemory(pageCount: 1024 + count / 16, entryCountMax: count)
     var writer = try SnapshotWriter(memory: memory, seed: 1)
     for (number, mac) in workload.stations.enumerated() {
       guard writer.setStation(mac, MACLookupBenchmark.station(number)) else {
         throw ScenarioError(.failed, "the table took \(number) of \(count) entries; it is full")
       }
-      // Nobody reads yet, so that each publication gives the pages of the one before back.
+      // With no readers yet, each publication frees the previous snapshot's pages.
       if number % 1024 == 1023 {
         _ = writer.publish()
         writer.reclaim()
@@ -37,7 +37,7 @@ struct MACLookupBenchmark: ~Copyable {
     expected = workload.wanted.reduce(0) { $0 &+ MACLookupBenchmark.station($1).value }
   }
 
-  /// Looks every wanted station up, for this long in all; the pass in the middle counts.
+  /// Repeats the lookup sequence for `seconds` and returns the median pass.
   func lookUp(seconds: Double, in run: ScenarioRun) throws -> Sample {
     reader.goOnline()
     defer { reader.goOffline() }
@@ -49,7 +49,7 @@ struct MACLookupBenchmark: ~Copyable {
     }
   }
 
-  /// The sum of the values of all keys, with the calls that the stage makes for a batch.
+  /// Looks up keys in batches, as `LookupStage` does, and returns the sum of their values.
   private static func lookUp(_ keys: Span<UInt64>, in stations: PagedTableReader) -> UInt64 {
     var homes = [64 of UInt64](repeating: 0)
     var sum: UInt64 = 0
@@ -66,23 +66,23 @@ struct MACLookupBenchmark: ~Copyable {
     return sum
   }
 
-  /// Bytes of the pages that the snapshot is made of.
+  /// The snapshot size in bytes.
   var length: Int {
     let pages = memory.pages.length / MappedMemory.pageLength
-    // The first page is nobody's.
+    // The first page is reserved.
     return (pages - 1 - writer.freePageCount - writer.retiredPageCount) * MappedMemory.pageLength
   }
 
-  /// Moves a station with a publication of its own and takes back the pages nobody reads any more.
+  /// Moves a MAC address, publishes a snapshot and reclaims unused pages.
   mutating func move(_ number: Int, mac: MACAddress, round: Int) {
     let moved = MACLookupBenchmark.station(number, round: round)
-    // A reader that has lost its core holds pages; there are enough for many changes.
+    // A preempted reader can hold pages, so retry until some are free.
     while !writer.setStation(mac, moved) { writer.reclaim() }
     while !writer.publish() { writer.reclaim() }
     writer.reclaim()
   }
 
-  /// Where station `number` is.
+  /// Returns the table entry for MAC address `number` in a given round.
   private static func station(_ number: Int, round: Int = 0) -> MACTableEntry {
     MACTableEntry(
       location: Location(EndpointIndex(UInt16((number + round) & 63))), entry: UInt32(number))

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// `pktbench table`: looking stations up.
+/// `pktbench table`: the cost of MAC table lookups.
 enum TableScenario: Scenario {
   static let description = ScenarioDescription(
     name: "table",
@@ -32,7 +32,7 @@ enum TableScenario: Scenario {
         let workload = LookupWorkload(entries: entries, seed: 1)
         let ours = try MACLookupBenchmark(workload)
         let theirs = plan.against.isEmpty ? nil : try CTableBaseline(workload)
-        // Each side's memory is in the caches as far as it fits when the first pair begins.
+        // Warm the caches for both sides.
         _ = try ours.lookUp(seconds: 0, in: run)
         _ = try theirs?.lookUp(seconds: 0, in: run)
         let pairs = PairedBenchmark(

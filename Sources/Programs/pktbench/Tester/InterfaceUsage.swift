@@ -4,19 +4,19 @@ import HostNetwork
 import Inet
 import TOML
 
-/// What the host would lose with one of its interfaces, in the calling thread's network namespace.
+/// Checks whether an interface in the calling thread's network namespace is safe to take over.
 struct InterfaceUsage {
   let link: Link
-  /// Its first address of IPv4.
+  /// The interface's first IPv4 address.
   let address: IPv4Address?
-  /// What the host has it in use for, in words; nil if for nothing.
+  /// A description of how the host uses the interface, or nil if it is unused.
   let use: String?
 
-  /// Kinds that send by the interface they sit on, and kinds that send by their members.
+  /// Link kinds that transmit through a parent interface, and those that use member ports.
   private static let stacked: Set<String> = ["vlan", "macvlan", "ipvlan", "macsec"]
   private static let gathering: Set<String> = ["bridge", "bond", "team"]
 
-  /// Looks at an interface; throws if it is none to be taken, or if a session depends on it.
+  /// Throws if the interface is missing, is not Ethernet, or carries a login session.
   init(of name: String, sessions: Set<LoginSession> = LoginSession.all()) throws {
     var netlink = try NetlinkSocket()
     let links: [Link] = try netlink.links()
@@ -57,7 +57,7 @@ struct InterfaceUsage {
       ?? (isRouted ? "has routes" : nil)
   }
 
-  /// The interfaces that a session's packets may pass; none if it is of another namespace.
+  /// Returns the interfaces that a session may depend on, or none if it is in another namespace.
   private static func carriers(
     of session: LoginSession, at holders: [InterfaceIndex], among links: [Link],
     _ netlink: inout NetlinkSocket
@@ -74,7 +74,7 @@ struct InterfaceUsage {
       links.filter { names.contains($0.name) }.map(\.index)
     }
     if case .six(let digits) = session.remote, let remote = UInt128(digits, radix: 16) {
-      // Each next hop of a route has a line.
+      // A multipath route has one line per next hop.
       let matching: [IPv6Route] = routes.filter { $0.contains(remote) }
       let longest: Int? = matching.map(\.length).max()
       open += indices(matching.filter { $0.length == longest }.map(\.interface))
@@ -85,7 +85,7 @@ struct InterfaceUsage {
       else { continue }
       open += lowers(of: link, among: links)
       let isPlain: Bool = link.kind.map(stacked.union(gathering).contains) ?? link.isEthernet
-      // A tunnel, or a relay on this host: its packets most likely go by a default route.
+      // Assume that a tunnel or local relay uses a default route.
       guard !isPlain else { continue }
       open += try netlink.routes().filter(\.isDefault).compactMap(\.outInterface)
       open += indices(routes.filter { $0.length == 0 }.map(\.interface))
@@ -100,7 +100,7 @@ struct InterfaceUsage {
 
   private static func lowers(of upper: Link, among links: [Link]) -> [InterfaceIndex] {
     let members: [InterfaceIndex] = links.filter { $0.masterIndex == upper.index }.map(\.index)
-    // All ports of Open vSwitch have one master, which is none of its bridges.
+    // Open vSwitch ports share one master device, which is not their bridge.
     if upper.kind == "openvswitch" {
       let switches: [InterfaceIndex?] = links.filter { $0.kind == upper.kind }.map(\.index)
       return links.filter { switches.contains($0.masterIndex) }.map(\.index)
@@ -118,12 +118,12 @@ private struct IPv6Route {
   let length: Int
   let interface: String
 
-  /// Whether it is one for link-local addresses or multicast.
+  /// Whether this is a link-local or multicast route.
   var isOfEveryLink: Bool { network >> 118 == 0x3FA || network >> 120 == 0xFF }
 
   func contains(_ address: UInt128) -> Bool { (address ^ network) >> (128 - length) == 0 }
 
-  /// Those of the calling thread's namespace, but for the ones that refuse, which name `lo`.
+  /// Returns the routes in the calling thread's namespace, except reject routes, which use `lo`.
   static func all() -> [IPv6Route] {
     LoginSession.text(of: "/proc/thread-self/net/ipv6_route").split(separator: "\n").compactMap {
       line in

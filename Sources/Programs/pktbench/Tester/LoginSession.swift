@@ -3,9 +3,8 @@
 import Foundation
 import Inet
 
-/// A connection by which somebody works on this machine.
+/// The TCP connection of a remote login, such as SSH.
 struct LoginSession: Hashable, Sendable {
-  /// Either end of it.
   enum Address: Hashable, Sendable {
     case four(IPv4Address)
     /// As 32 hexadecimal digits in lower case, which is how `/proc/net/if_inet6` has it.
@@ -22,14 +21,15 @@ struct LoginSession: Hashable, Sendable {
   let local: Address
   let remote: Address
 
-  /// Those of this process and its ancestors, which `sudo` and `tmux` do not hide, and all of SSH.
+  /// Finds all SSH sessions and the connections of this process's ancestors, even under `sudo` or
+  /// `tmux`.
   static func all() -> Set<LoginSession> {
     var (sessions, sockets): (Set<LoginSession>, Set<Substring>) = ([], [])
     var process: String = "self"
     for _ in 0..<256 where process != "0" {
       let directory: String = "/proc/\(process)"
       for variable in text(of: directory + "/environ").split(separator: "\0") {
-        // Every namespace has that address.
+        // A loopback address would match in every namespace.
         if let found = LoginSession(variable: variable), !found.local.isLoopback {
           sessions.insert(found)
         }
@@ -38,7 +38,7 @@ struct LoginSession: Hashable, Sendable {
       process = String(
         text(of: directory + "/status").firstMatch(of: /\nPPid:\t([0-9]+)/)?.1 ?? "0")
     }
-    // At another port than 22, a session that has attached to a tmux is no ancestor's.
+    // Also find sessions on ports other than 22 that are not ancestors, as with tmux.
     for name in (try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []
     where Int(name) != nil && text(of: "/proc/\(name)/comm").starts(with: /sshd|dropbear/) {
       sockets.formUnion(Self.sockets(in: "/proc/\(name)"))
@@ -47,7 +47,7 @@ struct LoginSession: Hashable, Sendable {
     return sessions.union(established(in: table, owned: sockets))
   }
 
-  /// The inodes of the sockets of a process, by its folder in `/proc`.
+  /// Returns a process's socket inodes, given its `/proc` directory.
   private static func sockets(in directory: String) -> [Substring] {
     ((try? FileManager.default.contentsOfDirectory(atPath: directory + "/fd")) ?? []).compactMap {
       (try? FileManager.default.destinationOfSymbolicLink(atPath: "\(directory)/fd/\($0)"))?
@@ -55,7 +55,7 @@ struct LoginSession: Hashable, Sendable {
     }
   }
 
-  /// Of a table like `/proc/net/tcp`: the connections with one of these inodes, or at port 22.
+  /// Parses `/proc/net/tcp` for established connections on port 22 or with one of `inodes`.
   static func established(in table: String, owned inodes: Set<Substring>) -> [LoginSession] {
     table.split(separator: "\n").compactMap { line in
       let fields: [Substring] = line.split(separator: " ")
@@ -67,7 +67,7 @@ struct LoginSession: Hashable, Sendable {
     }
   }
 
-  /// A file of `/proc`; empty if it cannot be read.
+  /// Reads a `/proc` file, returning an empty string on failure.
   static func text(of path: String) -> String {
     String(
       decoding: (try? FileHandle(forReadingAtPath: path)?.readToEnd()) ?? Data(), as: UTF8.self)
@@ -75,7 +75,7 @@ struct LoginSession: Hashable, Sendable {
 }
 
 extension LoginSession {
-  /// From `SSH_CONNECTION=CLIENT PORT SERVER PORT`; nil for other variables.
+  /// Parses `SSH_CONNECTION=CLIENT PORT SERVER PORT`. Returns nil for other variables.
   init?(variable: Substring) {
     let words: [Substring] = variable.split { $0 == " " || $0 == "=" }
     guard words.count == 5, words[0] == "SSH_CONNECTION", let remote = Address(words[1]),
@@ -86,7 +86,7 @@ extension LoginSession {
 }
 
 extension LoginSession.Address: CustomStringConvertible {
-  /// As people write it; a zone is left out.
+  /// Parses a textual IP address, ignoring any zone.
   init?(_ text: Substring) {
     let plain: Substring = text.prefix { $0 != "%" }
     if let address = plain.split(separator: ":").last.flatMap({ IPv4Address(String($0)) }) {
@@ -103,7 +103,7 @@ extension LoginSession.Address: CustomStringConvertible {
     self = .six(groups.map { String(format: "%04x", $0) }.joined())
   }
 
-  /// As the kernel's tables of sockets write it: words of 32 bits in the machine's order, a port.
+  /// Parses an address field of `/proc/net/tcp`: host-order 32-bit hex words, then a port.
   fileprivate init?(ofTable field: Substring) {
     let digits: Substring = field.prefix { $0 != ":" }
     let words: [UInt32] = stride(from: 0, to: digits.count, by: 8).compactMap {

@@ -4,7 +4,7 @@ import CLaboratory
 import Foundation
 import Reports
 
-/// Where the frames of one run between two testers went.
+/// The frame accounting of one run between two testers.
 struct RunFrameCounts: Codable, Equatable, Sendable {
   /// The frames of one direction: `sent` is the sum of the five counts after it.
   struct DirectionCounts: Codable, Equatable, Sendable {
@@ -14,10 +14,10 @@ struct RunFrameCounts: Codable, Equatable, Sendable {
     var droppedBySender: UInt64
     var droppedByReceiver: UInt64
     var damaged: UInt64
-    /// Those that left one port and never came to the other.
+    /// Frames lost between the two ports.
     var lost: UInt64
     var duplicates: UInt64
-    /// Those that came after a later one of their flow.
+    /// Frames that arrived out of order within their flow.
     var reordered: UInt64
 
     enum CodingKeys: String, CodingKey {
@@ -26,7 +26,8 @@ struct RunFrameCounts: Codable, Equatable, Sendable {
       case droppedByReceiver = "dropped_by_receiver"
     }
 
-    /// A port counts the drops of all frames, so they explain no more than is missing.
+    /// Port drop counters include unrelated traffic, so they are capped at the number of missing
+    /// frames.
     init(sent: UInt64, unsent: UInt64, _ tally: tester_tally) {
       var missing: UInt64 = sent - min(sent, tally.frames)
       func explained(by count: UInt64) -> UInt64 {
@@ -43,20 +44,20 @@ struct RunFrameCounts: Codable, Equatable, Sendable {
     }
   }
 
-  /// The other end.
+  /// The remote tester's address.
   var peer: String
-  /// The load that this end has sent, or received if it is no sender; how long that took.
+  /// Test frames sent by a sender, or received by a receiver.
   var frames: UInt64
   var bytes: UInt64
   var seconds: Double
-  /// From the sender to the receiver, and back to it; through a loop, there is only `back`.
+  /// The forward and return directions. With a plain loopback, only `back` is set.
   var forth: DirectionCounts?
   var back: DirectionCounts?
   /// Microseconds, by percentile like `p99`.
   var roundTrip: [String: Double]?
-  /// What the attached daemon has dropped meanwhile, of anybody's frames, by reason.
+  /// The attached daemon's drops during the run, by reason, including unrelated traffic.
   var daemonDrops: [String: UInt64]?
-  /// Why nobody can say where the frames went; nil in a valid run.
+  /// The reason why the run is invalid, or nil.
   var void: String?
 
   enum CodingKeys: String, CodingKey {
@@ -65,21 +66,22 @@ struct RunFrameCounts: Codable, Equatable, Sendable {
     case daemonDrops = "weftd_drops"
   }
 
-  /// Those that came to the end of their way; nil if nobody has counted.
+  /// Frames that reached their final destination, or nil if unknown.
   var arrived: UInt64? { (back ?? forth)?.received }
 
-  /// Makes it void if more have arrived than were sent, which only frames without numbers can.
+  /// Invalidates the run if more frames arrived than were sent, as can happen with replayed
+  /// captures.
   mutating func checkSums() {
     for leg in [forth, back].compactMap(\.self) where leg.received > leg.sent {
       void = "\(leg.received) frames have arrived, and only \(leg.sent) were sent"
     }
   }
 
-  /// For people; `verb` is what this end did.
+  /// Returns a human-readable summary. `verb` precedes the peer's address, as in "sent to".
   func text(verb: String) -> String {
     var head: String = "\(frames) frames \(verb) \(peer)"
     if seconds > 0, frames > 1 {
-      // On a wire each has 24 bytes more: check sequence, preamble and gap.
+      // FCS, preamble and inter-frame gap add 24 bytes per frame on the wire.
       let megabits: [String] = [0, 24].map {
         digits((Double(bytes) + $0 * Double(frames)) * 8 / seconds / 1e6)
       }
@@ -119,9 +121,9 @@ struct RunFrameCounts: Codable, Equatable, Sendable {
   }
 }
 
-/// All that a tester has to say in the end; the whole of its result file.
+/// The final results of a tester: the root of its JSON result file.
 struct TesterReport: Codable, Equatable, Sendable {
-  /// All frames of the port, with ARP, the testers' messages and other people's.
+  /// Port totals, including ARP, control messages and unrelated traffic.
   struct Counters: Codable, Equatable, Sendable {
     var sent: UInt64
     var received: UInt64
@@ -140,7 +142,7 @@ struct TesterReport: Codable, Equatable, Sendable {
       sent: state.port_sent, received: state.port_received, dropped: state.port_drops)
   }
 
-  /// Writes it to a file, or for `-` to standard output; else and besides, the port's counters.
+  /// Prints the port counters and writes JSON to `path`, if given. For `-`, prints only the JSON.
   func write(json path: String?) throws(ScenarioError) {
     if path != "-" {
       print(

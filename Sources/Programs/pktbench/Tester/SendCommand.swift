@@ -4,7 +4,7 @@ import ArgumentParser
 import CLaboratory
 import Inet
 
-/// `pktbench send`: load on a real port, accounted for with the tester at the other end.
+/// `pktbench send`: generates traffic on a real port and accounts for it with the remote tester.
 struct SendCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "send", abstract: "Generate traffic on a port and account for every frame.",

@@ -30,7 +30,7 @@ struct ReflectCommand: ParsableCommand {
   func run() throws { try options.receive(as: "reflect", isReflecting: true) }
 }
 
-/// What `sink` and `reflect` take, and do.
+/// The options and implementation shared by `sink` and `reflect`.
 struct ReceivingOptions: ParsableArguments {
   static let help: String = """
     Answers ARP for its address, serves one `pktbench send` at a time, and prints the frame \
@@ -42,9 +42,9 @@ struct ReceivingOptions: ParsableArguments {
     \(ExitStatus.help)
     """
 
-  /// Seconds without a sign of the sender after which its run is over.
+  /// The sender's idle timeout in seconds.
   private static let silence: Double = 4
-  /// The last runs that a result file has.
+  /// The number of most recent runs kept in the result file.
   private static let keptCount: Int = 10_000
 
   @OptionGroup(title: "Port") var port: TesterPortOptions
@@ -75,7 +75,7 @@ struct ReceivingOptions: ParsableArguments {
     try runner.perform { run in
       let taken = try TesterPort(port, usual: TesterPort.defaultReceiver, in: run)
       taken.tester.setReflecting(isReflecting)
-      // Whoever waits for this line may send; it is to be heard with --quiet, too.
+      // Scripts wait for this line, so print it even with --quiet.
       ScenarioRunner.logError("ready on \(taken.title)")
       var (runs, voidCount): ([RunFrameCounts], Int) = ([], 0)
       let outcome: Result<Void, any Error> = Result {

@@ -3,23 +3,23 @@
 import CLaboratory
 import Dataplane
 
-/// The frames that a sender sends in turn.
+/// The sequence of frames that a sender repeats.
 enum TesterLoad: Equatable, Sendable {
   /// Numbered datagrams of these lengths.
   case sizes([Int])
-  /// The simple IMIX: 64, 594 and 1518 bytes on the wire, as 7 to 4 to 1.
+  /// Simple IMIX: 64, 594 and 1518 bytes on the wire, in the ratio 7:4:1.
   case imix
   /// The frames of a capture file.
   case capture(path: String)
 
-  /// Bytes of a frame, without frame check sequence.
+  /// The valid frame sizes, excluding the FCS.
   static let lengths: ClosedRange<Int> = Int(TESTER_LENGTH_MIN)...1514
-  /// Bytes of a capture's frames at most, as all are kept in memory.
+  /// The maximum total bytes of a capture, which is held in memory.
   static let captureLengthMax: Int = 1 << 30
 
   private static let mix: [Int] = [60, 590, 60, 60, 590, 60, 1514, 60, 590, 60, 60, 590]
 
-  /// Hands them to a port that knows its peer; gives how many there are.
+  /// Loads the frames into a tester whose destination is resolved. Returns their count.
   func install(at port: TesterPort, in run: ScenarioRun) throws -> Int {
     let lengths: [Int]
     switch self {
@@ -37,7 +37,7 @@ enum TesterLoad: Equatable, Sendable {
     return lengths.count
   }
 
-  /// Throws unless a capture can be read, before any port is taken.
+  /// Checks that a capture file is readable, before a port is taken over.
   func check() throws(ScenarioError) {
     guard case .capture(let path) = self else { return }
     do throws(PcapError) {

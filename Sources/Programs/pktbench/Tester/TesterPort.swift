@@ -10,7 +10,7 @@ import Inet
 import Reports
 import TOML
 
-/// Which port `send`, `sink` and `reflect` take, and who they are on it.
+/// The port and local address options of `send`, `sink` and `reflect`.
 struct TesterPortOptions: ParsableArguments {
   @Argument(help: ArgumentHelp("An interface to take over with AF_XDP.", valueName: "interface"))
   var interface: String?
@@ -44,7 +44,7 @@ struct TesterPortOptions: ParsableArguments {
   @Flag(help: "Do not ask before taking over an interface that is in use.")
   var yes: Bool = false
 
-  /// What the help of all three says about ports.
+  /// Help text shared by the three commands.
   static let help: String = """
     PORTS
       The host receives no traffic on an interface while pktbench uses it. The interface is \
@@ -75,7 +75,7 @@ struct TesterPortOptions: ParsableArguments {
   }
 }
 
-/// The value of an option that is a host's address.
+/// Parses an option's value as a unicast IPv4 address.
 func option(_ name: String, address text: String?) throws -> IPv4Address? {
   guard let text else { return nil }
   if let address = IPv4Address(text), address.isUnicast { return address }
@@ -83,7 +83,7 @@ func option(_ name: String, address text: String?) throws -> IPv4Address? {
     "\(name): \(SafeQuoting.text(text)) is not a host address; accepted: 198.18.0.2")
 }
 
-/// The value of an option that is a station's MAC address.
+/// Parses an option's value as a unicast MAC address.
 func option(_ name: String, mac text: String?) throws -> MACAddress? {
   guard let text else { return nil }
   if let mac = MACAddress(text), mac.isStation { return mac }
@@ -91,23 +91,23 @@ func option(_ name: String, mac text: String?) throws -> MACAddress? {
     "\(name): \(SafeQuoting.text(text)) is not a unicast MAC address; accepted: 02:00:00:00:00:0a")
 }
 
-/// A port that was taken, and what is known of it.
+/// An open tester port with its addresses and MTU.
 struct TesterPort {
   let tester: TrafficTester
   let mac: MACAddress
   let address: IPv4Address
-  /// Bytes of the longest frame without a tag.
+  /// The maximum untagged frame length.
   private(set) var lengthMax: Int = 1514
-  /// Nil unless it is the kernel's.
+  /// Set if the port is a kernel interface.
   private(set) var interface: InterfaceIndex?
-  /// Nil unless it was attached to one.
+  /// Set if the port was attached to a running weftd.
   private(set) var daemon: ControlClient?
 
   /// Addresses for benchmarks (RFC 2544, C.2.2).
   static let defaultSender = IPv4Address(bits: 0xC612_0001)
   static let defaultReceiver = IPv4Address(bits: 0xC612_0002)
 
-  /// Takes it, and waits for its link; `usual` is its address if it has none.
+  /// Opens the port and waits for its link. `usual` is the fallback IP address.
   init(_ options: TesterPortOptions, usual: IPv4Address, in run: ScenarioRun) throws {
     var found: (mac: MACAddress?, address: IPv4Address?) = (nil, nil)
     let wished: MACAddress? = try option("--mac", mac: options.mac)
@@ -154,19 +154,19 @@ struct TesterPort {
     try awaitLink(in: run)
   }
 
-  /// The port and who we are on it, for people.
+  /// A description of the port and its addresses.
   var title: String {
     "\(daemon == nil ? tester.description : "a memif port of weftd"), as \(address) at \(mac)"
   }
 
-  /// What the tester knows; throws if the port is no more.
+  /// Returns the tester's state. Throws if the port has disappeared.
   func read() throws(ScenarioError) -> tester_state {
     let state: tester_state = tester.read()
     guard state.is_gone else { return state }
     throw ScenarioError(.failed, "the port has gone: \(title)")
   }
 
-  /// Says what is about to happen to an interface, and asks if the host has it in use.
+  /// Warns about taking over an interface, and asks for confirmation if the host uses it.
   private static func permit(_ name: String, isConfirmed: Bool) throws -> InterfaceUsage {
     let survey = try InterfaceUsage(of: name)
     let name: String = survey.link.name
@@ -184,7 +184,7 @@ struct TesterPort {
         throw ScenarioError(.usage, "\(warning); give --yes to take it over")
       }
       FileHandle.standardError.write(Data("pktbench: \(warning). Take it over? [y/N] ".utf8))
-      // While the question is open nothing is to be undone.
+      // Nothing needs cleanup yet, so let ^C exit at the prompt.
       let before = signal(SIGINT, SIG_DFL)
       defer { signal(SIGINT, before) }
       guard ["y", "yes"].contains(readLine()?.lowercased()) else {
@@ -195,12 +195,13 @@ struct TesterPort {
     return survey
   }
 
-  /// The port is in a namespace of this process, so weftd forgets it however the process ends.
+  /// Attaches a memif port in an anonymous namespace, so weftd removes it even if this process
+  /// crashes.
   private static func attach(
     to client: ControlClient, _ options: TesterPortOptions, mac: MACAddress?, in run: ScenarioRun
   ) throws -> (TrafficTester, AttachmentReport) {
     let netns = try LabNamespace("port")
-    // A capture has any addresses.
+    // Disable isolation, since replayed frames can have any address.
     var request = AttachRequest(
       netns: netns.path,
       addresses: options.address.flatMap(IPv4Prefix.init).map { [.address($0)] }
@@ -219,7 +220,7 @@ struct TesterPort {
     return (try TrafficTester(.memif(socket: MemifName.usual)), report)
   }
 
-  /// A NIC takes seconds to come back after its rings were made anew.
+  /// Waits up to 30 s for the link, which can take seconds to recover after ring reconfiguration.
   private func awaitLink(in run: ScenarioRun) throws {
     for turn in 0..<600 {
       if try read().is_up { return }

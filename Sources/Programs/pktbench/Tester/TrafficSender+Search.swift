@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 extension TrafficSender {
-  /// The highest rates without loss and with 0.5 %, and round trips under load if frames come back.
+  /// Finds the highest rates with zero and 0.5 % loss and, with a reflector, the RTT under load.
   ///
-  /// The plan gives the rounds, a trial's seconds, and the size if there is one. It `isBySender`
-  /// if nothing was lost at the sender's highest rate, so that the path may carry more.
+  /// `plan` sets the rounds, trial duration and frame size. `isBySender` is true if nothing was
+  /// lost at the sender's maximum rate, so that the result is a lower bound.
   func search(
     _ plan: ScenarioPlan, flows: Int, rateMax: Double?, in run: ScenarioRun
   ) throws -> (measures: [BenchmarkResult], isBySender: Bool) {

@@ -8,43 +8,41 @@ import Reports
 
 /// The sending end of runs between two testers.
 struct TrafficSender {
-  /// Whom it sends to.
   struct Target: Equatable, Sendable {
     var address: IPv4Address
-    /// The next hop's; nil to ask by ARP.
+    /// The next hop's MAC address, or nil to resolve it by ARP.
     var mac: MACAddress?
-    /// Nil: as the kernel's routes say for an interface, else none.
+    /// Nil uses the routing table for a kernel interface, and no gateway otherwise.
     var gateway: IPv4Address?
-    /// Whether a tester or a loop is there, which answers.
+    /// Whether the remote end is a tester or loopback that responds.
     var answers: Bool = true
   }
 
-  /// What is sent in one run.
   struct RunParameters: Equatable, Sendable {
-    /// Frames a second; nil: as many as the port takes.
+    /// Frames per second, or nil for no limit.
     var rate: Double?
-    /// It ends with the first of these that is reached.
+    /// The run ends at `count` or `seconds`, whichever comes first.
     var count: UInt64?
     var seconds: Double?
     var flows: Int = 1
-    /// Whether frames are sent however late; else the pace goes on from where the sender is.
+    /// Whether to send all overdue frames after a stall instead of skipping ahead.
     var catchesUp: Bool = true
   }
 
   let port: TesterPort
-  /// The frames that take turns.
+  /// The number of frames in the repeating sequence.
   let frameCount: Int
   private let target: Target
   private let run: ScenarioRun
 
-  /// Seconds for which somebody is waited for.
+  /// The timeout in seconds for the peer or port to respond.
   private static let timeout: Double = 10
   /// Seconds without a further frame after which the rest counts as lost.
   private static let stragglerTime: Double = 0.5
 
   private var tester: TrafficTester { port.tester }
 
-  /// Finds the next hop, and makes the frames.
+  /// Resolves the next hop and builds the frames.
   init(_ port: TesterPort, to target: Target, load: TesterLoad, in run: ScenarioRun) throws {
     guard target.address != port.address else {
       throw ScenarioError(.usage, "--to: \(target.address) is our own; accepted: the other end's")
@@ -81,10 +79,10 @@ struct TrafficSender {
     return route?.outInterface == interface ? route?.gateway : nil
   }
 
-  /// Makes one run, which an interruption only shortens.
+  /// Performs one run. An interruption ends it early but still yields results.
   func send(_ order: RunParameters, showsProgress: Bool = false) throws -> RunFrameCounts {
     let paced: UInt64? = order.rate.flatMap { rate in order.seconds.map { UInt64(rate * $0) } }
-    // At a pace the count ends it, unless the port cannot keep up.
+    // A paced run ends by count. The time limit applies only if the port cannot keep up.
     let limit: Double? = order.seconds.map { paced == nil ? $0 : $0 * 1.05 + 0.05 }
     tester.prepare(
       tester_order(
@@ -138,7 +136,7 @@ struct TrafficSender {
     }
   }
 
-  /// Waits until all frames have arrived, or no more do.
+  /// Waits until all frames have arrived or arrivals stop, then closes the run.
   private func end() throws -> RunFrameCounts {
     var account: RunFrameCounts = account(of: try port.read())
     var changed: UInt64 = Stopwatch.now
@@ -156,7 +154,7 @@ struct TrafficSender {
       }
     }
     if target.answers {
-      // The receiver also closes by itself, a while later.
+      // If these are lost, the receiver times out.
       for _ in 0..<2 { tester.sendMessage(TESTER_CLOSE) }
       tester.listen(seconds: 0.005)
     }

@@ -3,24 +3,22 @@
 import CLaboratory
 import Inet
 
-/// One port that sends, counts or reflects; `claboratory_tester.h` says what each call does.
+/// A wrapper for the C traffic tester on one port; see `claboratory_tester.h`.
 ///
-/// Proof of safety: the handle is valid from the end of `init` to `deinit`, and never leaves this
-/// class, which is not `Sendable`, so one thread at a time uses it. Strings and arrays are lent for
-/// one call, with their lengths, and a sentence has the length that C writes at most.
+/// Proof of safety: the handle is valid from the end of `init` to `deinit` and never escapes this
+/// non-`Sendable` class, so only one thread uses it at a time. Strings and arrays are borrowed for
+/// one call, with their lengths, and the message buffer has the maximum size that C writes.
 @safe final class TrafficTester {
-  /// What drives a port.
   enum Driver: Equatable, Sendable {
     case xdp(interface: String, queueCount: Int)
     case dpdk(name: String, arguments: String)
     case memif(socket: String)
   }
 
-  /// The port and how it is driven, for people.
   let description: String
   private let handle: OpaquePointer
 
-  /// Takes the port, in the calling thread's network namespace.
+  /// Opens the port in the calling thread's network namespace.
   init(_ driver: Driver) throws(ScenarioError) {
     var sentence: [CChar] = Array(repeating: 0, count: Int(TESTER_SENTENCE_LENGTH))
     let opened: OpaquePointer? =
@@ -32,7 +30,7 @@ import Inet
     let text = String(
       decoding: sentence.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
     guard let valid = unsafe opened else {
-      // DPDK's library speaks as a part of the daemon.
+      // libweft-dpdk's messages assume that it runs in the daemon.
       throw ScenarioError(.unavailable, text.replacing("weftd", with: "pktbench"))
     }
     unsafe handle = valid
@@ -41,13 +39,13 @@ import Inet
 
   deinit { unsafe tester_close(handle) }
 
-  /// Nil if the port has no address of its own that DPDK tells.
+  /// The device's MAC address, if DPDK reports one.
   var portMAC: MACAddress? {
     let bits: UInt64 = unsafe tester_port_mac(handle)
     return bits == 0 ? nil : MACAddress(bits: bits)
   }
 
-  /// Costs system calls.
+  /// Returns the current state. Makes system calls.
   func read() -> tester_state { unsafe tester_read(handle) }
 
   func setIdentity(_ mac: MACAddress, _ address: IPv4Address) {
@@ -74,10 +72,10 @@ import Inet
 
   func sendMessage(_ message: tester_message) { unsafe tester_say(handle, message) }
 
-  /// Returns whether more is to be sent.
+  /// Sends for up to `seconds`. Returns false once the run is complete.
   func send(seconds: Double) -> Bool { unsafe tester_send(handle, UInt64(seconds * 1e9)) }
 
-  /// Those of the last run.
+  /// Returns the round-trip times of the last run.
   func roundTrips() -> LatencyHistogram {
     var histogram = LatencyHistogram()
     for bucket in UInt32(1)... {
