@@ -1,22 +1,22 @@
 # SPDX-License-Identifier: GPL-2.0-only OR BSD-2-Clause
 #
-# Builds the BPF objects that Sources/C/CPrograms embeds, with the compiler of the Swift toolchain:
-# .swift-version pins it, and the bytes do not depend on the folder they are built in.
+# Builds the BPF objects that Sources/C/CPrograms embeds, using the Swift toolchain's clang.
+# The output is reproducible: .swift-version pins the compiler, and build paths are remapped.
 #
 #   make -C bpf                 rewrites the committed objects
 #   make -C bpf OUTPUT=folder   builds them elsewhere (bpf/check does)
-#   SWIFT_CLANG=path            the clang of another toolchain; its llvm-objcopy stands beside it
+#   SWIFT_CLANG=path            uses another clang, with llvm-objcopy in the same directory
 
 OUTPUT ?= ../Sources/C/CPrograms/objects
 
-# The toolchain says where its runtime is: lib/swift, two folders below the root with bin.
+# Derive the toolchain's bin directory from its runtime path, lib/swift.
 TOOLCHAIN := $(shell swiftc -print-target-info \
 	| sed -n 's,.*"runtimeResourcePath": "\(.*\)/lib/swift".*,\1/bin,p')
 SWIFT_CLANG ?= $(TOOLCHAIN)/clang
 LLVM_OBJCOPY ?= $(dir $(SWIFT_CLANG))llvm-objcopy
 
-# Debian and its kin keep asm/ in a folder named for the architecture, which clang searches only
-# when it compiles for that architecture.
+# Debian and its derivatives keep asm/ in a multiarch directory, which clang does not search
+# when targeting BPF.
 HOST := $(shell $(SWIFT_CLANG) -print-target-triple | sed 's,-[^-]*-linux-,-linux-,')
 
 FLAGS := -target bpf -mcpu=v3 -std=gnu17 -O2 -g -Wall -Werror \
@@ -29,7 +29,7 @@ HEADERS := $(wildcard *.h ../Sources/C/CPrograms/include/cprograms_layout.h \
 
 all: $(OBJECTS)
 
-# DWARF goes, BTF stays.
+# Strip DWARF but keep BTF.
 $(OUTPUT)/%.o: %.bpf.c $(HEADERS) Makefile
 	$(SWIFT_CLANG) $(FLAGS) -c $< -o $@.tmp
 	$(LLVM_OBJCOPY) --strip-debug $@.tmp $@

@@ -1,22 +1,23 @@
 // SPDX-License-Identifier: GPL-2.0-only OR BSD-2-Clause
 //
-// Connections that a worker's `Conntrack` has admitted. The kernel reads the workers' own table
-// and leaves its marks there, but never enters or judges one.
+// Connection tracking and NAT for connections that a worker's `Conntrack` has allowed. The fast
+// path reads the workers' table and updates state marks, but never creates entries or evaluates
+// rules.
 #pragma once
 
 #include "segments.h"
 #include "tables.h"
 
-/// A successor takes it over by its name, which ends with the version of its layout.
+/// The conntrack table. A restarted daemon reuses it by name; the suffix is the layout version.
 MAP(connections_1, BPF_MAP_TYPE_ARRAY, BPF_F_MMAPABLE, CPROGRAMS_CONNECTION_COUNT + 4096, __u32,
     struct cprograms_connection);
 MAP(tracking, BPF_MAP_TYPE_ARRAY, 0, 1, __u32, struct cprograms_tracking);
-/// Whether a port has rules.
+/// Per port: whether it has filter rules.
 MAP(filtered, BPF_MAP_TYPE_ARRAY, 0, CPROGRAMS_PORT_COUNT, __u32, __u32);
-/// Frontends and their replicas; the values mean nothing.
+/// The set of service frontends and replicas. Values are unused.
 HASH(targets, CPROGRAMS_TARGET_COUNT, __u64, __u32);
 
-/// As `Connection.Flag`.
+/// Conntrack tag bits. Must match `ConntrackEntry.Flag`.
 enum {
   EGRESS = 1 << 23,
   INGRESS = 1 << 22,
@@ -26,61 +27,62 @@ enum {
   STAMP = (1 << 19) - 1,
 };
 
-/// As `Connection.Mark.reset`.
+/// Must match `ConntrackEntry.Mark.reset`.
 enum { RESET = 32 };
 
-/// Kinds of frames, above the flags of TCP.
+/// Bits of `flow.flags` above the TCP flags.
 enum {
-  /// Only a worker can tell its connection.
+  /// The flow key could not be parsed, so a worker must handle the frame.
   UNREAD = 1 << 8,
-  /// IPv6 where the cluster has no prefix, which belongs to no connection.
+  /// Untracked IPv6: the cluster has no IPv6 prefix.
   IPV6 = 1 << 9,
-  /// It was admitted when it arrived, and is only to be translated.
+  /// Already allowed on arrival, so only NAT remains.
   JUDGED = 1 << 10,
-  /// It has the DSCP that asks for a return path.
+  /// The frame's DSCP is `RETURN_CODEPOINT`.
   ASKS_RETURN = 1 << 11,
-  /// It asks for an echo, so its connection is to be one that was opened from its side.
+  /// An ICMP echo request, which must come from the side that opened the connection.
   ECHO_REQUEST = 1 << 12,
 };
 
-/// As `IPv6Transport`.
+/// Pseudo protocol numbers for IPv6 conntrack keys. Must match `IPv6Transport`.
 enum { TCP_IPV6 = 240, UDP_IPV6 = 241, ICMP_IPV6 = 243, ALIAS = 246 };
 
-/// As `ConnectionTable.aliasBase`.
+/// The first 32-bit alias for an IPv6 address. Must match `ConntrackTable.aliasBase`.
 static const __u32 ALIAS_BASE = 0xf0000000;
 
-/// As `FilterTables.returnCodepoint`.
+/// The DSCP that requests a symmetric return path. Must match `FilterTables.returnCodepoint`.
 enum { RETURN_CODEPOINT = 59 };
 
-/// What `track` says unless it names the slot of a translation.
+/// Results of `track` other than the slot of a NAT entry.
 enum { PASSES = -1, IS_FOR_WORKERS = -2 };
 
-/// A frame's ends in the machine's byte order, the source above the destination.
+/// A frame's addresses and ports in host byte order, with the source in the high bits.
 struct flow {
   __u64 addresses;
   __u32 ports;
-  /// 0 while nothing is tracked.
+  /// 0 while conntrack is disabled.
   __u32 flags;
 };
 
-/// `entry` again, for loads that have to come after the one which gave `word`.
+/// Returns `entry` with an address dependency on `word`, which orders later loads after that one.
 ///
-/// A worker writes an entry's tag last, and arm64 may load out of order. BPF has no acquiring load
-/// before Linux 6.15, but no processor loads from an address before it has computed it.
+/// Workers write an entry's tag last, arm64 may reorder loads, and BPF has no load-acquire before
+/// Linux 6.15.
 static __always_inline volatile struct cprograms_connection*
 after(volatile struct cprograms_connection* entry, __u64 word) {
   asm volatile("%1 &= 0; %0 += %1" : "+r"(entry), "+r"(word));
   return entry;
 }
 
-/// As `ConnectionTable.locate`: a slot, or -1. `tag` has the key's ports and the direction.
+/// Returns a connection's slot or -1, like `ConntrackTable.locate`. `tag` holds the ports, protocol
+/// and direction.
 ///
-/// This and `track` are global, so that the kernel checks each once, and not for each path to it.
+/// This function and `track` are global so that the verifier checks each only once.
 __attribute__((noinline)) int locate(__u64 addresses, __u64 tag, __u64 seed) {
   __u64 hash = (addresses ^ seed) * 0x9e3779b97f4a7c15;
   hash = (hash ^ hash >> 32 ^ tag >> 24) * 0xd6e8feb86659fd93;
   hash = (hash ^ hash >> 32) * 0x9e3779b97f4a7c15;
-  // Or the compiler drops the other bound of the loop, without which Linux 6.1 sees no end to it.
+  // Volatile, or the compiler drops the constant loop bound that the Linux 6.1 verifier needs.
   volatile __u32 reach = 0;
   for (__u32 step = 0; step < 32 && step <= reach; step++) {
     __u32 slot = ((hash >> 46) + step * (hash >> 28 | 1)) % CPROGRAMS_CONNECTION_COUNT;
@@ -96,7 +98,7 @@ __attribute__((noinline)) int locate(__u64 addresses, __u64 tag, __u64 seed) {
   return -1;
 }
 
-/// As `ConnectionTable.shorten`, for the address at a place of a frame.
+/// Maps the IPv6 address at offset `place` to its 32-bit key, like `ConntrackTable.shorten`.
 __attribute__((noinline)) int shorten(struct __sk_buff* buffer, __u32 place) {
   struct cprograms_tracking* terms = find(&tracking, 0);
   __be64 halves[2];
@@ -151,7 +153,7 @@ static __always_inline struct flow flow_of(struct __sk_buff* buffer, __u32 start
                           (frames->traffic_class >> 2 == RETURN_CODEPOINT ? ASKS_RETURN : 0)};
   if (!is_icmp)
     return flow;
-  // As `FlowTuple`: who asks for an echo has its identifier as port, who answers the complement.
+  // As in `FlowTuple`, the requester's port is the echo ID and the responder's is its complement.
   __u32 type = flow.ports >> 24, identifier = bpf_ntohs(words[12]);
   if (type & ~8 || bpf_ntohs(words[1]) < sizeof words)
     return (struct flow){.flags = UNREAD};
@@ -160,14 +162,15 @@ static __always_inline struct flow flow_of(struct __sk_buff* buffer, __u32 start
   return flow;
 }
 
-/// Finds and marks the connection of a frame that passes a port.
+/// Looks up a frame's connection at a port and updates its state marks. Returns PASSES,
+/// IS_FOR_WORKERS or the slot of a NAT entry.
 __attribute__((noinline)) int track(__u64 addresses, __u64 tag, __u32 flags, __u32 port) {
   struct cprograms_tracking* terms = find(&tracking, 0);
   __u32* has_rules = find(&filtered, port);
   if (!terms || !has_rules)
     return IS_FOR_WORKERS;
   int needs_entry = *has_rules && !(flags & JUDGED);
-  // A connection under rules stays translated when the last service has gone.
+  // On a filtered port, NAT continues after the last service is removed.
   if ((!*has_rules && !terms->target_count) || (!needs_entry && flags & IPV6))
     return PASSES;
   if (flags & (UNREAD | IPV6))
@@ -188,13 +191,13 @@ __attribute__((noinline)) int track(__u64 addresses, __u64 tag, __u32 flags, __u
   __u64 found = entry->tag, stamp = (terms->version + port * 324027) & STAMP;
   if (!(flags & JUDGED) && ((found & (STAMP | HAIRPIN)) != stamp || (flags & 0x12) == 2))
     return IS_FOR_WORKERS;
-  // `translate` knows TCP and UDP alone.
+  // `translate` supports only TCP and UDP.
   if ((flags >> 24 == IPPROTO_ICMP || flags >> 24 == ICMP_IPV6) && found & TRANSLATED)
     return flags & JUDGED ? PASSES : IS_FOR_WORKERS;
   if ((flags & (ECHO_REQUEST | JUDGED)) == ECHO_REQUEST &&
       !(found & OPENED_HERE) != !(tag & EGRESS))
     return IS_FOR_WORKERS;
-  // As `Connection.Mark.of`.
+  // Must match `ConntrackEntry.Mark.of`.
   __u64 marks = 1 | ((flags & 16) >> 3 | (flags & 1) << 3) << !(tag & EGRESS) | (flags & 4) << 3;
   if (entry->marks & ~marks & RESET)
     __sync_fetch_and_and(&entry->marks, ~(__u64)RESET);
@@ -208,7 +211,8 @@ static __always_inline struct flow reversed(struct flow flow) {
                        flow.ports << 16 | flow.ports >> 16, flow.flags};
 }
 
-/// Whether a frame passes a port; then `flow` and the receiver are what it is to have behind it.
+/// Whether conntrack allows a frame through a port. If so, applies any NAT to `flow` and
+/// `frames->destination`, but not to the packet.
 static __always_inline int passes(struct flow* flow, struct segments* frames, __u32 port,
                                   __u32 direction) {
   if (!flow->flags)
@@ -221,11 +225,11 @@ static __always_inline int passes(struct flow* flow, struct segments* frames, __
     return slot == PASSES;
   entry = after(entry, entry->tag);
   __u64 other = entry->translation, receiver = entry->marks >> 16;
-  // The slot may be another connection's by now.
+  // The slot may have been reused meanwhile.
   entry = after(entry, other | receiver);
   if (entry->addresses != key.addresses || (entry->tag ^ tag) >> 24)
     return 0;
-  // Its client has taken another way than the one that answers go back by.
+  // The client's frames now come from a different MAC address than replies are sent to.
   if (direction == INGRESS && !(entry->tag & OPENED_HERE) && receiver != frames->source)
     return 0;
   key =
@@ -236,8 +240,8 @@ static __always_inline int passes(struct flow* flow, struct segments* frames, __
   return 1;
 }
 
-/// Writes the address that 32 bits of a key stand for at a place of a frame of IPv6, and mends the
-/// checksum at `sum`; 0 if that is done. It is global, so that the kernel checks it once.
+/// Expands a 32-bit key to an IPv6 address, writes it at offset `place` and updates the checksum at
+/// offset `sum`. Returns 0 on success. Global so that it is verified once.
 __attribute__((noinline)) int expand(struct __sk_buff* buffer, __u32 place, __u32 address,
                                      __u32 sum, __u32 zero) {
   struct cprograms_tracking* terms = find(&tracking, 0);
@@ -256,8 +260,8 @@ __attribute__((noinline)) int expand(struct __sk_buff* buffer, __u32 place, __u3
   if (old[0] == new[0] && old[1] == new[1])
     return 0;
   __u32 change = bpf_csum_diff((__be32*)old, sizeof old, (__be32*)new, sizeof new, 0);
-  // The first call moves a NIC's sum over the packet as if a header's checksum evened the address
-  // out, as IPv4's does; the second one moves it back.
+  // The first call adjusts skb->csum as if an IPv4 header checksum offset the address change. The
+  // second undoes that adjustment.
   return bpf_l4_csum_replace(buffer, sum, 0, change, zero | BPF_F_PSEUDO_HDR) ||
          bpf_skb_store_bytes(buffer, place, new, sizeof new, BPF_F_RECOMPUTE_CSUM);
 }
@@ -276,7 +280,7 @@ __attribute__((noinline)) int translate_ipv6(struct __sk_buff* buffer, __u64 add
          bpf_skb_store_bytes(buffer, 0, &receiver, ETH_ALEN, 0);
 }
 
-/// Gives a frame without outer headers the ends that `passes` has found; 0 if that is done.
+/// Applies the NAT result of `passes` to an unencapsulated frame. Returns 0 on success.
 static __always_inline int translate(struct __sk_buff* buffer, const struct flow* flow,
                                      const struct segments* frames) {
   if (!(flow->flags & TRANSLATED))

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-only OR BSD-2-Clause
 //
-// Neighbour discovery (RFC 4861) about addresses with the cluster's prefix, which is switched as
-// ARP is while no daemon runs. Only the usual shapes pass.
+// Switches neighbour discovery (RFC 4861) for the cluster's prefix while no daemon runs, as for
+// ARP. Only the common message formats are accepted.
 #pragma once
 
 #include "connections.h"
 #include "switch.h"
 
-/// A frame with a solicitation or an advertisement; the option may be missing.
+/// A neighbour solicitation or advertisement. The link-layer address option may be absent.
 struct discovery {
   __u16 unused;
   __u16 destination[3], source[3];
@@ -26,16 +26,16 @@ struct discovery {
 
 enum { SOLICITATION = 135, ADVERTISEMENT = 136, DISCOVERY_LENGTH = sizeof(struct discovery) - 2 };
 
-/// What is said of a frame of ARP or of neighbour discovery.
+/// The verdict on an ARP or neighbour discovery frame.
 enum arp_verdict { ARP_REFUSED, ARP_ANSWERED, ARP_PASSES };
 
-/// The address of IPv4 in one of IPv6; 0 if it has another prefix.
+/// Returns the IPv4 address embedded in an IPv6 address, or 0 if the prefix differs.
 static __always_inline __u32 embedded_in(const struct cprograms_cluster_prefix* prefix,
                                          const __u16* words) {
   return has_prefix(prefix, half_at(words), half_at(&words[4])) ? half_at(&words[4]) : 0;
 }
 
-/// As `NDPMessage.advertise`, in the place of a solicitation of a frontend's address.
+/// Rewrites a solicitation for a service frontend into its reply, like `NDPMessage.advertise`.
 static __always_inline int advertise_frontend(struct __sk_buff* buffer, struct discovery* frame) {
   for (int index = 0; index < 3; index++) {
     __u16 word = FRONTEND_STATION >> (32 - 16 * index);
@@ -54,7 +54,7 @@ static __always_inline int advertise_frontend(struct __sk_buff* buffer, struct d
   return !bpf_skb_store_bytes(buffer, 0, frame->destination, DISCOVERY_LENGTH, 0);
 }
 
-/// As `judge_arp`, for the frame at `start`; an answer is left in the buffer.
+/// Like `judge_arp`, for neighbour discovery at offset `start`. Leaves any reply in the buffer.
 __attribute__((noinline)) int judge_discovery(struct __sk_buff* buffer, __u32 start, __u32 origin,
                                               __u32 from, __u64 lapse) {
   struct cprograms_guard* guard = find(&guards, from);
@@ -73,7 +73,7 @@ __attribute__((noinline)) int judge_discovery(struct __sk_buff* buffer, __u32 st
   __u32 sender = embedded_in(&terms->prefix, frame.sender);
   __u32 target = embedded_in(&terms->prefix, frame.target);
   int asks = frame.message == SOLICITATION;
-  // Linux asks from its link-local address whether a neighbour is still there.
+  // Linux sends reachability probes from its link-local address.
   __u64 own = (source >> 24 ^ 0x020000) << 40 | 0xfffe000000 | (source & 0xffffff);
   int is_local = half_at(frame.sender) == 0xfe80ull << 48 && half_at(&frame.sender[4]) == own;
   if (!target || (asks ? !sender && !is_local : sender != target) ||
@@ -90,7 +90,7 @@ __attribute__((noinline)) int judge_discovery(struct __sk_buff* buffer, __u32 st
   return advertise_frontend(buffer, &frame) ? ARP_ANSWERED : ARP_REFUSED;
 }
 
-/// The address of IPv4 as whose sender isolation judges a frame that has passed.
+/// Returns the IPv4 address that isolation treats as the sender of a validated NDP frame.
 __attribute__((noinline)) int discovery_sender(struct __sk_buff* buffer, __u32 start) {
   __be16 first = 0;
   __be32 address = 0;

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-only OR BSD-2-Clause
 //
-// The fast path: frames between stations that the engine has found are carried by the kernel, with
-// all their offloads (docs/internals/dataplane.md).
+// The kernel fast path: forwards frames between learned MAC addresses, preserving offloads
+// (docs/internals/dataplane.md).
 //
-// Each frame has one judge, the program at the ingress of its port. What that does not carry it
-// punts: it sends it to an interface that the workers read, marked with the port's number. So
-// whatever is in doubt is the workers', which learn, flood, answer and count drops.
+// The program on the ingress port makes the only forwarding decision. It punts any frame that it
+// cannot forward, by marking it with the port and redirecting it to an interface that the workers
+// read. The workers handle learning, flooding, replies and drop accounting.
 
 #include <linux/if_packet.h>
 
@@ -19,14 +19,14 @@
 #include "unattended.h"
 #include "watch.h"
 
-/// Hands a frame of a port to the engine; the mark is `PortIndex.mark` below `position`.
+/// Punts a frame to the workers. The skb mark is `position | PortIndex.mark`.
 static __always_inline int punt(struct __sk_buff* buffer, __u32 port, __u32 position) {
   struct cprograms_lease* terms = find(&lease_2, 0);
   buffer->mark = position | (port + 1);
   return terms ? bpf_redirect(terms->punt_device, 0) : TC_ACT_SHOT;
 }
 
-/// Counts frames at the port they came from and the one they leave by, each with its outer bytes.
+/// Updates the ingress and egress port counters, including outer header bytes.
 static __always_inline void count(const struct segments* frames, __u32 from, __u32 outer_in,
                                   __u32 to, __u32 outer_out) {
   struct cprograms_counts *in = find(&counts, from), *out = find(&counts, to);
@@ -45,22 +45,21 @@ static __always_inline int miss(struct __sk_buff* buffer, __u32 port) {
   return TC_ACT_SHOT;
 }
 
-/// Hands a frame to the station behind the interface of a port; to a container without a queue in
-/// between.
+/// Redirects a frame to a local port, bypassing the backlog queue where possible.
 static __always_inline int deliver(struct __sk_buff* buffer, __u32 from, __u32 number,
                                    __u32 interface) {
   struct cprograms_port *source = find(&ports, from), *port = find(&ports, number);
-  // The interface that it came by took it for somebody else's.
+  // The ingress interface classified the frame as PACKET_OTHERHOST.
   bpf_skb_change_type(buffer, PACKET_HOST);
   buffer->mark = 0;
-  // The kernel takes the short way only into another namespace. Older ones leave the packet its
-  // entry of conntrack on it, which is the outer flow's, and the container's own would skip it.
+  // bpf_redirect_peer works only across namespaces. On older kernels it also keeps the outer flow's
+  // conntrack entry, so the container's conntrack would skip the packet.
   if ((port && port->has_near_peer) || (source && source->is_behind_netfilter))
     return bpf_redirect(interface, 0);
   return bpf_redirect_peer(interface, 0);
 }
 
-/// Whether a container's frame has to follow others through a worker.
+/// Whether a container's frame must be punted to keep its flow in order.
 static __always_inline int has_to_follow(struct __sk_buff* buffer, __u32 from, __u64 now) {
   return has_punted(from, now) && would_overtake(flow_at(from, outer_source_port(buffer)), now);
 }
@@ -108,12 +107,12 @@ static __always_inline int encapsulate(struct __sk_buff* buffer, const struct se
   if (bpf_skb_store_bytes(buffer, 0, head.outer.ethernet, CPROGRAMS_OUTER_LENGTH + ETH_HLEN, 0))
     return miss(buffer, from);
   count(frames, from, 0, underlay, CPROGRAMS_OUTER_LENGTH);
-  // What the host has marked for its own firewall is not the outer packet.
+  // The host's firewall mark must not apply to the outer packet.
   buffer->mark = 0;
   return bpf_redirect(interface, 0);
 }
 
-/// Carries a frame of a container; `frames` has a count of 0 if its shape is not known.
+/// Tries to forward a container's frame. `frames->count` is 0 if parsing failed.
 static __always_inline int carry(struct __sk_buff* buffer, struct segments* frames, __u32 from,
                                  __u32 length_max, __u64 now) {
   struct cprograms_lease* terms = valid_lease(now);
@@ -149,7 +148,7 @@ static __always_inline int carry(struct __sk_buff* buffer, struct segments* fram
   return deliver(buffer, from, to, interface);
 }
 
-/// On the switch's end of a station's pair: takes everything, also while no daemon runs.
+/// Ingress of a container's host-side veth. Consumes every frame, even while no daemon runs.
 SEC("tc")
 int weft_station(struct __sk_buff* buffer) {
   __u32* number = find(&interfaces, buffer->ifindex);
@@ -171,21 +170,21 @@ int weft_station(struct __sk_buff* buffer) {
   __s64 position = book(*number, cost);
   if (position < 0)
     return miss(buffer, *number);
-  // Nothing follows a SYN before it is answered.
+  // A SYN cannot be overtaken, because its flow waits for the reply.
   if (frames.protocol && !frames.is_syn)
     note_punted(flow_at(*number, outer_source_port(buffer)), position, verdict == FOLLOWS, now);
   return punt(buffer, *number, position);
 }
 
-/// At the end of the punt path, when the engine has seen a frame.
+/// Consumes punted frames after the workers' packet sockets have received them.
 SEC("tc")
 int weft_detour(struct __sk_buff* buffer) { return TC_ACT_STOLEN; }
 
-/// What `strip` has made of a packet.
+/// The result of `strip`.
 enum stripping { STRIPPED, UNCHANGED, SPOILED };
 
-/// Takes `start` bytes of outer headers off a packet; off a GSO packet, and off one of the other
-/// version of IP, only where the kernel can.
+/// Removes `start` bytes of outer headers. Returns UNCHANGED if the kernel cannot do so for a GSO
+/// packet or for mixed IP versions.
 static __always_inline enum stripping strip(struct __sk_buff* buffer, __u32 start, int is_ipv6) {
   __u16 inner[ETH_HLEN / 2];
   __u64 flags = buffer->gso_size ? ENDS_TUNNEL | BPF_F_ADJ_ROOM_FIXED_GSO : 0;
@@ -197,14 +196,13 @@ static __always_inline enum stripping strip(struct __sk_buff* buffer, __u32 star
   return bpf_skb_store_bytes(buffer, 0, inner, ETH_HLEN, 0) ? SPOILED : STRIPPED;
 }
 
-/// Takes the outer headers off a packet that the decap device should have; 0 if that is done.
+/// Decapsulates a packet when the decap device is gone. Returns 0 on success.
 ///
-/// An older kernel still takes a GSO packet for a tunnel's afterwards, which a socket does not
-/// mind; only a container that sends it on cannot cut it. Global, so that the kernel checks it
-/// once.
+/// Older kernels leave a GSO packet flagged as tunnelled. Sockets accept that, but a container that
+/// forwards the packet cannot segment it. Global so that it is verified once.
 __attribute__((noinline)) int strip_anyway(struct __sk_buff* buffer, __u32 is_ipv6) {
   __u16 inner[ETH_HLEN / 2];
-  // A change of protocol gives the outer header the length of the inner one.
+  // bpf_skb_change_proto resizes the outer IP header to match the inner IP version.
   int room = is_ipv6 ? -CPROGRAMS_IPV6_OUTER_LENGTH : -CPROGRAMS_OUTER_LENGTH;
   __be16 protocol = is_ipv6 ? bpf_htons(ETH_P_IPV6) : bpf_htons(ETH_P_IP);
   __u64 flags = BPF_F_ADJ_ROOM_FIXED_GSO;
@@ -218,8 +216,8 @@ __attribute__((noinline)) int strip_anyway(struct __sk_buff* buffer, __u32 is_ip
   return !!bpf_skb_store_bytes(buffer, 0, inner, ETH_HLEN, 0);
 }
 
-/// Until when segments of a stream may wait in the decap device, by the end of its outer source
-/// port.
+/// The time until which a TCP stream may have segments queued in the decap device, indexed by the
+/// low bits of the outer source port.
 MAP(queue_ends, BPF_MAP_TYPE_ARRAY, 0, 1024, __u32, __u64);
 
 static __always_inline int is_for_us(const struct outer* outer) {
@@ -227,12 +225,12 @@ static __always_inline int is_for_us(const struct outer* outer) {
   return !!bpf_map_lookup_elem(&addresses, &address);
 }
 
-/// The flow of an outer packet: its source port follows the inner one.
+/// Returns an encapsulated packet's flow ID. The outer source port is a hash of the inner flow.
 static __always_inline __u32 outer_flow(const struct outer* outer, __u32 underlay) {
   return flow_at(underlay, (outer->ip.saddr * 0x9e3779b1 >> 16) ^ outer->udp.source);
 }
 
-/// Carries a packet that `DecapStage` would take and that is for a container.
+/// Tries to decapsulate a packet and deliver it to a container, with the checks of `DecapStage`.
 static __always_inline int decapsulate(struct __sk_buff* buffer, const struct outer* outer,
                                        struct segments* frames, __u32 underlay, __u64 now) {
   int class = class_behind(outer->ip.tos, frames->traffic_class);
@@ -258,7 +256,7 @@ static __always_inline int decapsulate(struct __sk_buff* buffer, const struct ou
     struct cprograms_counts* of_underlay = find(&counts, underlay);
     if (of_underlay)
       of_underlay->queued += frames->count;
-    // The decap device passes marks of congestion on by itself.
+    // The decap device propagates ECN itself.
     return bpf_redirect_peer(source->decap_device, 0);
   }
   if (result == SPOILED || set_class(buffer, 0, frames, class))
@@ -271,7 +269,7 @@ static __always_inline int decapsulate(struct __sk_buff* buffer, const struct ou
   return deliver(buffer, underlay, to, interface);
 }
 
-/// What becomes of a packet of VXLAN from a location that is not carried while no daemon runs.
+/// Handles encapsulated probes, ARP and NDP from endpoint `origin` while no daemon runs.
 __attribute__((noinline)) int stand_in(struct __sk_buff* buffer, __u32 origin) {
   struct cprograms_lease* terms = find(&lease_2, 0);
   __u64 lapse = terms ? lapse_of(terms, bpf_ktime_get_coarse_ns()) : 0;
@@ -282,7 +280,7 @@ __attribute__((noinline)) int stand_in(struct __sk_buff* buffer, __u32 origin) {
   return switch_arp(buffer, origin, terms->underlay, lapse) ? TC_ACT_STOLEN : TC_ACT_UNSPEC;
 }
 
-/// Reads the outer headers of a packet; returns whether it is whole and has no options.
+/// Reads the outer headers. Returns false for truncated packets, IPv4 fragments and IPv4 options.
 static __always_inline int read_outer(struct __sk_buff* buffer, struct outer* outer) {
   if (buffer->protocol != bpf_htons(ETH_P_IP))
     return buffer->protocol == bpf_htons(ETH_P_IPV6) && read_ipv6_outer(buffer, outer);
@@ -292,8 +290,8 @@ static __always_inline int read_outer(struct __sk_buff* buffer, struct outer* ou
   return outer->ip.version == 4 && outer->ip.ihl == 5 && !(outer->ip.frag_off & bpf_htons(0x3fff));
 }
 
-/// The verdict of `weft_outer`, or the location of the host whose packet is for `stand_in`; one
-/// within the other they would need more stack than there is.
+/// Returns the verdict of `weft_outer`, or the location to pass to `stand_in`. Calling `stand_in`
+/// from here would exceed the BPF stack limit.
 __attribute__((noinline)) int judge_outer(struct __sk_buff* buffer) {
   struct outer outer = {};
   if (buffer->pkt_type != PACKET_HOST || buffer->vlan_present || !read_outer(buffer, &outer) ||
@@ -335,18 +333,19 @@ __attribute__((noinline)) int judge_outer(struct __sk_buff* buffer) {
   return punt(buffer, underlay, position);
 }
 
-/// On the outer network: takes what other hosts sent us, and leaves all else to the next filter.
+/// Ingress of the underlay interface. Handles overlay traffic and passes the rest to the next
+/// filter.
 ///
-/// Packets with options, fragments and the like reach the engine through the host: by its UDP
-/// sockets, or by a tunnel socket. So does all that is not carried while no daemon runs, as another
-/// program may have the ports by then.
+/// Fragments and packets with options reach the workers through the host stack, by UDP or tunnel
+/// sockets. While no daemon runs, packets that are not forwarded also go to the stack, since
+/// another process may have bound the ports.
 SEC("tc")
 int weft_outer(struct __sk_buff* buffer) {
   int verdict = judge_outer(buffer);
   return verdict < FOLLOWS ? stand_in(buffer, verdict) : verdict;
 }
 
-/// On the decap device's VXLAN devices, which get only what `weft_outer` has judged.
+/// Delivers frames from the decap device's VXLAN interfaces, already checked by `weft_outer`.
 SEC("tc")
 int weft_opened(struct __sk_buff* buffer) {
   struct cprograms_lease* terms = find(&lease_2, 0);
@@ -374,8 +373,8 @@ int weft_opened(struct __sk_buff* buffer) {
   return deliver(buffer, terms->underlay, to, interface);
 }
 
-/// Behind a tunnel socket, which gets what has passed the host's stack and was judged by nobody:
-/// puts back the outer headers that the kernel took off, and sends the packet to `weft_datagram`.
+/// Handles unchecked packets that reached a tunnel socket through the host stack: restores their
+/// outer headers and sends them to `weft_datagram`.
 SEC("tc")
 int weft_tunnel(struct __sk_buff* buffer) {
   struct cprograms_tunnel* tunnel = find(&tunnels, buffer->ifindex);
@@ -383,7 +382,7 @@ int weft_tunnel(struct __sk_buff* buffer) {
   struct bpf_tunnel_key key;
   if (!terms)
     return TC_ACT_SHOT;
-  // The kernel tells no key of IPv6 unless it is asked for one.
+  // An IPv6 tunnel key is returned only with BPF_F_TUNINFO_IPV6.
   int is_ipv6 = !!bpf_skb_get_tunnel_key(buffer, &key, sizeof key, 0);
   if (!tunnel || (is_ipv6 && bpf_skb_get_tunnel_key(buffer, &key, sizeof key, BPF_F_TUNINFO_IPV6)))
     return miss(buffer, terms->sockets);
@@ -392,7 +391,7 @@ int weft_tunnel(struct __sk_buff* buffer) {
     __u16 stations[ETH_ALEN];
     __be16 tags[TAG_COUNT_MAX][2];
   } head = {};
-  // The kernel keeps a frame's first tag beside it, and would put that before the outer header.
+  // The first VLAN tag is skb metadata and would otherwise end up on the outer header.
   __u32 added = 0;
 #pragma unroll
   for (int index = 0; index < TAG_COUNT_MAX; index++) {
@@ -425,12 +424,12 @@ int weft_tunnel(struct __sk_buff* buffer) {
   head.outer.udp = (struct udphdr){tunnel->port, tunnel->port, bpf_htons(length + 16)};
   head.outer.flags = bpf_htonl(VXLAN_FLAGS);
   head.outer.network = bpf_htonl(key.tunnel_id << 8);
-  // Room behind the Ethernet header is made only in packets of IP, which all GSO packets are.
+  // bpf_skb_adjust_room works only on IP packets, which includes all GSO packets.
   __u32 extra = is_ipv6 ? CPROGRAMS_IPV6_OUTER_LENGTH - CPROGRAMS_OUTER_LENGTH : 0;
   if (buffer->gso_size ? make_room(buffer, is_ipv6, added)
                        : bpf_skb_change_head(buffer, CPROGRAMS_OUTER_LENGTH + extra + added, 0))
     return miss(buffer, terms->sockets);
-  // Linux 6.1 forgets the range of a number on the stack; the mask of 12 changes none of these.
+  // The Linux 6.1 verifier loses the range of spilled values. Masking with 12 restores it.
   barrier_var(added);
   __u32 type_at = CPROGRAMS_OUTER_LENGTH + sizeof head.stations + (added & sizeof head.tags);
   if (bpf_skb_store_bytes(buffer, extra, head.outer.ethernet, type_at, 0) ||
@@ -440,8 +439,8 @@ int weft_tunnel(struct __sk_buff* buffer) {
   return bpf_redirect(tunnel->exit, 0);
 }
 
-/// On the host's end of the decap device: has a worker judge what `weft_tunnel` sends, as it does
-/// what comes to its UDP sockets, and sends on what the encap device has put into IPv6.
+/// Ingress of the decap device's host end. Punts packets from `weft_tunnel` as if they had arrived
+/// on a UDP socket, and forwards the encap device's IPv6 output.
 SEC("tc")
 int weft_datagram(struct __sk_buff* buffer) {
   struct cprograms_lease* terms = find(&lease_2, 0);

@@ -1,19 +1,19 @@
 // SPDX-License-Identifier: GPL-2.0-only OR BSD-2-Clause
 //
-// The outer UDP source port of a frame, bit for bit that of `flowHash` and `outerSourcePort` in
-// Sources/Shared/Wire/FlowHash.swift. The underlay chooses a path and a receive queue by it (ECMP,
-// RSS), so with the kernel's own hash a flow would change both whenever a worker carries a frame.
+// Computes the outer UDP source port exactly as `flowHash` and `outerSourcePort` do in
+// Sources/Shared/Wire/FlowHash.swift. With the kernel's hash, a flow's ECMP path and RSS queue
+// would change whenever a worker forwarded one of its frames.
 #pragma once
 
 #include "segments.h"
 
-// As `FlowHashConstants`.
+// Must match `FlowHashConstants`.
 #define KEY_FRAME 0x6a09e667f3bcc909
 #define KEY_ADDRESSES 0xbb67ae8584caa73b
 #define KEY_MORE_ADDRESSES 0x3c6ef372fe94f82b
 #define KEY_TRANSPORT 0xa54ff53a5f1d36f1
 
-/// Both halves of the product of 128 bits, folded; BPF has no instruction for the upper one.
+/// XORs the halves of the 128-bit product. BPF has no multiply-high instruction.
 static __always_inline __u64 mix(__u64 left, __u64 right) {
   __u64 left_low = (__u32)left, right_low = (__u32)right;
   __u64 first = (left >> 32) * right_low + (left_low * right_low >> 32);
@@ -21,7 +21,7 @@ static __always_inline __u64 mix(__u64 left, __u64 right) {
   return ((left >> 32) * (right >> 32) + (first >> 32) + (second >> 32)) ^ left * right;
 }
 
-/// The beginning of a frame, with the addresses of either version of IP at a multiple of eight.
+/// A frame's headers, padded so that the IP addresses are 8-byte aligned.
 union flow_head {
   struct {
     __u16 unused[3];
@@ -34,10 +34,8 @@ union flow_head {
   __u64 quads[7];
 };
 
-/// For a frame without outer headers, in the machine's byte order; a worker's if its shape is
-/// known.
-///
-/// Global, so that the kernel checks it once.
+/// Returns the outer source port for an unencapsulated frame, in host byte order. It matches the
+/// workers' for SHAPE_KNOWN frames. Global so that it is verified once.
 __attribute__((noinline)) int outer_source_port(struct __sk_buff* buffer) {
   union flow_head head;
   const __u16* words = head.ipv4.words;

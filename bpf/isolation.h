@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-only OR BSD-2-Clause
 //
-// What `IsolateStage` would pass for sure. All else goes to the engine, which decides and counts.
+// A conservative version of `IsolateStage`. Frames that fail here are punted for a full check.
 
 #pragma once
 
 #include "segments.h"
 
-/// Whether a number has one of the patterns, with the bits of `more` compared as well.
+/// Whether `bits` matches any pattern, with each mask extended by `more`.
 static __always_inline int matches(const struct cprograms_patterns* list, __u64 bits, __u64 more) {
   for (__u32 index = 0; index < CPROGRAMS_PATTERN_COUNT && index < list->count; index++)
     if (!((bits ^ list->at[index].value) & (list->at[index].mask | more)))
@@ -25,7 +25,7 @@ static __always_inline int may_send(const struct cprograms_guard* guard,
     return 0;
   if (!frames->is_ipv6)
     return matches(&guard->addresses, frames->sender, ~0ull);
-  // Anything else may advertise an address.
+  // Other protocols could contain a neighbour advertisement.
   if (frames->protocol != IPPROTO_TCP && frames->protocol != IPPROTO_UDP && !frames->is_echo)
     return 0;
   return has_prefix(&terms->prefix, frames->sender, frames->sender_low)
@@ -41,7 +41,7 @@ static __always_inline int may_receive(const struct cprograms_guard* guard,
   if (!guard->station || terms->gateway == from + 1)
     return 1;
   __u32 sender = frames->is_ipv6 ? frames->sender_low : frames->sender;
-  // Without the prefix: as `IPv6Address.isUnicast`.
+  // Outside the cluster prefix, apply `IPv6Address.isUnicast`.
   if (frames->is_ipv6 && !has_prefix(&terms->prefix, frames->sender, frames->sender_low))
     return !terms->prefix.high || (frames->sender >> 56 && frames->sender >> 54 < 0x3fa);
   return matches(&guard->addresses, sender, 0) || !matches(&terms->subnets, sender, 0);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only OR BSD-2-Clause
 //
-// The map that all programs share by definition, not by contents: each loaded program has its own.
+// The map definition common to all XDP programs. Each loaded program has its own instance.
 #pragma once
 
 #include <linux/bpf.h>

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-only OR BSD-2-Clause
 //
-// Outer headers of IPv6, and the checksum of UDP that receivers want there (RFC 8200, section 8.1).
+// IPv6 outer headers and their mandatory UDP checksum (RFC 8200, section 8.1).
 //
-// A program cannot have the kernel or a NIC put that checksum into each segment of a GSO packet;
-// the kernel's own VXLAN can. So such packets get their outer headers from a device of the decap
-// device's namespace, out of which they come back to `leave_encap_device`.
+// BPF cannot request a per-segment outer checksum for GSO packets, but the kernel's VXLAN driver
+// can. GSO packets therefore pass through the encap device, a VXLAN interface in the decap device's
+// namespace, and return in `leave_encap_device`.
 
 #pragma once
 
@@ -12,7 +12,7 @@
 #include "switch.h"
 #include "traffic_class.h"
 
-/// The headers before an inner frame, with IPv6's at a multiple of eight.
+/// The outer headers, padded so that the IPv6 header is 8-byte aligned.
 struct __attribute__((aligned(8))) ipv6_outer {
   __u16 unused;
   __u16 ethernet[7];
@@ -25,16 +25,18 @@ struct __attribute__((aligned(8))) ipv6_outer {
 enum {
   LOST = -2,
   IPV6_HEADERS_LENGTH = ETH_HLEN + sizeof(struct ipv6hdr),
-  /// Bytes that `sum_between` takes at once, and at most.
+  /// The step size and length limit of `sum_between`, in bytes.
   SUM_STEP = 64,
   SUM_LENGTH_MAX = 1 << 14,
-  /// The flow label of a packet that passes the encap device: this bit, ECN, and its location.
+  /// Within the encap device, the flow label holds this marker bit, ECN and the destination
+  /// location.
   LABEL_MARK = 1 << 19,
   LABEL_ECN_SHIFT = 17,
   LABEL_LOCATION = (1 << LABEL_ECN_SHIFT) - 1,
 };
 
-/// Until when segments of a stream may be in the encap device, by the end of its outer source port.
+/// The time until which a TCP stream may have segments queued in the encap device, indexed by the
+/// low bits of the outer source port.
 MAP(encap_ends, BPF_MAP_TYPE_ARRAY, 0, 1024, __u32, __u64);
 
 static __always_inline __u16 folded(__u64 sum) {
@@ -44,9 +46,9 @@ static __always_inline __u16 folded(__u64 sum) {
   return sum + (sum >> 16);
 }
 
-/// The sum of a frame's bytes as they lie in memory (RFC 1071); negative if it cannot be had.
+/// Returns the ones' complement sum (RFC 1071) of a byte range, or -1 on failure.
 ///
-/// This and the functions below are global, so that the kernel checks each once.
+/// This and the following functions are global so that each is verified once.
 __attribute__((noinline)) int sum_between(struct __sk_buff* buffer, __u32 start, __u32 end) {
   __u64 sum = 0;
   for (__u32 done = 0; done <= SUM_LENGTH_MAX; done += SUM_STEP) {
@@ -54,7 +56,7 @@ __attribute__((noinline)) int sum_between(struct __sk_buff* buffer, __u32 start,
     __u64 count = end - start - done;
     int is_last = count <= SUM_STEP;
     count = is_last ? count - 1 : SUM_STEP - 1;
-    // For the kernel's check, which has to see the range.
+    // Keep the range visible to the verifier.
     barrier_var(count);
     if (bpf_skb_load_bytes(buffer, start + done, words, (count & (SUM_STEP - 1)) + 1))
       return -1;
@@ -67,10 +69,11 @@ __attribute__((noinline)) int sum_between(struct __sk_buff* buffer, __u32 start,
   return -1;
 }
 
-/// The sum of a frame as it will be on the wire, or of a GSO packet's full segments.
+/// Returns the ones' complement sum of a frame, or of a full GSO segment, as it will be on the
+/// wire.
 ///
-/// A checksum that is still to be finished will make what it covers add up to the inverse of its
-/// pseudo-header, so that the data need not be read (local checksum offload).
+/// With a partial checksum, the covered bytes will sum to the complement of the pseudo-header, so
+/// the payload need not be read (local checksum offload).
 static __always_inline int sum_on_wire(struct __sk_buff* buffer, const struct segments* frames,
                                        __u32 length) {
   __u8 first;
@@ -89,14 +92,14 @@ static __always_inline int sum_on_wire(struct __sk_buff* buffer, const struct se
   if (!buffer->gso_size && field != pseudo)
     return sum_between(buffer, 0, length);
   int headers = sum_between(buffer, 0, transport);
-  // IPv4's header adds up to nothing whatever length it states.
+  // An IPv4 header sums to zero regardless of its length field.
   __u16 shortening = frames->is_ipv6 ? ~bpf_htons(buffer->len - length) : 0;
   return headers < 0 ? -1 : folded((__u64)headers + (__u16)~pseudo + shortening);
 }
 
-/// Writes outer headers into the room that a packet has for them; 0 if that is done.
+/// Writes outer IPv6 headers into space already reserved. Returns 0 on success.
 ///
-/// `summed` has the sum of what the checksum is for in its upper half, and its bytes in the lower.
+/// `summed` holds the inner frame's sum in its high 16 bits and its length in the low 16.
 __attribute__((noinline)) int write_ipv6_outer(struct __sk_buff* buffer, __u32 location,
                                                __u32 summed, __u32 source_port, __u32 class) {
   struct cprograms_ipv6_path* path = find(&ipv6_ways, location);
@@ -127,7 +130,7 @@ __attribute__((noinline)) int write_ipv6_outer(struct __sk_buff* buffer, __u32 l
   return !!bpf_skb_store_bytes(buffer, 0, head.outer.ethernet, CPROGRAMS_IPV6_OUTER_LENGTH, 0);
 }
 
-/// Tells the encap device what to put before a frame; 0 if that is done.
+/// Sets the tunnel key for the encap device. Returns 0 on success.
 __attribute__((noinline)) int name_ipv6_outer(struct __sk_buff* buffer, __u32 location,
                                               __u32 source_port, __u32 class) {
   struct cprograms_ipv6_path* path = find(&ipv6_ways, location);
@@ -144,17 +147,16 @@ __attribute__((noinline)) int name_ipv6_outer(struct __sk_buff* buffer, __u32 lo
   };
   __builtin_memcpy(key.local_ipv6, path->addresses, sizeof key.local_ipv6);
   __builtin_memcpy(key.remote_ipv6, path->addresses + 2, sizeof key.remote_ipv6);
-  // The device scales the upper half of the hash to its ports, which are 0 to 65,534.
+  // VXLAN scales the high bits of the skb hash to its source port range, 0 to 65,534.
   bpf_set_hash(buffer, (source_port + (source_port < 0xffff)) << 16);
   return !!bpf_skb_set_tunnel_key(buffer, &key, sizeof key, BPF_F_TUNINFO_IPV6);
 }
 
-/// Readies a frame for a host that is reached over IPv6. Returns the encap device if it has to pass
-/// that, 0 if it has its outer headers, `NOT_CARRIED` if it is as it was, as a container's own
-/// tunnel stays, and `LOST` if it is spoiled.
+/// Prepares a frame for an IPv6 endpoint. Returns the encap device's ifindex if it must go there, 0
+/// if encapsulated, `NOT_CARRIED` if unchanged (as for nested tunnels), or `LOST` if corrupted.
 ///
-/// Without the device, as while no daemon runs, the checksum of a GSO packet is right for all its
-/// full segments; a receiver that looks at it has a shorter last one sent again, by itself.
+/// Without the device, as when no daemon runs, a GSO packet's checksum is correct only for full
+/// segments. A receiver that verifies it drops a shorter last segment, which TCP retransmits alone.
 __attribute__((noinline)) int send_over_ipv6(struct __sk_buff* buffer,
                                              const struct segments* frames, __u32 location) {
   struct cprograms_ipv6_path* path = find(&ipv6_ways, location);
@@ -164,7 +166,7 @@ __attribute__((noinline)) int send_over_ipv6(struct __sk_buff* buffer,
     return NOT_CARRIED;
   __u64 now = bpf_ktime_get_coarse_ns();
   int is_tcp = frames->protocol == IPPROTO_TCP;
-  // Behind extension headers nobody here finds a checksum that is still to be finished.
+  // This code cannot locate a partial checksum after extension headers.
   int is_plain = is_tcp || frames->protocol == IPPROTO_UDP || !frames->is_ipv6;
   if ((buffer->gso_size || (is_tcp && now < *end) || !is_plain || buffer->len > SUM_LENGTH_MAX) &&
       !is_gone(buffer, path->encap_device)) {
@@ -176,7 +178,7 @@ __attribute__((noinline)) int send_over_ipv6(struct __sk_buff* buffer,
   }
   __u16 inner[ETH_HLEN / 2];
   __u32 length = buffer->len;
-  // Or the compiler makes one load of two pointers, which the kernel refuses.
+  // Stop the compiler from merging loads from two pointer types, which the verifier rejects.
   barrier_var(length);
   if (buffer->gso_size)
     length = frames->longest;
@@ -191,7 +193,7 @@ __attribute__((noinline)) int send_over_ipv6(struct __sk_buff* buffer,
              : 0;
 }
 
-/// Sends on what comes out of the encap device; `NOT_CARRIED` for other datagrams of IPv6.
+/// Redirects the encap device's output to the underlay. Returns `NOT_CARRIED` for other IPv6 UDP.
 static __always_inline int leave_encap_device(struct __sk_buff* buffer, __u32 underlay) {
   struct {
     __u16 unused;
@@ -200,7 +202,7 @@ static __always_inline int leave_encap_device(struct __sk_buff* buffer, __u32 un
     __be16 payload_length;
     __u8 next_header, hop_limit;
   } head;
-  // All else is what the stack of that namespace has to say.
+  // Drop non-UDP traffic, which comes from that namespace's own stack.
   if (bpf_skb_load_bytes(buffer, 0, head.ethernet, ETH_HLEN + 8) || head.next_header != IPPROTO_UDP)
     return TC_ACT_SHOT;
   __u32 first = bpf_ntohl(head.first);
@@ -217,9 +219,9 @@ static __always_inline int leave_encap_device(struct __sk_buff* buffer, __u32 un
              : bpf_redirect(port->interface, 0);
 }
 
-/// Reads outer headers of IPv6 into the places of IPv4's; returns whether they are there.
+/// Reads outer IPv6 headers into the IPv4 fields of `outer`. Returns whether it succeeded.
 ///
-/// Addresses become their digests, and the total length is that of the payload.
+/// Addresses are replaced by their digests, and `tot_len` is the payload length.
 __attribute__((noinline)) int read_ipv6_outer(struct __sk_buff* buffer, struct outer* outer) {
   struct ipv6_outer head;
   if (!outer || load(buffer, 0, head.ethernet, CPROGRAMS_IPV6_OUTER_LENGTH))
@@ -238,7 +240,7 @@ __attribute__((noinline)) int read_ipv6_outer(struct __sk_buff* buffer, struct o
   return head.ip.version == 6;
 }
 
-/// Puts Ethernet and IPv6 back before a datagram that a tunnel socket got; 0 if that is done.
+/// Restores the Ethernet and IPv6 headers of a packet from a tunnel socket. Returns 0 on success.
 static __always_inline int restore_ipv6(struct __sk_buff* buffer,
                                         const struct bpf_tunnel_key* key) {
   struct ipv6_outer head = {

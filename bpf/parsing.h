@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only OR BSD-2-Clause
 //
-// Finds what in a frame says for whom it is. Each function checks the bytes it reads once, against
-// the end of the frame's linear part: a frame whose headers are not all in there is not ours.
+// Header parsing for XDP. Each function bounds-checks against the frame's linear data; frames whose
+// headers extend past it are left to the host.
 #pragma once
 
 #include <linux/bpf.h>
@@ -22,7 +22,7 @@
 /// The group bit of the first octet: multicast, and broadcast as one case of it.
 #define GROUP_BIT 0x01
 
-/// As `UnderlayAddress.digest` of an address of IPv6, in network byte order.
+/// Returns an IPv6 address's `UnderlayAddress.digest` in network byte order.
 static __always_inline __be32 digest_of(const struct in6_addr* address) {
   const __be32* words = address->in6_u.u6_addr32;
   __u64 high = (__u64)bpf_ntohl(words[0]) << 32 | bpf_ntohl(words[1]);
@@ -30,7 +30,7 @@ static __always_inline __be32 digest_of(const struct in6_addr* address) {
   return bpf_htonl((high * 0x9e3779b97f4a7c15 ^ low) * 0x9e3779b97f4a7c15 >> 32);
 }
 
-/// The IPv4 header of an untagged frame for one station, or null.
+/// Returns the IPv4 header of an untagged unicast frame, or NULL.
 static __always_inline struct iphdr* find_ipv4(void* data, void* data_end) {
   struct ethhdr* ethernet = data;
   if ((void*)(ethernet + 1) > data_end)
@@ -45,8 +45,7 @@ static __always_inline struct iphdr* find_ipv4(void* data, void* data_end) {
   return ip;
 }
 
-/// What follows the header of a whole packet and its options, or null if `length` bytes of it are
-/// not there.
+/// Returns the IPv4 payload, or NULL for a fragment or a payload shorter than `length`.
 static __always_inline void* find_content(struct iphdr* ip, __u32 length, void* data_end) {
   __u32 header_length = ip->ihl * 4;
   if (ip->version != 4 || header_length < sizeof(*ip))
@@ -61,7 +60,7 @@ static __always_inline void* find_content(struct iphdr* ip, __u32 length, void* 
   return content;
 }
 
-/// Writes where a UDP datagram goes, or returns 0 if it is not whole.
+/// Extracts the UDP destination address and port. Returns 0 if fragmented or truncated.
 static __always_inline int find_destination(struct iphdr* ip, void* data_end,
                                             struct cprograms_overlay_address* destination) {
   struct udphdr* udp = find_content(ip, sizeof(*udp), data_end);
@@ -73,7 +72,7 @@ static __always_inline int find_destination(struct iphdr* ip, void* data_end,
   return 1;
 }
 
-/// Writes to which association an ESP packet belongs, or returns 0 if it is not whole.
+/// Extracts an ESP packet's destination address and SPI. Returns 0 if fragmented or truncated.
 static __always_inline int find_association(struct iphdr* ip, void* data_end,
                                             struct cprograms_security_association* association) {
   struct ip_esp_hdr* esp = find_content(ip, sizeof(*esp), data_end);

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-only OR BSD-2-Clause
 //
-// On the switch's end of a container's veth: takes everything.
+// The XDP program on a container's host-side veth, which redirects every frame to AF_XDP.
 //
-// The host must not see a container's frames even while no daemon runs, so that a frame without a
-// socket to go to is dropped, and counted to keep the frame accounting exact.
+// The host must never see these frames, even while no daemon runs, so without a socket they are
+// dropped and counted.
 
 #include "maps.h"
 
-/// Frames dropped since no socket was there, for each CPU; the only entry is 0.
+/// A per-CPU count of frames dropped for lack of a socket, at key 0.
 struct {
   __uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);
   __uint(max_entries, 1);
@@ -15,7 +15,7 @@ struct {
   __type(value, __u64);
 } missed SEC(".maps");
 
-/// Counts one frame; nobody else writes this CPU's counter while a frame is in hand.
+/// Needs no atomics, because the counter is per CPU.
 static __always_inline void count_missed(void) {
   __u32 first = 0;
   __u64* count = bpf_map_lookup_elem(&missed, &first);
@@ -23,7 +23,7 @@ static __always_inline void count_missed(void) {
     *count += 1;
 }
 
-// The loader asks for frames in several pieces where the kernel knows them.
+// The loader enables multi-buffer XDP if the kernel supports it.
 SEC("xdp")
 int weft_port(struct xdp_md* frame) {
   int verdict = bpf_redirect_map(&sockets, frame->rx_queue_index, XDP_DROP);

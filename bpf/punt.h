@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only OR BSD-2-Clause
 //
-// Each container's share of the queue that leads to the workers (`PuntBacklogs`).
+// Per-port quotas on the punt queue to the workers (`PuntBacklogs`).
 #pragma once
 
 #include "tables.h"
@@ -12,21 +12,21 @@ MAP(backlogs, BPF_MAP_TYPE_ARRAY, BPF_F_MMAPABLE,
     struct cprograms_backlog);
 
 enum {
-  /// KiB that a port may have waiting.
+  /// The maximum backlog per port, in KiB.
   SHARE = 8192,
-  /// KiB that a frame which is flooded counts as at least: others wait for all of its copies.
+  /// The minimum charge for a flooded frame, in KiB, since its copies delay other ports.
   FLOOD_COST = 8,
   POSITION_MASK = (1 << 20) - 1,
-  /// Where a mark has the position.
+  /// The bit offset of the queue position in the skb mark.
   POSITION_SHIFT = 12,
 };
 
-/// Adds `cost` KiB to what a port has punted; returns the upper bits of the frame's mark.
+/// Charges `cost` KiB to a port. Returns the queue position, shifted for the skb mark.
 static __always_inline __u32 advance(volatile struct cprograms_backlog* backlog, __u32 cost) {
   return ((__sync_fetch_and_add(&backlog->punted, cost) + cost) & POSITION_MASK) << POSITION_SHIFT;
 }
 
-/// The same within the port's share; -1 beyond it.
+/// Like `advance`, but returns -1 if the port is over its quota.
 static __always_inline __s64 book(__u32 port, __u32 cost) {
   volatile struct cprograms_backlog* backlog = find(&backlogs, port);
   if (!backlog)
@@ -34,7 +34,7 @@ static __always_inline __s64 book(__u32 port, __u32 cost) {
   if (((backlog->punted - backlog->known) & POSITION_MASK) >= SHARE) {
     backlog->known = backlog->drawn;
     if (((backlog->punted - backlog->known) & POSITION_MASK) >= SHARE) {
-      // One passes in each tick of the clock, as all that seem to wait may have been lost.
+      // Let one frame through per clock tick, in case the whole backlog was lost.
       __u64 now = bpf_ktime_get_coarse_ns();
       if (backlog->probe_time == now) {
         __sync_fetch_and_add(&backlog->refused, 1);

@@ -1,52 +1,49 @@
 // SPDX-License-Identifier: GPL-2.0-only OR BSD-2-Clause
 //
-// What a tc program has to know of a frame that may stand for many (GSO, GRO): who sends to whom,
-// and how many frames of which length it becomes. Bytes are copied out, as NICs leave headers in
-// pages that a program cannot point into.
+// Parses a frame, possibly GSO or GRO, for its addresses, segment count and lengths. Headers are
+// copied because NICs may leave them outside the skb's linear data.
 #pragma once
 
 #include <linux/in6.h>
 
 #include "parsing.h"
 
-/// A frame with a packet of IPv4 or IPv6.
+/// The parsed metadata of an IPv4 or IPv6 frame.
 struct segments {
-  /// The stations, as `MACAddress.bits`.
+  /// MAC addresses, as `MACAddress.bits`.
   __u64 source;
   __u64 destination;
-  /// Frames that it stands for, all their bytes, and the bytes of the longest. A SYN is as long as
-  /// the segments that it asks for, so that the engine gets those which it has to clamp.
+  /// The segment count, total bytes and longest segment. For a SYN, `longest` reflects the MSS, so
+  /// that SYNs that need clamping are punted.
   __u32 count;
   __u32 bytes;
   __u32 longest;
-  /// Whether it is IPv6.
   __u8 is_ipv6 : 1;
-  /// Whether it is an echo of ICMPv6, or asks for one.
+  /// An ICMPv6 echo request or reply.
   __u8 is_echo : 1;
   /// DSCP and ECN.
   __u8 traffic_class;
-  /// What follows IP's header.
+  /// The IP protocol or IPv6 next header.
   __u8 protocol;
-  /// Whether it opens a connection of TCP.
+  /// Whether the TCP SYN flag is set.
   __u8 is_syn;
-  /// The source address, of IPv6 its first half, in the machine's byte order.
+  /// The IPv4 source address, or the high half of the IPv6 one, in host byte order.
   __u64 sender;
-  /// Of IPv6 its second half.
+  /// The low half of the IPv6 source address.
   __u64 sender_low;
-  /// Since when no daemon runs, or 0; not measured, but set by whoever looks stations up.
+  /// When the daemon stopped, or 0 if it is running. Set by the caller of `measure`.
   __u64 lapse;
 };
 
-/// What `measure` makes of a frame.
 enum shape {
-  /// All of `struct segments` is known.
+  /// The frame was parsed completely.
   SHAPE_KNOWN,
-  /// Another protocol, a frame for a group, headers that are damaged or not followed here, or
-  /// several datagrams in one (UDP_SEGMENT, UDP_GRO).
+  /// Non-IP, multicast, malformed or unsupported headers, or UDP GSO or GRO.
   SHAPE_OTHER,
 };
 
-/// Copies bytes of a frame to an even address; 0 if it has them. Most need no call for that.
+/// Copies frame bytes to a 2-byte-aligned buffer, avoiding a helper call for linear data. Returns 0
+/// on success.
 static __always_inline int load(struct __sk_buff* buffer, __u32 start, __u16* target,
                                 __u32 length) {
   const __u16* source = (void*)(long)buffer->data + start;
@@ -64,16 +61,15 @@ static __always_inline __u64 half_at(const __u16* words) {
   return station_at(words) << 16 | bpf_ntohs(words[3]);
 }
 
-/// Whether an address of IPv6 has the cluster's prefix.
 static __always_inline int has_prefix(const struct cprograms_cluster_prefix* prefix, __u64 high,
                                       __u64 low) {
   return prefix->high && high == prefix->high && !((low ^ prefix->low) >> 32);
 }
 
-/// Reads the frame that begins at `start` and ends with the buffer.
+/// Parses the frame at offset `start`, which extends to the end of the skb.
 static __always_inline enum shape measure(struct __sk_buff* buffer, __u32 start,
                                           struct segments* found) {
-  // Ethernet, and IP up to the source address of one version and half that of the other.
+  // Up to the end of the IPv4 source address, or the middle of the IPv6 one.
   __u16 words[15];
   if (load(buffer, start, words, sizeof words))
     return SHAPE_OTHER;
@@ -104,7 +100,7 @@ static __always_inline enum shape measure(struct __sk_buff* buffer, __u32 start,
   __u32 size = buffer->gso_size;
   if (size && stated != length)
     return SHAPE_OTHER;
-  // By the packet's own length: padding must not pass for a header (RFC 1858, section 3).
+  // Check the IP length, so that padding is not mistaken for a header (RFC 1858, section 3).
   __u32 needed = headers + (protocol == IPPROTO_TCP ? 20 : protocol == IPPROTO_UDP ? 8 : 0);
   if (!is_ip || stated < needed || stated > length || words[0] & bpf_htons(GROUP_BIT << 8))
     return SHAPE_OTHER;
@@ -122,7 +118,7 @@ static __always_inline enum shape measure(struct __sk_buff* buffer, __u32 start,
       return SHAPE_OTHER;
     if (bpf_ntohs(tcp) & 2) {
       found->is_syn = 1;
-      // Every common stack has the segment size as its first option (RFC 9293, section 3.2).
+      // All common stacks put the MSS option first (RFC 9293, section 3.2).
       __u16 option[2];
       if (size || bpf_skb_load_bytes(buffer, start + headers + 20, option, sizeof option) ||
           option[0] != bpf_htons(0x0204))
@@ -132,7 +128,7 @@ static __always_inline enum shape measure(struct __sk_buff* buffer, __u32 start,
     }
     headers += (bpf_ntohs(tcp) >> 12) * 4;
   } else if (size) {
-    // A GSO packet that is not TCP may be a container's own tunnel, with headers that nobody tells.
+    // A non-TCP GSO packet may be a nested tunnel, whose header length is unknown.
     return SHAPE_OTHER;
   }
   if (size && length > headers + size) {

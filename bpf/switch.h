@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only OR BSD-2-Clause
 //
-// What the fast path knows of ports, stations and other hosts, and how it is looked up.
+// The fast path's maps of ports, MAC addresses and remote endpoints, and their lookup functions.
 #pragma once
 
 #include <linux/errno.h>
@@ -9,18 +9,18 @@
 #include "isolation.h"
 #include "tables.h"
 
-/// The port of each interface that has one of these programs.
+/// Maps an ifindex to its port index.
 HASH(interfaces, CPROGRAMS_PORT_COUNT, __u32, __u32);
 HASH(stations, 131072, __u64, struct cprograms_station);
-/// Stations that were seen while no daemon ran; they count for that time alone.
+/// MAC addresses learned while no daemon runs, valid only for that outage.
 MAP(guesses, BPF_MAP_TYPE_LRU_HASH, 0, 8192, __u64, struct cprograms_guess);
 /// The path to each endpoint, by its location.
 HASH(ways, 8192, __u32, struct cprograms_path);
 HASH(sources, 8192, struct cprograms_source_key, struct cprograms_source);
-/// The same for hosts that are reached over IPv6.
+/// Paths and sources for IPv6 endpoints.
 HASH(ipv6_ways, 8192, __u32, struct cprograms_ipv6_path);
 HASH(ipv6_sources, 8192, struct cprograms_ipv6_source_key, struct cprograms_source);
-/// Where outer packets for us arrive; the values mean nothing.
+/// The set of local addresses and UDP ports that receive overlay traffic.
 HASH(addresses, CPROGRAMS_OVERLAY_ADDRESS_COUNT, struct cprograms_overlay_address, __u32);
 HASH(associations, CPROGRAMS_SECURITY_ASSOCIATION_COUNT, struct cprograms_security_association,
      __u32);
@@ -31,10 +31,10 @@ MAP(ports, BPF_MAP_TYPE_ARRAY, 0, CPROGRAMS_PORT_COUNT, __u32, struct cprograms_
 MAP(counts, BPF_MAP_TYPE_PERCPU_ARRAY, 0, CPROGRAMS_PORT_COUNT, __u32, struct cprograms_counts);
 /// Frames that `weft_opened` has seen.
 MAP(opened, BPF_MAP_TYPE_PERCPU_ARRAY, 0, 1, __u32, __u64);
-/// Its name ends with the version of all maps that a successor reads (`InheritedMaps`).
+/// The suffix is the layout version of all maps that a restarted daemon reads (`InheritedMaps`).
 MAP(lease_2, BPF_MAP_TYPE_ARRAY, 0, 1, __u32, struct cprograms_lease);
 
-/// The headers before an inner frame, with IPv4's at a multiple of four.
+/// The outer headers, padded so that the IPv4 header is 4-byte aligned.
 struct outer {
   __u16 unused;
   __u16 ethernet[7];
@@ -44,7 +44,7 @@ struct outer {
   };
   union {
     struct udphdr udp;
-    /// The SPI of ESP, or both ports of UDP.
+    /// The ESP SPI, which overlays the UDP ports.
     __be32 security;
   };
   __be32 flags;
@@ -52,37 +52,37 @@ struct outer {
 };
 
 enum {
-  /// Of a location.
+  /// Set in a location that is a remote endpoint.
   IS_ENDPOINT = 1u << 31,
-  /// Bytes of the longest frame that one packet of IPv4 can hold.
+  /// The longest inner frame that fits in one IPv4 packet.
   INNER_LENGTH_MAX = 65499,
-  /// How long a stream stays with the decap device that a packet of it needed, to keep its order.
+  /// How long a TCP stream keeps using the encap or decap device, to avoid reordering.
   QUEUE_NANOSECONDS = 100000000,
   /// The first word of VXLAN's header (RFC 7348, section 5).
   VXLAN_FLAGS = 0x08000000,
-  /// VLAN tags that a frame may have behind a tunnel socket.
+  /// The maximum number of VLAN tags on a frame from a tunnel socket.
   TAG_COUNT_MAX = 3,
-  /// `BPF_F_ADJ_ROOM_DECAP_L4_UDP`; kernels that do not know it refuse it, and change nothing.
+  /// `BPF_F_ADJ_ROOM_DECAP_L4_UDP`. Older kernels reject it and leave the packet unchanged.
   ENDS_TUNNEL = 1 << 10,
   /// `BPF_F_ADJ_ROOM_DECAP_L3_IPV4` and `_IPV6` of Linux 6.3, likewise.
   LEAVES_IPV4 = 1 << 7,
   LEAVES_IPV6 = 1 << 8,
-  /// No verdict: the frame is as it was, and is the engine's.
+  /// The frame is unchanged and must be punted.
   NOT_CARRIED = TC_ACT_UNSPEC,
-  /// The same, but only as earlier frames of its flow are still with a worker.
+  /// The frame must be punted only because a worker still has earlier frames of its flow.
   FOLLOWS = -2,
 };
 
-/// `FilterTables.frontendMAC`, which is nobody's station.
+/// The virtual MAC address of service frontends (`FilterTables.frontendMAC`).
 static const __u64 FRONTEND_STATION = 0x027765667453;
 
-/// The lease, as long as it holds.
+/// Returns the lease, or NULL if it has expired.
 static __always_inline struct cprograms_lease* valid_lease(__u64 now) {
   struct cprograms_lease* found = find(&lease_2, 0);
   return found && now < found->end ? found : 0;
 }
 
-/// Since when no daemon has shown a sign of life; 0 while one runs.
+/// Returns the time when the daemon was presumed stopped, or 0 while it runs.
 static __always_inline __u64 lapse_of(const struct cprograms_lease* terms, __u64 now) {
   __u64 end = terms->attendance_end;
   return now < end ? 0 : end;
@@ -93,14 +93,14 @@ static __always_inline __u32 entered_location(__u64 address) {
   return station ? station->location : ~0u;
 }
 
-/// Where a station is while no daemon runs. This and `learn` are global, so that the kernel checks
-/// each once.
+/// Looks up a MAC address while no daemon runs. This function and `learn` are global so that each
+/// is verified once.
 __attribute__((noinline)) int guessed_location(__u64 address, __u64 lapse) {
   struct cprograms_guess* guess = bpf_map_lookup_elem(&guesses, &address);
   return guess && guess->lapse == lapse ? guess->location : entered_location(address);
 }
 
-/// Notes where a station is while no daemon runs; returns whether it is known to be there then.
+/// Learns a MAC address while no daemon runs. Returns whether it now maps to `location`.
 __attribute__((noinline)) int learn(__u64 address, __u32 location, __u64 lapse) {
   if (!address || address >> 40 & GROUP_BIT || address == FRONTEND_STATION)
     return 0;
@@ -109,7 +109,7 @@ __attribute__((noinline)) int learn(__u64 address, __u32 location, __u64 lapse) 
          !bpf_map_update_elem(&guesses, &address, &guess, BPF_ANY);
 }
 
-/// Whether a frame's sender is where the frame came from; then it is seen.
+/// Checks that the source MAC address is known at `location`, and marks it as seen.
 static __always_inline int is_at(const struct segments* frames, __u32 location) {
   __u64 address = frames->source;
   if (frames->lapse)
@@ -117,25 +117,25 @@ static __always_inline int is_at(const struct segments* frames, __u32 location) 
   struct cprograms_station* station = bpf_map_lookup_elem(&stations, &address);
   if (!station || station->location != location)
     return 0;
-  // Other processors keep the line in their caches as long as nobody writes.
+  // Avoid dirtying a cache line shared with other CPUs.
   if (!station->is_seen)
     station->is_seen = 1;
   return 1;
 }
 
-/// Where a frame's receiver is; nowhere that any map knows if it is not known.
+/// Returns the destination MAC address's location, or ~0 if unknown.
 static __always_inline __u32 receiver_of(const struct segments* frames) {
   return frames->lapse ? guessed_location(frames->destination, frames->lapse)
                        : entered_location(frames->destination);
 }
 
-/// The interface of a port that takes frames of a length; 0 if there is none.
+/// Returns a port's ifindex, or 0 if the port is closed or `length` exceeds its limit.
 static __always_inline __u32 interface_for(__u32 number, __u32 length) {
   struct cprograms_port* port = find(&ports, number);
   return port && length <= port->length_max ? port->interface : 0;
 }
 
-/// The same for a station, which also has to be allowed these frames of the port `from`.
+/// Like `interface_for`, but also returns 0 unless isolation allows the frame from port `from`.
 static __always_inline __u32 container_for(__u32 number, __u32 from,
                                            const struct segments* frames) {
   return may_receive(find(&guards, number), find(&guard_terms, 0), from, frames)
@@ -143,20 +143,20 @@ static __always_inline __u32 container_for(__u32 number, __u32 from,
              : 0;
 }
 
-/// Whether an interface is not there, as the decap device is not once its daemon has ended.
+/// Whether an interface no longer exists. The decap device disappears when the daemon exits.
 static __always_inline int is_gone(struct __sk_buff* buffer, __u32 interface) {
   __u32 length = 0;
   return !interface || bpf_check_mtu(buffer, interface, &length, 0, 0) == -ENODEV;
 }
 
-/// Writes once in a tick of the clock, so that other processors keep the line in their caches.
+/// Stores a time only if it changed, to avoid dirtying a shared cache line.
 static __always_inline void set_time(__u64* place, __u64 time) {
   if (*place != time)
     *place = time;
 }
 
-/// Makes room for outer headers and `tags` bytes, and tells the kernel, or the NIC, where to cut a
-/// GSO packet; 0 if that is done.
+/// Reserves space for outer headers plus `tags` bytes, and sets the tunnel GSO metadata. Returns 0
+/// on success.
 static __always_inline int make_room(struct __sk_buff* buffer, int is_ipv6, __u32 tags) {
   __u64 flags = BPF_F_ADJ_ROOM_FIXED_GSO | BPF_F_ADJ_ROOM_ENCAP_L4_UDP |
                 (is_ipv6 ? BPF_F_ADJ_ROOM_ENCAP_L3_IPV6 : BPF_F_ADJ_ROOM_ENCAP_L3_IPV4) |
@@ -174,7 +174,7 @@ static __always_inline __u16 sum_of(const struct outer* outer) {
   return sum + (sum >> 16);
 }
 
-/// Writes the outer headers of a path for an inner frame of a length, all but the source port.
+/// Builds the outer headers for an inner frame of `length` bytes, except for the UDP source port.
 static __always_inline void fill(struct outer* outer, const struct cprograms_path* path,
                                  __u32 length, __u8 traffic_class) {
   __builtin_memcpy(outer->ethernet, (const __u16*)path->outer, CPROGRAMS_OUTER_LENGTH);
@@ -186,13 +186,13 @@ static __always_inline void fill(struct outer* outer, const struct cprograms_pat
   outer->udp.len = bpf_htons(bpf_ntohs(outer->udp.len) + length);
 }
 
-/// Bytes before the inner frame of a packet of VXLAN from the underlay.
+/// Returns the outer header length of a received VXLAN packet.
 static __always_inline __u32 outer_length(const struct __sk_buff* buffer) {
   return buffer->protocol == bpf_htons(ETH_P_IPV6) ? CPROGRAMS_IPV6_OUTER_LENGTH
                                                    : CPROGRAMS_OUTER_LENGTH;
 }
 
-/// Who has sent a packet of VXLAN that `DecapStage` would take; null for any other.
+/// Validates the outer headers as `DecapStage` does. Returns the sending endpoint, or NULL.
 static __always_inline struct cprograms_source* source_of(struct __sk_buff* buffer,
                                                           const struct outer* outer) {
   if (buffer->protocol == bpf_htons(ETH_P_IPV6)) {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only OR BSD-2-Clause
 //
-// How the programs of tc declare and read their maps.
+// Helpers for declaring and reading the tc programs' maps.
 #pragma once
 
 #include "parsing.h"

@@ -8,14 +8,14 @@
 /// The values of the ECN field (RFC 3168, section 5).
 enum { NOT_ECT, ECT_1, ECT_0, CE, ECN_MASK = 3 };
 
-/// The class of a packet once its outer header is gone; -1 if it is to be dropped (section 4.2).
+/// Returns the traffic class after decapsulation, or -1 to drop (RFC 6040, section 4.2).
 static __always_inline int class_behind(__u8 outer, __u8 inner) {
   if ((outer & ECN_MASK) == CE)
     return inner & ECN_MASK ? inner | CE : -1;
   return (outer & ECN_MASK) == ECT_1 && (inner & ECN_MASK) == ECT_0 ? inner ^ ECN_MASK : inner;
 }
 
-/// Gives the packet of the frame at `start` a class; 0 if that is done.
+/// Sets the traffic class of the frame at offset `start`. Returns 0 on success.
 static __always_inline int set_class(struct __sk_buff* buffer, __u32 start,
                                      const struct segments* frames, __u8 class) {
   __u8 change = class ^ frames->traffic_class;

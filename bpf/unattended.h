@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only OR BSD-2-Clause
 //
-// What the programs do in the workers' place while no daemon runs and the lease holds: they switch
-// ARP, and answer neighbours who ask whether forwarding works (docs/how-to/restarts.md).
+// Replaces the workers while no daemon runs and the lease is valid: switches ARP and answers
+// neighbours' forwarding probes (docs/how-to/restarts.md).
 #pragma once
 
 #include "connections.h"
@@ -11,30 +11,30 @@
 #include "switch.h"
 
 enum {
-  /// Floods of a container in a second, and of all other hosts together.
+  /// Floods allowed per second from each container, and from all remote hosts combined.
   FLOOD_COUNT_MAX = 64,
   OUTER_FLOOD_COUNT_MAX = 4096,
-  /// Bytes of the longest frame of ARP that is passed on.
+  /// The maximum length of a forwarded ARP frame.
   ARP_LENGTH_MAX = 128,
-  /// The outer source port of what belongs to no flow.
+  /// The outer source port for packets without a flow.
   FLOWLESS_PORT = 0xc000,
 };
 
-/// A frame of ARP for IPv4 over Ethernet (RFC 826).
+/// An ARP frame for IPv4 over Ethernet (RFC 826).
 struct arp {
   __u16 destination[3], source[3];
   __be16 type, hardware, protocol, lengths, operation;
   __u16 sender[3], sender_address[2], target[3], target_address[2];
 };
 
-/// A frame of ARP on its way.
+/// The context for forwarding or flooding one ARP or NDP frame.
 struct passage {
   struct __sk_buff* buffer;
-  /// Its bytes, and the address of its sender.
+  /// The frame length and the sender's IPv4 address.
   __u32 length, sender;
-  /// The port that it came from, and the underlay's.
+  /// The ingress and underlay port indices.
   __u32 from, underlay;
-  /// Its sum, for hosts that are reached over IPv6.
+  /// The frame's ones' complement sum, for the outer UDP checksum over IPv6.
   __u32 sum;
 };
 
@@ -42,10 +42,10 @@ static __always_inline __u32 address_at(const __u16* words) {
   return (__u32)bpf_ntohs(words[0]) << 16 | bpf_ntohs(words[1]);
 }
 
-/// Sends a copy to a port if that may have it; the arguments are those of an entry of `interfaces`.
+/// Clones the frame to a port if isolation allows. An iteration callback for `interfaces`.
 static long copy_to_port(void* map, __u32* interface, __u32* number, struct passage* passage) {
   __u32 to = *number;
-  // Isolation judges the sender's address as that of a packet of IPv4.
+  // Apply the IPv4 isolation rules to the ARP sender address.
   struct segments frames = {.longest = passage->length, .sender = passage->sender};
   __u32 exit = container_for(to, passage->from, &frames);
   if (exit && to != passage->from && to != passage->underlay)
@@ -53,7 +53,7 @@ static long copy_to_port(void* map, __u32* interface, __u32* number, struct pass
   return 0;
 }
 
-/// The same to a host, for an entry of `ways`; the frame has room for outer headers.
+/// Clones the frame, which has space for outer headers, to an endpoint. A callback for `ways`.
 static long copy_to_host(void* map, __u32* location, struct cprograms_path* path,
                          struct passage* passage) {
   struct outer outer;
@@ -66,7 +66,7 @@ static long copy_to_host(void* map, __u32* location, struct cprograms_path* path
   return 0;
 }
 
-/// The same for an entry of `ipv6_ways`.
+/// Like `copy_to_host`, for `ipv6_ways`.
 static long copy_to_ipv6_host(void* map, __u32* location, void* path, struct passage* passage) {
   __u32 length = passage->length;
   __u32 exit = interface_for(passage->underlay, length + CPROGRAMS_IPV6_OUTER_LENGTH);
@@ -76,7 +76,7 @@ static long copy_to_ipv6_host(void* map, __u32* location, void* path, struct pas
   return 0;
 }
 
-/// Whether a port has floods left in this second, of 2³⁰ ns; then it has one less.
+/// Rate-limits a port to `count_max` floods per 2³⁰ ns. Returns whether this one is allowed.
 static __always_inline int may_flood(__u32 port, __u64 count_max) {
   volatile struct cprograms_backlog* backlog = find(&backlogs, port);
   __u64 second = bpf_ktime_get_coarse_ns() >> 30;
@@ -89,8 +89,8 @@ static __always_inline int may_flood(__u32 port, __u64 count_max) {
   return __sync_fetch_and_add(&backlog->flood_count, 1) < count_max;
 }
 
-/// Turns a request for a frontend's address into its reply, as `Conntrack.answerARP` does; returns
-/// whether it was one.
+/// Rewrites an ARP request for a service frontend into its reply, like `Conntrack.answerARP`.
+/// Returns whether it did.
 static __always_inline int answer_for_frontend(struct __sk_buff* buffer, struct arp* arp) {
   __u32 sought = address_at(arp->target_address);
   __u64 target = (__u64)sought << 32 | 1;
@@ -111,10 +111,10 @@ static __always_inline int answer_for_frontend(struct __sk_buff* buffer, struct 
   return !bpf_skb_store_bytes(buffer, 0, arp, sizeof *arp, 0);
 }
 
-/// Looks at a frame from a location, which came by the port `from`, and learns its sender.
+/// Validates an ARP frame from location `origin` on port `from`, and learns its sender.
 ///
-/// This and `spread_arp` are global, so that the kernel checks each once, and apart, as both
-/// together would need more stack than there is.
+/// This function and `spread_arp` are global so that each is verified once, and separate to stay
+/// within the BPF stack limit.
 __attribute__((noinline)) int judge_arp(struct __sk_buff* buffer, __u32 origin, __u32 from,
                                         __u64 lapse) {
   __u32 start = origin & IS_ENDPOINT ? outer_length(buffer) : 0, length = buffer->len - start;
@@ -128,11 +128,11 @@ __attribute__((noinline)) int judge_arp(struct __sk_buff* buffer, __u32 origin, 
     return ARP_REFUSED;
   __u64 source = station_at(arp.source);
   __u32 sender = address_at(arp.sender_address);
-  // As `IsolateStage`; a probe names no sender (RFC 5227, section 2.1.1).
+  // As in `IsolateStage`. An ARP probe has a zero sender address (RFC 5227, section 2.1.1).
   if (guard->station && (guard->station != source || guard->station != station_at(arp.sender) ||
                          (sender && !matches(&guard->addresses, sender, ~0ull))))
     return ARP_REFUSED;
-  // Bridges pass nothing on for these groups (IEEE 802.1Q, table 8-1).
+  // Bridges never forward these reserved addresses (IEEE 802.1Q, table 8-1).
   if (station_at(arp.destination) >> 4 == 0x0180c200000 || !learn(source, origin, lapse))
     return ARP_REFUSED;
   if (start || !answer_for_frontend(buffer, &arp))
@@ -141,8 +141,7 @@ __attribute__((noinline)) int judge_arp(struct __sk_buff* buffer, __u32 origin, 
   return ARP_ANSWERED;
 }
 
-/// Sends copies of a frame that passes to its receiver, or floods it; what came from a host goes to
-/// no other. The result means nothing.
+/// Forwards or floods a validated frame, never from one remote host to another. Always returns 0.
 __attribute__((noinline)) int spread_arp(struct __sk_buff* buffer, __u32 from, __u32 underlay,
                                          __u64 lapse) {
   __u32 start = from == underlay ? outer_length(buffer) : 0;
@@ -158,7 +157,7 @@ __attribute__((noinline)) int spread_arp(struct __sk_buff* buffer, __u32 from, _
   int is_flood = to == ~0u;
   if (is_flood && !may_flood(from, start ? OUTER_FLOOD_COUNT_MAX : FLOOD_COUNT_MAX))
     return 0;
-  // The kernel leaves no packet of IPv6 shorter than its header.
+  // The kernel refuses to shrink an IPv6 packet below the IPv6 header length.
   if (start == CPROGRAMS_IPV6_OUTER_LENGTH && bpf_skb_change_proto(buffer, bpf_htons(ETH_P_IP), 0))
     return 0;
   if (start && (bpf_skb_adjust_room(buffer, -CPROGRAMS_OUTER_LENGTH, BPF_ADJ_ROOM_MAC, 0) ||
@@ -187,8 +186,8 @@ __attribute__((noinline)) int spread_arp(struct __sk_buff* buffer, __u32 from, _
   return 0;
 }
 
-/// Switches a frame of ARP from a location, with outer headers if that is another host; false if it
-/// is none, or may not pass. Else the buffer is to be dropped, as copies of it were sent.
+/// Switches an ARP or NDP frame, which is encapsulated if `origin` is remote. Returns true if it
+/// was handled; the caller must then drop the original, since clones were sent.
 static __always_inline int switch_arp(struct __sk_buff* buffer, __u32 origin, __u32 underlay,
                                       __u64 lapse) {
   __u32 from = origin & IS_ENDPOINT ? underlay : origin;
@@ -205,9 +204,9 @@ static __always_inline int switch_arp(struct __sk_buff* buffer, __u32 origin, __
   return verdict != ARP_REFUSED;
 }
 
-/// Makes the answer to a neighbour's probe or beacon out of its packet; returns whether it was one.
+/// Rewrites a neighbour's probe or beacon into a reply. Returns whether it did.
 ///
-/// An answer is neither, so two hosts without a daemon do not toss it back and forth.
+/// Replies are never answered, so two hosts without daemons cannot loop.
 __attribute__((noinline)) int answer_probe(struct __sk_buff* buffer, __u32 origin) {
   __u32 start = outer_length(buffer);
   struct cprograms_ipv6_path* other = find(&ipv6_ways, origin);

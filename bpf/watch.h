@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only OR BSD-2-Clause
 //
-// Flows and captures of what the kernel carries (docs/how-to/observing.md). The table and the ring
-// exist only while somebody watches; until then a frame pays for finding their places empty.
+// Flow monitoring and packet capture in the fast path (docs/how-to/observing.md). The flow table
+// and capture ring exist only while in use; otherwise the cost is the empty map-in-map lookups.
 #pragma once
 
 #include "connections.h"
@@ -37,11 +37,11 @@ struct capture_ring {
 PLACE_FOR(flow_table, struct flow_table);
 PLACE_FOR(capture_ring, struct capture_ring);
 MAP(capture_terms, BPF_MAP_TYPE_ARRAY, 0, 1, __u32, struct cwatch_terms);
-/// Frames that found the ring full.
+/// Captured frames dropped because the ring was full.
 MAP(capture_losses, BPF_MAP_TYPE_ARRAY, 0, 1, __u32, __u64);
 
-/// What the functions below hand to each other. They are global, so that the kernel checks each
-/// once, and such functions take only numbers.
+/// Per-CPU scratch state for the functions below, which take scalar arguments because they are
+/// global (verified once).
 struct watch_state {
   struct cwatch_sighting seen;
   struct cwatch_machine machine;
@@ -49,7 +49,7 @@ struct watch_state {
 
 MAP(watch_states, BPF_MAP_TYPE_PERCPU_ARRAY, 0, 1, __u32, struct watch_state);
 
-/// The slot of the flow of the frame that is seen, with its bucket above; -1 if it has none.
+/// Finds or inserts the current frame's flow. Returns its table-wide slot index, or -1.
 __attribute__((noinline)) int locate_flow(void) {
   void* table = find(&flow_table, 0);
   struct watch_state* state = find(&watch_states, 0);
@@ -62,7 +62,7 @@ __attribute__((noinline)) int locate_flow(void) {
   return slot < CWATCH_BUCKET_LENGTH ? cwatch_bucket_of(tag) * CWATCH_BUCKET_LENGTH + slot : -1;
 }
 
-/// Counts the frame that is seen in the flow at a slot.
+/// Counts the current frame in the flow at `slot`.
 __attribute__((noinline)) int count_flow(__u32 slot) {
   void* table = find(&flow_table, 0);
   struct watch_state* state = find(&watch_states, 0);
@@ -72,7 +72,7 @@ __attribute__((noinline)) int count_flow(__u32 slot) {
   return 0;
 }
 
-/// Gives the frame of IPv6 that is seen the receiver that 32 bits of a key stand for.
+/// Records the current IPv6 frame's translated destination, given its 32-bit conntrack key.
 __attribute__((noinline)) int note_receiver(__u32 address, __u32 ports) {
   struct watch_state* state = find(&watch_states, 0);
   struct cprograms_tracking* terms = find(&tracking, 0);
@@ -89,7 +89,7 @@ __attribute__((noinline)) int note_receiver(__u32 address, __u32 ports) {
   return 0;
 }
 
-/// Notes a frame without outer headers, with the ends of `struct flow` if it is translated to such.
+/// Records an unencapsulated frame's flow, using `addresses` and `ports` if it is translated.
 __attribute__((noinline)) int note_flow(struct __sk_buff* buffer, __u32 is_translated,
                                         __u64 addresses, __u32 ports) {
   struct watch_state* state = find(&watch_states, 0);
@@ -118,7 +118,7 @@ __attribute__((noinline)) int step_filter(struct __sk_buff* buffer) {
   return state && terms ? cwatch_step(buffer, terms, &state->machine) : CWATCH_REFUSES;
 }
 
-/// Whether the capture's program takes a frame.
+/// Whether the capture filter accepts the frame.
 __attribute__((noinline)) int run_filter(struct __sk_buff* buffer) {
   struct watch_state* state = find(&watch_states, 0);
   if (!state)
@@ -132,15 +132,15 @@ __attribute__((noinline)) int run_filter(struct __sk_buff* buffer) {
   return 0;
 }
 
-/// Copies a frame into an entry with room for `room` bytes of it, which has to be a constant; 0 if
-/// that is done.
+/// Copies a frame into a ring entry with capacity `room`, a compile-time constant. Returns 0 on
+/// success.
 static __always_inline int copy_frame(struct __sk_buff* buffer, void* ring,
                                       const struct cwatch_record* head, const __u32 room) {
   struct cwatch_record* record = bpf_ringbuf_reserve(ring, sizeof *head + room, 0);
   if (!record)
     return 1;
   *record = *head;
-  // So that the kernel sees both bounds at the register that is handed on.
+  // Make the verifier see both bounds on the register passed to the helper.
   __u64 last = head->captured - 1;
   barrier_var(last);
   if (last >= room || bpf_skb_load_bytes(buffer, 0, record + 1, last + 1)) {
@@ -151,7 +151,7 @@ static __always_inline int copy_frame(struct __sk_buff* buffer, void* ring,
   return 0;
 }
 
-/// Captures a frame without outer headers, if it is wanted.
+/// Captures an unencapsulated frame if it matches the active capture.
 __attribute__((noinline)) int capture(struct __sk_buff* buffer, __u32 place, __u32 is_leaving) {
   void* ring = find(&capture_ring, 0);
   struct cwatch_terms* terms = find(&capture_terms, 0);
@@ -172,8 +172,8 @@ static __always_inline int is_watched(void) {
   return find(&flow_table, 0) || find(&capture_ring, 0);
 }
 
-/// Shows a frame that will be carried, as it came but without outer headers. `sent` is its flow
-/// behind the sender's port.
+/// Monitors a frame on ingress, after decapsulation and before NAT. `sent` is its flow after the
+/// sender's NAT.
 static __always_inline void watch_arrival(struct __sk_buff* buffer, const struct segments* frames,
                                           const struct flow* sent, __u32 from, __u32 to) {
   struct watch_state* state = find(&flow_table, 0) ? find(&watch_states, 0) : 0;
@@ -188,7 +188,7 @@ static __always_inline void watch_arrival(struct __sk_buff* buffer, const struct
     capture(buffer, from, 0);
 }
 
-/// Shows the same frame as it leaves, before outer headers.
+/// Captures a frame on egress, before encapsulation.
 static __always_inline void watch_departure(struct __sk_buff* buffer, __u32 to) {
   if (find(&capture_ring, 0))
     capture(buffer, to, 1);

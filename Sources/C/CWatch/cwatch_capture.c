@@ -52,10 +52,10 @@ uint32_t cwatch_terms_filter(const struct cwatch_terms* terms, const uint8_t* by
   return result != CWATCH_TAKES ? 0 : length < terms->snap_length ? length : terms->snap_length;
 }
 
-/// Laid out as a ring buffer of BPF, so that one reader serves both kinds: a page with the reader's
-/// position, one with the writer's, and entries that each begin with 8 bytes and their length.
+/// A capture ring in the BPF ring buffer layout, so that one reader handles both kernel and worker
+/// rings: a consumer page, a producer page, then entries with 8-byte length headers.
 ///
-/// No entry is cut at the end. The kernel maps its entries twice, and a worker has room behind.
+/// Entries never wrap. The kernel maps its data twice, and worker rings have overflow space.
 struct cwatch_ring {
   uint64_t* consumer;
   uint64_t* producer;
@@ -113,7 +113,7 @@ static uint32_t* entry(const struct cwatch_ring* ring, uint64_t position) {
   return (uint32_t*)(ring->entries + (position & (ring->length - 1)));
 }
 
-/// The room of an entry, by its first word.
+/// Returns an entry's padded size, given its header word.
 static uint64_t room(uint32_t head) {
   return ((head & ~BPF_RINGBUF_DISCARD_BIT) + BPF_RINGBUF_HDR_SZ + 7) & ~7ull;
 }

@@ -1,29 +1,29 @@
 // SPDX-License-Identifier: Apache-2.0 OR GPL-2.0-only OR BSD-2-Clause
 //
-// Which frames a capture wants: by their places, and by a program of classic BPF as libpcap makes
-// them (bpf(4)). Workers and tc programs both compile this file; see cwatch_flows.h for what they
-// define. No program can do harm: jumps lead forward, and an instruction that is not known, or
-// reads what the frame does not have, refuses the frame.
+// The capture filter: a list of locations and a classic BPF interpreter for libpcap programs
+// (bpf(4)). Compiled into both workers and tc programs; see cwatch_flows.h for the required
+// definitions. Any program is safe: jumps only go forward, and an unknown instruction or
+// out-of-bounds load rejects the frame.
 #pragma once
 
 #include "cwatch_flows.h"
 
-/// What a capture is about.
+/// The parameters of a packet capture.
 struct cwatch_terms {
-  /// Bytes of each frame at most.
+  /// The maximum number of bytes captured per frame.
   __u32 snap_length;
-  /// 0: every frame, where it comes in.
+  /// The number of locations to capture at. 0 captures every frame on ingress.
   __u32 place_count;
   __u32 places[CWATCH_PLACE_COUNT];
   struct cwatch_instruction program[CWATCH_PROGRAM_LENGTH];
 };
 
-/// A program while it runs over a frame.
+/// The state of the classic BPF interpreter.
 struct cwatch_machine {
   __u32 next;
   __u32 accumulator;
   __u32 index;
-  /// Bytes of the frame.
+  /// The frame length.
   __u32 length;
   __u32 memory[16];
 };
@@ -37,12 +37,12 @@ CWATCH_INLINE int cwatch_names(const volatile struct cwatch_terms* terms, __u32 
   return 0;
 }
 
-/// Whether frames are wanted that come in at a place, or leave there.
+/// Whether the capture covers this location and direction.
 CWATCH_INLINE int cwatch_wants(const struct cwatch_terms* terms, __u32 place, int is_leaving) {
   return terms->place_count ? cwatch_names(terms, place) : !is_leaving;
 }
 
-/// Carries out an instruction of the classes LD and LDX.
+/// Executes an LD or LDX instruction.
 CWATCH_INLINE int cwatch_fetch(cwatch_frame* frame, struct cwatch_machine* machine, __u32 code,
                                __u32 constant) {
   __u32 value = 0, mode = code & 0xe0, size = code & 0x18;
@@ -59,7 +59,7 @@ CWATCH_INLINE int cwatch_fetch(cwatch_frame* frame, struct cwatch_machine* machi
                                            : cwatch_load(frame, offset, &value, 1)))
       return CWATCH_REFUSES;
     value = __builtin_bswap32(value) >> (size == 0x00 ? 0 : size == 0x08 ? 16 : 24);
-    // The length of a header of IPv4.
+    // BPF_MSH: the IPv4 header length.
     if (mode == 0xa0)
       value = (value & 15) * 4;
   }
@@ -70,7 +70,7 @@ CWATCH_INLINE int cwatch_fetch(cwatch_frame* frame, struct cwatch_machine* machi
   return CWATCH_GOES_ON;
 }
 
-/// Carries out an instruction of the class ALU.
+/// Executes an ALU instruction.
 CWATCH_INLINE int cwatch_compute(struct cwatch_machine* machine, __u32 operation, __u32 operand) {
   __u32 value = machine->accumulator;
   if (operation > 10 || ((operation == 3 || operation == 9) && !operand))
@@ -89,7 +89,7 @@ CWATCH_INLINE int cwatch_compute(struct cwatch_machine* machine, __u32 operation
   return CWATCH_GOES_ON;
 }
 
-/// Carries out the next instruction.
+/// Executes the next instruction.
 CWATCH_INLINE int cwatch_step(cwatch_frame* frame, const struct cwatch_terms* terms,
                               struct cwatch_machine* machine) {
   __u64 at = machine->next++;

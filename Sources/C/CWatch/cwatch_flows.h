@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0 OR GPL-2.0-only OR BSD-2-Clause
 //
-// The table of flows, which workers and tc programs count in together, without a lock. Both compile
-// this file, so that they cannot differ. Whoever includes it defines `cwatch_frame`, `cwatch_load`,
-// which copies bytes of one and returns 0 if it has them, and `cwatch_now`.
+// The lock-free flow table shared by workers and tc programs, which both compile this file. The
+// including file must define `cwatch_frame`, `cwatch_now` and `cwatch_load`, which copies frame
+// bytes and returns 0 on success.
 #pragma once
 
 #include "include/cwatch_records.h"
@@ -10,10 +10,10 @@
 enum {
   CWATCH_BUCKET_COUNT = 8192,
   CWATCH_BUCKET_LENGTH = 16,
-  /// Flows that may have begun at one place: half of the table.
+  /// The flow quota per ingress location: half of the table.
   CWATCH_SHARE = CWATCH_BUCKET_COUNT * CWATCH_BUCKET_LENGTH / 2,
   CWATCH_HOLDER_COUNT = 512,
-  /// Tags of slots that no connection counts in; the second still has a flow for the sweep.
+  /// Reserved tags. A retired slot holds an ended flow until the next sweep reports it.
   CWATCH_FREE = 0,
   CWATCH_RETIRED = 1,
 };
@@ -21,20 +21,20 @@ enum {
 enum { CWATCH_ICMP = 1, CWATCH_TCP = 6, CWATCH_UDP = 17, CWATCH_ICMPV6 = 58, CWATCH_SCTP = 132 };
 enum { CWATCH_FIN = 1, CWATCH_SYN = 2, CWATCH_RST = 4, CWATCH_ACK = 16 };
 
-/// A flow is known by its tag, a keyed hash of its ends. So one word claims a slot, and a frame can
-/// be counted there at once.
+/// A hash bucket. A flow is identified by its tag, a keyed hash of its endpoints, so one
+/// compare-and-swap claims a slot and counting can start immediately.
 struct cwatch_bucket {
   __u64 tags[CWATCH_BUCKET_LENGTH];
   struct cwatch_flow flows[CWATCH_BUCKET_LENGTH];
 };
 
-/// In the place of one more bucket.
+/// The table's metadata, stored in an extra bucket.
 struct cwatch_head {
   __u64 seed;
-  /// Until then a first datagram may be the answer to one from before the table.
+  /// Until this time, a flow's first datagram may be a reply to one sent before monitoring began.
   __u64 settled;
   __u64 unused[6];
-  /// Connections of TCP, and frames of other protocols, that found no room.
+  /// TCP connections and non-TCP frames that could not be given a slot.
   __u64 lost;
   __u32 held[CWATCH_HOLDER_COUNT];
 };
@@ -44,7 +44,7 @@ _Static_assert(sizeof(struct cwatch_head) <= sizeof(struct cwatch_bucket), "it f
 
 #define CWATCH_INLINE static inline __attribute__((always_inline))
 
-/// An end of IPv6, without its port.
+/// Packs an IPv6 address into an endpoint value with port 0.
 CWATCH_INLINE __u64 cwatch_end(const struct cwatch_prefix* prefix, __u32 last) {
   __u32 hash =
       ((prefix->words[0] * 0x9e3779b1 ^ prefix->words[1]) * 0x9e3779b1 ^ prefix->words[2]) *
@@ -52,7 +52,7 @@ CWATCH_INLINE __u64 cwatch_end(const struct cwatch_prefix* prefix, __u32 last) {
   return (__u64)(hash >> 16 | 1) << 48 | (__u64)last << 16;
 }
 
-/// Reads the address of IPv6 at a place; returns its end, or 0 if the frame is too short.
+/// Reads the IPv6 address at offset `place`. Returns its endpoint value, or 0 if truncated.
 CWATCH_INLINE __u64 cwatch_read_end(cwatch_frame* frame, __u32 place,
                                     struct cwatch_prefix* prefix) {
   __u32 words[4];
@@ -63,8 +63,8 @@ CWATCH_INLINE __u64 cwatch_read_end(cwatch_frame* frame, __u32 place,
   return cwatch_end(prefix, __builtin_bswap32(words[3]));
 }
 
-/// Reads the ends of the frame at `start`; 0 if it is of no connection. Of the extension headers of
-/// IPv6 it follows that of a first fragment.
+/// Parses the flow key of the frame at `start`. Returns 0 if it has none. The only IPv6 extension
+/// header followed is the Fragment header of a first fragment.
 CWATCH_INLINE int cwatch_read(cwatch_frame* frame, __u32 start, struct cwatch_sighting* seen) {
   // From the EtherType on.
   __u16 ip[11], next[7];
@@ -124,7 +124,7 @@ CWATCH_INLINE int cwatch_read(cwatch_frame* frame, __u32 start, struct cwatch_si
   return 1;
 }
 
-/// The same for both directions; its upper bits choose the bucket.
+/// Returns a flow's symmetric hash, whose upper bits select the bucket.
 CWATCH_INLINE __u64 cwatch_tag(const struct cwatch_sighting* seen, __u64 seed) {
   int side = seen->source > seen->destination;
   __u64 low = side ? seen->destination : seen->source,
@@ -136,9 +136,10 @@ CWATCH_INLINE __u64 cwatch_tag(const struct cwatch_sighting* seen, __u64 seed) {
 
 CWATCH_INLINE __u32 cwatch_bucket_of(__u64 tag) { return tag >> 51; }
 
-/// Leaves the first slot with a tag in `seen->slot`; the bucket's length if there is none.
+/// Returns the first slot with `tag`, or CWATCH_BUCKET_LENGTH.
 ///
-/// By way of memory, so that the kernel checks what follows once, and not for each slot.
+/// The result passes through `seen->slot` so that the verifier checks the following code once
+/// instead of once per slot.
 CWATCH_INLINE __u32 cwatch_find(const volatile struct cwatch_bucket* bucket, __u64 tag,
                                 volatile struct cwatch_sighting* seen) {
   __u32 slot = 0;
@@ -152,24 +153,24 @@ CWATCH_INLINE int cwatch_is_first_syn(const struct cwatch_sighting* seen) {
   return (seen->flags & (CWATCH_SYN | CWATCH_ACK)) == CWATCH_SYN;
 }
 
-/// Whether the sender of the first frame that is seen of a connection has opened it.
+/// Guesses whether the sender of a flow's first observed frame is the client.
 CWATCH_INLINE int cwatch_is_client(const struct cwatch_sighting* seen, int is_settled) {
   if (seen->flags & CWATCH_SYN || seen->service)
     return cwatch_is_first_syn(seen) || (seen->service && !(seen->flags & CWATCH_SYN));
-  // It began earlier, and clients get high ports.
+  // If the flow may predate monitoring, assume that the client has the higher port.
   __u16 own = seen->source, other = seen->destination;
   return (seen->protocol != CWATCH_TCP && is_settled) || own >= other;
 }
 
-/// Gives a connection a slot; returns it, or the bucket's length.
+/// Inserts a flow. Returns its slot, or CWATCH_BUCKET_LENGTH on failure.
 CWATCH_INLINE __u32 cwatch_enter(struct cwatch_head* head, struct cwatch_bucket* bucket, __u64 tag,
                                  struct cwatch_sighting* seen) {
   int is_opening = seen->protocol != CWATCH_TCP || cwatch_is_first_syn(seen);
-  // The last words of a connection that has ended are not another one.
+  // Trailing segments of a closed connection must not create a new flow.
   if (!(seen->flags & CWATCH_SYN) && (!seen->has_data || seen->flags & CWATCH_RST))
     return CWATCH_BUCKET_LENGTH;
   __u64 holder = (seen->from & 255) | seen->from >> 31 << 8;
-  // Or the compiler drops the mask, without which Linux 6.1 knows no bound.
+  // Stop the compiler from eliding the mask, which the Linux 6.1 verifier needs as a bound.
   __asm__ volatile("" : "+r"(holder));
   holder &= CWATCH_HOLDER_COUNT - 1;
   // A second try, as another core may take the slot for another connection.
@@ -207,7 +208,7 @@ CWATCH_INLINE __u32 cwatch_enter(struct cwatch_head* head, struct cwatch_bucket*
   return CWATCH_BUCKET_LENGTH;
 }
 
-/// The slot of a frame's connection, which gets one if need be; or the bucket's length.
+/// Finds or inserts a frame's flow. Returns its slot, or CWATCH_BUCKET_LENGTH on failure.
 CWATCH_INLINE __u32 cwatch_locate(struct cwatch_head* head, struct cwatch_bucket* bucket, __u64 tag,
                                   struct cwatch_sighting* seen) {
   __u32 slot = cwatch_find(bucket, tag, seen);
@@ -216,13 +217,13 @@ CWATCH_INLINE __u32 cwatch_locate(struct cwatch_head* head, struct cwatch_bucket
     if (seen->protocol != CWATCH_TCP || !cwatch_is_first_syn(seen) || !flow->started ||
         flow->sequence == seen->sequence)
       return slot;
-    // The same ports are used again.
+    // A new connection is reusing the ports.
     __sync_val_compare_and_swap(&bucket->tags[slot], tag, CWATCH_RETIRED);
   }
   return cwatch_enter(head, bucket, tag, seen);
 }
 
-/// Counts a frame in its flow. What seldom changes is written only when it does.
+/// Adds a frame to its flow's counters. Rarely changing fields are written only on change.
 CWATCH_INLINE void cwatch_count(struct cwatch_flow* flow, const struct cwatch_sighting* seen) {
   __u32 side = seen->source > seen->destination;
   __sync_fetch_and_add(&flow->frames[side], seen->frames);
@@ -235,7 +236,7 @@ CWATCH_INLINE void cwatch_count(struct cwatch_flow* flow, const struct cwatch_si
     flow->places[side ^ 1] = seen->to;
   if (seen->service && !flow->service && flow->client == side) {
     flow->service_prefix = seen->service_prefix;
-    // A full barrier: who sees the service sees its prefix.
+    // A full barrier: a reader that sees `service` also sees its prefix.
     __sync_val_compare_and_swap(&flow->service, 0, seen->service);
   }
   __u32 marks = CWATCH_BY_WORKER << (seen->is_in_kernel & 1), flags = seen->flags;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the files that bpf/ shares need outside of the kernel.
+// User-space definitions for the headers shared with bpf/.
 #pragma once
 
 #include <linux/bpf.h>
@@ -24,7 +24,7 @@ static inline int cwatch_load(cwatch_frame* frame, size_t offset, void* target, 
 
 #define cwatch_now cwatch_time
 
-/// Makes a map of BPF; -1 with `errno`.
+/// Creates a BPF map. Returns -1 and sets `errno` on failure.
 static inline int cwatch_make_map(const char* name, __u32 type, __u32 flags, __u32 key_size,
                                   __u32 value_size, __u32 count) {
   union bpf_attr map;

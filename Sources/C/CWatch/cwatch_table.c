@@ -16,7 +16,7 @@ struct cwatch_table {
   struct cwatch_bucket* buckets;
   struct cwatch_head* head;
   int descriptor;
-  /// Flows that the last sweep has left.
+  /// The number of live flows at the last sweep.
   uint32_t count;
 };
 
@@ -36,7 +36,7 @@ struct cwatch_table* cwatch_table_open(bool is_for_kernel, uint64_t seed) {
                             sizeof(struct cwatch_bucket), CWATCH_BUCKET_COUNT + 1)
           : -1;
   table->buckets = MAP_FAILED;
-  // Populated, so that no worker waits for a page.
+  // Pre-fault the pages so that workers never take a page fault.
   int flags = MAP_POPULATE | (is_for_kernel ? MAP_SHARED : MAP_PRIVATE | MAP_ANONYMOUS);
   if (!is_for_kernel || table->descriptor >= 0)
     table->buckets = mmap(NULL, LENGTH, PROT_READ | PROT_WRITE, flags, table->descriptor, 0);
@@ -84,7 +84,7 @@ static bool is_closed(const struct cwatch_flow* flow) {
   return flow->marks & CWATCH_RESET || has_both(flow->marks, CWATCH_FINISHED);
 }
 
-/// Nanoseconds of silence after which a flow has ended.
+/// Returns a flow's idle timeout in nanoseconds.
 static uint64_t patience(const struct cwatch_flow* flow, bool is_crowded) {
   if (is_closed(flow))
     return 0;
@@ -93,12 +93,12 @@ static uint64_t patience(const struct cwatch_flow* flow, bool is_crowded) {
   return (is_crowded ? 1 : 10) * SECOND;
 }
 
-/// What is news if it changes; never 0.
+/// Returns a nonzero summary of the verdict and reply state. A change triggers a report.
 static __u32 condition(const struct cwatch_flow* flow) {
   return (flow->drops[0] ?: flow->drops[1]) << 2 | !!flow->frames[!flow->client] << 1 | 1;
 }
 
-/// Looks at a flow that goes on; returns whether it is to be shown.
+/// Updates a live flow's activity and retires it on timeout. Returns whether to report it.
 static bool age(__u64* tag, struct cwatch_flow* flow, uint64_t now, bool is_crowded) {
   __u64 frames = flow->frames[0] + flow->frames[1], own = __atomic_load_n(tag, __ATOMIC_RELAXED);
   bool is_new = !flow->active;
@@ -106,7 +106,7 @@ static bool age(__u64* tag, struct cwatch_flow* flow, uint64_t now, bool is_crow
     flow->active = now;
     flow->known_frames = frames;
   } else if (now >= flow->active + patience(flow, is_crowded)) {
-    // Somebody may be counting in it, so its slot is freed by the next sweep.
+    // A writer may still be updating the slot, so only the next sweep frees it.
     __sync_val_compare_and_swap(tag, own, CWATCH_RETIRED);
     return false;
   }
@@ -116,7 +116,7 @@ static bool age(__u64* tag, struct cwatch_flow* flow, uint64_t now, bool is_crow
   return true;
 }
 
-/// Shows a copy of a flow, whose service's prefix was read after the service.
+/// Passes a copy of the flow to the visitor, reading `service` before its prefix.
 static void show(cwatch_visitor* visit, void* context, const struct cwatch_flow* flow,
                  uint32_t slot, bool has_ended) {
   __u64 service = __atomic_load_n(&flow->service, __ATOMIC_ACQUIRE);

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The BPF objects built from bpf/, embedded: the daemon looks up nothing on disk to load them.
+// The BPF objects built from bpf/, embedded in the binary so that the daemon needs no files on disk
+// to load its XDP and tc programs.
 #pragma once
 
 #include "cprograms_layout.h"
 
-/// An ELF object in read-only memory, aligned to 8 bytes, there as long as the process.
+/// An ELF object in static read-only memory, aligned to 8 bytes.
 struct cprograms_object {
   const unsigned char* bytes;
   unsigned long size;
@@ -18,5 +19,5 @@ struct cprograms_object cprograms_underlay(void);
 /// The object with the program `weft_port` and the maps `sockets` and `missed`.
 struct cprograms_object cprograms_port(void);
 
-/// The object with the four tc programs of the fast path and their maps.
+/// The object with the fast path's tc programs and their maps.
 struct cprograms_object cprograms_fastpath(void);

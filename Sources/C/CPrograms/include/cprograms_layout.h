@@ -1,36 +1,36 @@
 // SPDX-License-Identifier: Apache-2.0 OR GPL-2.0-only OR BSD-2-Clause
 //
-// What the BPF programs and the code that loads them must agree on: names, sizes of the maps and
-// the layout of their keys. Included by both, and therefore free of everything but numbers.
+// Names, map sizes and key and value layouts shared by the BPF programs and their loader. Both
+// include this file, so it contains only constants and plain structs.
 #pragma once
 
 #include <linux/types.h>
 
-/// Receive queues of one interface that can have a socket: the entries of the map `sockets`.
+/// The size of the `sockets` map: the maximum number of RX queues per interface.
 #define CPROGRAMS_QUEUE_COUNT 256
 
-/// Outer addresses at which overlay traffic is received: the entries of `overlay_addresses`.
+/// The size of `overlay_addresses`, the map of local addresses that receive overlay traffic.
 #define CPROGRAMS_OVERLAY_ADDRESS_COUNT 1024
 
-/// The longest frame that fits a chunk behind its headroom.
+/// The maximum frame length that fits in one UMEM chunk after the headroom.
 #define CPROGRAMS_PIECE_LENGTH 3840
 
-/// The value of an entry of `overlay_addresses`: VXLAN or sleeve, both of them over UDP.
+/// The `overlay_addresses` value for a UDP overlay (VXLAN or sleeve).
 #define CPROGRAMS_OVERLAY_UDP 1
 
-/// Security associations by which ESP packets are received: the entries of `security_associations`.
+/// The size of `security_associations`, the map of inbound ESP SAs.
 #define CPROGRAMS_SECURITY_ASSOCIATION_COUNT 8192
 
-/// The value of an entry of `security_associations`: the association is the overlay's.
+/// The `security_associations` value for an SA that belongs to the overlay.
 #define CPROGRAMS_SECURITY_OURS 1
 
-/// What the names of all our programs begin with, by which a restarted daemon knows its own.
+/// The name prefix by which a restarted daemon recognises Weft's BPF programs.
 #define CPROGRAMS_NAME_PREFIX "weft_"
 
-/// A key of `overlay_addresses`, in network byte order as in the packet; here and in an association
-/// an address of IPv6 is its `UnderlayAddress.digest`.
+/// A key of `overlay_addresses`, in network byte order. Here and in SA keys, an IPv6 address is
+/// represented by its `UnderlayAddress.digest`.
 ///
-/// The kernel hashes all 8 bytes, so that the last two must be zero.
+/// The kernel hashes all 8 bytes, so the padding must be zero.
 struct cprograms_overlay_address {
   __be32 address;
   __be16 port;
@@ -49,114 +49,113 @@ _Static_assert(__builtin_offsetof(struct cprograms_overlay_address, port) == 4,
                "the port follows the address");
 _Static_assert(sizeof(CPROGRAMS_NAME_PREFIX) <= 16, "the kernel cuts names at 15 characters");
 
-// The fast path (bpf/fastpath.bpf.c). A location is `Location.bits`: a port's number, or with bit
-// 31 an endpoint's.
+// The fast path (bpf/fastpath.bpf.c). A location is `Location.bits`: a port index or, if bit 31 is
+// set, a remote endpoint index.
 
-/// Entries of `ports` and `counts`, by the number of a port.
+/// The size of the `ports` and `counts` maps, which are indexed by port.
 #define CPROGRAMS_PORT_COUNT 2048
 
-/// Bytes before an inner frame: Ethernet, IPv4, UDP and VXLAN.
+/// The length of the outer Ethernet, IPv4, UDP and VXLAN headers.
 #define CPROGRAMS_OUTER_LENGTH 50
 
-/// The same with IPv6.
+/// The length of the outer headers over IPv6.
 #define CPROGRAMS_IPV6_OUTER_LENGTH 70
 
 /// A value of `ports`; all zero while the port is closed.
 struct cprograms_port {
-  /// The port's own interface.
+  /// The port's ifindex.
   __u32 interface;
-  /// The longest frame that it carries, in bytes; 0 has all its frames go to the engine.
+  /// The maximum frame length on the fast path. 0 punts all of the port's frames.
   __u32 length_max;
-  /// Whether the other end of its pair is in the same network namespace, as that of weft0 is.
+  /// Whether the veth peer is in the same network namespace, as for weft0.
   __u32 has_near_peer;
   /// Whether the host's conntrack may have seen what arrives, as at a bridge with br_netfilter.
   __u32 is_behind_netfilter;
-  /// For a successor: whether the interface had no hook for filters before Weft's.
+  /// Whether Weft created the clsact qdisc. Read by the next daemon after a restart.
   __u32 has_own_hook;
 };
 
-/// Subnets in a list that programs go through; the engine knows them all.
+/// The maximum length of a subnet list in the fast path. The workers have the complete lists.
 #define CPROGRAMS_PATTERN_COUNT 8
 
-/// As `BitPattern`, in the machine's byte order.
+/// A masked value, like `BitPattern`, in host byte order.
 struct cprograms_pattern {
   __u64 value;
   __u64 mask;
 };
 
-/// A list of them.
 struct cprograms_patterns {
   __u64 count;
   struct cprograms_pattern at[CPROGRAMS_PATTERN_COUNT];
 };
 
-/// A value of `guards`, by the number of a port.
+/// A port's isolation settings: a value of `guards`, indexed by port.
 struct cprograms_guard {
-  /// Its container's `MACAddress.bits`; 0 if it is not isolated.
+  /// The container's `MACAddress.bits`, or 0 if the port is not isolated.
   __u64 station;
-  /// Some or all of its addresses, each with the mask of its subnet.
+  /// The container's addresses with their subnet masks. May be incomplete.
   struct cprograms_patterns addresses;
 };
 
-/// As `ClusterPrefix`, in the machine's byte order; all zero if there is none.
+/// The containers' IPv6 prefix (`ClusterPrefix`) in host byte order, or zero if there is none.
 struct cprograms_cluster_prefix {
   __u64 high;
   __u64 low;
 };
 
-/// The one value of `guard_terms`, as `IsolationParameters`.
+/// The global isolation settings (`IsolationParameters`): the only value of `guard_terms`.
 struct cprograms_guard_terms {
-  /// These or more are the subnets.
+  /// Patterns that cover all container subnets.
   struct cprograms_patterns subnets;
-  /// Some or all of the prefixes.
+  /// May be incomplete.
   struct cprograms_patterns ipv6_prefixes;
-  /// One more than the number of the port whose frames reach all others; 0 if there is none.
+  /// The index plus one of the port that may reach all others, or 0 if there is none.
   __u64 gateway;
   struct cprograms_cluster_prefix prefix;
 };
 
-/// A value of `stations`, whose keys are `MACAddress.bits`.
+/// A MAC table entry: a value of `stations`, keyed by `MACAddress.bits`.
 struct cprograms_station {
   __u32 location;
-  /// Set when a frame of it is carried.
+  /// Set when the fast path forwards a frame from this address.
   __u32 is_seen;
 };
 
-/// A value of `guesses`, with the same keys.
+/// A MAC address learned while no daemon is running: a value of `guesses`.
 struct cprograms_guess {
-  /// The `attendance_end` of the lease at which it was made; it holds for no other.
+  /// The lease's `attendance_end` when the entry was learned. The entry is stale if that changes.
   __u64 lapse;
   __u32 location;
   __u32 zero;
 };
 
-/// A value of `ways`, whose keys are locations.
+/// The VXLAN path to a remote endpoint: a value of `ways`, keyed by location.
 struct cprograms_path {
-  /// With the lengths and the checksum of an inner frame without bytes.
+  /// The outer header template, with lengths and checksum for an empty inner frame.
   __u8 outer[CPROGRAMS_OUTER_LENGTH];
   /// The longest inner frame, in bytes.
   __u16 length_max;
-  /// The bits of a packet's traffic class that its outer header gets.
+  /// The mask of inner traffic class bits that are copied to the outer header.
   __u8 copied_class;
   __u8 zero;
-  /// For a successor: our UDP port at which that host's packets arrive.
+  /// The local UDP port that the endpoint sends to. Read by the next daemon after a restart.
   __u16 arriving_port;
-  /// Its `PeerName.bits` if it is a peer that keeps its path to us through a restart; else 0.
+  /// The peer's `PeerName.bits` if it keeps its path to this host across a restart, otherwise 0.
   __u64 peer;
 };
 
-/// A value of `ipv6_ways`, whose keys are locations.
+/// A VXLAN path over IPv6: a value of `ipv6_ways`, keyed by location.
 struct cprograms_ipv6_path {
-  /// Its `outer` has Ethernet, and UDP and VXLAN where they are behind IPv4.
+  /// `common.outer` holds the Ethernet, UDP and VXLAN headers at their IPv4 offsets.
   struct cprograms_path common;
   /// The two halves of the source address, then those of the destination.
   __be64 addresses[4];
-  /// The VXLAN device that puts outer headers before GSO packets; 0 if there is none.
+  /// The ifindex of the VXLAN device that encapsulates GSO packets, or 0.
   __u32 encap_device;
   __u32 zero;
 };
 
-/// What heartbeats have in the place of a connection's number, as `RestartSignal`.
+/// `RestartSignal` values, sent in a heartbeat's connection ID field.
 #define CPROGRAMS_PROBE 0x7765667400000001ull
 #define CPROGRAMS_BEACON 0x7765667400000002ull
 #define CPROGRAMS_ANSWER 0x7765667400000003ull
@@ -166,12 +165,12 @@ struct cprograms_source_key {
   __be32 address;
   /// The second word of VXLAN's header.
   __be32 network;
-  /// Our UDP port.
+  /// The local UDP port.
   __be16 port;
   __u16 zero;
 };
 
-/// A key of `ipv6_sources`, likewise.
+/// A key of `ipv6_sources`, in network byte order.
 struct cprograms_ipv6_source_key {
   __be64 address[2];
   __be32 network;
@@ -179,80 +178,82 @@ struct cprograms_ipv6_source_key {
   __u16 zero;
 };
 
-/// A value of `sources` and `ipv6_sources`.
+/// A known tunnel source: a value of `sources` and `ipv6_sources`.
 struct cprograms_source {
   __u32 location;
-  /// The interface behind which the kernel takes the outer headers off.
+  /// The ifindex to redirect to for decapsulation by the kernel.
   __u32 decap_device;
 };
 
-/// Entries of `tunnels`: as many as the workers have UDP ports.
+/// The size of `tunnels`: the maximum number of overlay UDP ports.
 #define CPROGRAMS_TUNNEL_COUNT 32
 
-/// A value of `tunnels`, whose keys are the interfaces behind tunnel sockets.
+/// A value of `tunnels`, keyed by the tunnel device's ifindex.
 struct cprograms_tunnel {
-  /// The interface, in the same network namespace, that leads to the host's.
+  /// The interface that leads from the tunnel's network namespace to the host's.
   __u32 exit;
   __be16 port;
   __u16 zero;
 };
 
-/// The one value of `lease_2`.
+/// The fast path's expiry times and global settings: the only value of `lease_2`.
 struct cprograms_lease {
-  /// From then on nothing is carried or taken from the host, in nanoseconds of CLOCK_MONOTONIC.
+  /// When the programs stop forwarding and intercepting packets, in CLOCK_MONOTONIC nanoseconds.
   __u64 end;
-  /// From then on no daemon counts as running, by the same clock; 0: one always does.
+  /// When the daemon is presumed stopped, on the same clock. 0 means never.
   __u64 attendance_end;
-  /// The number of the underlay's port.
+  /// The underlay's port index.
   __u32 underlay;
-  /// Whether all frames go to the engine for now.
+  /// Whether all frames are punted for now.
   __u32 is_paused;
-  /// The interface at which the engine reads what is not carried.
+  /// The ifindex on which workers receive punted frames.
   __u32 punt_device;
-  /// The number of the port of UDP sockets.
+  /// The index of the port that uses UDP sockets.
   __u32 sockets;
 };
 
-/// A value of `counts`, for each processor; a GSO packet counts as the frames that it stands for.
+/// Per-CPU port counters: a value of `counts`. Each GSO segment counts as a frame.
 struct cprograms_counts {
   __u64 received_frames;
   __u64 received_bytes;
   __u64 sent_frames;
   __u64 sent_bytes;
-  /// Lost between the port and anybody who would have counted them as received.
+  /// Frames lost before they could be counted as received.
   __u64 missed;
-  /// Of the underlay: sent to the decap device, to be received or missed there.
+  /// Underlay only: frames redirected to the decap device, later counted as received or missed.
   __u64 queued;
 };
 
-/// A value of `backlogs`, by the number of a port (`PuntBacklogs`); in KiB, modulo 2²⁰.
+/// A port's punt queue accounting (`PuntBacklogs`): a value of `backlogs`. Sizes are in KiB, modulo
+/// 2²⁰.
 struct cprograms_backlog {
-  /// What the port has punted.
+  /// The total size punted by the port.
   __u64 punted;
-  /// `drawn` as it was read last.
+  /// A cached copy of `drawn`.
   __u64 known;
-  /// When a frame last passed beyond the share, in nanoseconds of CLOCK_MONOTONIC.
+  /// When a frame was last let through over the quota, in CLOCK_MONOTONIC nanoseconds.
   __u64 probe_time;
-  /// Frames and GSO packets that were dropped beyond the share.
+  /// Frames and GSO packets dropped for exceeding the quota.
   __u64 refused;
-  /// Until then a flow of the port may have frames with the workers; the same clock.
+  /// The time until which the port's flows may still have frames queued for workers.
   __u64 order_end;
-  /// While no daemon runs: the floods of ARP in one second of that clock, and which second.
+  /// The ARP flood rate limit while no daemon runs: the count, and the second it applies to.
   __u64 flood_count;
   __u64 flood_second;
   __u64 unused;
-  /// `punted` as of the last frame that a worker has drawn; workers write this cache line alone.
+  /// `punted` as of the last frame that a worker received. Only workers write this cache line.
   __u64 drawn;
   __u64 rest[7];
 };
 
-/// Words behind the ports' values of `backlogs`, with the marks of frames that workers have sent.
+/// The number of words after the port entries of `backlogs` that hold the marks of frames sent by
+/// workers.
 #define CPROGRAMS_SENT_MARK_COUNT 8192
 
-/// Slots of `connections` that hold some; `ConnectionTable` has more behind them.
+/// The number of connection slots in `connections`. `ConntrackTable` stores other data after them.
 #define CPROGRAMS_CONNECTION_COUNT 262144
 
-/// A value of `connections`; `ConnectionTable` describes the words.
+/// A conntrack entry: a value of `connections`. See `ConntrackTable` for the layout.
 struct cprograms_connection {
   __u64 tag;
   __u64 addresses;
@@ -260,25 +261,25 @@ struct cprograms_connection {
   __u64 marks;
 };
 
-/// Entries of `targets`, whose keys are those of `FilterTables`.
+/// The size of `targets`, the map of service frontends and replicas, keyed as in `FilterTables`.
 #define CPROGRAMS_TARGET_COUNT 65536
 
-/// The one value of `tracking`, as `ConntrackParameters`.
+/// The global conntrack settings (`ConntrackParameters`): the only value of `tracking`.
 struct cprograms_tracking {
-  /// 0 while nothing is tracked.
+  /// The hash seed, or 0 while conntrack is disabled.
   __u64 seed;
   __u32 version;
-  /// Frontends and replicas; if there are more than `targets` holds, anybody may be one.
+  /// The number of frontends and replicas. If it exceeds the map's size, any address may be one.
   __u32 target_count;
   struct cprograms_cluster_prefix prefix;
 };
 
-/// What a kernel does with frames in several pieces.
+/// The kernel's level of support for multi-buffer XDP.
 enum cprograms_pieces {
-  /// XDP has them (Linux 5.18), and they are lost on the way to an AF_XDP socket.
+  /// XDP supports multi-buffer frames (Linux 5.18), but AF_XDP drops them.
   CPROGRAMS_PIECES_LOST,
-  /// Sockets take them (Linux 6.6).
+  /// AF_XDP supports multi-buffer frames (Linux 6.6).
   CPROGRAMS_PIECES_TAKEN,
-  /// XDP sees every frame in one piece.
+  /// No multi-buffer support.
   CPROGRAMS_PIECES_UNKNOWN,
 };

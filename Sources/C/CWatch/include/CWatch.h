@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Flows and captures: the memory in which workers and tc programs leave them, what workers call to
-// do so, and how the daemon takes them out. It is C as bpf/ compiles the same counting and the same
-// filter. What makes something returns null with `errno`; what else can fail, a negative errno.
+// Shared memory for flow monitoring and packet capture, written by workers and tc programs and read
+// by the daemon. It is in C so that bpf/ can compile the same counting and filtering code. On
+// failure, constructors return NULL and set `errno`; other functions return a negated errno.
 
 #pragma once
 
@@ -19,67 +19,68 @@ uint64_t cwatch_time(void);
 
 struct cwatch_table;
 
-/// Makes an empty table, as a map of BPF if `is_for_kernel`. `seed` makes its slots unpredictable.
+/// Creates a flow table, as a BPF map if `is_for_kernel`. `seed` keys the hash.
 struct cwatch_table* cwatch_table_open(bool is_for_kernel, uint64_t seed);
 void cwatch_table_close(struct cwatch_table* table);
-/// That of its map; -1 if it has none.
+/// Returns the BPF map's descriptor, or -1 for a user-space table.
 int cwatch_table_descriptor(const struct cwatch_table* table);
-/// Connections of TCP, and frames of other protocols, that found no room.
+/// Returns the number of TCP connections and non-TCP frames that could not be given a slot.
 uint64_t cwatch_table_lost(const struct cwatch_table* table);
 
-/// Fills in what a frame's headers say; false if it is of no connection.
+/// Parses a frame's headers into `seen`. Returns false if the frame has no flow key.
 bool cwatch_sight(const uint8_t* bytes, size_t count, struct cwatch_sighting* seen);
-/// Counts a frame; from any thread.
+/// Counts a frame in its flow. Thread-safe.
 void cwatch_table_note(struct cwatch_table* table, struct cwatch_sighting* seen);
 
-/// Is shown a flow; `slot` is below 2¹⁷, and the flow's own until it has ended.
+/// A callback for each flow. `slot` is below 2¹⁷ and identifies the flow until it ends.
 typedef void cwatch_visitor(void* context, const struct cwatch_flow* flow, uint32_t slot,
                             bool has_ended);
 
-/// Shows the flows that have ended, and frees their slots; and those that go on, when they have
-/// lasted for a sweep and when their verdict or state changes. From one thread at a time.
+/// Reports and frees ended flows. Reports live flows once they survive a sweep, and whenever their
+/// verdict or state changes. Only one thread may sweep at a time.
 ///
-/// If it `is_last` all flows end; nobody may count any more.
+/// `is_last` ends all flows, and requires that all writers have stopped.
 void cwatch_table_sweep(struct cwatch_table* table, uint64_t now, bool is_last,
                         cwatch_visitor* visit, void* context);
-/// Shows all flows that go on.
+/// Visits all current flows.
 void cwatch_table_list(const struct cwatch_table* table, cwatch_visitor* visit, void* context);
 
 // MARK: Captures
 
 struct cwatch_terms;
 
-/// The terms of a capture of all places; only as many instructions are taken as fit.
+/// Creates capture parameters for all locations. Truncates the program to CWATCH_PROGRAM_LENGTH.
 struct cwatch_terms* cwatch_terms_open(const struct cwatch_instruction* program, size_t count,
                                        uint32_t snap_length);
 void cwatch_terms_close(struct cwatch_terms* terms);
-/// Has it be about these places, as many as fit; workers may be reading it.
+/// Restricts a capture to at most CWATCH_PLACE_COUNT locations. Safe while workers are reading.
 void cwatch_terms_place(struct cwatch_terms* terms, const uint32_t* places, size_t count);
-/// Writes it into the map `capture_terms`.
+/// Writes the capture parameters to the BPF map `capture_terms`.
 int cwatch_terms_store(const struct cwatch_terms* terms, int map);
-/// Whether frames are wanted that come in at a place, or leave there.
+/// Whether the capture covers this location and direction.
 bool cwatch_terms_want(const struct cwatch_terms* terms, uint32_t place, bool is_leaving);
-/// How many bytes of a frame of `length` bytes are wanted, by its first `count`; 0 if none are.
+/// Runs the filter on the first `count` of a frame's `length` bytes. Returns the number of bytes to
+/// capture, or 0.
 uint32_t cwatch_terms_filter(const struct cwatch_terms* terms, const uint8_t* bytes, size_t count,
                              uint32_t length);
 
-/// Records on their way from one worker, or from the kernel, to one reader.
+/// A ring of captured frames from one worker, or from the kernel, to a single reader.
 struct cwatch_ring;
 
-/// Makes one of `length` bytes, a power of two; a ring buffer of BPF if `is_for_kernel`.
+/// Creates a ring of `length` bytes (a power of two), as a BPF ring buffer if `is_for_kernel`.
 struct cwatch_ring* cwatch_ring_open(bool is_for_kernel, size_t length);
 void cwatch_ring_close(struct cwatch_ring* ring);
-/// That of its map; -1 if it has none.
+/// Returns the BPF map's descriptor, or -1 for a worker's ring.
 int cwatch_ring_descriptor(const struct cwatch_ring* ring);
 
-/// Begins a record, with the time and room for `captured` bytes behind it; null, and counted as
-/// lost, if the ring is full. It is the worker's until it publishes.
+/// Reserves a timestamped record followed by `captured` bytes, invisible to the reader until
+/// published. Returns NULL and counts a loss if the ring is full.
 struct cwatch_record* cwatch_ring_add(struct cwatch_ring* ring, uint32_t captured);
 void cwatch_ring_publish(struct cwatch_ring* ring);
-/// Records that a worker found no room for.
+/// Returns the number of records that a worker dropped because the ring was full.
 uint64_t cwatch_ring_lost(const struct cwatch_ring* ring);
 
-/// The oldest record, with its bytes behind it; null if there is none.
+/// Returns the oldest record, which is followed by its frame bytes, or NULL if empty.
 const struct cwatch_record* cwatch_ring_peek(struct cwatch_ring* ring);
-/// Gives the room of that record back.
+/// Releases the record returned by `cwatch_ring_peek`.
 void cwatch_ring_skip(struct cwatch_ring* ring);
