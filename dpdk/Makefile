@@ -1,11 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# libweft-dpdk.so, for the release of DPDK that pkg-config finds. OUT=FOLDER puts it elsewhere.
+# Builds libweft-dpdk.so for the DPDK that pkg-config finds. OUT=DIR sets the output directory.
 OUT ?= .
 CFLAGS ?= -O3 -g
 SOURCES = burst.c eal.c library.c link.c pci.c pool.c port.c vhost.c
 HEADERS = library.h ../Sources/C/CDPDK/include/weft_dpdk.h
-# DPDK loads all drivers that are installed. These are always needed, though nothing calls them.
+# DPDK loads installed drivers at run time. These are always required, though never referenced.
 DRIVERS = -lrte_bus_pci -lrte_bus_vdev -lrte_mempool_ring
 LIBRARIES = -lrte_net_vhost -lrte_vhost -lrte_ethdev -lrte_net -lrte_mbuf -lrte_mempool -lrte_eal
 

@@ -9,14 +9,14 @@
 #include <rte_net.h>
 #include <rte_udp.h>
 
-/// Bytes of a frame in each of its chunks.
+/// The frame bytes held by each chunk.
 #define PIECE_LENGTH (WEFT_DPDK_CHUNK_LENGTH - WEFT_DPDK_HEADROOM)
-/// Bytes of a frame that begins behind the headroom: a cipher's trailer has to fit its chunk, too.
+/// The maximum length of a frame at a staggered offset, leaving space for an encryption trailer.
 #define STAGGERED_LENGTH_MAX (PIECE_LENGTH - STAGGER * 64 - 256)
-/// Chunks that one burst may take: a NIC's whole ring, or a batch of the longest frames. A guest
-/// can describe a packet that is longer than all memory.
+/// The chunk limit per burst: a full NIC ring or a batch of maximum-size frames. Without it, a
+/// guest could describe a packet that exhausts all memory.
 #define BURST_CHUNKS_MAX 1280
-/// Packets of a burst after GSO packets, so that they are still in the cache when their turn comes.
+/// The burst size after GSO packets, small enough that they stay cached until processed.
 #define LARGE_BURST 4
 
 static inline void lend(const struct weft_dpdk_queue* queue, struct weft_dpdk_chunks* chunks) {
@@ -39,12 +39,12 @@ static inline void give_chunk(struct weft_dpdk_chunks* chunks, uint32_t chunk) {
 }
 
 void queue_enter(struct weft_dpdk_queue* queue, struct weft_dpdk_chunks* chunks) {
-  // For a cache in pools of DPDK's own. Without it, all works and takes longer.
+  // Enables per-lcore mempool caches. Failure only costs performance.
   if (rte_lcore_id() == LCORE_ID_ANY)
     rte_thread_register();
   queue->owners = queue->loan_wanted > 0 ? chunks->owners : NULL;
   queue->slot = chunks->slot;
-  // A quarter stays for the other ports.
+  // Leave a quarter of the chunks for other ports.
   while (queue->loan_count < queue->loan_wanted &&
          chunks->free_count > eal_options.chunk_count / 4) {
     uint32_t chunk = chunks->free[--chunks->free_count];
@@ -66,7 +66,7 @@ static inline uint32_t address_of(const struct weft_dpdk_chunks* chunks,
   return (uint32_t)(rte_pktmbuf_mtod(mbuf, const uint8_t*) - chunks->base);
 }
 
-/// Whether the pieces of an mbuf of our pool lie as those of a frame do.
+/// Whether a chunk pool mbuf's segments already have the layout of a worker frame.
 static bool is_frame(const struct weft_dpdk_chunks* chunks, const struct rte_mbuf* mbuf) {
   for (const struct rte_mbuf* piece = mbuf; piece; piece = piece->next) {
     uint32_t start = address_of(chunks, piece) % WEFT_DPDK_CHUNK_LENGTH;
@@ -78,7 +78,7 @@ static bool is_frame(const struct weft_dpdk_chunks* chunks, const struct rte_mbu
   return true;
 }
 
-/// Makes the chunks of such an mbuf the worker's.
+/// Transfers an mbuf's chunks to the worker and returns the frame address.
 static uint32_t adopt(struct weft_dpdk_chunks* chunks, struct rte_mbuf* mbuf) {
   uint32_t address = address_of(chunks, mbuf);
   for (struct rte_mbuf *piece = mbuf, *next; piece; piece = next) {
@@ -86,14 +86,14 @@ static uint32_t adopt(struct weft_dpdk_chunks* chunks, struct rte_mbuf* mbuf) {
     next = piece->next;
     chunks->owners[chunk] = NOBODY;
     chunks->successors[chunk] = next ? chunk_at(address_of(chunks, next)) : 0;
-    // As DPDK expects of an mbuf that it takes from a pool.
+    // DPDK expects free mbufs to be unchained.
     piece->next = NULL;
     piece->nb_segs = 1;
   }
   return address;
 }
 
-/// Copies an mbuf into free chunks, of which there are enough.
+/// Copies an mbuf into free chunks. The caller ensures that there are enough.
 static uint32_t copy_in(struct weft_dpdk_chunks* chunks, const struct rte_mbuf* mbuf) {
   uint32_t chunk = chunks->free[--chunks->free_count];
   uint32_t shift = mbuf->pkt_len <= STAGGERED_LENGTH_MAX ? (chunk & STAGGER) * 64 : 0;
@@ -112,8 +112,8 @@ static uint32_t copy_in(struct weft_dpdk_chunks* chunks, const struct rte_mbuf* 
   }
 }
 
-/// Whether a datagram of UDP over IPv4 is as damaged as its NIC says. NICs also say so of a
-/// checksum of zero, which is none, and of one inside of VXLAN, which is not ours to judge.
+/// Confirms in software an IPv4 UDP checksum error reported by the NIC. NICs also flag zero
+/// checksums and bad inner VXLAN checksums, neither of which should cause a drop.
 static bool is_damaged(const struct rte_mbuf* mbuf) {
   struct rte_net_hdr_lens lengths;
   uint32_t type =
@@ -133,7 +133,7 @@ static bool is_damaged(const struct rte_mbuf* mbuf) {
   return (uint16_t)(sum + (sum >> 16)) != UINT16_MAX;
 }
 
-/// Notes what a sender has left to do; false if it is nothing that we can do.
+/// Reads an mbuf's offload metadata. Returns false unless it is TCP or UDP.
 static bool read_offload(const struct rte_mbuf* mbuf, struct weft_dpdk_offload* offload) {
   struct rte_net_hdr_lens lengths;
   uint32_t type =
@@ -141,7 +141,7 @@ static bool read_offload(const struct rte_mbuf* mbuf, struct weft_dpdk_offload* 
   uint32_t transport = type & RTE_PTYPE_L4_MASK;
   if (transport != RTE_PTYPE_L4_TCP && transport != RTE_PTYPE_L4_UDP)
     return false;
-  // What a guest calls a GSO packet of UDP is one datagram, to be sent as fragments.
+  // A guest's UDP GSO packet is a single datagram to be fragmented (UFO).
   bool is_large = mbuf->ol_flags & RTE_MBUF_F_RX_LRO && transport == RTE_PTYPE_L4_TCP;
   *offload = (struct weft_dpdk_offload){.transport = lengths.l2_len + lengths.l3_len,
                                         .segment_size = is_large ? mbuf->tso_segsz : 0,
@@ -149,7 +149,8 @@ static bool read_offload(const struct rte_mbuf* mbuf, struct weft_dpdk_offload* 
   return true;
 }
 
-/// Makes a frame of any mbuf, which is gone afterwards; false if it is counted as lost.
+/// The slow path: consumes any mbuf and converts it to a frame. Returns false after counting a
+/// drop.
 static __rte_noinline bool take_any(const struct weft_dpdk_queue* queue,
                                     struct weft_dpdk_chunks* chunks, struct rte_mbuf* mbuf,
                                     struct weft_dpdk_frame* frame,
@@ -175,7 +176,7 @@ static __rte_noinline bool take_any(const struct weft_dpdk_queue* queue,
   return is_taken;
 }
 
-/// Takes the first mbufs of a burst that are frames as they are; returns how many.
+/// The fast path: takes the leading mbufs that need no copy or offload. Returns their count.
 static inline uint32_t take_plain(struct weft_dpdk_queue* queue, struct weft_dpdk_chunks* chunks,
                                   struct weft_dpdk_frame* frames, uint64_t* bytes) {
   struct rte_mbuf* const* mbufs = queue->received + queue->next;
@@ -185,7 +186,7 @@ static inline uint32_t take_plain(struct weft_dpdk_queue* queue, struct weft_dpd
   uint32_t count = 0, sum = 0;
   for (; count < ready; count++) {
     const struct rte_mbuf* mbuf = mbufs[count];
-    // A checksum that is unfinished has the bit of one that is bad.
+    // L4_CKSUM_NONE (a partial checksum) includes the L4_CKSUM_BAD bit.
     if (mbuf->nb_segs != 1 || mbuf->ol_flags & (RTE_MBUF_F_RX_L4_CKSUM_BAD | RTE_MBUF_F_RX_LRO) ||
         mbuf->pool != mempool || mbuf->data_off < RTE_PKTMBUF_HEADROOM ||
         mbuf->data_len > STAGGERED_LENGTH_MAX)
@@ -239,7 +240,7 @@ uint32_t queue_receive(struct weft_dpdk_queue* queue, struct weft_dpdk_chunks* c
 
 // --- Sending
 
-/// The mbuf of a piece's chunk, describing that piece; the chunk is DPDK's from now on.
+/// Points a chunk's mbuf at `piece` and transfers the chunk to DPDK.
 static inline struct rte_mbuf* describe(const struct chunk_pool* pool,
                                         const struct weft_dpdk_chunks* chunks,
                                         struct weft_dpdk_frame piece) {
@@ -256,7 +257,7 @@ static inline struct rte_mbuf* describe(const struct chunk_pool* pool,
   return mbuf;
 }
 
-/// Appends a piece to an mbuf of DPDK's own; false if it has no room.
+/// Appends a buffer to a DPDK-allocated mbuf. Returns false if it does not fit.
 static inline bool copy_out(const struct weft_dpdk_chunks* chunks, struct weft_dpdk_frame piece,
                             struct rte_mbuf* mbuf) {
   char* target = rte_pktmbuf_append(mbuf, (uint16_t)piece.length);
@@ -265,17 +266,17 @@ static inline bool copy_out(const struct weft_dpdk_chunks* chunks, struct weft_d
   return target != NULL;
 }
 
-/// Bytes below which a frame makes the rings of Intel's NICs hang.
+/// Shorter frames hang the TX rings of Intel NICs.
 #define NIC_LENGTH_MIN 17
 
-/// Copies the descriptions of frames, and pads those that are too short for a NIC with zeros.
+/// Copies frame descriptors, zero-padding frames shorter than NIC_LENGTH_MIN.
 static void pad(const struct weft_dpdk_chunks* chunks, const struct weft_dpdk_frame* frames,
                 uint32_t count, struct weft_dpdk_frame* padded) {
   for (uint32_t row = 0; row < count; row++) {
     padded[row] = frames[row];
     if (likely(frames[row].length >= NIC_LENGTH_MIN))
       continue;
-    // To the chunk's start, where there is room for sure.
+    // Move the frame to the start of its chunk so that the padding fits.
     padded[row].address = chunk_at(frames[row].address) * WEFT_DPDK_CHUNK_LENGTH;
     padded[row].length = NIC_LENGTH_MIN;
     uint8_t* start = chunks->base + padded[row].address;
@@ -340,11 +341,11 @@ static int send_copy_of_pieces(struct weft_dpdk_queue* queue, struct weft_dpdk_c
   return 1;
 }
 
-/// Makes an mbuf a GSO packet, and returns its new head.
+/// Marks an mbuf for TSO and returns its new head.
 ///
-/// vhost-user would replace the pseudo-header's sum by one without the length, as Intel's NICs want
-/// it, and a guest that forwards the packet would make wrong checksums of that. It leaves headers
-/// alone that are in two pieces, so the Ethernet header gets one of its own.
+/// The vhost library would rewrite the pseudo-header checksum without the length, as Intel NICs
+/// expect, which breaks checksums in a forwarding guest. It skips headers that span segments, so
+/// the Ethernet header is split off.
 static struct rte_mbuf* make_gso(struct rte_mbuf* mbuf, const struct weft_dpdk_offload* offload) {
   struct rte_mbuf* head = rte_pktmbuf_alloc(mbuf->pool);
   if (head) {

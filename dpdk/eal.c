@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Starts DPDK's environment (EAL) with no text of a user among its arguments, and keeps its log.
+// Initialises the DPDK EAL and captures its log. No user-supplied string is passed as an argument.
 
 #include "library.h"
 
@@ -23,7 +23,7 @@ bool eal_has_pci, eal_has_huge_pages;
 static pthread_mutex_t opening_lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_mutex_t log_lock = PTHREAD_MUTEX_INITIALIZER;
 static bool is_keeping;
-/// The first complaints, which name the cause; later ones only say who gave up.
+/// DPDK's first error messages, which name the root cause.
 static char complaints[280];
 
 static ssize_t write_log(void* unused, const char* bytes, size_t length) {
@@ -37,7 +37,7 @@ static ssize_t write_log(void* unused, const char* bytes, size_t length) {
   }
   complaints[used] = 0;
   pthread_mutex_unlock(&log_lock);
-  // These precede the end of the process.
+  // Print critical messages, since the process is about to exit.
   if (rte_log_cur_msg_loglevel() <= (int)RTE_LOG_CRIT && write(STDERR_FILENO, bytes, length) < 0)
     return 0;
   return (ssize_t)length;
@@ -48,7 +48,7 @@ static void keep_complaints(bool keeps) {
   is_keeping = keeps;
   complaints[0] = 0;
   pthread_mutex_unlock(&log_lock);
-  // Otherwise a guest could have a worker write a line for each frame.
+  // Otherwise a guest could make a worker log once per frame.
   rte_log_set_global_level(keeps ? RTE_LOG_ERR : RTE_LOG_CRIT);
 }
 
@@ -78,11 +78,11 @@ bool fail(char* sentence, const char* format, ...) {
   return false;
 }
 
-// --- What the devices need
+// --- Device requirements
 
 struct needs {
   bool has_pci, gains_by_huge_pages;
-  /// A NIC that is handed physical addresses, which only huge pages keep; else empty.
+  /// The name of a NIC that uses physical addresses and so needs huge pages, or empty.
   char physical[RTE_ETH_NAME_MAX_LEN];
   uint32_t mebibytes;
 };
@@ -119,7 +119,7 @@ static long read_count(const char* folder, const char* name) {
   return count;
 }
 
-/// In all sizes of huge pages: what nobody has reserved, and what the kernel may add on demand.
+/// Returns the unreserved plus overcommittable huge page memory, across all page sizes.
 static unsigned long free_huge_mebibytes(void) {
   glob_t found;
   unsigned long kibibytes = 0;
@@ -154,7 +154,7 @@ static void* run(void* argument) {
   return NULL;
 }
 
-/// The cores that this process may use and no worker has; all of them if there are no such.
+/// Returns the allowed non-worker cores, or all allowed cores if there are none.
 static cpu_set_t other_cores(const struct weft_dpdk_options* options) {
   cpu_set_t all, others;
   CPU_ZERO(&all);
@@ -165,8 +165,8 @@ static cpu_set_t other_cores(const struct weft_dpdk_options* options) {
   return CPU_COUNT(&others) > 0 ? others : all;
 }
 
-/// rte_eal_init pins its caller and hands its cores and signals on to DPDK's threads, so it gets a
-/// thread that ends afterwards. Returns an errno.
+/// Runs rte_eal_init on a temporary thread, because it pins its caller and DPDK's threads inherit
+/// that thread's affinity and signal mask. Returns an errno.
 static int launch_on(cpu_set_t cores, struct launch* launch) {
   int first = 0;
   while (first < CPU_SETSIZE - 1 && !CPU_ISSET(first, &cores))
@@ -192,7 +192,7 @@ static int launch_on(cpu_set_t cores, struct launch* launch) {
   return launch->error;
 }
 
-/// Starts DPDK; `is_final` says whether it has been tried, which can be only once.
+/// Starts DPDK. Sets `is_final` once rte_eal_init is attempted, since it cannot be retried.
 static bool start(const struct weft_dpdk_options* options, bool* is_final, char* sentence) {
   if ((int)options->worker_count >= RTE_MIN(WORKER_COUNT_MAX, RTE_MAX_LCORE))
     return fail(sentence, "DPDK takes fewer than %d workers; name fewer in workers.cores",
@@ -213,7 +213,7 @@ static bool start(const struct weft_dpdk_options* options, bool* is_final, char*
                 "%lu (pages of 2 MiB)%s",
                 mebibytes, available, (mebibytes - available + 1) / 2,
                 needs.physical[0] ? "" : ", or set dpdk.huge_pages = false");
-  // This memory cannot grow, and costs nothing until it is used: room for ports that a reload adds.
+  // This heap cannot grow but is allocated lazily, so reserve extra for ports added by a reload.
   if (!is_huge && !options->memory_mebibytes)
     mebibytes += needs.has_pci ? 64 : 256;
 
@@ -224,11 +224,11 @@ static bool start(const struct weft_dpdk_options* options, bool* is_final, char*
   add(&launch, memory);
   add(&launch, "--no-telemetry");
   add(&launch, "--log-level=error");
-  // Neither leaves a file, which a successor would have to wait for or clean up.
+  // Leave no runtime files that the next daemon would have to wait for or remove.
   add(&launch, is_huge ? "--in-memory" : "--no-huge");
   add(&launch, is_huge ? "--single-file-segments" : "--no-shconf");
   add(&launch, needs.physical[0] ? "--iova-mode=pa" : "--iova-mode=va");
-  // By itself DPDK takes every NIC that it can. None has this address; ours are plugged in later.
+  // Allow only a dummy PCI address so that DPDK claims no NICs. Ports are hot-plugged later.
   add(&launch, needs.has_pci ? "-affff:ff:1f.7" : "--no-pci");
 
   FILE* log = fopencookie(NULL, "w", (cookie_io_functions_t){.write = write_log});

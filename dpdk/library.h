@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// libweft-dpdk.so: DPDK's devices as ports of weftd, behind `struct weft_dpdk`
+// libweft-dpdk.so: DPDK devices as weftd ports, exported through `struct weft_dpdk`
 // (docs/internals/drivers.md).
 //
-//   eal.c      starts DPDK, and turns its log into sentences
-//   pci.c      whether a NIC may be taken, and how it reaches memory
-//   pool.c     mempools whose buffers are a worker's chunks
-//   port.c     opens, starts and closes a device
-//   link.c     follows its link, and a guest's queues and features
-//   vhost.c    keeps the thread of vhost-user away from a port that closes
-//   burst.c    the hot path: mbufs into frames and back
-//   library.c  the table of functions
+//     eal.c      EAL initialisation and error messages
+//     pci.c      NIC availability and DMA mode
+//     pool.c     mempools backed by a worker's chunks
+//     port.c     opening, starting and closing devices
+//     link.c     link state, and guest queues and features
+//     vhost.c    pausing the vhost-user thread while a port closes
+//     burst.c    the hot path: conversion between mbufs and frames
+//     library.c  the function table
 
 #pragma once
 
@@ -21,20 +21,20 @@
 #include <rte_mbuf.h>
 #include <stdatomic.h>
 
-/// In `owners`: DPDK does not have the chunk.
+/// The `owners` value of a chunk that DPDK does not own.
 #define NOBODY UINT16_MAX
 #define WORKER_COUNT_MAX 128
 
 /// One worker's chunks as a mempool.
 struct chunk_pool {
   uint8_t* base;
-  /// The same memory as a NIC addresses it.
+  /// The DMA address of `base`.
   rte_iova_t iova;
   struct rte_mempool* mempool;
-  /// By chunk: the mbuf that describes it.
+  /// The mbuf of each chunk.
   struct rte_mbuf** mbufs;
   bool is_mapped_for_vfio;
-  /// Chunks that the rings of NICs may hold.
+  /// The number of chunks reserved for NIC rings.
   uint32_t promised_count;
 };
 
@@ -44,20 +44,20 @@ struct weft_dpdk_queue {
   /// Whether the last burst had GSO packets.
   bool was_large;
   uint16_t port_id, number;
-  /// Of `received`, those from `next` to `count` are not handed over yet.
+  /// The range of `received` not yet delivered to the worker.
   uint16_t next, count;
-  /// A chunk's buffer begins (its number & this) cache lines further on.
+  /// Each buffer is offset by `chunk & stagger` cache lines.
   uint32_t stagger;
   /// Null if frames are copied.
   struct chunk_pool* chunk_pool;
   struct rte_mempool* mempool;
-  /// Chunks for the ring's first filling, which `start` does beside the worker.
+  /// Chunks reserved for the initial RX ring fill, which `start` performs off the worker thread.
   uint32_t *loan, loan_count, loan_wanted;
-  /// As at `enter`.
+  /// Saved from `weft_dpdk_chunks` by `enter`.
   const uint16_t* owners;
   uint16_t slot;
   struct rte_mbuf* received[WEFT_DPDK_BATCH];
-  /// Frames that `drain` has forgotten.
+  /// Frames discarded by `drain`.
   atomic_uint_fast64_t drained_count;
 };
 
@@ -68,80 +68,80 @@ struct weft_dpdk_port {
   char listening_path[108];
   struct rte_eth_dev_info info;
   bool is_pci, is_vhost, is_underlay, is_started;
-  /// Workers whose chunks are mapped for this device alone.
+  /// The number of workers whose chunks have a DMA mapping specific to this device.
   uint32_t mapped_count;
   uint32_t frame_length_max;
   uint64_t mac;
   /// Descriptors of each ring.
   uint16_t ring_length;
-  /// What it has added to the `promised_count` of each of its pools.
+  /// This port's contribution to each pool's `promised_count`.
   uint32_t promised_count;
   /// DPDK's own buffers, if frames are copied.
   struct rte_mempool* copy_pool;
   uint32_t queue_count;
   struct weft_dpdk_queue* queues;
-  /// DPDK lets one thread at a time control a device.
+  /// Serialises DPDK control calls, which are not thread-safe.
   pthread_mutex_t control_lock;
 
-  // Under `link_lock`, as the thread of vhost-user changes them.
+  // Protects the following fields, which the vhost-user thread modifies.
   pthread_mutex_t link_lock;
   uint32_t epoch;
   bool needs_reset;
-  /// A bit for each queue at which the guest receives.
+  /// A bitmask of the guest's enabled RX queues.
   uint64_t guest_queues;
   int event;
 };
 
 // --- eal.c
 
-/// As DPDK was started; the pointers are null.
+/// The options that DPDK was started with, with pointers cleared.
 extern struct weft_dpdk_options eal_options;
 extern bool eal_has_pci, eal_has_huge_pages;
 
 bool eal_initialise(const struct weft_dpdk_options*, char* sentence);
-/// Waits until nobody else opens or closes a port, and keeps DPDK's complaints until `eal_end`.
+/// Takes the global port setup lock and collects DPDK's error log until `eal_end`.
 void eal_begin(void);
 void eal_end(void);
-/// Writes a sentence, and behind it what DPDK has complained of since `eal_begin`. Returns false.
+/// Formats an error message and appends DPDK's errors since `eal_begin`. Returns false.
 __attribute__((format(printf, 2, 3))) bool fail(char* sentence, const char* format, ...);
 
 // --- pci.c
 
-/// What gives a process a NIC.
+/// How user space can access a NIC.
 enum pci_access { pci_unusable, pci_vfio, pci_physical_addresses, pci_bifurcated };
 
 bool is_pci_address(const char* name);
-/// With a sentence if it is unusable, as it is if the host has it in use.
+/// Checks a NIC's driver binding. Writes an error message if it is unusable or in use by the host.
 enum pci_access pci_access(const char* address, char* sentence);
 
 // --- pool.c
 
-/// What the pools take from and give to during a worker's call.
+/// The free list that chunk pools use during a worker's call into DPDK.
 struct lease {
   struct weft_dpdk_chunks* chunks;
   uint32_t stagger;
-  /// Free chunks that have to remain.
+  /// The minimum number of chunks to leave free.
   uint32_t floor;
 };
 
-/// Staggered buffers do not all share one set of the first-level cache.
+/// The mask for buffer offsets that spread frames over L1 cache sets.
 #define STAGGER 15
 
 // Initial-exec, or a worker's first access would allocate.
 extern __thread struct lease lease __attribute__((tls_model("initial-exec")));
-/// The port whose loans the pools take from on this thread.
+/// The port being started on this thread. Pools allocate from its queues' `loan` arrays.
 extern __thread struct weft_dpdk_port* starting_port;
 
-/// The pool of a worker, made on first use; null if that fails. Between `eal_begin` and `eal_end`.
+/// Returns a worker's pool, creating it on first use, or NULL on failure. Requires `eal_begin`.
 struct chunk_pool* chunk_pool(uint32_t worker, uint8_t* base, int node);
-/// Makes the mbufs that a stopped device has not given back fit for use.
+/// Resets the mbufs that a stopped device did not free.
 void chunk_pool_tidy(const struct weft_dpdk_queue*);
-/// The bytes of a worker's memory.
+/// Returns the size of a worker's frame memory in bytes.
 size_t chunk_pool_length(void);
 
 // --- vhost.c; between `eal_begin` and `eal_end`
 
-/// Waits until the thread of vhost-user stands still, 2 s at most. `vhost_resume` has to follow.
+/// Pauses the vhost-user thread, waiting up to 2 s. Must be followed by `vhost_resume`.
 void vhost_pause(void);
 void vhost_resume(void);
 
@@ -154,7 +154,7 @@ bool port_reset(struct weft_dpdk_port*, char* sentence);
 void port_losses(struct weft_dpdk_port*, struct weft_dpdk_losses*);
 void port_close(struct weft_dpdk_port*);
 
-/// Begins and ends to hear of a guest's coming and going, and of a NIC's reset.
+/// Registers and unregisters callbacks for guest link changes and NIC resets.
 void link_watch(struct weft_dpdk_port*);
 void link_unwatch(struct weft_dpdk_port*);
 void link_read(struct weft_dpdk_port*, struct weft_dpdk_link*);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A port's link. That of vhost-user is up while a guest's driver runs, and each guest chooses its
-// own queues and offloads.
+// Link state tracking. A vhost-user link is up while the guest's driver runs, and each guest
+// negotiates its own queues and offloads.
 
 #include "library.h"
 
@@ -14,14 +14,14 @@ static void set_admitted(struct weft_dpdk_port* port, bool is_admitted) {
     atomic_store(&port->queues[number].is_admitted, is_admitted);
 }
 
-/// On the thread of vhost-user.
+/// Handles link and queue state events on the vhost-user thread.
 static int hear(uint16_t id, enum rte_eth_event_type type, void* context, void* unused) {
   struct weft_dpdk_port* port = context;
   struct rte_eth_vhost_queue_event event;
   struct rte_eth_link link = {0};
   pthread_mutex_lock(&port->link_lock);
   if (type == RTE_ETH_EVENT_INTR_LSC) {
-    // What was known of the last guest does not hold for the next.
+    // Invalidate the previous guest's state.
     port->epoch++;
     set_admitted(port, false);
     if (rte_eth_link_get_nowait(id, &link) != 0 || !link.link_status)
@@ -38,7 +38,7 @@ static int hear(uint16_t id, enum rte_eth_event_type type, void* context, void* 
   return 0;
 }
 
-/// On DPDK's thread for interrupts, which must not reset the device itself.
+/// Handles a reset event on DPDK's interrupt thread, which must not reset the device itself.
 static int hear_reset(uint16_t id, enum rte_eth_event_type type, void* context, void* unused) {
   struct weft_dpdk_port* port = context;
   pthread_mutex_lock(&port->link_lock);
@@ -66,7 +66,7 @@ void link_watch(struct weft_dpdk_port* port) {
 }
 
 void link_unwatch(struct weft_dpdk_port* port) {
-  // DPDK refuses while one is being called.
+  // Unregistering fails with EAGAIN while the callback runs.
   for (size_t index = 0; index < RTE_DIM(listeners); index++)
     while (rte_eth_dev_callback_unregister(port->id, listeners[index].type,
                                            listeners[index].listener, port) == -EAGAIN)
@@ -86,7 +86,7 @@ static void read_guest(struct weft_dpdk_port* port, struct weft_dpdk_link* link)
     link->sending_count++;
   link->takes_gso = !port->is_underlay && has_all(features, VIRTIO_NET_F_GUEST_CSUM,
                                                   VIRTIO_NET_F_GUEST_TSO4, VIRTIO_NET_F_GUEST_TSO6);
-  // Only buffers that are not staggered make a GSO packet a chain of chunks without a copy.
+  // Zero-copy reception of GSO packets requires unstaggered buffers.
   bool sends_gso = features >> VIRTIO_NET_F_HOST_TSO4 & 1;
   for (uint32_t number = 0; number < port->queue_count; number++)
     if (!atomic_load(&port->queues[number].is_admitted))
@@ -96,10 +96,10 @@ static void read_guest(struct weft_dpdk_port* port, struct weft_dpdk_link* link)
 void link_read(struct weft_dpdk_port* port, struct weft_dpdk_link* link) {
   struct rte_eth_link state = {0};
   pthread_mutex_lock(&port->control_lock);
-  // Not under the other lock: a virtual function may wait for the thread that tells of a reset.
+  // Do not hold `link_lock` here: a VF may wait for the thread that runs `hear_reset`.
   bool is_up = !port->is_vhost && port->is_started &&
                rte_eth_link_get_nowait(port->id, &state) == 0 && state.link_status;
-  // While this is held no guest can go: its thread waits in `hear`.
+  // The guest cannot disconnect while this lock is held, because `hear` blocks on it.
   pthread_mutex_lock(&port->link_lock);
   *link = (struct weft_dpdk_link){.epoch = port->epoch,
                                   .sending_count = is_up ? port->queue_count : 0,

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What sysfs says of a NIC. DPDK is not asked: it would take a virtio NIC from under the kernel.
+// Inspects NICs through sysfs. Probing with DPDK could take a virtio NIC away from the kernel.
 
 #include "library.h"
 
@@ -16,7 +16,7 @@
 
 bool is_pci_address(const char* name) { return strchr(name, ':') != NULL; }
 
-/// The last part of where a device's link leads; empty if there is none.
+/// Reads the basename of a device's sysfs symlink, or an empty string.
 static void read_link(const char* address, const char* link, char name[static 64]) {
   char path[PATH_MAX], target[PATH_MAX];
   snprintf(path, sizeof path, DEVICES "%s/%s", address, link);
@@ -46,7 +46,7 @@ static bool is_in_use(const char* address, char interface[static 64]) {
   char pattern[PATH_MAX];
   glob_t found, uppers;
   bool is_used = false;
-  // That of virtio is one folder further down.
+  // virtio interfaces are one directory deeper.
   snprintf(pattern, sizeof pattern, DEVICES "%s/{,virtio*/}net/*", address);
   if (glob(pattern, GLOB_BRACE, NULL, &found) != 0)
     return false;

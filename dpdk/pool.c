@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A mempool whose buffers are one worker's chunks, so that a device reads and writes them in place.
+// A zero-copy mempool backed by one worker's chunks.
 //
-// Each chunk has an mbuf for ever. The pool has no store of its own: during a worker's call it
-// takes from that worker's free list and gives back to it, so a chunk has one owner at any time. No
-// other thread may touch that list. What they take comes from a loan that the worker has made; what
-// they give keeps its owner, by which the worker finds it when the port is closed.
+// Each chunk has a permanent mbuf. The pool has no storage of its own: during a worker's call it
+// uses that worker's free list, so each chunk always has one owner. Other threads must not touch
+// that list. They allocate from chunks that the worker reserved (`loan`), and chunks that they free
+// keep their owner, so the worker reclaims them when the port closes.
 
 #include "library.h"
 
@@ -19,7 +19,7 @@
 
 _Static_assert(RTE_PKTMBUF_HEADROOM <= WEFT_DPDK_HEADROOM, "a frame begins at a chunk's headroom");
 
-/// Where a chunk's buffer begins, as drivers receive RTE_PKTMBUF_HEADROOM behind that.
+/// The mbuf buffer's offset in a chunk. Drivers write frames RTE_PKTMBUF_HEADROOM after it.
 #define BUFFER_START (WEFT_DPDK_HEADROOM - RTE_PKTMBUF_HEADROOM)
 
 __thread struct lease lease __attribute__((tls_model("initial-exec")));
@@ -33,7 +33,7 @@ static inline uint32_t chunk_of(const struct chunk_pool* pool, const struct rte_
   return (uint32_t)(((uint8_t*)mbuf->buf_addr - pool->base) / WEFT_DPDK_CHUNK_LENGTH);
 }
 
-/// The mbuf of a chunk, to receive into; sending moves its buffer.
+/// Resets a chunk's mbuf for RX, since TX changes its buffer address.
 static inline struct rte_mbuf* receiving_mbuf(const struct chunk_pool* pool, uint32_t chunk,
                                               uint32_t stagger) {
   struct rte_mbuf* mbuf = pool->mbufs[chunk];
@@ -94,7 +94,7 @@ static unsigned count_free(const struct rte_mempool* mempool) { return mempool->
 static void note_mbuf(struct rte_mempool* unused, void* pool, void* object, unsigned index) {
   struct rte_mbuf* mbuf = object;
   ((struct chunk_pool*)pool)->mbufs[chunk_of(pool, mbuf)] = mbuf;
-  // Nobody attaches another buffer to it, so there are no references to count when it is freed.
+  // Clear the external flag: the buffer is never shared, so it needs no reference count.
   mbuf->ol_flags = 0;
 }
 
@@ -108,7 +108,7 @@ static struct rte_mempool* make_mempool(uint32_t worker, uint8_t* base, int node
   if (!is_registered && rte_mempool_register_ops(&operations) < 0)
     return NULL;
   is_registered = true;
-  // Only a unit of description, and mlx5 takes quadratic time in their number.
+  // The page size is only nominal. Maximise it, because mlx5 is quadratic in the page count.
   size_t bits = (uintptr_t)base | chunk_pool_length() | RTE_PGSIZE_2M, page = bits & -bits;
   if (rte_extmem_register(base, chunk_pool_length(), NULL, 0, page) != 0 && rte_errno != EEXIST)
     return NULL;
@@ -118,7 +118,7 @@ static struct rte_mempool* make_mempool(uint32_t worker, uint8_t* base, int node
                                       .elt_size = WEFT_DPDK_CHUNK_LENGTH};
   char name[RTE_MEMPOOL_NAMESIZE], usual[RTE_MEMPOOL_OPS_NAMESIZE];
   snprintf(name, sizeof name, "worker%u", worker);
-  // The only way to choose for this kind of pool; drivers that make pools need the usual ones.
+  // An extbuf pool's ops can only be set globally. Restore the default for drivers' own pools.
   snprintf(usual, sizeof usual, "%s", rte_mbuf_best_mempool_ops());
   if (rte_mbuf_set_user_mempool_ops(operations.name) != 0)
     return NULL;
@@ -132,7 +132,7 @@ static struct rte_mempool* make_mempool(uint32_t worker, uint8_t* base, int node
 void chunk_pool_tidy(const struct weft_dpdk_queue* queue) {
   if (!queue->chunk_pool || !queue->owners)
     return;
-  // Some drivers forget a long frame that they have half received.
+  // Some drivers leak a partially received mbuf chain.
   for (uint32_t chunk = 0; chunk < eal_options.chunk_count; chunk++) {
     if (__atomic_load_n(&queue->owners[chunk], __ATOMIC_RELAXED) != queue->slot)
       continue;
@@ -141,9 +141,10 @@ void chunk_pool_tidy(const struct weft_dpdk_queue* queue) {
   }
 }
 
-/// An address for NICs below 2^39, where the IOMMUs of many hosts end; the chunks lie far above.
+/// Reserves an IOVA range below 2^39, the limit of many IOMMUs. The chunks' own addresses are
+/// higher.
 ///
-/// DPDK gives NICs its own memory at its virtual addresses, so these are reserved as such.
+/// DPDK uses its virtual addresses as IOVAs, so reserving the virtual range prevents collisions.
 static rte_iova_t reserve_iova(uint8_t* base) {
   const uintptr_t step = RTE_MAX(chunk_pool_length(), (size_t)1 << 30);
   for (uintptr_t start = (1UL << 39) - step; start > 1UL << 32; start -= step)
@@ -159,7 +160,7 @@ struct chunk_pool* chunk_pool(uint32_t worker, uint8_t* base, int node) {
   if (pool->mempool)
     return pool->base == base ? pool : NULL;
   if (node >= 0 && node < 63) {
-    // Before a NIC pins the pages. A kernel without NUMA refuses, and then there is one node.
+    // Migrate pages before a NIC pins them. This fails harmlessly without NUMA support.
     unsigned long nodes = 1UL << node;
     syscall(SYS_mbind, base, chunk_pool_length(), MPOL_PREFERRED, &nodes, 64, MPOL_MF_MOVE);
   }

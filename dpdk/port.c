@@ -15,14 +15,14 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-/// Buffers that drivers take beyond their rings, and that a burst holds.
+/// Extra buffers for driver caches and the current burst, beyond the ring sizes.
 #define SPARE_BUFFERS 128
 
 static uint32_t workers_of(const struct weft_dpdk_port* port) {
   return RTE_MIN(port->queue_count, eal_options.worker_count);
 }
 
-/// Where memory for the device is best; without huge pages there is only one place.
+/// Returns the NUMA node for the device's memory. There is no choice without huge pages.
 static int node_of(const struct weft_dpdk_port* port) {
   return port->is_pci && eal_has_huge_pages ? rte_eth_dev_socket_id(port->id) : SOCKET_ID_ANY;
 }
@@ -35,7 +35,7 @@ static bool lack_memory(const struct weft_dpdk_port* port, char* sentence) {
 
 // --- Opening
 
-/// Removes the socket of a predecessor that was killed; false if the path is somebody else's.
+/// Removes a stale socket. Returns false if the path is in use or is not a socket.
 static bool make_way(const char* path, char* sentence) {
   struct stat status;
   if (lstat(path, &status) != 0)
@@ -52,7 +52,7 @@ static bool make_way(const char* path, char* sentence) {
   return unlink(path) == 0 || fail(sentence, "%s cannot be replaced: %s", path, strerror(errno));
 }
 
-/// Plugs the device in, and finds its port.
+/// Hot-plugs the device and finds its port ID.
 static bool probe(struct weft_dpdk_port* port, const char* devargs, char* sentence) {
   uint16_t id;
   bool was_there[RTE_MAX_ETHPORTS] = {false};
@@ -75,10 +75,10 @@ static bool probe(struct weft_dpdk_port* port, const char* devargs, char* senten
 static uint32_t count_queues(const struct weft_dpdk_port* port) {
   const struct rte_eth_dev_info* info = &port->info;
   uint32_t offered = RTE_MIN(info->max_rx_queues, info->max_tx_queues);
-  // The guest chooses which it sends by, so all are served.
+  // The guest may transmit on any queue, so serve all of them.
   if (port->is_vhost)
     return offered;
-  // Of NICs without RSS only virtio spreads frames; others may name queues that they do not have.
+  // Without RSS, only virtio spreads traffic. Other NICs may advertise queues that they lack.
   bool spreads = info->flow_type_rss_offloads != 0 || !port->is_pci ||
                  strstr(info->driver_name, "virtio") != NULL;
   return RTE_MIN(offered, spreads ? eal_options.worker_count : 1);
@@ -91,7 +91,7 @@ static void unmap_chunks(struct weft_dpdk_port* port) {
   }
 }
 
-/// Has the device use the workers' chunks; returns why it cannot, or null.
+/// Sets up zero-copy. Returns NULL on success, or the reason why it is unavailable.
 static const char* share_chunks(struct weft_dpdk_port* port,
                                 const struct weft_dpdk_request* request, enum pci_access access) {
   if (!port->is_pci && !port->is_vhost)
@@ -106,7 +106,7 @@ static const char* share_chunks(struct weft_dpdk_port* port,
   // bnxt would fill a second ring, of four times the length.
   if (strcmp(port->info.driver_name, "net_bnxt") == 0 && port->frame_length_max > 2036)
     return "its driver needs whole buffers for jumbo frames";
-  // NICs give back what they have sent only when their ring is nearly full.
+  // NICs free transmitted buffers only when the TX ring is nearly full.
   const uint32_t held = port->is_pci ? 2u * port->ring_length + SPARE_BUFFERS : 0;
   int node = port->is_pci ? rte_eth_dev_socket_id(port->id) : SOCKET_ID_ANY;
   for (uint32_t number = 0; number < port->queue_count; number++) {
@@ -119,7 +119,7 @@ static const char* share_chunks(struct weft_dpdk_port* port,
   }
   for (uint32_t worker = 0; port->is_pci && worker < workers_of(port); worker++) {
     struct chunk_pool* pool = port->queues[worker].chunk_pool;
-    // All NICs of vfio share one mapping, which DPDK keeps and renews.
+    // All VFIO devices share one DMA mapping, which DPDK maintains.
     if (access == pci_vfio && pool->is_mapped_for_vfio)
       continue;
     if (rte_dev_dma_map(port->info.device, pool->base, pool->iova, chunk_pool_length()))
@@ -137,12 +137,12 @@ static const char* share_chunks(struct weft_dpdk_port* port,
   return NULL;
 }
 
-/// Makes buffers of DPDK's own, each with room for a whole frame.
+/// Creates the mempool for copy mode, with one whole frame per buffer.
 static bool make_copy_pool(struct weft_dpdk_port* port) {
   enum { cache_length = 128 };
   char name[RTE_MEMPOOL_NAMESIZE];
   snprintf(name, sizeof name, "port%u", port->id);
-  // Some NICs round their buffers down to KiB, and count two tags and the CRC.
+  // Some NICs round buffer sizes down to 1 KiB, and include two VLAN tags and the CRC.
   uint32_t room = RTE_ALIGN_CEIL(port->frame_length_max + 12, 1024) + RTE_PKTMBUF_HEADROOM;
   room = RTE_MIN(RTE_MAX(room, (uint32_t)RTE_MBUF_DEFAULT_BUF_SIZE), (uint32_t)UINT16_MAX - 127);
   uint32_t count = port->queue_count * (2u * port->ring_length + SPARE_BUFFERS + 2 * cache_length);
@@ -168,7 +168,7 @@ static bool make_queues(struct weft_dpdk_port* port, const struct weft_dpdk_requ
   const char* obstacle = share_chunks(port, request, access);
   if (obstacle)
     unmap_chunks(port);
-  // Only in place does a GSO packet pass.
+  // vhost-user cannot fall back to copying, because GSO requires zero-copy.
   if (obstacle && (port->is_vhost || !make_copy_pool(port)))
     return lack_memory(port, sentence);
   for (uint32_t number = 0; number < count; number++) {
@@ -200,7 +200,7 @@ static uint64_t own_mac(const struct weft_dpdk_port* port) {
   return mac;
 }
 
-/// Stops the device; then it uses no buffer any more.
+/// Stops the device, after which it accesses no buffers.
 static void stop(struct weft_dpdk_port* port) {
   if (port->is_started)
     rte_eth_dev_stop(port->id);
@@ -209,7 +209,7 @@ static void stop(struct weft_dpdk_port* port) {
     queue_drain(&port->queues[number]);
 }
 
-/// Forgets the chunks that the workers are about to take back.
+/// Drops references to the chunks that the workers are about to reclaim.
 static void forget_chunks(struct weft_dpdk_port* port) {
   for (uint32_t number = 0; number < port->queue_count; number++) {
     chunk_pool_tidy(&port->queues[number]);
@@ -299,10 +299,11 @@ struct weft_dpdk_port* port_open(const struct weft_dpdk_request* request,
 static struct rte_eth_conf configuration_of(const struct weft_dpdk_port* port) {
   const struct rte_eth_dev_info* info = &port->info;
   struct rte_eth_conf wanted = {0};
-  // Either one takes some drivers off their fastest routines, so only who needs them asks.
+  // RX scatter and multi-segment TX disable some drivers' fast paths, so enable them only if
+  // needed.
   int room = rte_pktmbuf_data_room_size(port->queues[0].mempool) - RTE_PKTMBUF_HEADROOM;
   bool is_long = (int)port->frame_length_max + 12 > RTE_ALIGN_FLOOR(room, 1024);
-  // vhost-user has no MTU of its own, and refuses to be told one.
+  // vhost-user has no MTU and rejects attempts to set one.
   wanted.rxmode.mtu = port->is_vhost ? 0 : port->frame_length_max - RTE_ETHER_HDR_LEN;
   wanted.rxmode.offloads = info->rx_offload_capa & (RTE_ETH_RX_OFFLOAD_CHECKSUM |
                                                     (is_long ? RTE_ETH_RX_OFFLOAD_SCATTER : 0));
@@ -317,7 +318,7 @@ static struct rte_eth_conf configuration_of(const struct weft_dpdk_port* port) {
   return wanted;
 }
 
-/// Has an underlay's NIC take its own frames and multicast, and any other device all.
+/// Enables all-multicast mode on an underlay NIC, and promiscuous mode on other devices.
 static void set_filter(const struct weft_dpdk_port* port) {
   bool is_filtering = port->is_underlay && port->is_pci;
   if (is_filtering && port->mac && port->mac != own_mac(port)) {
@@ -326,7 +327,7 @@ static void set_filter(const struct weft_dpdk_port* port) {
       address.addr_bytes[place] = (uint8_t)(port->mac >> (40 - 8 * place));
     is_filtering = rte_eth_dev_default_mac_addr_set(port->id, &address) == 0;
   }
-  // A virtual function may be allowed neither, and still gets what is for its address.
+  // Ignore errors: a VF may be denied both modes but still receives its own unicast.
   if (is_filtering)
     rte_eth_allmulticast_enable(port->id);
   else
@@ -345,7 +346,7 @@ static bool set_up(struct weft_dpdk_port* port, char* sentence) {
                   port->name);
   link_watch(port);
   int error = rte_eth_dev_configure(port->id, count, count, &configuration);
-  // Some drivers, as ena, tell their NIC only upon this call; others refuse it, and know already.
+  // Some drivers, such as ena, apply the MTU only here. Others reject the call but do not need it.
   if (error == 0 && port->is_pci)
     rte_eth_dev_set_mtu(port->id, (uint16_t)configuration.rxmode.mtu);
   uint16_t receiving_length = port->ring_length, sending_length = port->ring_length;
@@ -365,7 +366,7 @@ static bool set_up(struct weft_dpdk_port* port, char* sentence) {
                                                    : ", and its MTU");
   port->is_started = true;
   set_filter(port);
-  // As a socket of memif: a folder with the set-group-ID bit gives it to the group of QEMU.
+  // Same mode as memif sockets. A setgid directory can grant access to QEMU's group.
   if (port->listening_path[0] &&
       fchmodat(AT_FDCWD, port->listening_path, 0660, AT_SYMLINK_NOFOLLOW) != 0)
     return fail(sentence, "%s cannot get its mode: %s", port->listening_path, strerror(errno));
@@ -402,7 +403,7 @@ bool port_reset(struct weft_dpdk_port* port, char* sentence) {
 
 void port_losses(struct weft_dpdk_port* port, struct weft_dpdk_losses* losses) {
   struct rte_eth_stats counts = {0};
-  // What vhost-user calls missed was offered again, or is counted by the worker.
+  // Skip vhost-user, whose missed packets are retried or counted by the worker.
   pthread_mutex_lock(&port->control_lock);
   if (!port->is_vhost && port->is_started)
     rte_eth_stats_get(port->id, &counts);

@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Pauses the one thread on which DPDK talks with all guests, while a port with `client=1` closes.
+// Pauses DPDK's vhost-user thread while a `client=1` port closes, to avoid a race in DPDK.
 //
-// DPDK does not keep the two apart. If QEMU hangs up while `rte_vhost_driver_unregister` runs, that
-// thread may queue a reconnection for a socket that is then freed, and the process crashes when
-// somebody next listens at the path. There is no lock that the thread takes, so it is kept busy: it
-// waits in the callback of a connection of our own.
+// If QEMU disconnects during `rte_vhost_driver_unregister`, that thread may queue a reconnect for a
+// socket that is then freed, and the process crashes when a server next listens on the path. The
+// thread takes no usable lock, so it is blocked in the callback of a dummy connection.
 
 #include "library.h"
 
@@ -17,16 +16,16 @@
 #include <time.h>
 #include <unistd.h>
 
-/// Seconds to wait for the thread. A guest that stands still within a message holds it for ever.
+/// The pause timeout in seconds. A guest that stalls mid-message blocks the thread indefinitely.
 #define PATIENCE 2
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t change = PTHREAD_COND_INITIALIZER;
 static enum { running, pausing, paused } state;
-/// Our own socket while DPDK has it; its path is empty otherwise.
+/// The dummy socket's address. The path is empty unless it is registered with DPDK.
 static struct sockaddr_un address = {.sun_family = AF_UNIX};
 
-/// On the thread of vhost-user.
+/// Blocks the vhost-user thread until `vhost_resume`.
 static void wait_for_resume(int guest) {
   pthread_mutex_lock(&lock);
   if (state == pausing)
@@ -37,7 +36,7 @@ static void wait_for_resume(int guest) {
   pthread_mutex_unlock(&lock);
 }
 
-/// Has DPDK connect to a socket in the folder, and hangs up; false if that fails.
+/// Makes DPDK connect to a dummy socket in `folder`, then disconnects. Returns false on failure.
 static bool hang_up_in(const char* folder) {
   static const struct rte_vhost_device_ops callbacks = {.destroy_connection = wait_for_resume};
   char* path = address.sun_path;

@@ -1,19 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Loads libweft-dpdk.so, and calls those of its functions that workers need.
+// Loads libweft-dpdk.so at run time, so that weftd does not link against DPDK, and wraps the
+// library functions that worker threads call.
 
 #pragma once
 
 #include "weft_dpdk.h"
 
-/// Writes the library's path into PATH_MAX bytes: that of WEFT_DPDK_LIBRARY, else the first that is
-/// there of beside this program, its ../lib/weft, and /usr/lib/weft.
+/// Writes the library's path to a PATH_MAX buffer. Tries WEFT_DPDK_LIBRARY, the executable's
+/// directory, its ../lib/weft, then /usr/lib/weft.
 void cdpdk_find(char* path);
 
-/// The library, which stays loaded; null and a sentence if it cannot be.
+/// Loads the library permanently. On failure, returns NULL with an error message in `sentence`.
 const struct weft_dpdk* cdpdk_load(char* sentence);
 
-// As in `struct weft_dpdk`, once it is loaded.
+// Wrappers for `struct weft_dpdk`. The library must be loaded.
 
 void cdpdk_enter(struct weft_dpdk_queue*, struct weft_dpdk_chunks*);
 uint32_t cdpdk_receive(struct weft_dpdk_queue*, struct weft_dpdk_chunks*, void* frames,

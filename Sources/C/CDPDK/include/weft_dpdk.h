@@ -1,116 +1,117 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What weftd and libweft-dpdk.so (dpdk/) know of each other. No type of DPDK is in it, so weftd is
-// the same program with every release of DPDK, and without one.
+// The ABI between weftd and libweft-dpdk.so (dpdk/). It uses no DPDK types, so one weftd binary
+// works with any DPDK release, or without DPDK.
 
 #pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
 
-/// Raised with every change of this file; weftd takes only a library with its own.
+/// The ABI version. Increment it on every change; weftd requires an exact match.
 #define WEFT_DPDK_VERSION 1
 
-/// Bytes of a chunk, and where in it a frame begins unless it has outer headers.
+/// The size of a chunk (frame buffer), and the headroom before an unencapsulated frame.
 #define WEFT_DPDK_CHUNK_LENGTH 4096
 #define WEFT_DPDK_HEADROOM 256
-/// Frames of one call at most.
+/// The maximum number of frames per call.
 #define WEFT_DPDK_BATCH 64
-/// Bytes of the longest frame.
 #define WEFT_DPDK_FRAME_LENGTH_MAX 65549
-/// Bytes of a buffer for a sentence, with its terminating zero.
+/// The size of a message buffer, including the terminating NUL.
 #define WEFT_DPDK_SENTENCE_LENGTH 768
 
-/// A frame or a piece of one, as `Frame` in Dataplane: an offset into a worker's memory, and bytes.
+/// A frame or one of its buffers, as an offset into worker memory and a length. Matches `Frame` in
+/// Dataplane.
 struct weft_dpdk_frame {
   uint32_t address, length;
 };
 
-/// A worker's `FrameMemory`, lent for one call. The library takes and gives chunks by itself.
+/// A worker's `FrameMemory`, borrowed for one call so that the library can allocate and free
+/// chunks.
 struct weft_dpdk_chunks {
   uint8_t* base;
-  /// Numbers of free chunks; the last one is taken first.
+  /// A stack of free chunk indices.
   uint32_t* free;
-  /// By chunk: `slot` while DPDK has it, else UINT16_MAX.
+  /// Per chunk: `slot` while DPDK owns it, otherwise UINT16_MAX.
   uint16_t* owners;
-  /// By chunk: the one with the frame's next piece.
+  /// Per chunk: the next chunk of a multi-buffer frame.
   uint32_t* successors;
   uint32_t free_count;
   uint16_t slot;
 };
 
-/// What a sender has left to the NIC. The checksum of TCP or UDP is unfinished in any case.
+/// Offload metadata of a frame. Always implies a partial TCP or UDP checksum.
 struct weft_dpdk_offload {
-  /// Where the header of TCP or UDP begins, and where it ends (only for sending).
+  /// Offsets of the start and (on TX only) the end of the TCP or UDP header.
   uint16_t transport, header_length;
-  /// Bytes of data in each segment of a GSO packet; 0 for a frame that stands for itself.
+  /// The GSO segment payload size, or 0 without GSO.
   uint16_t segment_size;
   bool is_udp, is_ipv6;
 };
 
-/// What came of a call of `receive`, besides its frames.
+/// Metadata and counters from one `receive` call.
 struct weft_dpdk_receipt {
   uint64_t bytes;
-  /// A bit for each frame that has an offload. A GSO packet is the only frame of its call.
+  /// A bitmask of the frames with offload metadata. A GSO packet is always returned alone.
   uint64_t offloaded_rows;
-  /// Frames that found no chunk, that were too long, and whose outer checksum of UDP was wrong.
+  /// Frames dropped for lack of a chunk, for their length, and for a bad outer UDP checksum.
   uint16_t homeless_count, too_long_count, damaged_count;
 };
 
-/// How DPDK is started, which happens once in a process.
+/// Options for the once-per-process initialisation of DPDK.
 struct weft_dpdk_options {
-  /// The cores of the workers, which DPDK's own threads keep off.
+  /// The worker cores, which DPDK's own threads avoid.
   const uint32_t* cores;
   uint32_t worker_count;
-  /// Chunks of each worker.
+  /// Chunks per worker.
   uint32_t chunk_count;
-  /// Names of the devices to come, with blanks between. Without a NIC, the PCI bus is left alone.
+  /// Space-separated names of the devices to be opened. PCI is scanned only if one is a NIC.
   const char* device_names;
-  /// DPDK's own memory; 0: what these devices need.
+  /// DPDK's heap size, or 0 to derive it from the devices.
   uint32_t memory_mebibytes;
-  /// Whether that is of huge pages: 1, 0, or -1 for where a device gains and there are enough.
+  /// 1: use huge pages. 0: do not. -1: use them if a device benefits and enough are free.
   int huge_pages;
-  /// Whether NICs may read and write the workers' chunks.
+  /// Whether NICs may access the workers' chunks by DMA.
   bool allows_zero_copy;
 };
 
-/// A port, to be opened.
+/// Parameters for opening a port.
 struct weft_dpdk_request {
-  /// The device's name, and the same with its arguments.
+  /// The device name, without and with its arguments.
   const char *name, *devargs;
-  /// The socket that vhost-user is to listen at; null for all else.
+  /// The vhost-user server socket, or NULL for other devices.
   const char* listening_path;
-  /// By worker: its chunks.
+  /// The base address of each worker's chunks.
   uint8_t* const* memories;
-  /// With the Ethernet header.
+  /// Includes the Ethernet header.
   uint32_t frame_length_max;
   bool is_underlay;
-  /// The address that an underlay receives at, first byte highest; 0: the NIC's own.
+  /// The underlay's MAC address (first byte most significant), or 0 for the NIC's own.
   uint64_t mac;
 };
 
-/// What a device turned out to be.
+/// The properties of an opened device.
 struct weft_dpdk_device {
-  /// Queue q is served by worker q modulo their number.
+  /// Queue q is served by worker q modulo the worker count.
   uint32_t queue_count;
-  /// Whether frames lie in the workers' chunks.
+  /// Whether the device uses the workers' chunks directly.
   bool is_zero_copy;
-  /// Whether its rings hold chunks, so that its queues must be served from before `start` to
-  /// `close`.
+  /// Whether the device's rings hold chunks. If so, workers must serve its queues from before
+  /// `start` until `close`.
   bool keeps_chunks;
-  /// A NIC's address, as in the request; 0 for a virtual device.
+  /// The NIC's MAC address (first byte most significant), or 0 for a virtual device.
   uint64_t mac;
-  /// Becomes readable when `link` has news of a guest or of a reset.
+  /// A descriptor that becomes readable when `link` has a guest change or reset to report.
   int event;
 };
 
-/// The other end of a port, as it is now.
+/// The current link state of a port.
 struct weft_dpdk_link {
-  /// Changes whenever a guest comes or goes.
+  /// Changes whenever a vhost-user guest connects or disconnects.
   uint32_t epoch;
-  /// The first queues, by which frames can leave; 0 while the link is down.
+  /// The number of usable TX queues, or 0 while the link is down.
   uint32_t sending_count;
-  /// Whether it takes GSO packets of TCP.
+  /// Whether the link accepts TCP GSO packets.
   bool takes_gso;
   /// Whether the device has lost its rings, as a virtual function does when its NIC is reset.
   bool needs_reset;
@@ -124,46 +125,46 @@ struct weft_dpdk_losses {
 struct weft_dpdk_port;
 struct weft_dpdk_queue;
 
-/// The library's one symbol, `weft_dpdk`. Functions that take a `sentence` write there why they
-/// failed, and return false or null.
+/// The function table exported as `weft_dpdk`, the library's only symbol. On failure, functions
+/// write an error message to `sentence` and return false or NULL.
 struct weft_dpdk {
   uint32_t version;
 
-  // On any thread but a worker's.
+  // Control functions. Must not be called on a worker thread.
 
-  /// Starts DPDK, unless that is done; a failure is final.
+  /// Initialises DPDK if necessary. A failure is permanent.
   bool (*initialise)(const struct weft_dpdk_options*, char* sentence);
-  /// Takes a device. On success the sentence says what it is, and why it copies if it does.
+  /// Opens a device. On success, `sentence` describes it, with any reason why zero-copy is off.
   struct weft_dpdk_port* (*open)(const struct weft_dpdk_request*, struct weft_dpdk_device*,
                                  char* sentence);
   struct weft_dpdk_queue* (*queue)(struct weft_dpdk_port*, uint32_t number);
-  /// Sets its rings up; if it keeps chunks, `enter` was called for each queue.
+  /// Sets up the rings. With `keeps_chunks`, `enter` must have been called for each queue.
   bool (*start)(struct weft_dpdk_port*, char* sentence);
-  /// Undoes `start`, with the conditions and the outcome of `close`; `start` may follow.
+  /// Undoes `start`, with the same pre- and postconditions as `close`. `start` may follow.
   bool (*reset)(struct weft_dpdk_port*, char* sentence);
   void (*link)(struct weft_dpdk_port*, struct weft_dpdk_link*);
-  /// Lets frames pass, or no longer. They stop by themselves when the epoch is another one.
+  /// Enables or disables traffic. Traffic stops automatically when the link's epoch changes.
   void (*admit)(struct weft_dpdk_port*, uint32_t epoch, bool is_admitted);
   void (*losses)(struct weft_dpdk_port*, struct weft_dpdk_losses*);
-  /// Forgets what a queue has received and not handed over; no worker serves it.
+  /// Discards a queue's pending RX frames. No worker may be serving the queue.
   void (*drain)(struct weft_dpdk_queue*);
-  /// Gives the device up; no worker serves a queue of it. Then chunks with their slots as owners
-  /// are in no use.
+  /// Closes the device. No worker may be serving its queues. Afterwards, chunks still owned by the
+  /// queues' slots can be reclaimed.
   void (*close)(struct weft_dpdk_port*);
 
-  // On the thread of the worker that serves the queue.
+  // Data path functions. Must be called by the worker that serves the queue.
 
-  /// Before the others. If the device keeps chunks, takes those that its ring begins with.
+  /// Must be called first. With `keeps_chunks`, allocates the chunks for the initial RX ring.
   void (*enter)(struct weft_dpdk_queue*, struct weft_dpdk_chunks*);
   /// Returns the number of frames; both arrays have `WEFT_DPDK_BATCH` elements.
   uint32_t (*receive)(struct weft_dpdk_queue*, struct weft_dpdk_chunks*, struct weft_dpdk_frame*,
                       struct weft_dpdk_offload*, struct weft_dpdk_receipt*);
-  /// Sends up to a batch of frames that are each in one chunk. Returns how many of the first it
-  /// took, with their chunks; -1 if the link is down.
+  /// Sends up to a batch of single-chunk frames. Returns the number accepted, whose chunks the
+  /// library now owns, or -1 if the link is down.
   int (*send)(struct weft_dpdk_queue*, struct weft_dpdk_chunks*, const struct weft_dpdk_frame*,
               uint32_t count);
-  /// The same for one frame of up to a batch of pieces, each in a chunk of its own. `offload` is
-  /// null, or that of a GSO packet of TCP without a tag, if the link takes such.
+  /// Like `send`, for one multi-buffer frame of up to `WEFT_DPDK_BATCH` chunks. `offload` is NULL
+  /// or, if the link has `takes_gso`, describes an untagged TCP GSO packet.
   int (*send_pieces)(struct weft_dpdk_queue*, struct weft_dpdk_chunks*,
                      const struct weft_dpdk_frame*, uint32_t count,
                      const struct weft_dpdk_offload* offload);
