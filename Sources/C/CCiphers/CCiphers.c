@@ -6,8 +6,7 @@
 #include <stddef.h>
 #include <string.h>
 
-// Intel's library exists for this architecture alone. `CCIPHERS_WITHOUT_LIBRARY` builds here what
-// the others get.
+// libIPSec_MB is x86-64 only. Define `CCIPHERS_WITHOUT_LIBRARY` to build the fallback there too.
 #if defined(__x86_64__) && !defined(CCIPHERS_WITHOUT_LIBRARY)
 
 #include <intel-ipsec-mb.h>
@@ -15,23 +14,22 @@
 
 enum { tag_length = 16 };
 
-/// Filled in once and never freed: threads may use it as long as the process lives. NULL where the
-/// processor lacks what the library needs, which is AES-NI among others, or the library is refused.
+/// The libIPSec_MB function table, initialised once and never freed. NULL if the CPU lacks required
+/// features such as AES-NI, or if the library version is rejected.
 static IMB_MGR* library;
 static uint32_t refused_version;
 
-/// Whether a version is one of `CCIPHERS_KNOWN_RELEASES`, at any level of patches.
+/// Whether `version` is in `CCIPHERS_KNOWN_RELEASES`, at any patch level.
 ///
-/// The table of functions and the contexts are laid out by the header that we are built with.
-/// Before a release is added here, see that its header has the same offsets and sizes for them.
+/// The layouts of the function table and contexts come from the build-time header. Before adding a
+/// release, check that its offsets and sizes are the same.
 static bool is_known(uint32_t version) {
   return (version >= IMB_VERSION(1, 3, 0) && version < IMB_VERSION(1, 6, 0)) ||
          (version >= IMB_VERSION(2, 0, 0) && version < IMB_VERSION(2, 1, 0));
 }
 
-/// Whether the library leaves all behind `CCIPHERS_KEY_ROOM` alone when it expands a key.
-///
-/// It has no call that tells the size, and its header may be another version's.
+/// Tests that key expansion writes at most `CCIPHERS_KEY_ROOM` bytes. The library cannot report the
+/// size, and the build-time header may be from another version.
 static bool key_fits(IMB_MGR* manager) {
   enum { untouched = 0xA5 };
   const uint8_t key[32] = {1};
@@ -87,7 +85,7 @@ uint32_t cciphers_refused_version(void) {
   return refused_version;
 }
 
-/// Zeroes memory in a way that the compiler does not leave out, without a call where it is short.
+/// Zeroes memory without being optimised away. Short lengths need no function call.
 static inline void forget(void* memory, size_t length) {
   memset(memory, 0, length);
   __asm__ volatile("" : : "r"(memory) : "memory");
@@ -122,7 +120,7 @@ bool cciphers_aes256gcm_open(const void* expanded, const uint8_t* nonce, const u
                      associated_length, expected, tag_length);
   forget(&context, sizeof context);
   const bool is_authentic = is_same_tag(expected, tag);
-  // The right tag of somebody's text is a secret.
+  // The correct tag for an untrusted ciphertext must stay secret.
   forget(expected, sizeof expected);
   return is_authentic;
 }
@@ -213,7 +211,7 @@ void cciphers_portable_aes256gcm_seal(const void* expanded, const uint8_t* nonce
                                       const uint8_t* associated, uint64_t associated_length,
                                       const uint8_t* source, uint8_t* text, uint64_t length,
                                       uint8_t* tag) {
-  // It fails only where there is no AES, and then nothing may leave in clear.
+  // Fails only without AES support. Trap so that plaintext is never sent.
   if (crypto_aead_aes256gcm_encrypt_detached_afternm(text, tag, NULL, source, length, associated,
                                                      associated_length, NULL, nonce, expanded) != 0)
     __builtin_trap();

@@ -8,7 +8,7 @@
 #include <string.h>
 #include <sys/select.h>
 
-// Far more than libcurl reads in one turn.
+// Far more than libcurl reads in one `curl_multi_perform`.
 enum { piece_length_max = 32 << 20 };
 
 struct ccurl_transfer {
@@ -44,7 +44,7 @@ static bool set_trust(ccurl_transfer* transfer, const char* authority, const cha
          SET(XOAUTH2_BEARER, token);
 }
 
-// A watch is silent for minutes, so only the kernel's probes show that its server has gone.
+// A Kubernetes watch can be idle for minutes, so only TCP keepalives detect a dead server.
 static bool set_times(ccurl_transfer* transfer, long seconds) {
   return SET(TIMEOUT, seconds) && SET(CONNECTTIMEOUT, 10L) && SET(TCP_KEEPALIVE, 1L) &&
          SET(TCP_KEEPIDLE, 15L) && SET(TCP_KEEPINTVL, 5L);
@@ -110,7 +110,7 @@ void ccurl_wait(ccurl_transfer* const* transfers, size_t count, int milliseconds
     long due = -1;
     curl_multi_fdset(transfers[index]->multi, &reading, &writing, &failing, &own);
     curl_multi_timeout(transfers[index]->multi, &due);
-    // It waits for something that is no socket, and has to be asked again soon.
+    // libcurl has no socket to wait on yet and must be polled again soon.
     if (own < 0 && (due < 0 || due > 50))
       due = 50;
     highest = own > highest ? own : highest;

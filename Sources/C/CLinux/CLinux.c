@@ -30,7 +30,7 @@ int clinux_set_memory_length(int descriptor, size_t length) {
   sigaddset(&refusal, SIGXFSZ);
   pthread_sigmask(SIG_BLOCK, &refusal, &before);
   int result = result_or_error(ftruncate(descriptor, (off_t)length));
-  // The signal was sent to this thread, and is taken here before anybody gets it.
+  // Consume the pending SIGXFSZ before unblocking it.
   if (result == -EFBIG)
     sigtimedwait(&refusal, NULL, &(struct timespec){0});
   pthread_sigmask(SIG_SETMASK, &before, NULL);
@@ -66,7 +66,7 @@ int clinux_allowed_cores(unsigned* cores, size_t capacity) {
 }
 
 int clinux_forbid_dumps(void) {
-  // A program that core_pattern pipes dumps to gets them whatever the limit is: both are needed.
+  // Both are needed: RLIMIT_CORE does not apply when core_pattern is a pipe.
   struct rlimit none = {0, 0};
   int limited = result_or_error(setrlimit(RLIMIT_CORE, &none));
   int hidden = result_or_error(prctl(PR_SET_DUMPABLE, 0, 0, 0, 0));
@@ -133,7 +133,7 @@ int clinux_event(void) { return result_or_error(eventfd(0, EFD_NONBLOCK | EFD_CL
 
 void clinux_event_signal(int descriptor) {
   uint64_t one = 1;
-  // A full counter already wakes the reader, so a refused write loses nothing.
+  // A saturated eventfd already wakes the reader, so a failed write is harmless.
   ssize_t written = write(descriptor, &one, sizeof one);
   (void)written;
 }
@@ -166,8 +166,7 @@ int clinux_poller_ready(int poller, uint32_t* numbers, int capacity) {
 }
 
 int clinux_claim_name(const char* name) {
-  // A leading zero byte makes the name abstract: it belongs to the network namespace, has no file,
-  // and goes with the process.
+  // A leading NUL makes the name abstract: scoped to the network namespace, and released on exit.
   struct sockaddr_un address = {.sun_family = AF_UNIX};
   size_t length = strlen(name);
   if (length > sizeof address.sun_path - 1)

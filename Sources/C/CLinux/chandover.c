@@ -32,7 +32,7 @@ static int open_at(const char* path, int type, bool listens) {
   const struct sockaddr* name = (const struct sockaddr*)&address;
   if (listens)
     unlink(path);
-  // The file gets the mode that the socket has.
+  // The socket file inherits the socket's mode.
   if (listens ? !fchmod(descriptor, 0600) && !bind(descriptor, name, sizeof address) &&
                     !listen(descriptor, 4)
               : !connect(descriptor, name, sizeof address))
@@ -47,7 +47,7 @@ int chandover_listen(const char* path) { return open_at(path, SOCK_SEQPACKET, tr
 int chandover_connect(const char* path) { return open_at(path, SOCK_SEQPACKET, false); }
 
 int chandover_accept(int listener) {
-  // The kernel would hold a descriptor back for all the time that it waits in accept.
+  // Poll first: a blocked accept reserves a descriptor number while it waits.
   if (poll(&(struct pollfd){listener, POLLIN, 0}, 1, -1) < 0)
     return -errno;
   int connection = accept4(listener, NULL, NULL, SOCK_CLOEXEC);

@@ -14,7 +14,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-// What C libraries older than these options lack.
+// Missing from older C libraries.
 #ifndef UDP_SEGMENT
 #define UDP_SEGMENT 103
 #endif
@@ -26,7 +26,7 @@
 #endif
 
 enum {
-  // A socket of both families tells where a packet of IPv4 went in both ways.
+  // A dual-stack socket reports both kinds of pktinfo for an IPv4 packet.
   PLACES_CONTROL = CMSG_SPACE(sizeof(struct in_pktinfo)) + CMSG_SPACE(sizeof(struct in6_pktinfo)),
   RECEIVED_CONTROL = PLACES_CONTROL + 2 * CMSG_SPACE(sizeof(int)),
   SENT_CONTROL = CMSG_SPACE(sizeof(struct in6_pktinfo)) + CMSG_SPACE(sizeof(uint16_t)) +
@@ -66,7 +66,8 @@ static struct in6_addr to_ipv6(struct clinux_address address) {
   return result;
 }
 
-/// Writes an address in its own family, in which sockets of both take it; returns the length.
+/// Writes a sockaddr of the address's own family, which dual-stack sockets accept. Returns its
+/// length.
 static socklen_t write_place(union place* place, struct clinux_address address, uint16_t port) {
   if (is_ipv4(address)) {
     place->ipv4 = (struct sockaddr_in){AF_INET, htons(port), {htonl((uint32_t)address.low)}};
@@ -80,7 +81,7 @@ static int set(int descriptor, int level, int option, int value) {
   return setsockopt(descriptor, level, option, &value, sizeof value) ? -errno : 0;
 }
 
-/// Asks for a buffer beyond the system's limit, and if that is not for us up to the limit.
+/// Forces a socket buffer size, falling back to the system limit if unprivileged.
 static void set_buffer(int descriptor, int forced, int option, int length) {
   if (set(descriptor, SOL_SOCKET, forced, length))
     set(descriptor, SOL_SOCKET, option, length);
@@ -100,7 +101,7 @@ static int prepare_ipv6(int descriptor) {
     error = set(descriptor, IPPROTO_IPV6, IPV6_RECVTCLASS, 1);
   if (!error)
     error = set(descriptor, IPPROTO_IPV6, IPV6_RECVERR, 1);
-  // As the workers and the programs of tc do (RFC 6936).
+  // Accept zero UDP checksums (RFC 6936), as the workers and tc programs do.
   return error ?: set(descriptor, IPPROTO_UDP, UDP_NO_CHECK6_RX, 1);
 }
 
@@ -115,7 +116,7 @@ static int prepare(int descriptor, struct clinux_address address,
     error = set(descriptor, IPPROTO_IP, IP_PKTINFO, 1);
   if (!error)
     error = set(descriptor, IPPROTO_IP, IP_RECVTOS, 1);
-  // At boot the address may come later; it is received at from then on.
+  // At boot, the address may not be configured yet.
   if (!error && !is_any(address))
     error = set(descriptor, IPPROTO_IP, IP_FREEBIND, 1);
   if (!error)
@@ -159,7 +160,7 @@ bool clinux_cuts_datagrams(int descriptor) {
 
 int clinux_set_fragmentation(int descriptor, bool may_fragment) {
   int value = may_fragment ? IP_PMTUDISC_DONT : IP_PMTUDISC_PROBE;
-  // A socket of IPv4 alone refuses these.
+  // These options fail on an IPv4-only socket.
   int discovery = may_fragment ? IPV6_PMTUDISC_WANT : IPV6_PMTUDISC_PROBE;
   if (!set(descriptor, IPPROTO_IPV6, IPV6_MTU_DISCOVER, discovery))
     set(descriptor, IPPROTO_IPV6, IPV6_DONTFRAG, !may_fragment);
@@ -186,7 +187,6 @@ int clinux_take_errors(int descriptor) {
   return reported;
 }
 
-/// Takes what a received message's control messages say.
 static void read_control(struct msghdr* header, struct clinux_received_datagrams* received) {
   for (struct cmsghdr* entry = CMSG_FIRSTHDR(header); entry; entry = CMSG_NXTHDR(header, entry)) {
     if (entry->cmsg_level == IPPROTO_IP && entry->cmsg_type == IP_PKTINFO) {
@@ -197,7 +197,7 @@ static void read_control(struct msghdr* header, struct clinux_received_datagrams
       struct in6_pktinfo info;
       memcpy(&info, CMSG_DATA(entry), sizeof info);
       received->local = from_ipv6(info.ipi6_addr);
-      // Otherwise a packet of IPv6 with a mapped source would pass for one of IPv4.
+      // Stop an IPv6 packet with an IPv4-mapped source from being treated as IPv4.
       if (is_ipv4(received->source) && !is_ipv4(received->local))
         received->source = (struct clinux_address){0, 0};
     } else if (entry->cmsg_level == IPPROTO_IPV6 && entry->cmsg_type == IPV6_TCLASS) {
@@ -244,7 +244,7 @@ int clinux_receive_datagrams(int descriptor, void* buffers, size_t stride,
         .source = sources[index].any.sa_family == AF_INET
                       ? from_ipv4(sources[index].ipv4.sin_addr)
                       : from_ipv6(sources[index].ipv6.sin6_addr),
-        // Both families have it in the same place.
+        // The port has the same offset in both families.
         .source_port = ntohs(sources[index].ipv4.sin_port),
         .length = messages[index].msg_len,
         .is_cut = messages[index].msg_hdr.msg_flags & MSG_TRUNC,

@@ -12,7 +12,7 @@
 enum { BURST_MAX = 64 };
 
 int clinux_open_frame_sender(void) {
-  // Protocol 0 binds to nothing: the socket's queue stays empty.
+  // Protocol 0 receives nothing.
   int descriptor = socket(AF_PACKET, SOCK_RAW | SOCK_CLOEXEC, 0);
   if (descriptor < 0)
     return -errno;

@@ -8,7 +8,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-// By their numbers, as glibc has these calls only from 2.36 on.
+// Uses raw system calls, because glibc has wrappers only from 2.36.
 int clinux_mount_sysfs(void) {
   int context = syscall(SYS_fsopen, "sysfs", FSOPEN_CLOEXEC);
   if (context < 0)

@@ -139,7 +139,7 @@ int clinux_ethtool_feature_names(int descriptor, const char* name, char* names) 
   return (int)count;
 }
 
-/// A word of features for each of two questions, behind what asks them.
+/// A buffer for an ETHTOOL_GFEATURES or ETHTOOL_SFEATURES request.
 union features {
   struct ethtool_gfeatures get;
   struct ethtool_sfeatures set;
@@ -152,7 +152,7 @@ static int get_features(int descriptor, const char* name, union features* found)
   int result = ethtool(descriptor, name, found);
   if (result < 0)
     return result;
-  // The kernel answers with how many words it has.
+  // The kernel sets `size` to its own number of feature words.
   return found->get.size > CLINUX_FEATURE_WORDS_MAX ? -E2BIG : 0;
 }
 
@@ -230,7 +230,7 @@ int clinux_mount_own_sysfs(void) {
 }
 
 int clinux_open_packet_socket(void) {
-  // Protocol 0 binds to nothing: the socket's queue stays empty.
+  // Protocol 0 receives nothing.
   int descriptor = socket(AF_PACKET, SOCK_RAW | SOCK_CLOEXEC, 0);
   return descriptor < 0 ? -errno : descriptor;
 }
@@ -252,8 +252,8 @@ int clinux_send_packet(int descriptor, int interface_index, const void* bytes, s
 }
 
 int clinux_listen_to_arp(int interface_index) {
-  // An announcement is a request for the sender's own address. Offsets count from the frame's first
-  // byte: the operation is at 20, the sender's address at 28, the wanted one at 38.
+  // Accept replies and gratuitous ARP (sender address equals target address). Frame offsets:
+  // operation 20, sender address 28, target address 38.
   struct sock_filter steps[] = {
       BPF_STMT(BPF_LD | BPF_H | BPF_ABS, 20), BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, 2, 5, 0),
       BPF_STMT(BPF_LD | BPF_W | BPF_ABS, 38), BPF_STMT(BPF_MISC | BPF_TAX, 0),
@@ -266,7 +266,7 @@ int clinux_listen_to_arp(int interface_index) {
       .sll_protocol = htons(ETH_P_ARP),
       .sll_ifindex = interface_index,
   };
-  // Protocol 0 hears nothing until the filter is there.
+  // Protocol 0 receives nothing until `bind`, by which time the filter is attached.
   int descriptor = socket(AF_PACKET, SOCK_RAW | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
   if (descriptor < 0) {
     return -errno;

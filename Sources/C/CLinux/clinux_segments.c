@@ -14,9 +14,9 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-/// Bytes that may wait in each direction; the kernel doubles it.
+/// The socket buffer size in bytes, per direction. The kernel doubles it.
 enum { WAITING_LENGTH = 8 << 20 };
-/// The same for what all stations have punted: eight shares of `bpf/punt.h`.
+/// The receive buffer size for punts from all access ports: eight port quotas (`bpf/punt.h`).
 enum { PUNTED_LENGTH = 32 << 20 };
 
 static int set(int descriptor, int level, int option, int value) {
@@ -44,12 +44,12 @@ static int join(int descriptor, int* group) {
          getsockopt(descriptor, SOL_PACKET, PACKET_FANOUT, group, &length);
 }
 
-/// Without a protocol it receives nothing until it is bound.
+/// Opens a packet socket that receives nothing until it is bound.
 static int open_unbound(void) {
   return socket(AF_PACKET, SOCK_RAW | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
 }
 
-/// Has a socket receive what its filter passes.
+/// Configures and binds the socket, and joins the fanout group if given.
 static int begin(int descriptor, int interface_index, int* group) {
   struct sockaddr_ll place = {AF_PACKET, htons(ETH_P_ALL), interface_index};
   return set(descriptor, SOL_PACKET, PACKET_VNET_HDR, 1) ||
@@ -76,7 +76,7 @@ int clinux_open_segments(int interface_index, uint32_t mark, bool is_inverse, in
   return is_failed ? give_up(descriptor) : descriptor;
 }
 
-/// The kernel takes a tag off before any socket sees the frame, if the card has not.
+/// Matches on VLAN metadata, because the NIC or kernel strips the tag before sockets see it.
 static int set_vlan_filter(int descriptor, uint16_t number) {
   struct sock_filter code[] = {
       BPF_STMT(BPF_LD | BPF_W | BPF_ABS, SKF_AD_OFF + SKF_AD_VLAN_TAG_PRESENT),
@@ -100,7 +100,7 @@ int clinux_open_vlan(int interface_index, uint16_t number, int* group) {
   int descriptor = open_unbound();
   if (descriptor < 0)
     return -errno;
-  // A group does not heed the option; the filter does the same at a higher cost.
+  // Fanout groups ignore this option, so the filter repeats the check at a higher cost.
   bool is_failed = set(descriptor, SOL_PACKET, PACKET_IGNORE_OUTGOING, 1) ||
                    set_vlan_filter(descriptor, number) || begin(descriptor, interface_index, group);
   return is_failed ? give_up(descriptor) : descriptor;
@@ -122,7 +122,7 @@ int clinux_replace_socket(int descriptor, int other) {
 }
 
 bool clinux_takes_udp_segments(int descriptor, int interface_index) {
-  // Ethernet, IPv4 and UDP, with twice 16 bytes.
+  // Ethernet, IPv4 and UDP headers, and two 16-byte segments.
   uint8_t frame[74] = {[12] = 8, [14] = 0x45, [17] = 60, [22] = 1, [23] = IPPROTO_UDP, [39] = 40};
   struct iovec vectors[2] = {{0}, {frame, sizeof frame}};
   struct clinux_sent_segment segment = {{1, CLINUX_SEGMENTS_UDP, 42, 16, 34, 6}, 0, 2, 2};
@@ -178,7 +178,7 @@ uint32_t clinux_send_segments(int descriptor, int interface_index, struct iovec*
   for (uint32_t done = 0; done < count;) {
     int sent = sendmmsg(descriptor, messages + done, count - done, 0);
     done += sent > 0 ? sent : 0;
-    // The call ends at the first that fails.
+    // sendmmsg stops at the first failure. Skip that message.
     if (done < count)
       lost += segments[done++].frame_count;
   }

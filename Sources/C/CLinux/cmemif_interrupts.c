@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A client shares the flags of its event counters with us. It can clear O_NONBLOCK and fill a
-// counter, and then write(2) waits for ever. The signal that tells of a completed request of
-// io_submit(2) never waits, so that is what interrupts a client.
+// Non-blocking memif interrupts. The client shares its eventfds' file flags, so it could clear
+// O_NONBLOCK, saturate the counter and block write(2) forever. Interrupts therefore use the
+// completion signal of io_submit(2), which never blocks.
 
 #define _GNU_SOURCE
 #include "cmemif.h"
@@ -17,10 +17,10 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-/// Completions that may wait to be taken.
+/// The maximum number of unreaped AIO completions.
 #define COMPLETIONS_MAX 128
 
-/// Of all workers; 0 if the kernel gives none.
+/// Shared by all workers. 0 if AIO is unavailable.
 static aio_context_t context;
 
 static void make_context(void) { syscall(SYS_io_setup, COMPLETIONS_MAX, &context); }
@@ -38,12 +38,12 @@ bool cmemif_adopt_event(int descriptor) {
 
 void cmemif_interrupt(int descriptor) {
   if (!context) {
-    // Only a client that fills the counter between these two calls can keep us.
+    // This fallback blocks only if the client saturates the counter between the two calls.
     if (poll(&(struct pollfd){descriptor, POLLOUT, 0}, 1, 0) > 0)
       (void)!write(descriptor, &(uint64_t){1}, sizeof(uint64_t));
     return;
   }
-  // An event counter is always readable or writable, so this completes within the call.
+  // An eventfd is always readable or writable, so the request completes immediately.
   struct iocb request = {.aio_lio_opcode = IOCB_CMD_POLL,
                          .aio_fildes = descriptor,
                          .aio_buf = POLLIN | POLLOUT,

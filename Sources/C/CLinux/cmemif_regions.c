@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Seals cannot be asked of a client: DPDK's files of huge pages have none, and a hole can be
-// punched into a sealed one. So a missing page is met in a handler of SIGBUS.
+// Maps memif client memory and handles missing pages with a SIGBUS handler. File seals are no
+// alternative: DPDK's huge page files have none, and a sealed file still allows hole punching.
 
 #define _GNU_SOURCE
 #include "cmemif.h"
@@ -17,12 +17,12 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
-/// Regions of all clients: 16 for each of the 2048 ports that a worker has.
+/// 16 regions for each of a worker's 2048 ports.
 #define WATCHED_MAX 32768
 
-/// A mapped region. Places are changed under `lock`, and read by the handler without it.
+/// The mapped regions. Slots are modified under `lock`; the signal handler reads without it.
 static struct watched {
-  /// 0 while the place is free; written last, and taken away first.
+  /// 0 if the slot is free. Set last and cleared first.
   _Atomic uintptr_t base;
   _Atomic size_t length;
   _Atomic int alarm;
@@ -48,13 +48,13 @@ static void on_bus_error(int number, siginfo_t* info, void* context) {
     errno = saved;
     return;
   }
-  // None of ours: it has the effect that it would have had.
+  // Not in a memif region: defer to the previous signal disposition.
   sigaction(number, &former, NULL);
   if (info->si_code <= 0)
     raise(number);
 }
 
-/// Has the handler see to a region; false if there is no place for it.
+/// Registers a region with the SIGBUS handler. Returns false if the table is full.
 static bool watch(struct cmemif_region* region, int alarm) {
   pthread_mutex_lock(&lock);
   struct sigaction action = {.sa_sigaction = on_bus_error, .sa_flags = SA_SIGINFO | SA_ONSTACK};
@@ -79,7 +79,7 @@ static bool watch(struct cmemif_region* region, int alarm) {
 int cmemif_map(int descriptor, size_t length, int alarm, struct cmemif_region* region) {
   struct statfs system;
   struct stat file;
-  // Only those two have seals to be asked for, and that question goes to no file system.
+  // Only tmpfs and hugetlbfs support F_GET_SEALS, which never calls into a file system.
   if (fcntl(descriptor, F_GET_SEALS) < 0)
     return -EMEDIUMTYPE;
   if (fstatfs(descriptor, &system) || fstat(descriptor, &file))

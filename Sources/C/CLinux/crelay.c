@@ -23,7 +23,7 @@ static int open_socket(const char* path, struct sockaddr_un* address) {
   return descriptor < 0 ? -errno : descriptor;
 }
 
-/// Closes a socket after a call has failed, and gives that call's error.
+/// Closes a socket after a failure and returns the negated errno.
 static int give_up(int descriptor) {
   int error = errno;
   close(descriptor);
@@ -70,8 +70,8 @@ int crelay_connect_as(int client, const char* path) {
     return peer.uid == geteuid() ? connect_to(path) : -EACCES;
   if (setgroups(groups_length / sizeof *groups, groups) != 0)
     return -errno;
-  // With another user than root the capabilities for files go, too. These calls report no failure,
-  // but each gives the value from before.
+  // A non-root fsuid also drops file capabilities. These calls report no errors, so verify them by
+  // reading the values back.
   setfsgid(peer.gid);
   setfsuid(peer.uid);
   int server = (gid_t)setfsgid(-1) == peer.gid && (uid_t)setfsuid(-1) == peer.uid ? connect_to(path)
@@ -90,7 +90,7 @@ int crelay_fork(void) {
 int crelay_pipe(int* ends, int capacity) {
   if (pipe2(ends, O_CLOEXEC | O_NONBLOCK) != 0)
     return -errno;
-  // A smaller one is only slower.
+  // Failure only reduces throughput.
   fcntl(ends[0], F_SETPIPE_SZ, capacity);
   return 0;
 }

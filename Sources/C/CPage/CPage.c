@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "CPage.h"
 
-// #embed is C23; the compiler takes it in every mode and says so.
+// #embed is C23. Clang accepts it in earlier modes with a warning.
 #pragma clang diagnostic ignored "-Wc23-extensions"
 
 static const unsigned char html[] = {

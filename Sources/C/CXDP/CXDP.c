@@ -18,11 +18,10 @@
 
 _Static_assert(sizeof(struct xdp_desc) == 16, "descriptors are 16 bytes");
 
-// libxdp asks for its descriptors without SOCK_CLOEXEC; a child started between its call and this
-// one still inherits them.
+// libxdp omits SOCK_CLOEXEC. A child spawned before this call still inherits the descriptor.
 static void close_on_exec(int descriptor) { fcntl(descriptor, F_SETFD, FD_CLOEXEC); }
 
-// Lets this process lock as much memory as it may ask for; false if it may no more than it could.
+// Raises RLIMIT_MEMLOCK as far as permitted. Returns false if the limit is unchanged.
 static bool raise_lock_limit(void) {
   struct rlimit before, limit = {RLIM_INFINITY, RLIM_INFINITY};
   if (getrlimit(RLIMIT_MEMLOCK, &before) || before.rlim_cur == RLIM_INFINITY)
@@ -48,7 +47,7 @@ bool cxdp_knows_pieces(void) {
   int descriptor = socket(AF_XDP, SOCK_RAW | SOCK_CLOEXEC, 0);
   if (descriptor < 0)
     return false;
-  // Flags are looked at before the interface, of which there is none with this number.
+  // The kernel validates flags before the ifindex, so ENODEV means that the flag is known.
   struct sockaddr_xdp address = {.sxdp_family = AF_XDP, .sxdp_flags = XDP_COPY | CXDP_USE_PIECES};
   int result = bind(descriptor, (struct sockaddr*)&address, sizeof address);
   bool is_known = result && errno == ENODEV;
@@ -60,7 +59,7 @@ int cxdp_open_socket(struct xsk_socket** socket, const char* interface, uint32_t
                      struct xsk_umem* umem, struct xsk_ring_prod* fill,
                      struct xsk_ring_cons* completion, cxdp_rings* rings,
                      const struct xsk_socket_config* configuration) {
-  // libxdp 1.5 would take its own default, and the caller's idea of the rings would be wrong.
+  // libxdp 1.5 would substitute a default ring size that the caller does not know.
   if (!configuration->rx_size || !configuration->tx_size)
     return -EINVAL;
   if (!fill)
@@ -113,7 +112,7 @@ void cxdp_wakeup_by_poll(int descriptor) {
 }
 
 int cxdp_prefer_busy_polling(int descriptor, int budget) {
-  // The time only has to be other than 0: calls that do not wait run the driver once.
+  // Any nonzero timeout works: non-blocking calls poll the driver once.
   int yes = 1, microseconds = 20;
   if (setsockopt(descriptor, SOL_SOCKET, SO_PREFER_BUSY_POLL, &yes, sizeof yes) ||
       setsockopt(descriptor, SOL_SOCKET, SO_BUSY_POLL_BUDGET, &budget, sizeof budget) ||

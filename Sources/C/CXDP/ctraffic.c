@@ -10,7 +10,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-// Our place among the filters: the handle says "weft". Early, and yet not where others put theirs.
+// The filter's handle is "weft" in ASCII. Its priority is early but avoids common values.
 #define PLACE .handle = 0x77656674, .priority = 7
 #define HOOK(name, interface)                                                                      \
   LIBBPF_OPTS(bpf_tc_hook, name, .ifindex = interface, .attach_point = BPF_TC_INGRESS)
@@ -36,7 +36,7 @@ int ctraffic_detach(int interface) {
   return ctraffic_is_attached(interface) ? bpf_tc_detach(&hook, &filter) : 0;
 }
 
-/// Whether one side of a hook is known to have no filter: the list of them ends at once.
+/// Whether one direction of the clsact qdisc has no filters, that is, the dump is empty.
 static bool is_idle(int interface, __u32 side) {
   struct {
     struct nlmsghdr header;
@@ -106,7 +106,7 @@ void ctraffic_inherit(struct bpf_object* object, const char* name) {
 
 bool ctraffic_tells_marks(void) {
   int descriptor = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0), on = 1;
-  // Want of descriptors says nothing of the kernel, and is told by whoever needs the next one.
+  // Descriptor exhaustion says nothing about kernel support, and a later call will report it.
   if (descriptor < 0)
     return true;
   bool is_known =

@@ -18,7 +18,7 @@
 #include "../CPrograms/include/cprograms_layout.h"
 #include "cxdp_query.h"
 
-// libbpf has one printing function for the process; each thread keeps what its own call printed.
+// libbpf's print callback is process-wide, so warnings are collected per thread.
 static _Thread_local char warnings[2048];
 
 static int keep_warning(enum libbpf_print_level level, const char* format, va_list arguments) {
@@ -31,7 +31,7 @@ static int keep_warning(enum libbpf_print_level level, const char* format, va_li
 
 static void set_print(void) { libbpf_set_print(keep_warning); }
 
-// Begins a call into libbpf: nothing is printed to standard error, and old warnings are forgotten.
+// Prepares for a libbpf call: redirects its logging and clears previous warnings.
 static void begin_call(void) {
   static pthread_once_t once = PTHREAD_ONCE_INIT;
   pthread_once(&once, set_print);
@@ -40,7 +40,7 @@ static void begin_call(void) {
 
 const char* cxdp_warnings(void) { return warnings; }
 
-// The caller's own descriptor of something that libbpf closes together with its object.
+// Duplicates a descriptor so that it outlives its libbpf object.
 static int duplicate(int descriptor) {
   if (descriptor < 0)
     return -ENOENT;
@@ -48,12 +48,12 @@ static int duplicate(int descriptor) {
   return copy < 0 ? -errno : copy;
 }
 
-// A copy of the descriptor of a map; -1 for no name.
+// Duplicates a map's descriptor. Returns -1 if `name` is NULL.
 static int map_descriptor(struct bpf_object* opened, const char* name) {
   return name ? duplicate(bpf_object__find_map_fd_by_name(opened, name)) : -1;
 }
 
-// Takes all descriptors, or none and the error of the first that failed.
+// Duplicates all descriptors. On failure, keeps none and returns the first error.
 static int take_descriptors(struct bpf_object* opened, const struct cxdp_object* object,
                             struct cxdp_program* loaded) {
   struct bpf_program* program = bpf_object__find_program_by_name(opened, object->program);
@@ -74,7 +74,7 @@ static int take_descriptors(struct bpf_object* opened, const struct cxdp_object*
   return error;
 }
 
-// Sets `pieces`, the one constant that a program may have, and asks for them where XDP has them.
+// Sets `pieces`, a program's only constant, and enables multi-buffer XDP if supported.
 static int tell_of_pieces(struct bpf_object* opened, enum cprograms_pieces pieces) {
   struct bpf_program* program;
   if (pieces != CPROGRAMS_PIECES_UNKNOWN)
@@ -85,10 +85,10 @@ static int tell_of_pieces(struct bpf_object* opened, enum cprograms_pieces piece
   return constants ? bpf_map__set_initial_value(constants, &value, sizeof value) : 0;
 }
 
-// Fails with an error unless as many descriptors are free as loading a program needs at a time.
+// Checks that enough file descriptors are free to load a program.
 //
-// libbpf tries once in a process what the kernel can do. What it cannot try for want of a
-// descriptor it takes for missing, and no program could be loaded ever after.
+// libbpf caches its feature probes per process. A probe that fails for lack of descriptors would
+// make every later load fail.
 static int check_free_descriptors(void) {
   enum { needed = 16 };
   int descriptors[needed];
@@ -124,7 +124,7 @@ static int load_with(const struct cxdp_object* object, struct cxdp_program* load
   return error;
 }
 
-// A kernel whose XDP knows no pieces refuses the flag that asks for them; the helper came with it.
+// Retries without BPF_F_XDP_HAS_FRAGS on older kernels, detected by a helper added with that flag.
 static int load(const struct cxdp_object* object, struct cxdp_program* loaded,
                 enum cprograms_pieces pieces) {
   int error = load_with(object, loaded, pieces);
@@ -227,7 +227,7 @@ int cxdp_sum_counter(int map, unsigned long long* sum) {
   int count = libbpf_num_possible_cpus();
   if (count < 0)
     return count;
-  // The kernel writes 8 bytes for every CPU that could ever be there.
+  // The kernel writes 8 bytes per possible CPU.
   unsigned long long* values = calloc((size_t)count, sizeof(*values));
   if (!values)
     return -ENOMEM;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The program of one interface, asked for by one message. bpf_xdp_query has the kernel list all
-// interfaces of the namespace, which takes the longer the more ports a host has.
+// Queries one interface's XDP program with a single RTM_GETLINK. bpf_xdp_query dumps every
+// interface, which is slow on hosts with many ports.
 #define _GNU_SOURCE
 #include "cxdp_query.h"
 
@@ -19,15 +19,15 @@
 // The socket lives for one request.
 #define SEQUENCE 1
 
-// Far above any answer: most are below 2 kB, and alternative names or lists of addresses add some.
+// A generous limit: most responses are under 2 kB, plus altnames and address lists.
 #define ANSWER_LIMIT (1 << 20)
 
-// An answer can come only from the kernel that the socket is connected to.
+// The socket is connected so that only the kernel can respond.
 static int open_socket(void) {
   int descriptor = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_ROUTE);
   if (descriptor < 0)
     return -errno;
-  // The kernel answers within the call that sends; this only keeps a fault from blocking for ever.
+  // The kernel responds synchronously, so the timeout is only a safeguard.
   struct timeval patience = {.tv_sec = 5};
   struct sockaddr_nl kernel = {.nl_family = AF_NETLINK};
   if (setsockopt(descriptor, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience) ||
@@ -58,7 +58,7 @@ static int send_request(int descriptor, int interface) {
   return count < 0 ? -errno : 0;
 }
 
-// Returns the length of the answer, which the caller frees, or -errno.
+// Returns the length of the response, which the caller frees, or -errno.
 static ssize_t receive_answer(int descriptor, void** answer) {
   ssize_t length = TEMP_FAILURE_RETRY(recv(descriptor, NULL, 0, MSG_PEEK | MSG_TRUNC));
   if (length < 0)
@@ -81,7 +81,7 @@ static const struct rtattr* find(const struct rtattr* attribute, int left, unsig
   return NULL;
 }
 
-// A number inside IFLA_XDP, of 1 or 4 bytes; 0 if it is not there.
+// Reads a 1- or 4-byte attribute nested in IFLA_XDP. Returns 0 if absent.
 static uint32_t number(const struct rtattr* nest, unsigned int type) {
   const struct rtattr* attribute = find(RTA_DATA(nest), (int)RTA_PAYLOAD(nest), type);
   if (!attribute)
@@ -104,7 +104,7 @@ static struct cxdp_attached read_nest(const struct rtattr* nest) {
   case XDP_ATTACHED_SKB:
     return (struct cxdp_attached){id, CXDP_MODE_GENERIC};
   }
-  // In hardware, or several at once, which the kernel names by mode only.
+  // Offloaded, or attached in several modes, in which case IDs are reported per mode.
   const unsigned int types[] = {IFLA_XDP_HW_PROG_ID, IFLA_XDP_DRV_PROG_ID, IFLA_XDP_SKB_PROG_ID};
   for (int index = 0; !id && index < 3; index++)
     id = number(nest, types[index]);
@@ -142,7 +142,7 @@ static int ask(int descriptor, unsigned int interface, struct cxdp_attached* att
 }
 
 int cxdp_ask_kernel(unsigned int interface, struct cxdp_attached* attached) {
-  // No interface has such an index.
+  // An out-of-range ifindex counts as a missing interface.
   int result = -ENODEV;
   if (interface > 0 && interface <= INT_MAX) {
     int descriptor = open_socket();

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the calls of cxdp_programs.h that ask about interfaces are made of.
+// The netlink query behind `cxdp_query_program`.
 #pragma once
 
 #include "cxdp_programs.h"
 
-// Asks the kernel of the calling thread's network namespace, by a socket that lives for the call.
+// Queries an interface's XDP program in the calling thread's network namespace.
 int cxdp_ask_kernel(unsigned int interface, struct cxdp_attached* attached);

@@ -45,7 +45,7 @@ int cxdp_write_number(int folder, const char* name, uint64_t value) {
   return result;
 }
 
-// Name and number alone may be the same in two namespaces.
+// Also compares MAC addresses, because name and ifindex can coincide across namespaces.
 static bool is_folder_of(int folder, const char* interface) {
   struct ifreq request = {0};
   snprintf(request.ifr_name, sizeof request.ifr_name, "%s", interface);

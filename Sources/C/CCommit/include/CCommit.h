@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Which commit a program was built from. Only `weftd` imports it, so that a commit has nothing else
-// compiled again.
+// The Git commit that the binary was built from. Only `weftd` imports this module, so that a new
+// commit does not cause other modules to be recompiled.
 
 #pragma once
 
 #include <stdint.h>
 
-/// A byte of what `packaging/commit` printed when `.ci/swift` made this build; 0 behind its end,
-/// and everywhere in any other build.
+/// Returns one byte of the commit string from `packaging/commit`. Returns 0 past the end, or if the
+/// build was not made by `.ci/swift`.
 uint8_t ccommit_byte(uint8_t offset);

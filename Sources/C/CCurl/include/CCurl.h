@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// One request of HTTPS by libcurl, whose answer is read piece by piece. Swift cannot call libcurl
-// itself: its options are set by a function with a variable number of arguments.
+// HTTPS requests with streamed responses, using libcurl. Swift cannot call libcurl directly because
+// `curl_easy_setopt` is variadic.
 
 #ifndef CCURL_H
 #define CCURL_H
@@ -12,37 +12,36 @@
 
 typedef struct ccurl_transfer ccurl_transfer;
 
-/// What has come of a transfer. Its pointers are good until the next call.
+/// The state of a transfer. Pointers are valid until the next call.
 typedef struct {
-  /// What has arrived of the body since the call before.
+  /// Response body bytes received since the previous call.
   const uint8_t* bytes;
   size_t length;
-  /// The status of HTTP; 0 until it has arrived.
+  /// The HTTP status code, or 0 if not yet received.
   long status;
-  /// The seconds of the field `Retry-After`; 0 without one.
+  /// The `Retry-After` header in seconds, or 0 if absent.
   long retry_after;
   bool is_over;
-  /// Why it broke off; NULL if it did not.
+  /// The error message, or NULL.
   const char* failure;
 } ccurl_progress;
 
-/// Begins a GET, or a PATCH if `patch` is not NULL, that may take `seconds` in all.
+/// Starts a GET, or a PATCH if `patch` is not NULL, with a total timeout of `seconds`.
 ///
-/// Only the certificates in the file `authority` are trusted. No proxy is used, and no redirection
-/// followed. All texts are copied. NULL if libcurl refuses.
+/// Trusts only the CA file `authority`, uses no proxy and follows no redirects. Copies all strings.
+/// Returns NULL on failure.
 ccurl_transfer* ccurl_open(const char* url, const char* authority, const char* token,
                            const char* patch, long seconds);
 
-/// Waits at most so long for something to happen.
+/// Waits up to `milliseconds` for I/O and advances the transfer.
 ccurl_progress ccurl_advance(ccurl_transfer* transfer, int milliseconds);
 
-/// Returns when one of some transfers can be advanced, upon a signal, or after so long.
+/// Blocks until a transfer is ready, a signal arrives or the timeout expires.
 void ccurl_wait(ccurl_transfer* const* transfers, size_t count, int milliseconds);
 
-/// Ends a transfer, be it over or not.
 void ccurl_close(ccurl_transfer* transfer);
 
-/// Gives the kernel what answers have taken and is free again; Swift does not see `malloc_trim`.
+/// Returns free heap memory to the kernel. Swift cannot call `malloc_trim` directly.
 void ccurl_trim_memory(void);
 
 #endif

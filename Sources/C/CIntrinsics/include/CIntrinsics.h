@@ -1,21 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the processor can do and Swift has no word for: ordered accesses to memory that another
-// thread, or the kernel, writes as well; prefetch; pause; the time-stamp counter.
+// CPU intrinsics that Swift lacks: atomic access to shared memory, prefetch, pause and the
+// time-stamp counter.
 //
-// Swift's own atomics own their storage. The words touched here live in mapped memory, and the
-// kernel is on the other side of some of them, so the ordering is given per access.
+// Swift's atomics own their storage, so they cannot be used on mapped memory, some of which is
+// shared with the kernel.
 
 #pragma once
 
 #include <stdint.h>
 
-/// Reads a word another side publishes with a release store.
 static inline uint32_t cintrinsics_load_acquire_32(const uint32_t* word) {
   return __atomic_load_n(word, __ATOMIC_ACQUIRE);
 }
 
-/// Publishes a word; everything written before is seen by whoever acquires it.
 static inline void cintrinsics_store_release_32(uint32_t* word, uint32_t value) {
   __atomic_store_n(word, value, __ATOMIC_RELEASE);
 }
@@ -48,32 +46,30 @@ static inline void cintrinsics_store_relaxed_8(uint8_t* byte, uint8_t value) {
   __atomic_store_n(byte, value, __ATOMIC_RELAXED);
 }
 
-/// Adds to a word that several write.
 static inline void cintrinsics_add_relaxed_64(uint64_t* word, uint64_t value) {
   __atomic_fetch_add(word, value, __ATOMIC_RELAXED);
 }
 
-/// Adds to a word that several write and returns what it was before, to each something else.
+/// Adds atomically and returns the previous value.
 static inline uint64_t cintrinsics_fetch_add_relaxed_64(uint64_t* word, uint64_t value) {
   return __atomic_fetch_add(word, value, __ATOMIC_RELAXED);
 }
 
-/// Sets a word if it is `expected`; returns what it was, which is `expected` only if it was set.
+/// Strong compare-and-swap. Returns the previous value, which equals `expected` on success.
 static inline uint64_t cintrinsics_compare_exchange_relaxed_64(uint64_t* word, uint64_t expected,
                                                                uint64_t value) {
   __atomic_compare_exchange_n(word, &expected, value, 0, __ATOMIC_RELAXED, __ATOMIC_RELAXED);
   return expected;
 }
 
-/// The same for a word that hands other memory from one owner to the next: it acquires and
-/// releases.
+/// Compare-and-swap with acquire-release ordering, for transferring ownership of memory.
 static inline uint64_t cintrinsics_compare_exchange_64(uint64_t* word, uint64_t expected,
                                                        uint64_t value) {
   __atomic_compare_exchange_n(word, &expected, value, 0, __ATOMIC_ACQ_REL, __ATOMIC_ACQUIRE);
   return expected;
 }
 
-/// Sets a word and returns what it was before; a full barrier.
+/// Swaps atomically with a full barrier and returns the previous value.
 static inline uint32_t cintrinsics_exchange_32(uint32_t* word, uint32_t value) {
   return __atomic_exchange_n(word, value, __ATOMIC_SEQ_CST);
 }
@@ -85,7 +81,6 @@ static inline void cintrinsics_fence_acquire(void) { __atomic_thread_fence(__ATO
 
 static inline void cintrinsics_fence_release(void) { __atomic_thread_fence(__ATOMIC_RELEASE); }
 
-/// Asks for the cache line of `address`, to be read soon.
 static inline void cintrinsics_prefetch(const void* address) { __builtin_prefetch(address, 0, 3); }
 
 /// Tells the core that this is a spin loop.
@@ -97,16 +92,16 @@ static inline void cintrinsics_pause(void) {
 #endif
 }
 
-/// A count of a counter with this frequency, in ticks of which a second has 2 to 4 billion.
+/// Scales a counter running at `hertz` to ticks of 2 to 4 GHz.
 ///
-/// Counters of arm64 have anything from 1 MHz to over 1 GHz. One that is faster than 4 GHz, or
-/// whose frequency the firmware has not told, is taken as it is.
+/// arm64 counters range from 1 MHz to over 1 GHz. The count is returned unchanged if the frequency
+/// is unknown or above 4 GHz.
 static inline uint64_t cintrinsics_ticks_of(uint64_t count, uint32_t hertz) {
   const uint32_t hertz_max = 4000000000;
   return hertz == 0 || hertz > hertz_max ? count : count * (hertz_max / hertz);
 }
 
-/// The time, in ticks of a constant rate that is about a processor's clock: some billion a second.
+/// Reads a constant-rate clock that ticks at a few GHz, roughly the CPU frequency.
 static inline uint64_t cintrinsics_ticks(void) {
 #if defined(__x86_64__)
   return __builtin_ia32_rdtsc();

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Linux's own calls that Swift's import of the C library leaves out: macros, variadic functions,
-// functions behind feature macros, and what a netlink message needs from C.
+// Wrappers for Linux interfaces that Swift cannot import from the C library: macros, variadic
+// functions, functions behind feature macros, and netlink helpers.
 
 #pragma once
 

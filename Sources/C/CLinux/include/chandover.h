@@ -1,34 +1,32 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Unix sockets for messages with descriptors, by which one daemon hands over to the next.
-// Whatever can fail returns a negative errno.
+// Unix sockets that pass file descriptors from the old daemon to the new one. Functions return a
+// negated errno on failure.
 
 #pragma once
 
 #include <stddef.h>
 
-/// Descriptors that a message may have, which is the kernel's limit.
+/// The kernel's limit on descriptors per message (SCM_MAX_FD).
 #define CHANDOVER_DESCRIPTOR_COUNT 253
 
-/// Listens at a path that only its owner may connect to, in the place of what is there.
+/// Listens on a socket with mode 0600, replacing any file at `path`.
 int chandover_listen(const char* path);
 
-/// Connects to one.
 int chandover_connect(const char* path);
 
 /// Waits for a connection; fails once the socket is shut down.
 int chandover_accept(int listener);
 
-/// The process at the other end, 0 if it is in another namespace; -EPERM if it is not root's.
+/// Returns the peer's PID, 0 if it is outside this PID namespace, or -EPERM if it is not root.
 int chandover_peer(int connection);
 
-/// The same of whoever listens at the path of a stream socket.
+/// Like `chandover_peer`, for the process listening on the stream socket at `path`.
 int chandover_listener(const char* path);
 
-/// Sends one message.
 int chandover_send(int connection, const char* text, const int* descriptors, size_t count);
 
-/// Waits so long for one message and returns its length, 0 at the end. `descriptors` has room for
-/// as many as there can be, and `count` becomes their number.
+/// Waits up to `seconds` for a message. Returns its length, or 0 at EOF. `descriptors` must have
+/// CHANDOVER_DESCRIPTOR_COUNT elements; `count` is set to the number received.
 int chandover_receive(int connection, int seconds, void* bytes, size_t capacity, int* descriptors,
                       size_t* count);

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Many UDP datagrams with one call: what recvmmsg and sendmmsg need of control messages
-// and arrays of headers. Functions return 0 or more, or a negated errno; none of them waits.
-// Addresses and ports are numbers in the host's byte order.
+// Non-blocking batched UDP I/O using recvmmsg and sendmmsg. Functions return a negated errno on
+// failure. Addresses and ports are in host byte order.
 #pragma once
 
 #include <stdbool.h>
@@ -10,85 +9,81 @@
 #include <stdint.h>
 #include <sys/uio.h>
 
-/// Messages that one call receives or sends at most.
+/// The maximum number of messages per call.
 enum {
   CLINUX_RECEIVED_MAX = 16,
   CLINUX_SENT_MAX = 64,
 };
 
-/// Errors that one call takes off a socket's queue at most.
+/// The maximum number of errors that one `clinux_take_errors` call dequeues.
 enum { CLINUX_ERRORS_MAX = 64 };
 
-/// An address of IPv6 in two halves, or one of IPv4 in its mapped form (RFC 4291, 2.5.5.2).
+/// An IPv6 address, or an IPv4-mapped address (RFC 4291, 2.5.5.2).
 struct clinux_address {
   uint64_t high;
   uint64_t low;
 };
 
-/// A message that was received: one datagram, or as many as the kernel joined (UDP_GRO).
+/// A received datagram, or several coalesced by UDP_GRO.
 struct clinux_received_datagrams {
   struct clinux_address source;
-  /// Where it was sent to.
+  /// The destination address.
   struct clinux_address local;
   uint16_t source_port;
-  /// Bytes of each of the joined datagrams, of which the last may be shorter; 0 for one datagram.
+  /// The GRO segment size (the last may be shorter), or 0 for a single datagram.
   uint16_t segment_length;
   uint32_t length;
-  /// Whether it was longer than its buffer.
+  /// Whether the message was truncated.
   bool is_cut;
   /// DSCP and ECN.
   uint8_t traffic_class;
 };
 
-/// A message to be sent: one datagram, or as many as the kernel shall cut it into (UDP_SEGMENT).
+/// A datagram to send, or several to be segmented by UDP_SEGMENT.
 struct clinux_sent_datagrams {
   struct clinux_address destination;
-  /// Our own address; 0.0.0.0 lets the kernel choose.
+  /// The local address. 0.0.0.0 lets the kernel choose.
   struct clinux_address source;
   uint16_t destination_port;
-  /// Bytes of each datagram, of which the last may be shorter; 0 for one datagram.
+  /// The GSO segment size (the last may be shorter), or 0 for a single datagram.
   uint16_t segment_length;
-  /// Which of the pieces it is made of.
+  /// The message's range in the iovec array.
   uint32_t first_piece;
   uint32_t piece_count;
   /// DSCP and ECN.
   uint8_t traffic_class;
 };
 
-/// How a UDP socket is opened.
 struct clinux_datagram_options {
-  /// Where it is bound; 0.0.0.0 is all addresses of IPv4, and :: all of both families, or of IPv4
-  /// alone where the host has no IPv6 or somebody else has that family's port.
+  /// The bind address. :: is dual-stack, and falls back to 0.0.0.0 if IPv6 is unavailable or the
+  /// IPv6 port is in use.
   struct clinux_address address;
   uint16_t port;
-  /// Whether other sockets of ours are bound to the same port.
+  /// Enables SO_REUSEPORT.
   bool is_shared;
-  /// Whether the kernel is to join what it receives.
+  /// Enables UDP_GRO.
   bool is_joined;
-  /// Whether it drops all that comes, and only sends.
+  /// Makes the socket send-only by dropping all input.
   bool is_deaf;
-  /// Bytes that may wait in either direction, as far as we are allowed to have so many.
+  /// The requested send and receive buffer size in bytes.
   uint32_t buffer_length;
 };
 
-/// Opens a UDP socket that tells where what it receives was sent to, and sets DF in what it sends.
-/// Returns a descriptor.
+/// Opens a UDP socket that reports destination addresses and sets DF. Returns its descriptor.
 ///
-/// It hears of errors (IP_RECVERR), as otherwise the kernel says of a datagram that a full queue of
-/// the interface dropped that it was sent. So it also hears of what routers and hosts report, each
-/// once and in place of sending or receiving: `clinux_take_errors` tells.
+/// IP_RECVERR is enabled so that qdisc drops are reported as send errors. As a side effect, each
+/// ICMP error fails one send or receive call; see `clinux_take_errors`.
 int clinux_open_datagrams(const struct clinux_datagram_options* options);
 
-/// Whether the kernel cuts datagrams (UDP_SEGMENT).
+/// Whether the kernel supports UDP_SEGMENT.
 bool clinux_cuts_datagrams(int descriptor);
 
-/// Sets DF in what the socket sends from here on, or leaves it out so that routers may fragment.
-/// With DF the kernel goes by the interface's MTU alone. Routers of IPv6 never fragment, so there
-/// the kernel does, by the path MTU that it has learned.
+/// Clears or sets DF on outgoing packets. With DF, the kernel checks only the interface MTU.
+/// Without it, the kernel fragments IPv6 to the cached path MTU, since IPv6 routers do not.
 int clinux_set_fragmentation(int descriptor, bool may_fragment);
 
-/// Takes errors off the socket's queue; returns how many of them were about earlier datagrams, and
-/// reported by routers or hosts. If there are some, whoever was told an error may try again.
+/// Drains the socket's error queue and returns the number of ICMP errors. These concern earlier
+/// datagrams, so if there are any, the failed call can be retried.
 int clinux_take_errors(int descriptor);
 
 /// Receives up to `count` messages, message i at `buffers + i * stride`. Returns how many.

@@ -2,7 +2,6 @@
 
 #pragma once
 
-/// Mounts a sysfs that shows the interfaces of the calling thread's network namespace, read-only
-/// and nowhere in the tree of files: only whoever has the descriptor sees it, and it goes with
-/// that. Returns a descriptor of its root, closed on exec, or -errno.
+/// Creates a detached, read-only sysfs mount for the calling thread's network namespace. Returns a
+/// close-on-exec descriptor of its root, or -errno. Closing the descriptor unmounts it.
 int clinux_mount_sysfs(void);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What HostNetwork needs of the kernel and cannot call from Swift: macros, unions,
-// calls hidden behind feature macros. Functions return 0 or more, or a negated errno.
+// Netlink, ethtool and namespace calls for HostNetwork that Swift cannot make directly. Functions
+// return a negated errno on failure.
 #pragma once
 
 #include <linux/if_link.h>
@@ -28,7 +28,7 @@ enum {
   CLINUX_ARPHRD_ETHER = 1,
 };
 
-/// Opens a file only to look at it; <fcntl.h> has it behind a feature macro.
+/// O_PATH, which <fcntl.h> hides behind a feature macro.
 enum {
   CLINUX_O_PATH = 010000000,
 };
@@ -40,13 +40,13 @@ enum {
   CLINUX_ETHTOOL_SGSO = 0x24,
 };
 
-/// Features of interfaces: words of 32 that there are at most, and bytes of a name.
+/// The maximum number of 32-bit ethtool feature words, and the size of a feature name.
 enum {
   CLINUX_FEATURE_WORDS_MAX = 8,
   CLINUX_FEATURE_NAME_LENGTH = 32,
 };
 
-/// Numbers of queues a driver reports with ETHTOOL_GCHANNELS, in use now.
+/// The current queue counts from ETHTOOL_GCHANNELS.
 struct clinux_channels {
   uint32_t receive;
   uint32_t transmit;
@@ -57,11 +57,11 @@ struct clinux_channels {
 /// buffer (0 leaves either alone). Options an older kernel lacks are skipped.
 int clinux_netlink_prepare(int descriptor, uint32_t timeout_milliseconds, uint32_t buffer_length);
 
-/// Has the socket hear multicasts of every network namespace that has a number in the socket's own.
+/// Enables multicast reception from every network namespace that has an nsid in the socket's own.
 int clinux_netlink_listen_everywhere(int descriptor);
 
-/// A datagram's circumstances: the port of its sender, the number of the namespace it is about (-1
-/// for the socket's own), and whether it was longer than the buffer.
+/// Netlink datagram metadata: the sender's port ID, the nsid (-1 for the socket's own namespace)
+/// and truncation.
 struct clinux_netlink_datagram {
   uint32_t sender;
   int32_t name_space;
@@ -78,24 +78,23 @@ int clinux_ethtool_get(int descriptor, const char* name, uint32_t command, uint3
 /// Writes a one-word ethtool value of an interface.
 int clinux_ethtool_set(int descriptor, const char* name, uint32_t command, uint32_t value);
 
-/// Writes the names of all features, each CLINUX_FEATURE_NAME_LENGTH bytes after the one before;
-/// returns how many there are. There is room for all that CLINUX_FEATURE_WORDS_MAX words have.
+/// Writes all feature names and returns their count. `names` must hold 32 *
+/// CLINUX_FEATURE_WORDS_MAX entries of CLINUX_FEATURE_NAME_LENGTH bytes.
 int clinux_ethtool_feature_names(int descriptor, const char* name, char* names);
 
-/// Switches the features of a set off, as far as the driver lets anybody do that, and leaves those
-/// in the set that are on nevertheless. The set has CLINUX_FEATURE_WORDS_MAX words.
+/// Disables the features in a bitmap of CLINUX_FEATURE_WORDS_MAX words. On return, the bitmap holds
+/// the features that could not be disabled.
 int clinux_ethtool_disable(int descriptor, const char* name, uint32_t* features);
 
-/// 1 if the feature of a number is on, and else 0.
+/// Returns 1 if the feature with this index is active, otherwise 0.
 int clinux_ethtool_is_on(int descriptor, const char* name, uint32_t feature);
 
 /// Reads the driver's name, always terminated.
 int clinux_ethtool_driver(int descriptor, const char* name, char* driver, size_t length);
 
-/// Reads the numbers of channels in use.
 int clinux_ethtool_channels(int descriptor, const char* name, struct clinux_channels* channels);
 
-/// Whether the descriptor is a file of nsfs, as all namespaces are.
+/// Whether the descriptor refers to a namespace (an nsfs file).
 int clinux_is_namespace_file(int descriptor);
 
 /// Whether the namespace is a network namespace.
@@ -110,17 +109,16 @@ int clinux_leave_for_new_network_namespace(void);
 /// Calls `posix_spawn_file_actions_addclosefrom_np`, a GNU extension that Swift does not import.
 void clinux_spawn_close_from(void* actions, int first);
 
-/// Shows the calling thread, and no other, /sys as of its network namespace.
+/// Mounts /sys for the calling thread's network namespace, in a private mount namespace.
 int clinux_mount_own_sysfs(void);
 
-/// Opens a packet socket that sends and receives nothing by itself.
+/// Opens a send-only packet socket.
 int clinux_open_packet_socket(void);
 
 /// Sends one Ethernet frame out of an interface.
 int clinux_send_packet(int descriptor, int interface_index, const void* bytes, size_t length);
 
-/// Opens a packet socket that hears answers and announcements of ARP on an interface, does not wait
-/// for them, and can send.
+/// Opens a non-blocking packet socket that receives ARP replies and gratuitous ARP, and can send.
 int clinux_listen_to_arp(int interface_index);
 
 /// Writes the text of an errno number, always terminated.

@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the driver for memif needs of C: messages with descriptors, a client's memory mapped so that
-// no change of it can end this process, interrupts that never wait, and accesses to shared words
-// that the compiler may neither repeat nor leave out.
+// C support for the memif driver: descriptor passing, crash-proof mapping of client memory,
+// non-blocking interrupts, and atomic access to shared words.
 //
-// Functions that can fail return -errno.
+// Functions return -errno on failure.
 
 #pragma once
 
@@ -12,47 +11,46 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/// Takes a connection that waits at a listening socket; neither call on it will wait.
+/// Accepts a connection as a non-blocking socket.
 int cmemif_accept(int listener);
 
-/// Receives one message of at most `capacity` bytes and returns its length; 0 at the end, and
-/// -EMSGSIZE for a longer one. `descriptor` becomes the one that came with it, or -1.
+/// Receives a message. Returns its length, 0 at EOF, or -EMSGSIZE if it exceeds `capacity`. Sets
+/// `descriptor` to the passed descriptor, or -1.
 int cmemif_receive(int connection, void* bytes, size_t capacity, int* descriptor);
 
 /// Sends one message, with a descriptor unless that is negative.
 int cmemif_send(int connection, const void* bytes, size_t length, int descriptor);
 
-/// A client's file, mapped.
+/// A mapped region of client memory.
 struct cmemif_region {
   void* base;
-  /// Bytes that are mapped.
   size_t length;
-  /// Whether it is of huge pages, which come from a pool and not from this process's allowance.
+  /// Whether the region uses huge pages, which are not charged to this process's memory limit.
   bool is_huge;
-  /// Its place among all that are watched.
+  /// The region's slot in the SIGBUS handler's table.
   unsigned place;
 };
 
-/// Maps `length` bytes of a file; -EMEDIUMTYPE if it is neither of tmpfs nor of hugetlbfs, as a
-/// page of any other could take for ever, and -ERANGE if it is shorter.
+/// Maps `length` bytes of a file. Returns -ERANGE if it is too short, or -EMEDIUMTYPE unless it is
+/// on tmpfs or hugetlbfs, since other page faults could block indefinitely.
 ///
-/// Should a page of it be gone when it is touched, all of it becomes private zeros and the event
-/// counter `alarm` is signalled, in place of SIGBUS.
+/// If an access would raise SIGBUS, the region is replaced with private zero pages and the eventfd
+/// `alarm` is signalled.
 int cmemif_map(int descriptor, size_t length, int alarm, struct cmemif_region* region);
 
-/// Whether that has happened.
+/// Whether the region was replaced with zero pages after a SIGBUS.
 bool cmemif_is_lost(const struct cmemif_region* region);
 
-/// Unmaps a region that nobody touches any more.
+/// Unmaps a region, which must no longer be in use.
 void cmemif_unmap(const struct cmemif_region* region);
 
-/// Whether a descriptor is an event counter; if so, `cmemif_interrupt` is ready for it.
+/// Checks that the descriptor is an eventfd and prepares for `cmemif_interrupt`.
 bool cmemif_adopt_event(int descriptor);
 
-/// Signals a client's event counter without waiting, whatever the client has done to it.
+/// Signals a client's eventfd without blocking, even if the client cleared O_NONBLOCK.
 void cmemif_interrupt(int descriptor);
 
-/// Sets a client's event counter to zero without waiting.
+/// Resets a client's eventfd without blocking.
 void cmemif_clear(int descriptor);
 
 static inline uint16_t cmemif_load_16(const void* word) {
@@ -63,11 +61,10 @@ static inline void cmemif_store_16(void* word, uint16_t value) {
   __atomic_store_n((uint16_t*)word, value, __ATOMIC_RELEASE);
 }
 
-/// Asks for the cache line of `address`, to be written soon.
 static inline void cmemif_prefetch_for_writing(const void* address) {
 #if defined(__x86_64__)
-  // The builtin asks for reading unless every processor of the target knows this instruction; those
-  // that do not know it pass over it.
+  // The builtin emits a read prefetch on baseline x86-64. CPUs without PREFETCHW treat it as a
+  // no-op.
   __asm__ volatile("prefetchw %0" : : "m"(*(const char*)address));
 #else
   __builtin_prefetch(address, 1, 3);

@@ -1,28 +1,27 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the proxy for Docker's API needs of the kernel and Glibc hides from Swift. Each function
-// gives a negative errno if it fails. Descriptors do not block, and are closed at exec.
+// System calls for the Docker API proxy that Swift cannot import. Functions return a negated errno
+// on failure. Descriptors are non-blocking and close-on-exec.
 
 #pragma once
 
 #include <stddef.h>
 
-/// Listens at a unix socket that everybody may connect with, in the place of what was there.
+/// Listens on a world-writable Unix socket, replacing any socket at `path`.
 int crelay_listen(const char* path);
 
-/// The next connection of a listener.
 int crelay_accept(int listener);
 
-/// Connects with a unix socket by the rights of the user and groups at the other end of `client`.
+/// Connects to a Unix socket with the file permissions of `client`'s peer.
 ///
-/// Only for a process with one thread. Unless that is root's, other users are refused.
+/// The process must be single-threaded. Unless it runs as root, other users are rejected.
 int crelay_connect_as(int client, const char* path);
 
 /// As fork(2).
 int crelay_fork(void);
 
-/// Makes a pipe of about `capacity` bytes; `ends` has room for two.
+/// Creates a pipe of about `capacity` bytes. `ends` must have two elements.
 int crelay_pipe(int* ends, int capacity);
 
-/// Moves at most `count` bytes to or from a pipe without a copy; gives their number.
+/// Splices up to `count` bytes to or from a pipe. Returns the number moved.
 long crelay_splice(int source, int sink, size_t count);

@@ -4,14 +4,14 @@
 
 #include <stdint.h>
 
-/// 1 if something keeps the clock right, 0 if nothing does, or a negative `errno`.
+/// Returns 1 if the system clock is synchronised, 0 if not, or a negated errno.
 int csurvey_clock_is_kept(void);
 
-/// 0 if a socket of AF_XDP can be opened, or a negative `errno`.
+/// Returns 0 if an AF_XDP socket can be opened, or a negated errno.
 int csurvey_try_packet_socket(void);
 
-/// Writes the numbers of up to `count` programs of tcx at an interface's ingress; returns how many
-/// there are, or a negative errno, as before Linux 6.6.
+/// Writes the IDs of up to `count` tcx ingress programs. Returns their total count, or a negated
+/// errno (always before Linux 6.6).
 int csurvey_tcx_programs(int interface, uint32_t* numbers, uint32_t count);
 
 /// Writes up to `length` bytes of the name of a BPF program; nothing if it is gone.

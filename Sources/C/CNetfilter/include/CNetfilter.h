@@ -9,9 +9,8 @@
 /// Returns freed heap memory to the kernel; Swift does not import `malloc_trim`.
 void cnetfilter_trim_memory(void);
 
-/// The rules of a table of legacy iptables, as the kernel lays them out; the caller frees them.
+/// Returns the raw entries of a legacy iptables table, which the caller must free, or NULL.
 ///
-/// Writes their `length` in bytes, and into `starts` for each of the five hooks where its chain
-/// begins, or -1. NULL if they cannot be read. Asking makes the kernel load the table: ask only for
-/// those that /proc/net/ip_tables_names lists.
+/// Sets `length` in bytes, and `starts` to the chain offset (or -1) of each of the five hooks. The
+/// query loads the table, so pass only names from /proc/net/ip_tables_names.
 void* cnetfilter_legacy_table(const char* name, uint32_t* length, int32_t* starts);

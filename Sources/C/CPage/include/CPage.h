@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The files of the live page, embedded; each is UTF-8 and ends with a zero.
+// The HTML, CSS and JavaScript of the live flow monitoring page, embedded in the binary as
+// NUL-terminated UTF-8 strings.
 
 #pragma once
 

@@ -1,24 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Asks weftd for its state each second, and draws it. Whatever others have named becomes a text
-// node or an attribute, and is never parsed as markup.
+// Polls weftd every second and renders its state. Untrusted names are inserted only as text nodes
+// or attributes, never parsed as markup.
 "use strict";
 
 const SVG = "http://www.w3.org/2000/svg";
-/** Up to so many hosts all links are drawn, and those of this host have a caption. */
+/** The largest host count for which all links are drawn and local links are labelled. */
 const SMALL_MESH = 10;
-/** Clients, and servers, in the picture at most. */
+/** The maximum number of clients, and of servers, in the diagram. */
 const TALKER_COUNT = 14;
 const GRAVITY = { bad: 0, doubtful: 1, good: 2 };
 
-/** By name, the hosts that were there earlier, so that one that is cut off stays in sight. */
+/** Previously seen hosts by name, so that disconnected hosts stay visible. */
 const known = new Map();
-/** The same for links between other hosts. */
+/** Previously seen links between other hosts. */
 const between = new Map();
-/** The state before this one. */
+/** The state from the previous poll. */
 let earlier = null;
 
-// --- Elements and words --------------------------------------------------------------------------
+// --- DOM and formatting helpers ------------------------------------------------------------------
 
 function fill(node, attributes, children) {
   for (const [name, value] of Object.entries(attributes)) node.setAttribute(name, value);
@@ -30,14 +30,14 @@ const html = (tag, attributes, ...rest) => fill(document.createElement(tag), att
 const svg = (tag, attributes, ...rest) =>
   fill(document.createElementNS(SVG, tag), attributes, rest);
 
-/** Leaves alone what has not changed, so that a selection or a tooltip stays. */
+/** Updates only changed content, to preserve selections and tooltips. */
 function show(id, ...children) {
   const old = document.getElementById(id);
   const next = fill(old.cloneNode(), {}, children);
   if (!next.isEqualNode(old)) old.replaceChildren(...next.childNodes);
 }
 
-/** A cell is a text, or a text with its class. */
+/** Each cell is a string, optionally paired with a CSS class. */
 function table(id, titles, rows, otherwise) {
   const cell = (one) => {
     const [text, tint] = Array.isArray(one) ? one : [one, ""];
@@ -64,7 +64,7 @@ function duration(seconds) {
 const cut = (text, length) => (text.length > length ? `${text.slice(0, length - 1)}…` : text);
 const sum = (values) => values.reduce((all, one) => all + one, 0);
 
-/** How fast a counter of the state has grown since the last one, in a second. */
+/** Returns a counter's rate per second since the previous poll. */
 function rate(state, counter) {
   if (!earlier) return 0;
   const growth = counter(state) - counter(earlier);
@@ -73,7 +73,7 @@ function rate(state, counter) {
 
 // --- The mesh ------------------------------------------------------------------------------------
 
-/** What there is to say of this host's link to a peer, by all connections with it. */
+/** Summarises the link to a peer across all connections with it. */
 function describe(connections) {
   const link = connections.find((one) => one.state === "established")
     ?? connections.find((one) => one.via) ?? connections[0];
@@ -96,7 +96,7 @@ function describe(connections) {
   };
 }
 
-/** All other hosts in the order of their names, each with its link. */
+/** Returns the other hosts and their links, sorted by name. */
 function peersOf(state) {
   const own = state.hosts[0]?.name;
   for (const host of state.hosts.slice(1)) known.set(host.name, host.nickname || host.name);
@@ -110,7 +110,7 @@ function peersOf(state) {
     .sort((left, right) => left.title.localeCompare(right.title, "en", { numeric: true }));
 }
 
-/** The links between other hosts that have been established, each with whether it is now. */
+/** Returns all links seen between other hosts, and whether each is still established. */
 function otherLinks(state) {
   const present = new Set(state.hosts.map((host) => host.name));
   for (const [key, link] of between) {
@@ -152,7 +152,7 @@ function drawMesh(state, peers) {
   const others = otherLinks(state);
   const lines = others.filter((link) => isSmall || !link.isUp).slice(0, 300).map((link) => {
     const [from, to] = link.ends.map((name) => places.get(name));
-    // Bent, so that none runs through this host.
+    // Curve the links so that none crosses the local host.
     const [x, y] = [(from.x + to.x) / 2, (from.y + to.y) / 2];
     const bend = Math.hypot(x - 320, y - 220) < 40 ? 0.22 : 0;
     const middle = `${x + (to.y - from.y) * bend} ${y - (to.x - from.x) * bend}`;
@@ -197,7 +197,7 @@ function drawMesh(state, peers) {
     ]), "no peers");
 }
 
-// --- Who talks to whom ---------------------------------------------------------------------------
+// --- Flows ---------------------------------------------------------------------------------------
 
 const partyName = (party) =>
   `${party.kind === "host" ? "host " : ""}${party.name ?? party.address}`;
@@ -229,7 +229,7 @@ function drawTalk(page) {
   const [left, right] = [heights(clients), heights(servers)];
   const curves = [...edges].reverse().map(([key, count]) => {
     const [client, server, tint] = JSON.parse(key);
-    // Side by side, where some connections pass and others do not.
+    // Offset the lines so that allowed and denied flows appear side by side.
     const shift = (GRAVITY[tint] - 2) * 3;
     const [from, to] = [left.get(client) + shift, right.get(server) + shift];
     return svg("path", {
@@ -318,7 +318,7 @@ function draw(state) {
   earlier = state;
 }
 
-/** The token moves from the address, where others may see it, to this tab's storage. */
+/** Moves the token from the URL, where it is visible, to the tab's storage. */
 function token() {
   const given = new URLSearchParams(location.hash.slice(1)).get("token");
   if (given) {
@@ -343,7 +343,7 @@ async function refresh() {
 (async () => {
   for (;;) {
     const pause = new Promise((resolve) => setTimeout(resolve, 1000));
-    // Nobody looks, so weftd need record nothing for it.
+    // Skip polling while the tab is hidden, so that weftd can stop recording.
     if (!document.hidden) await refresh().catch(console.error);
     await pause;
   }

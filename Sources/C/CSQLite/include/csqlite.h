@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The system's SQLite as a module, and the calls of it that Swift cannot make: those with a macro
-// for a destructor, and those with variable arguments.
+// The system's SQLite as a module, with wrappers for calls that Swift cannot make because they are
+// variadic or need SQLITE_TRANSIENT.
 
 #pragma once
 
@@ -14,7 +14,7 @@ static inline int csqlite_bind_text(sqlite3_stmt* statement, int index, const ch
                              SQLITE_UTF8);
 }
 
-/// Binds a copy of bytes to a parameter; no bytes are an empty blob, not NULL.
+/// Binds a copy of the bytes. Zero bytes bind an empty blob, not NULL.
 static inline int csqlite_bind_blob(sqlite3_stmt* statement, int index, const void* bytes,
                                     sqlite3_uint64 count) {
   if (count == 0)

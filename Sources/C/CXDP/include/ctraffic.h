@@ -1,36 +1,34 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// libbpf for programs of traffic control (tc): its calls that take options made by a macro.
-// Whatever can fail returns a negative errno.
+// Wrappers for libbpf's traffic control (tc) API, whose options require macros. Functions return a
+// negated errno on failure.
 
 #pragma once
 
 #include <bpf/bpf.h>
 #include <bpf/libbpf.h>
 
-/// Makes a program our filter at the ingress of an interface, in the place of an earlier one.
-///
-/// Returns 1 if the interface had no hook for filters (clsact) before.
+/// Attaches or replaces Weft's ingress filter. Returns 1 if it had to create the clsact qdisc.
 int ctraffic_attach(int interface, int program);
 
-/// Whether an interface has our filter, 1 or 0.
+/// Returns 1 if the interface has Weft's filter, otherwise 0.
 int ctraffic_is_attached(int interface);
 
-/// Takes our filter off an interface, if it has one; the qdisc and others' filters stay.
+/// Removes Weft's filter, if present, leaving the qdisc and other filters in place.
 int ctraffic_detach(int interface);
 
-/// Whether the kernel tells a socket the mark of a packet (`SO_RCVMARK`, Linux 5.19), by which a
-/// worker knows whose frame was punted. The programs need nothing that is newer.
+/// Whether the kernel supports `SO_RCVMARK` (Linux 5.19), which identifies a punted frame's port.
+/// It is the newest feature that the fast path requires.
 bool ctraffic_tells_marks(void);
 
-/// Keeps libbpf from printing what the kernel refuses, until CXDP begins to collect that.
+/// Disables libbpf's logging until CXDP installs its own callback.
 void ctraffic_silence(void);
 
-/// Removes the hook of an interface, unless it has filters.
+/// Removes the interface's clsact qdisc if it has no filters.
 int ctraffic_remove_idle_hook(int interface);
 
-/// Opens the map of a name and of these sizes that our filter at an interface uses.
+/// Opens a map of Weft's filter on the interface, matching by name and key and value sizes.
 int ctraffic_open_map(int interface, const char* name, unsigned key_size, unsigned value_size);
 
-/// Has an object that is not loaded yet go on with a map of a predecessor's filters, if any has it.
+/// Reuses the named map from the old daemon's filters, if any. Call before loading `object`.
 void ctraffic_inherit(struct bpf_object* object, const char* name);

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// XDP programs: loading, attaching, asking what is attached. Swift calls these and not libbpf, as
-// libbpf's option structs and its printing callback cannot be used from Swift.
+// Loads, attaches and queries XDP programs. Swift cannot use libbpf's option structs or print
+// callback directly.
 //
-// Functions that return int return 0 or a descriptor, or the negative of an errno.
+// Functions returning int return 0 or a descriptor on success, and a negated errno on failure.
 #pragma once
 
-/// An object to load: the name of its only program and of the maps it has besides `sockets`; the
-/// second is null if there is only one.
+/// An ELF object with the names of its program and its maps other than `sockets`. `second_map` may
+/// be NULL.
 struct cxdp_object {
   const void* bytes;
   unsigned long size;
@@ -16,8 +16,7 @@ struct cxdp_object {
   const char* second_map;
 };
 
-/// Descriptors of what was loaded, owned by the caller; closing all of them unloads it.
-/// `second_map` is -1 if none was asked for.
+/// Caller-owned descriptors of a loaded program and its maps. `second_map` is -1 if not requested.
 struct cxdp_program {
   int program;
   int sockets;
@@ -25,7 +24,7 @@ struct cxdp_program {
   int second_map;
 };
 
-/// How an interface runs its program: what it has, and what an attachment asks for.
+/// An XDP attach mode.
 enum cxdp_mode { CXDP_MODE_NONE, CXDP_MODE_NATIVE, CXDP_MODE_GENERIC, CXDP_MODE_OTHER };
 
 /// The program of an interface; `id` is 0 and `mode` CXDP_MODE_NONE if there is none.
@@ -37,30 +36,29 @@ struct cxdp_attached {
 /// Loads an object into the kernel.
 int cxdp_load_program(const struct cxdp_object* object, struct cxdp_program* loaded);
 
-/// The same for sockets that take frames in one piece only, which the program is told if it asks.
+/// Like `cxdp_load_program`, for AF_XDP sockets without multi-buffer support.
 int cxdp_load_program_for_whole_frames(const struct cxdp_object* object,
                                        struct cxdp_program* loaded);
 
-/// Attaches by a link: the program goes when the last descriptor of the link is closed. Refuses
-/// with EBUSY or EEXIST where a program is. Returns the link's descriptor.
+/// Attaches with a BPF link and returns its descriptor. Closing the link's last descriptor detaches
+/// the program. Fails with EBUSY or EEXIST if a program is already attached.
 int cxdp_link_program(unsigned int interface, int program, enum cxdp_mode mode);
 
-/// Detaches the program of a link, whoever else may hold a descriptor of the link.
+/// Detaches a link's program even if other descriptors of the link are open.
 int cxdp_detach_link(int link);
 
-/// Attaches to the interface itself: the program goes only by cxdp_detach_program, or with the
-/// interface. It takes the place of the program `replaced`, and fails if that is not there; with
-/// -1 it fails if any is there.
+/// Attaches with netlink, so the program persists until `cxdp_detach_program`. Fails unless the
+/// current program is `replaced` (-1 for none).
 int cxdp_attach_program(unsigned int interface, int program, enum cxdp_mode mode, int replaced);
 
-/// Detaches what cxdp_attach_program attached; fails if it is not `program`.
+/// Undoes `cxdp_attach_program`. Fails if a different program is attached.
 int cxdp_detach_program(unsigned int interface, int program, enum cxdp_mode mode);
 
-/// Asks which program an interface has; one that is not there has none.
+/// Queries an interface's XDP program. A missing interface is reported as having none.
 int cxdp_query_program(unsigned int interface, struct cxdp_attached* attached);
 
-/// Reads the kernel's answer to cxdp_query_program, aligned for a 32-bit number. For tests; fails
-/// with the error that the answer tells, or EBADMSG if it is none to this question.
+/// Parses the 4-byte-aligned netlink response to `cxdp_query_program`. Fails with the response's
+/// error, or EBADMSG if it is invalid. Exposed for tests.
 int cxdp_read_answer(const void* answer, unsigned long length, unsigned int interface,
                      struct cxdp_attached* attached);
 
@@ -70,7 +68,7 @@ int cxdp_open_program(unsigned int id);
 /// Writes the name of a program, at most 15 characters and a zero.
 int cxdp_copy_program_name(int program, char name[16]);
 
-/// Which program a descriptor is: its id, or 0.
+/// Returns the program's ID, or 0 on failure.
 unsigned int cxdp_program_id(int program);
 
 /// Writes the name of an interface, at most 15 characters and a zero; fails if there is none.
@@ -84,12 +82,12 @@ int cxdp_next_key(int map, const void* key, void* next);
 /// The sum over all CPUs of the entry 0 of a per-CPU map of 64-bit counters.
 int cxdp_sum_counter(int map, unsigned long long* sum);
 
-/// A run of a program over one frame of at least 14 bytes; the frame goes nowhere. For tests.
+/// A BPF_PROG_TEST_RUN on one frame of at least 14 bytes. For tests.
 struct cxdp_run {
   const void* frame;
   unsigned int size;
-  /// Where the frame is said to have come in: an interface that is up in native mode, and one of
-  /// its queues. With 0 it is queue 0 of the loopback interface.
+  /// The simulated ingress interface, which must be up in native mode, and queue. 0 selects
+  /// loopback queue 0.
   unsigned int interface;
   unsigned int queue;
   /// An XDP_ constant, written by the run.
@@ -99,8 +97,8 @@ struct cxdp_run {
 /// Runs a program once.
 int cxdp_run_program(int program, struct cxdp_run* run);
 
-/// What libbpf and the kernel had to say about the last call here that failed on this thread:
-/// lines, or empty. Valid until the next call.
+/// Returns libbpf's warnings from this thread's last call, possibly empty. Valid until the next
+/// call.
 const char* cxdp_warnings(void);
 
 /// The name (`EBUSY`) and the text of an errno; never null.
