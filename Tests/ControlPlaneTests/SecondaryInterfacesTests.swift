@@ -62,13 +62,7 @@ import Testing
     /// Container `number` is at that port, and at 172.17.0.number and fe80::number on the bridge.
     @discardableResult
     func attach(_ number: UInt8, subnet: Int = 0, isBridged: Bool = true) throws -> Container {
-      // An RTM_NEWLINK message for interface 1, called "v".
-      let bytes: [UInt8] = [
-        40, 0, 0, 0, 16, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0,
-        0, 0, 6, 0, 3, 0, 118, 0, 0, 0,
-      ]
-      var link = try #require(try Link(NetlinkReply.parse(bytes, call: "test")[0]))
-      (link.peerIndex, link.peerNamespace) = (InterfaceIndex(rawValue: 9), Int32(number))
+      let link = try hostEnd(of: 9, in: number)
       let record = AttachmentRecord(
         containerInterface: "ethwe", mac: MACAddress(bits: UInt64(number)),
         addresses: [read("10.40.\(subnet).\(number)/24")], namespaceInode: UInt64(number),
@@ -80,6 +74,17 @@ import Testing
       attachments[attachment.port] = attachment
       pass(.attached(attachment.report))
       return container
+    }
+
+    func hostEnd(of index: Int32, in number: UInt8) throws -> Link {
+      // An RTM_NEWLINK message for interface 1, called "v".
+      let bytes: [UInt8] = [
+        40, 0, 0, 0, 16, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0,
+        0, 0, 6, 0, 3, 0, 118, 0, 0, 0,
+      ]
+      var link = try #require(try Link(NetlinkReply.parse(bytes, call: "test")[0]))
+      (link.peerIndex, link.peerNamespace) = (InterfaceIndex(rawValue: index), Int32(number))
+      return link
     }
 
     func detach(_ number: UInt16) throws {
@@ -106,7 +111,7 @@ import Testing
     try host.attach(4)
     host.allow()
     #expect(friend.firewall.isEmpty)
-    #expect(server.firewall.overlayInterfaces == [InterfaceIndex(rawValue: 9)])
+    #expect(server.firewall.exemptInterfaces == [InterfaceIndex(rawValue: 9)])
     for source in ["172.17.0.1", "172.17.0.3", "fe80::3"] { #expect(server.accepts(from: source)) }
     for source in ["172.17.0.4", "fe80::4", "172.17.0.9"] { #expect(!server.accepts(from: source)) }
     try host.detach(3)
@@ -144,6 +149,23 @@ import Testing
     #expect(!server.firewall.isEmpty, "a deleted table is restored")
     try host.detach(2)
     #expect(server.firewall.isEmpty)
+  }
+
+  @Test func aVLANInterfaceIsExemptWhileItIsAttached() throws {
+    let server = try host.attach(2)
+    host.allow()
+    let record = AttachmentRecord(
+      containerInterface: "eth1", mac: MACAddress(bits: 7), addresses: [], namespaceInode: 2,
+      namespacePath: "/run/netns/c2", vlan: VLAN(100, on: "eth0"))
+    let interface = ContainerInterface(hostEnd: try host.hostEnd(of: 11, in: 2), record: record)
+    host.attachments[PortIndex(7)] = HostControl.ContainerAttachment(interface, at: PortIndex(7))
+    host.part.vlanAttachmentChanged()
+    host.part.reconcile(host.attachments)
+    #expect(server.firewall.exemptInterfaces.map(\.rawValue) == [9, 11])
+    #expect(!server.accepts(from: "172.17.0.4"))
+    host.attachments[PortIndex(7)] = nil
+    host.pass(.occupant(PortIndex(7), nil))
+    #expect(server.firewall.exemptInterfaces.map(\.rawValue) == [9])
   }
 
   @Test func aRestartKeepsTablesUntilPoliciesAreKnown() throws {

@@ -93,7 +93,7 @@ extension KernelTests {
         firewall.blockedSources = remote
         try netfilter.install(firewall)
         #expect(try !inbound(81))
-        firewall.overlayInterfaces = [bridged]
+        firewall.exemptInterfaces = [bridged]
         try netfilter.install(firewall)
         #expect(try inbound(82))
         #expect(try container.execute("nft list ruleset").contains("60000-65535"))

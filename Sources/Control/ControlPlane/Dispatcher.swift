@@ -116,7 +116,9 @@ final class Dispatcher {
     case .underlay(let request): underlay.handle(request, &outbox)
     case .hostPort(let request): hostPort.handle(request, &outbox)
     case .containers(let request): containers.handle(request, at: now, &outbox)
-    case .onVLAN(let port, let member): vlans.add(member, at: port, &outbox)
+    case .onVLAN(let port, let member):
+      vlans.add(member, at: port, &outbox)
+      secondaryInterfaces.vlanAttachmentChanged()
     case .isolationDue: isolation.updateRules(&outbox)
     case .names(let request): names?.handle(request, &outbox)
     case .restrictions(let request): cluster.restrictions.handle(request, &outbox)

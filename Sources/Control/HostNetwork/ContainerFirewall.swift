@@ -40,7 +40,7 @@ package struct ContainerFirewall: Equatable, Sendable {
   }
 
   /// Exempt, because the data plane filters them.
-  package var overlayInterfaces: [InterfaceIndex] = []
+  package var exemptInterfaces: [InterfaceIndex] = []
   /// Packets from these addresses are dropped, replies included.
   package var blockedSources = AddressSet()
   /// Every list has to allow a connection. Within a list the first matching rule decides.

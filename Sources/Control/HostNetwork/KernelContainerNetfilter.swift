@@ -49,7 +49,7 @@ private struct TableBuilder {
   private mutating func addBaseChain(of firewall: ContainerFirewall, isInbound: Bool) {
     let name: String = isInbound ? "inbound" : "outbound"
     let peer: NFTField = isInbound ? .source : .destination
-    var rules: [NFTRule] = ([Self.loopback] + firewall.overlayInterfaces).map {
+    var rules: [NFTRule] = ([Self.loopback] + firewall.exemptInterfaces).map {
       let index: NFTValue = .number(UInt32(bitPattern: $0.rawValue))
       return NFTRule(.match(isInbound ? .inputIndex : .outputIndex, index), .accept)
     }

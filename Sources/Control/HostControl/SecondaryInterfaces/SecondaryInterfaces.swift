@@ -25,6 +25,7 @@ package final class SecondaryInterfaces: Component {
   private struct Namespace {
     var ports: [PortIndex] = []
     var interfaces: [ContainerInterface] = []
+    var vlanInterfaces: [InterfaceIndex] = []
     /// Whether the namespace has had a secondary interface, or Docker can add one while weftd is
     /// down.
     var isMultihomed: Bool = false
@@ -36,7 +37,7 @@ package final class SecondaryInterfaces: Component {
     /// Set by a failed retry. A single failure is normal while a container exits.
     var isFailing: Bool = false
 
-    var overlayInterfaces: [InterfaceIndex] { interfaces.compactMap(\.peer?.index) }
+    var weftInterfaces: [InterfaceIndex] { interfaces.compactMap(\.peer?.index) + vlanInterfaces }
     var overlayAddresses: [IPv4Address] { interfaces.flatMap(\.record.addresses).map(\.address) }
   }
 
@@ -59,7 +60,7 @@ package final class SecondaryInterfaces: Component {
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
     switch event {
     case .configured: (isConfigured, needsGrouping) = (true, true)
-    case .attached, .detached: needsGrouping = true
+    case .attached, .detached, .occupant(_, nil): needsGrouping = true
     case .filters(let new): (filters, needsCompiling) = (new, true)
     case .isolation(let new): (isolation, needsCompiling) = (new, true)
     case .hostChanged(let events):
@@ -75,6 +76,9 @@ package final class SecondaryInterfaces: Component {
     default: break
     }
   }
+
+  /// Call when a VLAN attachment appears or changes, which emits no `attached` event.
+  package func vlanAttachmentChanged() { needsGrouping = true }
 
   /// Brings all tables up to date with the events so far.
   package func reconcile(_ attachments: [PortIndex: ContainerAttachment]) {
@@ -103,20 +107,29 @@ package final class SecondaryInterfaces: Component {
 
   private func group(_ attachments: [PortIndex: ContainerAttachment]) {
     var current: [Int32: Namespace] = [:]
+    var vlanInterfaces: [Int32: [InterfaceIndex]] = [:]
     for (port, attachment) in attachments.sorted(by: { $0.key.number < $1.key.number }) {
       let record: AttachmentRecord = attachment.interface.record
-      guard record.isVeth, record.vlan == nil, !record.isAwaited,
-        let id = attachment.interface.peer?.namespace
+      guard record.isVeth, !record.isAwaited, let peer = attachment.interface.peer,
+        let id = peer.namespace
       else { continue }
+      guard record.vlan == nil else {
+        vlanInterfaces[id, default: []].append(peer.index)
+        continue
+      }
       current[id, default: Namespace()].ports.append(port)
       current[id]?.interfaces.append(attachment.interface)
     }
     for (id, namespace) in current {
       let previous: Namespace? = namespaces.removeValue(forKey: id)
-      if previous?.interfaces == namespace.interfaces, previous?.ports == namespace.ports {
+      let vlans: [InterfaceIndex] = vlanInterfaces[id] ?? []
+      if previous?.interfaces == namespace.interfaces, previous?.ports == namespace.ports,
+        previous?.vlanInterfaces == vlans
+      {
         current[id] = previous
         continue
       }
+      current[id]?.vlanInterfaces = vlans
       current[id]?.isMultihomed =
         previous?.isMultihomed == true
         || namespace.ports.contains { attachments[$0]?.report.isDockers == true }
@@ -131,7 +144,7 @@ package final class SecondaryInterfaces: Component {
     let found: [UnderlayAddress]?
     do {
       found = try dependencies.host.secondaryAddresses(
-        inNamespace: id, excluding: namespace.overlayInterfaces)
+        inNamespace: id, excluding: namespace.weftInterfaces)
     } catch {
       // Assume a secondary interface; the audit scans again.
       found = namespace.secondaryAddresses
@@ -176,7 +189,7 @@ package final class SecondaryInterfaces: Component {
     defer { withExtendedLifetime(connections) {} }
     for (id, var namespace) in multihomed {
       var firewall: ContainerFirewall = compiler.firewall(for: namespace.ports)
-      firewall.overlayInterfaces = namespace.overlayInterfaces
+      firewall.exemptInterfaces = namespace.weftInterfaces
       guard firewall != namespace.installed || namespace.error != nil else { continue }
       if connections.count == Self.openConnectionCountMax { connections = [] }
       do throws(HostNetworkError) {
