@@ -49,9 +49,9 @@ extension IdleHost {
   package func routes(
     of interface: ContainerInterface
   ) throws(HostNetworkError) -> ContainerRoutes { ContainerRoutes() }
-  package func secondaryAddresses(
-    inNamespace id: Int32, excluding overlay: [InterfaceIndex]
-  ) throws(HostNetworkError) -> [UnderlayAddress]? { nil }
+  package func secondaryLinks(
+    inNamespace id: Int32, excluding weft: [InterfaceIndex]
+  ) throws(HostNetworkError) -> SecondaryLinks { SecondaryLinks() }
   package func netfilter(
     of interface: ContainerInterface
   ) throws(HostNetworkError) -> any ContainerNetfilter { throw absent }

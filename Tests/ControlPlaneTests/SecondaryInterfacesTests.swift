@@ -18,6 +18,7 @@ import Testing
 
   private final class Container: ContainerNetfilter {
     var addresses: [UnderlayAddress]?
+    var bridges: [InterfaceIndex] = []
     var firewall = ContainerFirewall()
     var transactions: UInt64 = 0
     var error: HostNetworkError?
@@ -45,9 +46,12 @@ import Testing
 
     func addresses(of index: InterfaceIndex?) -> [IPv4Prefix] { [read("172.17.0.1/16")] }
 
-    func secondaryAddresses(
-      inNamespace id: Int32, excluding overlay: [InterfaceIndex]
-    ) -> [UnderlayAddress]? { containers[Int(id)].addresses }
+    func secondaryLinks(
+      inNamespace id: Int32, excluding weft: [InterfaceIndex]
+    ) -> SecondaryLinks {
+      let container = containers[Int(id)]
+      return SecondaryLinks(addresses: container.addresses, internalBridges: container.bridges)
+    }
 
     func netfilter(of interface: ContainerInterface) -> any ContainerNetfilter {
       containers[Int(interface.record.namespaceInode)]
@@ -166,6 +170,22 @@ import Testing
     host.attachments[PortIndex(7)] = nil
     host.pass(.occupant(PortIndex(7), nil))
     #expect(server.firewall.exemptInterfaces.map(\.rawValue) == [9])
+  }
+
+  @Test func anInternalBridgeIsExemptAndNeedsNoTable() throws {
+    let pod = try host.attach(2, isBridged: false)
+    host.allow()
+    let bridge = InterfaceIndex(rawValue: 5)
+    let change = Event.containersChanged([.changed(bridge, namespace: 2)])
+    pod.bridges = [bridge]
+    host.pass(change)
+    #expect(pod.transactions == 0)
+    pod.addresses = []
+    host.pass(change)
+    #expect(pod.firewall.exemptInterfaces.map(\.rawValue) == [9, 5])
+    pod.bridges = []
+    host.pass(change)
+    #expect(pod.firewall.exemptInterfaces.map(\.rawValue) == [9])
   }
 
   @Test func aRestartKeepsTablesUntilPoliciesAreKnown() throws {

@@ -2,6 +2,7 @@
 
 import HostNetwork
 import Inet
+import Laboratory
 import Testing
 
 @Suite struct IntervalSetTests {
@@ -37,6 +38,37 @@ extension KernelTests {
       return try shell("python3 -c '\(script)'").contains("delivered")
     }
 
+    @Test func aBridgeIsInternalUntilAPortLeadsToTheHost() throws {
+      try withNamespaces(3) { namespaces in
+        let (host, pod, nested) = (namespaces[0], namespaces[1], namespaces[2])
+        let wanted = AttachSpecification(
+          namespacePath: pod.path, addresses: [], mtu: 1400, queueCount: 1, hostEnd: "weft-00000001"
+        )
+        let (kernel, attached) = try host.run { () throws(HostNetworkError) in
+          var generator = SeededGenerator(seed: 5)
+          return (try KernelHost(), try PreparedInterface(wanted, using: &generator).finish())
+        }
+        let peer = try #require(attached.peer)
+        let id = try #require(peer.namespace)
+        func scan() throws -> SecondaryLinks {
+          try kernel.secondaryLinks(inNamespace: id, excluding: [peer.index])
+        }
+        try pod.ip("link add br0 up type bridge")
+        try pod.ip("tuntap add tap0 mode tap")
+        try pod.host.connect("in0", "10.79.0.1/24", to: nested.host, "n0", "10.79.0.2/24")
+        for port in ["in0", "tap0", "ethwe"] { try pod.ip("link set \(port) up master br0") }
+        let bridge = InterfaceIndex(rawValue: try pod.judgedLink("br0").ifindex)
+        #expect(try scan() == SecondaryLinks(internalBridges: [bridge]))
+
+        try host.host.connect("h0", "10.77.0.1/24", to: pod.host, "p0", "10.77.0.2/24")
+        let routed = try scan()
+        #expect(routed.addresses?.compactMap(\.ipv4).map(\.description) == ["10.77.0.2"])
+        #expect(routed.internalBridges == [bridge])
+        try pod.ip("link set p0 master br0")
+        #expect(try scan().internalBridges.isEmpty)
+      }
+    }
+
     @Test(arguments: ["::ffff:10.77.0.", "fd00:5::"])
     func theKernelEnforcesTheRules(network: String) throws {
       try withHosts { host, container in
@@ -52,10 +84,10 @@ extension KernelTests {
         let peer = try #require(attached.peer)
         let id = try #require(peer.namespace)
         let bridged = InterfaceIndex(rawValue: try container.judgedLink("p0").ifindex)
-        let found = try kernel.secondaryAddresses(inNamespace: id, excluding: [peer.index])
-        #expect(found?.prefix(2).map(\.description) == ["10.77.0.2", "fd00:5::2"])
-        let none = try kernel.secondaryAddresses(inNamespace: id, excluding: [peer.index, bridged])
-        #expect(none == nil)
+        let found = try kernel.secondaryLinks(inNamespace: id, excluding: [peer.index])
+        #expect(found.addresses?.prefix(2).map(\.description) == ["10.77.0.2", "fd00:5::2"])
+        let none = try kernel.secondaryLinks(inNamespace: id, excluding: [peer.index, bridged])
+        #expect(none.addresses == nil)
 
         func inbound(_ port: Int) throws -> Bool {
           try exchange(host, container, network + "2", port)

@@ -2,7 +2,7 @@
 
 package import Inet
 
-/// The packet filter for a container's secondary interfaces: all but loopback and the overlay's.
+/// The packet filter for all interfaces of a container but loopback and `exemptInterfaces`.
 package struct ContainerFirewall: Equatable, Sendable {
   package struct AddressSet: Hashable, Sendable {
     package var ipv4 = IntervalSet()
@@ -39,7 +39,7 @@ package struct ContainerFirewall: Equatable, Sendable {
     }
   }
 
-  /// Exempt, because the data plane filters them.
+  /// Weft's own interfaces and the container's internal bridges.
   package var exemptInterfaces: [InterfaceIndex] = []
   /// Packets from these addresses are dropped, replies included.
   package var blockedSources = AddressSet()

@@ -105,12 +105,10 @@ package protocol HostNetworking: Sendable {
   ) throws(HostNetworkError) -> [ExistingConnection]
   /// Returns the interface's role in the container's default routing.
   func routes(of interface: ContainerInterface) throws(HostNetworkError) -> ContainerRoutes
-  /// The addresses, link-local ones included, at which a container is reachable off the overlay.
-  ///
-  /// Returns nil if the namespace has no interface besides loopback and those in `overlay`.
-  func secondaryAddresses(
-    inNamespace id: Int32, excluding overlay: [InterfaceIndex]
-  ) throws(HostNetworkError) -> [UnderlayAddress]?
+  /// Classifies the interfaces of a namespace other than loopback and those in `weft`.
+  func secondaryLinks(
+    inNamespace id: Int32, excluding weft: [InterfaceIndex]
+  ) throws(HostNetworkError) -> SecondaryLinks
   /// Connects to nftables in a container's namespace.
   func netfilter(
     of interface: ContainerInterface
@@ -405,11 +403,11 @@ package final class KernelHost: HostNetworking {
     of interface: ContainerInterface
   ) throws(HostNetworkError) -> ContainerRoutes { try interface.routes() }
 
-  package func secondaryAddresses(
-    inNamespace id: Int32, excluding overlay: [InterfaceIndex]
-  ) throws(HostNetworkError) -> [UnderlayAddress]? {
+  package func secondaryLinks(
+    inNamespace id: Int32, excluding weft: [InterfaceIndex]
+  ) throws(HostNetworkError) -> SecondaryLinks {
     try asking { (netlink) throws(HostNetworkError) in
-      try netlink.secondaryAddresses(inNamespace: id, excluding: overlay)
+      try netlink.secondaryLinks(inNamespace: id, excluding: weft)
     }
   }
 

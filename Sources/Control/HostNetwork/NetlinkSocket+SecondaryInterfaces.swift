@@ -2,32 +2,65 @@
 
 internal import CLinux
 internal import Glibc
-internal import Inet
+package import Inet
+
+/// The interfaces of a container other than loopback and Weft's.
+package struct SecondaryLinks: Equatable, Sendable {
+  /// Includes link-local addresses. Nil if no interface leads out of the container.
+  package let addresses: [UnderlayAddress]?
+  /// Bridges to nested containers or virtual machines, whose traffic leaves by another interface.
+  package let internalBridges: [InterfaceIndex]
+
+  package init(addresses: [UnderlayAddress]? = nil, internalBridges: [InterfaceIndex] = []) {
+    (self.addresses, self.internalBridges) = (addresses, internalBridges)
+  }
+}
 
 extension NetlinkSocket {
-  /// See `HostNetworking.secondaryAddresses(inNamespace:excluding:)`.
-  mutating func secondaryAddresses(
-    inNamespace id: Int32, excluding overlay: [InterfaceIndex]
-  ) throws(HostNetworkError) -> [UnderlayAddress]? {
+  /// See `HostNetworking.secondaryLinks(inNamespace:excluding:)`.
+  mutating func secondaryLinks(
+    inNamespace id: Int32, excluding weft: [InterfaceIndex]
+  ) throws(HostNetworkError) -> SecondaryLinks {
     var request = NetlinkMessage(type: RTM_GETLINK, header: ifinfomsg())
     request.append(IFLA_TARGET_NETNSID, UInt32(bitPattern: id))
     let links: [Link] = try dump(request, call: "RTM_GETLINK") { (reply) throws(HostNetworkError) in
       Int(reply.type) == RTM_NEWLINK ? try Link(reply) : nil
     }
+    let bridges: [InterfaceIndex] = Self.internalBridges(among: links, weft: weft)
+    let exempt: Set<InterfaceIndex> = Set(weft + bridges)
     // Tunnel modules put a device such as tunl0 into every namespace, where it stays down.
-    let secondary: [Link] = links.filter {
-      !$0.isLoopback && !overlay.contains($0.index) && ($0.isUp || $0.peerNamespace != nil)
+    let secondary: [Link] = links.filter { $0.isUp || $0.peerNamespace != nil }.filter {
+      !$0.isLoopback && !exempt.contains($0.index) && !exempt.contains($0.masterIndex ?? $0.index)
     }
-    guard !secondary.isEmpty else { return nil }
+    guard !secondary.isEmpty else { return SecondaryLinks(internalBridges: bridges) }
     // Internal addresses, such as that of a nested Docker's bridge, recur in other containers.
     let external: [Link] = secondary.filter { $0.peerNamespace != nil || $0.kind == nil }
     let indices: Set<UInt32> = Set(external.map { UInt32(bitPattern: $0.index.rawValue) })
     let ipv4: [UnderlayAddress] = try addresses(family: AF_INET, of: indices, inNamespace: id)
     do {
-      return try ipv4 + addresses(family: AF_INET6, of: indices, inNamespace: id)
+      let ipv6: [UnderlayAddress] = try addresses(family: AF_INET6, of: indices, inNamespace: id)
+      return SecondaryLinks(addresses: ipv4 + ipv6, internalBridges: bridges)
     } catch .system(let error) where [EOPNOTSUPP, EAFNOSUPPORT].contains(error.errno) {
-      return ipv4
+      return SecondaryLinks(addresses: ipv4, internalBridges: bridges)
     }
+  }
+
+  /// Returns the bridges whose ports are all Weft's, taps, dummies, or veths not to the host.
+  private static func internalBridges(
+    among links: [Link], weft: [InterfaceIndex]
+  ) -> [InterfaceIndex] {
+    guard let host = links.first(where: { weft.contains($0.index) })?.peerNamespace else {
+      return []
+    }
+    let uplinks: [Link] = links.filter {
+      switch $0.kind {
+      case "tun", "dummy": false
+      case "veth": $0.peerNamespace == host && !weft.contains($0.index)
+      default: true
+      }
+    }
+    let external: Set<InterfaceIndex> = Set(uplinks.compactMap(\.masterIndex))
+    return links.filter { $0.kind == "bridge" && !external.contains($0.index) }.map(\.index)
   }
 
   private mutating func addresses(

@@ -20,12 +20,14 @@ package final class SecondaryInterfaces: Component {
   private static let auditsPerSecond: Int = 4
   /// Bounds what one container can add to the tables of the others.
   private static let addressCountMax: Int = 256
+  private static let bridgeCountMax: Int = 256
   private static let openConnectionCountMax: Int = 64
 
   private struct Namespace {
     var ports: [PortIndex] = []
     var interfaces: [ContainerInterface] = []
     var vlanInterfaces: [InterfaceIndex] = []
+    var internalBridges: [InterfaceIndex] = []
     /// Whether the namespace has had a secondary interface, or Docker can add one while weftd is
     /// down.
     var isMultihomed: Bool = false
@@ -141,17 +143,22 @@ package final class SecondaryInterfaces: Component {
 
   private func scan(_ id: Int32) {
     guard let namespace = namespaces[id] else { return }
-    let found: [UnderlayAddress]?
+    let found: SecondaryLinks
     do {
-      found = try dependencies.host.secondaryAddresses(
+      found = try dependencies.host.secondaryLinks(
         inNamespace: id, excluding: namespace.weftInterfaces)
     } catch {
       // Assume a secondary interface; the audit scans again.
-      found = namespace.secondaryAddresses
+      found = SecondaryLinks(
+        addresses: namespace.secondaryAddresses, internalBridges: namespace.internalBridges)
     }
-    guard found != nil || namespace.isMultihomed else { return }
-    let addresses: [UnderlayAddress] = Array((found ?? []).prefix(Self.addressCountMax))
-    if namespace.isMultihomed, addresses == namespace.secondaryAddresses { return }
+    guard found.addresses != nil || namespace.isMultihomed else { return }
+    let addresses: [UnderlayAddress] = Array((found.addresses ?? []).prefix(Self.addressCountMax))
+    let bridges: [InterfaceIndex] = Array(found.internalBridges.prefix(Self.bridgeCountMax))
+    let isUnchanged: Bool =
+      addresses == namespace.secondaryAddresses && bridges == namespace.internalBridges
+    if namespace.isMultihomed, isUnchanged { return }
+    namespaces[id]?.internalBridges = bridges
     namespaces[id]?.isMultihomed = true
     namespaces[id]?.secondaryAddresses = addresses
     needsCompiling = true
@@ -189,7 +196,7 @@ package final class SecondaryInterfaces: Component {
     defer { withExtendedLifetime(connections) {} }
     for (id, var namespace) in multihomed {
       var firewall: ContainerFirewall = compiler.firewall(for: namespace.ports)
-      firewall.exemptInterfaces = namespace.weftInterfaces
+      firewall.exemptInterfaces = namespace.weftInterfaces + namespace.internalBridges
       guard firewall != namespace.installed || namespace.error != nil else { continue }
       if connections.count == Self.openConnectionCountMax { connections = [] }
       do throws(HostNetworkError) {
