@@ -13,7 +13,7 @@ package enum ContainerEvent: Hashable, Sendable {
   case overflow
 }
 
-/// Monitors links, IPv4 addresses and default routes in other network namespaces.
+/// Monitors links, addresses and default routes in other network namespaces.
 ///
 /// The kernel reports only namespaces with a netns ID, which all veth peers have. Earlier changes
 /// are not reported, so periodic reconciliation is also needed.
@@ -25,7 +25,7 @@ package struct ContainerMonitor: ~Copyable, Sendable {
 
   /// Subscribes to all namespaces that have an ID in the calling thread's namespace.
   package init() throws(HostNetworkError) {
-    let groups = [RTNLGRP_LINK, RTNLGRP_IPV4_IFADDR, RTNLGRP_IPV4_ROUTE]
+    let groups = [RTNLGRP_LINK, RTNLGRP_IPV4_IFADDR, RTNLGRP_IPV4_ROUTE, RTNLGRP_IPV6_IFADDR]
     let listening = try NetlinkSocket(
       listeningTo: groups.map(\.rawValue), receiveBufferLength: Self.receiveBufferLength)
     try listening.listenEverywhere()
@@ -43,6 +43,10 @@ package struct ContainerMonitor: ~Copyable, Sendable {
         guard let datagram = try socket.receive(call: "monitor") else { return events }
         guard let namespace = datagram.namespace else { continue }
         for reply in try NetlinkReply.parse(datagram.bytes, call: "monitor") {
+          // `NetworkEvent` omits link-local IPv6 addresses, which container firewalls need.
+          if Int(reply.type) == RTM_NEWADDR || Int(reply.type) == RTM_DELADDR {
+            events.insert(.rerouted(namespace: namespace))
+          }
           guard let event = try NetworkEvent(reply) else { continue }
           if let index = event.interface { events.insert(.changed(index, namespace: namespace)) }
           if event.isRerouting { events.insert(.rerouted(namespace: namespace)) }

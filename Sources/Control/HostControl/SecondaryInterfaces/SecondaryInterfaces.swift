@@ -164,7 +164,7 @@ package final class SecondaryInterfaces: Component {
     needsCompiling = true
   }
 
-  /// Schedules retries, and looks for new IPv6 addresses and for tables that were modified.
+  /// Schedules retries, and looks for missed addresses and for tables that were modified.
   private func audit() {
     retries = Set(namespaces.filter { $0.value.error != nil }.keys)
     if pendingAudits.isEmpty { pendingAudits = Array(namespaces.filter(\.value.isMultihomed).keys) }
