@@ -239,7 +239,7 @@ extension PolicyController {
   /// Looks up a Service's IPv6 settings by cluster IP or name. A dual-stack Service matches by name
   /// only if `isPreferred`.
   private func ipv6Part(called text: String, isPreferred: Bool) -> KubernetesService.IPv6Settings? {
-    if let address: IPv6Address = IPv6Address(text) {
+    if let address = IPv6Address(text) {
       return view.kubernetes?.services.first { $0.ipv6?.clusterIP == address }?.ipv6
     }
     guard let service: KubernetesService = clusterService(called: view.short(text)) else {

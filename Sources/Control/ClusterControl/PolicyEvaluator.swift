@@ -116,7 +116,7 @@ package struct PolicyEvaluator {
   /// Resolves an address or workload name from a policy test request.
   func addresses(of text: String, field: String) throws(RequestError) -> [IPv4Address] {
     if let address = IPv4Address(text) { return [address] }
-    if let other: IPv6Address = IPv6Address(text) {
+    if let other = IPv6Address(text) {
       guard let prefix: ClusterPrefix = compiler.prefix else {
         throw RequestError(
           "containers have no IPv6 addresses", field: field,

@@ -312,7 +312,7 @@ struct CNIInvocation {
     let length = Int(try subnet()?.length ?? usual.length)
     let prefixes: [IPv4Prefix] = try wanted.map { (text) throws(PluginError) in
       if let prefix = IPv4Prefix(text) { return prefix }
-      if let other: IPv6Address = IPv6Address(text) ?? IPv6Prefix(text)?.address,
+      if let other = IPv6Address(text) ?? IPv6Prefix(text)?.address,
         let own: IPv4Address = (try? client.call(API.allocation))?.ipv6Prefix?.embedded(in: other)
       {
         return IPv4Prefix(own, clamping: UInt8(length))

@@ -84,7 +84,7 @@ extension IPv6Address: LosslessStringConvertible, Codable, Comparable {
       if field.isEmpty {
         guard gap == nil else { return nil }
         gap = groups.count
-      } else if place == fields.count - 1, let dotted: IPv4Address = IPv4Address(String(field)) {
+      } else if place == fields.count - 1, let dotted = IPv4Address(String(field)) {
         groups += [UInt64(dotted.bits >> 16), UInt64(dotted.bits & 0xFFFF)]
       } else {
         guard field.count <= 4, field.allSatisfy(\.isHexDigit),

@@ -21,7 +21,7 @@ public struct UnderlayAddress: Hashable, Sendable, BitwiseCopyable {
 
   /// Returns nil unless there are 4 or 16 bytes, in network byte order.
   public init?(bytes: some Collection<UInt8>) {
-    if let address: IPv6Address = IPv6Address(bytes: bytes) {
+    if let address = IPv6Address(bytes: bytes) {
       self.init(address)
     } else {
       guard bytes.count == 4 else { return nil }
@@ -80,7 +80,7 @@ extension UnderlayAddress: LosslessStringConvertible, Codable, Comparable {
 
   /// Parses an IPv4 or IPv6 address.
   public init?(_ description: String) {
-    if let address: IPv4Address = IPv4Address(description) {
+    if let address = IPv4Address(description) {
       self.init(address)
     } else {
       guard let address = IPv6Address(description) else { return nil }

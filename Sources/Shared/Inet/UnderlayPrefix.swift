@@ -38,7 +38,7 @@ extension UnderlayPrefix: LosslessStringConvertible, Codable {
 
   /// Parses IPv4 or IPv6 CIDR notation, rejecting IPv4-mapped addresses.
   public init?(_ description: String) {
-    if let prefix: IPv4Prefix = IPv4Prefix(description) {
+    if let prefix = IPv4Prefix(description) {
       self.init(prefix)
       return
     }

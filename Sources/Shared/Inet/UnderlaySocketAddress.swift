@@ -23,7 +23,7 @@ extension UnderlaySocketAddress: LosslessStringConvertible, Codable {
 
   /// Parses `192.0.2.1:6783` or `[2001:db8::1]:6783`, rejecting leading zeros in the port.
   public init?(_ description: String) {
-    if let plain: SocketAddress = SocketAddress(description) {
+    if let plain = SocketAddress(description) {
       self.init(plain.address, port: plain.port)
       return
     }

@@ -14,7 +14,7 @@ extension Conntrack {
     guard let prefix: ClusterPrefix = tables.prefix,
       let packet = IPv6HeaderChain(memory.bytes(of: frame), at: start)
     else { return evaluateAlone(nil) }
-    if let message: NDPMessage = NDPMessage(packet, in: memory.bytes(of: frame)) {
+    if let message = NDPMessage(packet, in: memory.bytes(of: frame)) {
       return direction == .egress ? answer(message, in: packet, frame, prefix, &memory) : nil
     }
     guard var ends = ends(of: packet, in: memory.bytes(of: frame), at: start, prefix) else {
