@@ -52,6 +52,11 @@ step_beside() {
   done
 }
 
+# The package manager locks .build, so the step compile waits here for the background build.
+build_compile() {
+  .ci/swift build --build-tests
+}
+
 build_sanitize() {
   build_sanitized address
   if [[ -n ${WEFT_SOAK-} ]]; then build_sanitized thread; fi
@@ -235,8 +240,7 @@ guarded() {
   return "$status"
 }
 
-# Begins to build for those of these steps that have a folder of their own. A build seldom keeps
-# all cores busy, and tests of real hosts mostly wait; at the lowest priority it disturbs neither.
+# Starts the background builds for the given steps that are among `later_steps`.
 build_beside() {
   local step later=()
   for step in "$@"; do
@@ -276,7 +280,7 @@ fingerprint() {
 # Whether an earlier whole run passed this step on the same tree. A checkpoint holds the step's test
 # counts. The steps that prepare the machine and the build always run.
 has_passed() {
-  [[ -n ${WEFT_CHECKPOINTS-} && -e $WEFT_CHECKPOINTS/$1 && ! $1 =~ ^(install|compile)$ ]]
+  [[ -n ${WEFT_CHECKPOINTS-} && -e $WEFT_CHECKPOINTS/$1 && ! $1 =~ ^(install|build|compile)$ ]]
 }
 
 run_step() {
@@ -290,7 +294,7 @@ run_step() {
   echo "== $step"
   touch "$scratch/counts"
   counted_before=$(wc -l <"$scratch/counts")
-  if [[ -n $beside && " ${later_steps[*]} " == *" $step "* ]]; then
+  if [[ -n $beside && $step != compile && " ${later_steps[*]} " == *" $step "* ]]; then
     wait "$beside" || true
     beside=
   fi
@@ -348,10 +352,9 @@ run_steps() {
   done
   local status=0
   for step in "$@"; do
-    # Not before all packages are there.
-    if [[ $step == compile && -z $beside ]]; then build_beside "$@"; fi
-    if [[ $step == clients && " $* " == *" compile "*" clients "*" vm "* ]]; then
-      has_passed vm || start_machine
+    if [[ $step == clients && " $* " == *" build clients "* ]]; then
+      build_beside "$@"
+      if [[ " $* " == *" clients "*"vm "* ]]; then has_passed vm || start_machine; fi
     fi
     run_step "$step" || { status=$?; break; }
   done
