@@ -41,6 +41,19 @@ import Testing
     }
   }
 
+  @Test func sleeveIsRelayedToAnotherNeighbourButNeverBack() throws {
+    var options = MemorySwitch.Options()
+    options.isOverIPv6 = true
+    let bench = try UnpackBench(options)
+    let records = [sleeveRecord(from: 1, to: 3, frame(from: 1, to: 9))]
+    for (neighbour, relayed) in [(1, 1), (2, 0)] {
+      let packet = sleeveOuter(fromPeer: neighbour, bench.datagram(from: neighbour, records))
+      let sent = try bench.bridge.pass(overIPv6(packet), into: MemorySwitch.underlay)
+      #expect(sent[MemorySwitch.underlay, default: []].count == relayed)
+    }
+    #expect(try bench.bridge.account.dropped(.meshLoop) == 1)
+  }
+
   @Test func framesArriveAndAreRelayed() throws {
     let (numbers, underlay) = (MemorySwitch.meshShortIDs, MemorySwitch.underlay)
     #expect(try compare(outer(from: 0, frame(from: 2, to: 1)), into: underlay) == 1)

@@ -274,11 +274,11 @@ struct SleeveRecordVerdict {
     _ snapshot: ForwardingSnapshot
   ) -> Verdict {
     guard record.isResolved else { return .drop(.nextHopUnresolved) }
-    if leads(record, alike: link) { return .drop(.meshLoop) }
+    if sharesNextHop(record, with: link) { return .drop(.meshLoop) }
     let endpoints = snapshot.endpoints
     if record.overlay == .vxlan,
       let other = snapshot.link(to: PeerName(bits: link.name), by: .vxlan),
-      Int(other.number) < endpoints.count, leads(record, alike: endpoints[Int(other.number)])
+      Int(other.number) < endpoints.count, sharesNextHop(record, with: endpoints[Int(other.number)])
     {
       return .drop(.meshLoop)
     }
@@ -287,8 +287,8 @@ struct SleeveRecordVerdict {
 
   /// Returns whether two records have the same next hop. Neighbours may share an address, but not a
   /// port.
-  private static func leads(_ record: EndpointRecord, alike other: EndpointRecord) -> Bool {
-    record.template.destination == other.template.destination
+  private static func sharesNextHop(_ record: EndpointRecord, with other: EndpointRecord) -> Bool {
+    record.destination == other.destination
       && record.template.destinationPort == other.template.destinationPort
   }
 }
