@@ -171,7 +171,7 @@ extension PolicyField {
     let block = self["ipBlock"]
     guard block.isGiven != (pods.isGiven || namespaces.isGiven) else {
       throw error(
-        block.isGiven ? "has an ipBlock and a selector" : "chooses nobody",
+        block.isGiven ? "has an ipBlock and a selector" : "selects nothing",
         "either an ipBlock or selectors, where {} selects all")
     }
     if let subnets = pods["matchSubnets"].given {

@@ -27,7 +27,7 @@ package enum PolicyFile {
           let policy = try policy(node)
           guard names.insert(policy.fullName).inserted else {
             throw YAMLError(
-              node.place, "\(policy.fullName) comes twice", "each policy its own name")
+              node.place, "\(policy.fullName) is repeated", "each policy its own name")
           }
           policies.append(policy)
         }

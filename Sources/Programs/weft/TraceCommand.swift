@@ -17,7 +17,7 @@ struct TraceCommand: ParsableCommand {
     discussion: """
       Prints the decision of each data plane stage for the next frames that this host receives, \
       until the count or the timeout is reached. Frames are not held or modified. Only one trace \
-      can run at a time.
+      can run at a time. A trace suspends the kernel fast path of the whole host.
 
       A frame's first line shows the worker, the time since the trace started, the received length \
       and the ingress port. One line follows for each stage it reached:

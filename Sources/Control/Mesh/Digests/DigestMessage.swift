@@ -161,7 +161,7 @@ private struct DigestReader {
   }
 
   mutating func byte() throws(GossipError) -> UInt8 {
-    guard !isAtEnd else { throw fault("an early end") }
+    guard !isAtEnd else { throw fault("truncated data") }
     offset += 1
     return bytes[offset - 1]
   }
@@ -184,7 +184,7 @@ private struct DigestReader {
 
   mutating func text() throws(GossipError) -> String {
     let length: UInt64 = try short()
-    guard length <= bytes.count - offset else { throw fault("an early end") }
+    guard length <= bytes.count - offset else { throw fault("truncated data") }
     offset += Int(length)
     return String(decoding: bytes[offset - Int(length)..<offset], as: UTF8.self)
   }

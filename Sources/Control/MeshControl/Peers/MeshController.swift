@@ -508,7 +508,7 @@ extension MeshController {
       connection.overlayReason =
         paths.isFasterBySleeve(neighbour)
         ? "faster than fastdp when encrypted"
-        : "fastdp is unavailable: with encryption it needs AF_XDP"
+        : "fastdp is unavailable: ESP cannot use UDP sockets"
     }
     switch carrier.flatMap({ neighbour.link(by: $0) })?.remote.flatMap({ ways[$0.address] }) {
     case .direct?: connection.underlay = "xdp"

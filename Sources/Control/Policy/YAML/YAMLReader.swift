@@ -217,7 +217,7 @@ struct YAMLReader: ~Copyable {
       let (name, isMergeKey): (String, Bool) = try key(event, depth: depth, isInFlow: isFlow)
       guard isMergeKey ? merged == nil : members[name] == nil else {
         throw YAMLError(
-          event.place, "\(name.cited) comes twice", "each key once, and --- between policies")
+          event.place, "\(name.cited) is repeated", "each key once, and --- between policies")
       }
       let first: YAMLEvent = try next()
       if isFlow, isMissing(first) {

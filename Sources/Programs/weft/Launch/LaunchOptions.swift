@@ -50,7 +50,7 @@ struct LaunchOptions: ParsableArguments {
 
   @Option(
     help: ArgumentHelp(
-      "Maximum number of peer connections, or 0 for no limit (default: 200).", valueName: "number"))
+      "Maximum number of peer connections, or 0 for no limit (default: 500).", valueName: "number"))
   var connLimit: Int?
 
   @Flag(help: "Connect only to the listed peers.")
