@@ -205,7 +205,6 @@ let lowerLayers: [Target] = [
   shim("CMnl", linking: ["mnl"]),
   shim("CPrograms"),
   shim("CCurl", linking: ["curl"]),
-  shim("CNetfilter"),
   shim("CIntrinsics"),
   shim("CDPDK"),
   shim("CCommit"),
@@ -254,7 +253,7 @@ let upperLayers: [Target] = [
   // Layer 4: the control plane and the host's network.
   module(
     "HostNetwork",
-    ["APICore", "CLinux", "CMnl", "CNetfilter", "Forwarding", "Inet", "Nftables", "Wire", logging]),
+    ["APICore", "CLinux", "CMnl", "Forwarding", "Inet", "Nftables", "Wire", logging]),
   module("Transport", ["CLinux", "Inet", "Mesh", "Wire", nioCore, nioPosix, logging]),
   module("NameServer", ["CLinux", "DNS", "Inet", nioCore, nioPosix], settings: quick),
   module("APICore", ["Inet"]),

@@ -13,5 +13,6 @@
 #include "clinux_segments.h"
 #include "clinux_threads.h"
 #include "cmemif.h"
+#include "cnetfilter.h"
 #include "crelay.h"
 #include "csurvey.h"

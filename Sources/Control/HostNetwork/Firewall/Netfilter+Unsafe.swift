@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import CNetfilter
+internal import CLinux
 internal import Glibc
 
 /// Low-level firewall queries in the calling thread's network namespace.

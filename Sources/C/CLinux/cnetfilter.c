@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#include "CNetfilter.h"
+#include "cnetfilter.h"
 
 #include <malloc.h>
 #include <net/if.h>
