@@ -41,7 +41,7 @@ static bool make_way(const char* path, char* sentence) {
   if (lstat(path, &status) != 0)
     return true;
   if (!S_ISSOCK(status.st_mode))
-    return fail(sentence, "%s is there and is no socket; name another path", path);
+    return fail(sentence, "%s exists and is not a socket; name another path", path);
   struct sockaddr_un address = {.sun_family = AF_UNIX};
   snprintf(address.sun_path, sizeof address.sun_path, "%s", path);
   int probe = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
