@@ -48,7 +48,7 @@ static bool make_way(const char* path, char* sentence) {
   bool is_stale = connect(probe, (void*)&address, sizeof address) != 0 && errno == ECONNREFUSED;
   close(probe);
   if (!is_stale)
-    return fail(sentence, "somebody listens at %s; if that is QEMU, add client=1", path);
+    return fail(sentence, "a process listens at %s; if that is QEMU, add client=1", path);
   return unlink(path) == 0 || fail(sentence, "%s cannot be replaced: %s", path, strerror(errno));
 }
 

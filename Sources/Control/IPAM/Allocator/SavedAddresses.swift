@@ -22,7 +22,7 @@ public struct RingChange: Hashable, Sendable, Codable {
   }
 }
 
-/// One row of the persisted ring state.
+/// One row of the persisted ring state. The case names and labels are stored as JSON keys.
 public enum RingRow: Hashable, Sendable, Codable {
   /// The ring's metadata: the local peer name, the allocation range and the initial peers.
   case ring(owner: PeerName, allocationRange: AddressRange, seeds: [PeerName])
@@ -32,6 +32,11 @@ public enum RingRow: Hashable, Sendable, Codable {
   /// A removed peer and the ranges reclaimed from it.
   case takeover(PeerName, RangeTakeover)
   case peer(PeerName, nickname: String)
+
+  private enum RingCodingKeys: String, CodingKey {
+    case owner, seeds
+    case allocationRange = "universe"
+  }
 }
 
 /// The allocator's persistent state.
