@@ -77,7 +77,7 @@ extension FakeControlService {
   func expose(_ request: ExposeRequest) async throws(ServiceError) -> [IPv4Prefix] {
     let addresses = request.addresses
     if let hostname = request.hostname {
-      nameRequests.append(NameRequest(hostname: hostname, container: AddressOwnerReport.host))
+      nameRequests.append(DNSRecordRequest(hostname: hostname, container: AddressOwnerReport.host))
     }
     for argument in addresses.isEmpty ? [.defaultSubnet] : addresses {
       _ = try await grant(argument, to: AddressOwnerReport.host)

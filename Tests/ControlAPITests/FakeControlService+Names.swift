@@ -20,7 +20,7 @@ extension FakeControlService {
     return report
   }
 
-  func addNames(_ request: NameRequest) async throws(ServiceError) -> [DNSEntryReport] {
+  func addNames(_ request: DNSRecordRequest) async throws(ServiceError) -> [DNSEntryReport] {
     let report = try kept()
     nameRequests.append(request)
     let added = request.addresses.map {
@@ -32,7 +32,7 @@ extension FakeControlService {
     return added
   }
 
-  func removeNames(_ request: NameRequest) async throws(ServiceError) -> Int {
+  func removeNames(_ request: DNSRecordRequest) async throws(ServiceError) -> Int {
     let report = try kept()
     nameRequests.append(request)
     let left = (report.entries ?? []).filter { entry in
@@ -44,7 +44,7 @@ extension FakeControlService {
     return (report.entries ?? []).count - left.count
   }
 
-  func balance(_ request: BalanceRequest) async throws(ServiceError) {
+  func balance(_ request: DNSBalanceRequest) async throws(ServiceError) {
     _ = try kept()
     balanceRequests.append(request)
   }

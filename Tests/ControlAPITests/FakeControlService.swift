@@ -39,9 +39,9 @@ actor FakeControlService: ControlService {
   /// The names that there are; nil if none are kept.
   var namesReport: DNSStatusReport?
   /// Every request about names that arrived, in order.
-  var nameRequests: [NameRequest] = []
+  var nameRequests: [DNSRecordRequest] = []
   /// Every request about balancing.
-  var balanceRequests: [BalanceRequest] = []
+  var balanceRequests: [DNSBalanceRequest] = []
 
   /// Refuses every change with `refusal` if there is one; answers after `delay`.
   init(

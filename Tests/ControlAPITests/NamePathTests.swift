@@ -115,10 +115,10 @@ import Testing
     }
     #expect(
       await service.nameRequests == [
-        NameRequest(hostname: "db", container: "c1"),
-        NameRequest(
+        DNSRecordRequest(hostname: "db", container: "c1"),
+        DNSRecordRequest(
           hostname: "db.weave.local", addresses: [read("10.32.0.9"), read("10.32.0.10")]),
-        NameRequest(addresses: [read("10.32.0.9")]),
+        DNSRecordRequest(addresses: [read("10.32.0.9")]),
       ])
     #expect(await service.requests.map(\.names) == [["a", "b"], []])
     #expect(await service.balanceRequests.map(\.weights) == [[read("10.32.0.1"): 3]])

@@ -107,9 +107,9 @@ import Testing
 
   @Test func framesAreBalancedWhenBothSidesAreEqual() {
     #expect(Samples.status.frames.balanced)
-    #expect(FrameReport().balanced)
-    #expect(!FrameReport(received: 1).balanced)
-    #expect(FrameReport(received: .max, generated: 1).balanced, "sums wrap like counters")
+    #expect(FrameAccountingReport().balanced)
+    #expect(!FrameAccountingReport(received: 1).balanced)
+    #expect(FrameAccountingReport(received: .max, generated: 1).balanced, "sums wrap like counters")
   }
 
   @Test(arguments: [

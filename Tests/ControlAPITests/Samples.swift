@@ -27,7 +27,7 @@ enum Samples {
     WorkerReport(
       index: 0, core: 1, idle: .adaptive, state: .sleeping, breaths: 123_456, idleBreaths: 1000,
       loadPercent: 12.5, framesFree: 16_000, framesTotal: 16_384,
-      frames: FrameReport(
+      frames: FrameAccountingReport(
         received: 31, generated: 32, copied: 33, sent: 34, punted: 35, dropped: 36, merged: 37,
         held: 38, takenOver: 39, handedOver: 40)),
     WorkerReport(
@@ -50,10 +50,10 @@ enum Samples {
   ]
 
   static let endpoints = [
-    EndpointReport(
+    VTEPReport(
       address: .init(address), vni: 42, port: 4789, state: .resolved, nextHopMAC: mac,
       outInterface: "eth0", sourceAddress: UnderlayAddress(bits: 0xC000_0202)),
-    EndpointReport(
+    VTEPReport(
       address: UnderlayAddress(bits: 0xC633_6401), vni: 7, port: 8472, state: .unresolved,
       reason: "there is no route"),
   ]
@@ -73,7 +73,7 @@ enum Samples {
         chunks: 128 << 20, rings: 458_752, counters: 262_144, tables: 393_216,
         handOver: 4 << 20, snapshots: 256 << 20)),
     losses: ResourceLossReport(attachments: 21, addresses: 22, underlay: 23),
-    frames: FrameReport(
+    frames: FrameAccountingReport(
       received: 100, generated: 10, copied: 1, sent: 90, punted: 11, dropped: 7, merged: 2,
       held: 1),
     drops: [

@@ -21,7 +21,7 @@ extension IdleHost {
   package func queues(of link: Link) throws(HostNetworkError) -> QueueCounts {
     QueueCounts(receive: 1, transmit: 1)
   }
-  package func setOtherName(
+  package func setAltName(
     _ name: String, isGiven: Bool, of index: InterfaceIndex
   ) throws(HostNetworkError) {}
   package func receive(vlan: UInt16, on link: Link) throws(HostNetworkError) -> VLANReceiveFilter {
@@ -61,7 +61,7 @@ extension IdleHost {
   package func testFrameSender(of pair: HostVethPair) throws(HostNetworkError) -> TestFrameSender? {
     nil
   }
-  package func listenToAddresses(on link: Link) throws(HostNetworkError) -> any ARPListener {
+  package func openARPListener(on link: Link) throws(HostNetworkError) -> any ARPListener {
     throw absent
   }
   package func makeResolverInterface(

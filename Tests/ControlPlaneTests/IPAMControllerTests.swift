@@ -70,7 +70,7 @@ import Testing
   private func obtain(
     _ wish: AddressArgument = .defaultSubnet, for holder: String, _ dispatcher: Dispatcher
   ) throws -> String? {
-    let number = try dispatcher.numberForAddress()
+    let number = try dispatcher.nextAllocationID()
     try dispatcher.withAddresses { $0.order(number, wish, for: holder, at: $1, &$2) }
     return settle(dispatcher)[number]
   }
@@ -86,7 +86,7 @@ import Testing
 
   @Test func nobodySeesAnAddressBeforeItIsWrittenDown() throws {
     let dispatcher = try dispatcher(try options())
-    let number = try dispatcher.numberForAddress()
+    let number = try dispatcher.nextAllocationID()
     try dispatcher.withAddresses { $0.order(number, .defaultSubnet, for: path, at: $1, &$2) }
     for effect in dispatcher.takeEffects() {
       if case .grant = effect { Issue.record("it is not durable") }
@@ -161,7 +161,7 @@ import Testing
 
   @Test func claimThatWaitsEndsWithItsContainer() throws {
     let dispatcher = try dispatcher(try options(start: .consensus(peerCount: 3)))
-    let number = try dispatcher.numberForAddress()
+    let number = try dispatcher.nextAllocationID()
     try dispatcher.withAddresses { $0.order(number, .defaultSubnet, for: "somebody", at: $1, &$2) }
     dispatcher.pass(.attached(try report("10.32.0.5/12")))
     #expect(dispatcher.allocationReport()?.waiting.count == 2)
@@ -189,7 +189,7 @@ import Testing
 
   @Test func requestThatIsGivenUpLeavesNothing() throws {
     let dispatcher = try dispatcher(try options())
-    let number = try dispatcher.numberForAddress()
+    let number = try dispatcher.nextAllocationID()
     try dispatcher.withAddresses { $0.order(number, .defaultSubnet, for: path, at: $1, &$2) }
     _ = dispatcher.cancel(number)
     #expect(settle(dispatcher)[number] == nil)
@@ -198,7 +198,7 @@ import Testing
 
   @Test func whoWaitsIsToldWhatFor() throws {
     let dispatcher = try dispatcher(try options(start: .consensus(peerCount: 3)))
-    let number = try dispatcher.numberForAddress()
+    let number = try dispatcher.nextAllocationID()
     try dispatcher.withAddresses { $0.order(number, .defaultSubnet, for: path, at: $1, &$2) }
     #expect(settle(dispatcher).isEmpty)
     #expect(dispatcher.allocationReport()?.waiting.map(\.holder) == [path])
@@ -207,14 +207,14 @@ import Testing
 
   @Test func withoutAMeshTheMessageSaysWhatToAdd() throws {
     let dispatcher = try dispatcher(.plain)
-    let error = #expect(throws: ControlPlaneError.self) { try dispatcher.numberForAddress() }
+    let error = #expect(throws: ControlPlaneError.self) { try dispatcher.nextAllocationID() }
     #expect(error?.description.contains("[mesh]") == true)
   }
 
   @Test func savedRowsAreReadForEver() throws {
     // As version 1 of the store has them; what is released is never changed.
     let dispatcher = try dispatcher(try options())
-    let number = try dispatcher.numberForAddress()
+    let number = try dispatcher.nextAllocationID()
     try dispatcher.withAddresses { $0.order(number, .defaultSubnet, for: path, at: $1, &$2) }
     var rows: [String: String] = [:]
     for effect in dispatcher.takeEffects() {

@@ -116,16 +116,16 @@ import Testing
   @Test func requestsNameContainersByTheirNamespaceToo() throws {
     let dispatcher = try dispatcher()
     dispatcher.pass(.attached(try report("10.32.0.1/12")))
-    let added = try dispatcher.addNames(NameRequest(hostname: "web", container: "c1"))
+    let added = try dispatcher.addNames(DNSRecordRequest(hostname: "web", container: "c1"))
     #expect(added.map(\.container) == ["/run/netns/c1"])
-    _ = try dispatcher.addNames(NameRequest(container: "c1"))
+    _ = try dispatcher.addNames(DNSRecordRequest(container: "c1"))
     #expect(lookUp("web", dispatcher) == ["10.32.0.1"] && lookUp("c1", dispatcher) == ["10.32.0.1"])
-    _ = try dispatcher.addNames(NameRequest(hostname: "web", addresses: [read("192.0.2.7")]))
+    _ = try dispatcher.addNames(DNSRecordRequest(hostname: "web", addresses: [read("192.0.2.7")]))
     #expect(dispatcher.namesReport(withRemoved: false)?.entries?.count == 3)
-    #expect(try dispatcher.removeNames(NameRequest(hostname: "web", container: "c1")) == 1)
+    #expect(try dispatcher.removeNames(DNSRecordRequest(hostname: "web", container: "c1")) == 1)
     #expect(lookUp("web", dispatcher) == ["192.0.2.7"])
     #expect(throws: ControlPlaneError.self, "c2 is not attached") {
-      try dispatcher.addNames(NameRequest(hostname: "x", container: "c2"))
+      try dispatcher.addNames(DNSRecordRequest(hostname: "x", container: "c2"))
     }
   }
 
@@ -179,7 +179,7 @@ import Testing
     let dispatcher = try dispatcher()
     let address: IPv4Address = read("10.32.0.1")
     try dispatcher.balance(
-      BalanceRequest(hostname: "web", balancing: .weighted, weights: [address: 3]))
+      DNSBalanceRequest(hostname: "web", balancing: .weighted, weights: [address: 3]))
     let changes = notes(dispatcher)
     #expect(changes.count == 2)
     var state = StoredState()
@@ -189,11 +189,11 @@ import Testing
 }
 
 extension Dispatcher {
-  fileprivate func removeNames(_ request: NameRequest) throws -> Int {
+  fileprivate func removeNames(_ request: DNSRecordRequest) throws -> Int {
     try run { try requireNames().remove(request, &$0) }
   }
 
-  fileprivate func balance(_ request: BalanceRequest) throws {
+  fileprivate func balance(_ request: DNSBalanceRequest) throws {
     try run { try requireNames().balance(request, &$0) }
   }
 

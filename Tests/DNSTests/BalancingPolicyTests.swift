@@ -169,7 +169,7 @@ import Testing
   @Test func otherBytesOnTheChannelAreRefused() {
     var registry = NameRegistry(name: here, random: SeededGenerator(seed: 1))
     for payload in [[], [1, 2, 3], [9, 6, 0, 250, 2, 0, 0, 0, 0, 10]] as [[UInt8]] {
-      #expect(throws: NameError.self) {
+      #expect(throws: NameRegistryError.self) {
         try registry.handle(payload, on: .balancing, by: .gossip, wallClock: noon)
       }
     }

@@ -25,7 +25,7 @@ import Testing
     ],
     additionals: [record("ns.org", .aaaa, [UInt8](repeating: 7, count: 16))],
     extensions: EDNSRecord(
-      udpSize: 1232, isSecurityWanted: true, options: [.init(code: 10, data: [1, 2, 3])]))
+      udpSize: 1232, isDNSSECOK: true, options: [.init(code: 10, data: [1, 2, 3])]))
 
   @Test func messagesAreReadAsTheyWereWritten() throws {
     #expect(try DNSMessage(Self.whole.bytes()) == Self.whole)

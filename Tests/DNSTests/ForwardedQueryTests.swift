@@ -12,7 +12,7 @@ import Testing
     let message = DNSMessage(
       identifier: 7, flags: [.recursionDesired, .checkingDisabled], questions: [question],
       extensions: size.map {
-        EDNSRecord(udpSize: $0, isSecurityWanted: true, options: [.init(code: 10, data: [1])])
+        EDNSRecord(udpSize: $0, isDNSSECOK: true, options: [.init(code: 10, data: [1])])
       })
     return try ForwardedQuery(message.bytes().span, over: transport)
   }
@@ -32,7 +32,7 @@ import Testing
     let sent = try DNSMessage(Self.query(size: 4096).bytes(identifier: 99))
     #expect(sent.identifier == 99 && sent.questions == [Self.question])
     #expect(sent.flags == [.recursionDesired, .checkingDisabled])
-    #expect(sent.extensions == EDNSRecord(udpSize: 1232, isSecurityWanted: true))
+    #expect(sent.extensions == EDNSRecord(udpSize: 1232, isDNSSECOK: true))
     #expect(try DNSMessage(Self.query().bytes(identifier: 99)).extensions == nil)
   }
 

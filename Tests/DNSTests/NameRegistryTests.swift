@@ -50,11 +50,11 @@ import Testing
   ])
   func textThatIsNoNameIsRefused(text: String) {
     var registry = Self.registry()
-    let error = #expect(throws: NameError.self) {
+    let error = #expect(throws: NameRegistryError.self) {
       try registry.add(text, address("10.32.0.1"), for: "c1")
     }
     #expect(error?.description.contains("c1.weave.local") == true)
-    #expect(throws: NameError.container("")) {
+    #expect(throws: NameRegistryError.container("")) {
       try registry.add("c1.weave.local", address("10.32.0.1"), for: "")
     }
   }
@@ -116,10 +116,10 @@ import Testing
     var other = Self.registry(there)
     other.peersFound([here])
     #expect(try Self.emit(gossipPayloads, to: &other, at: noon - 900) == 1)
-    #expect(throws: NameError.clock(901)) {
+    #expect(throws: NameRegistryError.clock(901)) {
       try Self.emit(gossipPayloads, to: &other, at: noon - 901)
     }
-    #expect(throws: NameError.clock(-901)) {
+    #expect(throws: NameRegistryError.clock(-901)) {
       try Self.emit(gossipPayloads, to: &other, at: noon + 901)
     }
   }
@@ -205,7 +205,7 @@ import Testing
     for index in 0..<3 {
       try registry.add("own\(index).weave.local", address("10.32.0.1"), for: "c")
     }
-    #expect(throws: NameError.full(3)) {
+    #expect(throws: NameRegistryError.full(3)) {
       try registry.add("own.weave.local", address("10.32.0.1"), for: "c")
     }
   }
@@ -213,21 +213,21 @@ import Testing
   @Test func hostThatForgotItsNamesLearnsThemFromPeers() throws {
     var before = Self.registry()
     try before.add("c1.weave.local", address("10.32.0.1"), for: "c1")
-    for isForgetful in [true, false] {
+    for hasLostState in [true, false] {
       var after = NameRegistry(
-        name: here, isForgetful: isForgetful, random: SeededGenerator(seed: 1))
+        name: here, hasLostState: hasLostState, random: SeededGenerator(seed: 1))
       _ = try Self.emit(
         before.state(of: .names, wallClock: noon).map {
           NameGossipPayload(channel: .names, payload: $0)
         }, to: &after)
-      #expect(after.table.count == (isForgetful ? 1 : 0))
+      #expect(after.table.count == (hasLostState ? 1 : 0))
     }
   }
 
   @Test func lowestOfAllNumbersEndsNobody() {
     var registry = Self.registry()
     let payload: [UInt8] = [1, 0xF8] + [UInt8](repeating: 0xFF, count: 8)
-    #expect(throws: NameError.self) {
+    #expect(throws: NameRegistryError.self) {
       try registry.handle(payload, on: .names, by: .gossip, wallClock: noon)
     }
   }

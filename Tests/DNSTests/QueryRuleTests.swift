@@ -83,9 +83,9 @@ import Testing
     #expect(!answer.flags.contains(.authentic) && answer.extensions?.udpSize == 1232)
     let query = DNSMessage(
       identifier: 1, questions: [DNSQuestion(name("c1"), .a)],
-      extensions: EDNSRecord(udpSize: 512, isSecurityWanted: true))
+      extensions: EDNSRecord(udpSize: 512, isDNSSECOK: true))
     let secured = try DNSMessage(asking.outcome(query.bytes()).answer)
-    #expect(secured.extensions?.isSecurityWanted == true)
+    #expect(secured.extensions?.isDNSSECOK == true)
   }
 }
 

@@ -196,7 +196,7 @@ import Testing
     var registry = NameRegistry(name: here, random: SeededGenerator(seed: 1))
     let cut = Array((Self.definitions + Self.live).dropLast(3))
     for payload in [[], [1], cut, bytes("0306 0005")] {
-      let error = #expect(throws: NameError.self) {
+      let error = #expect(throws: NameRegistryError.self) {
         try registry.handle(payload, on: .names, by: .gossip, wallClock: noon)
       }
       #expect(error?.description.hasPrefix("cannot decode DNS gossip") == true)

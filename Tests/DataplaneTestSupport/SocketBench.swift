@@ -105,7 +105,7 @@ package final class SocketBench {
 
   /// Puts a frame into the queue; false if there is no room or no chunk for it.
   package func put(_ bytes: [UInt8]) -> Bool {
-    guard let frame = memory.takeChain(length: bytes.count) else { return false }
+    guard let frame = memory.allocateFrame(length: bytes.count) else { return false }
     memory.scatter(bytes.span, into: frame, at: 0)
     if ends.ports.send(frame, 0, memory: &memory) == nil { return true }
     memory.give(frame)
@@ -123,9 +123,9 @@ package final class SocketBench {
       }
     }
     for _ in 0..<10_000 {
-      let exhalation = flushQueues()
-      calls += exhalation.wakeups
-      guard exhalation.isOwing else { break }
+      let flushSummary = flushQueues()
+      calls += flushSummary.wakeups
+      guard flushSummary.hasPendingWork else { break }
     }
     return calls
   }

@@ -9,7 +9,7 @@ import XDP
 @Suite struct EngineFailureTests {
   @Test func whatFailsAfterTheProgramIsAttachedSaysSo() {
     let busy = XDPError(call: "binding", number: EBUSY, subject: "queue 0 of eth0")
-    let after: [EngineFailure] = [.socket(busy), .workerSilent(0), .tooManyPorts(limit: 8)]
+    let after: [EngineFailure] = [.socket(busy), .workerUnresponsive(0), .tooManyPorts(limit: 8)]
     #expect(after.map(\.mayFollowAttach) == [true, true, true])
   }
 

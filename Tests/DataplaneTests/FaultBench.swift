@@ -57,7 +57,7 @@ final class FaultBench {
   /// Breaths until nothing is kept; returns what goes on.
   func settle() throws -> [[UInt8]] {
     var given: [[UInt8]] = []
-    for _ in 0...FaultInjector.quietBreathsMax where injector.heldCount > 0 {
+    for _ in 0...FaultInjector.idleIterationsMax where injector.heldCount > 0 {
       given += try runIteration([])
     }
     try #require(injector.heldCount == 0)

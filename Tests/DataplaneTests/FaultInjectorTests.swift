@@ -128,7 +128,7 @@ struct FaultInjectorTests {
   @Test func lastFrameGoesOnWhenNoOtherComes() throws {
     let bench = try FaultBench(FaultSettings(seed: 1, reordering: 1_000_000))
     #expect(try bench.runIteration([frames[0]]) == [])
-    for _ in 1..<FaultInjector.quietBreathsMax {
+    for _ in 1..<FaultInjector.idleIterationsMax {
       #expect(try bench.runIteration([]) == [])
     }
     #expect(try bench.runIteration([]) == [frames[0]])

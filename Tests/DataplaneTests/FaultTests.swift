@@ -65,7 +65,7 @@ struct FaultTests {
     #expect(memory.arrive(frame(from: 1, to: 2)))
     #expect(bridge.worker.runIteration() == 1)
     #expect(try bridge.account.held == 1)
-    for _ in 1..<FaultInjector.quietBreathsMax {
+    for _ in 1..<FaultInjector.idleIterationsMax {
       #expect(
         bridge.worker.runIteration() == 1, "an empty breath that may not be followed by sleep")
     }
@@ -174,7 +174,7 @@ struct FaultTests {
   }
 
   private func settle(_ bridge: MemorySwitch, _ random: SeededGenerator) throws {
-    for _ in 0..<(FaultInjector.quietBreathsMax + 8) {
+    for _ in 0..<(FaultInjector.idleIterationsMax + 8) {
       _ = bridge.drain()
       try runIteration(bridge, random)
     }

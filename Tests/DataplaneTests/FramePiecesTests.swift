@@ -24,7 +24,7 @@ struct FramePiecesTests {
   @Test func chainIsWalkedPieceByPieceAndGivenBackWhole() throws {
     var memory = try memory(chunks: 40)
     for length in lengthsAroundPieces {
-      let frame = try present(memory.takeChain(length: length))
+      let frame = try present(memory.allocateFrame(length: length))
       #expect(memory.freeCount == 40 - frame.pieceCount)
       let pieces = pieces(of: frame, in: memory)
       #expect(pieces.count == frame.pieceCount)
@@ -39,12 +39,12 @@ struct FramePiecesTests {
 
   @Test func tooFewChunksMakeNoFrameAndTakeNone() throws {
     var memory = try memory(chunks: 17)
-    let longest = memory.takeChain(length: 65_549)
+    let longest = memory.allocateFrame(length: 65_549)
     #expect(longest == nil && memory.freeCount == 17)
-    let long = try present(memory.takeChain(length: 40_000))
+    let long = try present(memory.allocateFrame(length: 40_000))
     let copy = memory.copy(long)
     #expect(copy == nil && memory.freeCount == 17 - 11)
-    let tooLong = memory.takeChain(length: 18 * 3840 + 1)
+    let tooLong = memory.allocateFrame(length: 18 * 3840 + 1)
     #expect(tooLong == nil && memory.freeCount == 17 - 11)
   }
 
@@ -54,7 +54,7 @@ struct FramePiecesTests {
     for _ in 0..<25 {
       let length = 1 + random.number(below: 65_549)
       let start = random.number(below: 257)
-      let frame = try present(memory.takeChain(length: length, headStart: start))
+      let frame = try present(memory.allocateFrame(length: length, headStart: start))
       var expected = random.bytes(length)
       memory.scatter(expected.span, into: frame, at: 0)
       let offset = random.number(below: length)
@@ -81,7 +81,7 @@ struct FramePiecesTests {
     for _ in 0..<25 {
       let length = 1 + random.number(below: 65_549)
       let frame = try present(
-        memory.takeChain(length: length, headStart: random.number(below: 257)))
+        memory.allocateFrame(length: length, headStart: random.number(below: 257)))
       let expected = random.bytes(length)
       memory.scatter(expected.span, into: frame, at: 0)
       let whole = try present(memory.copy(frame))
@@ -101,7 +101,7 @@ struct FramePiecesTests {
     var random = SeededGenerator(seed: 0x53)
     var memory = try memory(chunks: 30)
     for _ in 0..<20 {
-      var frame = try present(memory.takeChain(length: 1 + random.number(below: 9000)))
+      var frame = try present(memory.allocateFrame(length: 1 + random.number(below: 9000)))
       var expected = random.bytes(Int(frame.length))
       memory.scatter(expected.span, into: frame, at: 0)
       for _ in 0..<6 {
@@ -127,7 +127,7 @@ struct FramePiecesTests {
 
   @Test func frameThatCannotGrowStaysAsItIs() throws {
     var memory = try memory(chunks: 3)
-    var frame = try present(memory.takeChain(length: 5000))
+    var frame = try present(memory.allocateFrame(length: 5000))
     let before = frame
     let isExtended = memory.extend(&frame, by: 7000)
     #expect(!isExtended && frame == before && memory.freeCount == 1)
@@ -137,7 +137,7 @@ struct FramePiecesTests {
 
   @Test func onlyTheNamedByteIsFlipped() throws {
     var memory = try memory(chunks: 20)
-    let frame = try present(memory.takeChain(length: 20_000))
+    let frame = try present(memory.allocateFrame(length: 20_000))
     memory.scatter([UInt8](repeating: 0, count: 20_000).span, into: frame, at: 0)
     for place in [0, 3839, 3840, 7679, 7680, 19_999] {
       memory.flip(0x55, of: frame, at: place)
@@ -157,7 +157,7 @@ private func memory(chunks: Int) throws -> FrameMemory {
 }
 
 private func pieces(of frame: Frame, in memory: borrowing FrameMemory) -> [FrameBufferCursor] {
-  var piece = memory.firstPiece(of: frame)
+  var piece = memory.firstBuffer(of: frame)
   var all = [piece]
   while memory.advance(&piece) { all.append(piece) }
   return all

@@ -119,8 +119,8 @@ struct HandOverTests {
     try #require(unsafe pipe(&ends) == 0)
     defer { for end in ends { close(end) } }
     let pair = try WorkerPair(wakeEvent: ends[1])
-    let mayFall = pair.second.io.handoff.enterSleep()
-    #expect(mayFall)
+    let maySleep = pair.second.io.handoff.enterSleep()
+    #expect(maySleep)
     #expect(pair.entrance.arrive(frame(from: 1, to: 2)))
     _ = pair.first.runIteration()
     var count: UInt64 = 0

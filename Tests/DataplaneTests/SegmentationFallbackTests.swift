@@ -18,8 +18,8 @@ struct SegmentationFallbackTests {
   @Test func oneWayThatCutsNothingDoesNotEndItForOthers() {
     var socket = socket
     for _ in 0..<1000 {
-      for _ in 0..<63 { socket.failedToCut() }
-      socket.didCut()
+      for _ in 0..<63 { socket.recordGSOFailure() }
+      socket.recordGSOSuccess()
     }
     let counts = [1472, 9000].map { cutCount(of: 10, $0, by: &socket) }
     #expect(counts == [10, 10])
@@ -27,22 +27,22 @@ struct SegmentationFallbackTests {
 
   @Test func manyInARowEndItForAWhile() {
     var socket = socket
-    for _ in 0..<64 { socket.failedToCut() }
+    for _ in 0..<64 { socket.recordGSOFailure() }
     let during = cutCount(of: 4096, 1472, by: &socket)
     let after = cutCount(of: 10, 1472, by: &socket)
     #expect(during == 0 && after == 10)
     // One more is enough then, unless a message was cut.
-    socket.failedToCut()
+    socket.recordGSOFailure()
     let again = cutCount(of: 4096, 1472, by: &socket)
-    socket.didCut()
-    socket.failedToCut()
+    socket.recordGSOSuccess()
+    socket.recordGSOFailure()
     let later = cutCount(of: 10, 1472, by: &socket)
     #expect(again == 0 && later == 10)
   }
 
   @Test func lengthsThatWereRefusedAreTriedAgainLater() {
     var socket = socket
-    socket.refusedToCut(1472)
+    socket.recordGSOSizeRejected(1472)
     let shorter = cutCount(of: 10, 1471, by: &socket)
     let during = cutCount(of: 4096, 1472, by: &socket)
     let after = cutCount(of: 10, 1472, by: &socket)
@@ -52,7 +52,7 @@ struct SegmentationFallbackTests {
   @Test func socketThatCannotCutNeverDoes() {
     var socket = UDPSocket(descriptor: -1, udpPort: 6783, hasSegmentation: false)
     let before = cutCount(of: 5000, 1472, by: &socket)
-    socket.didCut()
+    socket.recordGSOSuccess()
     let after = cutCount(of: 10, 1472, by: &socket)
     #expect(before == 0 && after == 0)
   }

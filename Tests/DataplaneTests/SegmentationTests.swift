@@ -25,7 +25,7 @@ private func pieces(_ frame: [UInt8], mtu: Int) -> [[UInt8]]? {
     let mapped = try? MappedMemory(length: 8 * 4096, name: "weft-test")
   else { return nil }
   var memory = FrameMemory(memory: mapped)
-  guard let packet = memory.takeChain(length: frame.count) else { return nil }
+  guard let packet = memory.allocateFrame(length: frame.count) else { return nil }
   memory.scatter(frame.span, into: packet, at: 0)
   var pieces: [[UInt8]] = []
   for number in 0..<offload.segmentCount {

@@ -44,7 +44,7 @@ struct SocketPortTroubleTests {
     let bench = try SocketBench(options)
     #expect(try PlainSocket().send([UInt8](repeating: 7, count: 60_000), to: bench.udpPort))
     for _ in 0..<200 { #expect(bench.runIteration() == 0) }
-    #expect(bench.flushQueues().isOwing)
+    #expect(bench.flushQueues().hasPendingWork)
   }
 
   @Test func whatIsNoDatagramIsRefusedAndItsChunksComeBack() throws {

@@ -363,7 +363,7 @@ private func long(
 private func answer(to frame: [UInt8], mtu: Int) -> [UInt8] {
   var bytes = [UInt8](repeating: 0, count: 1298)
   var span = bytes.mutableSpan
-  let length = writeTooBigAnswer(to: frame.span, mtu: mtu, into: &span)
+  let length = writePacketTooBig(to: frame.span, mtu: mtu, into: &span)
   return Array(bytes.prefix(length ?? 0))
 }
 

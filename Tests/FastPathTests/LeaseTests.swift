@@ -64,7 +64,7 @@ extension LoadedPrograms {
     @Test func senderOfACarriedFrameIsSeenOnce() throws {
       try FastPathBench.run { bench throws in
         #expect(try bench.carries(from: 0, to: 1))
-        let marks = [0, 0, 1].map { bench.fastPath.takeMark(of: Site.stations[$0].mac) }
+        let marks = [0, 0, 1].map { bench.fastPath.takeSeenFlag(of: Site.stations[$0].mac) }
         #expect(marks == [true, false, false])
         #expect(try bench.carries(from: 0, to: 1))
       }

@@ -75,9 +75,9 @@ struct PublicationTests {
     let other = SnapshotReader(memory: memory, worker: 1)
     reader.mark(entry: 15)
     other.mark(entry: 15)
-    #expect(memory.takeMark(entry: 15))
-    #expect(!memory.takeMark(entry: 15))
-    #expect(!memory.takeMark(entry: 14))
+    #expect(memory.takeSeenFlag(entry: 15))
+    #expect(!memory.takeSeenFlag(entry: 15))
+    #expect(!memory.takeSeenFlag(entry: 14))
   }
 
   private func lookUp(_ snapshot: ForwardingSnapshot) -> MACTableEntry? {

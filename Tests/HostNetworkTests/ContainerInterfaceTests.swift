@@ -74,7 +74,7 @@ extension KernelTests {
       try withNamespaces { namespaces in
         let attached = try attach(try specification(namespaces[1].path), on: namespaces[0])
         try namespaces[1].execute("ethtool -K ethwe txvlan on rxvlan on tx-vlan-stag-hw-insert on")
-        try namespaces[0].run { () throws(HostNetworkError) in try attached.finishFrames() }
+        try namespaces[0].run { () throws(HostNetworkError) in try attached.disableOffloads() }
         let judged = try namespaces[1].execute("ethtool -k ethwe")
         for offload in ["tx-vlan-offload", "rx-vlan-offload", "tx-vlan-stag-hw-insert"] {
           #expect(judged.contains("\(offload): off"), "\(judged)")

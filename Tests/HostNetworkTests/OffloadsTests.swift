@@ -13,7 +13,7 @@ extension KernelTests {
         #expect(before)
         let after = try host.run { () throws(HostNetworkError) in
           let offloads = try Offloads()
-          try offloads.finishFrames(of: "h0")
+          try offloads.disableOffloads(of: "h0")
           return [
             try offloads.isTransmitChecksumOn("h0"), try offloads.isTCPSegmentationOn("h0"),
           ]
@@ -36,7 +36,7 @@ extension KernelTests {
       try withNamespaces(1) { namespaces in
         let error = #expect(throws: (any Error).self) {
           try namespaces[0].run { () throws(HostNetworkError) in
-            try Offloads().finishFrames(of: "lo")
+            try Offloads().disableOffloads(of: "lo")
           }
         }
         #expect("\(error as Any)".contains("tx-checksum"))
@@ -62,7 +62,7 @@ extension KernelTests {
     @Test func missingInterfaceIsNamed() throws {
       let offloads = try Offloads()
       let error = #expect(throws: HostNetworkError.self) {
-        try offloads.finishFrames(of: "absent0")
+        try offloads.disableOffloads(of: "absent0")
       }
       #expect(error?.description.contains("absent0") == true)
     }

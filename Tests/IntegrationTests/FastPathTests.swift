@@ -111,7 +111,7 @@ extension RealHosts {
         try far.namespace.ip(
           "link add out up type veth peer name in netns \(behind.namespace.name)")
         try far.namespace.ip("address add 10.33.0.1/24 dev out")
-        try far.namespace.finishFrames(of: "out")
+        try far.namespace.disableOffloads(of: "out")
         try far.namespace.run("sysctl net.ipv4.ip_forward=1")
         try behind.namespace.ip("address add \(behind.prefix) dev in")
         try behind.namespace.ip("link set dev in up")
@@ -261,7 +261,7 @@ extension RealHosts {
         let streams = try ends.map { try LastingStream(from: one, to: $0) }
         let mac = try bed.hosts[0].attachments().last?.mac
         try bed.hosts[0].detach(moving)
-        let heirs = [try bed.attach(6, to: bed.hosts[0])]
+        let unacknowledgedPeers = [try bed.attach(6, to: bed.hosts[0])]
         try bed.hosts[1].attach(moving, mac: mac)
         for stream in streams { try stream.expectProgress() }
         try bed.hosts[1].askMesh("attach", "--netns", leaving.namespace.path, "10.32.0.55/24")
@@ -275,7 +275,9 @@ extension RealHosts {
         try bed.hosts[0].start()
         for stream in streams[..<2] { try stream.expectProgress() }
         // Who is not known is flooded to, as by any switch; the kernel delivers as "for this host".
-        for heir in heirs + [later] { #expect(try heir.count(of: "IpInReceives") == 0) }
+        for heir in unacknowledgedPeers + [later] {
+          #expect(try heir.count(of: "IpInReceives") == 0)
+        }
       }
     }
 

@@ -59,7 +59,7 @@ extension TestContainer {
     try namespace.ip("link add inner address \(port.mac) mtu 1450 type veth peer name outer")
     try namespace.run("sysctl -qw net.ipv6.conf.outer.disable_ipv6=1")
     try namespace.ip("address add \(port.addresses[0]) dev inner")
-    try namespace.finishFrames(of: "inner")
+    try namespace.disableOffloads(of: "inner")
     for line in ["outer arp off up", "inner up"] { try namespace.ip("link set \(line)") }
   }
 

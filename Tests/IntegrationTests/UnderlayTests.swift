@@ -167,7 +167,7 @@ extension RealHosts {
         for host in [bed.a, bed.b] {
           try host.namespace.ip("address add \(host.place.address)/24 dev eth0")
           try host.namespace.ip("link set eth0 up")
-          try host.namespace.finishFrames(of: "eth0")
+          try host.namespace.disableOffloads(of: "eth0")
         }
         try one.pingEventually(other)
         try expectNoProblem(bed.a)

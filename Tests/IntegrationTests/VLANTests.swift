@@ -94,7 +94,7 @@ extension RealHosts {
     /// Gives a host `eth1`, behind which a machine is on VLAN 100 while the process runs.
     private func connect(_ host: TestHost, to plain: TestContainer) throws -> RunningProcess {
       try host.namespace.ip("link add eth1 up type veth peer trunk netns \(plain.namespace.name)")
-      try host.namespace.finishFrames(of: "eth1")
+      try host.namespace.disableOffloads(of: "eth1")
       try plain.namespace.ip("link set trunk up")
       let script = try #require(Bundle.module.path(forResource: "vlan_host", ofType: "py"))
       let relay = try plain.namespace.start(["python3", script, "trunk", "100", plain.prefix])

@@ -33,7 +33,7 @@ import Testing
       if try DNSMessage(#require(neighbour.receive())).addresses.count == 1 { answered += 1 }
     }
     #expect(answered == 100 && other.heard.count == 150)
-    let shares = station.server.usedUpShares
+    let shares = station.server.quotaViolations
     #expect(shares.contains { $0.resource == .questions })
     #expect(shares.allSatisfy { $0.client == station.local(10) })
   }
@@ -49,6 +49,6 @@ import Testing
     }
     neighbour.send(TCPMessageFramer.framed(ServerFixture.query("web").bytes()) ?? [])
     #expect(try neighbour.nextMessage() != nil)
-    #expect(station.server.usedUpShares.map(\.client) == [station.local(10)])
+    #expect(station.server.quotaViolations.map(\.client) == [station.local(10)])
   }
 }

@@ -46,7 +46,7 @@ import Testing
       (
         [],
         {
-          ($0.release, $0.takesFramesInPieces) = ("5.14.0", true)
+          ($0.release, $0.supportsMultiBuffer) = ("5.14.0", true)
           $0.interface?.mtu = 9000
         }
       ),
@@ -62,7 +62,7 @@ import Testing
         { $0.filter = try filter("drop", []) }
       ),
       (["note rp_filter"], { ($0.isReversePathStrict, $0.uplinkCount) = (true, 2) }),
-      (["note clock"], { $0.isClockKept = false }),
+      (["note clock"], { $0.isClockSynchronised = false }),
       (["problem clock"], { $0.wallClock = 60 }),
       (["problem limits"], { $0.tables = [("neighbours", 1000, 1024, "gc_thresh3")] }),
     ]

@@ -6,7 +6,7 @@ import Testing
 
 @Suite struct OpenFileTests {
   @Test func limitThatIsTooLowIsNamedBeforeAnythingIsTouched() {
-    let shortage = Daemon.shortageOfFiles(limit: 50, workers: 1, cores: 2)
+    let shortage = Daemon.openFileLimitError(limit: 50, workers: 1, cores: 2)
     #expect(
       shortage == "only 50 files may be open at once, and this host needs 60 before the first"
         + " container; raise the limit (LimitNOFILE= in its unit, ulimit -n)")
@@ -14,6 +14,6 @@ import Testing
 
   @Test(arguments: [(1, 2), (4, 8), (32, 64)])
   func usualLimitSuffices(workers: Int, cores: Int) {
-    #expect(Daemon.shortageOfFiles(limit: 1024, workers: workers, cores: cores) == nil)
+    #expect(Daemon.openFileLimitError(limit: 1024, workers: workers, cores: cores) == nil)
   }
 }

@@ -35,13 +35,13 @@ import Testing
     _ = image.memory(of: filters(1), at: [:], [], version: 1)
     image.allocate = { $0 < 1000 ? try? WordMemory(count: $0) : nil }
     let same = image.memory(of: filters(1), at: [:], [], version: 2)
-    #expect(same == nil && !image.isMakeshift, "the last image has these rules")
+    #expect(same == nil && !image.isFallback, "the last image has these rules")
     let closed = image.memory(of: filters(2), at: [:], [], version: 3)
-    #expect(closed != nil && image.isMakeshift)
+    #expect(closed != nil && image.isFallback)
     #expect(Array(image.numbers.keys) == ["no memory for rules"])
     image.allocate = { try? WordMemory(count: $0) }
     _ = image.memory(of: filters(2), at: [:], [], version: 4)
-    #expect(Array(image.numbers.keys) == ["rest"] && !image.isMakeshift)
+    #expect(Array(image.numbers.keys) == ["rest"] && !image.isFallback)
   }
 
   @Test func portsOfAServiceShareOneTableWithinTheLimit() {
@@ -67,7 +67,7 @@ import Testing
     options.stationCountMax = 400
     var model = try model(roomySnapshotMemory(), options: options)
     var shares = MACTableQuotas()
-    (shares.portCountMax, shares.modestCount) = (100, 10)
+    (shares.portCountMax, shares.smallLocationCountMax) = (100, 10)
     model.shares = shares
     for station in 0..<500 { model.learn(station, at: port(0)) }
     for station in 500..<1000 { model.learn(station, at: endpoint(0)) }

@@ -14,7 +14,7 @@ import Testing
   func sleeveCarriesWhileVXLANIsBlocked(run: WorldRun, areLively: Bool) {
     let world = World(run)
     world.conditions.lossPer10000 = 50
-    for _ in 0..<5 { world.add { $0.isLively = areLively || world.hosts.count % 2 == 0 } }
+    for _ in 0..<5 { world.add { $0.hasFastHeartbeats = areLively || world.hosts.count % 2 == 0 } }
     for number in 1..<5 { world.connect(number, to: [0]) }
     guard reach(world, .fastdp, within: .seconds(60)) != nil else { return }
     world.pass(.seconds(30))

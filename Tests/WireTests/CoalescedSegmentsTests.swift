@@ -56,7 +56,7 @@ struct CoalescedSegmentsTests {
   func aFrameWithAnyOtherHeaderEndsARun(isIPv6: Bool, isUDP: Bool) throws {
     let (first, next) = (frame(0..<300, isIPv6, isUDP), frame(300..<600, isIPv6, isUDP))
     let layout = try #require(run([first, next])).layout
-    for place in 0..<layout.headerLength where !(0...1).contains(place - layout.checksumPlace) {
+    for place in 0..<layout.headerLength where !(0...1).contains(place - layout.checksumOffset) {
       for bit: UInt8 in [0x02, 0x04, 0x10, 0x80] {
         var changed = next
         changed[place] ^= bit

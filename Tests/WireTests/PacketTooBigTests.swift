@@ -11,7 +11,7 @@ private func answer(
   var bytes = [UInt8](repeating: 0xEE, count: room)
   var span = bytes.mutableSpan
   guard
-    let length = writeTooBigAnswer(
+    let length = writePacketTooBig(
       to: frame.span, frameLength: frameLength, mtu: mtu, into: &span)
   else {
     #expect(bytes.allSatisfy { $0 == 0xEE }, "no answer, but something was written")

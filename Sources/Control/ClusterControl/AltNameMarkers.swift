@@ -84,11 +84,11 @@ struct AltNameMarkers {
     adding: Set<String>, removing: Set<String>, on host: any HostNetworking
   ) throws(HostNetworkError) {
     for name in adding.subtracting(names).sorted() {
-      try host.setOtherName(name, isGiven: true, of: interface)
+      try host.setAltName(name, isGiven: true, of: interface)
       names.insert(name)
     }
     for name in removing.intersection(names).subtracting(adding).sorted() {
-      try host.setOtherName(name, isGiven: false, of: interface)
+      try host.setAltName(name, isGiven: false, of: interface)
       names.remove(name)
     }
   }

@@ -28,7 +28,7 @@ struct ClusterAuditLog {
     if !new.isRemoval { fields["definition"] = Self.shortened(new.body) }
     let verb: String = new.isRemoval ? "removed" : old == nil ? "created" : "changed"
     logger.notice("\(new.kind.rawValue) \(verb)", metadata: fields)
-    if let old { warnIfTwins(kept: new, lost: old) }
+    if let old { warnIfNameConflict(kept: new, lost: old) }
   }
 
   /// Checks a received record that lost to the local version for a service name conflict.
@@ -36,7 +36,7 @@ struct ClusterAuditLog {
     guard lost.kind == .service, lost != kept, overruled[lost.key] != lost.version else { return }
     if overruled.count >= Self.overruledCountMax { overruled = [:] }
     overruled[lost.key] = lost.version
-    warnIfTwins(kept: kept, lost: lost)
+    warnIfNameConflict(kept: kept, lost: lost)
   }
 
   /// Logs the Kubernetes policies that differ between two states.
@@ -54,7 +54,7 @@ struct ClusterAuditLog {
 
   /// Warns about two services created independently under one name. Updates never change a
   /// service's address, so differing addresses identify this case.
-  private func warnIfTwins(kept: ReplicatedRecord, lost: ReplicatedRecord) {
+  private func warnIfNameConflict(kept: ReplicatedRecord, lost: ReplicatedRecord) {
     guard kept.kind == .service, let staying = kept.value(BalancedService.self)?.prefix,
       let going = lost.value(BalancedService.self)?.prefix, staying != going
     else { return }

@@ -24,13 +24,13 @@ package final class ClusterStateReplicator: Component {
   /// The interval for persisting `Tombstones.clock`. A restart loses up to this much.
   private static let clockSeconds: Int = 3600
 
-  private struct PendingWork {
+  private struct UpdateSchedule {
     /// Whether a `ReplicatorRequest.directoryDue` is queued.
     var isDue: Bool = false
     /// Whether the last view was non-empty.
     var wasAwake: Bool = false
     /// Seconds left to stay active without any policy or service.
-    var vigil: Int = 0
+    var activeSecondsLeft: Int = 0
     /// Seconds left to report an exceeded size limit in the status.
     var overflow: Int = 0
     /// The last invalid-version error, and the seconds left to report it in the status.
@@ -59,7 +59,7 @@ package final class ClusterStateReplicator: Component {
   private var view = ClusterView()
   private var records: KubernetesRecords
   private var feed = KubernetesSyncState()
-  private var pendingWork = PendingWork()
+  private var pendingWork = UpdateSchedule()
 
   init(
     _ options: ControlPlaneOptions, saved: SavedCluster, names: [StoredName],
@@ -96,7 +96,7 @@ package final class ClusterStateReplicator: Component {
     where containerIdentity != localContainers.containerIdentity(at: port):
       localContainers.set(containerIdentity, at: port, &outbox)
     case .overlayAddresses(let addresses): base.own.addresses = addresses
-    case .hostStation(let mac) where keepsSource: base.own.gateway = mac
+    case .hostMAC(let mac) where keepsSource: base.own.gateway = mac
     case .configured where !localContainers.isComplete: localContainers.complete(&outbox)
     default: return track(event, at: now, &outbox)
     }
@@ -118,7 +118,7 @@ package final class ClusterStateReplicator: Component {
     case .held(let held): base.held = held
     case .policiesOutdated: base.isOutdated = true
     case .membersWanted:
-      guard pendingWork.vigil < 30 else { return }
+      guard pendingWork.activeSecondsLeft < 30 else { return }
       wake(.everybody, &outbox)
       return runPacedUpdates(at: now, &outbox)
     case .directoryDue:
@@ -156,12 +156,14 @@ package final class ClusterStateReplicator: Component {
       // Force a digest mismatch: possibly stale policies are trusted only after a neighbour sends
       // its own.
       outbox.send(
-        .peers(.digest(Self.channel, base.isOutdated ? digest.unlikeOthers(than: name) : digest)))
+        .peers(.digest(Self.channel, base.isOutdated ? digest.salted(than: name) : digest)))
     case .peersFound(let peers), .peersRestarting(let peers): record(peers, arePresent: true)
     case .peersForgotten(let peers): record(peers, arePresent: false)
     case .second:
-      if membership.endTrust(at: now) && isAwake || pendingWork.vigil == 1 { renew(&outbox) }
-      pendingWork.vigil = max(0, pendingWork.vigil - 1)
+      if membership.endStartupGrace(at: now) && isAwake || pendingWork.activeSecondsLeft == 1 {
+        renew(&outbox)
+      }
+      pendingWork.activeSecondsLeft = max(0, pendingWork.activeSecondsLeft - 1)
       pendingWork.overflow = max(0, pendingWork.overflow - 1)
       pendingWork.refusal.seconds = max(0, pendingWork.refusal.seconds - 1)
       documents.removals.clock = Int(now.seconds) - pendingWork.clockZero
@@ -352,7 +354,7 @@ package final class ClusterStateReplicator: Component {
 
   /// Makes hosts announce their containers for a minute, even without a policy or service.
   package func wake(_ audience: GossipRecipients, _ outbox: inout EventOutbox) {
-    pendingWork.vigil = 60
+    pendingWork.activeSecondsLeft = 60
     outbox.send(.peers(.sendGossip(Self.channel, [], to: audience)))
     renew(&outbox)
   }
@@ -392,7 +394,7 @@ package final class ClusterStateReplicator: Component {
 extension ClusterStateReplicator {
   /// Whether any feature currently needs container information to be replicated.
   package var isAwake: Bool {
-    pendingWork.vigil > 0 || base.kubernetes != nil || !documents.policies.isEmpty
+    pendingWork.activeSecondsLeft > 0 || base.kubernetes != nil || !documents.policies.isEmpty
       || !documents.services.isEmpty || !base.held.isEmpty || isInDoubt
       || !documents.reportOnlyPolicies.isEmpty
   }
@@ -401,7 +403,7 @@ extension ClusterStateReplicator {
   private var isInDoubt: Bool { base.isOutdated || documents.lacksPolicies }
 
   /// Whether a host record has been received from every peer.
-  package var hasHeardAll: Bool {
+  package var hasAllHostRecords: Bool {
     membership.present.allSatisfy { documents.hostRecords[$0] != nil }
   }
 
@@ -466,9 +468,10 @@ extension ClusterStateReplicator {
 
   /// Updates a container's labels and returns the resulting set.
   package func label(
-    _ request: LabelRequest, at ports: [PortIndex], isDockers: Bool, _ outbox: inout EventOutbox
+    _ request: LabelRequest, at ports: [PortIndex], isDockerEndpoint: Bool,
+    _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) -> [String: String] {
-    if isDockers || ports.contains(where: { containerIdentity(at: $0).pod != nil }) {
+    if isDockerEndpoint || ports.contains(where: { containerIdentity(at: $0).pod != nil }) {
       throw .request(
         RequestError(
           "that container's labels are managed by Docker or Kubernetes", field: "container",

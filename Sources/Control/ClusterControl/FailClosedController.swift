@@ -41,7 +41,7 @@ package final class FailClosedController: Component {
     /// The name of the host-side veth, once it exists.
     var hostEnd: String?
     /// Whether Docker manages the container's labels.
-    var isDockers: Bool = false
+    var isDockerEndpoint: Bool = false
     /// Nil until read from the kernel.
     var marks: AltNameMarkers?
     var containerIdentity: ContainerIdentity?
@@ -159,7 +159,7 @@ package final class FailClosedController: Component {
   private func record(_ report: AttachmentReport, _ outbox: inout EventOutbox) {
     guard let port = ports[report.mac], subjects[port]?.marks == nil else { return }
     subjects[port]?.hostEnd = report.hostInterface
-    subjects[port]?.isDockers = report.isDockers
+    subjects[port]?.isDockerEndpoint = report.isDockerEndpoint
     readMarks(of: port)
     mark(port, &outbox)
   }
@@ -260,7 +260,8 @@ package final class FailClosedController: Component {
         // Most containers have no labels and no policy, and need no marker.
         let isNeeded: Bool = containerIdentity != .plain || !marks.directions.isEmpty
         try marks.change(
-          adding: isNeeded ? marks.names(of: containerIdentity, isSpelled: !subject.isDockers) : [],
+          adding: isNeeded
+            ? marks.names(of: containerIdentity, isSpelled: !subject.isDockerEndpoint) : [],
           removing: marks.labelNames, on: host)
       }
       subject.failure = nil

@@ -35,7 +35,7 @@ package final class HealthChecker: Component {
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
     guard case .second = event else { return }
     time += 1
-    lineUp()
+    queueDueChecks()
     startQueuedChecks(&outbox)
   }
 
@@ -46,7 +46,7 @@ package final class HealthChecker: Component {
     let kept = known.filter { checkedReplicas[$0.key] != nil }
     if kept != known { outbox.send(.directory(.health(kept))) }
     health = kept
-    lineUp()
+    queueDueChecks()
     startQueuedChecks(&outbox)
   }
 
@@ -84,7 +84,7 @@ package final class HealthChecker: Component {
     }
   }
 
-  private func lineUp() {
+  private func queueDueChecks() {
     queue = checkedReplicas.filter { $1.next <= time && !open.contains($0) }
       .sorted { $0.value.next > $1.value.next }.map(\.key)
   }

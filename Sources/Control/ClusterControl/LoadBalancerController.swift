@@ -24,7 +24,7 @@ package final class LoadBalancerController: Component {
 
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
     switch event {
-    case .hostStation(let mac): gateway = mac
+    case .hostMAC(let mac): gateway = mac
     case .minute: asked = []
     default: return
     }

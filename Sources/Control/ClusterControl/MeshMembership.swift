@@ -12,9 +12,9 @@ struct MeshMembership {
 
   private(set) var present: Set<PeerName> = []
   private var missed: [PeerName: MeshInstant] = [:]
-  private var trustEnd: MeshInstant?
+  private var startupGraceEnd: MeshInstant?
 
-  init(at now: MeshInstant) { trustEnd = now.advanced(by: Self.trust) }
+  init(at now: MeshInstant) { startupGraceEnd = now.advanced(by: Self.trust) }
 
   mutating func record(_ peers: [PeerName], arePresent: Bool) {
     if arePresent { present.formUnion(peers) } else { present.subtract(peers) }
@@ -22,12 +22,12 @@ struct MeshMembership {
   }
 
   /// Whether frames can be expected to reach a host.
-  func isReachable(_ peer: PeerName) -> Bool { trustEnd != nil || present.contains(peer) }
+  func isReachable(_ peer: PeerName) -> Bool { startupGraceEnd != nil || present.contains(peer) }
 
   /// Returns true, once, when the startup grace period ends.
-  mutating func endTrust(at now: MeshInstant) -> Bool {
-    guard trustEnd.map({ $0 <= now }) == true else { return false }
-    trustEnd = nil
+  mutating func endStartupGrace(at now: MeshInstant) -> Bool {
+    guard startupGraceEnd.map({ $0 <= now }) == true else { return false }
+    startupGraceEnd = nil
     return true
   }
 

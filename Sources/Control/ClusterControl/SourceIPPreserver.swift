@@ -36,7 +36,7 @@ package final class SourceIPPreserver: Component {
     updateReturnPaths(&outbox)
   }
 
-  package func setOnlyWayOut(_ isOnlyWay: Bool, at port: PortIndex, _ outbox: inout EventOutbox) {
+  package func setSoleEgress(_ isOnlyWay: Bool, at port: PortIndex, _ outbox: inout EventOutbox) {
     if isOnlyWay { routed.insert(port) } else { routed.remove(port) }
     updateReturnPaths(&outbox)
   }

@@ -56,7 +56,7 @@ package enum ConfigurationReference {
   private static func markdown(of table: ConfigurationTable) -> String {
     let title = table.name.isEmpty ? "The top of the file" : "`\(table.header)`"
     let rows = table.keys.map { key in
-      let fallback = key.fallback.map { key.hasWordyFallback ? $0 : "`\($0)`" }
+      let fallback = key.fallback.map { key.hasDescriptiveDefault ? $0 : "`\($0)`" }
       return "| `\(key.name)` | \(key.type) | \(fallback ?? "required") | \(key.accepted) "
         + "| \(key.takesEffect.rawValue) | \(key.meaning) |\n"
     }
@@ -99,7 +99,7 @@ package enum ConfigurationReference {
 
 extension ConfigurationKey {
   /// Whether the default is a description and not a value one could write.
-  fileprivate var hasWordyFallback: Bool {
+  fileprivate var hasDescriptiveDefault: Bool {
     guard let fallback else { return false }
     return !fallback.hasPrefix("\"") && Int(fallback) == nil && Bool(fallback) == nil
   }

@@ -101,7 +101,7 @@ final class ConnectionLimiter: Sendable {
   }
 
   /// Whether so many connections are open that keep-alive should be disabled.
-  var isCrowd: Bool { state.withLock { $0.connections.count > Self.keptMax } }
+  var shouldDisableKeepAlive: Bool { state.withLock { $0.connections.count > Self.keptMax } }
 
   /// Registers a new connection, evicting an idle one if a limit is reached.
   func admit(_ channel: any Channel) -> Permit {

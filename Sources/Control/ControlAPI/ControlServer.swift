@@ -52,11 +52,11 @@ package struct ControlServer: Sendable {
   /// Serves until the task is cancelled.
   package func run() async throws {
     try socket.prepare()
-    let hidden = try socket.makeHiddenPlace()
+    let hidden = try socket.makePrivateDirectory()
     var published: SocketFile.Identity?
     defer {
       if let published { socket.remove(published) }
-      socket.removeHiddenPlace(hidden)
+      socket.removePrivateDirectory(hidden)
     }
     let server = HTTPServer(
       shares: ConnectionLimiter(at: socket.path, limitLog, logger), shutdown: shutdown,

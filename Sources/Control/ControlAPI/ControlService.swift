@@ -97,11 +97,11 @@ package protocol ControlService: Sendable {
 
   /// Adds DNS records for a container or external host and returns its records once they are
   /// persisted. The request must have passed `check()`.
-  func addNames(_ request: NameRequest) async throws(ServiceError) -> [DNSEntryReport]
+  func addNames(_ request: DNSRecordRequest) async throws(ServiceError) -> [DNSEntryReport]
 
   /// Removes the local DNS records that match all fields of the request, and returns their count.
   /// The request must be empty or have passed `check()`.
-  func removeNames(_ request: NameRequest) async throws(ServiceError) -> Int
+  func removeNames(_ request: DNSRecordRequest) async throws(ServiceError) -> Int
 }
 
 /// The cluster-wide services, for the metrics and the live page.

@@ -154,12 +154,13 @@ final class HTTPConnection: ChannelDuplexHandler {
     state = .writing
     guard channel.isActive else { return }
     restartIdleTimer()
-    let keepsAlive: Bool = request?.isKeepAlive == true && !isDraining && !server.shares.isCrowd
+    let keepsAlive: Bool =
+      request?.isKeepAlive == true && !isDraining && !server.shares.shouldDisableKeepAlive
     var head = HTTPResponseHead(version: .http1_1, status: .init(statusCode: response.status))
     if let type = response.contentType { head.headers.add(name: "Content-Type", value: type) }
     head.headers.add(name: "Content-Length", value: "\(response.body.count)")
     head.headers.add(contentsOf: headers)
-    head.headers.add(name: "Date", value: HTTPDate.rememberedText(of: server.now()))
+    head.headers.add(name: "Date", value: HTTPDate.cachedText(of: server.now()))
     if !keepsAlive { head.headers.add(name: "Connection", value: "close") }
     channel.write(OutboundIn.head(head), promise: nil)
     if request?.method != .HEAD, !response.body.isEmpty {

@@ -13,7 +13,7 @@ enum HTTPDate {
   private static let last: Mutex<(second: Double, text: String)> = Mutex((.nan, ""))
 
   /// Like `text(of:)`, but caches the result for each second.
-  static func rememberedText(of moment: Date) -> String {
+  static func cachedText(of moment: Date) -> String {
     let second: Double = moment.timeIntervalSince1970.rounded(.down)
     return last.withLock { last in
       if last.second != second { last = (second, text(of: moment)) }

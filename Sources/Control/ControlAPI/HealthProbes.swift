@@ -9,7 +9,8 @@ struct HealthProbes: Sendable {
 
   static let routes: [APIRoute<Self>] = [
     .custom(API.liveness) { probes, _, _ in try await verdict(probes.stuckWorker()) },
-    .custom(API.readiness) { probes, _, _ in await verdict(probes.service.status().unreadiness) },
+    .custom(API.readiness) { probes, _, _ in await verdict(probes.service.status().notReadyReason)
+    },
     .custom(API.kubernetesReadiness) { probes, _, _ in
       let known: ClusterReport.Kubernetes? = await probes.service.status().cluster?.kubernetes
       return verdict(
@@ -40,7 +41,7 @@ struct HealthProbes: Sendable {
 
 extension StatusReport {
   /// The reason a new container would get no connectivity; nil if the daemon is ready.
-  fileprivate var unreadiness: String? {
+  fileprivate var notReadyReason: String? {
     guard underlay.state == .up else { return "the underlay is not up; see `weft status`" }
     guard let phase = allocation?.phase, phase != .ready, phase != .idle else { return nil }
     return "cannot allocate addresses (\(phase)); see `weft status ipam`"

@@ -41,7 +41,7 @@ struct SocketFile: Sendable {
   }
 
   /// Creates a private temporary directory and returns the path to bind in it.
-  func makeHiddenPlace() throws(ControlServerError) -> String {
+  func makePrivateDirectory() throws(ControlServerError) -> String {
     let number = UInt32.random(in: 0x10_0000...0xFF_FFFF)
     let hidden = "\(directory)/.\(String(number, radix: 16))"
     try makeDirectory(hidden, mode: 0o700)
@@ -66,7 +66,7 @@ struct SocketFile: Sendable {
   }
 
   /// Removes the hidden directory, with the socket if it is still there.
-  func removeHiddenPlace(_ hidden: String) {
+  func removePrivateDirectory(_ hidden: String) {
     try? FileManager.default.removeItem(atPath: String(hidden.dropLast(2)))
   }
 

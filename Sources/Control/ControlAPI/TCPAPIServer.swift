@@ -33,7 +33,7 @@ package struct TCPAPIServer: Sendable {
   }
 
   private func handler(for request: HTTPRequestHead) -> RequestHandler {
-    guard !isOfForeignPage(request) else {
+    guard !isCrossSiteRequest(request) else {
       return .text(
         "requests of web pages are refused; ask for \(address) without the header Origin\n",
         status: 403)
@@ -42,7 +42,7 @@ package struct TCPAPIServer: Sendable {
   }
 
   /// Detects requests that a web page made through a local browser (CSRF or DNS rebinding).
-  private func isOfForeignPage(_ request: HTTPRequestHead) -> Bool {
+  private func isCrossSiteRequest(_ request: HTTPRequestHead) -> Bool {
     let site: String? = request.headers.first(name: "Sec-Fetch-Site")
     if request.header("Origin") != nil || site ?? "none" != "none" { return true }
     // Check `Host` only on loopback: remote clients may use any name for this host.

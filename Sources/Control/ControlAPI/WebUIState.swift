@@ -46,7 +46,7 @@ struct WebUIState: Encodable {
     let mesh: MeshReport? = await service.meshReport()
     let security: [PeerName: EncryptionReport] = await service.security()
     let all: [ConnectionReport]? = mesh.map { ConnectionReport.all(in: $0, security: security) }
-    connections = all?.filter { !$0.isWithOurselves } ?? []
+    connections = all?.filter { !$0.isSelfConnection } ?? []
     let peers = mesh?.peers ?? []
     let places: [PeerName: Int] = Dictionary(zip(peers.map(\.name), 0...)) { first, _ in first }
     hosts = peers.map { peer in

@@ -36,7 +36,7 @@ package struct Dependencies: Sendable {
 
   /// Opens a data plane port on a host-side veth. `mtu` defaults to the link's MTU.
   package func openPort(
-    _ port: PortIndex, on link: Link, mtu: Int? = nil, choosingModeBy source: PortModeSource,
+    _ port: PortIndex, on link: Link, mtu: Int? = nil, choosingModeBy source: XDPModeSelection,
     isRetry: Bool = false, vlan: VLAN? = nil
   ) throws(ControlPlaneError) {
     let queues: QueueCounts

@@ -47,7 +47,7 @@ package indirect enum Event {
   /// All of the host's overlay addresses, including manually assigned ones.
   case overlayAddresses([IPv4Address])
   /// The MAC address of weft0.
-  case hostStation(MACAddress?)
+  case hostMAC(MACAddress?)
 
   // MARK: From containers
 

@@ -48,14 +48,14 @@ package struct MeshTableState {
     package var hasRoute: Bool
     package var isNeighbour: Bool
     /// See `MeshForwarding.Neighbour`.
-    package var isFrameByFrame: Bool = false
+    package var lacksGSO: Bool = false
     package var outlivesDaemon: Bool = false
     /// Whether the peer is absent but expected to rejoin shortly.
     package var isAwaited: Bool = false
 
     package init(
       name: PeerName, shortID: ShortID? = nil, path: EndpointPath? = nil, broadcast: [PeerName],
-      hasRoute: Bool, isNeighbour: Bool, isFrameByFrame: Bool = false, outlivesDaemon: Bool = false,
+      hasRoute: Bool, isNeighbour: Bool, lacksGSO: Bool = false, outlivesDaemon: Bool = false,
       isAwaited: Bool = false
     ) {
       self.name = name
@@ -64,7 +64,7 @@ package struct MeshTableState {
       self.broadcast = broadcast
       self.hasRoute = hasRoute
       self.isNeighbour = isNeighbour
-      self.isFrameByFrame = isFrameByFrame
+      self.lacksGSO = lacksGSO
       self.outlivesDaemon = outlivesDaemon
       self.isAwaited = isAwaited
     }

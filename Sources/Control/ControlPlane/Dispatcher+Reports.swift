@@ -43,7 +43,7 @@ extension Dispatcher {
       losses: ResourceLossReport(
         attachments: lossCounts.attachments, addresses: lossCounts.addresses,
         underlay: underlay.interruptionCount),
-      frames: FrameReport(sum),
+      frames: FrameAccountingReport(sum),
       drops: DropReason.allCases.map {
         DropReport(reason: $0.identifier, sentence: $0.sentence, frames: sum.dropped($0))
       })
@@ -90,7 +90,7 @@ extension Dispatcher {
       report.connections[place].underlay = mode == .memif ? "memif" : "dpdk"
     }
     guard mode == .segments else { return report }
-    tables.recordKernelWays(in: &report, blocker: dependencies.engine.kernelTable?.blocker)
+    tables.annotateFastPath(in: &report, blocker: dependencies.engine.kernelTable?.blocker)
     return report
   }
 
@@ -188,7 +188,7 @@ extension PortReport {
     func value(_ counter: PortCounter) -> UInt64 { status.counters[counter.rawValue] }
     self.init(
       index: UInt32(port.number), interface: interface, kind: port.kind,
-      mode: ProgramMode(status.mode), reason: status.reason, zeroCopy: status.zeroCopy,
+      mode: PortIOMode(status.mode), reason: status.reason, zeroCopy: status.zeroCopy,
       queues: UInt32(status.queueCount),
       receivedFrames: value(.receivedFrames), receivedBytes: value(.receivedBytes),
       sentFrames: value(.sentFrames), sentBytes: value(.sentBytes),
@@ -206,11 +206,11 @@ extension WorkerReport {
       state: worker.isSleeping ? .sleeping : .running, breaths: value(.breaths),
       idleBreaths: value(.idleBreaths), loadPercent: loadPercent, framesFree: value(.framesFree),
       framesTotal: UInt64(worker.frameCount),
-      frames: FrameReport(FrameAccounting(values: worker.counters)))
+      frames: FrameAccountingReport(FrameAccounting(values: worker.counters)))
   }
 }
 
-extension FrameReport {
+extension FrameAccountingReport {
   fileprivate init(_ account: FrameAccounting) {
     self.init(
       received: account.received, generated: account.generated, copied: account.copied,

@@ -125,7 +125,7 @@ final class Dispatcher {
     case .directory(let request): cluster.directory.handle(request, at: now, &outbox)
     case .clusterViewChanged: cluster.applyView(at: now, &outbox)
     case .onlyWayOut(let port, let isOnlyWay):
-      cluster.sources.setOnlyWayOut(isOnlyWay, at: port, &outbox)
+      cluster.sources.setSoleEgress(isOnlyWay, at: port, &outbox)
     case .localAddresses(let addresses): cluster.balancer.setLocalAddresses(addresses, &outbox)
     case .firewall(let request): firewall?.handle(request, &outbox)
     }

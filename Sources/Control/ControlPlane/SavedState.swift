@@ -38,7 +38,7 @@ extension ControlPlane {
   }
 }
 
-extension WeaveData {
+extension WeaveDatabase {
   /// Returns the changes that seed a new store with Weave Net's IPAM ring and the addresses in use.
   package func inheritance(
     containers: [AttachmentReport], exposed: [IPv4Prefix]

@@ -23,7 +23,7 @@ package enum ControlPlaneError: Error, Equatable, CustomStringConvertible {
   /// Allocation did not complete. The string says what it was waiting for.
   case addressAwaited(String)
   /// A DNS name is invalid or exceeds a limit.
-  case name(NameError)
+  case name(NameRegistryError)
   /// DNS is disabled.
   case noNames
   case noService(String)

@@ -62,7 +62,7 @@ package struct DockerEndpoint: Hashable, Sendable {
 extension AttachmentReport {
   /// Whether this is a Docker container. Its addresses are released by the client that allocated
   /// them.
-  package var isDockers: Bool {
+  package var isDockerEndpoint: Bool {
     DockerEndpoint.isBehind(self) || DockerName.container(linkedBy: netns) != nil
   }
 }

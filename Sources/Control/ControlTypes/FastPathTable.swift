@@ -27,7 +27,7 @@ package protocol FastPathTable: Sendable {
   /// Why traffic from other hosts cannot use the fast path, or nil if it can.
   var blocker: String? { get }
   /// Returns whether the kernel forwarded a frame from `mac` since the last call. Used for ageing.
-  func takeMark(of mac: MACAddress) -> Bool
+  func takeSeenFlag(of mac: MACAddress) -> Bool
   /// Sets how long the maps stay valid after the last renewal, even if this process exits.
   func setLease(seconds: Int)
   /// Renews the lease and repairs external changes. Must be called every second.
@@ -82,15 +82,15 @@ package struct InheritedFastPathState: Sendable {
     /// The maximum inner frame length in bytes.
     package let frameLengthMax: Int
     /// See `MeshForwarding.Neighbour`.
-    package let losesMarks: Bool
+    package let dropsECN: Bool
 
     package init(
       name: PeerName, local: UnderlaySocketAddress, remote: UnderlaySocketAddress,
       network: VirtualNetwork,
-      frameLengthMax: Int, losesMarks: Bool
+      frameLengthMax: Int, dropsECN: Bool
     ) {
       (self.name, self.local, self.remote, self.network) = (name, local, remote, network)
-      (self.frameLengthMax, self.losesMarks) = (frameLengthMax, losesMarks)
+      (self.frameLengthMax, self.dropsECN) = (frameLengthMax, dropsECN)
     }
   }
 

@@ -48,7 +48,7 @@ extension AddressPool {
 
 extension IPv4Prefix {
   /// Throws if this subnet overlaps one of `networks` without being equal to it.
-  func checkApart(from networks: [IPv4Prefix]) throws(ServiceError) {
+  func checkNoOverlap(from networks: [IPv4Prefix]) throws(ServiceError) {
     guard let other = networks.first(where: { covers($0) != $0.covers(self) }) else { return }
     throw ServiceError(
       .conflict,

@@ -9,7 +9,7 @@ import Reports
 // time one starts.
 extension ContainerWatcher {
   /// The maximum number of pending endpoints.
-  private static let arrivalCountMax: Int = 4096
+  private static let pendingEndpointCountMax: Int = 4096
   /// The number of polls, 5 s apart, for which a stopped container keeps its addresses.
   private static let absenceCountMax: Int = 7
 
@@ -33,7 +33,7 @@ extension ContainerWatcher {
     guard let endpoint = ProxyEndpoint(options: options.compactMapValues(\.string)) else {
       return nil
     }
-    guard arrivals.count < Self.arrivalCountMax else {
+    guard arrivals.count < Self.pendingEndpointCountMax else {
       throw ServiceError(.unavailable, "\(arrivals.count) containers are starting; try again")
     }
     let short: String = Self.short(endpoint.container)
@@ -144,7 +144,7 @@ extension ContainerWatcher {
       let addresses: [IPv4Address] = arrival.addresses.map(\.address)
       // The post-start reconciliation retries and logs any failure.
       try? await service.addAlias(
-        NameRequest(hostname: hostname, container: endpoint.container, addresses: addresses))
+        DNSRecordRequest(hostname: hostname, container: endpoint.container, addresses: addresses))
       names.formUnion(addresses.map { Name(hostname: hostname, address: $0) })
     }
     known[short] = ContainerState(

@@ -89,7 +89,7 @@ package actor ContainerWatcher {
 
   /// Runs periodic retries and cleanup every 5 s.
   private func checkEnvironment() async {
-    var swarm = SwarmAddresses()
+    var swarm = SwarmAddressCollector()
     while (try? await Task.sleep(for: .seconds(5))) != nil {
       for identifier in failures.keys { await reconcile(at: identifier) }
       await resolver.readSettings()
@@ -127,7 +127,8 @@ package actor ContainerWatcher {
       let ours: [String: Bool] = await networks.internals
       let isDetached: Bool = records[short]?.addresses.isEmpty == true
       await resolver.record(
-        short, asksOnHost: container?.asksOnHost(among: ours, isDetached: isDetached) ?? false)
+        short,
+        resolvesViaHost: container?.resolvesViaHost(among: ours, isDetached: isDetached) ?? false)
       try await inTurn(of: short) { () throws(ServiceError) in
         guard let container else { return try await forget(short) }
         guard container.hasNamespace, NamespaceSymlinks.lives(container.State.Pid) else { return }
@@ -167,8 +168,8 @@ package actor ContainerWatcher {
   static func wishes(
     in container: DockerContainer
   ) throws(ServiceError) -> [AddressArgument]? {
-    let isProxys = container.NetworkSettings.Networks?[ProxyEndpoint.network] != nil
-    let environment = (isProxys ? ["WEAVE_CIDR="] : []) + (container.Config.Env ?? [])
+    let isOnProxyNetwork = container.NetworkSettings.Networks?[ProxyEndpoint.network] != nil
+    let environment = (isOnProxyNetwork ? ["WEAVE_CIDR="] : []) + (container.Config.Env ?? [])
     do { return try DockerAttachRequest.addresses(in: environment) } catch {
       throw ServiceError(.invalidRequest, error.description)
     }
@@ -250,7 +251,7 @@ package actor ContainerWatcher {
       identifier: container.Id, sandbox: sandbox, names: names,
       hasOwnServers: !container.servers.isEmpty)
     for name in Array(gone) + Array(names) {
-      let request = NameRequest(
+      let request = DNSRecordRequest(
         hostname: name.hostname, container: container.Id, addresses: [name.address])
       do throws(ServiceError) {
         if gone.contains(name) {
@@ -398,13 +399,13 @@ extension ContainerWatcher {
       try await record(chosen, of: short)
       let ours: [String: Bool] = await networks.internals
       await resolver.record(
-        short, asksOnHost: container.asksOnHost(among: ours, isDetached: left.isEmpty))
+        short, resolvesViaHost: container.resolvesViaHost(among: ours, isDetached: left.isEmpty))
       let taken = try await service.detach(
         DetachRequest(
           netns: path, addresses: meant, interface: await attachment(of: short)?.interface))
       for prefix in meant {
         _ = try? await service.removeNames(
-          NameRequest(container: container.Id, addresses: [prefix.address]))
+          DNSRecordRequest(container: container.Id, addresses: [prefix.address]))
         try await service.takeBack(prefix.address, of: path)
       }
       return taken
@@ -429,14 +430,14 @@ extension ContainerWatcher {
   }
 
   /// Fills in the full ID and addresses if the request names an attached Docker container.
-  package func resolved(_ request: NameRequest) async -> NameRequest {
+  package func resolved(_ request: DNSRecordRequest) async -> DNSRecordRequest {
     guard let name = request.container, DockerName.isName(name),
       let container = try? await engine.container(name)
     else { return request }
     var held = await addresses(in: container.NetworkSettings.SandboxKey)
     held += await addresses(in: links.path(container.shortIdentifier))
     guard !held.isEmpty else { return request }
-    return NameRequest(
+    return DNSRecordRequest(
       hostname: request.hostname, container: container.Id,
       addresses: request.addresses.isEmpty ? held.map(\.address) : request.addresses)
   }

@@ -92,7 +92,7 @@ struct DockerContainer: Decodable, Sendable {
 
   /// Whether the container uses Weft's resolver but can reach it only through the host, because it
   /// is on no Weft network (`ours`) or was manually detached.
-  func asksOnHost(among ours: [String: Bool], isDetached: Bool) -> Bool {
+  func resolvesViaHost(among ours: [String: Bool], isDetached: Bool) -> Bool {
     let isJoining: Bool = State.Pid == 0 && Config.Labels?[ProxyEndpoint.label] != nil
     guard !isJoining, proxyEndpoint == nil || isDetached else { return false }
     let networks: [String: Endpoint] = NetworkSettings.Networks ?? [:]
@@ -127,7 +127,7 @@ struct DockerContainer: Decodable, Sendable {
 
   /// Appends `domain`, which must end in a dot, to the names that lack it.
   static func qualified(_ names: [String], in domain: String) -> [String] {
-    names.filter { !$0.isEmpty }.prefix(NameRequest.countMax).map {
+    names.filter { !$0.isEmpty }.prefix(DNSRecordRequest.countMax).map {
       let name = $0.hasSuffix(".") ? $0 : $0 + "."
       return name.lowercased().hasSuffix("." + domain.lowercased()) ? name : name + domain
     }

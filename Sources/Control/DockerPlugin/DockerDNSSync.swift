@@ -27,8 +27,8 @@ actor DockerDNSSync {
   }
 
   /// Records whether a container reaches the resolver through the host.
-  func record(_ short: String, asksOnHost: Bool) async {
-    if asksOnHost { resolverClients.insert(short) } else { resolverClients.remove(short) }
+  func record(_ short: String, resolvesViaHost: Bool) async {
+    if resolvesViaHost { resolverClients.insert(short) } else { resolverClients.remove(short) }
     await emit()
   }
 

@@ -31,7 +31,7 @@ package protocol DockerService: ControlService {
   func checkNames(_ hostnames: [String]) async throws(ServiceError)
 
   /// Adds a DNS name for a container, scoped to the network of each address.
-  func addAlias(_ request: NameRequest) async throws(ServiceError)
+  func addAlias(_ request: DNSRecordRequest) async throws(ServiceError)
 
   /// Sets the DNS forwarding options of the container with these namespace paths.
   func record(_ options: ResolverOptions, inNamespaces paths: [String]) async

@@ -41,7 +41,7 @@ struct IPAMDriver: Sendable {
     guard subnet.covers(range) else {
       throw ServiceError(.invalidRequest, "\(range) is not within \(subnet)")
     }
-    try subnet.checkApart(from: networks)
+    try subnet.checkNoOverlap(from: networks)
     let pool = AddressPool(
       subnet: subnet, range: range, asker: scope == .local ? .engine : isManager ? .manager : .node)
     // Without --subnet, Docker rejects a pool that overlaps a host route and retries forever.
@@ -97,7 +97,8 @@ struct IPAMDriver: Sendable {
   /// Returns the IPAM owner for an address requested without a container MAC address.
   private func keeper(_ pool: AddressPool) -> String {
     pool.asker == .manager
-      ? SwarmAddresses.holder(in: pool.subnet, number: random()) : Self.keeper(of: pool.subnet)
+      ? SwarmAddressCollector.holder(in: pool.subnet, number: random())
+      : Self.keeper(of: pool.subnet)
   }
 
   /// Returns the IPAM owner of a network's gateway and auxiliary addresses.
@@ -112,11 +113,11 @@ struct IPAMDriver: Sendable {
     let holder = await service.holders().first { $0.addresses.contains { $0.address == address } }
     guard let holder = holder?.holder else { return }
     if pool.asker == .manager {
-      guard SwarmAddresses.subnet(of: holder) == pool.subnet else { return }
+      guard SwarmAddressCollector.subnet(of: holder) == pool.subnet else { return }
     } else if holder != keeper(pool) {
       let used = await service.attachments().filter { $0.vlan == nil }.flatMap(\.addresses).map(
         \.address)
-      guard AddressOwnerReport.isDockers(holder), !used.contains(address) else { return }
+      guard AddressOwnerReport.isDockerEndpoint(holder), !used.contains(address) else { return }
     }
     _ = try await withAllocationTimeout { try await service.release(address, of: holder) }
     await fixed.keep(address)

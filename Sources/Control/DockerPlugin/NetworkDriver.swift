@@ -100,7 +100,7 @@ actor NetworkDriver {
       throw ServiceError(
         .unavailable, "the limit of \(Self.countMax) networks is reached; remove one first")
     }
-    if let vlan { try await service.check(vlan) } else { try subnet.checkApart(from: subnets) }
+    if let vlan { try await service.check(vlan) } else { try subnet.checkNoOverlap(from: subnets) }
     let options = try NetworkOptions(request.Options?.given ?? [:], isOnVLAN: vlan != nil)
     for option in options.ignored {
       logger.warning(
@@ -201,7 +201,7 @@ actor NetworkDriver {
       wanted.interface = try Self.name(for: interface, beside: others)
     }
     if wanted.interface != nil { wanted.multicastRoute = network?.hasMulticast }
-    if wanted.interface != nil, let awaited = others.first(where: Self.isAwaitedByProxy) {
+    if wanted.interface != nil, let awaited = others.first(where: Self.isAwaitingDockerMove) {
       Task { await self.join(request, in: scope, after: awaited.hostInterface) }
       return .init(InterfaceName: nil, StaticRoutes: [])
     }
@@ -214,7 +214,7 @@ actor NetworkDriver {
   }
 
   /// Whether Docker (before 28) has yet to move the proxy network's interface into the container.
-  private static func isAwaitedByProxy(_ attachment: AttachmentReport) -> Bool {
+  private static func isAwaitingDockerMove(_ attachment: AttachmentReport) -> Bool {
     DockerName.container(linkedBy: attachment.netns) != nil
       && !attachment.interface.hasPrefix(NamespaceSymlinks.interface)
   }
@@ -225,7 +225,7 @@ actor NetworkDriver {
     _ request: DockerRequest.Endpoint, in scope: DockerDriver.Scope, after hostEnd: String
   ) async {
     while await service.attachments().contains(where: {
-      $0.hostInterface == hostEnd && Self.isAwaitedByProxy($0)
+      $0.hostInterface == hostEnd && Self.isAwaitingDockerMove($0)
     }) {
       // Docker deletes the endpoint if the start fails.
       guard interfaces[request.endpointID] != nil else { return }
@@ -252,7 +252,7 @@ actor NetworkDriver {
     let linked: [AttachmentReport] = others.filter {
       DockerName.container(linkedBy: $0.netns) != nil
     }
-    guard linked.contains(where: { isAwaitedByProxy($0) || NamespaceSymlinks.exists($0.netns) })
+    guard linked.contains(where: { isAwaitingDockerMove($0) || NamespaceSymlinks.exists($0.netns) })
     else {
       return nil
     }

@@ -95,7 +95,7 @@ struct DecapDevice: Sendable {
     try programs.attach(.decapsulated, to: device.index.rawValue, named: name)
     try netlink.silence(device)
     // GRO would also coalesce a container's own tunnel packets, which the programs cannot count.
-    try netlink.leaveSegmentsApart(at: device)
+    try netlink.disableGROCoalescing(at: device)
     try netlink.change(device.index, .up)
     return device.index
   }
@@ -114,7 +114,7 @@ struct DecapDevice: Sendable {
       do throws(HostNetworkError) {
         try programs.attach(.tunnel, to: device.index.rawValue, named: name)
         try netlink.silence(device)
-        try netlink.leaveSegmentsApart(at: device)
+        try netlink.disableGROCoalescing(at: device)
       } catch {
         _ = try? netlink.deleteLink(device.index)
         throw error

@@ -28,10 +28,10 @@ extension FastPath {
   /// The kernel time until which a heartbeat sent now marks this process as alive.
   ///
   /// It is under 2 s away, when a container sends its third and last ARP request.
-  static var membershipDeadline: UInt64 { DispatchTime.now().uptimeNanoseconds + 1_800_000_000 }
+  static var livenessDeadline: UInt64 { DispatchTime.now().uptimeNanoseconds + 1_800_000_000 }
 
   /// Starts the heartbeat whose absence makes the BPF programs take over from the workers.
-  package func beginPulse() {
+  package func startHeartbeat() {
     terms.withLock { terms in
       let timer = DispatchSource.makeTimerSource(queue: DispatchQueue(label: "weft.pulse"))
       timer.schedule(deadline: .now(), repeating: .milliseconds(400), leeway: .milliseconds(50))
@@ -54,7 +54,7 @@ extension FastPath {
     old.maps.close(except: ports.withLock { $0.inherited })
     // The old programs punt flows whose conntrack entries our workers have restamped.
     if !old.hasWorkers {
-      old.maps.punt(to: terms.withLock { $0.puntPath.near }, until: Self.membershipDeadline)
+      old.maps.punt(to: terms.withLock { $0.puntPath.near }, until: Self.livenessDeadline)
     }
     ports.withLock { $0.replaceFilters() }
     // Make any old filter that could not be replaced drop everything.

@@ -20,7 +20,7 @@ extension FastPath: FastPathTable {
     programs.stations[mac.bits] = location.map { cprograms_station(location: $0.bits, is_seen: 0) }
   }
 
-  package func takeMark(of mac: MACAddress) -> Bool {
+  package func takeSeenFlag(of mac: MACAddress) -> Bool {
     guard let station = programs.stations[mac.bits], station.is_seen != 0 else { return false }
     setStation(mac, at: Location(bits: station.location))
     return true
@@ -91,7 +91,7 @@ extension FastPath: FastPathTable {
       $0.repair()
       $0.repairTunnels(areWanted: wantsTunnels)
     }
-    ports.withLock { $0.checkShares() }
+    ports.withLock { $0.checkPuntQuotas() }
   }
 
   package var quotaProblems: [String] {
@@ -112,7 +112,7 @@ extension FastPath: FastPathTable {
     terms.withLock { terms in
       change(&terms)
       programs.lease[0] = cprograms_lease(
-        end: terms.end, attendance_end: terms.membershipDeadline,
+        end: terms.end, attendance_end: terms.livenessDeadline,
         underlay: UInt32(PortIndex.underlay.number),
         is_paused: terms.isOff || terms.isTraced ? 1 : 0,
         punt_device: UInt32(terms.puntPath.near.rawValue),

@@ -41,9 +41,9 @@ package final class FastPath: ForwardingEngine {
     var isLeaving: Bool = false
 
     /// The kernel time until which this process counts as alive, or 0 for indefinitely.
-    var membershipDeadline: UInt64 {
+    var livenessDeadline: UInt64 {
       guard pulse != nil else { return 0 }
-      return isLeaving ? DispatchTime.now().uptimeNanoseconds : FastPath.membershipDeadline
+      return isLeaving ? DispatchTime.now().uptimeNanoseconds : FastPath.livenessDeadline
     }
   }
 
@@ -182,7 +182,7 @@ package final class FastPath: ForwardingEngine {
     if port == .underlay {
       status.kernelDrops.receiveDropped +=
         engine.puntPathDrops(of: .underlay) + paths.withLock { $0.lostCount }
-      if let problem = paths.withLock({ $0.tunnelTrouble }) { status.reason += "; \(problem)" }
+      if let problem = paths.withLock({ $0.tunnelSocketError }) { status.reason += "; \(problem)" }
     }
     return status
   }

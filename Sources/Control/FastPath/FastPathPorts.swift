@@ -21,7 +21,7 @@ struct FastPathPorts {
     /// The punt quota's drop count at the last check.
     var refusedCount: UInt64
     /// The number of checks for which the port is still reported as over quota.
-    var floodingLooks: Int = 0
+    var overQuotaChecksLeft: Int = 0
 
     var interface: Int32 { Int32(request.interfaceIndex) }
   }
@@ -162,19 +162,19 @@ struct FastPathPorts {
   /// Detects ports that exceed their punt quota. Must be called every second.
   ///
   /// Small losses are ignored, because TCP causes them when probing for bandwidth.
-  mutating func checkShares() {
+  mutating func checkPuntQuotas() {
     for (index, port) in ports {
       let count: UInt64 = backlogs.refusedCount(of: index)
-      guard count != port.refusedCount || port.floodingLooks > 0 else { continue }
-      ports[index]?.floodingLooks =
-        count &- port.refusedCount >= 1000 ? 10 : max(port.floodingLooks - 1, 0)
+      guard count != port.refusedCount || port.overQuotaChecksLeft > 0 else { continue }
+      ports[index]?.overQuotaChecksLeft =
+        count &- port.refusedCount >= 1000 ? 10 : max(port.overQuotaChecksLeft - 1, 0)
       ports[index]?.refusedCount = count
     }
   }
 
   /// The interfaces that recently exceeded their punt quota.
   var flooding: [String] {
-    ports.values.filter { $0.floodingLooks > 0 }.map(\.request.interface).sorted()
+    ports.values.filter { $0.overQuotaChecksLeft > 0 }.map(\.request.interface).sorted()
   }
 
   /// Returns the total number of frames that the BPF programs lost for a port index.

@@ -219,7 +219,7 @@ struct FastPathTunnels {
 
 extension FastPathTunnels {
   /// Why a tunnel socket could not be opened, if any failed.
-  var tunnelTrouble: String? { tunnels.problem }
+  var tunnelSocketError: String? { tunnels.problem }
 
   /// A status message for each UDP port that a tunnel socket has left without a receiver.
   var tunnelProblems: [String] { tunnels.problems }

@@ -109,7 +109,7 @@ package final class InheritedMaps: Sendable {
       remote: UnderlaySocketAddress(remote, port: outer.loadUInt16(at: 36)),
       network: VirtualNetwork(bits: outer.loadUInt32(at: 46) >> 8),
       frameLengthMax: Int(path.length_max),
-      losesMarks: path.copied_class & TrafficClass.CopiedBits.ecn.rawValue == 0)
+      dropsECN: path.copied_class & TrafficClass.CopiedBits.ecn.rawValue == 0)
   }
 
   /// Whether Weft created the clsact qdisc of the port's interface.

@@ -62,7 +62,7 @@ struct PuntPath: Sendable {
       takesUDP = try engine.openPuntPath(
         at: near.rawValue, underlay: .underlay, backlogs: programs.backlogs)
       let kept = Self.offloads.union(takesUDP ? ["tx-udp-segmentation"] : [])
-      try Offloads().finishFrames(of: names.near) { kept.contains($0) }
+      try Offloads().disableOffloads(of: names.near) { kept.contains($0) }
     } catch {
       Self.remove(named: names.near)
       throw EngineFailure("\(error)")

@@ -221,5 +221,5 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
 
 extension ConnectionReport {
   /// Whether the target is this host itself, which is common when all hosts share one peer list.
-  package var isWithOurselves: Bool { problem.hasPrefix("this is ourselves") }
+  package var isSelfConnection: Bool { problem.hasPrefix("this is ourselves") }
 }

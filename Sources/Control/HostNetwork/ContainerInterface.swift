@@ -163,16 +163,16 @@ package struct ContainerInterface: Hashable, Sendable {
     try inside { (netlink, link) throws(HostNetworkError) in
       try netlink.mirror(addresses, on: link, in: prefix)
       guard link.isUp else { return }
-      let gateway: IPv4Address? = try netlink.gateway(to: .faraway, through: link.index)
+      let gateway: IPv4Address? = try netlink.gateway(to: .defaultRouteProbe, through: link.index)
       try netlink.mirror(gateway: gateway, of: addresses, on: link, in: prefix)
     }
   }
 
   /// Disables the container's TX offloads, which a previous daemon may have left on (see
   /// `Offloads`).
-  package func finishFrames() throws(HostNetworkError) {
+  package func disableOffloads() throws(HostNetworkError) {
     try inside { (_, link) throws(HostNetworkError) in
-      try Offloads().finishFrames(of: link.name)
+      try Offloads().disableOffloads(of: link.name)
     }
   }
 

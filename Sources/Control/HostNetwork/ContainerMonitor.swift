@@ -28,7 +28,7 @@ package struct ContainerMonitor: ~Copyable, Sendable {
     let groups = [RTNLGRP_LINK, RTNLGRP_IPV4_IFADDR, RTNLGRP_IPV4_ROUTE, RTNLGRP_IPV6_IFADDR]
     let listening = try NetlinkSocket(
       listeningTo: groups.map(\.rawValue), receiveBufferLength: Self.receiveBufferLength)
-    try listening.listenEverywhere()
+    try listening.listenToAllNamespaces()
     socket = listening
   }
 
@@ -63,7 +63,7 @@ extension NetworkEvent {
   /// Whether the event may change `ContainerRoutes`.
   fileprivate var isRerouting: Bool {
     switch self {
-    case .routeChanged(let route, _): route.destination.contains(.faraway)
+    case .routeChanged(let route, _): route.destination.contains(.defaultRouteProbe)
     case .addressChanged: true
     case .linkChanged, .linkRemoved, .neighbourChanged, .ipv6Changed, .overflow: false
     }

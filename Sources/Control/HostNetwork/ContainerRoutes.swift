@@ -7,14 +7,14 @@ package struct ContainerRoutes: Equatable, Sendable {
   /// The gateway of the default route on this interface, even if another route is preferred.
   package var gateway: IPv4Address?
   /// Whether all of the container's traffic leaves through this interface.
-  package var isOnlyWayOut: Bool = false
+  package var isSoleEgress: Bool = false
 
   package init() {}
 }
 
 extension IPv4Address {
   /// A documentation address (RFC 5737), used to look up the default route.
-  static let faraway = IPv4Address(bits: 0xcb00_7101)
+  static let defaultRouteProbe = IPv4Address(bits: 0xcb00_7101)
 }
 
 extension ContainerInterface {
@@ -26,10 +26,12 @@ extension ContainerInterface {
       var netlink = try NetlinkSocket()
       let own: InterfaceIndex = try netlink.existingLink(named: name).index
       var routes = ContainerRoutes()
-      routes.gateway = try netlink.gateway(to: .faraway, through: own)
-      guard try netlink.lookUpRoute(to: .faraway)?.outInterface == own else { return routes }
+      routes.gateway = try netlink.gateway(to: .defaultRouteProbe, through: own)
+      guard try netlink.lookUpRoute(to: .defaultRouteProbe)?.outInterface == own else {
+        return routes
+      }
       // Loopback is the first interface of each namespace.
-      routes.isOnlyWayOut = try netlink.addresses().allSatisfy {
+      routes.isSoleEgress = try netlink.addresses().allSatisfy {
         $0.interface == own || $0.interface.rawValue == 1
       }
       return routes

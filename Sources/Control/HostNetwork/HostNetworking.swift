@@ -19,7 +19,7 @@ package protocol HostNetworking: Sendable {
   /// Returns an interface's active queue counts.
   func queues(of link: Link) throws(HostNetworkError) -> QueueCounts
   /// Adds or removes an altname. Idempotent, and succeeds if the interface is gone.
-  func setOtherName(
+  func setAltName(
     _ name: String, isGiven: Bool, of index: InterfaceIndex) throws(HostNetworkError)
   /// Returns a filter through which the interface can be made to receive a VLAN's frames.
   func receive(vlan number: UInt16, on link: Link) throws(HostNetworkError) -> VLANReceiveFilter
@@ -57,7 +57,7 @@ package protocol HostNetworking: Sendable {
   /// Returns a sender of self-test frames from the host end, or nil if unsupported.
   func testFrameSender(of pair: HostVethPair) throws(HostNetworkError) -> TestFrameSender?
   /// Opens an ARP listener on an interface.
-  func listenToAddresses(on link: Link) throws(HostNetworkError) -> any ARPListener
+  func openARPListener(on link: Link) throws(HostNetworkError) -> any ARPListener
 
   // MARK: The resolver
 
@@ -135,7 +135,7 @@ package enum ContainerChange: Equatable, Sendable {
   /// Records that addresses were removed externally.
   case recordLoss([IPv4Prefix])
   /// Disables TX offloads (see `Offloads`).
-  case finishFrames
+  case disableOffloads
   /// Adds a route through the interface.
   case route(IPv4Prefix)
   /// Derives the IPv6 addresses and route from the IPv4 ones, if IPv6 is enabled.
@@ -217,11 +217,11 @@ package final class KernelHost: HostNetworking {
     try queueCounter.counts(of: link)
   }
 
-  package func setOtherName(
+  package func setAltName(
     _ name: String, isGiven: Bool, of index: InterfaceIndex
   ) throws(HostNetworkError) {
     try asking { (netlink) throws(HostNetworkError) in
-      try netlink.setOtherName(name, isGiven: isGiven, of: index)
+      try netlink.setAltName(name, isGiven: isGiven, of: index)
     }
   }
 
@@ -305,7 +305,7 @@ package final class KernelHost: HostNetworking {
     try TestFrameSender(of: pair)
   }
 
-  package func listenToAddresses(
+  package func openARPListener(
     on link: Link
   ) throws(HostNetworkError) -> any ARPListener {
     try ARPMonitor(on: link)
@@ -383,7 +383,7 @@ package final class KernelHost: HostNetworking {
     case .remove(let prefix): try interface.removeAddress(prefix)
     case .recordName(let name): try interface.recordName(name)
     case .recordLoss(let addresses): try interface.recordLoss(of: addresses)
-    case .finishFrames: try interface.finishFrames()
+    case .disableOffloads: try interface.disableOffloads()
     case .route(let addresses): try interface.addRoute(to: addresses)
     case .mirror: if let ipv6 { try interface.mirror(in: ipv6) }
     }

@@ -118,10 +118,10 @@ package struct HostVethPair: Equatable, Sendable {
     if options.keepsOffloads, wasReused {
       // Undo the AF_XDP setup of a previous daemon.
       try netlink.removeProgram(of: switchEnd)
-      try Offloads().leaveFramesUnfinished(at: options.name)
+      try Offloads().enableOffloads(at: options.name)
     }
     // VLAN offloads stay off, because tagged frames always go to the workers.
-    try Offloads().finishFrames(of: options.name) {
+    try Offloads().disableOffloads(of: options.name) {
       options.keepsOffloads && !$0.contains("-vlan-")
     }
     var changes = LinkChanges()

@@ -13,7 +13,7 @@ package struct InterfaceIndex: RawRepresentable, Hashable, Sendable, CustomStrin
 
 /// The maximum lengths, in bytes, of an interface name and (below) an altname.
 let interfaceNameLengthMax = 15
-let otherNameLengthMax = 127
+let altNameLengthMax = 127
 
 /// Throws unless `name` is a valid interface name that is also safe in /proc/sys paths.
 func checkInterfaceName(

@@ -6,7 +6,7 @@ internal import Glibc
 /// Kernel feature probes that leave the host unchanged.
 package enum KernelProbes {
   /// Whether the system clock is synchronised, or nil if that cannot be queried.
-  package static var isClockKept: Bool? {
+  package static var isClockSynchronised: Bool? {
     let answer: Int32 = csurvey_clock_is_kept()
     return answer < 0 ? nil : answer == 1
   }

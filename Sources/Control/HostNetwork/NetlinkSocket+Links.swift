@@ -44,7 +44,7 @@ extension NetlinkSocket {
 
   /// Looks up an interface by name or altname.
   package mutating func link(named name: String) throws(HostNetworkError) -> Link? {
-    try checkInterfaceName(name, lengthMax: otherNameLengthMax)
+    try checkInterfaceName(name, lengthMax: altNameLengthMax)
     var message = NetlinkMessage(type: RTM_GETLINK, header: ifinfomsg())
     // Either attribute matches both kinds of name, but IFLA_IFNAME is truncated.
     let isLong = name.utf8.count > interfaceNameLengthMax
@@ -98,7 +98,7 @@ extension NetlinkSocket {
   }
 
   /// Adds or removes an altname. Idempotent, and succeeds if the interface is gone.
-  package mutating func setOtherName(
+  package mutating func setAltName(
     _ name: String, isGiven: Bool, of index: InterfaceIndex
   ) throws(HostNetworkError) {
     guard let link = try link(at: index), link.otherNames.contains(name) != isGiven else { return }

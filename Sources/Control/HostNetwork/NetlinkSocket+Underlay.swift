@@ -149,7 +149,8 @@ extension NetworkEvent {
     let type = Int(reply.type)
     if type == RTM_NEWADDR || type == RTM_DELADDR {
       return try IPv6InterfaceAddress(reply).map {
-        .ipv6Changed(addressOf: $0.interface, isNewWay: type == RTM_NEWADDR && !$0.prefix.isSingle)
+        .ipv6Changed(
+          addressOf: $0.interface, addsReachability: type == RTM_NEWADDR && !$0.prefix.isSingle)
       }
     }
     guard type == RTM_NEWROUTE || type == RTM_DELROUTE, let header = reply.header(rtmsg.self),
@@ -159,7 +160,8 @@ extension NetworkEvent {
     guard all[type: Int(RTA_DST.rawValue)]?.underlayAddress?.mapped.isLinkLocal != true else {
       return nil
     }
-    return .ipv6Changed(addressOf: nil, isNewWay: type == RTM_NEWROUTE && header.rtm_dst_len == 0)
+    return .ipv6Changed(
+      addressOf: nil, addsReachability: type == RTM_NEWROUTE && header.rtm_dst_len == 0)
   }
 }
 

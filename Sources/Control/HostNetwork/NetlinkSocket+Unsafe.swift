@@ -145,7 +145,7 @@ package struct NetlinkSocket: ~Copyable, @unchecked Sendable {
   }
 
   /// Receives notifications from all namespaces with a netns ID (NETLINK_LISTEN_ALL_NSID).
-  borrowing func listenEverywhere() throws(HostNetworkError) {
+  borrowing func listenToAllNamespaces() throws(HostNetworkError) {
     let number = descriptor
     try shimCall("setsockopt", subject: "netlink") { clinux_netlink_listen_everywhere(number) }
   }

@@ -35,7 +35,7 @@ extension NetlinkSocket {
   ///
   /// With GRO disabled, a decapsulated packet's transport offset still points to the outer UDP
   /// header, and newer kernels refuse to forward such a GSO packet.
-  package mutating func leaveSegmentsApart(at link: Link) throws(HostNetworkError) {
+  package mutating func disableGROCoalescing(at link: Link) throws(HostNetworkError) {
     var message = NetlinkMessage(type: RTM_SETLINK, header: linkHeader(link.index))
     message.append(IFLA_GRO_MAX_SIZE, UInt32(1))
     try request(message, call: "RTM_SETLINK", subject: link.name)

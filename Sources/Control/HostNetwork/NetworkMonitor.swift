@@ -19,9 +19,9 @@ package enum NetworkEvent: Equatable, Sendable {
   case addressChanged(InterfaceAddress, Presence)
   /// An IPv4 route was added or removed.
   case routeChanged(Route, Presence)
-  /// An IPv6 address or, if `addressOf` is nil, a route changed. `isNewWay` means that more hosts
-  /// may now be reachable.
-  case ipv6Changed(addressOf: InterfaceIndex?, isNewWay: Bool)
+  /// An IPv6 address or, if `addressOf` is nil, a route changed. `addsReachability` means that more
+  /// hosts may now be reachable.
+  case ipv6Changed(addressOf: InterfaceIndex?, addsReachability: Bool)
   /// Events were lost: everything must be read again.
   case overflow
 }

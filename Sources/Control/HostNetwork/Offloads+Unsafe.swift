@@ -38,13 +38,13 @@ package struct Offloads: ~Copyable {
   ///
   /// GSO stays on, because it segments before the driver is called. So do features for whose kernel
   /// name `isKept` returns true.
-  package borrowing func finishFrames(
+  package borrowing func disableOffloads(
     of interface: String, except isKept: (String) -> Bool = { _ in false }
   ) throws(HostNetworkError) {
     let names = try featureNames(interface)
     var wanted = [UInt32](repeating: 0, count: Int(CLINUX_FEATURE_WORDS_MAX))
     for (number, name) in names.enumerated()
-    where Offloads.isBesideFrame(name) && !isKept(name) {
+    where Offloads.usesSKBMetadata(name) && !isKept(name) {
       wanted[number / 32] |= 1 << UInt32(number % 32)
     }
     try checkInterfaceName(interface)
@@ -57,7 +57,7 @@ package struct Offloads: ~Copyable {
   }
 
   /// Re-enables TX checksum offload and TSO.
-  package borrowing func leaveFramesUnfinished(at interface: String) throws(HostNetworkError) {
+  package borrowing func enableOffloads(at interface: String) throws(HostNetworkError) {
     // ETHTOOL_STXCSUM and ETHTOOL_STSO.
     try set([(interface, 0x17, 1), (interface, 0x1F, 1)])
   }
@@ -76,7 +76,7 @@ package struct Offloads: ~Copyable {
 
   /// Whether the named feature relies on skb metadata: TX checksums, segmentation, or 802.1Q and
   /// 802.1ad tag offloads in either direction.
-  package static func isBesideFrame(_ feature: String) -> Bool {
+  package static func usesSKBMetadata(_ feature: String) -> Bool {
     switch feature {
     case "tx-generic-segmentation": false
     case "tx-gso-partial", "tx-gso-list": true

@@ -38,7 +38,7 @@ package struct PreparedInterface: ~Copyable {
     record.isDPDK = specification.isDPDK
     // Check that the record fits the alias before creating anything.
     _ = try record.encoded()
-    if !isHere { try Self.rejectTwice(specification, in: namespace) }
+    if !isHere { try Self.rejectDuplicateAddresses(specification, in: namespace) }
     hostEnd = try Self.makePair(specification, mac, namespace)
     self.record = record
     self.namespace = namespace
@@ -56,7 +56,7 @@ package struct PreparedInterface: ~Copyable {
 
   /// Throws if another interface, except loopback, has one of the addresses, which would break
   /// connectivity.
-  private static func rejectTwice(
+  private static func rejectDuplicateAddresses(
     _ wanted: AttachSpecification, in namespace: borrowing NetworkNamespace
   ) throws(HostNetworkError) {
     try namespace.run { () throws(HostNetworkError) in
@@ -106,7 +106,7 @@ package struct PreparedInterface: ~Copyable {
         try netlink.change(hostEnd.index, .up)
         try namespace.run { () throws(HostNetworkError) in
           // VLAN offloads stay off, because tagged frames always go to the workers.
-          try Offloads().finishFrames(of: record.containerInterface) {
+          try Offloads().disableOffloads(of: record.containerInterface) {
             specification.keepsOffloads && !$0.contains("-vlan-")
           }
           if !record.isAwaited { try Self.configureInside(record, specification) }

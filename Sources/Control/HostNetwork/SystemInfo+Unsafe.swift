@@ -87,7 +87,7 @@ package struct SystemInfo: Sendable {
 
   /// Blocks SIGHUP in this thread and later ones, so that an early signal stays pending instead of
   /// terminating the process.
-  package static func holdHangups() {
+  package static func blockSIGHUP() {
     var signals = sigset_t()
     unsafe sigemptyset(&signals)
     unsafe sigaddset(&signals, SIGHUP)

@@ -61,10 +61,10 @@ public struct MeshForwarding: Sendable, Equatable {
     /// The active overlay; nil until the connection is established.
     public var chosen: OverlayKind?
     /// Whether this is a Weft peer whose ports do not accept GSO packets.
-    public var isFrameByFrame: Bool
+    public var lacksGSO: Bool
     /// Whether this is a Weft peer that discards outer ECN marks. Weave Net's kernel VXLAN keeps
     /// them.
-    public var losesMarks: Bool
+    public var dropsECN: Bool
     /// Whether the peer accepts encrypted sleeve records with a partial checksum.
     public var finishesChecksums: Bool
     /// Whether both ends keep forwarding on this path while a daemon is down.
@@ -74,8 +74,8 @@ public struct MeshForwarding: Sendable, Equatable {
 
     public init(
       name: PeerName, connectionUID: UInt64, local: UnderlaySocketAddress, isEncrypted: Bool,
-      fastdp: Link?, sleeve: Link?, chosen: OverlayKind?, isFrameByFrame: Bool = false,
-      losesMarks: Bool = false, finishesChecksums: Bool = false
+      fastdp: Link?, sleeve: Link?, chosen: OverlayKind?, lacksGSO: Bool = false,
+      dropsECN: Bool = false, finishesChecksums: Bool = false
     ) {
       self.name = name
       self.connectionUID = connectionUID
@@ -84,8 +84,8 @@ public struct MeshForwarding: Sendable, Equatable {
       self.fastdp = fastdp
       self.sleeve = sleeve
       self.chosen = chosen
-      self.isFrameByFrame = isFrameByFrame
-      self.losesMarks = losesMarks
+      self.lacksGSO = lacksGSO
+      self.dropsECN = dropsECN
       self.finishesChecksums = finishesChecksums
     }
   }

@@ -46,14 +46,14 @@ enum MeshTiming {
   /// The receive timeout of a TCP session.
   static let silence = Duration.seconds(60)
   /// In a peer name conflict, the delay before traffic proves that the existing peer is alive.
-  static let contestProof = Duration.seconds(1)
+  static let nameConflictProofDelay = Duration.seconds(1)
   /// In a peer name conflict, the timeout for the existing peer. It allows for one lost Weave Net
   /// heartbeat.
   static let nameConflict = Duration.seconds(21)
   /// The name conflict timeout for a Weft neighbour, just above its overlay heartbeat timeout.
-  static let contestLively = Duration.seconds(9)
+  static let nameConflictFastTimeout = Duration.seconds(9)
   /// The name conflict timeout for a non-neighbour, which must answer the probe.
-  static let contestDistant = Duration.milliseconds(500)
+  static let nameConflictRemoteTimeout = Duration.milliseconds(500)
   /// The interval between periodic gossip rounds.
   static let gossip = Duration.seconds(30)
   /// The batching delay for announcing local topology changes.

@@ -135,7 +135,7 @@ public final class NameServer: Sendable {
   }
 
   /// The quota violations of the last minute.
-  public var usedUpShares: [QuotaViolation] { quotaLog.current }
+  public var quotaViolations: [QuotaViolation] { quotaLog.current }
 
   /// Closes all sockets and joins the threads; no events follow. Must not be called from the `note`
   /// callback.

@@ -20,11 +20,11 @@ extension ConnectivityDiagnosis {
     let (transport, port): (UInt8, UInt16)
     do { (transport, port) = try question.numbers() } catch { throw .control(.request(error)) }
     let wasRecording: Bool = await recorder.emptyPage.recordingSeconds != nil
-    _ = try? await recorder.sendQuery(forSeconds: FlowRecorder.askedSeconds)
+    _ = try? await recorder.sendQuery(forSeconds: FlowRecorder.onDemandSeconds)
     let flowLabels: FlowLabels = await control.completeFlowLabels()
     guard let mesh = await control.meshReport() else { throw .control(.noMesh) }
     let connections: [ConnectionReport] = ConnectionReport.all(in: mesh).filter {
-      !$0.isWithOurselves
+      !$0.isSelfConnection
     }
     let service: BalancedServiceReport? = await control.balancedServices().first {
       question.to.split(separator: ".").first == $0.service.name[...]

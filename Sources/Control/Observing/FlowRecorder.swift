@@ -19,7 +19,7 @@ package actor FlowRecorder {
   }
 
   /// How long a CLI request keeps recording on.
-  package static let askedSeconds: UInt64 = 3600
+  package static let onDemandSeconds: UInt64 = 3600
   private static let sweepPause: Duration = .milliseconds(200)
 
   private let watch: MonitoringControl
@@ -203,7 +203,7 @@ package actor FlowRecorder {
 
   /// Cancels client-requested recording. Recording continues if the configuration or a policy needs
   /// it.
-  package func stopAsking() async -> FlowPage {
+  package func cancelOnDemandRecording() async -> FlowPage {
     askedUntil = 0
     if await !isWanted() { await end() }
     return emptyPage

@@ -133,7 +133,7 @@ extension TextReport {
   /// `weft dns-args`: the `docker run` flags for Weft's resolver; empty if containers cannot reach
   /// it.
   package static func resolverArguments(_ names: DNSStatusReport) -> String {
-    (names.addresses.first { $0.isContainersServer } ?? names.resolver).map {
+    (names.addresses.first { $0.isReachableFromContainers } ?? names.resolver).map {
       "--dns=\($0) --dns-search=\(names.domain)"
     } ?? ""
   }

@@ -238,7 +238,7 @@ extension TextReport {
     return table
   }
 
-  static func endpoints(_ endpoints: [EndpointReport]) -> TextTable {
+  static func endpoints(_ endpoints: [VTEPReport]) -> TextTable {
     var table = TextTable(columns: [
       ("ADDRESS", .left), ("VNI", .right), ("PORT", .right), ("STATE", .left),
       ("NEXT HOP", .left), ("INTERFACE", .left), ("SOURCE", .left), ("REASON", .left),

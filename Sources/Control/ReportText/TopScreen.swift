@@ -40,7 +40,7 @@ package struct TopScreen {
 
   private var head: [String] {
     let loads = now.workers.map { "\(Self.short($0.loadPercent))%" }.joined(separator: " ")
-    let counts: [(String, KeyPath<FrameReport, UInt64>)] = [
+    let counts: [(String, KeyPath<FrameAccountingReport, UInt64>)] = [
       ("received", \.received), ("sent", \.sent), ("dropped", \.dropped),
     ]
     let frames = counts.map { word, path in

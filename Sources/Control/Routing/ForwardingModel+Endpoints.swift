@@ -179,7 +179,7 @@ extension ForwardingModel {
 
   mutating func writeEndpoints() {
     for index in pendingEndpoints.sorted(by: { $0.number < $1.number }) {
-      guard hasLastPages(1) else { return }
+      guard hasReservedPages(1) else { return }
       isChanged = true
       guard writer.setEndpoint(record(of: index), at: index) else { return }
       pendingEndpoints.remove(index)
@@ -215,7 +215,7 @@ extension ForwardingModel {
   /// Deletes removed endpoints' sources from the snapshot while free pages last.
   mutating func removeLeftoverSources() {
     while let source = leftoverSources.last {
-      guard hasLastPages(PageUsageEstimate.change) else { return }
+      guard hasReservedPages(PageUsageEstimate.change) else { return }
       isChanged = true
       guard writer.removeSource(source.address, source.network) else { return }
       leftoverSources.removeLast()

@@ -247,7 +247,7 @@ extension ForwardingModel {
     guard mesh.isPending else { return }
     let table = peerTable()
     let records = Set(mesh.pendingPeers.map { Int($0.number) / ForwardingModel.recordsPerPage })
-    guard hasLastPages(pageCount(relays: table.relays.count, records: records.count)) else {
+    guard hasReservedPages(pageCount(relays: table.relays.count, records: records.count)) else {
       return
     }
     isChanged = true
@@ -274,7 +274,7 @@ extension ForwardingModel {
       }
       let isNew = mesh.writtenNames[key] == nil
       let pages = isNew ? sourcePages.adding(to: sourceCount) : PageUsageEstimate.change
-      guard hasLastPages(pages) else { return }
+      guard hasReservedPages(pages) else { return }
       isChanged = true
       let isDone =
         wanted.map { writer.setNamed(key, endpoint: $0) } ?? writer.removeNamed(key)
@@ -289,14 +289,14 @@ extension ForwardingModel {
   mutating func writeNeighbours() {
     guard mesh.areNeighboursPending else { return }
     for address in mesh.writtenNeighbours.keys where mesh.neighbours[address] == nil {
-      guard hasLastPages(PageUsageEstimate.change) else { return }
+      guard hasReservedPages(PageUsageEstimate.change) else { return }
       isChanged = true
       guard writer.removeNeighbour(address) else { return }
       mesh.writtenNeighbours[address] = nil
     }
     for (address, isEncrypted) in mesh.neighbours
     where mesh.writtenNeighbours[address] != isEncrypted {
-      guard hasLastPages(sourcePages.adding(to: sourceCount)) else { return }
+      guard hasReservedPages(sourcePages.adding(to: sourceCount)) else { return }
       isChanged = true
       guard writer.setNeighbour(address, isEncrypted: isEncrypted) else { return }
       mesh.writtenNeighbours[address] = isEncrypted

@@ -75,7 +75,7 @@ extension ForwardingModel {
     let short: UInt64 = min(shares?.crowdedAgeSeconds ?? usual, usual)
     let aged = macTable.sweep(
       nowSeconds: nowSeconds, ageSecondsMax: { crowded.contains($0) ? short : usual },
-      takeMark: { memory.takeMark(entry: $0) })
+      takeSeenFlag: { memory.takeSeenFlag(entry: $0) })
     for mac in aged { forget(mac) }
     counts.aged += UInt64(aged.count)
     for location in crowded {
@@ -103,7 +103,7 @@ extension ForwardingModel {
     }
     stationPages.track(count: writer.stationCount)
     // Clear the activity mark left by the entry number's previous user.
-    if known == nil { _ = memory.takeMark(entry: number) }
+    if known == nil { _ = memory.takeSeenFlag(entry: number) }
     macTable.store(
       mac, MACTable.Entry(location: location, number: number, seenSeconds: nowSeconds))
     return true
@@ -120,13 +120,13 @@ extension ForwardingModel {
   mutating func removeLeftovers() {
     guard !macTable.leftovers.isEmpty else { return }
     for mac in macTable.leftovers.keys.sorted(by: { $0.bits < $1.bits }) {
-      guard hasLastPages(PageUsageEstimate.change) else { return }
+      guard hasReservedPages(PageUsageEstimate.change) else { return }
       removeLeftover(mac)
     }
   }
 
   private mutating func removeLeftover(_ mac: MACAddress) {
-    guard hasLastPages(PageUsageEstimate.change) else { return }
+    guard hasReservedPages(PageUsageEstimate.change) else { return }
     isChanged = true
     if writer.removeStation(mac) { macTable.removeLeftover(mac) }
   }

@@ -166,7 +166,7 @@ public struct ForwardingModel: ~Copyable {
   }
 
   /// Whether a mandatory change may use `count` pages, leaving one for the root.
-  func hasLastPages(_ count: Int) -> Bool { writer.freePageCount > count }
+  func hasReservedPages(_ count: Int) -> Bool { writer.freePageCount > count }
 
   private var floodPageCount: Int {
     let numbersPerPage = MappedMemory.pageLength / MemoryLayout<UInt16>.stride
@@ -174,7 +174,7 @@ public struct ForwardingModel: ~Copyable {
   }
 
   private mutating func writeFlood() {
-    guard isFloodPending, hasLastPages(floodPageCount) else { return }
+    guard isFloodPending, hasReservedPages(floodPageCount) else { return }
     isChanged = true
     let floodPorts = ports.filter(\.value).keys.sorted { $0.number < $1.number }
     let floodEndpoints = endpoints.indices.map { EndpointIndex(UInt16($0)) }.filter {

@@ -80,7 +80,7 @@ extension ForwardingModel {
   }
 
   mutating func writeGuards() {
-    guard let records = pendingGuards, hasLastPages(records.pageCount) else { return }
+    guard let records = pendingGuards, hasReservedPages(records.pageCount) else { return }
     isChanged = true
     if writer.setGuards(records.guards, patterns: records.patterns, terms: records.terms) {
       pendingGuards = nil

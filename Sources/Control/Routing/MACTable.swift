@@ -96,11 +96,11 @@ struct MACTable {
 
   /// Refreshes entries with an activity mark and returns the expired addresses, sorted.
   mutating func sweep(
-    nowSeconds: UInt64, ageSecondsMax: (Location) -> UInt64, takeMark: (UInt32) -> Bool
+    nowSeconds: UInt64, ageSecondsMax: (Location) -> UInt64, takeSeenFlag: (UInt32) -> Bool
   ) -> [MACAddress] {
     var aged: [MACAddress] = []
     for (mac, entry) in entries {
-      if takeMark(entry.number) {
+      if takeSeenFlag(entry.number) {
         refresh(mac, nowSeconds: nowSeconds)
       } else if MACTable.age(entry, nowSeconds: nowSeconds) >= ageSecondsMax(entry.location) {
         aged.append(mac)

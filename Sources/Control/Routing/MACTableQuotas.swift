@@ -7,7 +7,7 @@ public struct MACTableQuotas: Sendable {
   /// The maximum number of MAC entries per port.
   public var portCountMax: Int = 8192
   /// The last quarter of the table is reserved for locations with fewer entries than this.
-  public var modestCount: Int = 256
+  public var smallLocationCountMax: Int = 256
   /// The shorter ageing time of locations at their quota.
   public var crowdedAgeSeconds: UInt64 = 30
 
@@ -16,6 +16,6 @@ public struct MACTableQuotas: Sendable {
   /// Whether a location with `count` entries may add one while the table holds `total`.
   func admits(at location: Location, count: Int, total: Int, capacity: Int) -> Bool {
     (location.isEndpoint || count < portCountMax)
-      && (count < modestCount || total < capacity - capacity / 4)
+      && (count < smallLocationCountMax || total < capacity - capacity / 4)
   }
 }

@@ -61,7 +61,7 @@ enum FileSystem {
   }
 
   /// Creates an empty temporary file with mode 0600 next to `path`, and returns its path.
-  static func makeDraft(of path: String) throws(SystemFailure) -> String {
+  static func makeTemporaryFile(of path: String) throws(SystemFailure) -> String {
     var name = Array("\(path).new-XXXXXX".utf8CString)
     let descriptor = unsafe mkstemp(&name)
     guard descriptor >= 0 else { throw SystemFailure(code: errno) }

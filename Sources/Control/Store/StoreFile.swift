@@ -48,7 +48,7 @@ public final class StoreFile {
       }
     }
     let draft = try place.reaching { () throws(SystemFailure) in
-      try FileSystem.makeDraft(of: place.file)
+      try FileSystem.makeTemporaryFile(of: place.file)
     }
     defer { FileSystem.remove(draft) }
     try place.explaining { () throws(SQLiteFailure) in

@@ -69,7 +69,7 @@ extension TOMLParser {
   }
 
   /// An error message if the next character is a bare CR or a Unicode lookalike.
-  var strangeness: String? {
+  var confusableCharacterError: String? {
     if peek == UInt8(ascii: "\r"), bytes[offset...].dropFirst().first != UInt8(ascii: "\n") {
       return """
         a bare carriage return is not a line ending; save the file with Unix or Windows line endings

@@ -181,7 +181,7 @@ extension TOMLParser {
     let start = bytes[..<offset].lastIndex(of: UInt8(ascii: "\n")).map { $0 + 1 } ?? beginning
     // Do not count UTF-8 continuation bytes.
     let column = bytes[start..<offset].count { $0 & 0xC0 != 0x80 } + 1
-    return TOMLSyntaxError(line: line, column: column, message: strangeness ?? message)
+    return TOMLSyntaxError(line: line, column: column, message: confusableCharacterError ?? message)
   }
 
   func tooDeep() -> TOMLSyntaxError {

@@ -46,7 +46,7 @@ extension Engine {
       host.ends.watch.post(watch, for: index)
       do throws(EngineFailure) {
         try host.command(WorkerCommand(.watch))
-        host.ends.watch.forgetEarlier()
+        host.ends.watch.releasePreviousTargets()
       } catch {
         failure = error
       }

@@ -20,7 +20,7 @@ extension Engine {
     _ request: PortRequest, hostRole: PortQueue.HostRole = .none,
     by make: (OpenPort) throws(EngineFailure) -> any PortDevice
   ) throws(EngineFailure) {
-    try pool.requireAnswers()
+    try pool.requireResponsiveWorkers()
     let port = OpenPort(request, pool: pool, hostRole: hostRole)
     defer { _ = port.takeModeSource() }
     do {

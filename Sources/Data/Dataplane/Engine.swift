@@ -21,7 +21,7 @@ public final class Engine: Sendable {
     /// The number of 4 KiB chunks per worker.
     public var frameCount: Int
     /// Whether to enable multi-buffer frames (longer than a chunk) if the kernel supports them.
-    public var isMultiPiece = true
+    public var isMultiBuffer = true
     /// The XDP attach mode of the underlay.
     public var underlayMode = XDPMode.automatic
     /// The XDP attach mode of access ports.
@@ -96,7 +96,7 @@ public final class Engine: Sendable {
   /// The maximum frame length including the Ethernet header. Limited to one chunk without
   /// multi-buffer support (before Linux 6.6).
   public var frameLengthMax: Int {
-    options.isMultiPiece && UMEM.isMultiPieceKnown ? Frame.lengthMax : UMEM.frameLengthMax
+    options.isMultiBuffer && UMEM.isMultiBufferSupported ? Frame.lengthMax : UMEM.frameLengthMax
   }
 
   /// The longest frame that AF_XDP can receive with any underlay driver. Without multi-buffer

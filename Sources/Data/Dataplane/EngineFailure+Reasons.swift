@@ -106,7 +106,7 @@ extension EngineFailure {
         + " port of UDP sockets never")
   }
 
-  public static func workerSilent(_ worker: Int) -> EngineFailure {
+  public static func workerUnresponsive(_ worker: Int) -> EngineFailure {
     EngineFailure("worker \(worker) does not answer; restart weftd", mayFollowAttach: true)
   }
 

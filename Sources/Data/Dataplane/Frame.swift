@@ -32,7 +32,7 @@ public struct Frame: BitwiseCopyable, Sendable, Equatable {
   /// The maximum offset of a chain's first byte within its chunk.
   public static var headStartMax: UInt32 { 512 }
   /// The largest length that is guaranteed to fit a single chunk.
-  static var surelyWholeLengthMax: UInt32 { UInt32(UMEM.chunkLength) &- headStartMax }
+  static var singleBufferLengthMax: UInt32 { UInt32(UMEM.chunkLength) &- headStartMax }
 
   /// Whether the frame spans several chunks.
   @inline(__always)

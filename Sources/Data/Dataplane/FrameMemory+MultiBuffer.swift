@@ -43,7 +43,7 @@ extension FrameMemory {
 
   /// Returns a cursor at the frame's first buffer.
   @inline(__always)
-  public func firstPiece(of frame: Frame) -> FrameBufferCursor {
+  public func firstBuffer(of frame: Frame) -> FrameBufferCursor {
     FrameBufferCursor(address: frame.address, of: frame.length)
   }
 
@@ -66,7 +66,7 @@ extension FrameMemory {
 
   /// Returns a cursor positioned at `offset`, which must lie within the frame.
   func piece(of frame: Frame, at offset: Int) -> FrameBufferCursor {
-    var piece = firstPiece(of: frame)
+    var piece = firstBuffer(of: frame)
     var left = UInt32(truncatingIfNeeded: offset)
     while left >= piece.length, piece.lengthBehind > 0 {
       left &-= piece.length
@@ -82,7 +82,7 @@ extension FrameMemory {
   /// `Frame.pieceCountMax`.
   ///
   /// `headStart` is the offset in the first chunk, at most `UMEM.headroom`.
-  public mutating func takeChain(length: Int, headStart: Int = 256) -> Frame? {
+  public mutating func allocateFrame(length: Int, headStart: Int = 256) -> Frame? {
     precondition(headStart >= 0 && headStart <= UMEM.headroom, "the head begins in the headroom")
     guard length >= 0, length <= UMEM.frameLengthMax &* Frame.pieceCountMax else { return nil }
     var frame = Frame(
@@ -113,7 +113,7 @@ extension FrameMemory {
     let longer = Frame(address: frame.address, length: frame.length &+ UInt32(count))
     let missing = longer.pieceCount &- frame.pieceCount
     guard longer.pieceCount <= Frame.pieceCountMax, freeCount >= missing else { return false }
-    var last = firstPiece(of: frame)
+    var last = firstBuffer(of: frame)
     while advance(&last) {}
     takeBehind(last.address, count: missing)
     frame = longer
@@ -125,7 +125,7 @@ extension FrameMemory {
     precondition(length >= 0 && length <= Int(frame.length), "a frame is cut, not made longer")
     let shorter = Frame(address: frame.address, length: UInt32(length))
     if frame.isChained {
-      var piece = firstPiece(of: frame)
+      var piece = firstBuffer(of: frame)
       for _ in 1..<shorter.pieceCount { _ = advance(&piece) }
       giveBehind(piece)
     }
@@ -140,8 +140,8 @@ extension FrameMemory {
 
   /// Frees a possibly chained frame. Relies on freeing leaving the chain links intact.
   @inline(never)
-  mutating func giveLong(_ frame: Frame) {
-    let head = firstPiece(of: frame)
+  mutating func freeChain(_ frame: Frame) {
+    let head = firstBuffer(of: frame)
     giveBehind(head)
     give(head.address)
   }
@@ -171,7 +171,7 @@ extension FrameMemory {
 
   /// Returns a copy with full headroom, or nil if chunks run out.
   public mutating func copy(_ frame: Frame) -> Frame? {
-    guard frame.length <= Frame.surelyWholeLengthMax else {
+    guard frame.length <= Frame.singleBufferLengthMax else {
       return copy(frame, from: 0, length: Int(frame.length))
     }
     guard let chunk = take() else { return nil }
@@ -183,7 +183,7 @@ extension FrameMemory {
   /// Copies a byte range into a new frame with full headroom. Returns nil if chunks run out.
   @inline(never)
   public mutating func copy(_ frame: Frame, from offset: Int, length: Int) -> Frame? {
-    guard let copy = takeChain(length: length) else { return nil }
+    guard let copy = allocateFrame(length: length) else { return nil }
     copyBytes(of: frame, from: offset, count: length, into: copy, at: 0)
     return copy
   }

@@ -85,12 +85,12 @@ public struct FrameMemory: ~Copyable {
   /// Frees all chunks of a frame.
   @inline(__always)
   public mutating func give(_ frame: Frame) {
-    guard frame.length <= Frame.surelyWholeLengthMax else { return giveLong(frame) }
+    guard frame.length <= Frame.singleBufferLengthMax else { return freeChain(frame) }
     give(frame.address)
   }
 
   /// Allocates one chunk per frame. Enough must be free, and the lengths must be set and at most
-  /// `Frame.surelyWholeLengthMax`.
+  /// `Frame.singleBufferLengthMax`.
   ///
   /// Short frames are staggered over 32 offsets. At equal page offsets they would compete for one
   /// 8- or 12-way L1 cache set and miss in every stage.

@@ -23,7 +23,7 @@ final class OpenPort: Sendable {
     /// The counters of removed queues, indexed by `PortCounter`.
     var counted: [UInt64] = PortCounter.allCases.map { _ in 0 }
     var faults: FaultSettings?
-    var modeSource: PortModeSource
+    var modeSource: XDPModeSelection
     /// Once set, the port index may already belong to another port.
     var isStopped: Bool = false
   }
@@ -44,7 +44,7 @@ final class OpenPort: Sendable {
 
   /// Returns the request's mode source and releases it. Its self-test sockets would otherwise keep
   /// the container's namespace alive.
-  func takeModeSource() -> PortModeSource {
+  func takeModeSource() -> XDPModeSelection {
     state.withLock { state in
       defer { state.modeSource = .driver }
       return state.modeSource
@@ -168,7 +168,7 @@ final class OpenPort: Sendable {
   private func apply(_ faults: FaultSettings, to queue: Queue) throws(EngineFailure) {
     let host = pool.hosts[queue.worker]
     // A worker with a pending command may still be reading the settings.
-    guard host.hasAnswered else { throw .workerSilent(queue.worker) }
+    guard host.hasAnswered else { throw .workerUnresponsive(queue.worker) }
     host.ends.ports.setFaults(
       faults.derived(for: request.port, queue: queue.number), slot: queue.slot)
     try host.command(WorkerCommand(.setFaults, slot: queue.slot))

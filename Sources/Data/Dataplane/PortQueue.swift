@@ -53,7 +53,7 @@ public struct PortQueue: ~Copyable {
     self.hostRole = hostRole
     isIntercepted = hostRole != .none
     frameLengthMax = UInt32(capabilities.frameLengthMax)
-    runLimit = min(frameLengthMax, Frame.surelyWholeLengthMax) + 1
+    runLimit = min(frameLengthMax, Frame.singleBufferLengthMax) + 1
     losses = LossCounter(worker: ends.counters, port: ends.portCounters(slot: slot))
   }
 

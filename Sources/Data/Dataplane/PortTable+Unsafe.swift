@@ -41,7 +41,7 @@ public final class PortTable: @unchecked Sendable {
   /// The number of idle slots watched with epoll.
   private(set) var watchedCount = 0
   /// The number of slots with `needsPolling`. The worker sleeps only if this is 0.
-  private(set) var restlessCount = 0
+  private(set) var alwaysPolledCount = 0
   /// The time of the last check for idle slots.
   private var settledTicks: UInt64 = 0
   /// The epoll descriptor for idle slots. If negative, all slots are polled.
@@ -115,7 +115,7 @@ public final class PortTable: @unchecked Sendable {
     servedCount += 1
     unsafe queue.pointee.driver.notice(.started(slot: slot), memory: &memory)
     if unsafe queue.pointee.capabilities.receives { poll(slot) }
-    if unsafe queue.pointee.capabilities.needsPolling { restlessCount += 1 }
+    if unsafe queue.pointee.capabilities.needsPolling { alwaysPolledCount += 1 }
     if case .tap = unsafe queue.pointee.hostRole { tapSlot = slot }
     markPending(slot)
     let port = Int(unsafe queue.pointee.port.number)
@@ -132,7 +132,7 @@ public final class PortTable: @unchecked Sendable {
     unsafe served[place] = served[servedCount]
     if slot == tapSlot { tapSlot = PortTable.none }
     let queue = unsafe queues + Int(slot)
-    if unsafe queue.pointee.capabilities.needsPolling { restlessCount -= 1 }
+    if unsafe queue.pointee.capabilities.needsPolling { alwaysPolledCount -= 1 }
     if unsafe queue.pointee.isPolled {
       leavePolled((0..<polledCount).first { unsafe polled[$0] == slot } ?? 0)
     } else {
@@ -342,7 +342,7 @@ extension PortTable {
         unsafe queue.pointee.counters.add(
           flush.droppedCount, to: PortCounter.droppedFrames.rawValue)
       }
-      result.isOwing = result.isOwing || flush.isOwing
+      result.hasPendingWork = result.hasPendingWork || flush.hasPendingWork
       if !flush.isUnfinished { leavePending(place) }
       place &-= 1
     }
@@ -370,5 +370,5 @@ public struct FlushSummary {
   /// The number of TX system calls.
   public var wakeups = 0
   /// Whether a queue needs another flush before the worker may sleep.
-  public var isOwing = false
+  public var hasPendingWork = false
 }

@@ -53,7 +53,7 @@ extension Worker {
   private mutating func forwardObserved(_ slot: UInt16, snapshot: ForwardingSnapshot) {
     // A trace records single frames.
     if tracer.isArmed, let offload = batch.takeOffload() {
-      return carrySegments(offload, slot, snapshot: snapshot)
+      return forwardSegments(offload, slot, snapshot: snapshot)
     }
     forwardBatch(slot, ActiveObserver.self, snapshot: snapshot)
   }
@@ -63,7 +63,7 @@ extension Worker {
     _ slot: UInt16, _ observer: Observer.Type, snapshot: ForwardingSnapshot
   ) {
     let isFromUnderlay: Bool = io.ports.isUnderlay(slot)
-    if isFromUnderlay, batch.isGSO { return openJoined(slot, snapshot: snapshot) }
+    if isFromUnderlay, batch.isGSO { return decryptCoalesced(slot, snapshot: snapshot) }
     observer.observe(.received(slot: slot), in: &self, snapshot)
     batch.begin(from: Location(io.ports.port(of: slot)))
     if isFromUnderlay {
@@ -93,7 +93,7 @@ extension Worker {
       VLANStage.process(&batch, role, memory: io.memory, snapshot: snapshot)
       return observer.observe(.switchedOnVLAN, in: &self, snapshot)
     }
-    if snapshot.hasGuards, !isFromUnderlay {
+    if snapshot.hasIsolatedPorts, !isFromUnderlay {
       IsolateStage.admit(&batch, memory: io.memory, snapshot: snapshot)
     }
     observer.observe(.parsed, in: &self, snapshot)
@@ -113,7 +113,9 @@ extension Worker {
     } else {
       LookupStage.process(&batch, snapshot: snapshot)
     }
-    if snapshot.hasGuards { IsolateStage.confine(&batch, memory: io.memory, snapshot: snapshot) }
+    if snapshot.hasIsolatedPorts {
+      IsolateStage.confine(&batch, memory: io.memory, snapshot: snapshot)
+    }
     if snapshot.hasFilter { filter.filterIngress(&batch, &io, snapshot: snapshot) }
     observer.observe(.lookedUp, in: &self, snapshot)
   }
@@ -191,11 +193,11 @@ extension Worker {
 
   /// Decrypts a GRO packet from the underlay, and forwards the GSO packets and frames in it.
   @inline(never)
-  private mutating func openJoined(_ slot: UInt16, snapshot: ForwardingSnapshot) {
+  private mutating func decryptCoalesced(_ slot: UInt16, snapshot: ForwardingSnapshot) {
     guard let offload = batch.takeOffload() else { return }
     let packet: Frame = batch.frames[0]
     guard var joined = GROPacket(packet, offload, &io, snapshot: snapshot) else {
-      return carrySegments(offload, slot, snapshot: snapshot)
+      return forwardSegments(offload, slot, snapshot: snapshot)
     }
     while joined.openNext(&decrypt) {
       while let segments = joined.nextSegments(&decrypt, &unpack, &io) {
@@ -232,7 +234,7 @@ extension Worker {
 
   /// Segments the GSO packet in row 0 before the first stage.
   @inline(never)
-  private mutating func carrySegments(
+  private mutating func forwardSegments(
     _ offload: GSOMetadata, _ slot: UInt16, snapshot: ForwardingSnapshot
   ) {
     let packet: Frame = batch.frames[0]
@@ -248,7 +250,9 @@ extension Worker {
   /// Applies the slot's tap and fault injector, if any, and forwards the remaining frames.
   @inline(never)
   private mutating func intercept(_ slot: UInt16, snapshot: ForwardingSnapshot) {
-    if let offload = batch.takeOffload() { return carrySegments(offload, slot, snapshot: snapshot) }
+    if let offload = batch.takeOffload() {
+      return forwardSegments(offload, slot, snapshot: snapshot)
+    }
     switch io.ports.hostRole(of: slot) {
     case .none: break
     case .tapped: TapStage.process(&batch, &io, snapshot: snapshot)

@@ -20,7 +20,7 @@ public struct Worker: ~Copyable {
   var unpack = UnpackStage()
   var hints: LearnEventSender
   var filter = FilterStage()
-  var finish = FinishStage()
+  var finish = ChecksumStage()
   var output: OutputStage
   var heartbeats: HeartbeatStage
   var tracer: Tracer
@@ -85,7 +85,7 @@ public struct Worker: ~Copyable {
     var drawn = 0
     iterationNumber &+= 1
     // Requests count as work, so that the worker stays awake while more are queued.
-    if heartbeats.hasOrders() {
+    if heartbeats.hasControlRequests() {
       drawn = heartbeats.takeControlRequests(&output, &io, snapshot: snapshot)
     }
     if iterationNumber & Self.pollReadyMask == 0 { pollReady() }
@@ -96,18 +96,18 @@ public struct Worker: ~Copyable {
     }
     if let puntPath { drawn &+= serve(puntPath, isBusy: drawn > 0, snapshot: snapshot) }
     if io.handoff.peerCount > 0 { drawn &+= io.takeOver() }
-    let isOwing = flushQueues()
+    let hasPendingWork = flushQueues()
     if iterationNumber & Self.settleMask == 0 { settle() }
     reportLearnEvents()
     io.counters.add(1, .breaths)
     if drawn == 0 {
-      finish.isRested = true
+      finish.wasIdle = true
       io.counters.add(1, .idleBreaths)
     } else {
       io.counters.set(UInt64(io.memory.freeCount), at: WorkerCounter.framesFree.rawValue)
     }
     // Pending TX work and held frames must keep the worker awake.
-    return isOwing || heldCount > 0 ? max(drawn, 1) : drawn
+    return hasPendingWork || heldCount > 0 ? max(drawn, 1) : drawn
   }
 
   /// The frame budget per punt socket and iteration, for fairness to other ports.
@@ -152,11 +152,11 @@ public struct Worker: ~Copyable {
   /// Enables wakeups from ports and other workers. Returns false if a frame is already pending.
   mutating func enterSleep() -> Bool {
     io.ports.setSleeping(true, memory: &io.memory)
-    let mayFall = io.handoff.enterSleep()
+    let maySleep = io.handoff.enterSleep()
     // A sender without a memory barrier, such as DPDK's memif, may miss the request before its
     // frame becomes visible.
     for _ in 0..<IdlePolicy.pausesMax { cintrinsics_pause() }
-    return mayFall && io.ports.isQuiet
+    return maySleep && io.ports.isQuiet
   }
 
   /// Undoes `enterSleep`.
@@ -183,12 +183,12 @@ public struct Worker: ~Copyable {
   /// Flushes the queues and handoff rings. Returns true if a queue still has pending work.
   @inline(__always)
   private mutating func flushQueues() -> Bool {
-    let exhalation = io.ports.flushQueues(memory: &io.memory)
+    let flushSummary = io.ports.flushQueues(memory: &io.memory)
     io.handoff.publish()
-    if exhalation.wakeups > 0 {
-      io.counters.add(exhalation.wakeups, .wakeups)
+    if flushSummary.wakeups > 0 {
+      io.counters.add(flushSummary.wakeups, .wakeups)
     }
-    return exhalation.isOwing
+    return flushSummary.hasPendingWork
   }
 
   @inline(__always)

@@ -16,7 +16,7 @@ final class WorkerHandle: Sendable {
   let thread: WorkerThread
   /// The eventfd that wakes the worker. Closed by `Engine.stop`.
   let event: CInt
-  private let isMultiPiece: Bool
+  private let isMultiBuffer: Bool
   private let state: Lock<State>
   /// Serialises commands, which driver threads also issue.
   private let commanding: Lock<Void> = Lock(())
@@ -48,7 +48,7 @@ final class WorkerHandle: Sendable {
     self.index = index
     self.core = core
     let options = common.options
-    isMultiPiece = options.isMultiPiece
+    isMultiBuffer = options.isMultiBuffer
     do {
       ends = try WorkerResources(frameCount: options.frameCount)
       try ends.frames.preferHugePages()
@@ -77,7 +77,7 @@ final class WorkerHandle: Sendable {
     let result: Result<UMEM, XDPError> = state.withLock { state in
       if let umem = state.umem, !isRenewed { return .success(umem) }
       do throws(XDPError) {
-        let umem = try UMEM(memory: ends.frames, isMultiPiece: isMultiPiece)
+        let umem = try UMEM(memory: ends.frames, isMultiBuffer: isMultiBuffer)
         state.umem = umem
         return .success(umem)
       } catch {
@@ -107,7 +107,7 @@ final class WorkerHandle: Sendable {
       state.issued += 1
       return state.issued
     }
-    guard let wanted else { throw .workerSilent(index) }
+    guard let wanted else { throw .workerUnresponsive(index) }
     clinux_event_signal(event)
     // A running worker responds within one iteration. The timeout of at least 3 s allows for a
     // starved core.
@@ -115,7 +115,7 @@ final class WorkerHandle: Sendable {
       if ends.commandsDone.value(at: 0) >= wanted { return }
       usleep(50)
     }
-    throw .workerSilent(index)
+    throw .workerUnresponsive(index)
   }
 
   /// Whether the worker has executed all commands.

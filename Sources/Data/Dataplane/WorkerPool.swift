@@ -75,8 +75,8 @@ final class WorkerPool: Sendable {
   }
 
   /// Throws if an unresponsive worker still holds abandoned queues.
-  func requireAnswers() throws(EngineFailure) {
+  func requireResponsiveWorkers() throws(EngineFailure) {
     closeAbandoned()
-    if let silent = abandoned.withLock({ $0.first?.worker }) { throw .workerSilent(silent) }
+    if let silent = abandoned.withLock({ $0.first?.worker }) { throw .workerUnresponsive(silent) }
   }
 }

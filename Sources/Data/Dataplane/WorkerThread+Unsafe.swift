@@ -69,7 +69,7 @@ final class WorkerThread: @unchecked Sendable {
       switch box.policy.step(after: drawn, isStream: box.worker.carriesStream) {
       case .again: break
       case .pause(let count): for _ in 0..<count { cintrinsics_pause() }
-      case .sleep where box.worker.io.ports.restlessCount > 0: break
+      case .sleep where box.worker.io.ports.alwaysPolledCount > 0: break
       case .sleep:
         sleep(box)
         started = cintrinsics_ticks()
@@ -85,8 +85,8 @@ final class WorkerThread: @unchecked Sendable {
     let count = unsafe box.worker.io.ports.fill(box.waiting, first: box.commandEvent)
     box.worker.io.counters.add(1, to: WorkerCounter.sleeps.rawValue)
     box.worker.reader.goOffline()
-    let mayFall = box.worker.enterSleep()
-    let ready = mayFall ? unsafe poll(box.waiting.baseAddress, nfds_t(count), 1000) : 0
+    let maySleep = box.worker.enterSleep()
+    let ready = maySleep ? unsafe poll(box.waiting.baseAddress, nfds_t(count), 1000) : 0
     box.worker.wakeUp()
     box.worker.reader.goOnline()
     if ready > 0, unsafe box.waiting[1].revents != 0 { box.worker.pollReady() }

@@ -6,21 +6,22 @@ internal import Glibc
 public enum CopyModeReason: Sendable, Equatable, CustomStringConvertible {
   /// Generic XDP cannot support zero-copy.
   case genericMode
-  /// The zero-copy bind failed with errno `number`. `needsPieces` is set if the MTU requires
+  /// The zero-copy bind failed with errno `number`. `needsMultiBuffer` is set if the MTU requires
   /// multi-buffer support.
-  case refused(queue: Int, number: CInt, needsPieces: Bool)
+  case refused(queue: Int, number: CInt, needsMultiBuffer: Bool)
 
   public var description: String {
-    guard case .refused(let queue, let number, let needsPieces) = self else {
+    guard case .refused(let queue, let number, let needsMultiBuffer) = self else {
       return "no zero-copy, which needs native mode"
     }
     let which: String = queue == 0 ? "" : " on queue \(queue)"
-    return "no zero-copy\(which), \(Self.explanation(of: number, needsPieces: needsPieces))"
+    return
+      "no zero-copy\(which), \(Self.explanation(of: number, needsMultiBuffer: needsMultiBuffer))"
   }
 
-  private static func explanation(of number: CInt, needsPieces: Bool) -> String {
+  private static func explanation(of number: CInt, needsMultiBuffer: Bool) -> String {
     switch number {
-    case EOPNOTSUPP where needsPieces:
+    case EOPNOTSUPP where needsMultiBuffer:
       """
       EOPNOTSUPP: the driver does not support it, at least not with multi-buffer frames; try an \
       MTU of 3000 or less

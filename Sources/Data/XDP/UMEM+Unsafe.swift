@@ -32,7 +32,7 @@ public final class UMEM: @unchecked Sendable {
 
   public let memory: MappedMemory
   /// Whether sockets support multi-buffer frames. The first socket fixes this for all others.
-  public let isMultiPiece: Bool
+  public let isMultiBuffer: Bool
   /// libxdp's handle. Nil if re-registration failed, in which case the next bind retries.
   private(set) var handle: OpaquePointer?
   private var openSocketCount = 0
@@ -41,11 +41,11 @@ public final class UMEM: @unchecked Sendable {
 
   /// Registers `memory`, whose length must be a multiple of the chunk size.
   ///
-  /// The same memory may be registered repeatedly, as zero-copy sockets require. `isMultiPiece`
+  /// The same memory may be registered repeatedly, as zero-copy sockets require. `isMultiBuffer`
   /// requests multi-buffer support (Linux 6.6).
-  public init(memory: MappedMemory, isMultiPiece: Bool = true) throws(XDPError) {
+  public init(memory: MappedMemory, isMultiBuffer: Bool = true) throws(XDPError) {
     self.memory = memory
-    self.isMultiPiece = isMultiPiece && UMEM.isMultiPieceKnown
+    self.isMultiBuffer = isMultiBuffer && UMEM.isMultiBufferSupported
     unsafe fill = .allocate(capacity: 1)
     unsafe fill.initialize(to: xsk_ring_prod())
     unsafe completion = .allocate(capacity: 1)
@@ -55,7 +55,7 @@ public final class UMEM: @unchecked Sendable {
   }
 
   /// Whether the kernel supports AF_XDP multi-buffer. False without permission to open sockets.
-  public static let isMultiPieceKnown = cxdp_knows_pieces()
+  public static let isMultiBufferSupported = cxdp_knows_pieces()
 
   /// Whether no socket is open, so that the next one reuses the UMEM's descriptor.
   var isUnbound: Bool { openSocketCount == 0 }

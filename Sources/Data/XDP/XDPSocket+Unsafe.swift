@@ -34,7 +34,7 @@ public final class XDPSocket: @unchecked Sendable {
   /// Whether the driver reads and writes the frames in place.
   public let isZeroCopy: Bool
   /// Whether the socket supports multi-buffer frames.
-  public var isMultiPiece: Bool { umem.isMultiPiece }
+  public var isMultiBuffer: Bool { umem.isMultiBuffer }
   /// Retained so that it outlives the socket.
   private let umem: UMEM
   private var handle: OpaquePointer?
@@ -57,7 +57,7 @@ public final class XDPSocket: @unchecked Sendable {
     configuration.libxdp_flags = UInt32(XSK_LIBXDP_FLAGS__INHIBIT_PROG_LOAD)
     configuration.bind_flags =
       options.zeroCopy ? UInt16(XDP_ZEROCOPY | XDP_USE_NEED_WAKEUP) : UInt16(XDP_COPY)
-    if umem.isMultiPiece { configuration.bind_flags |= UInt16(CXDP_USE_PIECES) }
+    if umem.isMultiBuffer { configuration.bind_flags |= UInt16(CXDP_USE_PIECES) }
     var created: OpaquePointer?
     let isFirst = umem.isUnbound
     let result = unsafe cxdp_open_socket(

@@ -73,9 +73,9 @@ extension ControlPlaneService {
     .on(API.listFlows) { try await $0.recorder.page(FlowQuery($1)) },
     .on(API.summarizeFlows) { try await $0.recorder.summary(FlowQuery($1)) },
     .on(API.startRecording) { service, _ in
-      try await service.recorder.sendQuery(forSeconds: FlowRecorder.askedSeconds)
+      try await service.recorder.sendQuery(forSeconds: FlowRecorder.onDemandSeconds)
     },
-    .on(API.stopRecording) { service, _ in await service.recorder.stopAsking() },
+    .on(API.stopRecording) { service, _ in await service.recorder.cancelOnDemandRecording() },
     .on(API.diagnose) {
       try await ConnectivityDiagnosis($1, control: $0.control, recorder: $0.recorder)
     },

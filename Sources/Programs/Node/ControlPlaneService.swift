@@ -22,7 +22,7 @@ struct ControlPlaneService: DockerService {
   /// Nil if the web UI is disabled.
   var pageAccess: WebUIAccess?
   /// The results of the periodic host checks.
-  var hostProblems: HostProblems?
+  var hostProblems: HostProblemMonitor?
   /// The container watcher and the path of daemon.json; nil if Docker integration is disabled.
   var docker: (watch: ContainerWatcher, settings: String)?
   let outages = ServerOutages()
@@ -131,13 +131,13 @@ struct ControlPlaneService: DockerService {
     await control.namesReport(withRemoved: withRemoved)
   }
 
-  func addNames(_ request: NameRequest) async throws(ServiceError) -> [DNSEntryReport] {
+  func addNames(_ request: DNSRecordRequest) async throws(ServiceError) -> [DNSEntryReport] {
     var resolved = await docker?.watch.resolved(request) ?? request
     if resolved != request { resolved.hostname = request.hostname ?? request.container }
     do { return try await control.addNames(resolved) } catch { throw error.serviceError }
   }
 
-  func removeNames(_ request: NameRequest) async throws(ServiceError) -> Int {
+  func removeNames(_ request: DNSRecordRequest) async throws(ServiceError) -> Int {
     let request = await docker?.watch.resolved(request) ?? request
     do { return try await control.removeNames(request) } catch { throw error.serviceError }
   }
@@ -158,7 +158,7 @@ struct ControlPlaneService: DockerService {
     await control.nameService()
   }
 
-  func addAlias(_ request: NameRequest) async throws(ServiceError) {
+  func addAlias(_ request: DNSRecordRequest) async throws(ServiceError) {
     do { _ = try await control.addNames(request, isCommon: false) } catch {
       throw error.serviceError
     }

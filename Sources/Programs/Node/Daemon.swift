@@ -95,7 +95,7 @@ package struct Daemon: Sendable {
     let readiness: ReadyFile? = isRolling ? ReadyFile() : nil
     configuration.remarks.log(to: logger)
     warnIfNoCoreIsLeft()
-    let shortage = Daemon.shortageOfFiles(
+    let shortage = Daemon.openFileLimitError(
       limit: SystemInfo.raiseOpenFileLimit(), workers: cores.count,
       cores: cores.count + coresLeft.count)
     if let shortage { throw DaemonError(.unavailable, shortage) }
@@ -103,7 +103,8 @@ package struct Daemon: Sendable {
     let claim = DaemonLockHolder(after: predecessor, at: configuration.api.socket)
     if predecessor == nil { try claim.take(canOverlap: false) }
     defer { withExtendedLifetime(claim) {} }
-    let hostProblems = HostProblems(logger: logger, clock: { .now }) { [configuration, cores] in
+    let hostProblems = HostProblemMonitor(logger: logger, clock: { .now }) {
+      [configuration, cores] in
       HostFacts(configuration, workerCount: cores.count, wallClock: time(nil)).findings
     }
     var found = StartupResults(hostProblems: hostProblems)
@@ -176,7 +177,7 @@ package struct Daemon: Sendable {
 
   /// Returns an error message if the open file limit is too low to attach a container. Checked
   /// first, because SwiftNIO aborts if it cannot open its per-core descriptors.
-  static func shortageOfFiles(limit: Int, workers: Int, cores: Int) -> String? {
+  static func openFileLimitError(limit: Int, workers: Int, cores: Int) -> String? {
     let needed = 36 + 18 * workers + 3 * cores
     guard limit < needed else { return nil }
     return "only \(limit) files may be open at once, and this host needs \(needed) before the first"
@@ -209,7 +210,7 @@ package struct Daemon: Sendable {
     var records = DockerRecords()
     /// Why the configured kernel fast path is unavailable.
     var fastPathBlocker: String?
-    var hostProblems: HostProblems?
+    var hostProblems: HostProblemMonitor?
   }
 
   /// Returns the forwarding engine, with the kernel fast path if it is enabled and supported.
@@ -239,7 +240,7 @@ package struct Daemon: Sendable {
       let fastPath = try FastPath(
         programs.get(), beside: engine, isUnderlayOnXDP: isUnderlayOnXDP,
         after: maps.map { FastPath.PreviousPrograms($0, hasWorkers: hasWorkers) })
-      fastPath.beginPulse()
+      fastPath.startHeartbeat()
       return fastPath
     } catch {
       FastPath.removeLeftovers(underlay: configuration.underlay.interface)
@@ -415,7 +416,7 @@ extension Daemon {
   }
 
   /// Extra sessions allowed for handshakes in progress.
-  private static let strangerRoom = 64
+  private static let handshakeSessionAllowance = 64
 
   /// Returns a factory for the mesh transport, sized for the connection limit in each direction.
   static func transport(
@@ -428,7 +429,7 @@ extension Daemon {
     { address, receive in
       var options = TransportOptions()
       options.listen = address
-      let wanted = (connectionCountMax > 0 ? connectionCountMax : 4096) + strangerRoom
+      let wanted = (connectionCountMax > 0 ? connectionCountMax : 4096) + handshakeSessionAllowance
       options.acceptedSessionsMax = max(options.acceptedSessionsMax, wanted)
       options.dialedSessionsMax = max(options.dialedSessionsMax, wanted)
       return try SocketTransport(options: options, logger: logger, receive: receive)

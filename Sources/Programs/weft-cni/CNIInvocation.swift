@@ -193,13 +193,13 @@ struct CNIInvocation {
   }
 
   /// Whether this binary was called as another plugin's IPAM plugin.
-  var isForAddresses: Bool {
+  var isIPAMCall: Bool {
     let type = configuration.type ?? ""
     return !Self.ownTypes.contains(type) && Self.ownTypes.contains(configuration.ipam?.type ?? "")
   }
 
   /// The IPAM plugin to delegate to; nil to allocate from weftd.
-  var otherAddressPlugin: String? {
+  var delegatedIPAMName: String? {
     configuration.ipam?.type.flatMap { $0.isEmpty || Self.ownTypes.contains($0) ? nil : $0 }
   }
 
@@ -287,13 +287,13 @@ struct CNIInvocation {
   /// The IPv4 default route's destination.
   static let everywhere: String = "0.0.0.0/0"
   /// The IPv6 default route's destination.
-  static let everywhereInIPv6: String = "::/0"
+  static let ipv6DefaultRoute: String = "::/0"
 
   /// Whether to add a default route: true unless `listed` omits it or an earlier plugin added one.
   /// Throws for other routes.
   func hasDefaultRoute(among listed: [Configuration.Route]?) throws(PluginError) -> Bool {
     // The IPv6 default route is added together with the IPv4 one.
-    let routes = listed?.filter { $0.dst != Self.everywhereInIPv6 } ?? [.init(dst: Self.everywhere)]
+    let routes = listed?.filter { $0.dst != Self.ipv6DefaultRoute } ?? [.init(dst: Self.everywhere)]
     if let other = routes.first(where: { $0.dst != Self.everywhere }) {
       throw PluginError(
         .configuration,

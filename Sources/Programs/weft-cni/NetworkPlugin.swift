@@ -22,7 +22,7 @@ struct NetworkPlugin {
     case .add: return try add().written()
     case .delete: try remove(invocation.attachmentID)
     case .check: try check()
-    case .status: try client.checkService(withAddresses: invocation.otherAddressPlugin == nil)
+    case .status: try client.checkService(withAddresses: invocation.delegatedIPAMName == nil)
     case .collect: try invocation.validAttachments().sweep(cache.guests, remove)
     }
     // Delegate last, so that no address is released while an interface still has it.
@@ -31,7 +31,7 @@ struct NetworkPlugin {
   }
 
   private func otherPlugin() throws(PluginError) -> DelegatedIPAMPlugin? {
-    guard let name = invocation.otherAddressPlugin else { return nil }
+    guard let name = invocation.delegatedIPAMName else { return nil }
     return try DelegatedIPAMPlugin(name, invocation)
   }
 
@@ -99,7 +99,7 @@ struct NetworkPlugin {
       result.routes =
         (result.routes ?? []) + [.init(dst: CNIInvocation.everywhere, gw: "\(gateway)")]
       if let other: IPv6Address = report.ipv6Prefix?.address(of: gateway) {
-        result.routes?.append(.init(dst: CNIInvocation.everywhereInIPv6, gw: "\(other)"))
+        result.routes?.append(.init(dst: CNIInvocation.ipv6DefaultRoute, gw: "\(other)"))
       }
     }
     // Go plugins write an empty object when there are no DNS settings.

@@ -28,7 +28,7 @@ do throws(PluginError) {
   input = try BoundedInput.read(STDIN_FILENO, "the configuration")
   let invocation = try CNIInvocation(command, environment, input)
   let answer =
-    invocation.isForAddresses
+    invocation.isIPAMCall
     ? try IPAMPlugin(invocation).run() : try NetworkPlugin(invocation).run()
   if let answer { print(answer) }
 } catch {

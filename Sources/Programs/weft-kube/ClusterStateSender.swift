@@ -27,7 +27,8 @@ struct ClusterStateSender {
   /// The minimum interval between updates. Changes within it are batched.
   private static let pauseMin: Duration = .milliseconds(10)
   /// The interval of the heartbeats that confirm the watches are alive.
-  private static let signPeriod: Duration = .seconds(ClusterReport.Kubernetes.ageSecondsMax / 4)
+  private static let heartbeatInterval: Duration = .seconds(
+    ClusterReport.Kubernetes.ageSecondsMax / 4)
 
   private let clock: () -> ContinuousClock.Instant
   private var daemon: [Int]?
@@ -78,7 +79,7 @@ struct ClusterStateSender {
     at now: ContinuousClock.Instant
   ) throws(ControlClientError) -> Bool {
     if let known = revision {
-      let isSignDue: Bool = mirror.isWatching && now - (lastSign ?? now) >= Self.signPeriod
+      let isSignDue: Bool = mirror.isWatching && now - (lastSign ?? now) >= Self.heartbeatInterval
       guard isSignDue || mirror.hasChanged else { return false }
       var change: KubernetesDelta = isSignDue ? KubernetesDelta() : mirror.takeChange()
       change.revision = known

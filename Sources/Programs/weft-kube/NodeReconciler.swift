@@ -76,7 +76,9 @@ struct NodeReconciler {
       attempt("cannot update peers", isOfServer: false) { try dial() }
       attempt("no takeover yet") { try takeOver(shares, at: now) }
       attempt("this node has no address", isOfServer: false) { try expose() }
-      attempt("cannot update other nodes' conditions") { try speakForOthers(shares, at: now) }
+      attempt("cannot update other nodes' conditions") {
+        try updateOtherNodeConditions(shares, at: now)
+      }
     }
     attempt("cannot update NetworkUnavailable") { try announce(at: .now) }
     quietUntil = quiet
@@ -136,7 +138,7 @@ struct NodeReconciler {
     Log.info("NetworkUnavailable is set to \(verdict == .up ? "False" : "True")")
   }
 
-  private mutating func speakForOthers(
+  private mutating func updateOtherNodeConditions(
     _ shares: [AllocationReport.PeerTotal], at now: ContinuousClock.Instant
   ) throws {
     for name in condition.suspects(among: nodes, shares: shares, at: now).shuffled().prefix(16)

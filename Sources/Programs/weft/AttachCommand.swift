@@ -212,7 +212,7 @@ struct AttachCommand: ParsableCommand {
     var server: DNSStatusReport?
     if resolver {
       let names = try connection.daemon.call(API.names)
-      guard names.hasContainersServer else { throw FailureExit.exit(withoutServer: names) }
+      guard names.hasContainerNameserver else { throw ErrorReporter.exit(withoutServer: names) }
       server = names
     }
     let report = try connection.daemon.withClient { client throws(ControlClientError) in
@@ -225,7 +225,7 @@ struct AttachCommand: ParsableCommand {
     try connection.show(report, as: TextReport.text(attached:))
     let files = ContainerFiles(pid: report.pid ?? namespace.pid, netns: namespace.netns)
     if let server {
-      let servers = server.containersServers.map { "nameserver \($0)\n" }
+      let servers = server.containerNameservers.map { "nameserver \($0)\n" }
       // A search domain turns short names into FQDNs, which resolve across all subnets.
       let usual: IPv4Prefix? = try connection.daemon.call(API.status).allocation?.defaultSubnet
       let hearsAll: Bool =

@@ -20,13 +20,13 @@ struct SocketOptions: ParsableArguments {
     do {
       return try question(client)
     } catch {
-      throw FailureExit.exit(error)
+      throw ErrorReporter.exit(error)
     }
   }
 
   /// Sends one request; an error has been printed when this throws.
   func call<Input, Output>(_ request: APIRequest<Input, Output>, _ input: Input) throws -> Output {
-    do { return try client.call(request, input) } catch { throw FailureExit.exit(error) }
+    do { return try client.call(request, input) } catch { throw ErrorReporter.exit(error) }
   }
 
   func call<Output>(_ request: APIRequest<Void, Output>) throws -> Output { try call(request, ()) }
@@ -65,7 +65,7 @@ struct ConnectionOptions: ParsableArguments {
 }
 
 /// Prints API errors and maps them to `sysexits.h` codes.
-enum FailureExit {
+enum ErrorReporter {
   /// Prints the error and returns an exit code for the caller to throw.
   static func exit(_ error: ControlClientError) -> ExitCode {
     StandardError.write(TerminalSanitiser.line("weft: \(error)"))

@@ -36,7 +36,7 @@ struct DNSArgsCommand: ParsableCommand {
       }
     }
     guard let names else { return }
-    guard names.hasContainersServer else { throw FailureExit.exit(withoutServer: names) }
+    guard names.hasContainerNameserver else { throw ErrorReporter.exit(withoutServer: names) }
     print(TextReport.resolverArguments(names), terminator: "")
   }
 }

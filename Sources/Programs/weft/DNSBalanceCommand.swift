@@ -35,7 +35,7 @@ struct DNSBalanceCommand: ParsableCommand {
   var name: String
 
   @Argument(help: ArgumentHelp("The balancing mode (default: unchanged)."))
-  var balancing: NameBalancing?
+  var balancing: DNSBalancingMode?
 
   @Option(
     name: .customLong("weight"),
@@ -58,8 +58,8 @@ struct DNSBalanceCommand: ParsableCommand {
     return Weight(address: address, number: number)
   }
 
-  private var request: BalanceRequest {
-    BalanceRequest(
+  private var request: DNSBalanceRequest {
+    DNSBalanceRequest(
       hostname: name, balancing: balancing,
       weights: Dictionary(weights.map { ($0.address, $0.number) }) { $1 })
   }
@@ -71,4 +71,4 @@ struct DNSBalanceCommand: ParsableCommand {
   }
 }
 
-extension NameBalancing: ExpressibleByArgument {}
+extension DNSBalancingMode: ExpressibleByArgument {}

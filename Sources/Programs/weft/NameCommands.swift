@@ -124,9 +124,9 @@ struct NameOptions: ParsableArguments {
     help: ArgumentHelp("The name, with or without the domain.", valueName: "name"))
   var hostname: String?
 
-  var request: NameRequest {
+  var request: DNSRecordRequest {
     let addresses = places.prefix { IPv4Address($0) != nil }.compactMap { IPv4Address($0) }
-    return NameRequest(
+    return DNSRecordRequest(
       hostname: hostname, container: places.dropFirst(addresses.count).first,
       addresses: addresses)
   }

@@ -15,7 +15,7 @@ enum StandardOutput {
   static func flush() { fflush(nil) }
 
   /// Exits as if by SIGPIPE if the pipe's reader has closed, as after `grep -q`.
-  static func endIfAbandoned() {
+  static func exitIfPipeClosed() {
     var output = pollfd(fd: STDOUT_FILENO, events: 0, revents: 0)
     guard unsafe poll(&output, 1, 0) == 1, output.revents & Int16(POLLERR) != 0 else { return }
     exit(128 + SIGPIPE)

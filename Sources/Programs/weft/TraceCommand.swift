@@ -66,7 +66,7 @@ struct TraceCommand: ParsableCommand {
   var mac: MACAddress?
 
   @Option(help: ArgumentHelp("The timeout in seconds, 1 to 60.", valueName: "n"))
-  var seconds = TraceRequest.secondsUsual
+  var seconds = TraceRequest.defaultSeconds
 
   @OptionGroup var connection: ConnectionOptions
 

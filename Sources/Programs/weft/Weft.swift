@@ -6,9 +6,9 @@ import Reports
 // The command-line client. Most commands send one request to weftd and print the response.
 //
 // `Weft` lists the commands, which share `ConnectionOptions`, `NamespaceOptions` and `NameOptions`.
-// `FailureExit` maps API errors to messages and exit codes. `Docker/` has the proxy and OCI runtime
-// wrapper, `Launch/` starts weftd, `Netavark/` is the Podman plugin, and `Observing/` has flows and
-// captures.
+// `ErrorReporter` maps API errors to messages and exit codes. `Docker/` has the proxy and OCI
+// runtime wrapper, `Launch/` starts weftd, `Netavark/` is the Podman plugin, and `Observing/` has
+// flows and captures.
 //
 // Start-up time matters, so `TidyTests` restricts this target's dependencies.
 
@@ -74,7 +74,7 @@ struct Weft: ParsableCommand {
     case OCIRuntimeWrapper.hookCommand: OCIRuntimeWrapper.runHook(Array(words.dropFirst()))
     case "config" where words.count == 1: return ShellEnvironment.showOption()
     // These commands have no side effects, so skip them if the output pipe is closed.
-    case "ps", "status", "report": StandardOutput.endIfAbandoned()
+    case "ps", "status", "report": StandardOutput.exitIfPipeClosed()
     default:
       NetavarkPlugin.answer(Array(words))
       ObsoleteCommand.answer(words.first ?? "", isHelpWanted: words.dropFirst().first == "--help")

@@ -155,7 +155,7 @@ struct Weftd: ParsableCommand {
   }
 
   private func serve(_ path: String) throws {
-    SystemInfo.holdHangups()
+    SystemInfo.blockSIGHUP()
     SystemInfo.raiseOpenFileLimit()
     // Do not replace a working daemon with one that would wait for a mistyped interface.
     let isSuccessor: Bool = replace != nil || rolling && DaemonLock.isTaken

@@ -114,7 +114,7 @@ public struct ForwardingSnapshot: BitwiseCopyable {
 
   /// Whether any port is isolated.
   @inlinable
-  public var hasGuards: Bool { guards.count > 0 }
+  public var hasIsolatedPorts: Bool { guards.count > 0 }
 
   /// The isolation settings, indexed by port.
   @inlinable

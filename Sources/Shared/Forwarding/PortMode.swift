@@ -28,7 +28,7 @@ public enum PortMode: String, Sendable {
 }
 
 /// How a port's XDP mode is selected if the configuration leaves it open.
-public enum PortModeSource: Sendable {
+public enum XDPModeSelection: Sendable {
   /// Try native mode and fall back to generic, without a self-test.
   case driver
   /// Keep the mode of the attached program, or act like `driver`. No self-test runs, because there

@@ -45,7 +45,7 @@ public struct PortRequest: Sendable {
   /// For the underlay: the initial inbound ESP associations.
   public var securityAssociations: Set<SecurityAssociation>
   /// How to select the XDP mode if the engine's options leave it open.
-  public var modeSource: PortModeSource
+  public var modeSource: XDPModeSelection
   /// Whether a previous attempt failed, which shortens the wait for busy queues.
   public var isRetry: Bool
   /// For the underlay: whether generic XDP would lose packets on this interface.
@@ -65,7 +65,7 @@ public struct PortRequest: Sendable {
     port: PortIndex, kind: PortKind, interface: String, interfaceIndex: UInt32,
     queues: QueueCounts, recount: @escaping @Sendable () -> QueueCounts? = { nil },
     frameLengthMax: Int, overlayAddresses: [UnderlaySocketAddress] = [],
-    securityAssociations: Set<SecurityAssociation> = [], modeSource: PortModeSource = .driver,
+    securityAssociations: Set<SecurityAssociation> = [], modeSource: XDPModeSelection = .driver,
     isRetry: Bool = false, needsNative: Bool = false
   ) {
     self.port = port

@@ -21,7 +21,7 @@ public final class SnapshotMemory: @unchecked Sendable {
   /// External memory that snapshots refer to, each with the first generation that no longer does.
   ///
   /// Only the writer accesses this. It is stored here because workers may outlive the writer.
-  var annexes: [(memory: WordMemory, end: UInt64)] = []
+  var externalMemory: [(memory: WordMemory, end: UInt64)] = []
 
   public static var workerCountMax: Int { 63 }
 
@@ -46,7 +46,7 @@ public final class SnapshotMemory: @unchecked Sendable {
   }
 
   /// Returns whether a MAC table entry was seen since the last call, and clears its mark.
-  public func takeMark(entry: UInt32) -> Bool {
+  public func takeSeenFlag(entry: UInt32) -> Bool {
     precondition(Int(entry) < entryCountMax, "an entry with a mark")
     let mark = unsafe seenMarks + Int(entry)
     guard unsafe cintrinsics_load_relaxed_8(mark) != 0 else { return false }

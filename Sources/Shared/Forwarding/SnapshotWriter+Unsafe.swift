@@ -135,11 +135,11 @@ public struct SnapshotWriter: ~Copyable {
   /// Sets the memory of the `FilterTables` and `ConntrackTable`, or disables filtering with nil.
   public mutating func setFilter(_ new: (image: WordMemory, connections: WordMemory)?) {
     let pending = arena.pending
-    memory.annexes = memory.annexes.map { ($0.memory, min($0.end, pending)) }
+    memory.externalMemory = memory.externalMemory.map { ($0.memory, min($0.end, pending)) }
     isolation.filter = new.map {
       FilterTables(words: $0.image.words, connections: ConntrackTable($0.connections.words))
     }
-    if let new { memory.annexes += [(new.image, .max), (new.connections, .max)] }
+    if let new { memory.externalMemory += [(new.image, .max), (new.connections, .max)] }
   }
 
   // MARK: Mesh
@@ -209,7 +209,7 @@ public struct SnapshotWriter: ~Copyable {
   public mutating func reclaim() {
     let oldest = oldestRead
     arena.reclaim(observed: oldest)
-    if !memory.annexes.isEmpty { memory.annexes.removeAll { $0.end <= oldest } }
+    if !memory.externalMemory.isEmpty { memory.externalMemory.removeAll { $0.end <= oldest } }
   }
 
   private static func replace<Element: BitwiseCopyable & Equatable>(

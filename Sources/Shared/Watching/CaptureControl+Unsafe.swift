@@ -9,8 +9,8 @@ internal import Synchronization
 /// The engine posts a `MonitorTargets` and sends a command, and the worker then reads its `Slot`.
 ///
 /// Proof of safety: the slot lives as long as this object, which the worker's owner retains. Posted
-/// targets are retained until `forgetEarlier`, which is called only after the worker has executed
-/// the command, so its handles never dangle.
+/// targets are retained until `releasePreviousTargets`, which is called only after the worker has
+/// executed the command, so its handles never dangle.
 public final class CaptureControl: Sendable {
   /// The worker's unowned view of the posted settings.
   public struct Slot: BitwiseCopyable, Sendable {
@@ -44,7 +44,7 @@ public final class CaptureControl: Sendable {
   }
 
   /// Releases older settings. Call after the worker has applied the latest.
-  public func forgetEarlier() { kept.withLock { $0 = Array($0.suffix(1)) } }
+  public func releasePreviousTargets() { kept.withLock { $0 = Array($0.suffix(1)) } }
 }
 
 /// One worker's unowned pointers into a `MonitorTargets`.

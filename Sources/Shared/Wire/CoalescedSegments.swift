@@ -66,8 +66,8 @@ public struct CoalescedSegments: BitwiseCopyable, Sendable {
     guard next.loadUInt32(at: sequence) &- first.loadUInt32(at: sequence) == dataLength,
       (next[flags] ^ first[flags]) & ~Self.endFlags == 0,
       Self.areEqual(next, first, (sequence &+ 4)..<flags),
-      Self.areEqual(next, first, (flags &+ 1)..<layout.checksumPlace),
-      Self.areEqual(next, first, (layout.checksumPlace &+ 2)..<layout.headerLength)
+      Self.areEqual(next, first, (flags &+ 1)..<layout.checksumOffset),
+      Self.areEqual(next, first, (layout.checksumOffset &+ 2)..<layout.headerLength)
     else { return nil }
     run.lastFlags |= next[flags] & Self.endFlags
     return run

@@ -2,7 +2,7 @@
 
 internal import Inet
 
-/// The maximum length written by `writeTooBigAnswer`: the largest ICMPv6 error (RFC 4443, section
+/// The maximum length written by `writePacketTooBig`: the largest ICMPv6 error (RFC 4443, section
 /// 3.2) in a tagged frame.
 public var tooBigAnswerLengthMax: Int { EthernetLayout.length &+ 4 &+ IPv6Layout.linkMTUMin }
 
@@ -17,7 +17,7 @@ public var tooBigAnswerLengthMax: Int { EthernetLayout.length &+ 4 &+ IPv6Layout
 /// forbidden (RFC 1122, section 3.2.2; RFC 4443, section 2.4e): for ICMP errors, non-unicast
 /// addresses and non-first fragments.
 @_lifetime(answer: copy answer)
-public func writeTooBigAnswer(
+public func writePacketTooBig(
   to frame: Span<UInt8>, frameLength: Int? = nil, mtu: Int,
   into answer: inout MutableSpan<UInt8>
 ) -> Int? {
@@ -34,7 +34,7 @@ public func writeTooBigAnswer(
     case .fragmentable, .other: nil
     }
   guard let length else { return nil }
-  return writeWayBack(of: frame, upTo: packet.offset, into: &answer) &+ length
+  return writeReplyEthernetHeader(of: frame, upTo: packet.offset, into: &answer) &+ length
 }
 
 /// Writes an ICMP or ICMPv6 "port unreachable" frame (RFC 792, RFC 4443). Returns its length, or
@@ -51,12 +51,12 @@ public func writePortUnreachable(
     ? writeError(to: bytes, packet, mtu: 0, &answer)
     : writeUnreachable(to: bytes, packet, 0, &answer)
   guard let length else { return nil }
-  return writeWayBack(of: frame, upTo: packet.offset, into: &answer) &+ length
+  return writeReplyEthernetHeader(of: frame, upTo: packet.offset, into: &answer) &+ length
 }
 
 /// Writes the Ethernet header of a reply and returns its length.
 @_lifetime(answer: copy answer)
-private func writeWayBack(
+private func writeReplyEthernetHeader(
   of frame: Span<UInt8>, upTo offset: Int, into answer: inout MutableSpan<UInt8>
 ) -> Int {
   answer.store(frame.loadMACAddress(at: EthernetLayout.source), at: EthernetLayout.destination)

@@ -107,7 +107,7 @@ public struct SegmentLayout: BitwiseCopyable, Sendable, Equatable {
   }
 
   /// The offset of the TCP or UDP checksum.
-  public var checksumPlace: Int { transport &+ (isUDP ? UDPLayout.checksum : TCPLayout.checksum) }
+  public var checksumOffset: Int { transport &+ (isUDP ? UDPLayout.checksum : TCPLayout.checksum) }
 
   /// Returns the unfolded pseudo-header sum for a payload length (RFC 9293, section 3.1).
   @inline(__always)
@@ -118,7 +118,7 @@ public struct SegmentLayout: BitwiseCopyable, Sendable, Equatable {
       // A routing header may hold the final destination, so adjust the sender's partial sum
       // instead.
       let former = frame.loadUInt16(at: network &+ IPv6Layout.payloadLength)
-      return UInt64(frame.loadUInt16(at: checksumPlace))
+      return UInt64(frame.loadUInt16(at: checksumOffset))
         &+ UInt64(~(former &- UInt16(truncatingIfNeeded: transport &- end))) &+ length
     }
     let start = network &+ (isIPv6 ? IPv6Layout.source : IPv4Layout.source)
@@ -165,7 +165,7 @@ public struct SegmentLayout: BitwiseCopyable, Sendable, Equatable {
   @_lifetime(bytes: copy bytes)
   func resize(_ bytes: inout MutableSpan<UInt8>, dataLength: Int) {
     let pseudo = pseudoSum(bytes.span, dataLength: dataLength)
-    bytes.store(InternetChecksum.fold(pseudo), at: checksumPlace)
+    bytes.store(InternetChecksum.fold(pseudo), at: checksumOffset)
     let end = headerLength &+ dataLength
     if isUDP {
       bytes.store(UInt16(truncatingIfNeeded: end &- transport), at: transport &+ UDPLayout.length)

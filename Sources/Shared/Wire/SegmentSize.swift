@@ -58,13 +58,13 @@ public func clampSegmentSize(
   of frame: inout MutableSpan<UInt8>, frameLength: Int? = nil, mtu: Int
 ) -> Bool {
   let packet = InnerPacket(frame.span, frameLength: frameLength ?? frame.count)
-  guard let start = synchronizingSegment(of: frame.span, packet) else { return false }
+  guard let start = synHeaderOffset(of: frame.span, packet) else { return false }
   let end = min(packet.offset &+ packet.length, frame.count)
   let overhead = packet.headerLength &+ TCPLayout.length
   // The MSS does not account for IPv4 options (RFC 6691, section 2).
   let fixed = packet.kind == .ipv6 ? overhead : IPv4Layout.minimumLength &+ TCPLayout.length
   let segmentSize = packet.room(at: mtu) &- fixed
-  guard segmentSize > 0, let place = segmentSizePlace(in: frame.span.extracting(start..<end)) else {
+  guard segmentSize > 0, let place = mssOptionOffset(in: frame.span.extracting(start..<end)) else {
     return false
   }
   let old = frame.span.loadUInt16(at: start &+ place)
@@ -81,7 +81,7 @@ public func clampSegmentSize(
 }
 
 /// Returns the offset of the TCP header if the packet is a SYN.
-private func synchronizingSegment(of frame: Span<UInt8>, _ packet: InnerPacket) -> Int? {
+private func synHeaderOffset(of frame: Span<UInt8>, _ packet: InnerPacket) -> Int? {
   let protocolNumber: UInt8
   switch packet.kind {
   case .fragmentable, .unfragmentable:
@@ -101,7 +101,7 @@ private func synchronizingSegment(of frame: Span<UInt8>, _ packet: InnerPacket) 
 
 /// Returns the offset of the MSS option's value. Nil if it is absent or duplicated, or any option
 /// is malformed.
-private func segmentSizePlace(in segment: Span<UInt8>) -> Int? {
+private func mssOptionOffset(in segment: Span<UInt8>) -> Int? {
   let end = Int(segment[TCPLayout.dataOffset] >> 4) &* 4
   guard TCPLayout.length <= end, end <= segment.count else { return nil }
   var found: Int?

@@ -113,7 +113,7 @@ public struct SleeveRecordFields: Hashable, Sendable, BitwiseCopyable {
   /// checksum.
   ///
   /// Used only in encrypted datagrams to peers that advertise support.
-  @inlinable public static var unfinishedDestination: PeerName { .unknown }
+  @inlinable public static var partialChecksumDestination: PeerName { .unknown }
 
   @inlinable
   public init(source: PeerName, destination: PeerName, frameLength: UInt16) {

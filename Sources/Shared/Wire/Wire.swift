@@ -20,7 +20,7 @@
 // - `SleeveHeader`, `SleeveEncryptedHeader`, `SleeveFields`, `SleeveRecordHeader`,
 //   `SleeveRecordFields`, `SleeveRecords`, `SleeveSequence`, `SleeveControlFrame`,
 //   `SleeveEncapsulation`: Weave Net's sleeve protocol.
-// - `InnerPacket`, `writeTooBigAnswer`, `IPv4Fragmentation`, `clampSegmentSize`: MTU handling.
+// - `InnerPacket`, `writePacketTooBig`, `IPv4Fragmentation`, `clampSegmentSize`: MTU handling.
 // - `PartialChecksum`: checksums left to offload.
 // - `SegmentLayout`, `CoalescedSegments`: GSO and GRO.
 // - `flowHash`, `outerSourcePort`: entropy for underlay ECMP.

@@ -33,7 +33,7 @@ private struct OverlayScript {
       isOutbound: choices & 1 != 0, remoteAddress: OverlayScript.address(0),
       localAddress: OverlayScript.address(1),
       key: choices & 2 == 0 ? nil : SessionKey(bytes: Array(0..<32)), underlayMTU: 1500)
-    options.isLively = choices & 4 != 0
+    options.hasFastHeartbeats = choices & 4 != 0
     options.hasShortIDs = choices & 16 != 0
     overlay = try OverlaySelector(
       options, remoteOverlays: choices & 8 == 0 ? ["fastdp", "sleeve"] : ["sleeve"])

@@ -116,7 +116,7 @@ private func ring(_ entries: (UInt32, PeerName, UInt32, UInt32)...) -> AddressRi
 
   @Test func anOldRingWithoutATokenAtItsStartIsClosed() {
     var old = ring((10, a, 3, 90), (60, b, 2, 45))
-    old.closeCircle()
+    old.splitWrappingEntry()
     #expect(old.entries == ring((0, b, 2, 10), (10, a, 3, 50), (60, b, 2, 40)).entries)
   }
 }

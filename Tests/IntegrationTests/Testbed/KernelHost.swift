@@ -30,7 +30,7 @@ final class KernelHost {
     try namespace.ip("link set \(port) master br0 up")
     try container.namespace.ip("address add \(container.prefix) broadcast + dev eth1")
     try container.namespace.ip("link set eth1 up")
-    if finishesFrames { try container.namespace.finishFrames(of: "eth1") }
+    if finishesFrames { try container.namespace.disableOffloads(of: "eth1") }
     container.interface = "eth1"
   }
 }

@@ -103,9 +103,9 @@ final class MeshBed {
     try namespace.ip("link add eth0 mtu 1500 type veth peer name p\(number) netns \(wire.name)")
     try namespace.ip("address add \(Self.address(number))/24 dev eth0")
     try namespace.ip("link set eth0 up")
-    try namespace.finishFrames(of: "eth0")
+    try namespace.disableOffloads(of: "eth0")
     try wire.ip("link set p\(number) mtu 1500 master br0 up")
-    try wire.finishFrames(of: "p\(number)")
+    try wire.disableOffloads(of: "p\(number)")
   }
 
   /// Keeps two hosts from reaching each other.
@@ -156,10 +156,10 @@ final class MeshBed {
     try host.ip("link add eth0 mtu 1500 type veth peer name inside netns \(middle.name)")
     try host.ip("address add 198.51.100.\(number)/24 dev eth0")
     try host.ip("link set eth0 up")
-    try host.finishFrames(of: "eth0")
+    try host.disableOffloads(of: "eth0")
     try middle.ip("address add 198.51.100.254/24 dev inside")
     try middle.ip("link set inside up")
-    try middle.finishFrames(of: "inside")
+    try middle.disableOffloads(of: "inside")
     try host.ip("route add default via 198.51.100.254")
     try middle.run("sysctl -q -w net.ipv4.ip_forward=1")
     try middle.run("iptables -t nat -A POSTROUTING -o eth0 -j MASQUERADE")

@@ -87,7 +87,7 @@ final class TestNamespace {
   }
 
   /// Takes checksumming and segmentation from the sender's kernel side: frames leave complete.
-  func finishFrames(of interface: String) throws {
+  func disableOffloads(of interface: String) throws {
     try run("ethtool -K \(interface) tx off tso off gso off")
   }
 }

@@ -90,7 +90,7 @@ final class Testbed {
   ) throws {
     try left.0.host.connect(
       "eth0", "\(left.1.address)/24", to: right.0.host, "eth0", "\(right.1.address)/24")
-    for end in [left.0, right.0] where finishesFrames { try end.finishFrames(of: "eth0") }
+    for end in [left.0, right.0] where finishesFrames { try end.disableOffloads(of: "eth0") }
   }
 
   private func attach(_ count: Int) throws {

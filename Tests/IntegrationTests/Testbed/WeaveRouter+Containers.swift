@@ -8,7 +8,7 @@ extension WeaveRouter {
     try namespace.ip("link add \(port) type veth peer name ethwe netns \(inside.name)")
     for (place, interface) in [(namespace, port), (inside, "ethwe")] {
       try place.ip("link set \(interface) mtu \(Self.containerMTU)")
-      try place.finishFrames(of: interface)
+      try place.disableOffloads(of: interface)
     }
     try namespace.ip("link set \(port) master weave up")
     try inside.ip("address add \(container.prefix) dev ethwe")

@@ -18,7 +18,7 @@ import Testing
       return terms
     }
     return try OverlayPair(
-      key: testKey, seed: seed, isLively: true, overlays: overlays, terms: terms)
+      key: testKey, seed: seed, hasFastHeartbeats: true, overlays: overlays, terms: terms)
   }
 
   @Test(arguments: CipherSuite.allCases)
@@ -43,7 +43,7 @@ import Testing
       terms.canUseESP = end == 0
       return terms
     }
-    var pair = try OverlayPair(key: testKey, isLively: true, terms: terms)
+    var pair = try OverlayPair(key: testKey, hasFastHeartbeats: true, terms: terms)
     pair.confirmBoth()
     pair.run(until: .seconds(120))
     #expect(pair.chosen == [.sleeve, .sleeve] && pair.failures == [nil, nil])

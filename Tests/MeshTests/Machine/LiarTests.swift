@@ -60,7 +60,7 @@ import Testing
   }
 
   @Test(arguments: [true, false])
-  func discoveryGoesOnBesideInventedAddresses(isCrowd: Bool) throws {
+  func discoveryGoesOnBesideInventedAddresses(shouldDisableKeepAlive: Bool) throws {
     var bench = MachineBench()
     let liar = bench.join(2)
     _ = bench.join(3)
@@ -75,7 +75,7 @@ import Testing
     }
     var invented = [described(MachineNetwork.name(2), uid: 2, version: 1)]
     invented[0].connections = connections
-    if isCrowd {
+    if shouldDisableKeepAlive {
       // Each of many has one address instead.
       invented += connections.map { connection in
         var one = described(connection.peer, version: 1)

@@ -8,9 +8,9 @@ import Testing
 /// Which of two overlays carries frames when one of them fails.
 @Suite struct OverlayChoiceTests {
   private func working(
-    key: Bool = false, isLively: Bool = true, until: Duration = .seconds(20)
+    key: Bool = false, hasFastHeartbeats: Bool = true, until: Duration = .seconds(20)
   ) throws -> OverlayPair {
-    var pair = try OverlayPair(key: key ? testKey : nil, isLively: isLively)
+    var pair = try OverlayPair(key: key ? testKey : nil, hasFastHeartbeats: hasFastHeartbeats)
     pair.confirmBoth()
     pair.run(until: until)
     #expect(pair.chosen == [key ? .sleeve : .fastdp, key ? .sleeve : .fastdp])
@@ -18,16 +18,17 @@ import Testing
   }
 
   @Test(arguments: [true, false])
-  func sleeveCarriesWhileVXLANIsBlocked(isLively: Bool) throws {
-    var pair = try working(isLively: isLively)
+  func sleeveCarriesWhileVXLANIsBlocked(hasFastHeartbeats: Bool) throws {
+    var pair = try working(hasFastHeartbeats: hasFastHeartbeats)
     pair.deafEnds[.fastdp] = [0, 1]
-    pair.run(until: .seconds(20) + (isLively ? .seconds(10) : .seconds(61)))
+    pair.run(until: .seconds(20) + (hasFastHeartbeats ? .seconds(10) : .seconds(61)))
     #expect(pair.chosen == [.sleeve, .sleeve])
     // Whoever notices first tells the other one, if that is a Weft peer.
-    let silence = "nothing received over fastdp for \(isLively ? 8 : 60) s"
+    let silence = "nothing received over fastdp for \(hasFastHeartbeats ? 8 : 60) s"
     #expect(pair.ends.contains { $0.reason == silence })
     let others = pair.ends.map(\.reason).filter { $0 != silence }
-    #expect(others.allSatisfy { isLively && $0 == "the peer receives nothing over fastdp" })
+    #expect(
+      others.allSatisfy { hasFastHeartbeats && $0 == "the peer receives nothing over fastdp" })
     #expect(pair.ends.allSatisfy { $0.fastdpLink?.isWorking == false })
     pair.run(until: .seconds(3600))
     #expect(pair.chosen == [.sleeve, .sleeve] && pair.failures == [nil, nil])
@@ -58,7 +59,7 @@ import Testing
 
   /// A Weave router can neither be told nor tell.
   @Test func weaveRouterIsToldNothingItDoesNotKnow() throws {
-    var pair = try working(isLively: false)
+    var pair = try working(hasFastHeartbeats: false)
     pair.deafEnds[.fastdp] = [1]
     pair.run(until: .seconds(1000))
     #expect(pair.chosen == [.fastdp, .sleeve])
@@ -90,7 +91,7 @@ import Testing
 
   @Test(arguments: fixedSeeds)
   func someLossChangesNoChoice(seed: UInt64) throws {
-    var pair = try OverlayPair(seed: seed, isLively: true)
+    var pair = try OverlayPair(seed: seed, hasFastHeartbeats: true)
     pair.lossPercent = 2
     pair.confirmBoth()
     pair.run(until: .seconds(30))
@@ -101,7 +102,7 @@ import Testing
   }
 
   @Test func pathTooNarrowForVXLANIsLeftToSleeve() throws {
-    var pair = try OverlayPair(isLively: true)
+    var pair = try OverlayPair(hasFastHeartbeats: true)
     pair.pathMTU = 1400
     pair.confirmBoth()
     pair.run(until: .seconds(120))

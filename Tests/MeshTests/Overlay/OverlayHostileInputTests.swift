@@ -26,10 +26,10 @@ import Testing
   }
 
   @Test(arguments: [false, true], [false, true])
-  func randomInputsLeadToBoundedEffects(isEncrypted: Bool, isLively: Bool) throws {
+  func randomInputsLeadToBoundedEffects(isEncrypted: Bool, hasFastHeartbeats: Bool) throws {
     var random = SeededGenerator(seed: 1)
     var options = overlayOptions(isOutbound: false, key: isEncrypted ? testKey : nil)
-    options.isLively = isLively
+    options.hasFastHeartbeats = hasFastHeartbeats
     options.terms = isEncrypted ? try sealingTerms() : nil
     var overlay = try OverlaySelector(options, remoteOverlays: ["fastdp", "sleeve"])
     _ = overlay.confirm(now: moment(.zero))

@@ -158,13 +158,13 @@ struct OverlayPair {
   private let isEncrypted: Bool
 
   init(
-    key: SessionKey? = nil, seed: UInt64 = 1, isLively: Bool = false,
+    key: SessionKey? = nil, seed: UInt64 = 1, hasFastHeartbeats: Bool = false,
     overlays: [String] = ["fastdp", "sleeve"], terms: [EncryptionParameters]? = nil,
     _ configure: (inout OverlaySelector.Options) -> Void = { _ in }
   ) throws {
     ends = try [true, false].map { isOutbound in
       var options = overlayOptions(isOutbound: isOutbound, key: key)
-      options.isLively = isLively
+      options.hasFastHeartbeats = hasFastHeartbeats
       options.terms = terms?[isOutbound ? 0 : 1]
       configure(&options)
       return try OverlaySelector(options, remoteOverlays: overlays)

@@ -81,7 +81,7 @@ import Testing
   }
 
   @Test func livelyEndsNoticeSilenceWithinTenSeconds() throws {
-    var pair = try OverlayPair(isLively: true)
+    var pair = try OverlayPair(hasFastHeartbeats: true)
     pair.confirmBoth()
     pair.run(until: .seconds(601))
     #expect(pair.failures == [nil, nil])
@@ -97,7 +97,7 @@ import Testing
   }
 
   @Test func livelyEndThatHasNotSaidAnythingHasAMinute() throws {
-    var pair = try OverlayPair(isLively: true)
+    var pair = try OverlayPair(hasFastHeartbeats: true)
     pair.lossPercent = 100
     pair.confirmBoth()
     pair.run(until: .seconds(59))

@@ -162,8 +162,10 @@ import Testing
 
   /// Nothing tells that the path became narrower, and heartbeats still get through.
   @Test(arguments: [false, true], [9000, 1300])
-  func pathThatBecomesNarrowerInSilenceIsFoundSoon(isLively: Bool, before: Int) throws {
-    var pair = try OverlayPair(key: testKey, isLively: isLively, overlays: ["sleeve"]) {
+  func pathThatBecomesNarrowerInSilenceIsFoundSoon(hasFastHeartbeats: Bool, before: Int) throws {
+    var pair = try OverlayPair(
+      key: testKey, hasFastHeartbeats: hasFastHeartbeats, overlays: ["sleeve"]
+    ) {
       $0.underlayMTU = 9000
     }
     pair.pathMTU = before

@@ -61,8 +61,8 @@ import Testing
     for session in [pair.dialler.session, pair.acceptor.session] {
       #expect(session.sessionKey == key && session.authentication == password, comment)
     }
-    #expect(pair.acceptor.session.shownPassword == password, comment)
-    #expect(pair.dialler.session.shownPassword == shown, comment)
+    #expect(pair.acceptor.session.peerPassword == password, comment)
+    #expect(pair.dialler.session.peerPassword == shown, comment)
     for body in 0..<UInt8(3) {
       pair.acceptor.wire += try pair.dialler.session.seal([body, 1])
       pair.dialler.wire += try pair.acceptor.session.seal([body, 2])
@@ -120,7 +120,7 @@ import Testing
       let isKnown = ring == 0 || isOutbound
       #expect((session.sessionKey != nil) == isKnown)
       #expect((session.authentication == Password([1])) == isKnown)
-      #expect((session.shownPassword == Password([1])) == (ring == 0))
+      #expect((session.peerPassword == Password([1])) == (ring == 0))
     }
   }
 
@@ -137,7 +137,7 @@ import Testing
     #expect((link.sessionKey == recorded.key) == !isClient)
     #expect(link.authentication == (isClient ? Password([1]) : password))
     // Whatever we dialled with, it is not what the router showed.
-    #expect(link.shownPassword == password)
+    #expect(link.peerPassword == password)
   }
 
   // MARK: After the first message

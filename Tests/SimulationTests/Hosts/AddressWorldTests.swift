@@ -83,7 +83,7 @@ private final class AddressStory {
   }
 
   private func sendQuery(_ machine: HostWorld.Machine) {
-    guard let daemon = machine.daemon, let number = try? daemon.dispatcher.numberForAddress() else {
+    guard let daemon = machine.daemon, let number = try? daemon.dispatcher.nextAllocationID() else {
       return world.fail("host \(machine.number) gives out no addresses")
     }
     holderCount += 1

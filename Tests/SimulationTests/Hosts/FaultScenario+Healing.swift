@@ -82,7 +82,7 @@ extension FaultScenario {
       world.settle(one.machine)
     }
     func sendQuery(_ machine: Machine) {
-      guard let daemon = machine.daemon, let number = try? daemon.dispatcher.numberForAddress()
+      guard let daemon = machine.daemon, let number = try? daemon.dispatcher.nextAllocationID()
       else { return world.fail("host \(machine.number) gives out no addresses") }
       given.append((machine, "h\(number)"))
       daemon.callers[number] = { [world] address in

@@ -198,7 +198,7 @@ final class FaultScenario {
         try daemon.dispatcher.replace(service, mayDiffer: true)
       }
     }
-    guard let order = try? daemon.dispatcher.numberForAddress() else { return }
+    guard let order = try? daemon.dispatcher.nextAllocationID() else { return }
     daemon.callers[order] = { [unowned self] address in
       guard judge.listing(of: machine)[name] == nil, let prefix = IPv4Prefix(address, length: 27)
       else { return }

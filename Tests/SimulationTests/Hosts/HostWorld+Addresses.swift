@@ -25,7 +25,7 @@ extension HostWorld {
   func findAddress(for container: Int, on machine: Machine, of daemon: Daemon) {
     containers[container].isExpected = true
     do {
-      let number = try daemon.dispatcher.numberForAddress()
+      let number = try daemon.dispatcher.nextAllocationID()
       daemon.controlRequests[number] = container
       try daemon.dispatcher.withAddresses {
         $0.order(number, .defaultSubnet, for: SimulatedHost.path(of: container), at: $1, &$2)

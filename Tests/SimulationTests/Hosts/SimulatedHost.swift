@@ -160,7 +160,7 @@ final class SimulatedHost: IdleHost, @unchecked Sendable {
     return try pairs.values.first { $0.hostEnd.name == name }?.hostEnd.link
   }
 
-  func setOtherName(
+  func setAltName(
     _ name: String, isGiven: Bool, of index: InterfaceIndex
   ) throws(HostNetworkError) {
     pairs[index.rawValue]?.hostEnd.otherNames.remove(name)

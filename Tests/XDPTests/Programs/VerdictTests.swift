@@ -103,13 +103,13 @@ struct UnderlayCase: CustomTestStringConvertible {
   func datagramsThatNoSocketTakesAreTheHosts(length: Int, isWhole: Bool) throws {
     var frame = OuterFrame()
     frame.payload = [UInt8](repeating: 1, count: length - 42)
-    for isMultiPiece in [true, false] {
-      let program = try XDPProgram(.underlay, isMultiPiece: isMultiPiece)
+    for isMultiBuffer in [true, false] {
+      let program = try XDPProgram(.underlay, isMultiBuffer: isMultiBuffer)
       try program.setOverlayAddresses([OuterFrame.ours])
       let socket = try UnboundSocket()
       try program.setSocket(socket.descriptor, queue: 0)
-      let isOurs = isWhole || isMultiPiece
-      #expect(try program.testRun(frame.bytes) == (isOurs ? .redirect : .pass), "\(isMultiPiece)")
+      let isOurs = isWhole || isMultiBuffer
+      #expect(try program.testRun(frame.bytes) == (isOurs ? .redirect : .pass), "\(isMultiBuffer)")
     }
   }
 

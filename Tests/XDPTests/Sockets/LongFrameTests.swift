@@ -12,7 +12,7 @@ import XDP
 @testable import Dataplane
 
 /// Frames in several pieces over real veths with the largest MTU, through an engine in both modes.
-@Suite(.enabled(if: isRoot && UMEM.isMultiPieceKnown, "needs root, and Linux 6.6"))
+@Suite(.enabled(if: isRoot && UMEM.isMultiBufferSupported, "needs root, and Linux 6.6"))
 struct LongFrameTests {
   @Test(.timeLimit(.minutes(5)), arguments: [XDPMode.native, .generic])
   func framesOfEveryLengthAroundAPieceGoThroughByteForByte(request: XDPMode) async throws {
@@ -20,7 +20,7 @@ struct LongFrameTests {
       let lab = try LongFrameLab(mtu: 65_535, request)
       defer { lab.engine.stop() }
       #expect(lab.engine.frameLengthMax == 65_549)
-      #expect(lab.isMultiPiece == true)
+      #expect(lab.isMultiBuffer == true)
       var lengths = (1...17).flatMap { count in (-2...2).map { 3840 * count + $0 } }
       lengths += [60, 3519, 3520, 3521, 4095, 4096, 4097, 8192, 65_548, 65_549]
       let sender = try FrameSender("far0")
@@ -80,10 +80,10 @@ struct LongFrameTests {
 
   @Test(.timeLimit(.minutes(5))) func withoutPiecesLongFramesAreTheKernelsToDrop() async throws {
     try await inNewNamespace {
-      let lab = try LongFrameLab(mtu: 9000, .native, isMultiPiece: false)
+      let lab = try LongFrameLab(mtu: 9000, .native, isMultiBuffer: false)
       defer { lab.engine.stop() }
       #expect(lab.engine.frameLengthMax == 3840)
-      #expect(lab.isMultiPiece == false)
+      #expect(lab.isMultiBuffer == false)
       let sender = try FrameSender("far0")
       let receiver = try FrameCatcher("far1")
       for length in [3840, 3841, 9014, 3839] { try sender.send(longFrame(length)) }
@@ -112,7 +112,7 @@ private final class LongFrameLab: Sendable {
   private static let frameCount = 2048
 
   init(
-    mtu: Int, _ request: XDPMode, isMultiPiece: Bool = true, isTested: Bool = false,
+    mtu: Int, _ request: XDPMode, isMultiBuffer: Bool = true, isTested: Bool = false,
     ports: [String] = ["near0", "near1"]
   ) throws {
     let memory = try SnapshotMemory(pageCount: 64, entryCountMax: 64)
@@ -124,7 +124,7 @@ private final class LongFrameLab: Sendable {
     try #require(isStored && isPublished)
     var options = Engine.Options(
       cores: [0], idle: .adaptive, frameCount: LongFrameLab.frameCount)
-    options.isMultiPiece = isMultiPiece
+    options.isMultiBuffer = isMultiBuffer
     options.stationMode = request
     engine = try Engine(options: options, snapshot: memory)
     for (number, interface) in ports.enumerated() {
@@ -146,9 +146,9 @@ private final class LongFrameLab: Sendable {
   }
 
   /// Whether the first port's socket takes frames in several pieces.
-  var isMultiPiece: Bool? {
+  var isMultiBuffer: Bool? {
     (engine.device(of: PortIndex(0))?.port.queues.first?.owner as? AFXDPQueueOwner)?.socket
-      .isMultiPiece
+      .isMultiBuffer
   }
 
   /// All that was received was sent, nothing is under way, and every chunk comes back.

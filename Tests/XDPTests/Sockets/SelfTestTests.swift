@@ -176,7 +176,7 @@ private final class SelfTestBench: TestFrameSending {
   var beginnings: Int { counts.withLock { $0.beginnings } }
   var ends: Int { counts.withLock { $0.ends } }
 
-  func request(_ source: PortModeSource) -> PortRequest {
+  func request(_ source: XDPModeSelection) -> PortRequest {
     PortRequest(
       port: port, kind: .station, interface: "left", interfaceIndex: interfaceIndex,
       queues: QueueCounts(receive: queues, transmit: queues), frameLengthMax: 1518,

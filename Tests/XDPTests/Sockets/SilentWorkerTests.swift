@@ -30,15 +30,15 @@ struct SilentWorkerTests {
         queues: QueueCounts(receive: 1, transmit: 1), frameLengthMax: 1518)
 
       try silence(engine) {
-        #expect(throws: EngineFailure.workerSilent(0)) { try engine.openPort(port) }
+        #expect(throws: EngineFailure.workerUnresponsive(0)) { try engine.openPort(port) }
         #expect(engine.abandonedCount == 1)
-        #expect(throws: EngineFailure.workerSilent(0)) { try engine.openPort(port) }
+        #expect(throws: EngineFailure.workerUnresponsive(0)) { try engine.openPort(port) }
       }
       try expectRecovery(engine, port)
       #expect(engine.abandonedCount == 0)
 
       try silence(engine) {
-        #expect(engine.closePort(port.port) == [.workerSilent(0)])
+        #expect(engine.closePort(port.port) == [.workerUnresponsive(0)])
         #expect(engine.abandonedCount == 1)
       }
       try expectRecovery(engine, port)

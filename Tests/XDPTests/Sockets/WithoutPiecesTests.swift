@@ -21,7 +21,7 @@ struct WithoutPiecesTests {
     let writer = try SnapshotWriter(memory: memory, seed: 1)
     #expect(writer.generation > 0)
     var options = Engine.Options(cores: [0], idle: .adaptive, frameCount: 4096)
-    options.isMultiPiece = false
+    options.isMultiBuffer = false
     options.underlayMode = mode
     return try Engine(options: options, snapshot: memory)
   }

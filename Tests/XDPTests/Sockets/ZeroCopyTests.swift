@@ -13,7 +13,8 @@ struct ZeroCopyTests {
     (EIO, false, "no zero-copy, errno 5: ", "log"),
   ])
   func refusalNamesItsErrnoAndWhatToDo(number: CInt, pieces: Bool, start: String, advice: String) {
-    let text = CopyModeReason.refused(queue: 0, number: number, needsPieces: pieces).description
+    let text = CopyModeReason.refused(queue: 0, number: number, needsMultiBuffer: pieces)
+      .description
     #expect(text.hasPrefix(start))
     #expect(text.contains(advice))
   }

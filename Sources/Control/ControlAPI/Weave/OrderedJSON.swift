@@ -12,7 +12,7 @@ indirect enum OrderedJSON: Sendable {
   case object([(key: String, value: OrderedJSON)])
 
   /// Encodes an empty list as null, as Go does for a nil slice.
-  static func unstartedList(_ elements: [OrderedJSON]) -> OrderedJSON {
+  static func listOrNull(_ elements: [OrderedJSON]) -> OrderedJSON {
     elements.isEmpty ? .null : .list(elements)
   }
 

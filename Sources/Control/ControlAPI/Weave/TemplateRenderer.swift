@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Executes a `ReportTemplate` with bounded time and memory.
+/// Executes a `GoTemplate` with bounded time and memory.
 struct TemplateRenderer {
   private(set) var text: String = ""
   private let top: OrderedJSON
@@ -13,7 +13,7 @@ struct TemplateRenderer {
   init(_ report: OrderedJSON) { top = report }
 
   /// Renders `nodes` with `.` bound to `dot`.
-  mutating func write(_ nodes: [ReportTemplate.Node], dot: OrderedJSON) throws(ServiceError) {
+  mutating func write(_ nodes: [GoTemplate.Node], dot: OrderedJSON) throws(ServiceError) {
     for node in nodes {
       switch node {
       case .text(let plain): text += try charged(plain)
@@ -25,7 +25,7 @@ struct TemplateRenderer {
           continue
         }
         guard let dots = keyword == "range" ? subject.elements : [keyword == "if" ? dot : subject]
-        else { throw ReportTemplate.validationError("range needs a list") }
+        else { throw GoTemplate.validationError("range needs a list") }
         for dot in dots { try write(body, dot: dot) }
       }
     }
@@ -34,13 +34,13 @@ struct TemplateRenderer {
   private mutating func charged(_ text: String) throws(ServiceError) -> String {
     budget -= Self.stepCost + text.utf8.count
     guard budget > 0 else {
-      throw ReportTemplate.validationError("the output is too large; use the JSON instead")
+      throw GoTemplate.validationError("the output is too large; use the JSON instead")
     }
     return text
   }
 
   private mutating func value(
-    of pipeline: ReportTemplate.Pipeline, dot: OrderedJSON
+    of pipeline: GoTemplate.Pipeline, dot: OrderedJSON
   ) throws(ServiceError) -> OrderedJSON {
     var values: [OrderedJSON] = []
     for command in pipeline {
@@ -51,7 +51,7 @@ struct TemplateRenderer {
         switch term {
         case .function(let name):
           guard index == 0 else {
-            throw ReportTemplate.validationError("put \(name) in parentheses")
+            throw GoTemplate.validationError("put \(name) in parentheses")
           }
           function = name
         case .constant(let constant): arguments.append(constant)
@@ -63,7 +63,7 @@ struct TemplateRenderer {
       values = arguments + values
       if let function { values = [try call(function, values)] }
       guard values.count == 1 else {
-        throw ReportTemplate.validationError(
+        throw GoTemplate.validationError(
           "an action has one value, or a function with its arguments")
       }
     }
@@ -88,7 +88,7 @@ struct TemplateRenderer {
     case ("println", _): return .text(texts.joined(separator: " ") + "\n")
     case ("printf", 1...): return .text(try Self.formatted(texts[0], texts.dropFirst()))
     default:
-      throw ReportTemplate.validationError(
+      throw GoTemplate.validationError(
         "there is no function \(function) of \(texts.count) arguments; known are \(Self.functions)")
     }
   }
@@ -108,7 +108,7 @@ struct TemplateRenderer {
         let width = digits.isEmpty ? 0 : Int8(digits).map(Int.init),
         let value = verb == "%" ? "%" : arguments.popFirst()
       else {
-        throw ReportTemplate.validationError(
+        throw GoTemplate.validationError(
           "printf supports %v, %s, %d and %t, each with an argument")
       }
       let blanks = String(repeating: " ", count: max(0, abs(width) - value.count))
@@ -159,12 +159,12 @@ extension OrderedJSON {
         found = elements[index]
       case (.object(let members), .text(let name)):
         guard let member = members.first(where: { $0.key == name }) else {
-          throw ReportTemplate.validationError(
+          throw GoTemplate.validationError(
             "there is no field \(name), only \(members.map(\.key).joined(separator: ", "))")
         }
         found = member.value
       default:
-        throw ReportTemplate.validationError("there is no field or element \(key.plain.prefix(64))")
+        throw GoTemplate.validationError("there is no field or element \(key.plain.prefix(64))")
       }
     }
     return found

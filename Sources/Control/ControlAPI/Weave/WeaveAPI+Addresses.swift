@@ -76,7 +76,7 @@ extension WeaveAPI {
     do { return try await service.allocate(subnet, for: Self.holder(id)) } catch {
       // Check for disabled IPAM only on failure, to save a control plane round trip per allocation.
       _ = try await allocation()
-      throw error.asWeaves()
+      throw error.weaveCompatible()
     }
   }
 
@@ -88,7 +88,7 @@ extension WeaveAPI {
     }
     let holder: String = id == AddressOwnerReport.nameless ? "\(address.address)" : Self.holder(id)
     do { try await service.claim(address, for: holder) } catch {
-      throw error.asWeaves("Unable to claim: ")
+      throw error.weaveCompatible("Unable to claim: ")
     }
   }
 
@@ -102,7 +102,8 @@ extension WeaveAPI {
     do throws(ServiceError) {
       released = try await service.release(address, of: Self.holder(id))
     } catch {
-      throw error.kind == .notFound ? ServiceError(.invalidRequest, nothing) : error.asWeaves()
+      throw error.kind == .notFound
+        ? ServiceError(.invalidRequest, nothing) : error.weaveCompatible()
     }
     guard !released.isEmpty else { throw ServiceError(.invalidRequest, nothing) }
   }
@@ -159,7 +160,7 @@ extension WeaveAPI {
 
 extension ServiceError {
   /// Maps 404 and 409 to 400, as Weave Net does, and prefixes the message.
-  fileprivate func asWeaves(_ beginning: String = "") -> ServiceError {
+  fileprivate func weaveCompatible(_ beginning: String = "") -> ServiceError {
     let isRefusal = [.notFound, .conflict].contains(kind)
     return ServiceError(
       isRefusal ? .invalidRequest : kind, beginning + message, field: field, accepted: accepted)

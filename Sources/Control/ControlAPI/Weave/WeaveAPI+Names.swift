@@ -20,10 +20,10 @@ extension WeaveAPI {
     .on(API.removeContainerRecords) { try await $0.remove(of: $1.0, nil, form: $1.1) },
     .on(API.removeRecords) { try await $0.remove(of: "*", nil, form: $1.1) },
     .on(API.domain) { api, _ in try await api.overview().domain },
-    .on(API.dnsAddress) { api, _ in try await api.overview().weavesAddress },
+    .on(API.dnsAddress) { api, _ in try await api.overview().weaveListenAddress },
     .on(API.dnsAddressAndPort) { api, _ in
       let report: DNSStatusReport = try await api.overview()
-      return "\(report.weavesAddress):\(report.port)"
+      return "\(report.weaveListenAddress):\(report.port)"
     },
   ]
 
@@ -46,7 +46,8 @@ extension WeaveAPI {
     let hostname: String = form.values(of: "fqdn").last ?? ""
     let full: String = hostname.hasSuffix(".") ? hostname : "\(hostname)."
     guard full.lowercased().hasSuffix(".\(domain)") else { return }
-    let request = NameRequest(hostname: full, container: Self.holder(path[0]), addresses: [address])
+    let request = DNSRecordRequest(
+      hostname: full, container: Self.holder(path[0]), addresses: [address])
     try request.check()
     _ = try await service.addNames(request)
   }
@@ -59,7 +60,7 @@ extension WeaveAPI {
     if let name = hostname, !name.hasSuffix(".") { hostname = "\(name)." }
     if let name = hostname, !name.lowercased().hasSuffix(".\(domain)") { return }
     _ = try await service.removeNames(
-      NameRequest(
+      DNSRecordRequest(
         hostname: hostname, container: container == "*" ? nil : Self.holder(container),
         addresses: address.map { [$0] } ?? []))
   }

@@ -49,7 +49,7 @@ struct WeaveAPI: Sendable {
       names: await service.names(withRemoved: true), now: now()
     ).weaveReport
     if let format = formats.first {
-      return .text(try ReportTemplate(format).text(of: report) + "\n")
+      return .text(try GoTemplate(format).text(of: report) + "\n")
     }
     return APIResponse(contentType: "application/json", body: Data((report.written + "\n").utf8))
   }

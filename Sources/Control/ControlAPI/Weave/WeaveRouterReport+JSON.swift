@@ -27,9 +27,9 @@ extension WeaveRouterReport {
   var json: OrderedJSON {
     .object(
       identity + topology + [
-        ("Connections", .unstartedList(mesh.connections.map(connection))),
+        ("Connections", .listOrNull(mesh.connections.map(connection))),
         ("TerminationCount", .counter(mesh.counts.terminations)),
-        ("Targets", .unstartedList(mesh.targets.map { .text($0) })),
+        ("Targets", .listOrNull(mesh.targets.map { .text($0) })),
         ("OverlayDiagnostics", .object(overlays.map { ($0, .null) })),
         ("TrustedSubnets", .list(mesh.trustedSubnets.map { .text("\($0)") })),
         ("Interface", .text(interface)),
@@ -40,7 +40,7 @@ extension WeaveRouterReport {
             ("PacketsIfDropped", .counter(frames.kernelDropped)),
             ("PacketsReceived", .counter(frames.received)),
           ])
-        ), ("MACs", .unstartedList(stations.map(station))),
+        ), ("MACs", .listOrNull(stations.map(station))),
       ])
   }
 
@@ -57,21 +57,21 @@ extension WeaveRouterReport {
 
   private var topology: [(key: String, value: OrderedJSON)] {
     [
-      ("Peers", .unstartedList(mesh.peers.map(peer))),
+      ("Peers", .listOrNull(mesh.peers.map(peer))),
       (
         "UnicastRoutes",
-        .unstartedList(
+        .listOrNull(
           mesh.unicastRoutes.map { route in
             .object([("Dest", .text("\(route.destination)")), ("Via", .text("\(route.via)"))])
           })
       ),
       (
         "BroadcastRoutes",
-        .unstartedList(
+        .listOrNull(
           mesh.broadcastRoutes.map { route in
             .object([
               ("Source", .text("\(route.source)")),
-              ("Via", .unstartedList(route.via.map { .text("\($0)") })),
+              ("Via", .listOrNull(route.via.map { .text("\($0)") })),
             ])
           })
       ),
@@ -90,7 +90,7 @@ extension WeaveRouterReport {
     return .object([
       ("Name", .text("\(peer.name)")), ("NickName", .text(peer.nickname)),
       ("UID", .counter(peer.uid)), ("ShortID", .integer(Int(peer.shortID?.number ?? 0))),
-      ("Version", .counter(peer.version)), ("Connections", .unstartedList(connections)),
+      ("Version", .counter(peer.version)), ("Connections", .listOrNull(connections)),
     ])
   }
 
@@ -132,17 +132,17 @@ extension AllocationReport {
     .object([
       ("Paxos", election), ("Range", .text("\(range)")), ("RangeNumIPs", .counter(rangeCount)),
       ("ActiveIPs", .integer(activeCount)), ("DefaultSubnet", .text("\(defaultSubnet)")),
-      ("Entries", .unstartedList(parts.map(\.weaveReport))),
+      ("Entries", .listOrNull(parts.map(\.weaveReport))),
       (
         "PendingClaims",
-        .unstartedList(
+        .listOrNull(
           waiting.filter(\.isClaim).map { claim in
             .object([("Ident", .text(claim.holder)), ("CIDR", claim.wanted.weaveReport)])
           })
       ),
       (
         "PendingAllocates",
-        .unstartedList(
+        .listOrNull(
           waiting.filter { !$0.isClaim }.map { .text("\($0.holder) \($0.wanted)") })
       ),
     ])
@@ -176,17 +176,17 @@ extension IPv4Prefix {
 
 extension DNSStatusReport {
   /// The DNS listen address for Weave Net clients: the first address, or 0.0.0.0 if there is none.
-  var weavesAddress: String { (addresses.first ?? resolver)?.description ?? "0.0.0.0" }
+  var weaveListenAddress: String { (addresses.first ?? resolver)?.description ?? "0.0.0.0" }
 
   /// The `DNS` section of Weave Net's report.
   var weaveReport: OrderedJSON {
     .object([
       ("Domain", .text(domain)),
-      ("Upstream", .unstartedList(allServers.map { .text($0) })),
-      ("Address", .text("\(weavesAddress):\(port)")), ("TTL", .integer(Int(timeToLive))),
+      ("Upstream", .listOrNull(allServers.map { .text($0) })),
+      ("Address", .text("\(weaveListenAddress):\(port)")), ("TTL", .integer(Int(timeToLive))),
       (
         "Entries",
-        .unstartedList(
+        .listOrNull(
           (entries ?? []).map { entry in
             .object([
               ("Hostname", .text(entry.hostname)), ("Origin", .text("\(entry.origin.name)")),

@@ -48,7 +48,7 @@ extension ControlPlane {
 
   /// Like `flowLabels()`, but first gives other hosts time to announce their containers.
   package func completeFlowLabels() async -> FlowLabels {
-    try? await wakeDirectory()
+    try? await activateReplication()
     return flowLabels()
   }
 }

@@ -22,7 +22,7 @@ extension ControlPlane {
   /// How long a claim for a specific address waits for the peer that owns its range.
   private static let claimTimeout = Duration.seconds(2)
   /// How many allocated addresses may turn out to be in use before a request fails.
-  private static let asideCountMax = 64
+  private static let conflictRetryCountMax = 64
   /// Each waiting request holds an API connection, so this stays below the API's connection limit.
   private static let waitingCountMax = 200
 
@@ -37,7 +37,7 @@ extension ControlPlane {
     guard waiting.count < Self.waitingCountMax else {
       throw .addressAwaited("\(waiting.count) other requests are already waiting")
     }
-    return try await answer(to: try dispatcher.numberForAddress()) { number in
+    return try await answer(to: try dispatcher.nextAllocationID()) { number in
       begin(number, wish, for: holder, timeout: timeout)
     }
   }
@@ -135,12 +135,13 @@ extension ControlPlane {
   /// Assigns overlay addresses and an optional DNS name to the host. Returns the requested
   /// addresses, including any that it already had.
   package func expose(_ request: ExposeRequest) async throws(ControlPlaneError) -> [IPv4Prefix] {
-    let exposed: [IPv4Prefix] = try await giveHost(request)
+    let exposed: [IPv4Prefix] = try await assignHostAddresses(request)
     return try await keep { exposed }
   }
 
   /// Like `expose(_:)`, without waiting for the disk.
-  func giveHost(_ request: ExposeRequest) async throws(ControlPlaneError) -> [IPv4Prefix] {
+  func assignHostAddresses(_ request: ExposeRequest) async throws(ControlPlaneError) -> [IPv4Prefix]
+  {
     let (arguments, hostname) = (request.addresses, request.hostname)
     let wanted: (addresses: [IPv4Prefix], subnets: [IPv4Prefix?])
     do { wanted = try AddressList.sorted(arguments) } catch { throw .request(error) }
@@ -161,7 +162,7 @@ extension ControlPlane {
     await awaitPacketFilter()
     try nameImports()
     guard let hostname else { return exposed }
-    let name = NameRequest(
+    let name = DNSRecordRequest(
       hostname: hostname, container: AddressOwnerReport.host, addresses: exposed.map(\.address))
     _ = try change { () throws(ControlPlaneError) in try dispatcher.addNames(name) }
     return exposed
@@ -182,7 +183,7 @@ extension ControlPlane {
         return try await body(all, found)
       } catch {
         giveBack(grants, of: holder)
-        guard case .addressTaken(let claim, _) = error, trial < Self.asideCountMax,
+        guard case .addressTaken(let claim, _) = error, trial < Self.conflictRetryCountMax,
           let taken = found.first(where: { $0.address == claim.address })
         else { throw error }
         try dispatcher.withAddresses {
@@ -240,7 +241,7 @@ extension ControlPlane {
     _ address: IPv4Address?, of holder: String
   ) async throws(ControlPlaneError) -> [IPv4Prefix] {
     var released: [IPv4Prefix] = []
-    let number = try dispatcher.numberForAddress()
+    let number = try dispatcher.nextAllocationID()
     guard dispatcher.addresses?.isHeld(address, by: holder) == true else { return [] }
     storeState.waiters.insert(number)
     defer { storeState.waiters.remove(number) }
@@ -269,7 +270,7 @@ extension ControlPlane {
   /// propagate. `isForced` detaches all containers first.
   package func leaveRing(isForced: Bool) async throws(ControlPlaneError) -> PeerReference? {
     let heir = try change { () throws(ControlPlaneError) in
-      if isForced { try dispatcher.takeAllAddressesBack() }
+      if isForced { try dispatcher.releaseAllAddresses() }
       return try dispatcher.leaveRing()
     }
     for _ in 0..<100 where dispatcher.addresses?.isHandedOver == false {
@@ -301,7 +302,7 @@ extension ControlPlane {
 // Address requests. Allocations complete asynchronously through `Effect.grant`.
 extension Dispatcher {
   /// Returns a new allocation request ID. Throws if IPAM is disabled.
-  func numberForAddress() throws(ControlPlaneError) -> UInt64 {
+  func nextAllocationID() throws(ControlPlaneError) -> UInt64 {
     guard let number = addresses?.nextNumber() else {
       throw .noAllocation(options.allocationBlocker)
     }
@@ -343,7 +344,7 @@ extension Dispatcher {
 
   /// Detaches all overlay containers and releases all addresses except those of the host and
   /// services. Throws without changes if any container is a configured `[[port]]`.
-  func takeAllAddressesBack() throws(ControlPlaneError) {
+  func releaseAllAddresses() throws(ControlPlaneError) {
     let ports = containers.ports.filter { containers.all[$0]?.vlan == nil }
     for port in ports { try containers.all.checkChangeable(port) }
     for port in ports { _ = try detach([], at: port) }

@@ -18,12 +18,12 @@ internal import Store
 extension ControlPlane {
   /// Activates replication and waits up to 1 s for all host records, so that the first policy does
   /// not deny containers that are not yet known. Weave Net peers never respond.
-  func wakeDirectory() async throws(ControlPlaneError) {
+  func activateReplication() async throws(ControlPlaneError) {
     if isStopping { throw .stopping }
     guard dispatcher.options.mesh != nil else { throw .noMesh }
     guard !dispatcher.cluster.directory.isAwake else { return }
     notify { $0.cluster.directory.wake(.everybody, &$1) }
-    for _ in 0..<50 where !dispatcher.cluster.directory.hasHeardAll {
+    for _ in 0..<50 where !dispatcher.cluster.directory.hasAllHostRecords {
       try? await Task.sleep(for: .milliseconds(20))
     }
     try change { dispatcher.send(.directory(.directoryDue)) }
@@ -39,7 +39,7 @@ extension ControlPlane {
   package func apply(
     _ policies: [NetworkPolicy], reportOnly: Bool = false
   ) async throws(ControlPlaneError) -> [PolicyReport] {
-    try await wakeDirectory()
+    try await activateReplication()
     do { try dispatcher.cluster.policies.checkRoom(for: policies) } catch { throw .request(error) }
     let bodies = Dictionary(policies.map { ($0.fullName, ReplicatedRecord.body($0)) }) { $1 }
     let names: Set<String> = Set(bodies.keys)
@@ -74,7 +74,7 @@ extension ControlPlane {
   package func test(
     _ question: PolicyTestRequest
   ) async throws(ControlPlaneError) -> [PolicyTestResult] {
-    try await wakeDirectory()
+    try await activateReplication()
     return try dispatcher.cluster.answers(to: question)
   }
 
@@ -141,9 +141,9 @@ extension ControlPlane {
   package func set(
     _ service: BalancedService, isNew: Bool
   ) async throws(ControlPlaneError) -> BalancedServiceReport {
-    try await wakeDirectory()
+    try await activateReplication()
     try dispatcher.check(service)
-    for one in service.publish { try checkNoProgramHas(port: one.port, isUDP: one.isUDP) }
+    for one in service.publish { try checkPortUnbound(port: one.port, isUDP: one.isUDP) }
     if isNew, (try? balancedService(service.name)) == nil {
       try await create(service)
     } else {
@@ -182,7 +182,7 @@ extension ControlPlane {
   /// Assigns the host an address in a service's subnet. The status reports it as missing until
   /// then.
   func expose(forServicesIn subnet: IPv4Prefix) async {
-    do { _ = try await giveHost(ExposeRequest(addresses: [.subnet(subnet)])) } catch {
+    do { _ = try await assignHostAddresses(ExposeRequest(addresses: [.subnet(subnet)])) } catch {
       dependencies.logger.warning("not exposed", metadata: ["problem": "\(error)"])
     }
   }
@@ -203,7 +203,7 @@ extension Dispatcher {
 
   /// Sets a newly attached container's identity. Docker containers get theirs from Docker later.
   func introduce(_ report: AttachmentReport, as request: AttachRequest) {
-    guard !report.isDockers else { return }
+    guard !report.isDockerEndpoint else { return }
     // All interfaces share the labels; otherwise an extra interface could bypass policies.
     let ports: [PortIndex] = containers.ports(ofContainerBehind: report.hostInterface)
     let containerIdentity: ContainerIdentity = cluster.directory.containerIdentity(
@@ -217,9 +217,12 @@ extension Dispatcher {
     guard !request.labels.isEmpty || !request.remove.isEmpty else {
       return cluster.directory.labels(at: ports)
     }
-    let isDockers: Bool = ports.contains { containers.report(of: $0)?.isDockers == true }
+    let isDockerEndpoint: Bool = ports.contains {
+      containers.report(of: $0)?.isDockerEndpoint == true
+    }
     var outbox = EventOutbox()
-    let labels = try cluster.directory.label(request, at: ports, isDockers: isDockers, &outbox)
+    let labels = try cluster.directory.label(
+      request, at: ports, isDockerEndpoint: isDockerEndpoint, &outbox)
     pass(&outbox)
     return labels
   }

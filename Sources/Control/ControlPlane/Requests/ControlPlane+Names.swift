@@ -34,7 +34,7 @@ extension ControlPlane {
   ///
   /// If `isCommon`, the short name resolves on all networks, not only on that of each address.
   package func addNames(
-    _ request: NameRequest, isCommon: Bool = true
+    _ request: DNSRecordRequest, isCommon: Bool = true
   ) async throws(ControlPlaneError) -> [DNSEntryReport] {
     try await keep { () throws(ControlPlaneError) in
       try dispatcher.addNames(request, isCommon: isCommon)
@@ -55,14 +55,14 @@ extension ControlPlane {
   }
 
   /// Removes the local DNS records that match the request and returns their count.
-  package func removeNames(_ request: NameRequest) async throws(ControlPlaneError) -> Int {
+  package func removeNames(_ request: DNSRecordRequest) async throws(ControlPlaneError) -> Int {
     try await commit { outbox throws(ControlPlaneError) in
       try dispatcher.requireNames().remove(request, &outbox)
     }
   }
 
   /// Sets a name's DNS load-balancing mode on all hosts.
-  package func balance(_ request: BalanceRequest) async throws(ControlPlaneError) {
+  package func balance(_ request: DNSBalanceRequest) async throws(ControlPlaneError) {
     try await commit { outbox throws(ControlPlaneError) in
       try dispatcher.requireNames().balance(request, &outbox)
     }
@@ -106,7 +106,7 @@ extension Dispatcher {
 
   /// Adds DNS records. If `isCommon`, the short name resolves on all networks.
   func addNames(
-    _ request: NameRequest, isCommon: Bool = true
+    _ request: DNSRecordRequest, isCommon: Bool = true
   ) throws(ControlPlaneError) -> [DNSEntryReport] {
     let added = try run { outbox throws(ControlPlaneError) in
       try requireNames().add(request, isCommon: isCommon, &outbox)

@@ -19,8 +19,10 @@ extension ControlPlane {
     let service = try await resolved(request)
     try requireFirewall().check(service)
     try dispatcher.cluster.balancer.checkRoom(for: service)
-    try checkNoProgramHas(port: service.port, isUDP: service.transport == .udp)
-    if dispatcher.hostPort.exposedAddresses.isEmpty { _ = try await giveHost(ExposeRequest()) }
+    try checkPortUnbound(port: service.port, isUDP: service.transport == .udp)
+    if dispatcher.hostPort.exposedAddresses.isEmpty {
+      _ = try await assignHostAddresses(ExposeRequest())
+    }
     try await changeFirewall { (firewall, outbox) throws(ControlPlaneError) in
       try firewall.check(service)
       firewall.set(service, called: service.name, &outbox)
@@ -50,7 +52,8 @@ extension ControlPlane {
     let report = try service(called: name)
     try await changeFirewall { firewall, outbox in firewall.set(nil, called: name, &outbox) }
     if report.service.direction == .import, dispatcher.names != nil {
-      _ = try await removeNames(NameRequest(hostname: name, container: AddressOwnerReport.host))
+      _ = try await removeNames(
+        DNSRecordRequest(hostname: name, container: AddressOwnerReport.host))
     }
     try await keep {}
     return report
@@ -67,7 +70,7 @@ extension ControlPlane {
   }
 
   /// Throws if a host process, such as sshd, uses the port: a NAT rule would divert its clients.
-  func checkNoProgramHas(port: UInt16, isUDP: Bool) throws(ControlPlaneError) {
+  func checkPortUnbound(port: UInt16, isUDP: Bool) throws(ControlPlaneError) {
     guard packetFilter?.isTaken(port: port, isUDP: isUDP) == true else { return }
     throw .serviceInTheWay(
       "another process is using port \(port) on this host (see `ss -lntup`); choose another port")
@@ -102,7 +105,8 @@ extension ControlPlane {
     guard dispatcher.names != nil, !names.isEmpty else { return }
     try change { () throws(ControlPlaneError) in
       for name in names {
-        _ = try dispatcher.addNames(NameRequest(hostname: name, container: AddressOwnerReport.host))
+        _ = try dispatcher.addNames(
+          DNSRecordRequest(hostname: name, container: AddressOwnerReport.host))
       }
     }
   }

@@ -136,7 +136,7 @@ extension Dispatcher {
   func sendQuery(_ addresses: [IPv4Address]) -> HostPortController.AddressProbe {
     hostPort.sendQuery(
       addresses,
-      isAnybodyThere: !addresses.isEmpty && (!endpoints.isEmpty || peers?.isAlone == false))
+      hasRemoteHosts: !addresses.isEmpty && (!endpoints.isEmpty || peers?.isAlone == false))
   }
 
   /// Throws if a MAC address other than `mac` answered the ARP probe.

@@ -83,7 +83,7 @@ struct DNSReader: ~Escapable {
   mutating func extensionsHead() throws(DNSError) -> EDNSRecord.FixedFields {
     EDNSRecord.FixedFields(
       udpSize: try uint16(), codeBits: try uint8(), version: try uint8(),
-      isSecurityWanted: try uint16() & 0x8000 != 0)
+      isDNSSECOK: try uint16() & 0x8000 != 0)
   }
 
   /// Calls `body` with the code and byte range of each EDNS option.

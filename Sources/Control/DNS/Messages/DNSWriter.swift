@@ -76,7 +76,7 @@ struct DNSWriter {
     append(RecordType.opt.rawValue)
     append(extensions.udpSize)
     append([UInt8(truncatingIfNeeded: code.rawValue >> 4), extensions.version])
-    append(extensions.isSecurityWanted ? 0x8000 : 0)
+    append(extensions.isDNSSECOK ? 0x8000 : 0)
     append(UInt16(clamping: extensions.length - 11))
     for option in extensions.options {
       append(option.code)

@@ -16,31 +16,31 @@ public struct EDNSRecord: Hashable, Sendable {
   public var udpSize: UInt16
   public var version: UInt8 = 0
   /// The DO bit: the sender wants DNSSEC records (RFC 3225).
-  public var isSecurityWanted = false
+  public var isDNSSECOK = false
   public var options: [Option] = []
   struct FixedFields {
     let udpSize: UInt16
     /// The upper 8 bits of the response code.
     let codeBits: UInt8
     let version: UInt8
-    let isSecurityWanted: Bool
+    let isDNSSECOK: Bool
   }
 
   /// The UDP payload limit without EDNS, and the minimum with it.
   public static let udpSizeMin = 512
 
   public init(
-    udpSize: UInt16, version: UInt8 = 0, isSecurityWanted: Bool = false, options: [Option] = []
+    udpSize: UInt16, version: UInt8 = 0, isDNSSECOK: Bool = false, options: [Option] = []
   ) {
     self.udpSize = udpSize
     self.version = version
-    self.isSecurityWanted = isSecurityWanted
+    self.isDNSSECOK = isDNSSECOK
     self.options = options
   }
 
   init(_ head: FixedFields, options: [Option]) {
     self.init(
-      udpSize: head.udpSize, version: head.version, isSecurityWanted: head.isSecurityWanted,
+      udpSize: head.udpSize, version: head.version, isDNSSECOK: head.isDNSSECOK,
       options: options)
   }
 }

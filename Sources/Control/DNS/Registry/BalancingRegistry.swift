@@ -43,7 +43,7 @@ struct BalancingRegistry: Sendable {
   /// Sets a name's balancing policy or an address's weight. A nil `value` removes the setting.
   mutating func set(
     _ value: UInt16?, of hostname: String, at address: IPv4Address?, since: Int64
-  ) throws(NameError) {
+  ) throws(NameRegistryError) {
     // The last writer must win despite clock skew.
     let latest = lists.values.compactMap { $0.settings[hostname]?.map(\.since).max() }.max()
     let since = max(since, min(latest ?? 0, NameEntry.versionLimit) + (latest == nil ? 0 : 1))
@@ -120,7 +120,7 @@ struct BalancingRegistry: Sendable {
   /// Merges received settings. Returns the payloads to relay and the affected DNS names.
   mutating func handle(
     _ payload: [UInt8], from peers: Set<PeerName>
-  ) throws(NameError) -> (onward: [[UInt8]], names: [String]) {
+  ) throws(NameRegistryError) -> (onward: [[UInt8]], names: [String]) {
     var onward: [[UInt8]] = []
     var names: [String] = []
     for (origin, list) in try BalancingRegistry.lists(payload) {
@@ -140,7 +140,9 @@ struct BalancingRegistry: Sendable {
     return (onward, names)
   }
 
-  private static func lists(_ payload: [UInt8]) throws(NameError) -> [(PeerName, HostSettings)] {
+  private static func lists(
+    _ payload: [UInt8]
+  ) throws(NameRegistryError) -> [(PeerName, HostSettings)] {
     do throws(GobError) {
       var decoder = GobDecoder(payload)
       guard let value = try decoder.next() else { throw GobError(.truncated, offset: 0) }

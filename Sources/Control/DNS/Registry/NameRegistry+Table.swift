@@ -65,7 +65,8 @@ extension NameRegistry {
   mutating func refreshTable() {
     for key in changedNames {
       let hostname =
-        key.hasPrefix(Self.commonMark) ? String(key.dropFirst(Self.commonMark.count)) : key
+        key.hasPrefix(Self.allNetworksPrefix)
+        ? String(key.dropFirst(Self.allNetworksPrefix.count)) : key
       guard let name = DomainName(hostname), name.isWithin(table.zone.domain) else { continue }
       refresh(name, hostname)
     }
@@ -107,7 +108,7 @@ extension NameRegistry {
       return [NameAddress(address: address, isLocal: true, scope: .common)]
     }
     let rule = balancing.rules[hostname]
-    let common = balancing.rules[Self.commonMark + hostname]?.weights
+    let common = balancing.rules[Self.allNetworksPrefix + hostname]?.weights
     var addresses: [NameAddress] = []
     var places: [IPv4Address: Int] = [:]
     for entry in entriesOfName[hostname, default: []] where entry.isLive {

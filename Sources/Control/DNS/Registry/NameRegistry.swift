@@ -39,7 +39,7 @@ public struct NameRegistry: Sendable {
   /// Entries that arrived before their origin appeared in the topology.
   private var early: [NameEntry] = []
   /// Whether the saved state was lost, so that this host recovers its entries from peers.
-  private let isForgetful: Bool
+  private let hasLostState: Bool
   /// All entries, keyed by lower-case name.
   var entriesOfName: [String: [NameEntry]] = [:]
   var entriesOfHost: [PeerName: HostEntries] = [:]
@@ -66,20 +66,20 @@ public struct NameRegistry: Sendable {
   }
 
   /// The maximum number of entries per name or per address.
-  static let likeCountMax = NameTable.addressesMax
+  static let entriesPerKeyMax = NameTable.addressesMax
   /// The maximum number of entries buffered for unknown peers.
   private static let earlyCountMax = 10_000
 
-  /// Restores this host's live entries from `saved`. Pass `isForgetful` if the saved state was
+  /// Restores this host's live entries from `saved`. Pass `hasLostState` if the saved state was
   /// unreadable, to recover them from peers.
   public init(
-    name: PeerName, zone: DNSZone = DNSZone(), saved: [NameEntry] = [], isForgetful: Bool = false,
+    name: PeerName, zone: DNSZone = DNSZone(), saved: [NameEntry] = [], hasLostState: Bool = false,
     countMax: Int = NameRegistry.defaultCountMax, random: any RandomNumberGenerator & Sendable
   ) {
     var random = random
     self.name = name
     self.countMax = countMax
-    self.isForgetful = isForgetful
+    self.hasLostState = hasLostState
     table = NameTable(zone, seed: random.next())
     balancing = BalancingRegistry(name: name)
     for entry in saved where entry.origin == name && entry.isLive && entry.isUsable {
@@ -150,7 +150,7 @@ public struct NameRegistry: Sendable {
   @discardableResult
   public mutating func add(
     _ hostname: String, _ address: IPv4Address, for container: String
-  ) throws(NameError) -> Bool {
+  ) throws(NameRegistryError) -> Bool {
     let hostname = try fullName(hostname)
     guard !container.isEmpty, container.utf8.count <= NameEntry.containerLengthMax,
       container.utf8.allSatisfy({ $0 < 0x80 })
@@ -184,7 +184,7 @@ public struct NameRegistry: Sendable {
   }
 
   /// Validates a hostname and returns it with a trailing dot.
-  public func fullName(_ hostname: String) throws(NameError) -> String {
+  public func fullName(_ hostname: String) throws(NameRegistryError) -> String {
     let full = hostname.withFinalDot
     let entry = NameEntry(
       hostname: full, container: "", origin: name, address: IPv4Address(bits: 0))
@@ -269,7 +269,7 @@ public struct NameRegistry: Sendable {
   /// - Throws: on a decoding error or excessive clock skew; the caller must close the connection.
   public mutating func handle(
     _ payload: [UInt8], on channel: NameGossipChannel, by way: NameDeliveryMode, wallClock: Int64
-  ) throws(NameError) -> [[UInt8]] {
+  ) throws(NameRegistryError) -> [[UInt8]] {
     guard channel == .names else {
       let (onward, names) = try balancing.handle(payload, from: peers)
       changedNames.formUnion(names)
@@ -320,8 +320,8 @@ public struct NameRegistry: Sendable {
   private func hasRoom(for entry: NameEntry) -> Bool {
     let hostname = entry.hostname.lowerCasedName
     return count < countMax
-      && entriesOfName[hostname]?.count ?? 0 < NameRegistry.likeCountMax
-      && namesOfAddress[entry.address]?.count ?? 0 < NameRegistry.likeCountMax
+      && entriesOfName[hostname]?.count ?? 0 < NameRegistry.entriesPerKeyMax
+      && namesOfAddress[entry.address]?.count ?? 0 < NameRegistry.entriesPerKeyMax
   }
 
   /// Stores a remote entry if it is newer than ours, and returns whether it was stored.
@@ -345,7 +345,7 @@ public struct NameRegistry: Sendable {
       else { return false }
       former.version = NameEntry.version(after: entry.version)
       change(former)
-    } else if entry.isLive, !isForgetful {
+    } else if entry.isLive, !hasLostState {
       var removed = entry
       removed.version = NameEntry.version(after: entry.version)
       removed.tombstone = max(1, wallClock)

@@ -32,7 +32,7 @@ public struct DNSResponder: Sendable {
   public let udpSizeMax: UInt16
   var random: ShuffleGenerator
   private var name = NameKey()
-  private let podmansDomain = DomainName(
+  private let podmanDomain = DomainName(
     wire: [3] + Array("dns".utf8) + [6] + Array("podman".utf8) + [0])
   /// Round-robin counters, indexed by part of the name's hash.
   var turns = [UInt32](repeating: 0, count: 1024)
@@ -59,7 +59,7 @@ public struct DNSResponder: Sendable {
       return ResponseBuilder.reject(query, code, into: &memory)
     }
     let client: DNSClientProfile = table.clients[source]
-    let isPodmans: Bool = !client.networks.isEmpty && name.remove(podmansDomain)
+    let isPodmans: Bool = !client.networks.isEmpty && name.remove(podmanDomain)
     var form: AddressSelection.QueryNameForm = isPodmans ? .dotted : .full
     if question.labelCount == (isPodmans ? 3 : 1) { form = .short }
     if form != .full { name.append(table.zone.domain) }

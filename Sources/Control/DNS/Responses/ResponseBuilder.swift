@@ -167,7 +167,7 @@ struct ResponseBuilder {
       memory.store(RecordType.opt.rawValue, at: length + 1)
       memory.store(udpSizeMax, at: length + 3)
       memory.store(UInt16(code.rawValue >> 4) << 8, at: length + 5)
-      memory.store(extensions.isSecurityWanted ? 0x8000 : 0 as UInt16, at: length + 7)
+      memory.store(extensions.isDNSSECOK ? 0x8000 : 0 as UInt16, at: length + 7)
       memory.store(hasDetail ? 6 : 0 as UInt16, at: length + 9)
       length += 11
       if let detail {

@@ -37,7 +37,7 @@ public struct ForwardedQuery: Sendable, Equatable {
     extensions = message.extensions.map { [sizeMax] extensions in
       EDNSRecord(
         udpSize: UInt16(clamping: min(sizeMax, Int(udpSizeMax))),
-        isSecurityWanted: extensions.isSecurityWanted)
+        isDNSSECOK: extensions.isDNSSECOK)
     }
   }
 

@@ -19,7 +19,7 @@ public struct UpstreamQueries<Client: Sendable, Server: Hashable & Sendable>: Se
     public var timeout = Duration.seconds(1)
     /// The maximum number of attempts across all servers. With `timeout` this gives 4 s, within the
     /// usual client timeout of 5 s.
-    public var sendingsMax = 4
+    public var attemptsMax = 4
     /// How long a server is tried last after a timeout.
     public var rest = Duration.seconds(30)
 
@@ -57,7 +57,7 @@ public struct UpstreamQueries<Client: Sendable, Server: Hashable & Sendable>: Se
     let start: Duration
     /// When to try the next server.
     var deadline: Duration
-    var sendings: [Attempt] = []
+    var attempts: [Attempt] = []
     /// The servers that returned an error.
     var failed: Set<Server> = []
     var failure: (bytes: [UInt8], code: ResponseCode)?
@@ -150,7 +150,7 @@ public struct UpstreamQueries<Client: Sendable, Server: Hashable & Sendable>: Se
       if open.failed.isSuperset(of: open.servers ?? servers) {
         return finish(number, bytes, code, by: server, now)
       }
-      let isWaiting = open.sendings.contains { !open.failed.contains($0.server) }
+      let isWaiting = open.attempts.contains { !open.failed.contains($0.server) }
       return isWaiting ? [] : send(number, now)
     }
   }
@@ -162,7 +162,7 @@ public struct UpstreamQueries<Client: Sendable, Server: Hashable & Sendable>: Se
       let (deadline, number) = schedule[next]
       next += 1
       guard let late = open[number], late.deadline == deadline else { continue }
-      if let server = late.sendings.last?.server, !late.failed.contains(server) {
+      if let server = late.attempts.last?.server, !late.failed.contains(server) {
         // Prune expired entries, or per-client servers would accumulate.
         resting = resting.filter { $0.value > now }
         resting[server] = now + options.rest
@@ -192,7 +192,7 @@ public struct UpstreamQueries<Client: Sendable, Server: Hashable & Sendable>: Se
   /// Sends a query to the next server, or fails it if no attempts are left.
   private mutating func send(_ number: UInt64, _ now: Duration) -> [Effect] {
     guard var question = open[number] else { return [] }
-    guard question.sendings.count < options.sendingsMax,
+    guard question.attempts.count < options.attemptsMax,
       let server = server(for: question, now), let sending = draw(server)
     else {
       if question.failure == nil { counts.unanswered += 1 }
@@ -200,7 +200,7 @@ public struct UpstreamQueries<Client: Sendable, Server: Hashable & Sendable>: Se
       return finish(number, failure.bytes, failure.code, by: nil, now)
     }
     numbers[sending] = number
-    question.sendings.append(sending)
+    question.attempts.append(sending)
     question.deadline = now + options.timeout
     open[number] = question
     schedule.append((question.deadline, number))
@@ -213,7 +213,7 @@ public struct UpstreamQueries<Client: Sendable, Server: Hashable & Sendable>: Se
   private func server(for question: PendingQuery, _ now: Duration) -> Server? {
     func rank(_ server: Server) -> Int {
       let isResting = resting[server].map { $0 > now } ?? false
-      return question.sendings.count { $0.server == server } * 2 + (isResting ? 1 : 0)
+      return question.attempts.count { $0.server == server } * 2 + (isResting ? 1 : 0)
     }
     return (question.servers ?? servers).filter { !question.failed.contains($0) }.min {
       rank($0) < rank($1)
@@ -239,7 +239,7 @@ public struct UpstreamQueries<Client: Sendable, Server: Hashable & Sendable>: Se
   ) -> [Effect] {
     guard let question = open.removeValue(forKey: number) else { return [] }
     shares.release(of: question.source)
-    for sending in question.sendings where numbers[sending] == number { numbers[sending] = nil }
+    for sending in question.attempts where numbers[sending] == number { numbers[sending] = nil }
     skipAnswered()
     return [.answer(bytes, to: question.client, code, by: server, after: now - question.start)]
   }

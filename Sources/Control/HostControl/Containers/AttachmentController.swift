@@ -109,8 +109,8 @@ package final class AttachmentController: Component {
     let routes = (try? dependencies.host.routes(of: attachment.interface)) ?? ContainerRoutes()
     attachments[port]?.routes = routes
     if routes.gateway != attachment.routes.gateway { attachment.mirror(dependencies) }
-    guard routes.isOnlyWayOut != attachment.routes.isOnlyWayOut else { return }
-    outbox.send(.onlyWayOut(port, routes.isOnlyWayOut))
+    guard routes.isSoleEgress != attachment.routes.isSoleEgress else { return }
+    outbox.send(.onlyWayOut(port, routes.isSoleEgress))
   }
 
   // MARK: Start
@@ -177,7 +177,7 @@ package final class AttachmentController: Component {
     nextCheck = attachments.keys.contains { $0.number >= window.upperBound } ? window.upperBound : 0
     var due: [PortIndex] = []
     for (port, one) in attachments {
-      let isTurn = window.contains(port.number) && one.mayChangeUnheard(dependencies)
+      let isTurn = window.contains(port.number) && one.needsPolling(dependencies)
       if isTurn || one.problem != nil || one.mtu != one.servedMTU { due.append(port) }
     }
     reconcile(at: due, at: now, &outbox)
@@ -202,7 +202,7 @@ package final class AttachmentController: Component {
       switch try dependencies.host.inspect(attachment.interface) {
       case nil: return
       case .gone: leave(port, .gone, &outbox)
-      case .moved: leave(port, attachment.isDockers ? .detach : .moved, &outbox)
+      case .moved: leave(port, attachment.isDockerEndpoint ? .detach : .moved, &outbox)
       case .awaited(let hostEnd): wait(attachment, on: hostEnd, at: now, &outbox)
       case .arrived(let presence): arrive(attachment, presence, at: now, &outbox)
       case .present where attachment.isAbandoned(dependencies): leave(port, .abandoned, &outbox)
@@ -266,7 +266,7 @@ package final class AttachmentController: Component {
     let problem =
       attachment.serve(on: presence.hostEnd, at: now, dependencies, &outbox) ?? findings.problem
       ?? unrecorded
-    attachment.finishFrames(dependencies)
+    attachment.disableOffloads(dependencies)
     attachment.track(presence.containerEnd.mac, &outbox)
     if problem != attachment.problem {
       attachment.problem = problem
@@ -548,7 +548,7 @@ extension AttachmentController {
   package func ports(ofContainerBehind hostEnd: String) -> [PortIndex] {
     let own: ContainerAttachment? = port(behind: hostEnd).flatMap { all[$0] }
     guard let namespace = own?.interface.record.container else { return [] }
-    return Array(all.filter { $1.matches(namespace) && !$1.isDockers }.keys)
+    return Array(all.filter { $1.matches(namespace) && !$1.isDockerEndpoint }.keys)
   }
 
   /// Returns the ports of the containers with these namespace paths.

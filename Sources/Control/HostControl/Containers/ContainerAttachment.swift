@@ -133,7 +133,7 @@ package struct ContainerAttachment {
   /// Whether the attachment needs polling.
   ///
   /// Netlink reports all changes to a veth pair in the host namespace, but not to a socket file.
-  func mayChangeUnheard(_ dependencies: Dependencies) -> Bool {
+  func needsPolling(_ dependencies: Dependencies) -> Bool {
     let record = interface.record
     return record.hasNamespace || !isOpen
       || !record.isDPDK && !dependencies.host.hasSocketFile(at: record.namespacePath)
@@ -159,12 +159,12 @@ package struct ContainerAttachment {
   }
 
   /// Disables inherited offloads if the port uses AF_XDP. The fast path supports them.
-  mutating func finishFrames(_ dependencies: Dependencies) {
+  mutating func disableOffloads(_ dependencies: Dependencies) {
     guard offloads != .fitting, isOpen, interface.record.isVeth,
       dependencies.engine.status(of: port)?.programIdentifier != 0
     else { return }
     do {
-      try dependencies.host.change(&interface, .finishFrames)
+      try dependencies.host.change(&interface, .disableOffloads)
       offloads = .fitting
     } catch {
       guard offloads == .unknown else { return }
@@ -267,7 +267,7 @@ package struct ContainerAttachment {
   }
 
   /// Whether Docker moves the interface into the container, and back out when it exits.
-  package var isDockers: Bool {
+  package var isDockerEndpoint: Bool {
     DockerEndpoint.isBehind(
       namespace: interface.record.namespacePath, interface: interface.record.containerInterface)
   }

@@ -146,7 +146,7 @@ package final class HostPortController: Component {
       } ?? .present, isRetry: problem != nil)
     problem = nil
     outbox.emit(.portOpened(.host, receivesFloods: true))
-    outbox.emit(.hostStation(mac))
+    outbox.emit(.hostMAC(mac))
     outbox.sendOncePublished(.hostPort(.exposed(exposed)))
   }
 
@@ -214,20 +214,20 @@ package final class HostPortController: Component {
   private func listen() {
     guard let end = pair?.host, listener?.interface != end.index else { return }
     do throws(HostNetworkError) {
-      listener = try dependencies.host.listenToAddresses(on: end)
+      listener = try dependencies.host.openARPListener(on: end)
     } catch {
       listener = nil
       dependencies.logger.debug("cannot listen for ARP", metadata: ["problem": "\(error)"])
     }
   }
 
-  /// Sends ARP probes. Without remote hosts (`isAnybodyThere` is false), the timeout is zero.
-  package func sendQuery(_ addresses: [IPv4Address], isAnybodyThere: Bool) -> AddressProbe {
+  /// Sends ARP probes. Without remote hosts (`hasRemoteHosts` is false), the timeout is zero.
+  package func sendQuery(_ addresses: [IPv4Address], hasRemoteHosts: Bool) -> AddressProbe {
     listen()
     // Discard claims received before the probe.
     _ = listener?.claims(waitingFor: 0)
     for address in addresses { try? listener?.sendQuery(address) }
-    let timeout = listener != nil && isAnybodyThere ? HostPortController.timeout : .zero
+    let timeout = listener != nil && hasRemoteHosts ? HostPortController.timeout : .zero
     return AddressProbe(
       addresses: addresses, until: dependencies.clock().advanced(by: timeout))
   }

@@ -38,7 +38,7 @@ package final class FirewallController: Component {
   private static let checkSeconds: Int = 5
 
   private let logger: Logger
-  private let nameServer: FirewallRules.NameServer?
+  private let nameServer: FirewallRules.DNSListener?
   private let keepsSource: Bool
   private let prefix: ClusterPrefix?
   private var wanted: SavedFirewall
@@ -64,7 +64,7 @@ package final class FirewallController: Component {
 
   package init(saved: SavedFirewall, _ options: ControlPlaneOptions, _ dependencies: Dependencies) {
     nameServer = options.names.map {
-      FirewallRules.NameServer(port: $0.config.port, addresses: Set($0.config.addresses))
+      FirewallRules.DNSListener(port: $0.config.port, addresses: Set($0.config.addresses))
     }
     (keepsSource, prefix) = (options.config.firewall.keepsSource, options.ipv6Prefix)
     logger = dependencies.logger

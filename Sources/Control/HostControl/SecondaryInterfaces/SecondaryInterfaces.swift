@@ -134,7 +134,7 @@ package final class SecondaryInterfaces: Component {
       current[id]?.vlanInterfaces = vlans
       current[id]?.isMultihomed =
         previous?.isMultihomed == true
-        || namespace.ports.contains { attachments[$0]?.report.isDockers == true }
+        || namespace.ports.contains { attachments[$0]?.report.isDockerEndpoint == true }
       pendingScans.insert(id)
     }
     for detached in namespaces.values where detached.isMultihomed { uninstall(from: detached) }

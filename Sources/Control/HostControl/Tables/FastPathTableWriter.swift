@@ -45,7 +45,7 @@ struct FastPathTableWriter {
     arePathsPending = true
     guard let own = meshState.shortID else { return }
     let owners = Dictionary(grouping: meshState.peers, by: \.shortID)
-    for peer in meshState.peers where peer.isNeighbour && !peer.isFrameByFrame {
+    for peer in meshState.peers where peer.isNeighbour && !peer.lacksGSO {
       guard let index = indices[peer.name], let number = peer.shortID, number != own,
         owners[number]?.count == 1, var path = peer.path,
         meshState.sources[path.destination] == false

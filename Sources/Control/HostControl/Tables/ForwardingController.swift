@@ -166,7 +166,7 @@ package final class ForwardingController: Component {
   /// Ages out MAC entries that neither the workers nor the kernel have seen recently.
   private func sweep(at now: MeshInstant) {
     if let table = dependencies.engine.kernelTable {
-      for station in stations(at: now) where table.takeMark(of: station.mac) {
+      for station in stations(at: now) where table.takeSeenFlag(of: station.mac) {
         model.learn(
           MACLearnEvent(mac: station.mac.bits, location: station.location), nowSeconds: now.seconds)
       }
@@ -317,7 +317,7 @@ extension ForwardingController {
   package func knows(_ peer: PeerName) -> Bool { peers[peer] != nil }
 
   /// Whether the kernel fast path has a tunnel to the peer.
-  func hasKernelWay(to peer: PeerName) -> Bool {
+  func hasFastPathTunnel(to peer: PeerName) -> Bool {
     peers[peer].flatMap { kernel?.leads(to: Location(peer: $0)) } ?? false
   }
 
@@ -397,9 +397,9 @@ extension ForwardingController {
   }
 
   /// Annotates each direct connection with whether it uses the kernel fast path, and if not, why.
-  package func recordKernelWays(in report: inout MeshReport, blocker: String?) {
+  package func annotateFastPath(in report: inout MeshReport, blocker: String?) {
     for (place, connection) in report.connections.enumerated() where connection.underlay == "xdp" {
-      let hasWay = connection.peer.map { hasKernelWay(to: $0) } ?? false
+      let hasWay = connection.peer.map { hasFastPathTunnel(to: $0) } ?? false
       let reason =
         blocker
         ?? (hasWay ? nil : "the kernel forwards only unencrypted VXLAN, for hosts with a fast path")

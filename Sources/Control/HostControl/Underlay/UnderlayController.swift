@@ -73,13 +73,13 @@ package final class UnderlayController: Component {
     case .hostChanged(let events):
       let concerns = PendingChecks(events, link: interface.link, name: settings.interface)
       if concerns.interface { track(at: now, &outbox) }
-      refreshWays(&outbox)
+      refreshPaths(&outbox)
       if concerns.ways { outbox.send(.peers(.reachable)) }
     case .second:
       track(at: now, &outbox)
-      if ways.isIncomplete { refreshWays(&outbox) }
+      if ways.isIncomplete { refreshPaths(&outbox) }
       syncPorts(&outbox)
-      if !interface.areEncryptedPacketsKnown { emitEncryptedPackets(&outbox) }
+      if !interface.areAssociationsInstalled { emitEncryptedPackets(&outbox) }
     case .minute: ways.forgetOthers(on: interface.link)
     case .portClosing(.underlay):
       dependencies.closePort(.underlay)
@@ -101,7 +101,7 @@ package final class UnderlayController: Component {
     case .reach(let hosts, let destination): want(hosts, for: destination, &outbox)
     case .encryptedPackets(let identifiers):
       interface.setEncryptedPackets(identifiers)
-      outbox.send(.peers(.encryptedPacketsKnown(interface.areEncryptedPacketsKnown)))
+      outbox.send(.peers(.encryptedPacketsKnown(interface.areAssociationsInstalled)))
     case .meshPorts(let ports):
       meshPorts = ports
       syncPorts(&outbox)
@@ -133,9 +133,9 @@ package final class UnderlayController: Component {
           // A /32 address adds no connected route, and container hosts have many of them.
           if presence == .present, address.prefix.length < 32 { ways = true }
         case .routeChanged(let route, .present) where route.isDefault: ways = true
-        case .ipv6Changed(let index, let isNewWay):
+        case .ipv6Changed(let index, let addsReachability):
           if let index, link.map({ $0.index == index }) ?? true { interface = true }
-          if isNewWay { ways = true }
+          if addsReachability { ways = true }
         case .overflow: (interface, ways) = (true, true)
         case .neighbourChanged, .routeChanged: break
         }
@@ -147,7 +147,7 @@ package final class UnderlayController: Component {
     let wasOpen = interface.link != nil
     interface.track(at: now, &outbox)
     // Hosts switch between the direct path and sockets.
-    if wasOpen != (interface.link != nil) { refreshWays(&outbox) }
+    if wasOpen != (interface.link != nil) { refreshPaths(&outbox) }
     emitProperties(&outbox)
   }
 
@@ -182,7 +182,7 @@ package final class UnderlayController: Component {
 
   private func emitEncryptedPackets(_ outbox: inout EventOutbox) {
     interface.emitEncryptedPackets()
-    outbox.send(.peers(.encryptedPacketsKnown(interface.areEncryptedPacketsKnown)))
+    outbox.send(.peers(.encryptedPacketsKnown(interface.areAssociationsInstalled)))
   }
 
   private func applyFaults(to port: PortIndex) {
@@ -201,7 +201,7 @@ package final class UnderlayController: Component {
     if hasLeft { ways.forgetOthers(on: interface.link) }
   }
 
-  private func refreshWays(_ outbox: inout EventOutbox) {
+  private func refreshPaths(_ outbox: inout EventOutbox) {
     guard ways.refresh(over: interface.link, refusal: interface.directRefusal) else { return }
     outbox.emit(.ways(ways.known))
   }
@@ -217,7 +217,7 @@ package final class UnderlayController: Component {
     ways.ipsec.ports = settings.udpPortsOfBothEnds(besides: meshPorts)
     guard ways.ipsec != before else { return }
     syncReception()
-    refreshWays(&outbox)
+    refreshPaths(&outbox)
   }
 
   /// The BPF program does not check senders, so a policy for one host moves all reception to

@@ -35,7 +35,7 @@ struct UnderlayInterface {
   /// The inbound security associations.
   private var encryptedPackets: Set<SecurityAssociation> = []
   /// Whether the port's BPF program has the current security associations.
-  private(set) var areEncryptedPacketsKnown = true
+  private(set) var areAssociationsInstalled = true
   /// The tap that represents a memif or DPDK underlay to the kernel.
   private var tap: Tap?
 
@@ -384,14 +384,14 @@ struct UnderlayInterface {
 
   /// Passes the inbound security associations to the BPF program.
   mutating func emitEncryptedPackets() {
-    let wereKnown = areEncryptedPacketsKnown
+    let wereKnown = areAssociationsInstalled
     // A closed port receives them when it is opened.
-    areEncryptedPacketsKnown = true
+    areAssociationsInstalled = true
     guard link != nil else { return }
     do throws(EngineFailure) {
       try dependencies.engine.setSecurityAssociations(encryptedPackets, port: .underlay)
     } catch {
-      areEncryptedPacketsKnown = false
+      areAssociationsInstalled = false
       if wereKnown {
         dependencies.logger.error(
           "cannot receive encrypted packets", metadata: ["problem": "\(error)"])
@@ -454,7 +454,7 @@ extension UnderlayInterface {
       ? settings.mode == .dpdk ? .dpdk : .memif : status?.mode == .segments ? .segments : .xdp
     var report = UnderlayReport(
       interface: settings.interface, method: refusal.socketReason == nil ? direct : .socket,
-      methodReason: refusal.socketReason ?? "", mode: status.map { ProgramMode($0.mode) },
+      methodReason: refusal.socketReason ?? "", mode: status.map { PortIOMode($0.mode) },
       reason: status.map { receptionBlocker ?? $0.reason } ?? "",
       zeroCopy: status?.zeroCopy ?? false,
       mtu: UInt32(clamping: found?.mtu ?? 0), addresses: addresses.prefixes.compactMap(\.ipv4),
@@ -511,7 +511,7 @@ extension UnderlayInterface {
   }
 }
 
-extension ProgramMode {
+extension PortIOMode {
   package init(_ mode: PortMode) {
     self =
       switch mode {

@@ -113,7 +113,7 @@ struct StaleFlows {
   let local: Set<IPv4Address>
 
   /// The placeholder for all of the host's non-overlay IPv6 addresses.
-  static let ownOutside = IPv4Address(bits: 0xC000_0201)
+  static let localIPv6Placeholder = IPv4Address(bits: 0xC000_0201)
 
   /// Returns a mapping that lets IPv6 flows be checked as IPv4. Unknown addresses share one
   /// placeholder.
@@ -125,7 +125,7 @@ struct StaleFlows {
     let prefix: ClusterPrefix? = rules.compactMap(\.prefix).last
     return { address in
       prefix?.embedded(in: address) ?? known[address]
-        ?? (own.contains(address) ? ownOutside : .faraway)
+        ?? (own.contains(address) ? localIPv6Placeholder : .defaultRouteProbe)
     }
   }
 

@@ -40,7 +40,7 @@ package struct FirewallRules: Equatable, Sendable {
   }
 
   /// The listening addresses of the host's DNS server.
-  package struct NameServer: Equatable, Sendable {
+  package struct DNSListener: Equatable, Sendable {
     /// Used for both UDP and TCP.
     let port: UInt16
     /// Sorted addresses in addition to the host's overlay addresses.
@@ -77,7 +77,7 @@ package struct FirewallRules: Equatable, Sendable {
   /// Disjoint subnets between which the host must not route.
   package var unrouted: [IPv4Prefix] = []
   /// Nil if DNS is disabled.
-  package var nameServer: NameServer?
+  package var nameServer: DNSListener?
   /// The resolver address used by containers on Docker bridges, if any. Needs no table of its own.
   package var bridgesResolver: IPv4Address?
   /// The overlay's IPv6 prefix, or nil without IPv6.

@@ -42,7 +42,7 @@ struct RuleReconciler {
       rules.dockerBridges = FirewallRules.dockerBridges(among: links)
       // A cluster-wide published port must not divert the clients of a local process.
       let taken = rules.hostFrontends.filter {
-        $0.yieldsToPrograms
+        $0.yieldsToListeners
           && Netfilter.isTaken(port: $0.key.port, isUDP: $0.key.transport == .udp, isIPv6: isIPv6)
       }
       if !taken.isEmpty { rules.hostFrontends.removeAll(where: taken.contains) }
@@ -62,9 +62,12 @@ struct RuleReconciler {
       // Read a large table back only once it has stopped changing.
       if written?.digest == nil, count == 0 || Self.isSmall(rules), !verify() { generation = nil }
       if !rules.isEmpty { try isIPv6 ? Self.forwardIPv6(links) : Self.forward() }
-      if !isFollowed { findings.blockers = [moveFlows(to: rules, &netlink)].compactMap(\.self) }
+      if !isFollowed {
+        findings.blockers = [deleteStaleFlows(to: rules, &netlink)].compactMap(\.self)
+      }
       // Find the interface of the default route.
-      let uplink = try? netlink.socketRoute(to: UnderlayAddress(IPv4Address.faraway))?.interface
+      let uplink = try? netlink.socketRoute(to: UnderlayAddress(IPv4Address.defaultRouteProbe))?
+        .interface
       findings.blockers += try admit(
         ThirdPartyFirewalls(rules, uplink: uplink, isIPv6: isIPv6), in: generation, &filter)
       findings.blockers += taken.map {
@@ -135,7 +138,7 @@ struct RuleReconciler {
   }
 
   /// Deletes stale UDP conntrack entries. Returns a message on failure, and the next sync retries.
-  private mutating func moveFlows(
+  private mutating func deleteStaleFlows(
     to rules: FirewallRules, _ netlink: inout NetlinkSocket
   ) -> String? {
     let wanted = StaleFlows.Translations(rules)
@@ -147,7 +150,7 @@ struct RuleReconciler {
       if isIPv6 {
         let own: Set<IPv6Address> = Set(try netlink.ipv6Addresses(of: nil).map(\.address))
         shorten = StaleFlows.shortening(for: [followed, wanted].compactMap(\.self), own: own)
-        local = Set(rules.exposures.map(\.prefix.address) + [StaleFlows.ownOutside])
+        local = Set(rules.exposures.map(\.prefix.address) + [StaleFlows.localIPv6Placeholder])
       }
       try ConntrackFlow.delete(
         shortening: shorten, where: StaleFlows(before: followed, now: wanted, local: local).contains

@@ -79,7 +79,7 @@ package struct ServiceFrontend: Equatable, Sendable {
   }
 
   /// Whether the frontend is omitted while a host process listens on its port.
-  var yieldsToPrograms: Bool { key.address == nil && !isOfKubernetes }
+  var yieldsToListeners: Bool { key.address == nil && !isOfKubernetes }
 
   /// Whether an existing flow to this backend is still valid.
   func leads(to target: SocketAddress) -> Bool {
@@ -130,7 +130,7 @@ extension ServiceFrontend {
   var roles: Set<SetKind> {
     var roles: Set<SetKind> = [.entrance]
     // The kernel already rejects connections to a host port without a listener.
-    if targets.isEmpty, !isSilent, !yieldsToPrograms { roles.insert(.closed) }
+    if targets.isEmpty, !isSilent, !yieldsToListeners { roles.insert(.closed) }
     if isOfKubernetes { roles.insert(.proxied) }
     if localTargets != nil { roles.insert(.local) }
     return roles

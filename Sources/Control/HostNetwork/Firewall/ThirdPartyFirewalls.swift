@@ -162,7 +162,7 @@ package struct ThirdPartyFirewalls {
   /// Returns messages about firewalls that drop DNS queries, when Weft does not manage the
   /// firewall.
   package static func blockers(
-    to server: FirewallRules.NameServer, in ruleset: Ruleset
+    to server: FirewallRules.DNSListener, in ruleset: Ruleset
   ) -> [String] {
     guard var netlink = try? NetlinkSocket(), let links = try? netlink.links(),
       let own = links.first(where: { $0.name == interface }),

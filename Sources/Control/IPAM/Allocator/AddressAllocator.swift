@@ -43,7 +43,7 @@ public struct AddressAllocator: Sendable {
     didSet { isSpaceCurrent = false }
   }
   /// Ranges that we recently kept against another peer's claim, with each record's expiry.
-  var insisted: [(range: AddressRange, until: Duration)] = []
+  var retainedRanges: [(range: AddressRange, until: Duration)] = []
   /// The undisputed ranges that we own, allocated or free.
   var usable: [AddressRange] = []
   /// The unallocated part of `usable`.
@@ -66,13 +66,13 @@ public struct AddressAllocator: Sendable {
   var isRingWanted = false
   var isProposed = false
   /// After a restart, allocation is suspended until this time or until a peer's ring arrives.
-  var listensUntil: Duration?
+  var restartWaitDeadline: Duration?
   /// When a majority of peers, including this host, was last reachable.
   var majoritySeen: Duration
   var isCutOff = false
   var hasLeft = false
   /// The peers that have not yet acknowledged our departure.
-  var heirs: Set<PeerName> = []
+  var unacknowledgedPeers: Set<PeerName> = []
   /// The ring entries at the time this host left the cluster.
   var farewell: [RingEntry] = []
   var retryAt: Duration?
@@ -98,7 +98,7 @@ public struct AddressAllocator: Sendable {
   /// How long an ownership conflict with a reachable peer lasts before we yield.
   static let timeout = Duration.seconds(30)
   /// The version increment used to win back a range that is in use here.
-  static let insistence: UInt32 = 10
+  static let retainVersionStep: UInt32 = 10
   /// The maximum number of peers asked concurrently for space in one range.
   static let askedMax = 8
 
@@ -148,7 +148,9 @@ public struct AddressAllocator: Sendable {
     ring.seeds = seeds
     (savedRing, savedTakeovers, savedOwner) = (ring, takeovers, owner)
     // Wait for peers: they may have reclaimed our ranges, or the saved state may be stale.
-    if ring.owners != [owner] || !peers.isEmpty { listensUntil = now + settings.listensFirst }
+    if ring.owners != [owner] || !peers.isEmpty {
+      restartWaitDeadline = now + settings.listensFirst
+    }
     return owner
   }
 
@@ -159,7 +161,7 @@ public struct AddressAllocator: Sendable {
     case .seed(let peers):
       ring = AddressRing(allocationRange: allocationRange, dividedAmong: peers)
       // This may not be the first start.
-      if ring.owners != [name] { listensUntil = now + settings.listensFirst }
+      if ring.owners != [name] { restartWaitDeadline = now + settings.listensFirst }
     case .consensus(let peerCount):
       // Restore the vote: an acceptor that forgets it could let two different rings be chosen.
       if case .vote(let elector, let vote) = vote, elector.name == name {

@@ -84,7 +84,7 @@ extension AddressAllocator {
     if ring.isEmpty {
       return .ring(known: election?.votes.count ?? 0, quorum: election?.quorum ?? 0)
     }
-    if listensUntil != nil { return .listening }
+    if restartWaitDeadline != nil { return .listening }
     if isCutOff { return .majority }
     return incompatiblePeers.first { $0.value.isStronger }.map { .stranger($0.key) }
   }
@@ -162,7 +162,7 @@ extension AddressAllocator {
   mutating func updateSpace() {
     guard !isSpaceCurrent else { return }
     let mine = ring.ranges(of: name)
-    limitDoubts(to: mine)
+    trimConflicts(to: mine)
     isSpaceCurrent = true
     let doubtful =
       takeovers.values.flatMap(\.ranges) + disputes.values.flatMap(\.ranges)
@@ -190,7 +190,7 @@ extension AddressAllocator {
   }
 
   /// Trims takeovers and conflicts to the ranges that we still own.
-  private mutating func limitDoubts(to mine: [AddressRange]) {
+  private mutating func trimConflicts(to mine: [AddressRange]) {
     for (peer, takeover) in takeovers where !takeover.ranges.isEmpty {
       let ranges = takeover.ranges.intersecting(mine)
       guard ranges != takeover.ranges else { continue }

@@ -89,8 +89,8 @@ extension AddressAllocator {
     incompatiblePeers[source] = nil
     compare(theirs, with: source, isItsOwn: way != .broadcast)
     guard way != .broadcast else { return }
-    remind(source, ofGiftsMissingIn: theirs)
-    listensUntil = nil
+    remind(source, ofDonationsMissingIn: theirs)
+    restartWaitDeadline = nil
     if hasMajority { isCutOff = false }
   }
 
@@ -157,7 +157,8 @@ extension AddressAllocator {
   /// Releases service addresses that a peer keeps claiming. After a mistaken takeover both peers
   /// hold them for the same service, and neither would otherwise yield.
   private mutating func yieldShared(in lost: [AddressRange]) {
-    let contested = insisted.filter { $0.until > now }.map(\.range).joined().intersecting(lost)
+    let contested = retainedRanges.filter { $0.until > now }.map(\.range).joined().intersecting(
+      lost)
     for held in contested.flatMap({ allocations.ranges(in: $0) }) {
       for address in held.start..<held.end
       where allocations[address]?.holder.hasPrefix(Self.sharedPrefix) == true {
@@ -179,7 +180,7 @@ extension AddressAllocator {
   ///
   /// We already know the donation, so no later ring would clear the refusal. Our ring is sent
   /// before the request, and only once, as the peer may be unable to merge it.
-  private mutating func remind(_ peer: PeerName, ofGiftsMissingIn theirs: AddressRing) {
+  private mutating func remind(_ peer: PeerName, ofDonationsMissingIn theirs: AddressRing) {
     guard refused.values.contains(where: { $0.contains(peer) }) else { return }
     let gifts = ring.ranges(of: peer).subtracting(theirs.ranges(of: peer))
     guard gifts != reminded[peer] else { return }
@@ -196,20 +197,20 @@ extension AddressAllocator {
   /// A peer that does not use the range eventually yields. Repeated claims mean that both use it:
   /// the lower peer name then owns it, and both report the duplicate.
   private mutating func retainRange(on held: AddressRange, in next: inout AddressRing) {
-    insisted.removeAll { $0.until <= now }
-    let count = insisted.count { !$0.range.intersection(held).isEmpty }
+    retainedRanges.removeAll { $0.until <= now }
+    let count = retainedRanges.count { !$0.range.intersection(held).isEmpty }
     if let owner = next.owner(of: held.start), count >= (name < owner ? 3 : 5) {
       for address in held.start..<held.end { duplicates[address] = owner }
       guard name < owner else { return }
     } else {
-      insisted.append((held, now + Self.timeout))
+      retainedRanges.append((held, now + Self.timeout))
     }
     // Jump ahead, as the other peer may also be incrementing the version.
     let versions = next.entries.indices
       .filter { !next.range(at: $0).intersection(held).isEmpty }
       .map { next.entries[$0].version }
-    let version = min(versions.max() ?? 0, IPAMMessageLimits.version - Self.insistence)
-    next.assign(held, to: name, above: version + Self.insistence)
+    let version = min(versions.max() ?? 0, IPAMMessageLimits.version - Self.retainVersionStep)
+    next.assign(held, to: name, above: version + Self.retainVersionStep)
     outbox.isNew = true
   }
 
@@ -223,7 +224,9 @@ extension AddressAllocator {
     let claimed = theirs.ranges(of: source).intersecting(mine)
     if isItsOwn {
       agree(theirs, with: source)
-      if theirs.ranges(of: name).isEmpty, theirs.knows(farewell) { heirs.remove(source) }
+      if theirs.ranges(of: name).isEmpty, theirs.knows(farewell) {
+        unacknowledgedPeers.remove(source)
+      }
     }
     // Ignore late messages from a removed peer.
     guard !claimed.isEmpty, isHere(source) || takeovers[source] == nil else {
@@ -293,7 +296,7 @@ extension AddressAllocator {
     updateSpace()
     // A host that has left may be about to delete its record of donations.
     let mayGive =
-      listensUntil == nil && !isCutOff && !hasLeft
+      restartWaitDeadline == nil && !isCutOff && !hasLeft
       && ring.entries.count < IPAMMessageLimits.entryCount
     if mayGive, isHere(peer) || takeovers[peer] == nil, let range = free.donation(in: wanted) {
       free.remove(range)

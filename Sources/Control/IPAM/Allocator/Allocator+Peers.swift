@@ -66,7 +66,7 @@ extension AddressAllocator {
       peers[peer]?.isHere = false
       peers[peer]?.goneSince = now
       incompatiblePeers[peer] = nil
-      heirs.remove(peer)
+      unacknowledgedPeers.remove(peer)
       silent.remove(peer)
       for range in asked.keys { asked[range]?.remove(peer) }
       for (address, other) in duplicates where other == peer { duplicates[address] = nil }
@@ -214,8 +214,8 @@ extension AddressAllocator {
   private mutating func announceLeave() {
     outbox.isNew = true
     farewell = ring.entries
-    heirs = Set(successors())
-    for peer in heirs.sorted() { sendQuery(peer) }
+    unacknowledgedPeers = Set(successors())
+    for peer in unacknowledgedPeers.sorted() { sendQuery(peer) }
     plan()
   }
 
@@ -228,5 +228,5 @@ extension AddressAllocator {
 
   /// Whether all reachable peers have acknowledged `leave`. Do not delete the saved state earlier,
   /// or this host could rejoin and reuse its old ranges.
-  public var isHandedOver: Bool { hasLeft && heirs.isEmpty }
+  public var isHandedOver: Bool { hasLeft && unacknowledgedPeers.isEmpty }
 }

@@ -5,7 +5,7 @@ internal import Inet
 extension AddressAllocator {
   /// When to call `tick`, or nil if no timer is pending.
   public var deadline: Duration? {
-    var times = [retryAt, listensUntil].compactMap(\.self)
+    var times = [retryAt, restartWaitDeadline].compactMap(\.self)
     if let limit = settings.takesOverAfter, !ring.isEmpty {
       let gone = ring.owners.compactMap { peers[$0]?.goneSince }
       if let first = gone.min() { times.append(max(first + limit, now + Self.retryInterval)) }
@@ -16,7 +16,7 @@ extension AddressAllocator {
   /// Runs expired timers.
   public mutating func tick(at now: Duration) {
     advance(to: now)
-    if let until = listensUntil, until <= now { listensUntil = nil }
+    if let until = restartWaitDeadline, until <= now { restartWaitDeadline = nil }
     checkMajority()
     forget()
     takeOverGone()
@@ -32,7 +32,7 @@ extension AddressAllocator {
   mutating func plan() {
     let isWaiting =
       !requests.isEmpty || (isRingWanted && ring.isEmpty) || !disputes.isEmpty
-      || !heirs.isEmpty || takeovers.contains { !$0.value.awaits.isEmpty }
+      || !unacknowledgedPeers.isEmpty || takeovers.contains { !$0.value.awaits.isEmpty }
     if !isWaiting {
       (retryAt, asked, refused, reminded) = (nil, [:], [:], [:])
     } else if retryAt == nil {
@@ -46,7 +46,7 @@ extension AddressAllocator {
     (asked, refused, reminded) = ([:], [:], [:])
     isProposed = false
     if isRingWanted || !requests.isEmpty { elect() }
-    for peer in heirs.sorted() { sendQuery(peer) }
+    for peer in unacknowledgedPeers.sorted() { sendQuery(peer) }
     for (peer, dispute) in disputes.sorted(by: { $0.key < $1.key }) {
       if now - dispute.since >= Self.timeout, dispute.renewed - dispute.since >= Self.timeout / 2 {
         giveWay(to: peer, dispute)

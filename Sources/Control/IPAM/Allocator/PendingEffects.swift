@@ -79,8 +79,8 @@ extension AddressAllocator {
   public mutating func comparableState(at now: Duration) -> [UInt8] {
     advance(to: now)
     let isWaiting: Bool =
-      listensUntil != nil || isCutOff || !disputes.isEmpty || !incompatiblePeers.isEmpty
-      || !heirs.isEmpty
+      restartWaitDeadline != nil || isCutOff || !disputes.isEmpty || !incompatiblePeers.isEmpty
+      || !unacknowledgedPeers.isEmpty
       || takeovers.contains { !$0.value.awaits.isEmpty }
     return currentState().gob(from: .unknown) + (isWaiting ? name.octets : [])
   }

@@ -73,7 +73,7 @@ extension IPAMGossipState {
       else { throw .malformed("the token \(IPv4Address(bits: entry.token)) in the wrong place") }
       ring.entries.append(entry)
     }
-    ring.closeCircle()
+    ring.splitWrappingEntry()
     return ring
   }
 
@@ -148,7 +148,7 @@ extension IPAMGossipState {
 
 extension AddressRing {
   /// Adds a token at the start of the allocation range to old rings, whose last entry wraps around.
-  mutating func closeCircle() {
+  mutating func splitWrappingEntry() {
     if let first = entries.first, let last = entries.last, first.token != allocationRange.start {
       entries.insert(
         RingEntry(allocationRange.start, last.peer, version: last.version, free: last.free), at: 0)

@@ -14,7 +14,7 @@ struct BoltFile {
   private let pageLength: Int
   private let root: Int
 
-  init(_ file: [UInt8]) throws(WeaveDataError) {
+  init(_ file: [UInt8]) throws(WeaveDatabaseError) {
     bytes = file[...]
     var best: (transaction: Int, pageLength: Int, root: Int)?
     for offset in [0, 4096, 8192, 16_384, 65_536] {
@@ -26,14 +26,14 @@ struct BoltFile {
       else { continue }
       best = (transaction, length, try meta.number(16, 8))
     }
-    guard let best else { throw WeaveDataError("not a BoltDB database") }
+    guard let best else { throw WeaveDatabaseError("not a BoltDB database") }
     (pageLength, root) = (best.pageLength, best.root)
   }
 
   /// Returns the key-value pairs of a top-level bucket.
-  func values(in name: String) throws(WeaveDataError) -> [String: ArraySlice<UInt8>] {
+  func values(in name: String) throws(WeaveDatabaseError) -> [String: ArraySlice<UInt8>] {
     guard let bucket = try leaves(below: try page(root))[name] else {
-      throw WeaveDataError("it is the database of another program")
+      throw WeaveDatabaseError("it is the database of another program")
     }
     // A small bucket stores its page inline.
     let number: Int = try bucket.number(0, 8)
@@ -48,12 +48,12 @@ struct BoltFile {
   }
 
   /// Returns the bytes from a page to the end of the file, as pages may overflow.
-  private func page(_ number: Int) throws(WeaveDataError) -> Bytes {
+  private func page(_ number: Int) throws(WeaveDatabaseError) -> Bytes {
     guard number < bytes.count / pageLength else { throw .cutShort }
     return bytes.dropFirst(number * pageLength)
   }
 
-  private func leaves(below top: Bytes) throws(WeaveDataError) -> [String: Bytes] {
+  private func leaves(below top: Bytes) throws(WeaveDatabaseError) -> [String: Bytes] {
     var found: [String: Bytes] = [:]
     var pages: [Bytes] = [top]
     var room: Int = Self.elementCountMax
@@ -61,7 +61,9 @@ struct BoltFile {
       let (kind, count) = (try next.number(8, 2), try next.number(10, 2))
       let (isBranch, isLeaf) = (kind == 1, kind == 2)
       room -= count
-      guard room >= 0, isBranch || isLeaf else { throw WeaveDataError("its page tree is corrupt") }
+      guard room >= 0, isBranch || isLeaf else {
+        throw WeaveDatabaseError("its page tree is corrupt")
+      }
       for index in 0..<count {
         let element: Bytes = next.dropFirst(Self.headerLength * (1 + index))
         if isBranch {
@@ -81,12 +83,14 @@ struct BoltFile {
 extension ArraySlice<UInt8> {
   fileprivate var whole: UInt64 { reversed().reduce(0) { $0 << 8 | UInt64($1) } }
 
-  fileprivate func part(_ offset: Int, _ length: Int) throws(WeaveDataError) -> ArraySlice<UInt8> {
+  fileprivate func part(
+    _ offset: Int, _ length: Int
+  ) throws(WeaveDatabaseError) -> ArraySlice<UInt8> {
     guard length <= count - offset else { throw .cutShort }
     return dropFirst(offset).prefix(length)
   }
 
-  fileprivate func number(_ offset: Int, _ length: Int) throws(WeaveDataError) -> Int {
+  fileprivate func number(_ offset: Int, _ length: Int) throws(WeaveDatabaseError) -> Int {
     Int(clamping: try part(offset, length).whole)
   }
 }

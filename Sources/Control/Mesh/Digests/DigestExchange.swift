@@ -45,7 +45,7 @@ struct DigestExchange: Sendable {
 
   /// Returns whether to request the digest from the channel's owner. Only one request is
   /// outstanding, so the reply reflects all earlier messages.
-  mutating func takeQuestion() -> Bool {
+  mutating func takeDigestRequest() -> Bool {
     guard isDigestNeeded, !isOwnerAsked else { return false }
     (isDigestNeeded, isOwnerAsked) = (false, true)
     return true

@@ -57,7 +57,7 @@ public struct GossipDigest: Sendable, Equatable {
 
   /// Returns the digest salted with a peer name, which forces an exchange even with neighbours that
   /// have the same state.
-  public func unlikeOthers(than peer: PeerName) -> GossipDigest {
+  public func salted(than peer: PeerName) -> GossipDigest {
     var digest: GossipDigest = self
     for bucket in UInt8.min...UInt8.max where sums[Int(bucket)] != 0 {
       digest.insert(peer.bits, into: bucket)

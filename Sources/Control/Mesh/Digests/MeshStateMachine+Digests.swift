@@ -98,7 +98,7 @@ extension MeshStateMachine {
       guard let session = sessionOfPeer[neighbour] else { continue }
       // Requests bypass the congestion check: they are short and would not be repeated.
       if isCongested(neighbour), !message.isQuestion {
-        connections[session]?.peering?.owedChannels.insert(message.channel)
+        connections[session]?.peering?.channelsToResync.insert(message.channel)
       } else {
         counts.gossipSent += 1
         send(.digest, readsIPv6(neighbour) ? bytes : withoutIPv6 ?? bytes, on: session)
@@ -126,7 +126,7 @@ extension MeshStateMachine {
     var asked: [GossipChannel] = []
     var index: [GossipChannel: DigestExchange].Index = exchanges.startIndex
     while index != exchanges.endIndex {
-      if exchanges.values[index].takeQuestion() { asked.append(exchanges.keys[index]) }
+      if exchanges.values[index].takeDigestRequest() { asked.append(exchanges.keys[index]) }
       index = exchanges.index(after: index)
     }
     for channel in asked.sorted() { ownerEffects.append(.digestWanted(channel)) }
@@ -140,7 +140,7 @@ extension MeshStateMachine {
   }
 
   /// Retries timed-out requests with other neighbours.
-  mutating func giveUpAnswers() {
+  mutating func expireRequests() {
     let now: MeshInstant = now
     for channel in Array(exchanges.keys) { exchanges[channel]?.advance(now: now) }
     if wantedPeers.deadline.isDue(now) {

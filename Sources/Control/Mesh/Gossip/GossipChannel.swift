@@ -44,7 +44,7 @@ public struct GossipChannel: Hashable, Comparable, Sendable, CustomStringConvert
 
 /// The destination of a gossip message.
 public struct GossipRecipients: Hashable, Sendable {
-  enum Range: Hashable, Sendable {
+  enum Scope: Hashable, Sendable {
     case nobody
     /// A random subset of the neighbours.
     case neighbours(except: PeerName?)
@@ -55,11 +55,11 @@ public struct GossipRecipients: Hashable, Sendable {
     case peer(PeerName)
   }
 
-  let range: Range
+  let range: Scope
   /// The digest buckets in which the recipient differs; nil means all.
   private let buckets: Set<UInt8>?
 
-  init(_ range: Range, buckets: Set<UInt8>? = nil) {
+  init(_ range: Scope, buckets: Set<UInt8>? = nil) {
     self.range = range
     self.buckets = buckets
   }

@@ -63,7 +63,7 @@ extension MeshStateMachine {
     case .nobody: break
     case .neighbours(let except):
       if let except { exchanges[channel]?.recordUpdate(from: except) }
-      var chosen = someNeighbours(except: except)
+      var chosen = randomNeighbours(except: except)
       // When relaying, send only a digest where possible: most neighbours already have the data.
       for neighbour in chosen where except != nil && compares(channel, with: neighbour) {
         exchanges[channel]?.offer(to: neighbour, wantsAnswer: false)
@@ -99,7 +99,7 @@ extension MeshStateMachine {
   }
 
   /// Picks random neighbours for gossip, weighted by the number of peers routed through each.
-  mutating func someNeighbours(except: PeerName?) -> [PeerName] {
+  mutating func randomNeighbours(except: PeerName?) -> [PeerName] {
     let neighbours = topology.own.connections.map(\.peer).filter { $0 != except }
     return GossipFanout.choose(
       GossipFanout.count(peers: topology.peers.count),
@@ -130,7 +130,7 @@ extension MeshStateMachine {
   ) {
     let congested = options.channels.contains(channel) ? neighbours.filter { isCongested($0) } : []
     for session in congested.compactMap({ sessionOfPeer[$0] }) {
-      connections[session]?.peering?.owedChannels.insert(channel)
+      connections[session]?.peering?.channelsToResync.insert(channel)
     }
     let ready = neighbours.filter { !congested.contains($0) }
     let sessions = recipients(of: payloads, on: channel, among: ready).compactMap {
@@ -172,7 +172,7 @@ extension MeshStateMachine {
   /// Runs a periodic gossip round, sending full state or digests to some neighbours.
   mutating func gossipEverything() {
     for channel in [.topology] + options.channels.sorted() {
-      let recipients = someNeighbours(except: nil).filter { !compares(channel, with: $0) }
+      let recipients = randomNeighbours(except: nil).filter { !compares(channel, with: $0) }
       if !recipients.isEmpty { emitState(of: channel, to: recipients) }
     }
     compareEverything()
@@ -213,7 +213,7 @@ extension MeshStateMachine {
     guard !isCongested else { return }
     let neighbour = peering.features.name
     topologyChannel.resume(neighbour, now: now)
-    connections[session]?.peering?.owedChannels = []
-    for channel in peering.owedChannels.sorted() { catchUp(neighbour, on: channel) }
+    connections[session]?.peering?.channelsToResync = []
+    for channel in peering.channelsToResync.sorted() { catchUp(neighbour, on: channel) }
   }
 }

@@ -32,7 +32,7 @@ extension MeshStateMachine {
   mutating func merge(_ update: TopologyUpdate) -> Topology.MergeResult {
     var merge = topology.merge(update, random: &random)
     topology.recall(forgottenPeers, after: &merge, now: now, random: &random)
-    if !isRestarted, update.peers.contains(where: isEarlierSelf) {
+    if !isRestarted, update.peers.contains(where: isPreviousRun) {
       isRestarted = true
       fastConvergence.begin(now: now)
       topologyChanged(about: [])
@@ -45,7 +45,7 @@ extension MeshStateMachine {
     return merge
   }
 
-  private func isEarlierSelf(_ peer: PeerDescription) -> Bool {
+  private func isPreviousRun(_ peer: PeerDescription) -> Bool {
     peer.name == options.name && peer.uid != options.uid && peer.uid != 0
   }
 
@@ -90,7 +90,7 @@ extension MeshStateMachine {
   /// Gossips the descriptions of this host and the given peers.
   mutating func announce(_ names: Set<PeerName>) {
     sendOwnChange()
-    var recipients = someNeighbours(except: nil)
+    var recipients = randomNeighbours(except: nil)
     if fastInterval != nil {
       recipients += names.subtracting(recipients).filter { sessionOfPeer[$0] != nil }.sorted()
     }
@@ -127,7 +127,9 @@ extension MeshStateMachine {
 
   /// Sends each neighbour the current descriptions of the peers queued for it.
   mutating func sendUpdates() {
-    if topologyChannel.hasHeardNews { topologyChannel.share(among: someNeighbours(except: nil)) }
+    if topologyChannel.hasUpdatesToRelay {
+      topologyChannel.share(among: randomNeighbours(except: nil))
+    }
     let congested = Set(topologyChannel.recipients.filter { isCongested($0) })
     var encoded: [Bool: [Set<PeerName>: [[UInt8]]]] = [:]
     for (neighbour, names) in topologyChannel.takeUpdates(except: congested) {

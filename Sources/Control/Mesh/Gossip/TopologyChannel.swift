@@ -66,7 +66,7 @@ struct TopologyChannel: Sendable {
   }
 
   /// Whether any received updates still need recipients.
-  var hasHeardNews: Bool { !heard.isEmpty }
+  var hasUpdatesToRelay: Bool { !heard.isEmpty }
 
   /// The neighbours with queued updates.
   var recipients: [PeerName] { Array(news.keys) }

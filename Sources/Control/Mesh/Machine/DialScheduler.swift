@@ -157,7 +157,7 @@ struct DialScheduler: Sendable {
   private mutating func renew(_ view: MeshState, now: MeshInstant) {
     var wanted: [UnderlaySocketAddress: Bool] = [:]
     for target in targets {
-      for address in worthDialling(addresses(of: target), view)
+      for address in addressesToDial(addresses(of: target), view)
       where target.hasPort || !view.inboundHosts.contains(address.address) {
         wanted[address] = true
       }
@@ -187,7 +187,7 @@ struct DialScheduler: Sendable {
   ///
   /// IPv4 is preferred for its smaller headers and for older peers. IPv6 is added if IPv4 has
   /// failed without ever working, or has failed repeatedly.
-  private func worthDialling(
+  private func addressesToDial(
     _ all: [UnderlaySocketAddress], _ view: MeshState
   ) -> [UnderlaySocketAddress] {
     let reachable: [UnderlaySocketAddress] = all.filter(view.canReach)

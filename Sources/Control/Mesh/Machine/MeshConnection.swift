@@ -6,7 +6,7 @@ import Inet
 /// topology and starts its overlays.
 struct MeshConnection: Sendable {
   /// The connection state that exists only after the handshake.
-  struct Peering: Sendable {
+  struct PeerState: Sendable {
     let features: HandshakeFeatures
     /// The connection UID, identical at both ends.
     let uid: UInt64
@@ -20,7 +20,7 @@ struct MeshConnection: Sendable {
     /// Whether the send queue is backed up, so that gossip is deferred.
     var isCongested = false
     /// The channels to resynchronise when congestion clears.
-    var owedChannels: Set<GossipChannel> = []
+    var channelsToResync: Set<GossipChannel> = []
     /// When the next heartbeat of the TCP session is due.
     var heartbeatAt: MeshInstant
     /// Whether both ends support the `quiet` feature (adaptive heartbeat intervals).
@@ -35,7 +35,7 @@ struct MeshConnection: Sendable {
     }
 
     /// Mutates the overlay selector in place. `isNew` is true if the data plane needs an update.
-    mutating func letOverlay(
+    mutating func updateOverlay(
       at probeIntervals: ProbeIntervals, _ work: (inout OverlaySelector) -> [OverlayEffect]
     ) -> (effects: [OverlayEffect], isNew: Bool) {
       overlay.setProbeIntervals(probeIntervals)
@@ -58,7 +58,7 @@ struct MeshConnection: Sendable {
   let beganAt: MeshInstant
   var codec: SessionCodec
   /// Nil until the handshake completes.
-  var peering: Peering?
+  var peering: PeerState?
   /// Set while the handshake is on hold for a duplicate peer name check.
   var nameConflict: PendingNameConflict?
   /// Whether enough bytes have arrived for the protocol header and encryption flag.

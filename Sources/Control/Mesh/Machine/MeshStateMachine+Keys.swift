@@ -6,7 +6,7 @@ import Sealing
 extension MeshConnection {
   /// Whether the peer uses a password that we accept but cannot decrypt our primary one.
   var hasOtherPassword: Bool {
-    guard let shown = codec.shownPassword, peering?.reauthentication == nil else { return false }
+    guard let shown = codec.peerPassword, peering?.reauthentication == nil else { return false }
     return shown != passwords?.primary
   }
 
@@ -41,7 +41,7 @@ extension MeshStateMachine {
       let now = now
       withReauthentication(of: session) { $0.setRing(passwords, now: now) }
     } else if connection.codec.authentication.map(passwords.accepts) != true
-      || connection.codec.shownPassword.map(passwords.accepts) != true
+      || connection.codec.peerPassword.map(passwords.accepts) != true
     {
       let problem =
         connection.codec.authentication == nil
@@ -135,12 +135,12 @@ extension MeshStateMachine {
     else { return nil }
     return Reauthentication(
       sessionKey: key, own: options.name, remote: features.name, isOutbound: connection.isOutbound,
-      ring: passwords, authentication: password, shown: connection.codec.shownPassword,
-      seed: drawnSeed())
+      ring: passwords, authentication: password, shown: connection.codec.peerPassword,
+      seed: randomSeed())
   }
 
   /// Returns 32 cryptographically random bytes.
-  mutating func drawnSeed() -> [UInt8] {
+  mutating func randomSeed() -> [UInt8] {
     (0..<4).flatMap { _ in random.next().bigEndianBytes }
   }
 

@@ -36,9 +36,10 @@ extension MeshStateMachine {
 
   /// Returns how long to wait for proof that the existing peer with a duplicate name is alive.
   private func timeout(for neighbour: HandshakeFeatures?) -> Duration {
-    guard let neighbour else { return MeshTiming.contestDistant }
-    let isLively = options.isLively && neighbour.extensions.contains(FeatureFlag.lively)
-    return isLively ? MeshTiming.contestLively : MeshTiming.nameConflict
+    guard let neighbour else { return MeshTiming.nameConflictRemoteTimeout }
+    let hasFastHeartbeats =
+      options.hasFastHeartbeats && neighbour.extensions.contains(FeatureFlag.lively)
+    return hasFastHeartbeats ? MeshTiming.nameConflictFastTimeout : MeshTiming.nameConflict
   }
 
   // MARK: Resolution
@@ -236,7 +237,7 @@ struct PendingNameConflict: Sendable {
 
   /// Restarts the probe timers.
   mutating func begin(now: MeshInstant, timeout: Duration, isDistant: Bool) {
-    proofAt = now.advanced(by: MeshTiming.contestProof)
+    proofAt = now.advanced(by: MeshTiming.nameConflictProofDelay)
     until = now.advanced(by: timeout)
     self.isDistant = isDistant
   }

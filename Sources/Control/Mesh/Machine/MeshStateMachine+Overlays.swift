@@ -53,7 +53,7 @@ extension MeshStateMachine {
     of session: SessionIdentifier, _ work: (inout OverlaySelector) -> [OverlayEffect]
   ) {
     let probeIntervals: ProbeIntervals = probeIntervals
-    guard let wanted = connections[session]?.peering?.letOverlay(at: probeIntervals, work) else {
+    guard let wanted = connections[session]?.peering?.updateOverlay(at: probeIntervals, work) else {
       return
     }
     if wanted.isNew { staleLinks.insert(session) }

@@ -71,7 +71,7 @@ extension MeshStateMachine {
 
   private mutating func prepare(
     _ features: HandshakeFeatures, _ connection: MeshConnection
-  ) throws(RegistrationError) -> MeshConnection.Peering {
+  ) throws(RegistrationError) -> MeshConnection.PeerState {
     let uid = connection.connectionID ^ features.connectionID
     let isTrusted = connection.isTrusting && features.isTrusting
     var overlayOptions = OverlaySelector.Options(
@@ -82,9 +82,10 @@ extension MeshStateMachine {
     overlayOptions.terms = overlayOptions.key == nil ? nil : try terms(features, connection)
     overlayOptions.port = options.port
     overlayOptions.overlayMTU = options.overlayMTU
-    overlayOptions.isLively = options.isLively && features.extensions.contains(FeatureFlag.lively)
+    overlayOptions.hasFastHeartbeats =
+      options.hasFastHeartbeats && features.extensions.contains(FeatureFlag.lively)
     overlayOptions.isQuiet =
-      overlayOptions.isLively && options.hasDigests
+      overlayOptions.hasFastHeartbeats && options.hasDigests
       && features.extensions.contains(FeatureFlag.quiet)
     overlayOptions.hasShortIDs = features.shortID != nil
     let overlay: OverlaySelector
@@ -94,7 +95,7 @@ extension MeshStateMachine {
     } catch {
       throw RegistrationError(.overlay, error.description)
     }
-    return MeshConnection.Peering(
+    return MeshConnection.PeerState(
       features: features, uid: uid, overlay: overlay,
       reauthentication: reauthentication(features, connection),
       heartbeatAt: now.advanced(
@@ -109,7 +110,7 @@ extension MeshStateMachine {
     guard let prefix = freeIdentifierPrefix() else {
       throw RegistrationError(.limit, "no SPI is left for another encrypted connection")
     }
-    var terms = EncryptionParameters(seed: drawnSeed(), identifierPrefix: prefix)
+    var terms = EncryptionParameters(seed: randomSeed(), identifierPrefix: prefix)
     terms.canUseESP = options.canUseESP
     terms.rekeyInterval = max(options.rekeyInterval, MeshTiming.rekeyIntervalMin)
     do throws(OverlayError) {
@@ -124,7 +125,7 @@ extension MeshStateMachine {
   /// Enforces the connection limit and resolves duplicates: both ends keep the connection with the
   /// lower UID.
   private mutating func makeRoom(
-    for peering: MeshConnection.Peering
+    for peering: MeshConnection.PeerState
   ) throws(RegistrationError) {
     let name = peering.features.name
     guard let rival = sessionOfPeer[name], let other = connections[rival]?.peering else {
@@ -144,7 +145,7 @@ extension MeshStateMachine {
   }
 
   private mutating func add(
-    _ peering: MeshConnection.Peering, _ connection: MeshConnection, _ session: SessionIdentifier
+    _ peering: MeshConnection.PeerState, _ connection: MeshConnection, _ session: SessionIdentifier
   ) {
     let features = peering.features
     beginComparing(with: features)
@@ -191,7 +192,7 @@ extension MeshStateMachine {
   /// Removes a closed connection from the topology. `isReplaced` means that another to the same
   /// peer follows immediately.
   mutating func unregister(
-    _ session: SessionIdentifier, _ peering: MeshConnection.Peering, isReplaced: Bool
+    _ session: SessionIdentifier, _ peering: MeshConnection.PeerState, isReplaced: Bool
   ) {
     let name = peering.features.name
     guard sessionOfPeer[name] == session else { return }

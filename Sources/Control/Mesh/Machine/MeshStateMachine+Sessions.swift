@@ -85,10 +85,13 @@ extension MeshStateMachine {
       name: options.name, nickname: options.nickname, uid: options.uid, connectionID: connectionID,
       shortID: topology.own.shortID, isTrusting: isTrusting,
       overlays: OverlayKind.allCases.filter(options.overlays.contains).map(\.rawValue),
-      extensions: options.isLively ? [FeatureFlag.lively, FeatureFlag.ecn, FeatureFlag.ipv6] : [])
+      extensions: options.hasFastHeartbeats
+        ? [FeatureFlag.lively, FeatureFlag.ecn, FeatureFlag.ipv6] : [])
     if options.hasSegments { features.extensions += [FeatureFlag.segments, FeatureFlag.checksums] }
     if options.outlivesDaemon { features.extensions.append(FeatureFlag.restart) }
-    if options.isLively, options.hasDigests { features.extensions.append(FeatureFlag.quiet) }
+    if options.hasFastHeartbeats, options.hasDigests {
+      features.extensions.append(FeatureFlag.quiet)
+    }
     if let prefix = options.prefix { features.extensions.append("\(FeatureFlag.prefix)\(prefix)") }
     features.digests = digestedChannels.map(\.name).sorted()
     if options.passwords != nil {
@@ -113,7 +116,7 @@ extension MeshStateMachine {
     do throws(SessionError) {
       guard let progress = try connections[session]?.codec.receive(bytes) else { return }
       if !progress.reply.isEmpty { effects.append(.send(session, progress.reply)) }
-      boundUnfinished(grownBy: session)
+      limitPartialMessages(grownBy: session)
       for event in progress.events {
         // An event may have ended the session.
         guard connections[session] != nil else { return }
@@ -128,7 +131,7 @@ extension MeshStateMachine {
 
   /// Bounds the memory of partial messages: if the total exceeds the limit, closes the session with
   /// the most buffered bytes.
-  private mutating func boundUnfinished(grownBy session: SessionIdentifier) {
+  private mutating func limitPartialMessages(grownBy session: SessionIdentifier) {
     guard let grown = connections[session]?.codec.bufferedCount, grown > Self.unfinishedLengthUsual
     else { return }
     let held = connections.mapValues(\.codec.bufferedCount)

@@ -28,7 +28,7 @@ extension MeshStateMachine {
       advance(session)
       deadlines[session] = connections[session]?.nextDeadline
     }
-    if responseDeadline.isDue(now) { giveUpAnswers() }
+    if responseDeadline.isDue(now) { expireRequests() }
     if let debt = longGossip.takeDeferredSend(now: now),
       compares(debt.channel, with: debt.neighbour)
     {

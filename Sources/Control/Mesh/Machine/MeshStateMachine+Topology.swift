@@ -105,8 +105,8 @@ extension MeshStateMachine {
       name: peering.features.name, connectionUID: peering.uid, local: connection.local,
       isEncrypted: overlay.key != nil, fastdp: overlay.fastdpLink,
       sleeve: overlay.sleeveLink, chosen: overlay.chosen,
-      isFrameByFrame: !words.isEmpty && !words.contains(FeatureFlag.segments),
-      losesMarks: !words.isEmpty && !words.contains(FeatureFlag.ecn),
+      lacksGSO: !words.isEmpty && !words.contains(FeatureFlag.segments),
+      dropsECN: !words.isEmpty && !words.contains(FeatureFlag.ecn),
       finishesChecksums: words.contains(FeatureFlag.checksums))
     neighbour.outlivesDaemon = options.outlivesDaemon && words.contains(FeatureFlag.restart)
     return neighbour

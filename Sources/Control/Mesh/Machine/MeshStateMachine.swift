@@ -42,7 +42,7 @@ public struct MeshStateMachine: Sendable {
     /// The overlays that we offer; VXLAN is always preferred.
     public var overlays = OverlayKind.allCases
     /// Whether to send heartbeats to Weft peers every 2 s, detecting failures within 10 s.
-    public var isLively = true
+    public var hasFastHeartbeats = true
     public var underlayMTU = 1500
     /// The host's address family if it is single-stack.
     public var onlyFamily: AddressFamily?

@@ -38,7 +38,7 @@ struct FastdpLink: Sendable {
     self.index = index
     underlayMTU = options.underlayMTU
     overlayMTU = options.overlayMTU
-    heartbeatMonitor = HeartbeatMonitor(isLively: options.isLively)
+    heartbeatMonitor = HeartbeatMonitor(hasFastHeartbeats: options.hasFastHeartbeats)
     // Both ends use the dialled TCP port plus one.
     let meshPort = options.isOutbound ? options.remoteAddress.port : options.port
     localPort = meshPort &+ 1
@@ -137,7 +137,7 @@ struct FastdpLink: Sendable {
       guard heartbeatMonitor.acknowledge(now: now) else { return nil }
       lengths.prove(now: now)
       return []
-    case OverlaySubTag.retracted where options.isLively:
+    case OverlaySubTag.retracted where options.hasFastHeartbeats:
       heartbeatMonitor.retract(now: now)
       return []
     default: return nil
@@ -147,7 +147,7 @@ struct FastdpLink: Sendable {
   mutating func advance(now: MeshInstant) -> [OverlayEffect] {
     guard refusal == nil else { return [] }
     var effects: [OverlayEffect] = []
-    if heartbeatMonitor.expire(now: now), options.isLively {
+    if heartbeatMonitor.expire(now: now), options.hasFastHeartbeats {
       effects.append(.control([index, OverlaySubTag.retracted]))
     }
     if heartbeatMonitor.beatAt.isDue(now) { effects += heartbeat(now: now) }

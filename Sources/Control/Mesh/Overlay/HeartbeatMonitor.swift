@@ -14,11 +14,11 @@ struct HeartbeatMonitor: Sendable {
   /// The steady-state heartbeat interval for Weave Net peers.
   static let pauseSlow = Duration.seconds(10)
   /// The steady-state heartbeat interval for Weft peers.
-  static let pauseLively = Duration.seconds(2)
+  static let weftInterval = Duration.seconds(2)
   /// The default heartbeat timeout.
   static let silenceMax = Duration.seconds(60)
   /// The heartbeat timeout for Weft peers, after the first heartbeat.
-  static let silenceMaxLively = Duration.seconds(8)
+  static let weftTimeout = Duration.seconds(8)
 
   enum DownReason: Sendable, Equatable {
     /// Heartbeats have not been confirmed in both directions yet.
@@ -29,7 +29,7 @@ struct HeartbeatMonitor: Sendable {
     case unheard
   }
 
-  private let isLively: Bool
+  private let hasFastHeartbeats: Bool
   /// Whether the peer has acknowledged our heartbeats.
   private(set) var isAcknowledged = false
   /// Whether the peer's heartbeats are arriving.
@@ -43,12 +43,12 @@ struct HeartbeatMonitor: Sendable {
   /// When the heartbeat timeout expires.
   private(set) var expiry: MeshInstant?
   private var isAckSent = false
-  private var pauseHurried: Duration
-  private var isHurriedUntil = MeshInstant(nanoseconds: 0)
+  private var retryInterval: Duration
+  private var fastRetryDeadline = MeshInstant(nanoseconds: 0)
 
-  init(isLively: Bool) {
-    self.isLively = isLively
-    pauseHurried = isLively ? Self.pauseFirst : Self.pauseFast
+  init(hasFastHeartbeats: Bool) {
+    self.hasFastHeartbeats = hasFastHeartbeats
+    retryInterval = hasFastHeartbeats ? Self.pauseFirst : Self.pauseFast
   }
 
   /// Whether frames get through in both directions.
@@ -56,8 +56,8 @@ struct HeartbeatMonitor: Sendable {
 
   /// Whether a Weft peer's heartbeat is over a second late, as an early warning before the timeout.
   func isOverdue(at now: MeshInstant) -> Bool {
-    guard isLively, isHeard, let expiry else { return isSilent }
-    return now.duration(to: expiry) < Self.silenceMaxLively - Self.pauseLively - .seconds(1)
+    guard hasFastHeartbeats, isHeard, let expiry else { return isSilent }
+    return now.duration(to: expiry) < Self.weftTimeout - Self.weftInterval - .seconds(1)
   }
 
   var nextDeadline: MeshInstant? { beatAt.earlier(expiry) }
@@ -65,16 +65,16 @@ struct HeartbeatMonitor: Sendable {
   /// Starts the heartbeat timeout.
   mutating func begin(now: MeshInstant) {
     expiry = now.advanced(by: Self.silenceMax)
-    isHurriedUntil = now.advanced(by: Self.silenceMax)
+    fastRetryDeadline = now.advanced(by: Self.silenceMax)
   }
 
   /// Records a sent heartbeat and schedules the next. `isAligned` rounds down to a half second, so
   /// that all links share one wakeup.
   mutating func beat(now: MeshInstant, isAligned: Bool = false) {
-    let isHurried = !isAcknowledged && now < isHurriedUntil
-    let next: UInt64 = now.advanced(by: isHurried ? pauseHurried : pause).nanoseconds
+    let isHurried = !isAcknowledged && now < fastRetryDeadline
+    let next: UInt64 = now.advanced(by: isHurried ? retryInterval : pause).nanoseconds
     beatAt = MeshInstant(nanoseconds: isAligned && !isHurried ? next - next % 500_000_000 : next)
-    pauseHurried = isHurried ? min(pauseHurried * 2, Self.pauseFast) : Self.pauseFast
+    retryInterval = isHurried ? min(retryInterval * 2, Self.pauseFast) : Self.pauseFast
   }
 
   /// Records a received heartbeat and returns whether to acknowledge it.
@@ -82,8 +82,8 @@ struct HeartbeatMonitor: Sendable {
     let isNew = !isHeard
     isHeard = true
     isSilent = false
-    expiry = now.advanced(by: isLively ? Self.silenceMaxLively : Self.silenceMax)
-    guard isNew, isLively || !isAckSent else { return false }
+    expiry = now.advanced(by: hasFastHeartbeats ? Self.weftTimeout : Self.silenceMax)
+    guard isNew, hasFastHeartbeats || !isAckSent else { return false }
     isAckSent = true
     return true
   }
@@ -102,19 +102,19 @@ struct HeartbeatMonitor: Sendable {
     guard isAcknowledged else { return }
     isAcknowledged = false
     problem = .unheard
-    isHurriedUntil = now.advanced(by: Self.silenceMax)
+    fastRetryDeadline = now.advanced(by: Self.silenceMax)
     beatAt = now
   }
 
   /// Checks the heartbeat timeout and returns whether it has just expired.
   mutating func expire(now: MeshInstant) -> Bool {
     guard expiry.isDue(now) else { return false }
-    if isHeard { problem = .silence(isLively ? Self.silenceMaxLively : Self.silenceMax) }
+    if isHeard { problem = .silence(hasFastHeartbeats ? Self.weftTimeout : Self.silenceMax) }
     isHeard = false
     isSilent = true
     expiry = nil
     return true
   }
 
-  private var pause: Duration { isLively ? Self.pauseLively : Self.pauseSlow }
+  private var pause: Duration { hasFastHeartbeats ? Self.weftInterval : Self.pauseSlow }
 }

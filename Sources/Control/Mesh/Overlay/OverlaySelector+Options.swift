@@ -24,7 +24,7 @@ extension OverlaySelector {
     /// The MTU of container interfaces.
     public var overlayMTU = 1376
     /// Whether both ends send heartbeats every 2 s for fast failure detection.
-    public var isLively = false
+    public var hasFastHeartbeats = false
     /// Whether both ends accept short VXLAN heartbeats.
     public var isQuiet: Bool = false
     /// Whether both peers have short IDs, which VXLAN requires.

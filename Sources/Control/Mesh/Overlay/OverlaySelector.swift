@@ -190,7 +190,7 @@ extension OverlaySelector {
     let isFastdpWorking = fastdp?.isWorking == true
     let isSleeveWorking = sleeve?.heartbeatMonitor.isWorking == true
     guard let best: OverlayKind = isFastdpWorking ? .fastdp : isSleeveWorking ? .sleeve : nil else {
-      return chosen != nil || isHopeless ? fail() : []
+      return chosen != nil || haveAllTimedOut ? fail() : []
     }
     guard best != chosen else { return [] }
     let former = chosen
@@ -203,7 +203,7 @@ extension OverlaySelector {
   }
 
   /// Whether every usable overlay has timed out.
-  private var isHopeless: Bool {
+  private var haveAllTimedOut: Bool {
     let isFastdpHopeless = fastdp.map { $0.refusal != nil || $0.heartbeatMonitor.isSilent } ?? true
     return isFastdpHopeless && sleeve?.heartbeatMonitor.isSilent ?? true
   }

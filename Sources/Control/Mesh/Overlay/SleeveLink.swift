@@ -45,7 +45,7 @@ struct SleeveLink: Sendable {
   init(_ options: OverlaySelector.Options, index: UInt8) {
     self.options = options
     self.index = index
-    heartbeatMonitor = HeartbeatMonitor(isLively: options.isLively)
+    heartbeatMonitor = HeartbeatMonitor(hasFastHeartbeats: options.hasFastHeartbeats)
     remote = options.isOutbound ? options.remoteAddress : nil
     if let key = options.key {
       if let terms = options.terms, terms.suite != .secretbox {
@@ -137,7 +137,7 @@ struct SleeveLink: Sendable {
     case OverlaySubTag.sleeveSecurity: return takeOffer(payload.dropFirst(), now: now)
     case OverlaySubTag.keyConfirmed:
       return exchange?.receiveConfirmation(payload.dropFirst(), now: now).map(send)
-    case OverlaySubTag.retracted where options.isLively:
+    case OverlaySubTag.retracted where options.hasFastHeartbeats:
       heartbeatMonitor.retract(now: now)
       rest()
       return []
@@ -160,7 +160,7 @@ struct SleeveLink: Sendable {
     var effects: [OverlayEffect] = []
     if heartbeatMonitor.expire(now: now) {
       rest()
-      if options.isLively { effects.append(.control([index, OverlaySubTag.retracted])) }
+      if options.hasFastHeartbeats { effects.append(.control([index, OverlaySubTag.retracted])) }
     }
     if heartbeatMonitor.beatAt.isDue(now) { effects += heartbeat(now: now) }
     if isSpare { fragmentation.stop() }

@@ -88,7 +88,7 @@ extension Reauthentication {
     shown = proof.password
     key = proof.candidate
     generation = proof.generation
-    boundUnaccepted(now: now)
+    updateGracePeriod(now: now)
     return .rekeyed(key, generation: generation)
   }
 

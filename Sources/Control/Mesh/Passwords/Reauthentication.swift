@@ -94,12 +94,12 @@ public struct Reauthentication: Sendable {
   public mutating func setRing(_ ring: PasswordRing, now: MeshInstant) -> [Effect] {
     guard !isOver, ring != self.ring || !isAccepted(by: ring) else { return [] }
     self.ring = ring
-    boundUnaccepted(now: now)
+    updateGracePeriod(now: now)
     return proveIfNeeded()
   }
 
   /// Starts the grace period if the connection's password is not accepted, or else cancels it.
-  mutating func boundUnaccepted(now: MeshInstant) {
+  mutating func updateGracePeriod(now: MeshInstant) {
     failsAt = isAccepted(by: ring) ? nil : failsAt ?? now.advanced(by: Reauthentication.grace)
   }
 

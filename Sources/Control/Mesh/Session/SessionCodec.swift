@@ -67,7 +67,7 @@ public struct SessionCodec: Sendable {
   /// decrypt our messages.
   ///
   /// Nil without a password and, if we accept several, until the peer's features are decrypted.
-  public var shownPassword: Password? { stream.shownPassword }
+  public var peerPassword: Password? { stream.peerPassword }
 
   /// The number of buffered bytes of a partial message.
   public var bufferedCount: Int { stream.bufferedCount }

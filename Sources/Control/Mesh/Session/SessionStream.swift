@@ -50,7 +50,7 @@ struct SessionStream: Sendable {
   var authentication: Password? { cipher?.agreedIndex.flatMap { passwords?.all[$0] } }
 
   /// The password that the peer encrypts with, once known.
-  var shownPassword: Password? { cipher?.openingIndex.flatMap { passwords?.all[$0] } }
+  var peerPassword: Password? { cipher?.openingIndex.flatMap { passwords?.all[$0] } }
 
   var bufferedCount: Int { buffer.count }
 

@@ -17,7 +17,7 @@ extension Topology {
     for peer in taken.values { replace(peer) }
     for name in placeholders { replace(PeerDescription(placeholderFor: name)) }
     owners.refresh(peers)
-    let isOutlived = outliveEarlierSelves(in: update)
+    let isOutlived = supersedePreviousRuns(in: update)
     merge.isRenumbered = resolveShortIDCollision(random: &random)
     merge.isOwnChanged = isOutlived || merge.isRenumbered
     return merge
@@ -42,11 +42,11 @@ extension Topology {
 
   /// Advances our version past that of a previous run of this peer, so that our description
   /// supersedes it. Returns whether it changed.
-  private mutating func outliveEarlierSelves(in update: TopologyUpdate) -> Bool {
+  private mutating func supersedePreviousRuns(in update: TopologyUpdate) -> Bool {
     let own = own
     let earlier = update.peers.lazy.filter { [ownName] in $0.name == ownName && $0.uid != own.uid }
     guard let version = earlier.map(\.version).max(), version >= own.version else { return false }
-    countVersionUp(beyond: version)
+    advanceVersion(beyond: version)
     return self.own.version != own.version
   }
 
@@ -59,7 +59,7 @@ extension Topology {
     else { return false }
     own.shortID = unused
     replace(own)
-    countVersionUp(beyond: own.version)
+    advanceVersion(beyond: own.version)
     return true
   }
 }

@@ -89,7 +89,7 @@ public struct Topology: Sendable {
   }
 
   /// Sets our version to `version + 1`, saturating in case a hostile peer sends the maximum.
-  mutating func countVersionUp(beyond version: UInt64) {
+  mutating func advanceVersion(beyond version: UInt64) {
     peers[ownName]?.version = version == .max ? .max : version + 1
   }
 }
@@ -144,6 +144,6 @@ extension Topology {
     guard change(&own.connections, index, exists) else { return }
     unreported.names.insert(peer)
     replace(own)
-    countVersionUp(beyond: own.version)
+    advanceVersion(beyond: own.version)
   }
 }

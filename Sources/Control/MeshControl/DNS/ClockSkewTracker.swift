@@ -13,7 +13,7 @@ struct ClockSkewTracker {
   var problems: [String] { entries.sorted { $0.key < $1.key }.map(\.value.problem) }
 
   /// Returns true if the peer was not already listed.
-  mutating func record(_ error: NameError, of peer: PeerName) -> Bool {
+  mutating func record(_ error: NameRegistryError, of peer: PeerName) -> Bool {
     entries.updateValue(("\(peer): \(error)", true), forKey: peer) == nil
   }
 

@@ -55,7 +55,7 @@ package final class DNSController: Component {
       saved: saved.names.map {
         NameEntry(
           hostname: $0.hostname, container: $0.container, origin: name, address: $0.address)
-      }, isForgetful: !saved.isKnown, random: random)
+      }, hasLostState: !saved.isKnown, random: random)
     let now = dependencies.clock().time
     exchange = InitialSyncTimer(at: now, hasNeighbours: hasNeighbours)
     registry.isComplete = exchange.isOver(at: now)
@@ -67,7 +67,7 @@ package final class DNSController: Component {
   }
 
   private func restore(_ rule: StoredDNSRule) {
-    do throws(NameError) {
+    do throws(NameRegistryError) {
       if let address = rule.address {
         try registry.setWeight(
           rule.value, of: rule.hostname, at: address, wallClock: rule.since)
@@ -146,7 +146,7 @@ package final class DNSController: Component {
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
     resolverClients.handle(event, &outbox)
     switch event {
-    case .second, .hostStation: return places.track()
+    case .second, .hostMAC: return places.track()
     case .containersChanged: return publish()
     case .heard(let message):
       guard let channel = NameGossipChannel(message.channel) else { return }
@@ -206,7 +206,7 @@ package final class DNSController: Component {
     _ message: GossipMessage, on channel: NameGossipChannel, at now: MeshInstant,
     _ outbox: inout EventOutbox
   ) {
-    do throws(NameError) {
+    do throws(NameRegistryError) {
       let onward = try registry.handle(
         message.payload, on: channel, by: message.way == .broadcast ? .broadcast : .gossip,
         wallClock: wallClock)
@@ -253,7 +253,7 @@ package final class DNSController: Component {
 
   private func setCommon(
     _ isCommon: Bool, _ name: GlobalDNSName, _ outbox: inout EventOutbox
-  ) throws(NameError) {
+  ) throws(NameRegistryError) {
     guard common.contains(name) != isCommon else { return }
     try registry.setCommon(isCommon, name.hostname, at: name.address, wallClock: wallClock)
     if isCommon { common.insert(name) } else { common.remove(name) }
@@ -279,7 +279,7 @@ package final class DNSController: Component {
       }
     }
     // Docker containers' records are keyed by Docker ID, so remove them by address.
-    guard report.isDockers else { return }
+    guard report.isDockerEndpoint else { return }
     for prefix in report.addresses where !namedContainers.hasAddress(prefix.address) {
       registry.remove(address: prefix.address, wallClock: wallClock)
     }
@@ -342,7 +342,7 @@ package final class DNSController: Component {
   package func hostnames(_ typed: [String]) throws(ControlPlaneError) -> [String] {
     try typed.map { (text) throws(ControlPlaneError) in
       let domain = options.zone.domain
-      do throws(NameError) { _ = try registry.fullName(text) } catch { throw .name(error) }
+      do throws(NameRegistryError) { _ = try registry.fullName(text) } catch { throw .name(error) }
       guard let name = DomainName(text) else { throw .name(.hostname(text)) }
       if name.labels.count == 1, !text.hasSuffix(".") { return "\(text).\(domain)" }
       guard name.isWithin(domain), name != domain else {
@@ -419,7 +419,7 @@ package final class DNSController: Component {
     else {
       throw .notAttached(String(container.prefix(12)))
     }
-    do throws(NameError) {
+    do throws(NameRegistryError) {
       for address in addresses { try registry.add(hostname, address, for: container) }
       // Names of external machines and of the host are implicitly global.
       if isCommon, container != NameEntry.outsideContainer, container != AddressOwnerReport.host {
@@ -452,7 +452,7 @@ package final class DNSController: Component {
     defer { settle(&outbox) }
     let since = wallClock
     var changes: [StoreChange] = []
-    do throws(NameError) {
+    do throws(NameRegistryError) {
       if let balancing {
         try registry.setBalancing(balancing, of: hostname, wallClock: since)
         changes.append(
@@ -510,7 +510,7 @@ extension DNSController {
     report.queries = server.map { DNSQueryReport($0.counts) } ?? DNSQueryReport()
     report.problems =
       places.problems + condition.problems + clockSkew.problems
-    for share in server?.usedUpShares ?? [] {
+    for share in server?.quotaViolations ?? [] {
       let name = registry.table.name(of: share.client)?.description
       report.problems.append(share.message(name: name))
     }
@@ -554,7 +554,7 @@ extension DNSController {
 
   /// Adds DNS records for a container or an external machine.
   package func add(
-    _ request: NameRequest, isCommon: Bool, _ outbox: inout EventOutbox
+    _ request: DNSRecordRequest, isCommon: Bool, _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) -> [NameEntry] {
     let container = self.container(called: request.container)
     let typed = request.hostname ?? request.container.map(ContainerNamespace.label) ?? ""
@@ -570,7 +570,7 @@ extension DNSController {
 
   /// Removes the local records that match the request and returns their count.
   package func remove(
-    _ request: NameRequest, _ outbox: inout EventOutbox
+    _ request: DNSRecordRequest, _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) -> Int {
     let hostname = try request.hostname.map { (text) throws(ControlPlaneError) in
       try self.hostnames([text])[0]
@@ -582,7 +582,7 @@ extension DNSController {
 
   /// Sets a name's load-balancing policy and weights on all hosts.
   package func balance(
-    _ request: BalanceRequest, _ outbox: inout EventOutbox
+    _ request: DNSBalanceRequest, _ outbox: inout EventOutbox
   ) throws(ControlPlaneError) {
     let hostname = try self.hostnames([request.hostname])[0]
     try self.balance(

@@ -17,7 +17,7 @@ struct ResolverClients {
     var addresses: [IPv4Prefix] = []
     /// The netns ID, or nil until the interface has been moved into its container.
     var namespace: Int32?
-    var isDockers: Bool = false
+    var isDockerEndpoint: Bool = false
     /// The container-wide options that Docker reports shortly after the container starts.
     var verdict: ResolverOptions?
   }
@@ -57,13 +57,13 @@ struct ResolverClients {
     case .attached(let report):
       var interface = interfaces[report.hostInterface] ?? Interface()
       (interface.mac, interface.addresses) = (report.mac, report.addresses)
-      interface.isDockers = report.isDockers
+      interface.isDockerEndpoint = report.isDockerEndpoint
       // Drop any entry under the host-side veth's previous name.
       interfaces = interfaces.filter {
         $0.value.mac != report.mac || $0.value.addresses != report.addresses
       }
       interfaces[report.hostInterface] = interface
-      if interface.isDockers, let number = interface.namespace { reconcile(into: number) }
+      if interface.isDockerEndpoint, let number = interface.namespace { reconcile(into: number) }
       hasChanged = true
     case .detached(let report, _):
       interfaces = interfaces.filter {
@@ -93,7 +93,7 @@ struct ResolverClients {
 
   private mutating func reconcile(into namespace: Int32) {
     let all: [IPv4Address] = (try? host.addresses(inNamespace: namespace)) ?? []
-    let found = Array(all.filter(\.isContainersServer).prefix(Self.bridgeAddressCountMax))
+    let found = Array(all.filter(\.isReachableFromContainers).prefix(Self.bridgeAddressCountMax))
     if bridgeAddresses.updateValue(found, forKey: namespace) != found { hasChanged = true }
   }
 
@@ -166,7 +166,7 @@ struct ResolverClients {
     let isInternal: Bool = verdict?.isInternal ?? (!isBridged && choices.allSatisfy(\.isInternal))
     let lists: [[IPv4Address]] =
       [verdict?.servers ?? []] + choices.map(\.servers)
-      + [container.contains(where: \.isDockers) ? dockerServers : []]
+      + [container.contains(where: \.isDockerEndpoint) ? dockerServers : []]
     let servers: [IPv4Address] = lists.map(foreign).first { !$0.isEmpty } ?? []
     client.servers = servers.map { ServerAddress($0) }
     // The host may be unable to reach a server on the overlay. Refusing makes the container query
@@ -181,7 +181,7 @@ struct ResolverClients {
   /// Filters out Weft's own resolver addresses and loopback addresses.
   private func foreign(_ servers: [IPv4Address]) -> [IPv4Address] {
     servers.filter { server in
-      server.isContainersServer && !DNSStatusReport.resolverAddresses.contains(server)
+      server.isReachableFromContainers && !DNSStatusReport.resolverAddresses.contains(server)
         && !options.config.addresses.contains(server) && !exposed.contains { $0.address == server }
     }
   }

@@ -28,7 +28,7 @@ package struct AddressLeases {
   /// How long an exited container keeps its addresses in case it restarts.
   static let grace = Duration.seconds(30)
   /// How long an address found in use without an allocation is withheld.
-  static let asideTime = Duration.seconds(600)
+  static let quarantineTime = Duration.seconds(600)
 
   /// Keyed by host interface name.
   private var present: [String: Lease] = [:]
@@ -38,7 +38,7 @@ package struct AddressLeases {
   package init(_ held: [AllocatedAddress], at now: MeshInstant) {
     for address in held
     where address.holder.hasPrefix("/") || Self.isStranger(address.holder)
-      || AddressOwnerReport.isDockers(address.holder)
+      || AddressOwnerReport.isDockerEndpoint(address.holder)
     {
       pendingReleases[address.prefix.address] = Self.farewell(of: address.holder, at: now)
     }
@@ -128,8 +128,9 @@ package struct AddressLeases {
   mutating func setAside(
     _ address: IPv4Address, usedBy station: MACAddress, at now: MeshInstant
   ) -> String {
-    let holder = "\(Self.strangerPrefix)\(station)"
-    pendingReleases[address] = PendingRelease(holder: holder, end: now.advanced(by: Self.asideTime))
+    let holder = "\(Self.unknownOwnerPrefix)\(station)"
+    pendingReleases[address] = PendingRelease(
+      holder: holder, end: now.advanced(by: Self.quarantineTime))
     return holder
   }
 
@@ -141,9 +142,9 @@ package struct AddressLeases {
     return due.map { ($0.key, $0.value.holder) }.sorted { $0.0.bits < $1.0.bits }
   }
 
-  private static let strangerPrefix = "station "
+  private static let unknownOwnerPrefix = "station "
 
-  private static func isStranger(_ holder: String) -> Bool { holder.hasPrefix(strangerPrefix) }
+  private static func isStranger(_ holder: String) -> Bool { holder.hasPrefix(unknownOwnerPrefix) }
 }
 
 extension AddressOwnerReport {

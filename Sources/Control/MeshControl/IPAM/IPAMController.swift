@@ -96,7 +96,7 @@ package final class IPAMController: Component {
       let holder = leases.holder(of: report)
       // Docker releases its own addresses shortly afterwards.
       let gone = leases.recordEnd(
-        behind: report.hostInterface, isWanted: isWanted && !report.isDockers, at: now)
+        behind: report.hostInterface, isWanted: isWanted && !report.isDockerEndpoint, at: now)
       for address in gone { release(address, of: holder, at: now) }
     case .hostAddresses(let prefixes):
       track(
@@ -186,7 +186,7 @@ package final class IPAMController: Component {
     repeat {
       collect()
       for deed in pendingWrites.takeDeferredEffects() { execute(deed, at: now, &outbox) }
-    } while pendingWrites.hasDeeds
+    } while pendingWrites.hasReadyEffects
     if let changes = pendingWrites.takeChanges() { outbox.perform(.save(changes, isAwaited: true)) }
   }
 
@@ -359,7 +359,7 @@ package final class IPAMController: Component {
   }
 
   /// Withholds an allocated address that turned out to be in use. It is reassigned to its local
-  /// user, or else reserved for `AddressLeases.asideTime`.
+  /// user, or else reserved for `AddressLeases.quarantineTime`.
   package func setAside(
     _ prefix: IPv4Prefix, of holder: String, usedBy station: MACAddress, at now: MeshInstant,
     _ outbox: inout EventOutbox

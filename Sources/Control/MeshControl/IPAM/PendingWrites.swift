@@ -46,7 +46,7 @@ struct PendingWrites {
   var isWriting: Bool { written != nil }
 
   /// Whether any effect is ready to run.
-  var hasDeeds: Bool { !free.isEmpty }
+  var hasReadyEffects: Bool { !free.isEmpty }
 
   /// Removes and returns the ready effects, in order.
   mutating func takeDeferredEffects() -> [DeferredEffect] {

@@ -40,10 +40,10 @@ struct KeyInstallBarrier {
   }
 
   /// Evaluates the barrier, given the oldest snapshot generation that any worker still reads.
-  func state(oldestRead: UInt64, areIdentifiersTold: Bool, now: MeshInstant) -> State {
+  func state(oldestRead: UInt64, areSPIsInstalled: Bool, now: MeshInstant) -> State {
     guard let generation, let publishedAt else { return .waiting }
     let isRead = generation <= oldestRead
-    if isRead && areIdentifiersTold { return .over }
+    if isRead && areSPIsInstalled { return .over }
     guard publishedAt.duration(to: now) >= Self.limit else { return .waiting }
     return .late(
       isRead

@@ -31,7 +31,7 @@ struct LinkKeys {
   /// Whether a key did not fit in the data plane's key table.
   private(set) var areMissing = false
   /// Whether the underlay's BPF program has the current SPIs.
-  private var areIdentifiersTold = true
+  private var areSPIsInstalled = true
 
   init(_ dependencies: Dependencies) { self.dependencies = dependencies }
 
@@ -92,7 +92,7 @@ struct LinkKeys {
   }
 
   /// Records whether the underlay's BPF program has the current SPIs.
-  mutating func recordIdentifiers(areTold: Bool) { areIdentifiersTold = areTold }
+  mutating func recordIdentifiers(areTold: Bool) { areSPIsInstalled = areTold }
 
   /// Zeroes the keys that no worker can still use, and returns whether new keys may be announced.
   ///
@@ -105,7 +105,7 @@ struct LinkKeys {
     guard wait != nil else { return false }
     _ = wait?.publish(published, now: now)
     let state = wait?.state(
-      oldestRead: oldest, areIdentifiersTold: areIdentifiersTold, now: now)
+      oldestRead: oldest, areSPIsInstalled: areSPIsInstalled, now: now)
     switch state {
     case .waiting?, nil:
       checkAt = now.advanced(by: KeyInstallBarrier.pause)
@@ -135,7 +135,7 @@ struct LinkKeys {
 
   /// Whether a receive key needs replacing. The threshold is at most a thousandth of its nonce
   /// space.
-  func isNearlyUsed(_ key: FrameKey) -> Bool {
+  func needsRekey(_ key: FrameKey) -> Bool {
     guard key.suite != .secretbox, let place = places[key] else { return false }
     let limit: UInt64 = key.layout == .sleeve ? 1 << 44 : 1 << 48
     return dependencies.engine.counts(ofKey: place.number).newestNumber > limit

@@ -212,7 +212,7 @@ package final class MeshController: Component {
     for neighbour in machine.forwarding.neighbours where neighbour.isEncrypted {
       for overlay in neighbour.overlays {
         guard let key = neighbour.link(by: overlay)?.security?.openings.first,
-          keys.isNearlyUsed(key)
+          keys.needsRekey(key)
         else { continue }
         take(.keyUsed(neighbour.name, overlay), at: now, &outbox)
       }

@@ -36,7 +36,7 @@ struct NeighbourPaths {
     // Never fall back to plaintext because a key is missing.
     guard !neighbour.isEncrypted || sealing != nil else { return nil }
     path?.sealing = sealing
-    path?.copiedClass = TrafficClass.CopiedBits(ecn: !neighbour.losesMarks, dscp: copiesDSCP)
+    path?.copiedClass = TrafficClass.CopiedBits(ecn: !neighbour.dropsECN, dscp: copiesDSCP)
     guard overlay == .sleeve else {
       // ESP cannot be sent through UDP sockets.
       if sealing != nil, case .kernel? = way { return nil }
@@ -108,7 +108,7 @@ struct NeighbourPaths {
       return MeshTableState.Peer(
         name: peer.name, shortID: peer.shortID, path: path, broadcast: reachable(peer.broadcast),
         hasRoute: peer.nextHop != nil, isNeighbour: peer.nextHop == peer.name,
-        isFrameByFrame: neighbours[peer.name]?.isFrameByFrame ?? false,
+        lacksGSO: neighbours[peer.name]?.lacksGSO ?? false,
         outlivesDaemon: neighbours[peer.name]?.outlivesDaemon ?? false)
     }
     return MeshTableState(

@@ -32,13 +32,13 @@ enum RestartSignal: UInt64 {
 /// used for relaying. Only unencrypted VXLAN paths are retained, because the kernel has no keys.
 struct RestartingNeighbours {
   /// A neighbour's last connected state.
-  private struct Path {
+  private struct ConnectedPath {
     var neighbour: MeshForwarding.Neighbour
     let shortID: ShortID
   }
 
   private struct RetainedPath {
-    let path: Path
+    let path: ConnectedPath
     /// Whether one end is known to be restarting.
     ///
     /// Daemons that merely lost their session must not retain the path, as they may need a relay.
@@ -65,7 +65,7 @@ struct RestartingNeighbours {
   private(set) var deadline: MeshInstant?
 
   /// The connected neighbours whose paths are eligible for retention.
-  private var connected: [PeerName: Path] = [:]
+  private var connected: [PeerName: ConnectedPath] = [:]
   private var kept: [PeerName: RetainedPath] = [:]
   /// The IDs of connections whose peers have sent `goodbye`.
   private var leaving: Set<UInt64> = []
@@ -86,9 +86,11 @@ struct RestartingNeighbours {
         frameLengthMax: one.frameLengthMax, datagramLengthMax: 0, mayFragment: false)
       var neighbour = MeshForwarding.Neighbour(
         name: one.name, connectionUID: 0, local: one.local, isEncrypted: false, fastdp: link,
-        sleeve: nil, chosen: .fastdp, losesMarks: one.losesMarks)
+        sleeve: nil, chosen: .fastdp, dropsECN: one.dropsECN)
       neighbour.outlivesDaemon = true
-      keep(Path(neighbour: neighbour, shortID: one.network.destination), isConfirmed: true, at: now)
+      keep(
+        ConnectedPath(neighbour: neighbour, shortID: one.network.destination), isConfirmed: true,
+        at: now)
     }
     for name in peers where !contains(name) { (awaited[name], deadline) = (0, now) }
   }
@@ -133,7 +135,7 @@ struct RestartingNeighbours {
     connected.keys.sorted().map { RestartSignal.goodbye.probe(for: $0) }
   }
 
-  private mutating func keep(_ path: Path, isConfirmed: Bool, at now: MeshInstant) {
+  private mutating func keep(_ path: ConnectedPath, isConfirmed: Bool, at now: MeshInstant) {
     kept[path.neighbour.name] = RetainedPath(
       path: path, isConfirmed: isConfirmed, beaconEnd: now.advanced(by: timeout))
     if deadline == nil { deadline = now }
@@ -160,7 +162,7 @@ struct RestartingNeighbours {
       guard let peer = peers[name], peer.nextHop == name, let shortID = peer.shortID else {
         continue
       }
-      connected[name] = Path(neighbour: one, shortID: shortID)
+      connected[name] = ConnectedPath(neighbour: one, shortID: shortID)
     }
     guard !kept.isEmpty else { return }
     let owners = Dictionary(forwarding.peers.map { ($0.shortID, $0.name) }) { $1 }

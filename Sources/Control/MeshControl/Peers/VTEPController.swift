@@ -89,10 +89,10 @@ extension VTEPController {
   package var isEmpty: Bool { endpoints.isEmpty }
 
   /// Returns the status of each VTEP. `underlay` is the interface name for direct paths.
-  package func reports(underlay: String) -> [EndpointReport] {
+  package func reports(underlay: String) -> [VTEPReport] {
     endpoints.map { endpoint in
       let options = endpoint.options
-      var report = EndpointReport(
+      var report = VTEPReport(
         address: options.address, vni: options.network.bits, port: options.port,
         state: endpoint.way.isOpen ? .resolved : .unresolved, reason: endpoint.way.reason)
       switch endpoint.way {

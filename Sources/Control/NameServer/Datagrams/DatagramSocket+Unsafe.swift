@@ -52,14 +52,14 @@ final class DatagramSocket: Sendable {
   deinit { _ = close(descriptor) }
 
   /// Opens the main socket and, if possible, a second `SO_REUSEPORT` socket for heavy hitters
-  /// (`setApart`). The host need not have the address yet.
+  /// (`steerHeavyHitters`). The host need not have the address yet.
   static func forClients(at address: SocketAddress) throws(SystemFailure) -> [DatagramSocket] {
     // Bind exclusively first, to detect another process on the port.
     let first = try open(at: address, for: .clients, isShared: false)
     guard first.set(SOL_SOCKET, SO_REUSEPORT, to: 1),
       let second = try? open(at: address, for: .clients, isShared: true)
     else { return [first] }
-    first.setApart([])
+    first.steerHeavyHitters([])
     return [first, second]
   }
 
@@ -148,7 +148,7 @@ final class DatagramSocket: Sendable {
 
   /// Steers these senders to the second `SO_REUSEPORT` socket and all others to the first. Failure
   /// is harmless, as both sockets are served.
-  func setApart(_ senders: Set<IPv4Address>) {
+  func steerHeavyHitters(_ senders: Set<IPv4Address>) {
     // Load the source address (SKF_NET_OFF + 12); return 1 on a match, otherwise 0.
     var code = [BPFInstruction(code: 0x20, operand: UInt32(bitPattern: -0x10_0000 + 12))]
     for sender in senders {

@@ -43,7 +43,7 @@ struct UDPResponderLoop: ~Copyable {
   mutating func run() {
     while let current = sockets.takeCurrent() {
       var poll = SocketPoll(event: sockets.event, current)
-      if !busy.all.isEmpty { setApart(in: current) }
+      if !busy.all.isEmpty { steerHeavyHitters(in: current) }
       repeat {
         poll.wait()
         for (index, socket) in current.enumerated() where poll.isReady(index) {
@@ -65,7 +65,7 @@ struct UDPResponderLoop: ~Copyable {
       tally.count(.unsent, answers.send(through: socket))
       giveArrivals()
       while skipCount < received.count {
-        if sample(received.source(skipCount).address) { setApart(in: current) }
+        if sample(received.source(skipCount).address) { steerHeavyHitters(in: current) }
         skipCount += HeavyHitterDetector.stride
       }
       skipCount -= received.count
@@ -100,8 +100,8 @@ struct UDPResponderLoop: ~Copyable {
     return busy.sample(sender, at: now)
   }
 
-  private func setApart(in current: [DatagramSocket]) {
-    for socket in current where socket.role == .clients { socket.setApart(busy.all) }
+  private func steerHeavyHitters(in current: [DatagramSocket]) {
+    for socket in current where socket.role == .clients { socket.steerHeavyHitters(busy.all) }
   }
 
   private mutating func answer(_ index: Int, _ socket: DatagramSocket) {

@@ -45,7 +45,7 @@ final class Forwarder {
   /// The upstream servers last reported in an event.
   private var reportedServers: [ServerAddress]?
   /// When the interfaces of link-local servers were last resolved; nil if there are none.
-  private var lastZoneLook: Duration?
+  private var lastInterfaceLookup: Duration?
 
   /// Our listening addresses, which are never used as upstream servers.
   var own: Set<IPv4Address> = [] {
@@ -72,7 +72,7 @@ final class Forwarder {
     limits.countMax = options.openQueriesMax
     questions = UpstreamQueries(
       servers: [], ports: [], options: limits, random: SystemRandomNumberGenerator())
-    ports = UpstreamPorts(sockets, listenTime: options.timeout * limits.sendingsMax)
+    ports = UpstreamPorts(sockets, listenTime: options.timeout * limits.attemptsMax)
     file = ResolverFile(options.resolverFile)
   }
 
@@ -171,7 +171,7 @@ final class Forwarder {
       if exchanges.isHolding(asker.source) { quotaLog.add(asker.source, .exchanges) }
       return deliver(asker.query.failure(.serverFailure), .serverFailure, to: asker)
     }
-    UpstreamExchange.sendQuery(
+    UpstreamTCPQuery.sendQuery(
       asker.query, at: server, on: loop, timeout: TimeAmount(options.timeout * 3)
     ).assumeIsolated().whenComplete { [self] result in
       exchanges.release(of: asker.source)
@@ -222,7 +222,7 @@ final class Forwarder {
     switch file.inspect(at: now) {
     case .nothing:
       // An interface may appear later or be recreated with a new index.
-      if let lastZoneLook, now - lastZoneLook > options.timeout { chooseServers() }
+      if let lastInterfaceLookup, now - lastInterfaceLookup > options.timeout { chooseServers() }
     case .missing(let problem): note(.resolverFile(problem))
     case .change:
       // Report even an unchanged list, to clear earlier warnings about the file.
@@ -237,7 +237,7 @@ final class Forwarder {
     let found = named.map { (name: $0, address: UpstreamAddress($0, port: options.upstreamPort)) }
     let servers = found.filter { $0.address != nil }.map(\.name)
     questions.servers = found.compactMap(\.address)
-    lastZoneLook = named.contains(where: \.isLinkLocal) ? NIODeadline.time : nil
+    lastInterfaceLookup = named.contains(where: \.isLinkLocal) ? NIODeadline.time : nil
     if servers != reportedServers {
       reportedServers = servers
       note(.servers(servers))

@@ -184,7 +184,7 @@ package struct AddressOwnerReport: Codable, Sendable, Equatable {
   package static func docker(_ mac: MACAddress) -> String { "docker \(mac)" }
 
   /// Whether an owner ID denotes a Docker endpoint (not a Docker network).
-  package static func isDockers(_ holder: String) -> Bool {
+  package static func isDockerEndpoint(_ holder: String) -> Bool {
     holder.hasPrefix("docker ") && MACAddress(String(holder.dropFirst(7))) != nil
   }
 

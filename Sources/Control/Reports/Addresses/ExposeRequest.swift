@@ -21,7 +21,7 @@ package struct ExposeRequest: StrictRequest {
 
   package static let fields = [
     (name: "addresses", accepted: AttachRequest.accepted("addresses")),
-    (name: "hostname", accepted: NameRequest.accepted("hostname")),
+    (name: "hostname", accepted: DNSRecordRequest.accepted("hostname")),
     (name: "masquerade", accepted: "true or false"),
   ]
 

@@ -49,7 +49,7 @@ package struct AttachRequest: StrictRequest, Hashable {
   package static let defaultWaitSeconds: Int32 = 20
   package static let waitSecondsMax: Int32 = 3600
 
-  package static let nameCountMax = NameRequest.countMax
+  package static let nameCountMax = DNSRecordRequest.countMax
 
   package static let addressCountMax = 8
 

@@ -175,17 +175,17 @@ package struct DNSQueryReport: Codable, Sendable, Equatable {
 
 extension DNSStatusReport {
   /// Whether the DNS server listens on an address that containers can reach.
-  package var hasContainersServer: Bool { !containersServers.isEmpty }
+  package var hasContainerNameserver: Bool { !containerNameservers.isEmpty }
 
   /// The `nameserver` entries for an overlay container's resolv.conf.
-  package var containersServers: [IPv4Address] {
-    resolver.map { [$0] } ?? addresses.filter(\.isContainersServer)
+  package var containerNameservers: [IPv4Address] {
+    resolver.map { [$0] } ?? addresses.filter(\.isReachableFromContainers)
   }
 }
 
 extension IPv4Address {
   /// Whether a container can use this address as a DNS server: neither loopback nor 0.0.0.0.
-  package var isContainersServer: Bool { bits >> 24 != 127 && bits != 0 }
+  package var isReachableFromContainers: Bool { bits >> 24 != 127 && bits != 0 }
 }
 
 // DNS helpers shared by the CNI and netavark plugins for Podman.

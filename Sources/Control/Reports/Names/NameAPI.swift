@@ -4,11 +4,11 @@ package import FoundationEssentials
 package import Inet
 
 extension API {
-  package static let addNames = APIRequest<NameRequest, [DNSEntryReport]>(
+  package static let addNames = APIRequest<DNSRecordRequest, [DNSEntryReport]>(
     .post, "/names", input: .json { try $0.check() }, output: .json,
     summary: "Adds DNS records, as `weft dns-add` does, and returns them.")
 
-  package static let removeNames = APIRequest<NameRequest, NameRemovalReport>(
+  package static let removeNames = APIRequest<DNSRecordRequest, NameRemovalReport>(
     .delete, "/names", input: .json { try $0.check() }, output: .json,
     summary: "Removes this host's matching DNS records. Returns their count as `removed`.")
 
@@ -16,7 +16,7 @@ extension API {
     .get, "/names/{name}", input: .path, output: .json,
     summary: "Returns the addresses of a name, or the name of an address.")
 
-  package static let balance = APIRequest<BalanceRequest, BalanceRequest>(
+  package static let balance = APIRequest<DNSBalanceRequest, DNSBalanceRequest>(
     .post, "/balancing", input: .json { try $0.check() }, output: .json,
     summary: "Sets how a name is balanced, with `weights` by address. Returns the request.")
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 /// A port's packet I/O mechanism.
-package enum ProgramMode: String, Codable, Sendable {
+package enum PortIOMode: String, Codable, Sendable {
   /// AF_XDP, with the XDP program running in the NIC driver.
   case native
   /// AF_XDP in the slower generic mode, for drivers without XDP support.
@@ -33,7 +33,7 @@ package struct PortReport: Codable, Sendable, Equatable {
   /// The interface that the port's sockets are bound to.
   package var interface: String
   package var kind: Kind
-  package var mode: ProgramMode
+  package var mode: PortIOMode
   /// Why `mode` was selected: the self-test's result, or why the test was skipped.
   package var reason: String
   package var zeroCopy: Bool
@@ -51,7 +51,7 @@ package struct PortReport: Codable, Sendable, Equatable {
   package var pod: String?
 
   package init(
-    index: UInt32, interface: String, kind: Kind, mode: ProgramMode, reason: String = "",
+    index: UInt32, interface: String, kind: Kind, mode: PortIOMode, reason: String = "",
     zeroCopy: Bool = false, queues: UInt32 = 1, receivedFrames: UInt64 = 0,
     receivedBytes: UInt64 = 0, sentFrames: UInt64 = 0, sentBytes: UInt64 = 0,
     kernelDrops: KernelDropReport = KernelDropReport(), faults: FaultInjectionReport? = nil

@@ -23,7 +23,7 @@ extension API {
   package static let trace = APIRequest<TraceRequest, TraceReport>(
     .post, "/trace", input: .json { _ = try $0.validated() }, output: .json, traits: [.cancellable],
     summary: "Traces the next frames, as `weft trace --json` does. One trace runs at a time.",
-    waitTime: { .seconds(min(max($0.seconds ?? TraceRequest.secondsUsual, 0), 60)) })
+    waitTime: { .seconds(min(max($0.seconds ?? TraceRequest.defaultSeconds, 0), 60)) })
 
   package static let liveness = APIRequest<Void, String>(
     .get, "/livez", input: .empty, output: .text, traits: [.readOnly],

@@ -15,7 +15,7 @@ package struct StatusReport: Codable, Sendable, Equatable {
   package var workers: [WorkerReport]
   package var ports: [PortReport]
   /// All configured VXLAN endpoints.
-  package var endpoints: [EndpointReport]
+  package var endpoints: [VTEPReport]
   package var macs: MACCountReport
   /// Nil from older daemons.
   package var tables: TableReport?
@@ -35,18 +35,18 @@ package struct StatusReport: Codable, Sendable, Equatable {
   /// Whether Docker integration is enabled; nil from older daemons.
   package var docker: Bool?
   package var losses: ResourceLossReport
-  package var frames: FrameReport
+  package var frames: FrameAccountingReport
   /// All drop reasons, including those with a zero count.
   package var drops: [DropReport]
 
   package init(
     version: String = Version.text, hostName: String, uptimeSeconds: UInt64,
     problems: [String] = [], underlay: UnderlayReport, overlayMTU: UInt32,
-    workers: [WorkerReport], ports: [PortReport], endpoints: [EndpointReport],
+    workers: [WorkerReport], ports: [PortReport], endpoints: [VTEPReport],
     macs: MACCountReport, budget: MemoryBudgetReport, mesh: MeshSummaryReport? = nil,
     allocation: AllocationReport? = nil, names: DNSStatusReport? = nil,
     losses: ResourceLossReport = ResourceLossReport(),
-    frames: FrameReport, drops: [DropReport]
+    frames: FrameAccountingReport, drops: [DropReport]
   ) {
     self.version = version
     self.hostName = hostName

@@ -10,13 +10,13 @@ package struct TraceRequest: StrictRequest {
   package var port: String?
   /// Filters by source or destination MAC address.
   package var mac: MACAddress?
-  /// The trace timeout; nil for `secondsUsual`.
+  /// The trace timeout; nil for `defaultSeconds`.
   package var seconds: Int?
 
   package static let countRange = 1...1000
   package static let secondsRange = 1...60
   /// The default trace timeout.
-  package static let secondsUsual = 10
+  package static let defaultSeconds = 10
 
   package init(
     count: Int, port: String? = nil, mac: MACAddress? = nil, seconds: Int? = nil
@@ -81,7 +81,7 @@ extension TraceRequest {
       throw RequestError(
         "\(mac) is not a unicast MAC address", field: "mac", accepted: Self.accepted("mac"))
     }
-    let seconds = seconds ?? Self.secondsUsual
+    let seconds = seconds ?? Self.defaultSeconds
     guard Self.secondsRange.contains(seconds) else {
       throw RequestError(
         "a trace cannot last \(seconds) s", field: "seconds", accepted: Self.accepted("seconds"))

@@ -34,7 +34,7 @@ package struct UnderlayReport: Codable, Sendable, Equatable {
   /// Why UDP sockets are used; empty with AF_XDP.
   package var methodReason: String
   /// How the XDP program is attached; nil if there is none.
-  package var mode: ProgramMode?
+  package var mode: PortIOMode?
   /// Why a faster `mode` is not used; may be empty.
   package var reason: String
   package var zeroCopy: Bool
@@ -48,7 +48,7 @@ package struct UnderlayReport: Codable, Sendable, Equatable {
   package var state: State
 
   package init(
-    interface: String?, method: Method = .xdp, methodReason: String = "", mode: ProgramMode?,
+    interface: String?, method: Method = .xdp, methodReason: String = "", mode: PortIOMode?,
     reason: String = "", zeroCopy: Bool = false, mtu: UInt32, addresses: [IPv4Prefix],
     vxlanPort: UInt16, state: State
   ) {
@@ -74,7 +74,7 @@ package struct UnderlayReport: Codable, Sendable, Equatable {
 }
 
 /// One configured VXLAN endpoint and whether frames can reach it.
-package struct EndpointReport: Codable, Sendable, Equatable {
+package struct VTEPReport: Codable, Sendable, Equatable {
   /// Whether route and next hop are known.
   package enum State: String, Codable, Sendable {
     /// The outer headers are complete and frames can be sent.

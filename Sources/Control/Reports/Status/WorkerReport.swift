@@ -32,12 +32,12 @@ package struct WorkerReport: Codable, Sendable, Equatable {
   package var framesFree: UInt64
   /// The total number of frame buffers.
   package var framesTotal: UInt64
-  package var frames: FrameReport
+  package var frames: FrameAccountingReport
 
   package init(
     index: UInt32, core: UInt32, idle: Idle, state: State, breaths: UInt64, idleBreaths: UInt64,
     loadPercent: Double, framesFree: UInt64, framesTotal: UInt64,
-    frames: FrameReport = FrameReport()
+    frames: FrameAccountingReport = FrameAccountingReport()
   ) {
     self.index = index
     self.core = core
@@ -64,7 +64,7 @@ package struct WorkerReport: Codable, Sendable, Equatable {
 ///
 ///     received + generated + copied + takenOver
 ///       == sent + punted + dropped + merged + held + handedOver
-package struct FrameReport: Codable, Sendable, Equatable {
+package struct FrameAccountingReport: Codable, Sendable, Equatable {
   package var received: UInt64
   /// Frames originated by the daemon.
   package var generated: UInt64

@@ -130,9 +130,9 @@ public final class ConnectionTracker {
       of: filters, at: occupants.mapValues(\.mac), usable, version: table.version)
     guard let copy = next else { return }
     (sweeper.pinned, terms.prefix) = (pinned, image.prefix)
-    enterRunning(in: table)
+    insertExistingConnections(in: table)
     writer.setFilter((copy, memory))
-    (terms.seed, terms.version, isPending) = (table.seed, table.version, image.isMakeshift)
+    (terms.seed, terms.version, isPending) = (table.seed, table.version, image.isFallback)
     if usable.count < frontends.count { isPending = true }
     (terms.ports, terms.targets) = (Set(filters.keys), image.targets.keys)
   }
@@ -181,7 +181,7 @@ public final class ConnectionTracker {
     running[port] = connections
   }
 
-  private func enterRunning(in table: ConntrackTable) {
+  private func insertExistingConnections(in table: ConntrackTable) {
     typealias Flag = ConntrackEntry.Flag
     for (port, connections) in running {
       let own: Set<IPv4Address> = Set(occupants[port]?.addresses.map(\.address) ?? [])

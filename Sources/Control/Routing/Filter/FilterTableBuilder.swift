@@ -37,7 +37,7 @@ struct FilterTableBuilder {
   /// Frontends and return paths.
   private(set) var targets = FrontendTableBuilder()
   /// Whether the last image is a deny-all fallback after an allocation failure.
-  private(set) var isMakeshift: Bool = false
+  private(set) var isFallback: Bool = false
 
   private var classifiers: [[RuleGroup]: [UInt64]] = [:]
   /// The filters of the last complete image.
@@ -60,7 +60,7 @@ struct FilterTableBuilder {
     targets.track(wanted, returnPaths, at: start, room: maglevWordCountMax)
     var next: FilterTableBuilder = self
     if let memory = next.write(filters, stations, version) {
-      (next.written, next.isMakeshift) = (filters, false)
+      (next.written, next.isFallback) = (filters, false)
       self = next
       return memory
     }
@@ -69,7 +69,7 @@ struct FilterTableBuilder {
     let closed = filters.mapValues {
       PortFilter(sharing: $0.ingress.isEmpty ? [] : refusal, $0.egress.isEmpty ? [] : refusal)
     }
-    (written, isMakeshift) = ([:], true)
+    (written, isFallback) = ([:], true)
     if let memory = write(closed, stations, version) { return memory }
     targets = FrontendTableBuilder()
     targets.track([], returnPaths, at: start, room: 0)
@@ -78,7 +78,7 @@ struct FilterTableBuilder {
 
   /// Drops the cached state once no image is in use.
   mutating func clear() {
-    (classifiers, written, targets, isMakeshift) = ([:], [:], FrontendTableBuilder(), false)
+    (classifiers, written, targets, isFallback) = ([:], [:], FrontendTableBuilder(), false)
   }
 
   private static func portCount(for filters: [PortIndex: PortFilter]) -> Int {
@@ -115,7 +115,7 @@ struct FilterTableBuilder {
       place += piece.count
     }
     // Vary the round-robin start, or frequent rebuilds would favour the first replica.
-    for place in targets.turnPlaces { words[place] = version }
+    for place in targets.roundRobinOffsets { words[place] = version }
     return memory
   }
 
@@ -201,6 +201,6 @@ extension ConnectionTracker {
         + "necessary when replicas change, because Maglev tables are limited to "
         + "\(image.maglevWordCountMax >> 17) MiB in total; remove services or use round-robin"
     }
-    return [image.isMakeshift ? closed : nil, plain].compactMap(\.self)
+    return [image.isFallback ? closed : nil, plain].compactMap(\.self)
   }
 }

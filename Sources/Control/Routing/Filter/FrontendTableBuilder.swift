@@ -28,7 +28,9 @@ struct FrontendTableBuilder {
   private var unusedCount: Int = 0
 
   /// The offsets of the frontends' round-robin counters.
-  var turnPlaces: [Int] { frontends.keys.compactMap { places[$0].map { $0.lowerBound + 2 } } }
+  var roundRobinOffsets: [Int] {
+    frontends.keys.compactMap { places[$0].map { $0.lowerBound + 2 } }
+  }
 
   /// Updates the section, located at `start`, to these frontends and paths. Maglev tables may use
   /// `room` words.

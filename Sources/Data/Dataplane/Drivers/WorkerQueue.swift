@@ -81,8 +81,8 @@ struct FlushResult: BitwiseCopyable {
   /// Frames dropped after the queue had accepted them.
   var droppedCount: UInt64 = 0
   /// Whether work is pending that no descriptor will signal, so that the worker must not sleep.
-  var isOwing: Bool = false
-  /// Whether the next iteration must flush again. Always set if `isOwing` is.
+  var hasPendingWork: Bool = false
+  /// Whether the next iteration must flush again. Always set if `hasPendingWork` is.
   var isUnfinished: Bool = false
 }
 

@@ -6,7 +6,7 @@ internal import Telemetry
 /// Drops, truncates, corrupts, duplicates and reorders a queue's frames before the first stage.
 ///
 /// Because of duplicates, one input batch can yield several output batches. A reordered frame is
-/// held until one to eight later frames have passed, or for `quietBreathsMax` idle iterations. At
+/// held until one to eight later frames have passed, or for `idleIterationsMax` idle iterations. At
 /// most eight frames are delayed at once, so at most 16 are held including due frames and a
 /// duplicate.
 struct FaultInjector: BitwiseCopyable {
@@ -17,7 +17,7 @@ struct FaultInjector: BitwiseCopyable {
   }
 
   private var settings: FaultSettings
-  private var random: FaultGenerator
+  private var random: FaultRandomGenerator
   private var arrived = [64 of Frame](repeating: Frame(address: 0, length: 0))
   private var arrivedCount = 0
   /// The index of the next unprocessed frame in `arrived`.
@@ -29,13 +29,13 @@ struct FaultInjector: BitwiseCopyable {
   private var quietPolls = 0
 
   /// The maximum reordering distance in frames.
-  static var overtakersMax: UInt32 { 8 }
+  static var reorderDistanceMax: UInt32 { 8 }
   /// Idle iterations after which held frames are released.
-  static var quietBreathsMax: Int { 256 }
+  static var idleIterationsMax: Int { 256 }
 
   init(_ settings: FaultSettings) {
     self.settings = settings
-    random = FaultGenerator(seed: settings.seed)
+    random = FaultRandomGenerator(seed: settings.seed)
   }
 
   /// Whether faults are disabled and no frames are held.
@@ -44,7 +44,7 @@ struct FaultInjector: BitwiseCopyable {
   /// Applies new settings and reseeds the generator. Held frames are kept.
   mutating func change(to settings: FaultSettings) {
     self.settings = settings
-    random = FaultGenerator(seed: settings.seed)
+    random = FaultRandomGenerator(seed: settings.seed)
   }
 
   /// Takes all frames out of a batch, which may be empty.
@@ -54,7 +54,7 @@ struct FaultInjector: BitwiseCopyable {
     next = 0
     batch.count = 0
     quietPolls = arrivedCount == 0 ? quietPolls &+ 1 : 0
-    guard quietPolls >= FaultInjector.quietBreathsMax || settings.isNone else { return }
+    guard quietPolls >= FaultInjector.idleIterationsMax || settings.isNone else { return }
     for index in 0..<heldCount { waiting[index].arrivals = 0 }
   }
 
@@ -96,7 +96,7 @@ struct FaultInjector: BitwiseCopyable {
     if random.happens(settings.corruption) { corrupt(frame, &memory) }
     if random.happens(settings.duplication) { duplicate(frame, &memory, counters) }
     if random.happens(settings.reordering) {
-      hold(frame, for: 1 &+ random.number(below: FaultInjector.overtakersMax))
+      hold(frame, for: 1 &+ random.number(below: FaultInjector.reorderDistanceMax))
     } else {
       batch.append(frame)
     }
@@ -148,7 +148,7 @@ struct FaultInjector: BitwiseCopyable {
 }
 
 /// A deterministic SplitMix64 generator for reproducible faults.
-struct FaultGenerator: BitwiseCopyable {
+struct FaultRandomGenerator: BitwiseCopyable {
   private var state: UInt64
 
   init(seed: UInt64) { state = seed }

@@ -14,7 +14,8 @@ extension Conntrack {
     if type == 0x0806 { return direction == .egress ? answerARP(frame, &memory) : nil }
     guard type == 0x0800, let ends = FlowTuple(memory.bytes(of: frame), at: EthernetHeader.length)
     else {
-      return type == 0x86DD ? passIPv6(frame, &memory, isFlooded: isFlooded) : evaluateAlone(nil)
+      return type == 0x86DD
+        ? passIPv6(frame, &memory, isFlooded: isFlooded) : evaluateStateless(nil)
     }
     let codepoint: UInt8 = memory.bytes(of: frame)[ends.start &+ 1] >> 2
     return pass(frame, ends, codepoint: codepoint, &memory, isFlooded: isFlooded)
@@ -29,12 +30,12 @@ extension Conntrack {
     let receiver = memory.bytes(of: frame).loadMACAddress(at: 0)
     let key = key(from: ends.source, to: ends.destination, ends.transport)
     // Keys do not include the port, so a lookup would find another container's entry.
-    if isFlooded, !receiver.isMulticast, tables.isBystander(port, of: receiver) {
-      return evaluateAlone(ends.isLater ? nil : key)
+    if isFlooded, !receiver.isMulticast, tables.belongsToOtherMAC(port, of: receiver) {
+      return evaluateStateless(ends.isLater ? nil : key)
     }
     if ends.isLater {
       guard let first = connections.find(fragmentKey(of: ends), direction) else {
-        return receiver == FilterTables.frontendMAC ? .drop(.noReplica) : evaluateAlone(nil)
+        return receiver == FilterTables.frontendMAC ? .drop(.noReplica) : evaluateStateless(nil)
       }
       if !ends.hasMore, !isFlooded { connections.remove(first) }
       return translate(frame, ends, by: first, &memory)
@@ -43,7 +44,7 @@ extension Conntrack {
 
     let isNoEcho = ends.isICMP && key.ports >> 32 == 0
     guard !receiver.isMulticast, !isNoEcho || receiver == FilterTables.frontendMAC else {
-      let verdict = evaluateAlone(key)
+      let verdict = evaluateStateless(key)
       if verdict == nil, ends.hasMore, tables.isFiltered(port) { expectFragments(ends, as: nil) }
       return verdict
     }
@@ -64,7 +65,7 @@ extension Conntrack {
   }
 
   /// Evaluates the policy statelessly, for a packet without a connection.
-  func evaluateAlone(_ key: ConnectionKey?) -> Verdict? {
+  func evaluateStateless(_ key: ConnectionKey?) -> Verdict? {
     let rule = tables.refusal(of: key, direction, at: port)
     return rule == 0 ? nil : .refuse(by: rule)
   }

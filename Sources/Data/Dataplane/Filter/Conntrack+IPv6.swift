@@ -13,12 +13,12 @@ extension Conntrack {
     let start: Int = EthernetHeader.length
     guard let prefix: ClusterPrefix = tables.prefix,
       let packet = IPv6HeaderChain(memory.bytes(of: frame), at: start)
-    else { return evaluateAlone(nil) }
+    else { return evaluateStateless(nil) }
     if let message = NDPMessage(packet, in: memory.bytes(of: frame)) {
       return direction == .egress ? answer(message, in: packet, frame, prefix, &memory) : nil
     }
     guard var ends = ends(of: packet, in: memory.bytes(of: frame), at: start, prefix) else {
-      return evaluateAlone(nil)
+      return evaluateStateless(nil)
     }
     let codepoint = UInt8(memory.bytes(of: frame).loadUInt16(at: start) >> 6 & 63)
     let key: ConnectionKey = key(from: ends.source, to: ends.destination, ends.transport)

@@ -162,7 +162,7 @@ struct FilterStage: ~Copyable {
     var beginning = [128 of UInt8](repeating: 0)
     var bytes = beginning.mutableSpan
     let length = io.memory.read(frame, from: 0, into: &bytes)
-    guard var answer = io.memory.takeChain(length: 128) else { return }
+    guard var answer = io.memory.allocateFrame(length: 128) else { return }
     var target = io.memory.mutableBytes(at: answer.address, length: 128)
     let written = writePortUnreachable(
       to: beginning.span.extracting(first: length), frameLength: Int(frame.length), into: &target)

@@ -83,12 +83,12 @@ struct HandoffRings: ~Copyable {
 
   /// Announces to all senders that this worker will sleep. Returns false if frames are pending.
   mutating func enterSleep() -> Bool {
-    var mayFall = true
+    var maySleep = true
     for place in 0..<peerCount {
       let receiver = unsafe receivers + place
-      if unsafe !receiver.pointee.enterSleep() { mayFall = false }
+      if unsafe !receiver.pointee.enterSleep() { maySleep = false }
     }
-    return mayFall
+    return maySleep
   }
 
   func wakeUp() {

@@ -86,7 +86,7 @@ struct HandoffReceiver: ~Copyable {
   /// All entries of a frame are published together.
   mutating func next(into memory: inout FrameMemory) -> HandoffFrame? {
     guard let entry = ring.next() else { return nil }
-    let frame = memory.takeChain(length: Int(entry.length))
+    let frame = memory.allocateFrame(length: Int(entry.length))
     for index in 0..<Int(entry.chunkCount) {
       if index > 0 { _ = ring.next() }
       let place = Int(taken & (HandoffMemory.capacity &- 1))

@@ -28,7 +28,7 @@ struct TrafficMonitor: ~Copyable {
   /// A bitmap of the rows that hold valid inner frames.
   private var openRows: UInt64 = 0
   /// A bitmap of the rows with a parsed flow.
-  private var sightedRows: UInt64 = 0
+  private var flowRows: UInt64 = 0
   private var sightings: [64 of cwatch_sighting] = .init(repeating: cwatch_sighting())
   /// A bitmap of the rows with a pending capture record.
   private(set) var capturedRows: UInt64 = 0
@@ -50,7 +50,7 @@ struct TrafficMonitor: ~Copyable {
   mutating func begin(_ batch: borrowing Batch, at port: PortIndex, segments: TransmitCounts? = nil)
   {
     (self.port, self.segments) = (port, segments)
-    (openRows, sightedRows, capturedRows) = (0, 0, 0)
+    (openRows, flowRows, capturedRows) = (0, 0, 0)
     guard isCapturing else { return }
     for row in batch.rows {
       received[row] = batch.frames[row]
@@ -67,7 +67,7 @@ struct TrafficMonitor: ~Copyable {
       if hasFlows, verdict == .undecided,
         MonitorHandles.parseFlow(memory.bytes(of: frame), &sightings[row])
       {
-        sightedRows |= 1 << UInt64(row)
+        flowRows |= 1 << UInt64(row)
         sightings[row].service = 0
         sightings[row].from = batch.origins[row]
         sightings[row].frames = UInt32(truncatingIfNeeded: segments?.count ?? 1)
@@ -85,7 +85,7 @@ struct TrafficMonitor: ~Copyable {
 
   /// Updates the flows after service translation.
   mutating func recordTranslations(_ batch: borrowing Batch, memory: borrowing FrameMemory) {
-    for row in batch.rows where sightedRows & (1 << UInt64(row)) != 0 {
+    for row in batch.rows where flowRows & (1 << UInt64(row)) != 0 {
       let asked: UInt64 = sightings[row].destination
       sightings[row].service_prefix = sightings[row].destination_prefix
       _ = MonitorHandles.parseFlow(memory.bytes(of: batch.frames[row]), &sightings[row])
@@ -103,7 +103,7 @@ struct TrafficMonitor: ~Copyable {
       let receiver: Location? = Self.receiver(of: frame, verdict, memory, snapshot)
       sightings[row].to = receiver?.bits ?? .max
       // A frame flooded by another host may have no recipient here.
-      if verdict.isFlood, origin.isEndpoint { sightedRows &= ~(1 << UInt64(row)) }
+      if verdict.isFlood, origin.isEndpoint { flowRows &= ~(1 << UInt64(row)) }
       guard isCapturing else { continue }
       if verdict.isFlood { captureFlood(frame, verdict, from: origin, memory, snapshot) }
       guard let receiver else { continue }
@@ -126,10 +126,10 @@ struct TrafficMonitor: ~Copyable {
 
   /// Records the final verdicts in flows and captures.
   mutating func recordVerdicts(_ batch: borrowing Batch) {
-    for row in batch.rows where (sightedRows | capturedRows) & (1 << UInt64(row)) != 0 {
+    for row in batch.rows where (flowRows | capturedRows) & (1 << UInt64(row)) != 0 {
       let drop: DropCause? = batch.verdicts[row].reasonAndRule
       if let drop { record(drop, of: row) }
-      guard sightedRows & (1 << UInt64(row)) != 0 else { continue }
+      guard flowRows & (1 << UInt64(row)) != 0 else { continue }
       sightings[row].drop = drop?.word ?? 0
       handles.record(&sightings[row])
     }
@@ -189,7 +189,9 @@ struct TrafficMonitor: ~Copyable {
       guard Location(port) != origin, handles.wants(Location(port), isLeaving: true) else {
         continue
       }
-      if snapshot.hasGuards, !IsolateStage.reaches(port, frame, from: origin, memory, snapshot) {
+      if snapshot.hasIsolatedPorts,
+        !IsolateStage.reaches(port, frame, from: origin, memory, snapshot)
+      {
         continue
       }
       recordDeparture(of: frame, to: Location(port), memory: memory)

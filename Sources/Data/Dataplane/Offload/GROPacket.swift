@@ -81,7 +81,7 @@ struct GROPacket {
       } else if let segments = join(&decrypt) {
         next &+= segments.run.count
         return segments
-      } else if let copy = io.memory.takeChain(length: records(of: next).count) {
+      } else if let copy = io.memory.allocateFrame(length: records(of: next).count) {
         io.memory.scatter(buffer.bytes(records(of: next)), into: copy, at: 0)
         unpack.append(DecryptedDatagram(records: copy, link: link, sender: sender))
       } else {
@@ -99,7 +99,7 @@ struct GROPacket {
     (batch.count, batch.relayCount) = (0, 0)
     let (run, start): (CoalescedSegments, Int) = (segments.run, segments.start)
     let (header, buffer): (Int, BorrowedBuffer) = (run.layout.headerLength, borrowed.buffer)
-    guard let packet = io.memory.takeChain(length: header &+ run.dataLength) else {
+    guard let packet = io.memory.allocateFrame(length: header &+ run.dataLength) else {
       return io.counters.add(run.count, dropped: .noFrameForCopy)
     }
     // The stages load whole words, possibly past the headers.
@@ -150,7 +150,7 @@ struct GROPacket {
     let (records, buffer): (Range<Int>, BorrowedBuffer) = (records(of: number), borrowed.buffer)
     let frame: Range<Int> = (records.lowerBound &+ SleeveRecordHeader.length)..<records.upperBound
     guard let fields = SleeveRecordFields(beginning: buffer.bytes(records)),
-      fields.destination == SleeveRecordFields.unfinishedDestination,
+      fields.destination == SleeveRecordFields.partialChecksumDestination,
       Int(fields.frameLength) == frame.count
     else { return nil }
     return (frame, fields.source)

@@ -48,7 +48,7 @@ struct GSOMetadata: BitwiseCopyable {
 
   /// Whether the packet may pass the pipeline unsegmented. Larger ones are segmented one batch per
   /// poll, for fairness.
-  var mayStayWhole: Bool { 2...128 ~= segmentCount }
+  var canSkipSegmentation: Bool { 2...128 ~= segmentCount }
 
   /// The frame length of the longest segment.
   var frameLengthMax: Int { layout.headerLength &+ min(segmentSize, dataLength) }
@@ -90,7 +90,7 @@ extension FrameMemory {
     _ number: Int, of packet: Frame, _ offload: GSOMetadata, isSummed: Bool = true
   ) -> Frame? {
     let (header, data) = (offload.layout.headerLength, offload.data(of: number))
-    guard let frame = takeChain(length: header &+ data.count) else { return nil }
+    guard let frame = allocateFrame(length: header &+ data.count) else { return nil }
     copyBytes(of: packet, from: 0, count: header, into: frame, at: 0)
     if let borrowed = offload.borrowed {
       let buffer: BorrowedBuffer = borrowed.buffer
@@ -108,7 +108,7 @@ extension FrameMemory {
     _ number: Int, of packet: Span<UInt8>, _ offload: GSOMetadata, isSummed: Bool
   ) -> Frame? {
     let (header, data) = (offload.layout.headerLength, offload.data(of: number))
-    guard let frame = takeChain(length: header &+ data.count) else { return nil }
+    guard let frame = allocateFrame(length: header &+ data.count) else { return nil }
     scatter(packet.extracting(first: header), into: frame, at: 0)
     scatter(packet.extracting(droppingFirst: header).extracting(data), into: frame, at: header)
     finish(frame, as: number, offload, isSummed: isSummed)
@@ -130,11 +130,11 @@ extension FrameMemory {
 
   /// Stores the pseudo-header sum for checksum offload. It is recomputed because NAT may have
   /// changed the addresses.
-  mutating func leaveChecksum(of packet: Frame, _ offload: GSOMetadata) {
+  mutating func prepareChecksumOffload(of packet: Frame, _ offload: GSOMetadata) {
     let layout = offload.layout
     var head = mutableBytes(at: packet.address, length: layout.headerLength)
     let pseudo = layout.pseudoSum(head.span, dataLength: offload.dataLength)
-    head.store(InternetChecksum.fold(pseudo), at: layout.checksumPlace)
+    head.store(InternetChecksum.fold(pseudo), at: layout.checksumOffset)
   }
 
   /// Adjusts the copied headers and the checksum for segment `number`.
@@ -147,7 +147,7 @@ extension FrameMemory {
     let covered = layout.transport..<Int(frame.length)
     let checksum: UInt16 = isSummed ? finishedChecksum(of: sum(of: frame, covered)) : 0
     var field = mutableBytes(at: frame.address, length: layout.headerLength)
-    field.store(checksum, at: layout.checksumPlace)
+    field.store(checksum, at: layout.checksumOffset)
   }
 }
 

@@ -54,7 +54,7 @@ extension EncryptStage {
     _ io: inout FrameIO, snapshot: ForwardingSnapshot
   ) {
     let length: Int = FrameKey.Layout.sleeveTextOffset &+ record.count
-    guard let frame = io.memory.takeChain(length: hop.outerLength &+ length) else {
+    guard let frame = io.memory.allocateFrame(length: hop.outerLength &+ length) else {
       return io.counters.add(1, dropped: .noFrameForCopy)
     }
     var header = io.memory.mutableBytes(at: frame.address, length: hop.outerLength)
@@ -106,7 +106,7 @@ private struct SleeveSegmenter {
     var buffer: BorrowedBuffer = borrowed.buffer
     var header = buffer.mutableBytes(start..<frameStart)
     SleeveRecordFields(
-      source: source, destination: destination ?? SleeveRecordFields.unfinishedDestination,
+      source: source, destination: destination ?? SleeveRecordFields.partialChecksumDestination,
       frameLength: UInt16(truncatingIfNeeded: data.upperBound &- frameStart)
     ).encode(into: &header)
     var head = buffer.mutableBytes(frameStart..<data.lowerBound)
@@ -115,7 +115,7 @@ private struct SleeveSegmenter {
     if case .some = destination {
       var covered = buffer.mutableBytes((frameStart &+ layout.transport)..<data.upperBound)
       let checksum: UInt16 = finishedChecksum(of: longSum(covered.span))
-      covered.store(checksum, at: layout.checksumPlace &- layout.transport)
+      covered.store(checksum, at: layout.checksumOffset &- layout.transport)
     }
     return start..<data.upperBound
   }

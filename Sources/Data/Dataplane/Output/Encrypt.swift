@@ -173,7 +173,7 @@ struct EncryptStage: ~Copyable {
     io.scratch.writeESP(
       around: Int(frame.length), record, sourcePort: sourcePort, source: source.shortID)
     io.memory.give(frame)
-    guard let packet = io.memory.takeChain(length: length) else {
+    guard let packet = io.memory.allocateFrame(length: length) else {
       return io.counters.add(1, dropped: .noFrameForCopy)
     }
     guard

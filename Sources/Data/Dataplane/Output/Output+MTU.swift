@@ -25,7 +25,7 @@ extension OutputStage {
   ///
   /// The frame has no outer headers. `limit` is the maximum length including the Ethernet header.
   @inline(never)
-  mutating func answerTooLong(
+  mutating func handleOversized(
     _ frame: Frame, _ ingress: Ingress, isFlood: Bool, to receiver: Location, limit: Int,
     _ io: inout FrameIO, snapshot: ForwardingSnapshot
   ) {
@@ -182,9 +182,9 @@ extension OutputStage {
     let length = io.memory.read(frame, from: 0, into: &bytes)
     let mtu = limit &- InnerPacket.untaggedOffset
     let room = min(room, tooBigAnswerLengthMax)
-    guard room > 0, var answer = io.memory.takeChain(length: room) else { return nil }
+    guard room > 0, var answer = io.memory.allocateFrame(length: room) else { return nil }
     var target = io.memory.mutableBytes(at: answer.address, length: room)
-    let written = writeTooBigAnswer(
+    let written = writePacketTooBig(
       to: beginning.span.extracting(first: length), frameLength: Int(frame.length), mtu: mtu,
       into: &target)
     guard let written else {
@@ -234,7 +234,7 @@ extension FrameMemory {
   mutating func fragment(
     _ plan: borrowing IPv4Fragmentation, _ piece: Int, of frame: Frame
   ) -> Frame? {
-    guard let fragment = takeChain(length: plan.length(of: piece)) else { return nil }
+    guard let fragment = allocateFrame(length: plan.length(of: piece)) else { return nil }
     var header = mutableBytes(at: fragment.address, length: plan.headerLength)
     plan.writeHeader(of: piece, into: &header)
     let payload = plan.payload(of: piece)

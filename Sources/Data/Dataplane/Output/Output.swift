@@ -137,7 +137,7 @@ struct OutputStage: ~Copyable {
     let limit = io.ports.frameLengthMax(of: slot)
     // Frames for the underlay are already encapsulated.
     guard frame.length <= limit || io.ports.isUnderlay(slot) else {
-      return answerTooLong(
+      return handleOversized(
         frame, ingress, isFlood: isFlood, to: Location(port), limit: Int(limit), &io,
         snapshot: snapshot)
     }
@@ -160,7 +160,7 @@ struct OutputStage: ~Copyable {
     }
     let record: EndpointRecord = snapshot.endpoints[Int(endpoint.number)]
     let isPeer: Bool = record.name != PeerName.unknown.bits || record.shortID != PeerEntry.nobody
-    answerTooLong(
+    handleOversized(
       frame, ingress, isFlood: false, to: isPeer ? Location(peer: endpoint) : Location(endpoint),
       limit: Int(record.frameLengthMax), &io, snapshot: snapshot)
   }
@@ -231,13 +231,15 @@ struct OutputStage: ~Copyable {
     _ frame: Frame, _ ingress: Ingress, _ io: inout FrameIO, snapshot: ForwardingSnapshot
   ) {
     let origin: Location = ingress.origin
-    let hasGuards = snapshot.hasGuards
+    let hasIsolatedPorts = snapshot.hasIsolatedPorts
     var waiting: Location?
     let floodPorts = snapshot.floodPorts
     for index in 0..<floodPorts.count {
       let next = Location(PortIndex(floodPorts[index]))
       guard next != origin else { continue }
-      if hasGuards, !IsolateStage.reaches(next.port, frame, from: origin, io.memory, snapshot) {
+      if hasIsolatedPorts,
+        !IsolateStage.reaches(next.port, frame, from: origin, io.memory, snapshot)
+      {
         continue
       }
       if let receiver = waiting {
@@ -367,7 +369,7 @@ struct OutputStage: ~Copyable {
       pack(frame, for: endpoint, from: source, &io, snapshot: snapshot)
     } else {
       let record = snapshot.endpoints[Int(receiver.endpoint.number)]
-      answerTooLong(
+      handleOversized(
         frame, ingress, isFlood: true, to: receiver, limit: Int(record.frameLengthMax), &io,
         snapshot: snapshot)
     }

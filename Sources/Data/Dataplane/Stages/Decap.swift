@@ -63,7 +63,7 @@ public enum DecapStage {
   @inline(__always)
   private static func plain(_ frame: Frame, in memory: borrowing FrameMemory) -> ParsedVXLAN? {
     let least = UInt32(VXLANTemplate.length + EthernetHeader.length)
-    guard frame.length &- least <= Frame.surelyWholeLengthMax &- least,
+    guard frame.length &- least <= Frame.singleBufferLengthMax &- least,
       !isMarked(frame, in: memory)
     else { return nil }
     return ParsedVXLAN(
@@ -78,7 +78,7 @@ public enum DecapStage {
   ) {
     guard !memory.isIPv6(batch.frames[row]) else { return openIPv6(&batch, row, memory, overlays) }
     recordMark(&batch, row, memory)
-    guard !enterPlainSecurity(&batch, row, memory), !enterSleeve(&batch, row, memory, overlays)
+    guard !enterPlainESP(&batch, row, memory), !enterSleeve(&batch, row, memory, overlays)
     else { return }
     let opening: VXLANParseResult = parseVXLAN(batch.frames[row], in: memory)
     if case .rejected(.notUDP) = opening {
@@ -270,7 +270,8 @@ public enum DecapStage {
       snapshot.shortID != PeerEntry.nobody,
       opened.network.destination.number == snapshot.shortID,
       let sender = snapshot.peer(opened.network.source),
-      let link = snapshot.linkByVXLAN(to: EndpointIndex(sender.endpoint)), link.record.takesClear
+      let link = snapshot.linkByVXLAN(to: EndpointIndex(sender.endpoint)),
+      link.record.acceptsUnencrypted
     else { return .drop(.endpointUnknown) }
     batch.origins[row] = Location(peer: EndpointIndex(sender.endpoint)).bits
     return .undecided
@@ -295,7 +296,7 @@ public enum DecapStage {
 
   /// Fast path for valid ESP without IP options. Returns false for anything else.
   @inline(__always)
-  static func enterPlainSecurity(
+  static func enterPlainESP(
     _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory
   ) -> Bool {
     let frame = batch.frames[row]

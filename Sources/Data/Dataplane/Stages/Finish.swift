@@ -12,16 +12,16 @@ internal import Wire
 /// This is rare, so the stage samples: every TCP SYN, the first frame after an idle iteration, and
 /// a few thousand frames per second under load. After a hit it checks all frames until none has
 /// been found for a long time.
-struct FinishStage {
+struct ChecksumStage {
   /// The remaining number of batches in which every frame is checked.
   private var unfinishedTimeout: UInt32 = 0
   /// Whether an idle iteration has occurred since the last check.
-  var isRested: Bool = true
+  var wasIdle: Bool = true
 
   /// Completes checksums and clamps the MSS of overlay frames. Runs after the lookup stage.
   @inline(__always)
   mutating func process(_ batch: inout Batch, _ io: inout FrameIO, iterationNumber: UInt32) {
-    if isRested || unfinishedTimeout > 0 || iterationNumber & Self.checksumMask == 0 {
+    if wasIdle || unfinishedTimeout > 0 || iterationNumber & Self.checksumMask == 0 {
       inspectChecksums(&batch, &io)
     }
     for row in batch.rows
@@ -36,7 +36,7 @@ struct FinishStage {
 
   @inline(never)
   private mutating func inspectChecksums(_ batch: inout Batch, _ io: inout FrameIO) {
-    isRested = false
+    wasIdle = false
     if unfinishedTimeout > 0 || io.memory.mayBePartial(batch.frames[0]) {
       finishAll(&batch, &io)
     }
@@ -105,7 +105,7 @@ extension FrameMemory {
 
   /// Returns the Internet checksum sum of `range`, which must start in the first buffer.
   func sum(of frame: Frame, _ range: Range<Int>) -> UInt64 {
-    var piece = firstPiece(of: frame)
+    var piece = firstBuffer(of: frame)
     var skipped = UInt32(truncatingIfNeeded: range.lowerBound)
     var left = UInt32(truncatingIfNeeded: range.count)
     var sum: UInt64 = 0

@@ -30,7 +30,7 @@ struct HeartbeatStage: ~Copyable {
   private static var ordersMax: Int { 256 }
 
   @inline(__always)
-  mutating func hasOrders() -> Bool { controlRequests.refreshedReadyCount() > 0 }
+  mutating func hasControlRequests() -> Bool { controlRequests.refreshedReadyCount() > 0 }
 
   /// Sends the control frames requested by the control plane. Returns the number of requests.
   @inline(never)
@@ -76,7 +76,7 @@ struct HeartbeatStage: ~Copyable {
   /// Builds the requested frame. Returns nil if chunks run out.
   private mutating func make(_ order: ControlFrameRequest, _ io: inout FrameIO) -> Frame? {
     let length = min(max(Int(order.frameLength), Self.leastLength(of: order)), Int(UInt16.max))
-    guard let frame = io.memory.takeChain(length: length) else { return nil }
+    guard let frame = io.memory.allocateFrame(length: length) else { return nil }
     io.scratch.clear(length)
     if order.isHeartbeat {
       var bytes = io.scratch.mutableBytes(0..<length)
@@ -113,7 +113,7 @@ struct HeartbeatStage: ~Copyable {
     let uid = isWhole ? io.memory.word(of: frame, at: 14).byteSwapped : 0
     let announced =
       isWhole ? UInt16(truncatingIfNeeded: io.memory.word(of: frame, at: 16) >> 48).byteSwapped : 0
-    if record.takesClear, !record.isFrom(sender.address) {
+    if record.acceptsUnencrypted, !record.isFrom(sender.address) {
       guard UInt32(announced) == frame.length, strangers.hasSome(at: cintrinsics_ticks()) else {
         return io.drop(frame, .specialMisplaced)
       }

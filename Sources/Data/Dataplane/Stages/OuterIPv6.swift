@@ -57,7 +57,7 @@ extension FrameMemory {
 
   /// Stores the pseudo-header sum for checksum offload. Returns false unless the packet is IPv6 UDP
   /// with a zero checksum.
-  mutating func leaveOuterChecksum(of packet: Frame) -> Bool {
+  mutating func prepareOuterChecksumOffload(of packet: Frame) -> Bool {
     guard packet.length >= 62, isIPv6(packet) else { return false }
     var head = mutableBytes(at: packet.address, length: 62)
     guard head[20] == IPProtocol.udp, head.span.loadUInt16(at: IPv6AddressPair.checksumOffset) == 0

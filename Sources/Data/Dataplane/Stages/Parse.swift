@@ -71,7 +71,7 @@ public enum ParseStage {
   ) -> EndpointIndex? {
     guard let link = snapshot.linkByVXLAN(to: peer) else { return nil }
     let record = link.record
-    if record.takesClear || record.isFrom(source) { return link.index }
+    if record.acceptsUnencrypted || record.isFrom(source) { return link.index }
     // An unresolved link has no known address, so only require a source that must encrypt.
     let isEncrypted = snapshot.neighbour(at: source) == 1
     return !record.isResolved && isEncrypted ? link.index : nil
@@ -101,7 +101,7 @@ extension ForwardingSnapshot {
 
 extension EndpointRecord {
   /// Whether this link accepts unencrypted packets.
-  var takesClear: Bool { isReceiving && opening == EndpointRecord.noKey }
+  var acceptsUnencrypted: Bool { isReceiving && opening == EndpointRecord.noKey }
 
   /// Returns whether `source` is the known address of this link's neighbour.
   func isFrom(_ source: UnderlayAddress) -> Bool {

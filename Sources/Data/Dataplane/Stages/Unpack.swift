@@ -69,12 +69,12 @@ struct UnpackStage: ~Copyable {
       offset = start &+ Int(record.fields.frameLength)
       if record.isControlFrame || Int(record.fields.frameLength) < EthernetHeader.length {
         end(
-          record, of: datagram, at: start, isReported: specialCount <= Self.specialCountMax,
+          record, of: datagram, at: start, isReported: specialCount <= Self.controlFrameCountMax,
           &heartbeats, &io, snapshot: snapshot)
         if offset == length { io.memory.give(datagram.records) }
       } else if let frame = take(start..<offset, of: datagram.records, &io) {
         var fields: SleeveRecordFields = record.fields
-        if fields.destination == SleeveRecordFields.unfinishedDestination,
+        if fields.destination == SleeveRecordFields.partialChecksumDestination,
           link.opening != EndpointRecord.noKey
         {
           fields.destination = snapshot.name
@@ -96,7 +96,7 @@ struct UnpackStage: ~Copyable {
   ///
   /// Peers send one at a time. The excess is dropped as `specialMisplaced` to protect the report
   /// ring.
-  private static var specialCountMax: Int { 4 }
+  private static var controlFrameCountMax: Int { 4 }
 
   // MARK: One record
 

@@ -78,7 +78,7 @@ struct BPFMap<Key: BitwiseCopyable> {
 extension ProgramKind {
   /// Loads the embedded BPF object. Returns the result code and descriptors that the caller owns.
   func load(
-    isMultiPiece: Bool, map: String, securityMap: String
+    isMultiBuffer: Bool, map: String, securityMap: String
   ) -> (result: CInt, loaded: cxdp_program) {
     let embedded =
       switch self {
@@ -92,7 +92,7 @@ extension ProgramKind {
           var object = unsafe cxdp_object(
             bytes: embedded.bytes, size: embedded.size, program: program, map: map,
             second_map: self == .underlay ? security : nil)
-          return isMultiPiece
+          return isMultiBuffer
             ? unsafe cxdp_load_program(&object, &loaded)
             : unsafe cxdp_load_program_for_whole_frames(&object, &loaded)
         }

@@ -29,13 +29,13 @@ public struct XDPProgram: ~Copyable, Sendable {
 
   /// Loads the embedded BPF object into the kernel.
   ///
-  /// If `isMultiPiece` is false, the underlay program passes multi-buffer frames to the host stack,
-  /// because its sockets would drop them.
+  /// If `isMultiBuffer` is false, the underlay program passes multi-buffer frames to the host
+  /// stack, because its sockets would drop them.
   public init(
-    _ kind: ProgramKind, isMultiPiece: Bool = UMEM.isMultiPieceKnown
+    _ kind: ProgramKind, isMultiBuffer: Bool = UMEM.isMultiBufferSupported
   ) throws(ProgramError) {
     let (result, loaded) = kind.load(
-      isMultiPiece: isMultiPiece, map: XDPProgram.mapName(kind),
+      isMultiBuffer: isMultiBuffer, map: XDPProgram.mapName(kind),
       securityMap: XDPProgram.securityMapName)
     guard result >= 0 else {
       let detail = lastWarnings()

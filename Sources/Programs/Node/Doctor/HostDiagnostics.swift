@@ -156,7 +156,8 @@ package struct HostDiagnostics {
     }
     let before: Int = found.count
     let files: Int = SystemInfo.raiseOpenFileLimit()
-    if let text = Daemon.shortageOfFiles(limit: files, workers: workers, cores: machine.cores.count)
+    if let text = Daemon.openFileLimitError(
+      limit: files, workers: workers, cores: machine.cores.count)
     {
       add(.limits, .problem, text)
     }

@@ -44,7 +44,7 @@ extension HostFacts {
   }
 
   private var kernel: HostCheckResult {
-    if !takesFramesInPieces, interface?.mtu ?? 0 > 3500 {
+    if !supportsMultiBuffer, interface?.mtu ?? 0 > 3500 {
       return HostCheckResult(
         .kernel, .note, "Linux \(release) gives containers no jumbo frames",
         advice: "upgrade to Linux 6.6 or newer")
@@ -134,7 +134,7 @@ extension HostFacts {
             + (usesIPv6 ? closings(of: port, way, by: filter, overIPv6: true) : [])
         }
       }
-      + blockersToNames.map { HostCheckResult(.firewall, .problem, $0) }
+      + dnsBlockers.map { HostCheckResult(.firewall, .problem, $0) }
     return found.isEmpty
       ? [HostCheckResult(.firewall, .ok, "no local rule blocks Weft's ports")] : found
   }
@@ -187,8 +187,8 @@ extension HostFacts {
         .clock, .problem, "the clock is years behind, and DNS records are timestamped with it",
         advice: advice)
     }
-    guard isClockKept == false else {
-      return HostCheckResult(.clock, .ok, isClockKept == nil ? "set" : "synchronised")
+    guard isClockSynchronised == false else {
+      return HostCheckResult(.clock, .ok, isClockSynchronised == nil ? "set" : "synchronised")
     }
     return HostCheckResult(
       .clock, .note, "not synchronised; Weave Net routers reject peers with a large clock skew",

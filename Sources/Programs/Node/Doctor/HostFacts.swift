@@ -39,20 +39,20 @@ struct HostFacts {
   /// The kernel release, for display only, because distributions backport features.
   var release: String = ""
   /// Whether the kernel supports AF_XDP multi-buffer frames.
-  var takesFramesInPieces: Bool = false
+  var supportsMultiBuffer: Bool = false
   var interface: Interface?
   /// The routes to peers and VTEPs that are configured by IP address.
   var routes: [(host: UnderlayAddress, route: SocketRoute?)] = []
   /// The host's nftables ruleset; nil if it cannot be read.
   var filter: Ruleset?
   /// Firewall rules that drop container DNS queries. Checked only if Weft's firewall is disabled.
-  var blockersToNames: [String] = []
+  var dnsBlockers: [String] = []
   var isReversePathStrict: Bool = false
   /// The number of interfaces with a gateway route.
   var uplinkCount: Int = 1
   /// Unix time in seconds.
   var wallClock: Int = 0
-  var isClockKept: Bool?
+  var isClockSynchronised: Bool?
   /// Why the cipher library is unavailable, if it is.
   var cipherProblem: String?
   /// Kernel tables that drop packets when full, each with its sysctl.
@@ -64,14 +64,14 @@ extension HostFacts {
   init(_ configuration: Configuration, workerCount: Int, wallClock: Int) {
     self.init(configuration: configuration, workerCount: workerCount, wallClock: wallClock)
     release = (try? Sysctl("kernel/osrelease").value()) ?? ""
-    takesFramesInPieces = UMEM.isMultiPieceKnown
-    isClockKept = KernelProbes.isClockKept
+    supportsMultiBuffer = UMEM.isMultiBufferSupported
+    isClockSynchronised = KernelProbes.isClockSynchronised
     cipherProblem = CipherSuite.libraryProblem
     try? checkNetwork()
     filter = try? Ruleset.read()
     if !configuration.firewall.isEnabled, let filter, let names = DNSOptions(configuration) {
-      blockersToNames = ThirdPartyFirewalls.blockers(
-        to: FirewallRules.NameServer(
+      dnsBlockers = ThirdPartyFirewalls.blockers(
+        to: FirewallRules.DNSListener(
           port: names.config.port, addresses: Set(names.config.addresses)), in: filter)
     }
     isReversePathStrict =

@@ -52,7 +52,7 @@ extension WeaveMigrationState {
   }
 
   /// Reads the Weave router's database; nil if `dataPath` is nil.
-  func data() throws(DaemonError) -> WeaveData? {
+  func data() throws(DaemonError) -> WeaveDatabase? {
     guard let dataPath else { return nil }
     let path: String = URL(filePath: dataPath).resolvingSymlinksInPath().path
     var reason: String = "not a regular file of at most 64 MiB"
@@ -61,7 +61,7 @@ extension WeaveMigrationState {
       UInt64("\(facts[.size] ?? 0)") ?? .max <= Self.dataLengthMax,
       let bytes = FileManager.default.contents(atPath: path)
     {
-      do { return try WeaveData(file: Array(bytes)) } catch { reason = error.description }
+      do { return try WeaveDatabase(file: Array(bytes)) } catch { reason = error.description }
     }
     throw DaemonError(
       .configuration,

@@ -198,7 +198,7 @@ extension NetlinkSocket {
   /// Disables IPv6 and TX offloads on an interface.
   mutating func silenceInterface(_ name: String) throws(HostNetworkError) {
     try Sysctl("net/ipv6/conf/\(name)/disable_ipv6").set("1")
-    try Offloads().finishFrames(of: name)
+    try Offloads().disableOffloads(of: name)
   }
 
   /// Brings an interface up with IPv6 disabled. Also disables TX offloads unless `withOffloads`.

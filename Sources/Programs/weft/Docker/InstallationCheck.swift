@@ -20,9 +20,9 @@ struct InstallationCheck {
   /// Returns the command lines of the running dockerd and its systemd unit.
   static func commandsOfThisHost() -> [(place: String, words: [String])] {
     var found: [(place: String, words: [String])] = []
-    let id: Substring = WholeFile.text("/run/docker.pid").prefix(while: \.isNumber)
+    let id: Substring = FileIO.text("/run/docker.pid").prefix(while: \.isNumber)
     let running: [Substring] =
-      id.isEmpty ? [] : WholeFile.text("/proc/\(id)/cmdline").split { $0 == "\0" }
+      id.isEmpty ? [] : FileIO.text("/proc/\(id)/cmdline").split { $0 == "\0" }
     if running.first?.hasSuffix("dockerd") == true {
       found.append(("the running dockerd", running.map(String.init)))
     }

@@ -62,7 +62,7 @@ enum OCIRuntimeWrapper {
   /// Maps an attached container's hostname to its overlay addresses. Not done in the hook, because
   /// Docker 28 regenerates the file before the start.
   private static func rewriteHosts(of container: String, bundle path: String) {
-    let addresses: [IPv4Address] = WholeFile.text("\(path)/\(addressesFile)").split(separator: " ")
+    let addresses: [IPv4Address] = FileIO.text("\(path)/\(addressesFile)").split(separator: " ")
       .compactMap { IPv4Address(String($0)) }
     guard !addresses.isEmpty, let bundle = try? JSONValue(file: path + "/config.json") else {
       return

@@ -40,10 +40,10 @@ struct ChildProgram {
   /// Runs the program to completion, capturing standard output and standard error together.
   func run(_ arguments: [String]) throws -> (isSuccess: Bool, output: String) {
     var ends: [Int32] = [-1, -1]
-    guard unsafe pipe(&ends) == 0 else { throw WholeFile.failure("start", path) }
+    guard unsafe pipe(&ends) == 0 else { throw FileIO.failure("start", path) }
     defer { close(ends[0]) }
     let id = try spawn(arguments, closing: ends[1], flags: 0)
-    let output = try WholeFile.rest(of: ends[0], named: "the output of \(path)")
+    let output = try FileIO.rest(of: ends[0], named: "the output of \(path)")
     var status: Int32 = -1
     unsafe waitpid(id, &status, 0)
     return (status == 0, String(decoding: output, as: UTF8.self))
@@ -54,7 +54,7 @@ struct ChildProgram {
   func detach(_ arguments: [String], log: String) throws -> pid_t {
     unsafe rename(log, "\(log).1")
     let file = unsafe open(log, O_WRONLY | O_CREAT | O_APPEND, 0o600)
-    guard file >= 0 else { throw WholeFile.failure("write", log) }
+    guard file >= 0 else { throw FileIO.failure("write", log) }
     // Do not let the child's working directory keep a file system busy.
     _ = unsafe chdir("/")
     return try spawn(arguments, closing: file, flags: Self.ownSession)
@@ -87,7 +87,7 @@ struct ChildProgram {
     defer { for index in unsafe all.indices { unsafe free(all[index]) } }
     var id: pid_t = 0
     let code = unsafe posix_spawn(&id, path, &actions, &attributes, words, variables)
-    guard code == 0 else { throw WholeFile.failure("start", path, code: code) }
+    guard code == 0 else { throw FileIO.failure("start", path, code: code) }
     return id
   }
 

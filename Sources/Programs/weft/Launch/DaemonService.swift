@@ -26,14 +26,14 @@ struct DaemonService {
   }
 
   /// The log file, or the command that shows the log.
-  var logPlace: String { systemctl == nil ? Self.logPath : "journalctl -u weft" }
+  var logLocation: String { systemctl == nil ? Self.logPath : "journalctl -u weft" }
 
   /// Takes the lock that serialises launch and stop. Throws unless running as root.
   static func takeTurn() throws {
     guard geteuid() == 0 else {
       throw LaunchFailure("starting and stopping Weft requires root: use sudo", code: .permission)
     }
-    try WholeFile.lockUntilExit(directory: "/run/weft")
+    try FileIO.lockUntilExit(directory: "/run/weft")
   }
 
   /// Finds weftd, preferring the one installed alongside this binary.
@@ -57,7 +57,7 @@ struct DaemonService {
   /// Starts the daemon and waits for its API. On failure, nothing is left running.
   func start() throws {
     if let systemctl { return try start(by: systemctl) }
-    try WholeFile.makeDirectory(Self.logDirectory, mode: 0o700)
+    try FileIO.makeDirectory(Self.logDirectory, mode: 0o700)
     let id = try Self.program().detach(["--config", GeneratedConfigFile.path], log: Self.logPath)
     let isOver = Self.wait(seconds: Self.secondsMax) { Self.hasEnded(id) || client.isServed() }
     if isOver, !Self.hasEnded(id) { return }
@@ -65,7 +65,7 @@ struct DaemonService {
     throw LaunchFailure(
       "weftd \(isOver ? "did not start" : "did not answer at \(client.socketPath)"); fix the error "
         + "in \(Self.logPath) and launch again:",
-      code: .unavailable, quoting: WholeFile.text(Self.logPath))
+      code: .unavailable, quoting: FileIO.text(Self.logPath))
   }
 
   /// Stops the daemon, however it was started, and waits for it to exit. Returns false if none was
@@ -91,9 +91,9 @@ struct DaemonService {
   private static var launchedDaemon: pid_t? {
     let all: [String] = (try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []
     return all.compactMap { pid_t($0) }.first { id in
-      WholeFile.text("/proc/\(id)/comm") == "weftd\n"
+      FileIO.text("/proc/\(id)/comm") == "weftd\n"
         && link("/proc/\(id)/ns/net") == link("/proc/self/ns/net")
-        && WholeFile.text("/proc/\(id)/cmdline").contains(
+        && FileIO.text("/proc/\(id)/cmdline").contains(
           "\0--config\0\(GeneratedConfigFile.path)\0")
     }
   }
@@ -102,7 +102,7 @@ struct DaemonService {
     let didRun = client.isServed()
     try order("stop")
     guard let id = SocketQueries.listener(at: client.socketPath) else { return didRun }
-    guard id > 0, WholeFile.text("/proc/\(id)/comm") == "weftd\n", kill(id, SIGTERM) == 0 else {
+    guard id > 0, FileIO.text("/proc/\(id)/comm") == "weftd\n", kill(id, SIGTERM) == 0 else {
       throw LaunchFailure(
         "the process listening on \(client.socketPath) is not a weftd visible from here: stop it "
           + "where it was started")
@@ -152,7 +152,7 @@ struct DaemonService {
 
   /// Whether all threads have exited, and so closed the process's files. A zombie counts.
   private static func hasEnded(_ id: pid_t) -> Bool {
-    let lines = WholeFile.text("/proc/\(id)/status").split(separator: "\n")
+    let lines = FileIO.text("/proc/\(id)/status").split(separator: "\n")
     return lines.isEmpty || (lines.contains("State:\tZ (zombie)") && lines.contains("Threads:\t1"))
   }
 

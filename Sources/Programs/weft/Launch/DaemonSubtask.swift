@@ -30,9 +30,9 @@ struct DaemonSubtask {
 
   /// Runs the task on a temporary file containing `bytes` and decodes its JSON output.
   func answer<Answer: Decodable>(about bytes: [UInt8]) throws -> Answer {
-    try WholeFile.makeDirectory("/run/weft", mode: 0o755)
+    try FileIO.makeDirectory("/run/weft", mode: 0o755)
     let path: String = "/run/weft/\(name).\(getpid())"
-    try WholeFile.replace(path, by: bytes, mode: 0o600)
+    try FileIO.replace(path, by: bytes, mode: 0o600)
     defer { try? FileManager.default.removeItem(atPath: path) }
     return try answer(about: path)
   }

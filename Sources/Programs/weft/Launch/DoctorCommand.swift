@@ -61,7 +61,7 @@ struct DoctorCommand: ParsableCommand {
 
   private func ofHost(_ file: GeneratedConfigFile?) throws -> [HostCheckResult] {
     let errand = DaemonSubtask(name: "doctor", failure: "cannot check the host:")
-    if config != nil || file?.isStarter == false {
+    if config != nil || file?.isPackageDefault == false {
       return try errand.answer(about: config ?? GeneratedConfigFile.path)
     }
     let interface: String? = UnderlayDetection.interface(towards: [], isQuiet: true)

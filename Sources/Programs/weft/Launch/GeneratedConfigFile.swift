@@ -56,7 +56,7 @@ struct GeneratedConfigFile: Equatable {
 
   /// Returns nil if the file does not exist.
   static func read(_ path: String = path) throws -> GeneratedConfigFile? {
-    try WholeFile.read(path).map { GeneratedConfigFile(text: String(decoding: $0, as: UTF8.self)) }
+    try FileIO.read(path).map { GeneratedConfigFile(text: String(decoding: $0, as: UTF8.self)) }
   }
 
   /// Whether the file was edited by hand.
@@ -65,7 +65,7 @@ struct GeneratedConfigFile: Equatable {
   }
 
   /// Whether this is the unmodified file from the package.
-  var isStarter: Bool { !isEdited && !text.hasPrefix(Self.heading) }
+  var isPackageDefault: Bool { !isEdited && !text.hasPrefix(Self.heading) }
 
   /// The path of weftd's API socket.
   var socketPath: String { texts(of: "api.socket").first ?? ControlClient.defaultSocketPath }

@@ -109,7 +109,7 @@ struct LaunchCommand: ParsableCommand {
       for line in move.lines { print(dryRun ? "# \(line)" : line) }
     }
     let isSet = !peers.isEmpty || !settings.isEmpty || password != nil || options.hasOtherChoices
-    if let old, !old.isStarter, !isSet, !force {
+    if let old, !old.isPackageDefault, !isSet, !force {
       guard !dryRun else { return print(old.text, terminator: "") }
       return try start(old, draft: nil)
     }
@@ -147,7 +147,7 @@ struct LaunchCommand: ParsableCommand {
     guard !noWeave || weaveData == nil else {
       throw ValidationError("give only one of --weave-data and --no-weave")
     }
-    let isFirst = old?.isStarter != false
+    let isFirst = old?.isPackageDefault != false
     // Without the migrated configuration, weftd would run those containers without the password.
     if WeaveMigration.hasBegun, isFirst {
       throw LaunchFailure(
@@ -188,11 +188,11 @@ struct LaunchCommand: ParsableCommand {
       print("weftd is already running.")
     } else if let move {
       try move.execute(for: service) {
-        try draft?.putInPlace()
+        try draft?.validateAndInstall()
         try service.start()
       }
     } else {
-      try draft?.putInPlace()
+      try draft?.validateAndInstall()
       if draft == nil { print("Starting with \(GeneratedConfigFile.path) as it is.") }
       // A proxy that outlived weftd still has the old settings.
       if ProxyService.isRunning { try ProxyService.stop() }

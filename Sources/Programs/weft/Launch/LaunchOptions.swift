@@ -147,7 +147,8 @@ struct LaunchOptions: ParsableArguments {
   /// Returns the `firewall.keep_source` entry. It stays off on hosts that were launched without it,
   /// whose policies may allow forwarding hosts instead of clients.
   func firewall(after old: GeneratedConfigFile?) -> [GeneratedConfigFile.Entry] {
-    let before: Bool = old?.isStarter != false || old?.texts(of: "firewall.keep_source") == ["true"]
+    let before: Bool =
+      old?.isPackageDefault != false || old?.texts(of: "firewall.keep_source") == ["true"]
     return [.plain("firewall", "keep_source", keepSource ?? before ? true : nil)].compactMap { $0 }
   }
 
@@ -181,7 +182,7 @@ struct LaunchOptions: ParsableArguments {
       throw ValidationError("give only one of --password, --password-file and --no-password")
     }
     if let passwordFile {
-      if let bytes = try WholeFile.read(passwordFile), !bytes.isEmpty { return bytes }
+      if let bytes = try FileIO.read(passwordFile), !bytes.isEmpty { return bytes }
       throw ValidationError(
         "\(passwordFile) is missing or empty: specify a file that contains the password")
     }

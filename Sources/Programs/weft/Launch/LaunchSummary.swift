@@ -23,11 +23,11 @@ struct LaunchSummary {
 
   func show() throws {
     let status: StatusReport
-    do { status = try service.client.call(API.status) } catch { throw FailureExit.exit(error) }
+    do { status = try service.client.call(API.status) } catch { throw ErrorReporter.exit(error) }
     let way = status.underlay.interface.map { "on \($0)" } ?? "through the kernel's sockets"
     print(
       "Weft \(status.version) is running \(way), \(isEncrypted ? "encrypted" : "not encrypted").")
-    print("Log: \(service.logPlace)")
+    print("Log: \(service.logLocation)")
     for problem in status.problems { print("Problem: \(TextTable.printable(problem))") }
     if file.socketPath != LaunchOptions.variable("WEFT_SOCKET") ?? ControlClient.defaultSocketPath {
       print("For other commands, set WEFT_SOCKET=\(file.socketPath).")
@@ -36,7 +36,7 @@ struct LaunchSummary {
     {
       print("To put 'docker run' containers on the overlay: eval $(weft env)")
     }
-    guard status.mesh != nil, !RangeOverlap.warn(of: status.allocation) else { return }
+    guard status.mesh != nil, !RangeOverlapWarning.warn(of: status.allocation) else { return }
     if !file.peers.isEmpty { showConnections() }
     print("\nTo join from the next host\(isEncrypted ? ", with the same password in FILE" : ""):")
     print("    \(joining(status))")

@@ -16,17 +16,17 @@ enum ProxyService {
   /// Starts the proxy if needed and waits until it listens.
   static func start() throws {
     guard !isRunning else { return }
-    var logPlace: String = logPath
+    var logLocation: String = logPath
     if let systemctl = DaemonService.manager(of: unit) {
-      logPlace = "'journalctl -u \(unit)'"
+      logLocation = "'journalctl -u \(unit)'"
       _ = try systemctl.run(["start", unit])
     } else {
-      try WholeFile.makeDirectory(DaemonService.logDirectory, mode: 0o700)
+      try FileIO.makeDirectory(DaemonService.logDirectory, mode: 0o700)
       _ = try ChildProgram(path: OCIRuntimeWrapper.program).detach(["proxy"], log: logPath)
     }
     guard DaemonService.wait(seconds: 20, until: { isRunning }) else {
       throw LaunchFailure(
-        "the Docker proxy did not start; fix the error in \(logPlace) and launch again",
+        "the Docker proxy did not start; fix the error in \(logLocation) and launch again",
         code: .unavailable)
     }
   }

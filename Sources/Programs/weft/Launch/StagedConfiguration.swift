@@ -13,16 +13,16 @@ struct StagedConfiguration {
 
   /// Whether the file or password differs from the installed one.
   var changesSomething: Bool {
-    file != old || (password != nil && password != (try? WholeFile.read(Self.passwordPath)))
+    file != old || (password != nil && password != (try? FileIO.read(Self.passwordPath)))
   }
 
   /// Validates with `weftd --check`, then replaces the files and prints what changed.
-  func putInPlace() throws {
-    try WholeFile.makeDirectory(GeneratedConfigFile.directory, mode: 0o755)
+  func validateAndInstall() throws {
+    try FileIO.makeDirectory(GeneratedConfigFile.directory, mode: 0o755)
     try check()
     if old?.isEdited == true { try Self.keepCopy() }
-    if let password { try WholeFile.replace(Self.passwordPath, by: password, mode: 0o600) }
-    try WholeFile.replace(GeneratedConfigFile.path, by: Array(file.text.utf8), mode: 0o644)
+    if let password { try FileIO.replace(Self.passwordPath, by: password, mode: 0o600) }
+    try FileIO.replace(GeneratedConfigFile.path, by: Array(file.text.utf8), mode: 0o644)
     print("Wrote \(GeneratedConfigFile.path).")
     let keys = file.values.map(\.key)
     for (key, value) in old?.values ?? [] where !keys.contains(key) {
@@ -38,7 +38,7 @@ struct StagedConfiguration {
     var number = 1
     var copy: String { "\(GeneratedConfigFile.path).~\(number)~" }
     while FileManager.default.fileExists(atPath: copy) { number += 1 }
-    try WholeFile.replace(copy, by: try WholeFile.read(GeneratedConfigFile.path) ?? [], mode: 0o600)
+    try FileIO.replace(copy, by: try FileIO.read(GeneratedConfigFile.path) ?? [], mode: 0o600)
     print("Your configuration was backed up to \(copy).")
   }
 
@@ -47,10 +47,10 @@ struct StagedConfiguration {
     defer { for path in [trial, secret] { try? FileManager.default.removeItem(atPath: path) } }
     var text = file.text
     if let password {
-      try WholeFile.replace(secret, by: password, mode: 0o600)
+      try FileIO.replace(secret, by: password, mode: 0o600)
       text.replace(Self.passwordPath, with: secret)
     }
-    try WholeFile.replace(trial, by: Array(text.utf8), mode: 0o600)
+    try FileIO.replace(trial, by: Array(text.utf8), mode: 0o600)
     let outcome = try DaemonService.program().run(["--check", trial])
     // Strip the temporary file's name and line numbers.
     let remarks = outcome.output.split(separator: "\n").filter { !$0.hasPrefix(trial) }.map {

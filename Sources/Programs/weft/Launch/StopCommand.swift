@@ -61,7 +61,7 @@ struct StopCommand: ParsableCommand {
   private func giveBack() throws {
     let file: GeneratedConfigFile? = try GeneratedConfigFile.read()
     try WeaveMigration.giveBack(file: file == nil ? nil : GeneratedConfigFile.path)
-    if let file, !file.isStarter {
+    if let file, !file.isPackageDefault {
       try StagedConfiguration.keepCopy()
       try FileManager.default.removeItem(atPath: GeneratedConfigFile.path)
     }

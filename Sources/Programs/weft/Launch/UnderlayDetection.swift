@@ -30,7 +30,7 @@ enum UnderlayDetection {
   private static func ofDefaultRouteOfIPv6() -> String? {
     // Field 2 is the prefix length, and field 6 the metric as eight hex digits.
     var best: (metric: Substring, name: Substring)?
-    for line: Substring in WholeFile.text("/proc/net/ipv6_route").split(separator: "\n") {
+    for line: Substring in FileIO.text("/proc/net/ipv6_route").split(separator: "\n") {
       let fields: [Substring] = line.split(separator: " ")
       guard fields.count > 9, fields[1] == "00", fields[9] != "lo" else { continue }
       if let best, best.metric <= fields[5] { continue }
@@ -41,7 +41,7 @@ enum UnderlayDetection {
 
   private static func ofDefaultRoute() -> String? {
     var best: (name: String, metric: Int)?
-    for line in WholeFile.text("/proc/net/route").split(separator: "\n") {
+    for line in FileIO.text("/proc/net/route").split(separator: "\n") {
       let fields: [Substring] = line.split(separator: "\t")
       guard fields.count > 7, let metric = Int(fields[6]) else { continue }
       let (name, mask) = (String(fields[0]), String(fields[7]))

@@ -99,20 +99,20 @@ struct WeaveMigration {
     let files: [(path: String, bytes: [UInt8]?)] = try [
       GeneratedConfigFile.path, StagedConfiguration.passwordPath,
     ]
-    .map { ($0, try WholeFile.read($0)) }
-    try WholeFile.makeDirectory(Self.directory, mode: 0o700)
-    try WholeFile.replace(
+    .map { ($0, try FileIO.read($0)) }
+    try FileIO.makeDirectory(Self.directory, mode: 0o700)
+    try FileIO.replace(
       Self.journalPath, by: Array(try JSONCoding.compact(migrationState)), mode: 0o600)
     do {
       try Self.errand(.take).run([Self.journalPath])
       try start()
     } catch {
       try? LaunchFailure.reportingErrors {
-        let isWritten: Bool = try WholeFile.read(GeneratedConfigFile.path) != files[0].bytes
+        let isWritten: Bool = try FileIO.read(GeneratedConfigFile.path) != files[0].bytes
         let back = Result { try Self.giveBack(file: isWritten ? GeneratedConfigFile.path : nil) }
         for (path, bytes) in files {
           if let bytes {
-            try WholeFile.replace(
+            try FileIO.replace(
               path, by: bytes, mode: path == GeneratedConfigFile.path ? 0o644 : 0o600)
           } else {
             try? FileManager.default.removeItem(atPath: path)
@@ -143,7 +143,7 @@ struct WeaveMigration {
     // Ignore errors: the namespace name may be an invalid hostname, or DNS may be disabled.
     for pair in migrationState.containers.map(\.pair) where pair.netns.hasPrefix("/run/netns/") {
       _ = try? client.call(
-        API.addNames, NameRequest(container: String(pair.netns.trimmingPrefix("/run/netns/"))))
+        API.addNames, DNSRecordRequest(container: String(pair.netns.trimmingPrefix("/run/netns/"))))
     }
   }
 

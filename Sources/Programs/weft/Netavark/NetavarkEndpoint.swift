@@ -139,7 +139,7 @@ struct NetavarkEndpoint {
   /// The DNS search list. Includes the host's domains, which Podman 5.4 drops if a network supplies
   /// any.
   private static var searchDomains: [String] {
-    let lines = WholeFile.text("/etc/resolv.conf").split(separator: "\n").map {
+    let lines = FileIO.text("/etc/resolv.conf").split(separator: "\n").map {
       $0.split(whereSeparator: \.isWhitespace)
     }
     let hosts = lines.last { $0.first == "search" || $0.first == "domain" }?.dropFirst() ?? []

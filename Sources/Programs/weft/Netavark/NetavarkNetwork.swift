@@ -86,7 +86,7 @@ struct NetavarkNetwork {
     _ = try AttachRequest(pid: 1, in: network).validated()
     let allocation: AllocationReport = try network.client.call(API.allocation)
     try network.checkSubnets(within: allocation)
-    try network.checkApart(from: otherSubnets(of: given["driver"]))
+    try network.checkNoOverlap(from: otherSubnets(of: given["driver"]))
     var kept: JSONValue = given
     if network.subnets.isEmpty {
       kept["subnets"] = .list([
@@ -162,7 +162,7 @@ struct NetavarkNetwork {
   }
 
   /// Throws if a subnet contains or lies within another network's. The default subnet is exempt.
-  private func checkApart(from others: [IPv4Prefix]) throws {
+  private func checkNoOverlap(from others: [IPv4Prefix]) throws {
     let usual: IPv4Prefix? = others.isEmpty ? nil : try client.call(API.defaultSubnet)
     for own in subnets.map(\.prefix) where own != usual {
       guard let other = others.first(where: { $0 != usual && $0.covers(own) != own.covers($0) })

@@ -63,7 +63,7 @@ enum NetavarkPlugin {
     guard isatty(STDIN_FILENO) == 0 else {
       throw RequestError("this command is for podman and netavark", accepted: accepted)
     }
-    guard let bytes = try? WholeFile.rest(of: STDIN_FILENO, named: "standard input"),
+    guard let bytes = try? FileIO.rest(of: STDIN_FILENO, named: "standard input"),
       let value = try? JSONCoding.decode(JSONValue.self, from: Data(bytes)), case .object = value
     else {
       throw RequestError("standard input is not a JSON object of at most 2 MiB", accepted: accepted)

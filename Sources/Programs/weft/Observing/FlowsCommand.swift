@@ -142,7 +142,7 @@ struct FlowsCommand: ParsableCommand {
       try show(Array(page.flows.prefix(left)), &text)
       (last, left) = (page, left - page.flows.count)
       StandardOutput.flush()
-      StandardOutput.endIfAbandoned()
+      StandardOutput.exitIfPipeClosed()
     }
   }
 

@@ -85,7 +85,7 @@ public struct FilterTables: BitwiseCopyable, Sendable {
   public func isFiltered(_ port: PortIndex) -> Bool { classifiers(of: port) != 0 }
 
   /// Returns whether a port has rules and belongs to a container with a different MAC address.
-  public func isBystander(_ port: PortIndex, of station: MACAddress) -> Bool {
+  public func belongsToOtherMAC(_ port: PortIndex, of station: MACAddress) -> Bool {
     guard isFiltered(port) else { return false }
     let own = words[HeaderOffset.ports.rawValue &+ Int(port.number) &* 2 &+ 1]
     return own != 0 && own != station.bits

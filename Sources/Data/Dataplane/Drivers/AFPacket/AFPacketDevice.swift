@@ -18,7 +18,7 @@ final class AFPacketDevice: PortDevice {
     }
     guard !path.sockets.isEmpty else { throw EngineFailure("the engine has no punt path") }
     for sockets in path.sockets {
-      try port.add(AFPacketQueueOwner(port.request, sockets, joinsUDP: path.takesUDP))
+      try port.add(AFPacketQueueOwner(port.request, sockets, supportsUDPGSO: path.takesUDP))
     }
   }
 
@@ -36,14 +36,14 @@ final class AFPacketQueueOwner: QueueOwner {
   private let sockets: PacketSockets
   private let memory: QueueMemory<AFPacketQueue>
 
-  init(_ request: PortRequest, _ sockets: PacketSockets, joinsUDP: Bool) {
+  init(_ request: PortRequest, _ sockets: PacketSockets, supportsUDPGSO: Bool) {
     let (isUplink, isUnderlay) = (request.vlanRole == .uplink, request.kind == .underlay)
     // Use the other lane's socket: a socket never receives its own frames, but a bridging container
     // may send them back.
     let exit = PacketTransmitter.Egress(
       descriptor: sockets.descriptors[isUnderlay ? 1 : 0],
       interface: Int32(clamping: request.interfaceIndex), isUnderlay: isUnderlay,
-      joinsUDP: joinsUDP, tag: request.tag)
+      supportsUDPGSO: supportsUDPGSO, tag: request.tag)
     self.sockets = sockets
     capabilities = QueueCapabilities(
       descriptor: isUplink ? exit.descriptor : nil, receives: isUplink, takesGSO: true)

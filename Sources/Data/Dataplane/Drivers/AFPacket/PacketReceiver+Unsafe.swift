@@ -141,11 +141,11 @@ struct PacketReceiver: ~Copyable {
       return true
     }
     // With headers that the stages do not parse, the segments could get different verdicts.
-    guard layout.isUDP || !isUnderlay, layout == plain, offload.mayStayWhole else {
+    guard layout.isUDP || !isUnderlay, layout == plain, offload.canSkipSegmentation else {
       return cut(bytes, offload, &batch, &memory, losses)
     }
     guard batch.count == 0 else { return false }
-    guard let packet = memory.takeChain(length: bytes.count) else {
+    guard let packet = memory.allocateFrame(length: bytes.count) else {
       losses.add(offload.segmentCount, .noFrameForCopy)
       return true
     }
@@ -166,9 +166,9 @@ struct PacketReceiver: ~Copyable {
     let (isOpen, start) = (header.flags & 1 != 0, Int(header.checksum_start))
     let place = start &+ Int(header.checksum_offset)
     guard 1...Frame.lengthMax ~= bytes.count,
-      !isOpen || place &+ 2 <= min(bytes.count, Int(Frame.surelyWholeLengthMax))
+      !isOpen || place &+ 2 <= min(bytes.count, Int(Frame.singleBufferLengthMax))
     else { return losses.add(1, .piecesMissing) }
-    guard let frame = memory.takeChain(length: bytes.count) else {
+    guard let frame = memory.allocateFrame(length: bytes.count) else {
       return losses.add(1, .noFrameForCopy)
     }
     memory.scatter(bytes, into: frame, at: 0)

@@ -161,7 +161,7 @@ struct AFPacketQueue: ~Copyable, WorkerQueue {
     // `self`.
     let (outbox, exit) = unsafe (self.outbox, self.exit)
     unsafe outbox.pointee.send(&waiting, by: exit, memory: &memory, &done)
-    guard offload.layout.isUDP, !exit.joinsUDP else {
+    guard offload.layout.isUDP, !exit.supportsUDPGSO else {
       return unsafe outbox.pointee.send(packet, as: offload, by: exit, memory: &memory, &done)
     }
     // No UDP GSO before Linux 6.2. The queue is empty, so all segments fit.

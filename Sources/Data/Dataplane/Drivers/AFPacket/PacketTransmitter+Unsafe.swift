@@ -20,7 +20,7 @@ struct PacketTransmitter: ~Copyable {
     let interface: Int32
     let isUnderlay: Bool
     /// Whether the kernel supports UDP GSO on packet sockets.
-    let joinsUDP: Bool
+    let supportsUDPGSO: Bool
     /// The VLAN ID to insert, or 0 for untagged frames.
     let tag: UInt16
   }
@@ -60,7 +60,7 @@ struct PacketTransmitter: ~Copyable {
     _ packet: Frame, as offload: GSOMetadata, by exit: Egress, memory: inout FrameMemory,
     _ flush: inout FlushResult
   ) {
-    memory.leaveChecksum(of: packet, offload)
+    memory.prepareChecksumOffload(of: packet, offload)
     var head: Frame = packet
     if case .some = offload.borrowed { head.length = UInt32(offload.layout.headerLength) }
     var message = begin(head, memory)
@@ -114,7 +114,7 @@ struct PacketTransmitter: ~Copyable {
         run.join(&head)
         message.offloads = Self.offloads(run.layout, size: run.size)
         message.frame_count = UInt32(truncatingIfNeeded: run.count)
-      } else if exit.isUnderlay, memory.leaveOuterChecksum(of: first) {
+      } else if exit.isUnderlay, memory.prepareOuterChecksumOffload(of: first) {
         message.offloads.flags = 1
         message.offloads.checksum_start = UInt16(IPv6AddressPair.headerLength)
         message.offloads.checksum_offset = UInt16(
@@ -133,7 +133,7 @@ struct PacketTransmitter: ~Copyable {
     var message = clinux_sent_segment()
     (message.first_vector, message.frame_count) = (UInt32(truncatingIfNeeded: vectorCount), 1)
     vectorCount &+= 1
-    var piece = memory.firstPiece(of: frame)
+    var piece = memory.firstBuffer(of: frame)
     repeat {
       append(Frame(address: piece.address, length: piece.length), from: 0, memory)
     } while memory.advance(&piece)
@@ -179,7 +179,8 @@ struct PacketTransmitter: ~Copyable {
   ) -> CoalescedSegments? {
     // Outer headers were generated locally and need no verification.
     guard
-      let run = queue.run(from: start, joinsUDP: exit.joinsUDP, isChecked: !exit.isUnderlay, memory)
+      let run = queue.run(
+        from: start, supportsUDPGSO: exit.supportsUDPGSO, isChecked: !exit.isUnderlay, memory)
     else { return nil }
     // A generic XDP program on the veth peer would mistake a short GSO packet for one datagram. It
     // passes long ones to the sockets, which segment them.
@@ -195,6 +196,6 @@ struct PacketTransmitter: ~Copyable {
       header_length: UInt16(truncatingIfNeeded: layout.headerLength),
       size: UInt16(truncatingIfNeeded: size),
       checksum_start: UInt16(truncatingIfNeeded: layout.transport),
-      checksum_offset: UInt16(truncatingIfNeeded: layout.checksumPlace &- layout.transport))
+      checksum_offset: UInt16(truncatingIfNeeded: layout.checksumOffset &- layout.transport))
   }
 }

@@ -26,7 +26,7 @@ final class AFXDPDevice: PortDevice {
   init(_ port: OpenPort, engine: Engine) throws(EngineFailure) {
     var request = port.request
     try engine.requireChunks(for: request)
-    let settled = try engine.settledMode(of: request, port.takeModeSource())
+    let settled = try engine.selectXDPMode(of: request, port.takeModeSource())
     let loaded: XDPProgram
     do { loaded = try Self.loadProgram(for: request, engine) } catch { throw .program(error) }
     let program = try PortProgram(loaded, for: request, settled)
@@ -51,11 +51,11 @@ final class AFXDPDevice: PortDevice {
   private static func loadProgram(
     for request: PortRequest, _ engine: Engine
   ) throws(ProgramError) -> XDPProgram {
-    let isMultiPiece = engine.frameLengthMax > UMEM.frameLengthMax
+    let isMultiBuffer = engine.frameLengthMax > UMEM.frameLengthMax
     guard request.kind == .underlay else {
-      return try XDPProgram(.port, isMultiPiece: isMultiPiece)
+      return try XDPProgram(.port, isMultiBuffer: isMultiBuffer)
     }
-    let program = try XDPProgram(.underlay, isMultiPiece: isMultiPiece)
+    let program = try XDPProgram(.underlay, isMultiBuffer: isMultiBuffer)
     try program.setOverlayAddresses(request.overlayAddresses.map(\.key))
     try program.setSecurityAssociations(request.securityAssociations)
     return program
@@ -121,7 +121,7 @@ final class AFXDPDevice: PortDevice {
     } catch let error as ProgramError {
       throw .program(error)
     } catch {
-      throw error as? EngineFailure ?? .workerSilent(host.index)
+      throw error as? EngineFailure ?? .workerUnresponsive(host.index)
     }
   }
 
@@ -150,12 +150,13 @@ final class AFXDPDevice: PortDevice {
       var refusal: CopyModeReason = .genericMode
       let choices: [Bool] = program.mode == .native ? Self.zeroCopyChoices(request, engine) : []
       options.zeroCopy = true
-      for isMultiPiece in choices {
+      for isMultiBuffer in choices {
         do throws(XDPError) {
-          let frames = try UMEM(memory: host.ends.frames, isMultiPiece: isMultiPiece)
+          let frames = try UMEM(memory: host.ends.frames, isMultiBuffer: isMultiBuffer)
           return try Self.bind(options, umem: frames, timeout)
         } catch {
-          refusal = .refused(queue: Int(queue), number: error.number, needsPieces: isMultiPiece)
+          refusal = .refused(
+            queue: Int(queue), number: error.number, needsMultiBuffer: isMultiBuffer)
         }
       }
       zeroCopy.withLock { $0.refusal = $0.refusal ?? refusal }
@@ -200,7 +201,7 @@ final class AFXDPQueueOwner: QueueOwner {
   init(
     _ socket: XDPSocket, of request: PortRequest, sends: Bool, fillTarget: Int, waker: DriverWaker?
   ) {
-    let limit = socket.isMultiPiece ? Frame.lengthMax : UMEM.frameLengthMax
+    let limit = socket.isMultiBuffer ? Frame.lengthMax : UMEM.frameLengthMax
     self.socket = socket
     capabilities = QueueCapabilities(
       frameLengthMax: min(request.frameLengthMax, limit), descriptor: socket.descriptor,
@@ -209,7 +210,7 @@ final class AFXDPQueueOwner: QueueOwner {
       AFXDPQueue(
         rings: socket.socketHalf(), descriptor: socket.descriptor, kind: request.kind,
         frameLengthMax: capabilities.frameLengthMax, fillTarget: UInt32(fillTarget),
-        isMultiPiece: socket.isMultiPiece, waker: waker))
+        isMultiBuffer: socket.isMultiBuffer, waker: waker))
   }
 
   var driver: QueueDriver { .afXDP(memory.handle) }

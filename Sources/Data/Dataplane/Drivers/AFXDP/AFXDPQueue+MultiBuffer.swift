@@ -94,7 +94,7 @@ extension AFXDPQueue {
       guard memory.contains(address: head.address, length: head.length) else { return nil }
       return Frame(address: UInt32(truncatingIfNeeded: head.address), length: head.length)
     }
-    guard Self.fillTheirChunks(descriptors, places, memory: memory) else {
+    guard Self.canChainInPlace(descriptors, places, memory: memory) else {
       let frame = gather(descriptors, places, memory: &memory)
       giveBack(descriptors, places, memory: &memory)
       return frame
@@ -113,7 +113,7 @@ extension AFXDPQueue {
 
   /// Returns whether the buffers can be chained in place: all but the last end at a chunk boundary,
   /// and all but the first start right after the headroom.
-  private static func fillTheirChunks(
+  private static func canChainInPlace(
     _ descriptors: RingEntries<XDPDescriptor>, _ places: Range<Int>, memory: borrowing FrameMemory
   ) -> Bool {
     guard places.count <= Frame.pieceCountMax else { return false }
@@ -141,7 +141,7 @@ extension AFXDPQueue {
       guard memory.contains(address: piece.address, length: piece.length) else { return nil }
       length &+= Int(piece.length)
     }
-    guard let frame = memory.takeChain(length: length) else { return nil }
+    guard let frame = memory.allocateFrame(length: length) else { return nil }
     var offset = 0
     for place in places {
       let piece = descriptors[place]
@@ -158,13 +158,13 @@ extension AFXDPQueue {
   /// Puts all buffers of a frame on the TX ring. Returns false if they do not fit.
   @inline(never)
   mutating func sendLong(_ frame: Frame, memory: inout FrameMemory) -> Bool {
-    guard isMultiPiece || !frame.isChained else {
+    guard isMultiBuffer || !frame.isChained else {
       return sendInOnePiece(frame, memory: &memory)
     }
     let count = frame.pieceCount
     guard Int(rings.transmit.room(for: UInt32(count))) >= count else { return false }
     let descriptors = rings.transmit.upcoming
-    var piece = memory.firstPiece(of: frame)
+    var piece = memory.firstBuffer(of: frame)
     var place = 0
     repeat {
       descriptors[place] = XDPDescriptor(

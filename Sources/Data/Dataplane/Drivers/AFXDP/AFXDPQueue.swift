@@ -26,9 +26,9 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
   /// Nonzero while the remaining descriptors of an oversized frame are being discarded.
   var skippedOptions: UInt32 = 0
   /// Whether the TX ring needs another wakeup call. Always true if there is a `waker`.
-  private var owesWakeup: Bool = false
+  private var needsTXWakeup: Bool = false
   /// Whether the socket supports multi-buffer frames.
-  let isMultiPiece: Bool
+  let isMultiBuffer: Bool
   private(set) var slot: UInt16 = 0
   /// The socket, or a negative value if the kernel side is simulated (`MemoryPort`).
   private let descriptor: CInt
@@ -45,18 +45,18 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
   /// `fillTarget` is the initial and idle number of chunks on the fill ring.
   init(
     rings: consuming SocketRings, descriptor: CInt, kind: PortKind, frameLengthMax: Int,
-    fillTarget: UInt32, isMultiPiece: Bool = true, waker: DriverWaker? = nil
+    fillTarget: UInt32, isMultiBuffer: Bool = true, waker: DriverWaker? = nil
   ) {
     self.waker = waker
     // Keeps the queue unfinished, so the waker runs every iteration at no cost to other queues.
     if waker != nil {
-      owesWakeup = true
+      needsTXWakeup = true
       inFlight = 1
     }
     fillTargetMax = rings.fill.capacity
     self.rings = rings
     self.descriptor = descriptor
-    self.isMultiPiece = isMultiPiece
+    self.isMultiBuffer = isMultiBuffer
     self.fillTarget = min(fillTarget, fillTargetMax)
     fillTargetMin = self.fillTarget
     longFrameFill =
@@ -124,7 +124,7 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
 
   @inline(__always)
   mutating func transmit(_ frame: Frame, memory: inout FrameMemory) -> DropReason? {
-    guard frame.length <= Frame.surelyWholeLengthMax else {
+    guard frame.length <= Frame.singleBufferLengthMax else {
       return sendLong(frame, memory: &memory) ? nil : .transmitRingFull
     }
     guard rings.transmit.room(for: 1) > 0 else { return .transmitRingFull }
@@ -165,7 +165,7 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
   @inline(__always)
   mutating func flush(memory: inout FrameMemory) -> FlushResult {
     var flush = FlushResult()
-    if unpublished > 0 || owesWakeup {
+    if unpublished > 0 || needsTXWakeup {
       unpublished = 0
       rings.transmit.publish()
       if descriptor >= 0 { flush = wakeKernel(memory: &memory) }
@@ -173,7 +173,7 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
     complete(memory: &memory)
     replenish(memory: &memory)
     flush.isUnfinished =
-      flush.isOwing || inFlight > 0 || rings.fill.outstandingCountSeen < fillTarget
+      flush.hasPendingWork || inFlight > 0 || rings.fill.outstandingCountSeen < fillTarget
       || defaultFillTarget > 0
     return flush
   }
@@ -190,7 +190,7 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
   @inline(never)
   private mutating func wakeKernel(memory: inout FrameMemory) -> FlushResult {
     if let calls = waker?.wake(for: &rings) { return FlushResult(calls: calls) }
-    var flush = FlushResult(isOwing: true)
+    var flush = FlushResult(hasPendingWork: true)
     while flush.calls < Self.wakeupsMax {
       flush.calls &+= 1
       let error = cxdp_wakeup(descriptor)
@@ -199,11 +199,11 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
       complete(memory: &memory)
       let isUnsent = rings.transmit.outstandingCount() > 0
       if !isUnsent || (error != EAGAIN && error != EBUSY && error != ENOBUFS) {
-        flush.isOwing = isUnsent && error == 0
+        flush.hasPendingWork = isUnsent && error == 0
         break
       }
     }
-    owesWakeup = flush.isOwing
+    needsTXWakeup = flush.hasPendingWork
     return flush
   }
 

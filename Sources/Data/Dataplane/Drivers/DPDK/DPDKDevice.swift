@@ -31,7 +31,7 @@ final class DPDKDevice: PortDevice {
   private let follower: Lock<EventThread?> = Lock(nil)
 
   /// The link polling interval, for devices that signal no link events.
-  private static var lookMilliseconds: CInt { 100 }
+  private static var linkPollMilliseconds: CInt { 100 }
 
   init(_ port: OpenPort, _ device: DPDKPort, engine: Engine) throws(EngineFailure) {
     self.port = port
@@ -44,7 +44,7 @@ final class DPDKDevice: PortDevice {
       syncLink()
       let thread = try EventThread(
         "weft-dpdk", for: port.request.interface, upon: handle.facts.event,
-        orAfter: Self.lookMilliseconds
+        orAfter: Self.linkPollMilliseconds
       ) { [self] in syncLink() }
       follower.withLock { $0 = thread }
     } catch {
@@ -131,7 +131,7 @@ final class DPDKDevice: PortDevice {
     try port.takeLinkDown()
     if let failure = port.removeQueues().first { throw failure }
     guard link.sending_count > 0 else { return }
-    try port.pool.requireAnswers()
+    try port.pool.requireResponsiveWorkers()
     try addQueues(sendingCount: Int(link.sending_count), takesGSO: link.takes_gso)
   }
 }

@@ -94,7 +94,7 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
       guard let layout else { continue }
       let sum: UInt64 = memory.sum(of: frame, layout.transport..<Int(frame.length))
       var head = memory.mutableBytes(at: frame.address, length: layout.headerLength)
-      head.store(finishedChecksum(of: sum), at: layout.checksumPlace)
+      head.store(finishedChecksum(of: sum), at: layout.checksumOffset)
     }
     return receipt.bytes
   }
@@ -114,13 +114,13 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
       losses.add(1, .piecesMissing)
       return 0
     }
-    if !isUnderlay, offload.mayStayWhole,
+    if !isUnderlay, offload.canSkipSegmentation,
       layout == SegmentLayout(plain: memory.bytes(of: packet), frameLength: length)
     {
       batch.offload = offload
       return UInt64(packet.length)
     }
-    var piece: FrameBufferCursor = memory.firstPiece(of: packet)
+    var piece: FrameBufferCursor = memory.firstBuffer(of: packet)
     repeat { memory.setOwner(of: piece.address, slot) } while memory.advance(&piece)
     (cutting, batch.count) = ((packet, offload, 0), 0)
     return cut(into: &batch, &memory, losses)
@@ -180,7 +180,7 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
   mutating func transmit(_ packet: Frame, as offload: GSOMetadata, memory: inout FrameMemory) {
     sendWaiting(&memory)
     guard offload.layout.isUDP else {
-      memory.leaveChecksum(of: packet, offload)
+      memory.prepareChecksumOffload(of: packet, offload)
       if !send(packet, Self.describe(offload.layout, size: offload.segmentSize), &memory) {
         droppedCount &+= UInt64(offload.segmentCount)
       }
@@ -223,7 +223,9 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
     var place: Int = 0
     while place < waiting.count {
       let frame: Frame = waiting[place]
-      if takesGSO, let run = waiting.run(from: place, joinsUDP: false, isChecked: true, memory) {
+      if takesGSO,
+        let run = waiting.run(from: place, supportsUDPGSO: false, isChecked: true, memory)
+      {
         sendFrames(&memory)
         send(run, from: place, &memory)
         place &+= run.count
@@ -275,7 +277,7 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
   private mutating func send(
     _ frame: Frame, _ offload: weft_dpdk_offload?, _ memory: inout FrameMemory
   ) -> Bool {
-    var piece: FrameBufferCursor = memory.firstPiece(of: frame)
+    var piece: FrameBufferCursor = memory.firstBuffer(of: frame)
     repeat {
       addPart(Frame(address: piece.address, length: piece.length))
     } while memory.advance(

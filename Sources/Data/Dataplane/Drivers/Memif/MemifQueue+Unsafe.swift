@@ -82,7 +82,7 @@ struct MemifQueue: ~Copyable, WorkerQueue {
     ring.prefetch(0..<ready, isForWriting: false)
     while count < ready {
       let descriptor = ring.read(count)
-      guard !descriptor.isContinued, descriptor.length <= Frame.surelyWholeLengthMax,
+      guard !descriptor.isContinued, descriptor.length <= Frame.singleBufferLengthMax,
         let buffer = unsafe regions.buffer(of: descriptor)
       else { break }
       unsafe cintrinsics_prefetch(buffer)
@@ -125,7 +125,7 @@ struct MemifQueue: ~Copyable, WorkerQueue {
   ) -> UInt64? {
     var (left, bytes): (Int, UInt64) = (count, 0)
     while left > 0, ring.readyCount > 0 {
-      var frame = memory.takeChain(length: 0)
+      var frame = memory.allocateFrame(length: 0)
       var (reason, pieceCount, isContinued): (DropReason, Int, Bool) = (.noFrameForCopy, 0, true)
       while isContinued {
         // Clients must publish all descriptors of a frame together.

@@ -147,7 +147,7 @@ final class MemifServer: Sendable {
 
   private func start(_ session: MemifSession) throws(MemifProtocolError) {
     do {
-      try port.pool.requireAnswers()
+      try port.pool.requireResponsiveWorkers()
       for queue in session.makeQueues() { try port.add(queue) }
       try port.connectWorkers()
     } catch {

@@ -85,7 +85,7 @@ struct TapQueue: ~Copyable, WorkerQueue {
       let length = unsafe read(descriptor, buffer, Frame.lengthMax)
       guard length > 0 else { break }
       emptyReads = 0
-      guard length <= Frame.lengthMax, let frame = memory.takeChain(length: length) else {
+      guard length <= Frame.lengthMax, let frame = memory.allocateFrame(length: length) else {
         losses.add(1, .noFrameForCopy)
         continue
       }

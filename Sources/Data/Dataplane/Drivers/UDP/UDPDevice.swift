@@ -72,7 +72,7 @@ final class UDPDevice: PortDevice {
       guard let owner = queue.owner as? UDPQueueOwner else { continue }
       let host = port.pool.hosts[queue.worker]
       // A worker with a pending command may still be using the sockets.
-      guard host.hasAnswered else { throw .workerSilent(queue.worker) }
+      guard host.hasAnswered else { throw .workerUnresponsive(queue.worker) }
       try host.command(WorkerCommand(.stopQueue, slot: queue.slot))
       let result = Result { () throws(EngineFailure) in try change(owner) }
       try host.command(WorkerCommand(.startQueue, slot: queue.slot))

@@ -45,13 +45,13 @@ struct UDPQueue: ~Copyable, WorkerQueue {
   mutating func flush(memory: inout FrameMemory) -> FlushResult {
     // Record ownership, because unsent frames may still be queued when the queue is closed.
     for place in (waiting.count &- newCount)..<waiting.count {
-      var piece = memory.firstPiece(of: waiting[place])
+      var piece = memory.firstBuffer(of: waiting[place])
       repeat { memory.setOwner(of: piece.address, slot) } while memory.advance(&piece)
     }
     newCount = 0
     let calls = outbox.transmit(from: &waiting, through: &sockets, memory: &memory)
-    let isOwing = outbox.isOwing || inbox.isStarved
-    return FlushResult(calls: calls, isOwing: isOwing, isUnfinished: isOwing)
+    let hasPendingWork = outbox.hasPendingWork || inbox.isStarved
+    return FlushResult(calls: calls, hasPendingWork: hasPendingWork, isUnfinished: hasPendingWork)
   }
 
   mutating func notice(_ event: QueueEvent, memory: inout FrameMemory) {

@@ -117,7 +117,7 @@ struct UDPReceiveBuffer: ~Copyable {
       let (length, headerLength) = (
         Int(datagramLength), UDPReceiveBuffer.headerLength &+ extraLength
       )
-      guard let frame = memory.takeChain(length: headerLength &+ length) else {
+      guard let frame = memory.allocateFrame(length: headerLength &+ length) else {
         if batch.count == 0 { waitForChunks() }
         break
       }

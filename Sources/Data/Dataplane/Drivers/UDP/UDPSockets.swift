@@ -48,17 +48,17 @@ struct UDPSocket: BitwiseCopyable {
   /// Lowers the GSO segment size limit after the kernel rejected `length`.
   ///
   /// The limit depends on the egress interface, so larger sizes are retried later.
-  mutating func refusedToCut(_ length: UInt32) {
+  mutating func recordGSOSizeRejected(_ length: UInt32) {
     segmentLengthMax = min(segmentLengthMax, length &- 1)
     singleCount = 0
   }
 
-  mutating func didCut() { uncutCount = 0 }
+  mutating func recordGSOSuccess() { uncutCount = 0 }
 
   /// Records a GSO failure caused by the route rather than the segment size.
   ///
   /// Other routes may work, so GSO is suspended only after many consecutive failures.
-  mutating func failedToCut() {
+  mutating func recordGSOFailure() {
     uncutCount = min(uncutCount &+ 1, UDPSocket.uncutCountMax)
     guard uncutCount == UDPSocket.uncutCountMax else { return }
     segmentLengthMax = 0

@@ -40,7 +40,7 @@ struct UDPTransmitter: ~Copyable {
   let run: UnsafeMutablePointer<clinux_sent_datagrams>
   let runPlaces: UnsafeMutablePointer<Int>
   /// Whether sending stopped early and must be retried.
-  var isOwing = false
+  var hasPendingWork = false
   /// Asynchronous errors reported during the current `transmit`.
   var reportCount = 0
 
@@ -70,9 +70,9 @@ struct UDPTransmitter: ~Copyable {
     var calls = 0
     reportCount = 0
     while true {
-      isOwing = false
+      hasPendingWork = false
       calls &+= send(through: &sockets, memory: &memory)
-      guard !isOwing, queue.count > 0 else { return calls }
+      guard !hasPendingWork, queue.count > 0 else { return calls }
       take(from: &queue, sockets, memory: &memory)
       plan(&sockets, memory)
     }
@@ -176,7 +176,7 @@ struct UDPTransmitter: ~Copyable {
     let datagram = unsafe datagrams[place]
     unsafe datagrams[place].isPlanned = true
     var header = datagram.headerLength
-    var piece = memory.firstPiece(of: datagram.frame)
+    var piece = memory.firstBuffer(of: datagram.frame)
     repeat {
       unsafe pieces[pieceCount] = iovec(
         iov_base: memory.base + (Int(piece.address) &+ header), iov_len: Int(piece.length) &- header
@@ -201,7 +201,7 @@ struct UDPTransmitter: ~Copyable {
   /// Sends unfinished messages until the socket would block. Returns the number of system calls.
   mutating func send(through sockets: inout UDPSockets, memory: inout FrameMemory) -> Int {
     var calls = 0
-    while !isOwing {
+    while !hasPendingWork {
       while firstOpen < messageCount, unsafe messages[firstOpen].isDone { firstOpen &+= 1 }
       guard firstOpen < messageCount else { break }
       let place = unsafe Int(messages[firstOpen].socket)
@@ -229,7 +229,7 @@ struct UDPTransmitter: ~Copyable {
     }
     for index in 0..<min(Int(result), count) {
       let message = unsafe messages[runPlaces[index]]
-      if message.sent.segment_length > 0 { sockets[place].didCut() }
+      if message.sent.segment_length > 0 { sockets[place].recordGSOSuccess() }
       complete(message, pieces: Int(message.sent.piece_count), memory: &memory)
       unsafe messages[runPlaces[index]].isDone = true
     }
@@ -267,10 +267,10 @@ struct UDPTransmitter: ~Copyable {
 
   /// Returns whether the error stems from an ICMP report about an earlier datagram, so that the
   /// send should be retried.
-  private mutating func isAboutEarlier(_ error: CInt, _ socket: UDPSocket) -> Bool {
+  private mutating func isAsynchronousError(_ error: CInt, _ socket: UDPSocket) -> Bool {
     guard error != ENOBUFS, clinux_take_errors(socket.descriptor) > 0 else { return false }
     reportCount &+= 1
-    isOwing = reportCount >= UDPTransmitter.reportCountMax
+    hasPendingWork = reportCount >= UDPTransmitter.reportCountMax
     return true
   }
 
@@ -285,16 +285,16 @@ struct UDPTransmitter: ~Copyable {
     _ place: Int, error: CInt, through sockets: inout UDPSockets, memory: inout FrameMemory
   ) {
     guard !UDPTransmitter.isPassing(error) else {
-      isOwing = true
+      hasPendingWork = true
       return
     }
     let message = unsafe messages[place]
-    guard !isAboutEarlier(error, sockets[Int(message.socket)]) else { return }
+    guard !isAsynchronousError(error, sockets[Int(message.socket)]) else { return }
     let mayBeForCutting = error == EINVAL || error == EIO || error == EMSGSIZE
     if message.sent.segment_length > 0, mayBeForCutting {
       unsafe messages[place].isSplit = true
       // GSO fails on routes that transform packets, such as IPsec.
-      if error == EIO { sockets[Int(message.socket)].failedToCut() }
+      if error == EIO { sockets[Int(message.socket)].recordGSOFailure() }
       unsafe messages[place].mayBeTooLong = error != EIO
       return
     }
@@ -327,12 +327,12 @@ struct UDPTransmitter: ~Copyable {
       let result = unsafe clinux_send_datagrams(socket.descriptor, run, 1, pieces)
       calls &+= 1
       if result < 0 {
-        isOwing = UDPTransmitter.isPassing(-result)
-        guard !isOwing, !isAboutEarlier(-result, socket) else { return calls }
+        hasPendingWork = UDPTransmitter.isPassing(-result)
+        guard !hasPendingWork, !isAsynchronousError(-result, socket) else { return calls }
         recordLoss(of: 1, -result)
       }
       if message.mayBeTooLong, result > 0 || result == -EMSGSIZE {
-        sockets[Int(message.socket)].refusedToCut(UInt32(message.sent.segment_length))
+        sockets[Int(message.socket)].recordGSOSizeRejected(UInt32(message.sent.segment_length))
       }
       complete(message, pieces: pieceCount, memory: &memory)
       unsafe messages[place].sent.first_piece &+= UInt32(truncatingIfNeeded: pieceCount)

@@ -35,11 +35,11 @@ extension DPDKHostCheck {
   private func danger(ofTaking nic: PCIDevice, withItsGroup: Bool) -> HostCheckResult? {
     if let reason = use.of(nic) {
       let function: String =
-        nic.offersFunctions && !files.exists("\(nic.directory)/virtfn0")
+        nic.supportsSRIOV && !files.exists("\(nic.directory)/virtfn0")
         ? " (echo 1 > \(nic.directory)/sriov_numvfs)" : ""
       return problem(
         "\(nic.address) is in use, and giving it to DPDK may cut this host off: \(reason)",
-        "give DPDK another NIC" + (nic.offersFunctions ? ", or a virtual function\(function)" : "")
+        "give DPDK another NIC" + (nic.supportsSRIOV ? ", or a virtual function\(function)" : "")
           + "; if the host does not need this one, take it out of the host's network first")
     }
     guard withItsGroup, !nic.isWithoutIOMMU, let group = nic.group else { return nil }

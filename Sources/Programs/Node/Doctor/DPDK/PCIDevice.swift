@@ -26,7 +26,7 @@ struct PCIDevice {
   /// Whether the PCI base class is network controller.
   var isNIC: Bool { files.number("\(directory)/class").map { $0 >> 16 == 2 } ?? false }
   /// Whether the device supports SR-IOV virtual functions.
-  var offersFunctions: Bool { files.number("\(directory)/sriov_totalvfs") ?? 0 > 0 }
+  var supportsSRIOV: Bool { files.number("\(directory)/sriov_totalvfs") ?? 0 > 0 }
   /// Whether the device is bound to `vfio-pci` or a variant.
   var isOnVFIO: Bool { driver?.contains("vfio") ?? false }
 

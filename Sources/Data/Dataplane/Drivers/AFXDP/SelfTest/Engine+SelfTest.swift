@@ -22,8 +22,8 @@ extension Engine {
   /// Selects the XDP mode for a new port, using a self-test where possible.
   ///
   /// A successful test leaves a drop-all program attached until the port's program replaces it.
-  func settledMode(
-    of request: PortRequest, _ source: PortModeSource
+  func selectXDPMode(
+    of request: PortRequest, _ source: XDPModeSelection
   ) throws(EngineFailure) -> SelectedXDPMode {
     let wanted = request.kind == .underlay ? options.underlayMode : options.stationMode
     switch source {

@@ -3,7 +3,7 @@
 package import Inet
 
 /// The body of `POST /names` and `DELETE /names`, which add and remove DNS records.
-package struct NameRequest: StrictRequest {
+package struct DNSRecordRequest: StrictRequest {
   /// The name, with or without the domain. Nil means the namespace's name when adding, and any name
   /// when removing.
   package var hostname: String?
@@ -59,7 +59,7 @@ package struct NameRequest: StrictRequest {
 }
 
 /// The DNS load-balancing mode of a name with several addresses.
-package enum NameBalancing: String, Codable, Sendable, CaseIterable {
+package enum DNSBalancingMode: String, Codable, Sendable, CaseIterable {
   /// Returns all addresses in random order.
   case random = "random"
   /// Returns all addresses, rotated for each query.
@@ -71,16 +71,16 @@ package enum NameBalancing: String, Codable, Sendable, CaseIterable {
 }
 
 /// The body of `POST /balancing`, which sets a name's DNS load balancing cluster-wide.
-package struct BalanceRequest: StrictRequest {
+package struct DNSBalanceRequest: StrictRequest {
   /// The name, with or without the domain.
   package var hostname: String
   /// Nil keeps the current mode.
-  package var balancing: NameBalancing?
+  package var balancing: DNSBalancingMode?
   /// Relative weights for the `weighted` mode; the default is 1.
   package var weights: [IPv4Address: UInt16]
 
   package init(
-    hostname: String, balancing: NameBalancing? = nil, weights: [IPv4Address: UInt16] = [:]
+    hostname: String, balancing: DNSBalancingMode? = nil, weights: [IPv4Address: UInt16] = [:]
   ) {
     self.hostname = hostname
     self.balancing = balancing
@@ -91,12 +91,12 @@ package struct BalanceRequest: StrictRequest {
     (name: "hostname", accepted: "a name like c1, or c1.weave.local"),
     (
       name: "balancing",
-      accepted: NameBalancing.allCases.map(\.rawValue).joined(separator: ", ")
+      accepted: DNSBalancingMode.allCases.map(\.rawValue).joined(separator: ", ")
     ),
     (
       name: "weights",
       accepted: "numbers from 0 to 65535 by address, like {\"10.32.0.1\": 3}, for up to"
-        + " \(NameRequest.countMax) addresses"
+        + " \(DNSRecordRequest.countMax) addresses"
     ),
   ]
 
@@ -118,7 +118,7 @@ package struct BalanceRequest: StrictRequest {
     let container = try decoder.container(keyedBy: CodingKeys.self)
     hostname = try container.decode(String.self, forKey: .hostname)
     if let word = try container.decodeIfPresent(String.self, forKey: .balancing) {
-      guard let balancing = NameBalancing(rawValue: word) else {
+      guard let balancing = DNSBalancingMode(rawValue: word) else {
         throw RequestError(
           "unknown balancing mode '\(word.prefix(64))'", field: "balancing",
           accepted: Self.accepted("balancing"))
@@ -146,7 +146,7 @@ package struct BalanceRequest: StrictRequest {
     guard balancing != nil || !weights.isEmpty else {
       throw RequestError("nothing is to be changed", accepted: "a balancing mode or weights")
     }
-    guard weights.count <= NameRequest.countMax else {
+    guard weights.count <= DNSRecordRequest.countMax else {
       throw RequestError(
         "\(weights.count) weights are given", field: "weights",
         accepted: Self.accepted("weights"))

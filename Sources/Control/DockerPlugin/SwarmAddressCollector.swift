@@ -8,7 +8,7 @@ import Reports
 ///
 /// A manager does not release addresses if a network is removed while its tasks are stopping, and a
 /// new leader sends releases to a different host.
-struct SwarmAddresses {
+struct SwarmAddressCollector {
   /// The number of consecutive polls in which each subnet had no network.
   private var absences: [IPv4Prefix: Int] = [:]
 

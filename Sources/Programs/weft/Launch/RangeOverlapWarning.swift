@@ -7,7 +7,7 @@ import Reports
 ///
 /// weftd still runs, with static addresses only. An explicitly configured range that overlaps is an
 /// error instead.
-enum RangeOverlap {
+enum RangeOverlapWarning {
   /// Alternative ranges that rarely conflict with cloud, Docker or Podman defaults.
   private static let others: [IPv4Prefix] = ["10.48.0.0/12", "172.30.0.0/16", "100.96.0.0/12"]
     .compactMap { IPv4Prefix($0) }
@@ -28,7 +28,7 @@ enum RangeOverlap {
 
   /// Returns the main table's non-default routes. /proc prints addresses in host byte order.
   private static func routes() -> [IPv4Prefix] {
-    WholeFile.text("/proc/net/route").split(separator: "\n").compactMap { line in
+    FileIO.text("/proc/net/route").split(separator: "\n").compactMap { line in
       let fields: [Substring] = line.split(separator: "\t")
       guard fields.count > 7, let network = UInt32(fields[1], radix: 16),
         let mask = UInt32(fields[7], radix: 16), mask != 0

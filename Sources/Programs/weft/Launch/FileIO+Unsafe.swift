@@ -6,7 +6,7 @@ import Glibc
 ///
 /// Sound: system calls receive only strings and arrays that outlive the call, with their own
 /// lengths. No descriptor is closed twice.
-enum WholeFile {
+enum FileIO {
   /// In bytes; larger than any configuration or password file that weftd accepts.
   private static let lengthMax: Int = 2 << 20
 

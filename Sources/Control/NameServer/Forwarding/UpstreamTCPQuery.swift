@@ -5,7 +5,7 @@ internal import NIOCore
 internal import NIOPosix
 
 /// Sends one DNS query upstream over TCP.
-final class UpstreamExchange: ChannelInboundHandler {
+final class UpstreamTCPQuery: ChannelInboundHandler {
   typealias InboundIn = ByteBuffer
   typealias OutboundOut = ByteBuffer
 
@@ -37,7 +37,7 @@ final class UpstreamExchange: ChannelInboundHandler {
         .channelInitializer { channel in
           channel.eventLoop.makeCompletedFuture {
             try channel.pipeline.syncOperations.addHandler(
-              UpstreamExchange(query, timeout, promise))
+              UpstreamTCPQuery(query, timeout, promise))
           }
         }
         .connect(to: server.nio())

@@ -4,7 +4,7 @@ internal import Gob
 public import Inet
 
 /// The state read from a Weave Net router's database, for migration.
-public struct WeaveData: Sendable, Equatable {
+public struct WeaveDatabase: Sendable, Equatable {
   /// The router's peer name, or nil if it did not run IPAM.
   public private(set) var name: PeerName?
   /// The configured peer addresses, as entered by the user.
@@ -17,9 +17,9 @@ public struct WeaveData: Sendable, Equatable {
   public private(set) var reserved: [IPv4Prefix: String] = [:]
 
   /// Parses the contents of the database file.
-  public init(file: [UInt8]) throws(WeaveDataError) {
+  public init(file: [UInt8]) throws(WeaveDatabaseError) {
     let values: [String: ArraySlice<UInt8>] = try BoltFile(file).values(in: "top")
-    guard values["version"]?.first == 1 else { throw WeaveDataError("its version is not 1") }
+    guard values["version"]?.first == 1 else { throw WeaveDatabaseError("its version is not 1") }
     func value(_ key: String) throws -> GobValue? {
       var decoder = GobDecoder(Array(values[key] ?? []))
       return try decoder.next()
@@ -30,16 +30,16 @@ public struct WeaveData: Sendable, Equatable {
       if let gob = try value("ring") { try take(IPAMGossipState.ring(gob.structure(at: 0))) }
       for entry in try value("ownedAddresses")?.map(at: 0) ?? [] { try take(entry) }
     } catch {
-      throw WeaveDataError("\(error)")
+      throw WeaveDatabaseError("\(error)")
     }
   }
 
-  private mutating func take(_ saved: AddressRing) throws(WeaveDataError) {
+  private mutating func take(_ saved: AddressRing) throws(WeaveDatabaseError) {
     let network = IPv4Prefix(
       IPv4Address(bits: saved.allocationRange.start),
       clamping: UInt8(32 - saved.allocationRange.count.trailingZeroBitCount))
     guard AddressRange(network) == saved.allocationRange else {
-      throw WeaveDataError("its range \(saved.allocationRange) is not a valid subnet")
+      throw WeaveDatabaseError("its range \(saved.allocationRange) is not a valid subnet")
     }
     range = network
     guard let name, !saved.isEmpty else { return }
@@ -55,17 +55,17 @@ public struct WeaveData: Sendable, Equatable {
       let cidr: GobStructure = try value.structure(at: 0)
       guard let bits = UInt32(exactly: try cidr.uint("Addr")),
         let prefix = IPv4Prefix(IPv4Address(bits: bits), length: Int(try cidr.int("PrefixLen")))
-      else { throw WeaveDataError("it contains an invalid address") }
+      else { throw WeaveDatabaseError("it contains an invalid address") }
       reserved[prefix] = try entry.key.string(at: 0)
     }
   }
 }
 
 /// An error in reading a Weave Net database.
-public struct WeaveDataError: Error, Equatable, CustomStringConvertible {
+public struct WeaveDatabaseError: Error, Equatable, CustomStringConvertible {
   public let description: String
 
-  static let cutShort = WeaveDataError("it is truncated")
+  static let cutShort = WeaveDatabaseError("it is truncated")
 
   init(_ description: String) { self.description = description }
 }

@@ -4,7 +4,7 @@ internal import Logging
 internal import Reports
 
 /// Tracks the host problems found at start-up until they are fixed.
-actor HostProblems {
+actor HostProblemMonitor {
   private let logger: Logger
   private let clock: @Sendable () -> ContinuousClock.Instant
   private let look: @Sendable () -> [HostCheckResult]

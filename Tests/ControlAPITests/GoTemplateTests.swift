@@ -4,7 +4,7 @@ import Testing
 
 @testable import ControlAPI
 
-@Suite struct ReportTemplateTests {
+@Suite struct GoTemplateTests {
   private let report = OrderedJSON.object([
     ("Name", .text("a")), ("Targets", .list([.text("x"), .text("y")])), ("Claims", .null),
     (
@@ -26,7 +26,7 @@ import Testing
     ("a {{- println .Name 1 -}} b", "aa 1\nb"),
   ])
   func templateMakesItsText(template: String, expected: String) throws {
-    #expect(try ReportTemplate(template).text(of: report) == expected)
+    #expect(try GoTemplate(template).text(of: report) == expected)
   }
 
   @Test(arguments: [
@@ -41,7 +41,7 @@ import Testing
     ),
   ])
   func mistakeIsNamed(template: String, reason: String) {
-    let error = #expect(throws: ServiceError.self) { try ReportTemplate(template).text(of: report) }
+    let error = #expect(throws: ServiceError.self) { try GoTemplate(template).text(of: report) }
     #expect(error?.message.contains(reason) == true)
   }
 }

@@ -3,7 +3,7 @@
 public import Gob
 
 /// The reason a DNS registration or gossip message was rejected.
-public enum NameError: Error, Equatable, Sendable, CustomStringConvertible {
+public enum NameRegistryError: Error, Equatable, Sendable, CustomStringConvertible {
   /// A gossip message cannot be decoded.
   case unreadable(GobError)
   /// Excessive clock skew: the sender's clock minus ours, in seconds.

@@ -7,7 +7,7 @@ import Inet
 import Testing
 
 /// The file of a real router, whole and damaged.
-@Suite struct WeaveDataTests {
+@Suite struct WeaveDatabaseTests {
   private let file: [UInt8]
 
   init() throws {
@@ -15,7 +15,7 @@ import Testing
   }
 
   @Test func nameRingPeersAndAddressesAreRead() throws {
-    let data = try WeaveData(file: file)
+    let data = try WeaveDatabase(file: file)
     #expect(data.name == PeerName("02:00:00:00:00:0a"))
     #expect(data.peers == ["192.0.2.2"])
     #expect(data.range == IPv4Prefix("10.40.0.0/16"))
@@ -29,16 +29,16 @@ import Testing
     let states = try [32, 4096 + 32].map { place in
       var torn = file
       torn[place] ^= 1
-      return try WeaveData(file: torn)
+      return try WeaveDatabase(file: torn)
     }
-    let whole = try WeaveData(file: file)
+    let whole = try WeaveDatabase(file: file)
     #expect(states.count { $0 == whole } == 1)
   }
 
   @Test func fileThatIsCutIsRefusedOrComplete() throws {
-    let whole = try WeaveData(file: file)
+    let whole = try WeaveDatabase(file: file)
     for length in stride(from: 0, to: file.count, by: 61) {
-      let data = try? WeaveData(file: Array(file.prefix(length)))
+      let data = try? WeaveDatabase(file: Array(file.prefix(length)))
       #expect(data == nil || data == whole)
     }
   }
@@ -49,7 +49,7 @@ import Testing
       for byte: UInt8 in [1, 255] {
         var damaged = file
         damaged[place] = byte
-        if (try? WeaveData(file: damaged)) == nil { refusals += 1 }
+        if (try? WeaveDatabase(file: damaged)) == nil { refusals += 1 }
       }
     }
     #expect(refusals > 100)
@@ -62,7 +62,7 @@ import Testing
       circle[start + 8..<start + 12] = [1, 0, 1, 0]
       circle[start + 24..<start + 32] = [UInt8(page), 0, 0, 0, 0, 0, 0, 0]
     }
-    let error = #expect(throws: WeaveDataError.self) { try WeaveData(file: circle) }
+    let error = #expect(throws: WeaveDatabaseError.self) { try WeaveDatabase(file: circle) }
     #expect(error?.description == "its page tree is corrupt")
   }
 }

@@ -4,7 +4,7 @@
 ///
 /// Supports fields (`.A.B`, `$.A`), strings, integers, parentheses, pipes, `range`, `if`, `with`,
 /// `else`, whitespace trim markers and the functions of `TemplateRenderer`.
-struct ReportTemplate {
+struct GoTemplate {
   /// An operand or function name in a template action.
   indirect enum Term {
     /// A field path, relative to the root (`$`) if `isFromTop`, otherwise to dot.
