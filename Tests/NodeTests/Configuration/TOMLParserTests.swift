@@ -32,7 +32,7 @@ import Testing
     ("a = \u{20AC}", "\"\u{20AC}\" is not a value; text needs quotes, numbers have no unit"),
     (
       #"a = "C:\x""#,
-      #"this backslash begins no escape TOML knows; write \\ for a backslash, or '…' around the "#
+      #"invalid escape sequence; write \\ for a backslash, or '…' around the "#
         + "text"
     ),
   ])
