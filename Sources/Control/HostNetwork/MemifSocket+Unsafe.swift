@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import CLinux
 internal import Glibc
 
 /// The listening control socket (`AF_UNIX`, `SOCK_SEQPACKET`) of a memif port.
