@@ -89,7 +89,7 @@ let optimisedForSpeed: Set<String> = [
 
 /// Modules that run at start, once for a command, or wait for the kernel.
 let notOptimised: Set<String> = [
-  "Config", "ControlAPI", "ControlClient", "DockerPlugin", "Flows", "Laboratory", "Node",
+  "Config", "DockerPlugin", "Flows", "Laboratory", "Node",
   "ReportText", "Reports", "TOML", "Tuning", "weft", "weft-cni", "weftd",
 ]
 
