@@ -26,7 +26,7 @@ enum ProxyService {
     }
     guard DaemonService.wait(seconds: 20, until: { isRunning }) else {
       throw LaunchFailure(
-        "the Docker proxy did not start; fix the error in \(logLocation) and launch again",
+        "the Docker proxy did not start; see \(logLocation), fix the cause and launch again",
         code: .unavailable)
     }
   }
