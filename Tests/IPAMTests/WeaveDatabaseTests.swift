@@ -6,7 +6,7 @@ import IPAM
 import Inet
 import Testing
 
-/// The file of a real router, whole and damaged.
+/// Parses a real Weave router's database, intact and corrupted.
 @Suite struct WeaveDatabaseTests {
   private let file: [UInt8]
 

@@ -5,7 +5,7 @@ import Inet
 import TestSupport
 import Testing
 
-/// Text of characters that occur in addresses, and of some that look like them or join them.
+/// Returns a random string of address characters, lookalikes and combining marks.
 private func textLikeAnAddress(_ generator: inout SeededGenerator, atMost count: Int) -> String {
   let scalars = Array("0123456789afAFxg..::/+- \u{0}\u{661}\u{FF11}\u{301}\u{FF21}".unicodeScalars)
   var text = String.UnicodeScalarView()
@@ -15,9 +15,9 @@ private func textLikeAnAddress(_ generator: inout SeededGenerator, atMost count:
   return String(text)
 }
 
-/// The same for all types with a textual form: nothing but the one form is read.
+/// Checks that every address type parses only its canonical text form.
 @Suite struct AddressTextTests {
-  /// A mark joins the character before it, so that no separator is left where one seems to be.
+  /// A combining mark merges with a preceding separator into a different `Character`.
   @Test(arguments: ["\u{301}", "\u{FE0F}\u{20E3}", "\u{200D}", "\u{FEFF}", "\r\n", "\u{0}"])
   func invisibleAndJoiningCharactersAreRefusedEverywhere(extra: String) {
     for place in 0...8 {
@@ -36,7 +36,7 @@ private func textLikeAnAddress(_ generator: inout SeededGenerator, atMost count:
     String(text.prefix(place)) + extra + String(text.dropFirst(place))
   }
 
-  /// Every scalar that Unicode calls a hexadecimal digit, and those of two bytes in UTF-8.
+  /// Covers all two-byte UTF-8 scalars, and all numeric or hex-digit scalars below U+10000.
   @Test func onlyASCIIDigitsAreRead() {
     for value in UInt32(0x80)..<0x1_0000 {
       guard let scalar = UnicodeScalar(value) else { continue }
@@ -121,7 +121,7 @@ private func textLikeAnAddress(_ generator: inout SeededGenerator, atMost count:
     #expect(try JSONDecoder().decode([Value].self, from: data) == values, comment)
   }
 
-  /// First and last address of a subnet and their neighbours, where a wrong mask would show.
+  /// Checks the addresses on both sides of each subnet boundary.
   @Test(arguments: fixedSeeds)
   func subnetsEndWhereTheyShould(seed: UInt64) throws {
     var generator = SeededGenerator(seed: seed)

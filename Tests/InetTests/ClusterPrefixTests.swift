@@ -18,7 +18,7 @@ struct ClusterPrefixTests {
     }
   }
 
-  /// Hosts of all versions have to make the same one.
+  /// All Weft versions must derive the same prefix.
   @Test func automaticPrefixIsAUniqueLocalOneOfTheRange() throws {
     let prefixes = ["10.32.0.0/12", "10.32.0.0/13"].compactMap { IPv4Prefix($0) }.map(
       ClusterPrefix.init(derivedFrom:))

@@ -36,7 +36,6 @@ import Testing
     #expect(IPv4Prefix(address, length: .min) == nil)
   }
 
-  /// Against a definition by single bits.
   @Test(arguments: fixedSeeds)
   func everyLengthSplitsTheAddressBitByBit(seed: UInt64) throws {
     var generator = SeededGenerator(seed: seed)

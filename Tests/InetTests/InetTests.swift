@@ -3,7 +3,7 @@
 import Foundation
 import Testing
 
-/// Expects `value` to be the string `text` in JSON, in both directions.
+/// Expects `value` to encode to, and decode from, the JSON string `text`.
 func expectCodedAsText<Value: Codable & Equatable>(
   _ value: Value, _ text: String, sourceLocation: SourceLocation = #_sourceLocation
 ) throws {
@@ -15,8 +15,8 @@ func expectCodedAsText<Value: Codable & Equatable>(
   #expect(decoded == [value], sourceLocation: sourceLocation)
 }
 
-/// Expects `text` to be refused with a message that has it and an example of what is accepted; a
-/// number in its place is refused as well.
+/// Expects decoding `text` to fail with a message that quotes it and `example`. Decoding a number
+/// must fail too.
 func expectNotDecoded<Value: Decodable>(
   _: Value.Type, _ text: String, saying example: String,
   sourceLocation: SourceLocation = #_sourceLocation

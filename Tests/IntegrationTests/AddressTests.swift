@@ -4,7 +4,7 @@ import Foundation
 import Testing
 
 extension RealHosts {
-  /// Containers get addresses by themselves, and keep them whatever happens to `weftd`.
+  /// Automatic address allocation and its persistence across `weftd` restarts.
   @Suite struct AddressTests {
     @Test(.timeLimit(.minutes(5))) func containersGetAddressesThatNobodyElseHas() throws {
       try MeshBed.run { bed in
@@ -59,7 +59,6 @@ extension RealHosts {
       }
     }
 
-    /// What was acknowledged is there after each crash, and is given to nobody else.
     @Test(.timeLimit(.minutes(60))) func acknowledgedAddressesSurviveEveryCrash() throws {
       let environment = ProcessInfo.processInfo.environment
       let count =
@@ -103,7 +102,7 @@ extension RealHosts {
         let exposed = try host.sendQuery(["expose"]).output.trimmingCharacters(in: .newlines)
         #expect(
           try host.sendQuery(["expose"]).output == exposed + "\n", "once more changes nothing")
-        // An address that somebody gave the host by hand is passed over as well.
+        // The allocator also skips addresses assigned to the host manually.
         try host.namespace.ip("address add 10.32.0.2/12 dev weft0")
         let container = try bed.attachByItself(1, to: host)
         #expect(container.address != exposed && container.address != "10.32.0.2")

@@ -99,7 +99,7 @@ extension RealHosts {
           bed.a,
           ["attach", "--netns", fresh.namespace.path, "--interface", "taken0", fresh.prefix],
           naming: "taken0")
-        // An address has one container, wherever that is.
+        // Duplicate addresses are rejected, whether the owner is local or remote.
         let (own, distant) = (bed.containersOfA[0], bed.containersOfB[0])
         try own.pingUntilAnswered(distant)
         try expectRefusal(
@@ -137,14 +137,14 @@ extension RealHosts {
       }
     }
 
-    /// weftd refuses with an exit code and one sentence that names what is wrong.
+    /// Expects the command to exit with `status` and a one-line error containing `text`.
     private func expectRefusal(
       _ host: TestHost, _ arguments: [String], naming text: String, status: Int32 = 1
     ) throws {
       let outcome = try host.sendQuery(arguments)
       #expect(outcome.status == status, "\(outcome)")
       #expect(outcome.errors.contains(text), "\(outcome)")
-      // A wrong command line is answered with the usage as well.
+      // Usage errors also print the usage text.
       if status == 1 { #expect(outcome.errorLines.count == 1, "\(outcome)") }
     }
   }

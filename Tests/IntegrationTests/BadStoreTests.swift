@@ -4,11 +4,12 @@ import Foundation
 import Testing
 
 extension RealHosts {
-  /// Starts with a store that is read-only, out of reach, lost or another one.
+  /// Startup with a read-only, inaccessible, missing or replaced store.
   @Suite struct BadStoreTests {
-    /// One host whose store is on a disk of its own.
+    /// One host with three containers and its store in a separate directory.
     ///
-    /// Policies let only `web` reach `db`, and `other` reach nobody but `web`; none selects `web`.
+    /// Policies allow ingress to `db` only from `web`, and egress from `other` only to `web`. No
+    /// policy selects `web`.
     private struct Scene {
       let talk = TestServers()
       let host: TestHost
@@ -41,7 +42,7 @@ extension RealHosts {
             + " egress: [{to: \(web)}]")
       }
 
-      /// Puts a small disk under the store, on which `body` may fill it or make it read-only.
+      /// Moves the store to a 2 MiB tmpfs, which `body` may fill or remount read-only.
       func onSmallDisk(_ body: () throws -> Void) throws {
         host.kill()
         try run("mv \(disk) \(disk).old")
@@ -57,14 +58,14 @@ extension RealHosts {
         _ = try attempt(words("dd if=/dev/zero of=\(disk)/fill bs=4k count=1024"))
       }
 
-      /// Kills weftd, and starts it with a store.
+      /// Kills weftd and restarts it with the given store file.
       func restart(with store: String) throws {
         host.kill()
         try host.writeConfig(usual + "\n[store]\npath = \"\(disk)/\(store)\"\n")
         try host.start()
       }
 
-      /// What one container hears of another; silence is not waited for, so none may come first.
+      /// Expects `answer` from the server. "silence" (a timeout) must occur on the first attempt.
       func expect(_ answer: String, _ client: TestContainer, _ server: TestContainer) throws {
         let target = "tcp \(server.address) 80"
         guard answer == "silence" else {
@@ -81,7 +82,7 @@ extension RealHosts {
       }
 
       func expectHeld() throws {
-        // The other directions are open, which also shows that frames pass.
+        // Unrestricted directions stay open, which also proves that forwarding works.
         try expect("web", db, web)
         try expect("other", web, other)
         try expect("silence", web, db)
@@ -95,7 +96,7 @@ extension RealHosts {
       try MeshBed.run(datapath: "automatic") { bed in
         let scene = try Scene(bed)
         try scene.applyPolicies()
-        // Out of reach; new and empty; that one again, which has been written by then.
+        // An inaccessible store, a new empty store, then that store after it has been written.
         for store in ["weft.db/below", "new.db", "new.db"] {
           try scene.restart(with: store)
           try scene.expectHeld()
@@ -106,7 +107,7 @@ extension RealHosts {
         try scene.restart(with: "weft.db")
         try scene.expectPolicies()
 
-        // The kernel knows their labels.
+        // Container labels are recovered from the kernel.
         try scene.restart(with: "third.db")
         try scene.expectHeld()
         try scene.applyPolicies()
@@ -121,7 +122,7 @@ extension RealHosts {
         let scene = try Scene(bed)
         try scene.applyPolicies()
         scene.host.kill()
-        // In a mount namespace that ends with it.
+        // Use a private mount namespace that disappears with the process.
         let script = "mount --bind -o ro \"$0\" \"$0\" && exec \"$@\""
         let weftd = try scene.host.namespace.start([
           "unshare", "-m", "sh", "-c", script, scene.disk, try Programs.weftd, "--config",
@@ -144,7 +145,7 @@ extension RealHosts {
           #expect(throws: (any Error).self) { try host.apply(policy: "db", closed) }
           try scene.expect("silence", scene.web, scene.db)
           #expect(try host.statusText().contains("changes are not stored"))
-          // The policy that the store has would admit it.
+          // The stale stored policy would allow this connection.
           try scene.restart(with: "weft.db")
           try scene.expectHeld()
           #expect(throws: (any Error).self) { try host.apply(policy: "db", closed) }
@@ -180,7 +181,7 @@ extension RealHosts {
             try !scene.host.statusText().contains("not stored")
           }
           try restart { try scene.fill() }
-          // Lost, and on a disk without room for a new one; then with room.
+          // A missing store on a full disk, then on a disk with free space.
           try restart {
             try run("find \(scene.disk) -type f -delete")
             try scene.fill()

@@ -4,7 +4,7 @@ import Foundation
 import Testing
 
 extension RealHosts {
-  /// Containers as their runtimes have them attached (CNI).
+  /// Attaching containers through the CNI plugin.
   @Suite struct CNITests {
     /// Runs the plugin as a runtime does.
     private func call(
@@ -33,7 +33,7 @@ extension RealHosts {
         defer { for container in [one, other] { container.namespace.delete() } }
         let added = try call("ADD", one, at: host)
         #expect(added.status == 0 && added.output.contains(one.namespace.name), "\(added)")
-        // podman names a fixed address twice at `network reload`.
+        // `podman network reload` passes a static address twice.
         let second = try call(
           "ADD", other, at: host,
           arguments: "IgnoreUnknown=1;IP=10.32.7.7,10.32.7.7;K8S_POD_NAME=pod")
@@ -50,7 +50,7 @@ extension RealHosts {
           try call("CHECK", one, at: host, earlier).output.contains("has lost its default route")
         }
         #expect(try call("STATUS", nil, at: host).status == 0)
-        // Runtimes ask more than once, and for what never was.
+        // Runtimes repeat DEL, even for unknown containers.
         for _ in 0..<2 { #expect(try call("DEL", one, at: host).status == 0) }
         #expect(try host.attachments().map(\.netns) == [other.namespace.path])
         let gone = try call("CHECK", one, at: host)
@@ -58,14 +58,14 @@ extension RealHosts {
       }
     }
 
-    /// A busy machine makes a transfer only slower.
+    /// Asserts only a minimum duration, so machine load cannot fail the test.
     @Test(.timeLimit(.minutes(5))) func bandwidthIsLimitedInBothDirections() throws {
       try MeshBed.run { bed in
         let host = try bed.addHost(1)
         try host.start()
         let (free, slow) = (try TestContainer(1), try TestContainer(2))
         defer { for container in [free, slow] { container.namespace.delete() } }
-        // As containerd says it.
+        // The format that containerd sends.
         let limits = ["Ingress", "Egress"].map { #""\#($0)Rate":4000000,"\#($0)Burst":4294967295"# }
         let more = #","runtimeConfig":{"bandwidth":{\#(limits.joined(separator: ","))}}"#
         #expect(try call("ADD", free, at: host, arguments: "IP=10.32.7.1").status == 0)
@@ -96,12 +96,12 @@ extension RealHosts {
         try host.start()
         let container = try TestContainer(1)
         defer { container.namespace.delete() }
-        // In the role of a plugin for addresses, asked by one that makes the interface itself.
+        // Weft as the IPAM plugin of another interface plugin.
         let asked = try call(
           "ADD", container, at: host, #","ipam":{"type":"weft-ipam"}"#, type: "bridge")
         #expect(asked.status == 0 && !asked.output.contains("interfaces"), "\(asked)")
         #expect(try host.call("GET", "/ip").contains("cni \(container.namespace.name) eth0"))
-        // And the other way round.
+        // Weft as the interface plugin with another IPAM plugin.
         let file = host.directory.appendingPathComponent("fixed")
         let answer = #"{"cniVersion":"1.0.0","ips":[{"address":"10.32.9.9/12"}]}"#
         try Data("#!/bin/sh\ncat >/dev/null\necho '\(answer)'\n".utf8).write(to: file)
@@ -119,7 +119,7 @@ extension RealHosts {
         try host.start()
         let (one, other) = (try TestContainer(1), try TestContainer(2))
         defer { for container in [one, other] { container.namespace.delete() } }
-        // After a plugin that has made an interface and the default route.
+        // Chained after a plugin that created an interface and the default route.
         let earlier = #","prevResult":{"interfaces":[{"name":"x"}],"routes":[{"dst":"0.0.0.0/0"}]}"#
         #expect(try call("ADD", one, at: host, earlier).output.contains(#""interface":2"#))
         #expect(try !one.namespace.run("ip route").contains("default"))
@@ -133,7 +133,7 @@ extension RealHosts {
         #expect(try host.attachments().map(\.netns) == [one.namespace.path])
         #expect(try call("DEL", one, at: host, environment: ["CNI_NETNS": ""]).status == 0)
         #expect(try host.attachments().isEmpty)
-        // Another plugin that fails is told to take back, and its code is handed on.
+        // A failing IPAM plugin receives DEL, and its error code is propagated.
         let file = host.directory.appendingPathComponent("busy")
         let script = #"echo $CNI_COMMAND >>"$0.log"; echo '{"code":11,"msg":"no"}'; exit 1"#
         try Data("#!/bin/sh\n\(script)\n".utf8).write(to: file)

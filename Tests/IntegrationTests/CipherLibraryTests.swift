@@ -4,10 +4,10 @@ import Foundation
 import Testing
 
 extension RealHosts {
-  /// weftd with other versions of libipsec-mb than the one that it was built with.
+  /// Runs weftd against libipsec-mb versions other than the one it was built with.
   ///
-  /// They are mocks: the installed library behind a preloaded one that reports another version,
-  /// makes expanded keys longer, and spoils the tag if somebody has overwritten their end.
+  /// A preloaded shim reports a different version, lengthens expanded keys, and corrupts the tag if
+  /// the extra key bytes have been overwritten.
   @Suite struct CipherLibraryTests {
     private static let mock: String = """
       #define _GNU_SOURCE

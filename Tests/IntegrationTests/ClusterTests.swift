@@ -4,7 +4,7 @@ import Foundation
 import Testing
 
 extension RealHosts {
-  /// Policies and services that hold on all hosts.
+  /// Cluster-wide policies and services.
   @Suite struct ClusterTests {
     /// `db` and `one` on host a, `two` and `web` on host b; `one` and `two` are replicas.
     private struct Scene {
@@ -75,7 +75,7 @@ extension RealHosts {
       try TestServers.expectProgress(kept)
     }
 
-    /// In both connections the server speaks next.
+    /// On both connections, the server sends the first packet after the policy is applied.
     @Test(.timeLimit(.minutes(5))) func firstPolicyKnowsWhoOpenedWhatRuns() throws {
       try MeshBed.run { bed in
         let host = try bed.addHost(1)
@@ -165,7 +165,7 @@ extension RealHosts {
         host.kill()
         try host.start()
         try TestServers.expect("far pod", pod.namespace, "tcp 10.96.0.1 8", count: 20)
-        // The pod sees who comes from outside, so its policy holds for them.
+        // External source addresses are preserved, so the pod's policy applies to them.
         for (block, answer, count) in [("192.0.2.3/32", "pod", 9), ("192.0.2.4/32", "silence", 1)] {
           try host.apply(policy: "in", "ingress: [{from: [{ipBlock: {cidr: \(block)}}]}]")
           for target in ["tcp 192.0.2.1 88", "tcp 10.97.0.1 8"] {

@@ -4,7 +4,7 @@ import Foundation
 import Testing
 
 extension RealHosts {
-  /// Two hosts with weftd: who reaches whom.
+  /// Container connectivity across two weftd hosts.
   @Suite struct ConnectivityTests {
     @Test(.timeLimit(.minutes(5))) func allPairsOfEightContainersOnTwoHostsPing() throws {
       try Testbed.run(containers: 4) { bed in
@@ -29,9 +29,8 @@ extension RealHosts {
       }
     }
 
-    /// Linux takes a VLAN tag out of what it receives, and hands it on beside the frame.
-    ///
-    /// A bridge, like a VLAN interface, leaves it to the next interface to put it back.
+    /// Linux moves a received VLAN tag into packet metadata. Bridges and VLAN interfaces leave
+    /// reinsertion to the egress interface.
     @Test(.timeLimit(.minutes(5)), arguments: TestHost.datapaths)
     func tagsArriveThatTravelledBesideTheFrame(datapath: String) throws {
       try Testbed.run(containers: 1, datapath: datapath) { bed in
@@ -79,8 +78,8 @@ extension RealHosts {
         let (one, other) = (bed.containersOfA[0], bed.containersOfB[0])
         let port = try #require(try bed.a.attachments().first).host_interface
         try one.ping(other)
-        // What crossed the veth while the port was being made is the kernel's alone, and what a new
-        // interface says of itself may pass between two looks.
+        // Take the baseline when the link is idle: only the kernel counts frames sent during port
+        // setup, and a new interface may announce itself between two samples.
         var before = try rest(one, bed.a, port)
         try eventually("nothing crosses the veth any more", within: .seconds(20)) {
           let former = before
@@ -102,7 +101,8 @@ extension RealHosts {
       }
     }
 
-    /// The frames of a container as both sides count them.
+    /// Returns weftd's frame count for a container, the kernel's excess over it, and the kernel's
+    /// drops.
     private func rest(
       _ container: TestContainer, _ host: TestHost, _ name: String
     ) throws -> (ours: UInt64, difference: Int64, lost: UInt64) {
@@ -118,7 +118,7 @@ extension RealHosts {
   }
 }
 
-/// Bytes of a TCP transfer.
+/// The size of a test TCP transfer in bytes.
 var transferLength: Int {
   let isSoak = ProcessInfo.processInfo.environment["WEFT_SOAK"] == "1"
   return (isSoak ? 100 : 10) * 1_000_000

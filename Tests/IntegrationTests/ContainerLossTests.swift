@@ -4,9 +4,8 @@ import Foundation
 import Testing
 
 extension RealHosts {
-  /// Containers and their interfaces change or go away without a word to weftd.
+  /// Containers and interfaces that change or disappear without a detach request.
   @Suite struct ContainerLossTests {
-    /// How an attachment can end.
     enum Ending: String, CaseIterable {
       case namespaceDeleted, innerEndDeleted, hostEndDeleted, movedElsewhere, movedToTheHost
     }
@@ -22,7 +21,7 @@ extension RealHosts {
         let port = try #require(
           try bed.a.attachments().first { $0.addresses == [lost.prefix] }?.host_interface)
         let objects = try KernelObjects(ofInterface: port, in: bed.a.namespace)
-        // The tc program is one for all ports.
+        // All ports share one tc program.
         #expect(objects.programs.count == (datapath == "engine" ? 1 : 0))
         let elsewhere = try TestNamespace("elsewhere")
         try end(lost, ending, port, bed.a, elsewhere)
@@ -152,7 +151,7 @@ extension RealHosts {
       }
     }
 
-    /// Without a free descriptor weftd cannot ask the kernel for anything new.
+    /// Makes the detach fail by exhausting weftd's file descriptors.
     @Test(.timeLimit(.minutes(5))) func detachThatFailsLeavesAServedAttachment() throws {
       try Testbed.run(containers: 1) { bed in
         let (container, other) = (bed.containersOfA[0], bed.containersOfB[0])
@@ -161,7 +160,7 @@ extension RealHosts {
         let limit = try run("prlimit --noheadings --output SOFT --nofile --pid \(weftd.id)")
           .trimmingCharacters(in: .whitespacesAndNewlines)
         let detach = ["detach", "--netns", container.namespace.path]
-        // The connection of the request takes the last descriptor.
+        // The API connection takes the last descriptor.
         var used: [String] = []
         try eventually("the former requests' connections are closed") {
           let before = used
@@ -206,7 +205,7 @@ extension RealHosts {
         try foreign.detach()
         try container.pingEventually(neighbour)
         #expect(try bed.a.attachments().map(\.state) == ["attached", "attached"])
-        // Without a program at all the port is served again as well.
+        // The port also recovers when its program is simply removed.
         try bed.a.namespace.ip("link set dev \(port) \(mode.rawValue) off")
         try container.pingEventually(neighbour)
       }
@@ -266,14 +265,14 @@ extension RealHosts {
       }
     }
 
-    /// What one weftd holds on to.
+    /// The resources held by a weftd process, compared to detect leaks.
     private struct Holdings: Equatable {
       let descriptors: Int
       let programs: Int
       let maps: Int
       let frames: [Int]
       let interfaces: [String]
-      /// Of all kinds; a connection of the API may be among them before, so fewer may be left.
+      /// Excluded from `==`, because the baseline may include an open API connection.
       let sockets: Int
 
       static func == (one: Holdings, other: Holdings) -> Bool {

@@ -25,14 +25,13 @@ extension RealHosts {
           bed.b.weftd?.errors.ranges(of: "container's MTU changed").count == 2
         }
         try eventually("more fits again", within: .seconds(10)) {
-          // A try just before the port was opened anew has been told the lower MTU.
+          // An attempt just before the port reopened may have cached the lower path MTU.
           try neighbour.namespace.ip("route flush cache")
           return try neighbour.reaches(narrow, packetOf: 1450)
         }
       }
     }
 
-    /// A container may do that as often as it likes.
     @Test(.timeLimit(.minutes(1))) func restlessContainerDoesNotKeepWeftdBusy() throws {
       try Testbed.run(containers: 1) { bed in
         let (restless, other) = (bed.containersOfA[0], bed.containersOfB[0])

@@ -4,10 +4,10 @@ import Foundation
 import Testing
 
 extension RealHosts {
-  /// What weftd knows is not to be found in files that a crash leaves.
+  /// Checks that weftd's memory cannot leak through core dumps.
   @Suite struct CoreDumpTests {
-    /// A group that is nobody's: the kernel gives the files in `/proc` of a process that may be
-    /// dumped to its user and group, and those of others to root.
+    /// The `nogroup` GID. A process's `/proc` files belong to its own user and group if it is
+    /// dumpable, and to root otherwise.
     private let group: Int = 65534
 
     @Test(.timeLimit(.minutes(5))) func memoryOfTheDaemonIsInNoDump() throws {
@@ -23,7 +23,7 @@ extension RealHosts {
 
         #expect(try owner(of: daemon) == 0)
         #expect(try coreLimits(of: daemon) == ["0", "0"])
-        // Nothing that it does itself needs what it may no longer do.
+        // The daemon still works while non-dumpable.
         #expect(try bed.a.status().endpoints.count == 1)
         daemon.send(SIGHUP)
         try daemon.expect("reloaded changed=nothing")
@@ -32,7 +32,7 @@ extension RealHosts {
       }
     }
 
-    /// The group that its environment, for one, belongs to.
+    /// Returns the GID that owns `/proc/PID/environ`.
     private func owner(of process: RunningProcess) throws -> Int? {
       let attributes = try FileManager.default.attributesOfItem(
         atPath: "/proc/\(process.id)/environ")

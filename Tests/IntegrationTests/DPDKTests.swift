@@ -3,7 +3,7 @@
 import Foundation
 import Testing
 
-/// A guest at a port of vhost-user, played by `vhost_guest.py` with a namespace as its kernel.
+/// A vhost-user guest simulated by `vhost_guest.py`, with a network namespace as its IP stack.
 private final class PlayedGuest {
   let stack: TestContainer
   private let socket: String
@@ -30,7 +30,7 @@ private final class PlayedGuest {
 
   deinit { driver?.stop(with: SIGKILL) }
 
-  /// Its `[[port]]`.
+  /// The guest's `[[port]]` configuration section.
   let section: String
 
   func boot(_ kind: String = "offloads") throws {
@@ -42,7 +42,7 @@ private final class PlayedGuest {
     try driver?.expect("ready", within: .seconds(30))
   }
 
-  /// Ends it; gives the GSO packets that it sent and received, and what came with wrong sums.
+  /// Stops the guest and returns its counts of GSO packets sent and received, and of bad checksums.
   func shutDown() throws -> (sent: Int, received: Int, wrong: Int) {
     let driver = try #require(self.driver)
     self.driver = nil
@@ -64,7 +64,7 @@ extension TestContainer {
 }
 
 extension TestHost {
-  /// Makes a device of DPDK the underlay of a file that names `wire0`.
+  /// Writes `config`, which must name the interface `wire0`, with a DPDK device as the underlay.
   fileprivate func useDPDK(_ device: String, in config: String, more: String = "") throws {
     try writeConfig(
       config.replacing(
@@ -79,7 +79,7 @@ extension TestHost {
 }
 
 extension RealHosts {
-  /// DPDK's virtual devices, on the default datapath; `Tests/VirtualMachine` has NICs.
+  /// DPDK virtual devices on the default datapath. `Tests/VirtualMachine` covers NICs.
   @Suite struct DPDKTests {
     private static let keep = "\n[attachments]\non_stop = \"keep\"\n"
 
@@ -97,7 +97,7 @@ extension RealHosts {
         try a.waitUntilConnected(2)
         #expect(try b.order("dns-lookup vm3") == guest.stack.address)
 
-        // From another host come single frames, which are joined.
+        // Frames from a remote host arrive segmented and are coalesced.
         for container in [near, far] {
           try guest.boot()
           try guest.stack.expectStreams(with: container)
@@ -108,7 +108,7 @@ extension RealHosts {
         try other.boot("plain")
         try guest.stack.expectStreams(with: other.stack)
 
-        // A guest whose ring was full hears again, though it says nothing.
+        // Delivery resumes after the guest's ring was full, even if the guest sends nothing.
         try near.pingEventually(other.stack)
         try other.stack.namespace.run(
           "sysctl -qw net.ipv4.icmp_echo_ignore_all=1 net.ipv6.conf.all.disable_ipv6=1")
@@ -136,7 +136,7 @@ extension RealHosts {
         #expect(try a.status().dropped("macSpoofed") > 0)
         try guest.stack.namespace.ip("link set tap0 address 02:00:00:00:00:13")
 
-        // A guest that stands still, and then dies, while it is sent to.
+        // The guest stalls and then dies while receiving traffic.
         let ping = try near.startPings(far, every: "0.01")
         guest.driver?.send(SIGSTOP)
         let flood = "ping -n -q -b -c 200 -i 0.002 -W 0.1 \(TestContainer.broadcast)"
@@ -148,7 +148,7 @@ extension RealHosts {
           try a.status().workers.allSatisfy { $0.frames_total - $0.frames_free < 1024 }
         }
 
-        // The socket of a daemon that was killed is replaced, and the port is the same one.
+        // A restart replaces the stale socket and keeps the same port.
         let before = try a.attachments().map(\.host_interface)
         a.kill()
         try a.start()
@@ -173,7 +173,7 @@ extension RealHosts {
           address = "10.32.0.5/12"
 
           """
-        // Half a message keeps DPDK's thread at this connection until the process ends.
+        // A partial message blocks DPDK's thread on this connection until the server exits.
         let server = """
           import os, socket, struct, sys, time
           server = socket.socket(socket.AF_UNIX)
@@ -198,7 +198,7 @@ extension RealHosts {
           try host.reload { $0.replacing(port, with: "") }
           try eventually("both are gone") { try !qemu.isRunning && host.attachments().isEmpty }
         }
-        // DPDK tries once a second.
+        // DPDK reconnects once a second.
         let qemu = try listen()
         defer { qemu.stop() }
         Thread.sleep(forTimeInterval: 1.5)
@@ -250,7 +250,8 @@ extension RealHosts {
         try a.waitUntilConnected(2)
         let (one, two) = (try bed.attach(1, to: a), try bed.attach(2, to: b))
         try one.expectStreams(with: two)
-        // Around the lengths at which a frame needs another place in its chunk, or another chunk.
+        // Boundary lengths at which a frame needs a different offset in its chunk, or another
+        // chunk.
         for length in [2560, 2561, 2820, 3520, 3776, 3777, 8950] {
           #expect(try one.reaches(two, packetOf: length, tries: 1), "\(length)")
         }

@@ -5,8 +5,7 @@ import Testing
 
 @testable import Sealing
 
-/// Our ESP packets beside those of programs that know nothing of us: scapy seals and opens, tshark
-/// reads.
+/// ESP interoperability: scapy encrypts and decrypts, and tshark dissects.
 @Suite struct ESPPeerTests {
   private static let session = (0..<32).map { UInt8($0) }
   private static let nonce = (0..<32).map { UInt8(0x40 + $0) }
@@ -42,7 +41,7 @@ import Testing
   @Test func weOpenWhatScapySealsAcrossTheWrapOfTheLowerHalf() throws {
     let keys = FrameKeys()
     let key = try #require(keys.add(try Self.key(isEncrypting: false)))
-    // Forward over two wraps in steps that a window can follow, with some out of order.
+    // Cross two 32-bit wraps in steps that the replay window can follow, with some reordering.
     var numbers = Array(UInt64(1)...20)
     numbers += stride(from: Self.wrap / 4, to: 2 * Self.wrap + 1000, by: 1 << 30).map { $0 }
     numbers += [2 * Self.wrap + 5, 2 * Self.wrap - 2, 2 * Self.wrap + 6, 2 * Self.wrap - 1]
@@ -68,7 +67,7 @@ import Testing
     let file = try Leftovers.scratch().appendingPathComponent("esp.pcap")
     defer { try? FileManager.default.removeItem(at: file) }
     try Data(Self.recording(of: payloads.map { Self.sealed($0, keys, key) })).write(to: file)
-    // The key that is derived for these tests; scapy's derivation agrees in the others.
+    // The derived test key. The other tests verify the derivation against scapy.
     let secret = "d3dbdcb81458ef5f4ddf90da4121e8f298f0313b0952342988d5750e3e67ddabd49e8e08"
     let association =
       "\"IPv4\",\"*\",\"*\",\"0x\(String(Self.identifier, radix: 16))\","
@@ -94,7 +93,7 @@ import Testing
       from: try #require(SessionKey(bytes: session)), nonce: nonce, info: receiver)
   }
 
-  /// UDP to the mesh's port, with VXLAN and then bytes that count up.
+  /// Returns a UDP datagram to port 6784 with a VXLAN header and a counting payload.
   private static func datagram(payloadLength: Int) -> [UInt8] {
     let vxlan: [UInt8] = [8, 0, 0, 0, 0x12, 0x3A, 0xBC, 0]
     let length = 16 + payloadLength
@@ -102,7 +101,7 @@ import Testing
       + (0..<payloadLength).map { UInt8(truncatingIfNeeded: $0) }
   }
 
-  /// An IPv4 packet, its checksum as it should be.
+  /// Returns an IPv4 packet with a valid header checksum.
   private static func packet(_ protocolNumber: UInt8, _ payload: [UInt8]) -> [UInt8] {
     let length = 20 + payload.count
     var header: [UInt8] = [
@@ -118,7 +117,7 @@ import Testing
     return header + payload
   }
 
-  /// A datagram with ESP's trailer, sealed in an IPv4 packet.
+  /// Encrypts a datagram as ESP and wraps it in IPv4.
   private static func sealed(_ datagram: [UInt8], _ keys: FrameKeys, _ key: UInt16) -> [UInt8] {
     let padding = (4 - (datagram.count + 2) % 4) % 4
     var bytes = [UInt8](repeating: 0, count: 16) + datagram
@@ -136,7 +135,7 @@ import Testing
     return keys.open(&span, key: key)
   }
 
-  /// A file of IPv4 packets in the format of libpcap (link type 101).
+  /// Returns a pcap file of raw IPv4 packets (link type 101).
   private static func recording(of packets: [[UInt8]]) -> [UInt8] {
     func word(_ value: Int) -> [UInt8] {
       (0..<4).map { UInt8(truncatingIfNeeded: value >> (8 * $0)) }
@@ -148,7 +147,7 @@ import Testing
 
   // MARK: scapy
 
-  /// What scapy made of packets.
+  /// The packets that scapy decrypted and encrypted.
   private struct Answer {
     var opened: [[UInt8]?]
     var sealed: [[UInt8]]
@@ -168,7 +167,7 @@ import Testing
     defer { try? FileManager.default.removeItem(at: file) }
     try JSONSerialization.data(withJSONObject: document).write(to: file)
     let script = try #require(Bundle.module.path(forResource: "esp_peer", ofType: "py"))
-    // Debian's own Python, which has Debian's scapy.
+    // Use the system Python, which has Debian's scapy package.
     let output = try run(["/usr/bin/python3", script, file.path], limit: .seconds(60))
     let answer = try #require(
       JSONSerialization.jsonObject(with: Data(output.utf8)) as? [String: [Any]])

@@ -4,9 +4,9 @@ import Foundation
 import Testing
 
 extension RealHosts {
-  /// Hosts with a password: how frames are sealed, and what a change of keys and passwords costs.
+  /// Frame encryption, rekeying and password rotation between hosts.
   @Suite struct EncryptionTests {
-    /// The default datapath prefers sleeve to ESP only if both have AES.
+    /// Selects ESP: the default datapath prefers sleeve only when both overlays use AES.
     private static let byESP = "cipher = \"secretbox\"\n"
 
     @Test(.timeLimit(.minutes(5))) func framesTravelAsVXLANInESP() throws {
@@ -19,7 +19,7 @@ extension RealHosts {
           #expect(sums.sent == sums.received)
         }
         #expect(try capture.frames("esp").count > 100)
-        // Sleeve's heartbeats are datagrams, and sealed; no frame is in clear.
+        // The only UDP traffic is sleeve's encrypted heartbeats; there is no plain VXLAN.
         #expect(try capture.frames("vxlan || udp.port == 6784").isEmpty)
         #expect(try capture.frames("_ws.malformed").isEmpty)
         for host in bed.hosts {
@@ -61,7 +61,7 @@ extension RealHosts {
       try MeshBed.run(datapath: datapath) { bed in
         let (left, right) = try Self.start(
           bed, mesh: Self.byESP + "rekey_seconds = 1\n", workers: workers)
-        // Else a window of TCP could be more than the rings between two hosts hold.
+        // Keep the TCP window smaller than the rings between the hosts.
         for container in [left, right] {
           try container.namespace.run(
             ["sysctl", "-q", "-w", "net.ipv4.tcp_rmem=4096 65536 131072"])
@@ -99,7 +99,7 @@ extension RealHosts {
           for host in hosts { try Self.setPasswords(step.0, step.1, of: host, in: bed) }
         }
         for host in hosts { try Self.setPasswords("the new one", [], of: host, in: bed) }
-        // What only knows the old one by now would have been cut off.
+        // Wait long enough for a connection that depends on the old password to time out.
         Thread.sleep(forTimeInterval: 12)
         for (host, others) in zip(hosts, [[2, 3], [1, 3], [1, 2]]) {
           for other in others { try host.waitUntilConnected(other) }
@@ -138,9 +138,9 @@ extension RealHosts {
         let (left, right) = (try bed.attach(1, to: a), try bed.attach(2, to: b))
         try left.pingEventually(right)
         for host in bed.hosts { try Self.waitFor(host, overlay: "fastdp") }
-        // A slow start may have gone by sleeve until then.
+        // After a slow start, traffic may have used sleeve until now.
         let before = bed.hosts.map(Self.overlayChanges)
-        // Longer than a silence is borne: each end still hears the other's heartbeats.
+        // Outlast the heartbeat timeout to prove that heartbeats arrive in both directions.
         Thread.sleep(forTimeInterval: 11)
         for (host, before) in zip(bed.hosts, before) {
           try Self.waitFor(host, overlay: "fastdp")
@@ -151,9 +151,9 @@ extension RealHosts {
       }
     }
 
-    // MARK: Parts
+    // MARK: Helpers
 
-    /// Two hosts with a password and a container each that reach each other by an overlay.
+    /// Starts two encrypting hosts with a container each and waits until they use `overlay`.
     private static func start(
       _ bed: MeshBed, mesh: String = "", overlay: String = "fastdp", workers: Int = 1
     ) throws -> (TestContainer, TestContainer) {
@@ -169,7 +169,7 @@ extension RealHosts {
       return (left, right)
     }
 
-    /// How often a host has said that frames take another way now.
+    /// Counts the overlay changes in the host's log.
     private static func overlayChanges(_ host: TestHost) -> Int {
       (host.weftd?.errors ?? "").components(separatedBy: "overlay changed").count - 1
     }
@@ -181,7 +181,7 @@ extension RealHosts {
       }
     }
 
-    /// Writes other cores into a host's file; there are no more than the machine has.
+    /// Sets the worker cores in the host's configuration, limited to the available CPUs.
     private static func setCores(_ cores: [Int], of host: TestHost) throws {
       let usable = cores.prefix(ProcessInfo.processInfo.activeProcessorCount).map(String.init)
       let text = try String(contentsOfFile: host.configFile, encoding: .utf8)
@@ -191,8 +191,7 @@ extension RealHosts {
         text.replacingOccurrences(of: line, with: "cores = [\(usable.joined(separator: ", "))]"))
     }
 
-    /// Transfers from one container to the other, one after the other, for at least that long and
-    /// until each host has sent with three keys, each one certainly another one.
+    /// Repeats TCP transfers for at least `time` and until each host has rekeyed twice.
     private static func transferUntilKeysAreRenewed(
       _ from: TestContainer, _ to: TestContainer, _ hosts: [TestHost], atLeast time: Duration
     ) throws {
@@ -208,10 +207,10 @@ extension RealHosts {
       }
     }
 
-    /// How often a host was seen with another key.
+    /// Counts a host's rekeys by polling the reported key age.
     private struct KeyAges {
       private(set) var renewalCount = 0
-      /// When the last key that is known for certain was made at the latest.
+      /// An upper bound on the creation time of the last counted key.
       private var madeAt: ContinuousClock.Instant
 
       init(_ host: TestHost) throws { madeAt = try Self.bounds(host).upperBound }
@@ -223,7 +222,7 @@ extension RealHosts {
         madeAt = made.upperBound
       }
 
-      /// When the key of now was made: its age is told in whole seconds.
+      /// Bounds the current key's creation time; its age is reported in whole seconds.
       private static func bounds(
         _ host: TestHost
       ) throws -> ClosedRange<ContinuousClock.Instant> {
@@ -234,7 +233,7 @@ extension RealHosts {
       }
     }
 
-    /// Has a host read other passwords; its connections go on.
+    /// Rewrites the host's passwords and reloads its configuration.
     private static func setPasswords(
       _ primary: String, _ others: [String], of host: TestHost, in bed: MeshBed
     ) throws {
@@ -259,7 +258,7 @@ extension RealHosts {
       }
     }
 
-    /// No packet of the other host was refused, and none of ours lacked a key.
+    /// Expects no encryption-related drops on the host.
     private static func expectNothingRefused(_ host: TestHost) throws {
       let status = try host.status()
       for reason in ["notAuthentic", "replayed", "notSealed", "securityUnknown", "keyMissing"] {

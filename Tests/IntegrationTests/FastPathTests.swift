@@ -4,7 +4,7 @@ import Foundation
 import Testing
 
 extension RealHosts {
-  /// `datapath = "automatic"`: the kernel carries what the engine has found.
+  /// The kernel fast path (`datapath = "automatic"`).
   @Suite struct FastPathTests {
     @Test(.timeLimit(.minutes(5))) func everyCarriedFrameIsCountedOnBothHosts() throws {
       try Self.run(containers: 2) { bed in
@@ -25,7 +25,7 @@ extension RealHosts {
       }
     }
 
-    /// The predecessor leaves weft0 with an XDP program and without offloads.
+    /// The old daemon leaves weft0 with an XDP program and offloads disabled.
     @Test(.timeLimit(.minutes(5))) func theHostsOwnStreamsAreCarriedAlsoAfterAFXDP() throws {
       try MeshBed.run(datapath: "automatic") { bed in
         let a = try bed.addHost(1, datapath: "engine")
@@ -50,7 +50,7 @@ extension RealHosts {
       }
     }
 
-    /// A wire that cuts GSO packets, as a card does, and one that hands them on.
+    /// Runs with an underlay that segments GSO packets like a NIC, and one that passes them whole.
     @Test(.timeLimit(.minutes(5)), arguments: ["off", "on"])
     func streamsArriveUnchangedInLargeSegments(offloads: String) throws {
       try Self.run(containers: 2) { bed in
@@ -88,7 +88,7 @@ extension RealHosts {
       }
     }
 
-    /// Nobody listens, so each try is a SYN and a reset.
+    /// The port is closed, so each attempt is one SYN and one RST.
     @Test(.timeLimit(.minutes(5))) func onlySYNsThatAskForTooMuchPassAWorker() throws {
       try Self.run(containers: 1) { bed in
         let (one, far) = (bed.containersOfA[0], bed.containersOfB[0])
@@ -102,7 +102,7 @@ extension RealHosts {
       }
     }
 
-    /// One that the kernel still took for a tunnel's would be dropped where it has to be cut.
+    /// A GSO packet still marked as encapsulated would be dropped when it needs segmentation.
     @Test(.timeLimit(.minutes(5))) func aContainerCanRouteLargeSegmentsOn() throws {
       try Self.run(containers: 1) { bed in
         let (one, far, behind) = (bed.containersOfA[0], bed.containersOfB[0], try TestContainer(9))
@@ -171,7 +171,7 @@ extension RealHosts {
           + ["weft-gate", "weft-vx4789", "weft-near"].map({ "ip link del \($0)" })
         {
           try bed.a.namespace.run(damage)
-          // A new question for the neighbour needs the engine as well.
+          // Force an ARP request, which exercises the punt path too.
           try one.namespace.ip("neigh flush all")
           try Self.waitUntilCarried(one, far, by: bed.a, after: damage)
         }
@@ -204,7 +204,7 @@ extension RealHosts {
       }
     }
 
-    /// A filter of somebody else loses what the kernel has opened; a firewall of the host does not.
+    /// A foreign tc filter can drop decapsulated frames; the host's firewall cannot.
     @Test(.timeLimit(.minutes(5))) func aWayThatDoesNotDeliverIsLeft() throws {
       try Self.run(containers: 1) { bed in
         let (one, far) = (bed.containersOfA[0], bed.containersOfB[0])
@@ -212,7 +212,7 @@ extension RealHosts {
           try bed.a.namespace.run("iptables -A \(chain) -p udp --dport 4789 -j DROP")
         }
         try Self.waitUntilCarried(one, far, by: bed.a, bed.b)
-        // Pings of IPv4 need no gate.
+        // Use IPv6, because IPv4 pings bypass the decapsulation device.
         for (container, address) in [(one, "fd00::1"), (far, "fd00::2")] {
           try container.namespace.ip("address add \(address)/64 dev ethwe nodad")
           container.address = address
@@ -220,7 +220,7 @@ extension RealHosts {
         let filter = words("tc filter add dev weft-vx4789 ingress prio 1 bpf da bytecode")
         try bed.a.namespace.run(filter + ["1,6 0 0 2"])
         try one.pingEventually(far)
-        // From Linux 6.3 on these need none either; `CarriedPathsTests` sends some there anyway.
+        // Since Linux 6.3 IPv6 bypasses it too; `CarriedPathsTests` still covers the device.
         let counts = try bed.a.namespace.run("ip -json -stats link show weft-vx4789")
         let isUsed = !counts.contains(#""rx":{"bytes":0,"#)
         #expect(try bed.a.statusText().contains("does not deliver decapsulated frames") == isUsed)
@@ -248,7 +248,8 @@ extension RealHosts {
       }
     }
 
-    /// One stream outlives all of it, and who comes after a container gets nothing of that one's.
+    /// TCP streams survive moves and crashes, and a container that reuses a port receives none of
+    /// the previous container's traffic.
     @Test(.timeLimit(.minutes(8))) func streamsGoOnWhereTheirEndsLive() throws {
       try MeshBed.run { bed in
         let (one, far) = try Self.join(bed)
@@ -274,7 +275,8 @@ extension RealHosts {
         bed.hosts[0].kill()
         try bed.hosts[0].start()
         for stream in streams[..<2] { try stream.expectProgress() }
-        // Who is not known is flooded to, as by any switch; the kernel delivers as "for this host".
+        // Unknown unicast is flooded but never reaches IP input; a misdirected fast path frame
+        // would.
         for heir in unacknowledgedPeers + [later] {
           #expect(try heir.count(of: "IpInReceives") == 0)
         }
@@ -287,7 +289,7 @@ extension RealHosts {
         configure: { for host in [$0.a, $0.b] { try host.choose(datapath: "automatic") } }, test)
     }
 
-    /// Two hosts of a mesh, with a container each.
+    /// Starts two mesh hosts with a container each.
     private static func join(
       _ bed: MeshBed
     ) throws -> (TestContainer, TestContainer) {
@@ -301,7 +303,7 @@ extension RealHosts {
       return pair
     }
 
-    /// Until a ping and its answer are both carried on each of these hosts.
+    /// Waits until the fast path of each host forwards both a ping and its reply.
     private static func waitUntilCarried(
       _ one: TestContainer, _ other: TestContainer, by hosts: TestHost..., after: String = "start"
     ) throws {

@@ -4,7 +4,7 @@ import Foundation
 import Testing
 
 extension RealHosts {
-  /// `[[fault]]` on the underlay of host B: what A sends there is lost and doubled on purpose.
+  /// Injects loss and duplication on host B's underlay with `[[fault]]`.
   @Suite struct FaultTests {
     private static let datagramCount = 2000
 
@@ -33,7 +33,7 @@ extension RealHosts {
       }
     }
 
-    /// One container on each host, with nothing else on the wire than what the test sends.
+    /// Attaches one container per host, with ARP and IPv6 background traffic suppressed.
     private static func attachOverBadUnderlay(
       _ bed: Testbed
     ) throws -> (one: TestContainer, other: TestContainer) {
@@ -54,7 +54,7 @@ extension RealHosts {
         try container.namespace.ip(
           "neigh replace \(peer.address) lladdr \(mac) dev \(interface) nud permanent")
       }
-      // Both switches learn who is where; with 10 % loss one of several pings gets through.
+      // Populate both MAC tables. With 10 % loss, one of several pings gets through.
       try one.namespace.run("ping -n -q -c 5 -i 0.05 -W 10 \(other.address)")
       try eventually("the pings are over") {
         let first = try counts(bed, one, other)
@@ -64,18 +64,18 @@ extension RealHosts {
       return (one, other)
     }
 
-    /// What both hosts and the receiving container count.
+    /// Frame counters along the path from sender to receiver.
     private struct Counts: Equatable {
-      /// Frames from the sending container, those that its port lost included.
+      /// Frames from the sending container that its port received or missed.
       var left, missed: UInt64
-      /// Frames that host A put on the wire and that host B took from it.
+      /// Underlay frames sent by host A and received by host B.
       var sent, arrived: UInt64
-      /// What host B's port did to them.
+      /// Frames dropped and duplicated by fault injection.
       var lost, doubled: UInt64
-      /// Frames that host B gave to the container, and datagrams that came to the program there.
+      /// Frames sent to the receiving container, and datagrams read by its process.
       var delivered, read: UInt64
 
-      /// Whether since `before` so many datagrams were sent, and each has its end.
+      /// Whether `count` datagrams were sent since `before` and all are accounted for.
       func isAtRest(since before: Counts, sent count: UInt64) -> Bool {
         left + missed - before.left - before.missed == count
           && sent - before.sent == left - before.left
@@ -102,14 +102,14 @@ extension RealHosts {
         read: try datagramsRead(in: other.namespace))
     }
 
-    /// `InDatagrams`, the first number of UDP's second line.
+    /// Returns the UDP `InDatagrams` counter.
     private static func datagramsRead(in namespace: TestNamespace) throws -> UInt64 {
       let lines = try namespace.run("cat /proc/net/snmp").split(separator: "\n")
       let numbers = lines.last { $0.hasPrefix("Udp:") }?.split(separator: " ")
       return try #require(numbers?.dropFirst().first.flatMap { UInt64($0) })
     }
 
-    /// Nobody who looks can miss that the faults are on.
+    /// Expects both the log and `weft status` to warn about fault injection.
     private static func expectWarning(_ host: TestHost) throws {
       let log = host.weftd?.errors ?? ""
       #expect(
@@ -119,13 +119,13 @@ extension RealHosts {
       #expect(shown.contains("FAULTS ON PURPOSE: loss 10 %, duplication 2.5 %, seed 7"))
     }
 
-    // MARK: Programs
+    // MARK: Scripts
 
     private static func python(_ source: String, _ arguments: String...) -> [String] {
       ["timeout", "-k", "1", "40", "/usr/bin/python3", "-u", "-c", source] + arguments
     }
 
-    /// Reads datagrams for ever, with room for all of them.
+    /// A script that reads datagrams forever, with a buffer large enough for all of them.
     private static let sink = """
       import socket, sys
       server = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
@@ -136,7 +136,7 @@ extension RealHosts {
           server.recv(2048)
       """
 
-    /// Sends so many datagrams, a few at a time: on a busy machine a veth's ring may wait long.
+    /// A script that sends datagrams in small bursts, so the veth ring survives a busy machine.
     private static let source = """
       import socket, sys, time
       client = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)

@@ -4,12 +4,12 @@ import Foundation
 import Testing
 
 extension RealHosts {
-  /// What a container that floods leaves to its neighbours.
+  /// Checks that a flooding container cannot starve other containers.
   @Suite struct FloodTests {
-    /// Sends more frames at once than a table holds, then 10,000 a second; for 30 s at most.
+    /// A script that sends a burst large enough to fill a table, then 10,000 frames/s for up to 30
+    /// s.
     ///
-    /// Its ARP asks for an address that nobody has, so it makes no entry in any table of
-    /// neighbours.
+    /// Its ARP requests target an unused address, so they create no neighbour entries.
     private static let flood: String = """
       import socket as s, struct, sys, time
       kind, own, server = sys.argv[1], s.inet_aton(sys.argv[2]), s.inet_aton(sys.argv[3])
@@ -49,7 +49,7 @@ extension RealHosts {
         try talk.serve("server", in: server.namespace)
         try host.apply(policy: "all", "ingress: [{from: [{podSelector: {}}]}]")
         try TestServers.expect("server", early.namespace, "tcp \(server.address) 80")
-        // Filling the table of connections takes long.
+        // Filling the conntrack table is slow.
         let isSoak = ProcessInfo.processInfo.environment["WEFT_SOAK"] != nil
         for (number, kind) in (["arp", "macs"] + (isSoak ? ["connections"] : [])).enumerated() {
           let flood = try hog.namespace.start(

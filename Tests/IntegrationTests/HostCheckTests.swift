@@ -4,7 +4,7 @@ import Foundation
 import Testing
 
 extension RealHosts {
-  /// The file against the host that it is for.
+  /// Validation of the configuration against the host's state.
   @Suite struct HostCheckTests {
     private static let configuration: Int32 = 78
 

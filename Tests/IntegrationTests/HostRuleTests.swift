@@ -4,7 +4,7 @@ import Foundation
 import Testing
 
 extension RealHosts {
-  /// Weft beside what else the host has: a firewall, conntrack, IPsec, and other programs of tc.
+  /// Coexistence with the host's firewall, conntrack, IPsec policies and other tc programs.
   @Suite struct HostRuleTests {
     @discardableResult
     private func weft(_ host: TestHost, _ line: String) throws -> String {
@@ -29,7 +29,7 @@ extension RealHosts {
       return server
     }
 
-    /// The answer to a datagram from one and the same port, or what else came of it.
+    /// Sends a datagram from a fixed source port and returns the reply or the error's name.
     private func answer(_ client: TestNamespace, _ address: String, _ port: Int) throws -> String {
       let script = """
         import socket, sys
@@ -66,7 +66,7 @@ extension RealHosts {
           let query = "dig +short \(transport) @\(own) a1.weave.local"
           #expect(try inner.namespace.run(query).contains(inner.address))
         }
-        // No more is opened than that.
+        // The port stays closed to external clients.
         #expect(try answer(outside, own, 53) == "ConnectionRefusedError")
         #expect(try host.status().problems == [])
 
@@ -132,7 +132,7 @@ extension RealHosts {
       }
     }
 
-    /// Templates without keys: an optional one lets packets pass, another one lets none.
+    /// The templates have no SAs, so an optional one passes packets and a required one blocks them.
     @Test(.timeLimit(.minutes(5)), arguments: TestHost.datapaths)
     func policiesOfIPsecAreObeyedAsTheyComeAndGo(datapath: String) throws {
       try Testbed.run(containers: 1, datapath: datapath) { bed in
@@ -148,7 +148,7 @@ extension RealHosts {
             try bed.a.statusText().contains("IPsec") == isObeyed
           }
         }
-        // Counted by the container that would get it.
+        // Measured at the receiver, so that only one direction matters.
         func passes(from sender: TestContainer, to receiver: TestContainer) throws -> Bool {
           let before = try receiver.count(of: "IcmpInEchos")
           _ = try attempt(sender.namespace.command(words("ping -c 1 -W 0.2 \(receiver.address)")))
@@ -176,7 +176,7 @@ extension RealHosts {
     }
 
     @Test(.timeLimit(.minutes(5))) func programsThatComeFirstAreNamed() throws {
-      // Attaches a program that passes everything on, and tells if the kernel has no tcx.
+      // Attaches a pass-through tcx program; prints nonzero if the kernel lacks tcx.
       let tcx = """
         import ctypes, os, socket, struct, sys
         def bpf(command, fields):

@@ -6,11 +6,10 @@ import TestSupport
 import Testing
 
 extension RealHosts {
-  /// Frames that nobody well-meaning sends, through real veths into ports of both kinds.
+  /// Sends malformed frames through real veth pairs to container and underlay ports.
   @Suite struct HostileWireTests {
     private static let seed = UInt64.random(in: 0...UInt64(UInt32.max))
 
-    /// Frames for each kind of port.
     private var frameCount: Int {
       ProcessInfo.processInfo.environment["WEFT_SOAK"] == "1" ? 100_000 : 1000
     }
@@ -23,7 +22,7 @@ extension RealHosts {
         let interface = try #require(pair.0.interface)
         let inner = try send(good.inner, interface, in: pair.0.namespace)
         let outer = try send(good.outer, "eth0", in: kernel.namespace)
-        // The kernel refuses a few by itself, and keeps those on the underlay that are not ours.
+        // The kernel rejects a few frames, and keeps underlay frames that are not overlay traffic.
         try #require(inner > frameCount / 2 && outer > frameCount / 2, "seed \(Self.seed)")
         try eventually("weftd has looked at most frames", within: .seconds(10)) {
           let status = try host.status()
@@ -38,7 +37,7 @@ extension RealHosts {
       }
     }
 
-    /// What the frames are made of: one for each port that would reach a container.
+    /// Returns valid inner and encapsulated frames as seeds for mutation.
     private func goodFrames(
       _ host: TestHost, _ kernel: KernelHost, _ pair: (TestContainer, TestContainer)
     ) throws -> (inner: [[UInt8]], outer: [[UInt8]]) {
@@ -78,7 +77,7 @@ extension RealHosts {
       return (try #require(mac), try #require(IPv4Address(address)))
     }
 
-    /// Sends frames made of the good ones; returns how many the kernel took.
+    /// Sends mutations of `good` and returns how many the kernel accepted.
     private func send(
       _ good: [[UInt8]], _ interface: String, in namespace: TestNamespace
     ) throws -> Int {

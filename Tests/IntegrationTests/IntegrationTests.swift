@@ -2,26 +2,22 @@
 
 import Testing
 
-// Whole hosts on one machine: the built programs, a real kernel, real frames.
+// Black-box tests of the built binaries on a real kernel.
 //
-// A host is a network namespace with an interface `eth0`, a container is another one; two hosts
-// are joined by a veth pair that plays the wire. The tests know nothing of the programs' inside:
-// they run `weftd` and `weft` as a person would, read JSON, and let the kernel, ping, Python and
-// tshark judge the frames. They need root, and fail without it instead of being skipped.
+// Hosts and containers are network namespaces; a veth pair joins the hosts' `eth0` interfaces. The
+// tests run `weftd` and `weft` as a user would, and verify traffic with the kernel, ping, Python
+// and tshark. Without root they fail rather than skip.
 //
-// The programs are those of `swift build -c release`, or of the folder in WEFT_BIN_DIR. With
-// WEFT_SOAK=1 the TCP transfers are 100 MB instead of 10 MB, hostile frames 100,000 instead of
-// 1,000, and weftd is killed 300 times instead of 30.
+// Binaries come from `swift build -c release` or WEFT_BIN_DIR. WEFT_SOAK=1 raises TCP transfers
+// from 10 to 100 MB, malformed frames from 1,000 to 100,000 and kills from 30 to 300.
 //
-// Hosts have the default datapath. Tests of AF_XDP and XDP programs choose "engine", and those of
-// what both do in their own way run with each of `TestHost.datapaths`.
+// Hosts use the default datapath. AF_XDP tests select "engine", and tests of datapath-specific
+// behaviour run with each of `TestHost.datapaths`.
 //
-// Reading order in `Testbed/`: `RunningProcess` and `Command` (programs with a time limit),
-// `Leftovers` (what is removed whatever happens), `TestNamespace`, `TestContainer`, `TestHost`
-// (one weftd), `KernelHost` (a host without weftd), `Testbed` (the two of them and the wire),
-// `StatusJSON` (the numbers and their sum), `Peer` (the containers' side of a conversation),
-// `Capture` (the wire as tshark sees it), `MeshBed` (hosts that find each other), `AttackTestbed`
-// (two of those and an `Attacker`).
+// Reading order in `Testbed/`: `RunningProcess` and `Command` (child processes), `Leftovers`
+// (cleanup), `TestNamespace`, `TestContainer`, `TestHost` (one weftd), `KernelHost` (kernel VXLAN),
+// `Testbed` (two hosts), `StatusJSON` (counters), `Peer` (traffic scripts), `Capture` (tshark),
+// `MeshBed` (mesh hosts), `AttackTestbed` (two mesh hosts and an `Attacker`).
 
-/// All tests with real hosts, one after the other: each needs the cores for itself.
+/// The parent suite of all tests with real hosts. Serialised, because each test needs all cores.
 @Suite(.serialized) enum RealHosts {}

@@ -4,7 +4,7 @@ import Foundation
 import Testing
 
 extension RealHosts {
-  /// Two applications, a and b, each in a subnet of its own over two hosts.
+  /// Subnet isolation and anti-spoofing, with two subnets that span two hosts.
   @Suite struct IsolationTests {
     private let a = "net:10.40.1.0/24"
     private let b = "net:10.40.2.0/24"
@@ -23,7 +23,7 @@ extension RealHosts {
           try bed.attachByItself(3, to: two, a), try bed.attachByItself(4, to: two, b)
         )
         _ = try bed.attach(200, to: one)
-        // All of it holds by what the kernel has kept.
+        // Isolation must be restored from kernel state after a crash.
         one.kill()
         try one.start()
         #expect(try one.attachments().map(\.isolated) == [true, true, false])
@@ -56,7 +56,8 @@ extension RealHosts {
       try #require(container.namespace.links().last?["address"] as? String)
     }
 
-    /// Has two containers send to each other directly, whatever their subnets are.
+    /// Adds routes and neighbour entries so that two containers send directly to each other across
+    /// subnets.
     private func introduce(_ one: TestContainer, to other: TestContainer) throws {
       for (own, its) in [(one, other), (other, one)] {
         try own.namespace.ip("route replace \(its.address) dev ethwe")
@@ -79,7 +80,7 @@ extension RealHosts {
       #expect(try host.statusText().contains(reason))
     }
 
-    /// Sends with the victim's MAC address, with its IP address, and ARP for that.
+    /// Spoofs the victim's MAC address, IP address and ARP replies, and expects drops.
     private func spoof(
       _ victim: TestContainer, by liar: TestContainer, towards other: TestContainer,
       at host: TestHost
@@ -106,7 +107,7 @@ extension RealHosts {
       }
     }
 
-    /// Both reach the host, which does not lead from one to the other, wherever it is exposed.
+    /// Expects both containers to reach the host, but not to reach each other through it.
     private func expectNoWayThroughTheHost(
       _ host: TestHost, from one: TestContainer, to other: TestContainer
     ) throws {
@@ -121,7 +122,7 @@ extension RealHosts {
       #expect(try !reaches(one, other))
     }
 
-    /// Two exempt containers with keepalived share an address that nobody was given.
+    /// Checks VRRP failover of an unallocated address between two containers exempt from isolation.
     private func failOver(_ bed: MeshBed, seenBy client: TestContainer) throws {
       let routers = try bed.hosts.enumerated().map { index, host in
         let router = try bed.attachByItself(10 + index, to: host, "--no-isolation", a)

@@ -3,7 +3,7 @@
 import Testing
 
 extension RealHosts {
-  /// Host B is the Linux kernel: `type vxlan`, a bridge, no weftd.
+  /// Interoperability with a host that uses a Linux VXLAN device and bridge instead of weftd.
   @Suite struct KernelPeerTests {
     @Test(.timeLimit(.minutes(5))) func kernelAndWeftPingEachOther() throws {
       try Testbed.runWithKernel { _, _, pair in
@@ -23,7 +23,7 @@ extension RealHosts {
       }
     }
 
-    /// Also if the kernel leaves checksums to a network card, which a veth is not.
+    /// Also covers partial checksums, which a veth, unlike a NIC, does not complete.
     @Test(.timeLimit(.minutes(5)), arguments: [true, false])
     func streamsArriveUnchangedFromAndAtTheKernel(finishesFrames: Bool) throws {
       try Testbed.runWithKernel(finishesFrames: finishesFrames) { _, _, pair in
@@ -48,7 +48,7 @@ extension RealHosts {
       }
     }
 
-    /// RFC 7348, section 5: the outer headers; what is inside is as its sender made it.
+    /// Checks the outer headers against RFC 7348, section 5, and the inner checksums.
     private func evaluate(_ capture: Capture) throws {
       let ours = "udp.dstport == 4789 && ip.src == 192.0.2.1"
       let fields = ["vxlan.vni", "udp.checksum", "ip.flags.df", "udp.srcport", "vxlan.flags"]
@@ -67,7 +67,7 @@ extension RealHosts {
       let faults = [
         "_ws.malformed", "_ws.short", "ip.checksum.status == \"Bad\"",
         "udp.checksum.status == \"Bad\"",
-        // Linux finishes a sum of zero as 0xFFFF, which is the same to receivers (RFC 1624, 5).
+        // Linux writes a zero checksum as 0xFFFF, which is equivalent (RFC 1624, section 5).
         "tcp.checksum.status == \"Bad\" && !tcp.checksum.ffff",
         "icmp.checksum.status == \"Bad\"", "ip.flags.mf == 1 || ip.frag_offset > 0",
       ]
@@ -75,7 +75,7 @@ extension RealHosts {
         let found = try capture.frames(fault, fields: ["frame.number", "_ws.col.Info"])
         #expect(found.isEmpty, "\(found.count) frames with \(fault), like \(found.prefix(3))")
       }
-      // Otherwise "no checksum is bad" could mean that none was looked at.
+      // Guard against tshark not verifying checksums at all.
       for good in ["ip", "tcp", "udp"] {
         let verified = try capture.frames("\(good).checksum.status == \"Good\" && \(ours)")
         #expect(verified.count > 50, "tshark verified too few \(good) checksums")

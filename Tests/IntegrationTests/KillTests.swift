@@ -5,7 +5,7 @@ import TestSupport
 import Testing
 
 extension RealHosts {
-  /// weftd is killed again and again, at any moment.
+  /// Crash recovery after SIGKILL at random times.
   @Suite struct KillTests {
     @Test(.timeLimit(.minutes(10)), arguments: TestHost.datapaths)
     func killsAtRandomMomentsLoseNothingThatWasAcknowledged(datapath: String) throws {
@@ -33,7 +33,7 @@ extension RealHosts {
   }
 }
 
-/// One host whose weftd is killed over and over, and what its containers were promised.
+/// Repeatedly kills a host's weftd and checks that acknowledged attachments survive.
 private struct Killing {
   /// What weftd is doing when it is killed.
   private enum Moment: CaseIterable { case start, attachOrDetach, traffic, stop }
@@ -42,12 +42,12 @@ private struct Killing {
   private let remote: TestContainer
   private var random: SeededGenerator
   private let containers: [TestContainer]
-  /// Containers that were told that they are attached.
+  /// Containers whose attach request was acknowledged.
   private var promised: Set<String> = []
-  /// Containers about which nobody was told anything: both is right.
+  /// Containers whose request was interrupted, and so may or may not be attached.
   private var open: Set<String> = []
   private var objects = KernelObjects()
-  /// What was done, for messages.
+  /// The steps taken, for failure messages.
   private(set) var history: [String] = []
 
   init(_ host: TestHost, _ remote: TestContainer, seed: UInt64) throws {
@@ -57,14 +57,14 @@ private struct Killing {
     containers = try (1...4).map { try TestContainer($0) }
   }
 
-  /// Has weftd do something, kills it meanwhile, starts it again and looks at what is there.
+  /// Kills weftd during a random operation, restarts it and verifies its state.
   mutating func killOnce() throws {
-    // Requests change most, and so are half of it.
+    // Favour requests, which change the most state.
     let moment =
       Bool.random(using: &random)
       ? .attachOrDetach : Moment.allCases.randomElement(using: &random) ?? .traffic
     let container = containers.randomElement(using: &random) ?? containers[0]
-    // Programs are quick or slow depending on how they were built.
+    // Vary the delay to suit both debug and release builds.
     let longest = [20, 60, moment == .start ? 600 : 150].randomElement(using: &random) ?? 60
     let milliseconds = Double.random(in: 0...Double(longest), using: &random)
     history.append("\(moment) of \(container.prefix) killed after \(milliseconds) ms")
@@ -105,7 +105,7 @@ private struct Killing {
     try look()
   }
 
-  /// Every promise is kept, and there is nothing half made.
+  /// Checks that acknowledged attachments exist and that no partial ones remain.
   private mutating func look() throws {
     let found = try host.attachments()
     try require(found.allSatisfy { $0.state == "attached" }, "\(found)")
@@ -135,7 +135,7 @@ private struct Killing {
     try require(try host.status().losses.attachments == 0, "something was lost")
   }
 
-  /// An orderly stop leaves nothing at all.
+  /// Stops weftd gracefully and checks that it leaves nothing behind.
   mutating func stopForGood() throws {
     host.stop()
     try host.writeConfig(host.config(onStop: "remove"))

@@ -4,7 +4,7 @@ import Foundation
 import Testing
 
 extension RealHosts {
-  /// Containers keep their offloads where the workers carry their frames.
+  /// GSO and GRO for container traffic forwarded by the workers.
   @Suite struct LargeSegmentTests {
     /// Sends 20 datagrams as one GSO packet (UDP_SEGMENT) until all of them come back unchanged.
     private static let script = """
@@ -32,7 +32,7 @@ extension RealHosts {
       sys.exit(1)
       """
 
-    /// With another cipher than AES in sleeve, ESP is chosen.
+    /// Configuring a non-AES sleeve cipher selects ESP.
     @Test(.timeLimit(.minutes(5)), arguments: ["sleeve", "esp", "sockets"])
     func sealedStreamsAreCutAndJoined(way: String) throws {
       try MeshBed.run { bed in
@@ -42,7 +42,7 @@ extension RealHosts {
             mesh: way == "esp" ? "cipher = \"secretbox\"" : "")
           var text = try String(contentsOfFile: host.configFile, encoding: .utf8)
           if way == "sockets" { text.replace("mode = \"automatic", with: "mode = \"socket") }
-          // The second one has a worker on each core, and gets what a card has joined.
+          // Host 2 runs a worker on each core and receives GRO packets.
           if number == 2, host.place.core > 0 { text.replace("cores = [", with: "cores = [0, ") }
           try host.namespace.run("ethtool -K eth0 gro \(number == 2 ? "on" : "off")")
           try host.writeConfig(text)
@@ -58,7 +58,7 @@ extension RealHosts {
         try exchange(one, far, datagrams: "train", size: 1201)
         let status = try bed.hosts[0].status()
         #expect(status.fast_path?.carried == 0 && status.dropped("piecesMissing") == 0)
-        // Two streams, each with more than twice as many frames as went through either interface.
+        // Over the two streams, each packet must have averaged more than two segments.
         for (container, direction) in [(one, "tx"), (far, "rx")] {
           let count = try container.namespace.run(
             "cat /sys/class/net/ethwe/statistics/\(direction)_packets")
@@ -79,7 +79,7 @@ extension RealHosts {
       }
     }
 
-    /// TCP and UDP, by IPv4 and then by IPv6.
+    /// Exchanges TCP and UDP traffic over IPv4 and IPv6.
     private func exchange(
       _ one: TestContainer, _ far: TestContainer, datagrams: String, size: Int
     ) throws {

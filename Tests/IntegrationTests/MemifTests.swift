@@ -3,7 +3,7 @@
 import Foundation
 import Testing
 
-/// What the tests read of a memif port, as `weft attach` and `ps` write it.
+/// A memif port in the JSON output of `weft attach` and `weft ps`.
 private struct MemifPortJSON: Decodable {
   struct Memif: Decodable {
     let socket, vdev: String
@@ -35,8 +35,8 @@ extension TestHost {
 
   fileprivate func file(_ name: String) -> String { directory.appendingPathComponent(name).path }
 
-  /// Starts DPDK's testpmd on a memif port; it answers ARP and pings for any address, or with an
-  /// interface passes frames between the two.
+  /// Starts testpmd on a memif port. It bridges to `interface` if given, and otherwise answers ARP
+  /// and pings for any address.
   fileprivate func startDPDK(
     _ vdev: String, in namespace: TestNamespace, bridgedTo interface: String? = nil
   ) throws -> RunningProcess {
@@ -53,7 +53,7 @@ extension TestHost {
 }
 
 extension TestContainer {
-  /// Gives it an interface `inner` whose frames come out of `outer`, for DPDK to pass on.
+  /// Creates a veth pair: `inner` has the port's addresses, and DPDK bridges `outer`.
   fileprivate func makeStack(for port: MemifPortJSON) throws {
     address = port.address
     try namespace.ip("link add inner address \(port.mac) mtu 1450 type veth peer name outer")
@@ -70,7 +70,7 @@ extension TestContainer {
 }
 
 extension RealHosts {
-  /// Ports in shared memory, with DPDK's own client, on the default datapath.
+  /// memif ports with DPDK's client, on the default datapath.
   @Suite struct MemifTests {
     private static let keep = "\n[attachments]\non_stop = \"keep\"\n"
 
@@ -99,7 +99,7 @@ extension RealHosts {
         #expect(try b.order("dns-lookup fw") == port.address)
         #expect(try a.status().port(port.host_interface)?.mode == "memif")
 
-        // It is isolated, as its address was found for it.
+        // The port is isolated because its address was allocated automatically.
         try user.namespace.ip("link set inner address 02:00:00:00:0b:ad")
         #expect(try user.isUnanswered(by: web) && a.status().dropped("macSpoofed") > 0)
         try user.namespace.ip("link set inner address \(port.mac)")
@@ -110,7 +110,7 @@ extension RealHosts {
         try web.pingEventually(user)
         #expect(try near.isUnanswered(by: user))
 
-        // The client is killed and comes back; then weftd is, and keeps all that it knew.
+        // Kill and restart the client, then weftd, which must keep its state.
         for isDaemon in [false, true] {
           client.stop(with: SIGKILL)
           try a.waitForClients(0)
@@ -193,7 +193,7 @@ extension RealHosts {
           try changed?.labels == ["app": "nat"] && host.order("dns-lookup nat") == port.address)
         #expect(try host.sendQuery(["dns-lookup", "fw"]).output == "")
 
-        // A section goes while weftd does not run, and one while it does.
+        // Remove one section while weftd is stopped, and another while it runs.
         let kept = try host.ports().filter { $0.netns != late.namespace.path }.map(\.host_interface)
         host.stop()
         try host.writeConfig(base + sections[0] + sections[2])
@@ -208,7 +208,7 @@ extension RealHosts {
     @Test(.timeLimit(.minutes(5))) func theUnderlayMayBeAMemifPort() throws {
       try MeshBed.run(datapath: "automatic") { bed in
         let (a, b) = (try bed.addHost(1), try bed.addHost(2))
-        // DPDK has host a's cable, in a namespace of its own.
+        // DPDK connects host a to the underlay from a separate namespace.
         let card = try bed.addStranger(9)
         try card.ip("address flush dev eth0")
         try a.namespace.ip("link delete eth0")

@@ -4,7 +4,7 @@ import Foundation
 import Testing
 
 extension RealHosts {
-  /// Hosts that find each other, and containers that reach each other over the mesh.
+  /// Peer discovery and container connectivity over the mesh.
   @Suite struct MeshHostTests {
     @Test(.timeLimit(.minutes(5))) func twoHostsFindEachOtherAndTheirContainersToo() throws {
       try MeshBed.run { bed in

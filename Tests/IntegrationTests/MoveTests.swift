@@ -3,7 +3,7 @@
 import Testing
 
 extension RealHosts {
-  /// A container that changes its host.
+  /// Moving a container between hosts.
   @Suite struct MoveTests {
     @Test(.timeLimit(.minutes(5)))
     func containerMovedWithItsAddressesAnswersWithinTwoSeconds() throws {

@@ -4,9 +4,9 @@ import Foundation
 import Testing
 
 extension RealHosts {
-  /// Containers find each other by name, with the resolvers that people have.
+  /// Container name resolution with standard resolvers.
   @Suite struct NameTests {
-    /// Makes a container with a name, whose programs ask its host for others.
+    /// Attaches a named container that uses its host as DNS server.
     private func attach(
       _ number: Int, _ name: String, to host: TestHost, of bed: MeshBed
     ) throws -> TestContainer {
@@ -43,7 +43,7 @@ extension RealHosts {
       }
     }
 
-    /// Names survive a crash of their host's weftd, and the other host does not lose them for good.
+    /// Checks that DNS records survive a weftd crash and reappear on the other host.
     private func restarts(
       _ host: TestHost, _ container: TestContainer, seenFrom other: TestContainer
     ) throws {

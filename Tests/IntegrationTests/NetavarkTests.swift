@@ -4,9 +4,9 @@ import Foundation
 import Testing
 
 extension RealHosts {
-  /// Containers as netavark has them attached; Tests/Clients/podman has podman itself.
+  /// The netavark plugin. `Tests/Clients/podman` tests podman itself.
   @Suite struct NetavarkTests {
-    /// TCP at every address, TCP on the loopback only, and a range of UDP that is shifted.
+    /// Port mappings: TCP on all addresses, TCP on loopback, and a UDP range with an offset.
     private static let ports = """
       {"host_ip":"","host_port":8080,"container_port":80,"protocol":"tcp","range":1},
       {"host_ip":"127.0.0.1","host_port":8081,"container_port":80,"protocol":"tcp","range":1},
@@ -30,7 +30,7 @@ extension RealHosts {
           + [container.namespace.path])
     }
 
-    /// Answers at port 80 of TCP and UDP with the client's address.
+    /// Starts a server on TCP and UDP port 80 that replies with the client's address.
     private func serve(in container: TestContainer) throws -> RunningProcess {
       let script = """
         import select, socket
@@ -51,7 +51,7 @@ extension RealHosts {
       return server
     }
 
-    /// The answer, or the kind of error; datagrams are all of one flow.
+    /// Returns the server's reply or the error's name. UDP uses a fixed source port.
     private func answer(_ client: TestNamespace, _ target: String) throws -> String {
       let script = """
         import socket, sys
@@ -111,7 +111,7 @@ extension RealHosts {
         try host.start()
         try expect("10.40.0.1", host.namespace, "tcp 127.0.0.1 8080")
 
-        // The ports, a flow of UDP and the default route go over to the other network.
+        // Published ports, the UDP flow and the default route move to the other network.
         try expect("192.0.2.3", stranger, "udp 192.0.2.1 5001")
         for _ in 0..<2 { #expect(try call("teardown", web, on: 0, at: host).status == 0) }
         try expect("10.40.1.129", host.namespace, "tcp 127.0.0.1 8080")

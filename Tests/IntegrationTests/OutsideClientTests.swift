@@ -4,12 +4,12 @@ import Foundation
 import Testing
 
 extension RealHosts {
-  /// What pods see of clients outside of the cluster, and what policies make of them.
+  /// Source address preservation and policy enforcement for clients outside the cluster.
   ///
-  /// The translations of kube-proxy and portmap are mocks: the one rule that each writes.
+  /// A DNAT rule stands in for kube-proxy and portmap.
   @Suite struct OutsideClientTests {
-    /// Has a node know a pod with a Service whose `externalTrafficPolicy` is `Cluster`, at node
-    /// port 88, and one whose is `Local`, at 89.
+    /// Registers a pod with two Services: `externalTrafficPolicy` is `Cluster` on node port 88 and
+    /// `Local` on 89.
     private func describe(_ pod: TestContainer, to host: TestHost, replacesProxy: Bool) throws {
       let services = [(1, 88, false), (2, 89, true)].map { number, port, isLocal in
         """
@@ -52,7 +52,7 @@ extension RealHosts {
             try TestServers.expect(answer, outside, "tcp \(target)")
           }
         }
-        // The node itself is admitted as ever, and so is what it passes on under its own address.
+        // The node is always allowed, including traffic that it masquerades.
         try host.apply(policy: "in", "policyTypes: [Ingress]")
         try TestServers.expect("pod", host.namespace, "tcp \(pod.address) 80")
         if replacesProxy {
@@ -65,7 +65,7 @@ extension RealHosts {
       }
     }
 
-    /// The replica is on host a; without a default route it answers as if that led to docker0.
+    /// The replica is on host a. Deleting its default route simulates a default route via docker0.
     @Test(.timeLimit(.minutes(5)), arguments: ["automatic", "engine"])
     func policiesJudgeTheClientsOfPublishedPortsAndExports(datapath: String) throws {
       try MeshBed.run(datapath: datapath) { bed in
@@ -96,7 +96,7 @@ extension RealHosts {
           }
           if isRouted { try web.namespace.ip("route del default") }
         }
-        // Hosts themselves, and a replica that reaches itself, are who they are.
+        // Connections from hosts, and hairpin connections, use the host's overlay address.
         try TestServers.expect(ofA, a.namespace, "tcp 192.0.2.1 90")
         try TestServers.expect(ofB, b.namespace, "tcp 192.0.2.2 90")
         try TestServers.expect(ofA, web.namespace, "tcp \(ofA) 90")

@@ -4,7 +4,7 @@ import Foundation
 import Testing
 
 extension RealHosts {
-  /// Which overlay carries frames, and what is seen of them on the wire.
+  /// Overlay selection and confidentiality on the wire.
   @Suite struct OverlayTests {
     private func carrier(_ host: TestHost) throws -> String {
       let connection = try host.report().router.Connections?.first

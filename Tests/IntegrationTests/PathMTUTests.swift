@@ -4,11 +4,11 @@ import Foundation
 import Testing
 
 extension RealHosts {
-  /// Whatever the MTUs of container, overlay and underlay are, nothing disappears without a word.
+  /// Checks that no combination of container, overlay and underlay MTUs drops packets silently.
   @Suite struct PathMTUTests {
     static let inner = [576, 1000, 1280, 1376, 1400, 1412, 1414, 1438, 1450, 1500, 9000, 65_535]
     static let outer = [600, 900, 1280, 1300, 1400, 1450, 1492, 1500, 2000, 4000, 8000, 9000]
-    /// The others only in a soak.
+    /// The underlay MTUs to test; soak runs use all of them.
     static let tested =
       ProcessInfo.processInfo.environment["WEFT_SOAK"] == "1" ? outer : [900, 1500, 9000]
 
@@ -45,9 +45,9 @@ extension RealHosts {
       }
     }
 
-    /// Linux sets don't-fragment in what is for a group, too, and nobody may be told what fits.
+    /// Linux sets DF on multicast too, but ICMP errors for multicast are forbidden.
     ///
-    /// The way to the other host carries less, or only its containers do.
+    /// The lower MTU is either the path's or only the remote containers'.
     @Test(
       .timeLimit(.minutes(5)), arguments: [(1400, "engine"), (1500, "engine"), (1500, "automatic")])
     func groupsHearAllThatTheirSenderMaySend(outer: Int, datapath: String) throws {
@@ -66,7 +66,7 @@ extension RealHosts {
         let listening = try listener.namespace.start(
           Peer.command("listen", [listener.address, "239.1.2.3", "5353"] + texts))
         try listening.expect("ready")
-        // What fits the way is found out while the first of them are sent.
+        // Path MTU discovery runs during the first attempts.
         try eventually("all lengths arrive", within: .seconds(20)) {
           for text in texts {
             try sender.play("announce", sender.address, "239.1.2.3", "5353", text)
@@ -76,9 +76,9 @@ extension RealHosts {
       }
     }
 
-    /// A few bytes, everything around the limits of both MTUs and overlays, and nearly the longest.
+    /// Returns packet lengths around each MTU limit, plus a small and a near-maximum one.
     private static func lengths(inner: Int, outer: Int) -> [Int] {
-      // What VXLAN, sealed sleeve and plain sleeve leave of the outer MTU.
+      // Subtract the overheads of VXLAN and of sleeve with and without encryption.
       let limits = [inner, outer, outer - 50, outer - 62, outer - 86]
       let around = limits.flatMap { [$0 - 1, $0, $0 + 1] }
       return Set([64, 65_000] + around).filter { (64...65_500).contains($0) }.sorted()

@@ -4,7 +4,7 @@ import Foundation
 import Testing
 
 extension RealHosts {
-  /// SIGHUP while frames pass.
+  /// Configuration reloads (SIGHUP) under traffic.
   @Suite struct ReloadTests {
     @Test(.timeLimit(.minutes(5)), arguments: TestHost.datapaths)
     func endpointsComeAndGoAndTheOthersLoseNoEcho(datapath: String) throws {
@@ -32,7 +32,7 @@ extension RealHosts {
         #expect(try bed.a.status().endpoints.map(\.address) == [TestHost.Place.b.address])
         #expect(try !bed.a.sendQuery(["status", "macs"]).output.contains(third.address))
 
-        // The index of the endpoint that left is free for the one that comes.
+        // The new endpoint can reuse the removed endpoint's index.
         try underEchoes(one, other) {
           try bed.a.writeConfig(bed.a.config() + third.endpoint)
           try reload(bed.a, "reloaded changed=vtep")
@@ -210,7 +210,7 @@ extension RealHosts {
       }
     }
 
-    /// Whether SIGHUP is among the signals that the process's first thread blocks.
+    /// Whether the process's main thread blocks SIGHUP.
     private func holdsHangups(_ process: pid_t) throws -> Bool {
       let text = try String(contentsOfFile: "/proc/\(process)/status", encoding: .utf8)
       let line = text.split(separator: "\n").first { $0.hasPrefix("SigBlk:") }
@@ -229,7 +229,7 @@ extension RealHosts {
       }
     }
 
-    /// Does something while one container pings the other; every answer must come.
+    /// Runs `body` during a continuous ping and expects no loss.
     private func underEchoes(
       _ one: TestContainer, _ other: TestContainer, _ body: () throws -> Void
     ) throws {
@@ -244,13 +244,13 @@ extension RealHosts {
   }
 }
 
-/// The kernel's VXLAN on a host of its own, one router away.
+/// A host with a kernel VXLAN device, one router hop away.
 private final class ThirdHost {
   let kernel: KernelHost
   let container: TestContainer
   let address: String
 
-  /// Puts the host behind `router`, and tells `neighbour` the way.
+  /// Creates the host behind `router` and adds a route to it on `neighbour`.
   init(behind router: TestHost, for neighbour: TestHost) throws {
     let place = TestHost.Place(
       name: "third", address: "198.51.100.2", peer: neighbour.place.address, core: 0)
@@ -273,12 +273,11 @@ private final class ThirdHost {
     try kernel.attach(container)
   }
 
-  /// Its section in a config file.
+  /// The host's `[[vtep]]` configuration section.
   var endpoint: String { "[[vtep]]\naddress = \"\(address)\"\nvni = 42\n" }
 }
 
 extension TestContainer {
-  /// The MTU of its interface.
   fileprivate func mtu() throws -> Int? {
     try namespace.links().first { $0["ifname"] as? String == interface }?["mtu"] as? Int
   }

@@ -4,7 +4,7 @@ import Foundation
 import Testing
 
 extension RealHosts {
-  /// What the end of weftd does to the host and to its containers.
+  /// The effects of stopping or killing weftd on the host and its containers.
   @Suite struct RestartTests {
     @Test(.timeLimit(.minutes(5)), arguments: TestHost.datapaths)
     func killedDaemonCostsTheHostNoPing(datapath: String) throws {
@@ -30,11 +30,11 @@ extension RealHosts {
 
         bed.a.kill()
         #expect(try one.namespace.addresses(of: interface) == addresses)
-        // As an earlier version has left it.
+        // Simulate the setting left by an earlier version.
         try one.namespace.run("ethtool -K \(interface) txvlan on")
         try bed.a.start()
         let offloads = try one.namespace.run("ethtool -k \(interface)")
-        // AF_XDP does not see a tag that travels beside its frame.
+        // AF_XDP cannot see an offloaded VLAN tag.
         #expect(offloads.contains("tx-vlan-offload: off") || datapath != "engine", "\(offloads)")
         try one.pingUntilAnswered(other)
         try other.pingUntilAnswered(one)
@@ -84,23 +84,21 @@ extension RealHosts {
   }
 }
 
-/// What a process holds in the kernel's BPF subsystem, by the kernel's numbers.
+/// The IDs of the BPF programs, maps and links held by a process.
 struct KernelObjects {
   private(set) var programs: Set<Int> = []
   private(set) var maps: Set<Int> = []
   private(set) var links: Set<Int> = []
 
-  /// Nothing yet.
   init() {}
 
-  /// Adds what another look has found.
   mutating func add(_ others: KernelObjects) {
     programs.formUnion(others.programs)
     maps.formUnion(others.maps)
     links.formUnion(others.links)
   }
 
-  /// Looks at the program on one interface.
+  /// Collects the XDP program of one interface.
   init(ofInterface name: String, in host: TestNamespace) throws {
     for link in try host.links() where link["ifname"] as? String == name {
       let program = (link["xdp"] as? [String: Any])?["prog"] as? [String: Any]
@@ -108,7 +106,7 @@ struct KernelObjects {
     }
   }
 
-  /// Looks at the process's descriptors and at the programs on its host's interfaces.
+  /// Collects objects from the process's descriptors and the host's interfaces.
   init(of process: pid_t, in host: TestNamespace) throws {
     let directory = "/proc/\(process)/fdinfo"
     for name in try FileManager.default.contentsOfDirectory(atPath: directory) {
@@ -132,7 +130,7 @@ struct KernelObjects {
     }
   }
 
-  /// Those of them that are still there.
+  /// Returns the objects that still exist in the kernel.
   func remaining() throws -> [String] {
     try [("prog", programs), ("map", maps), ("link", links)].flatMap { kind, numbers in
       let there = try list(json: try run("bpftool -j \(kind) show")).compactMap { $0["id"] as? Int }

@@ -4,7 +4,7 @@ import Foundation
 import Testing
 
 extension RealHosts {
-  /// What the self test of a port says, and where no test frame may be.
+  /// The AF_XDP port self test, which must not send frames to running containers.
   @Suite struct SelfTestTests {
     @Test(.timeLimit(.minutes(5))) func portsOfContainersAndOfTheHostAreTested() throws {
       try Testbed.run(containers: 1, datapath: "engine") { bed in
@@ -14,7 +14,7 @@ extension RealHosts {
         for port in tested {
           #expect(port.reason == "\(port.mode): carried 64 of 64 test frames", "\(port)")
         }
-        // Test frames are none of the port's, and come before anything of the container's.
+        // Test frames precede the container's traffic and do not count towards the port.
         let port = try #require(tested.first { $0.kind == "container" })
         #expect(port.kernel_drops.missed == 0, "\(port)")
         #expect(try framesSent(by: bed.containersOfA[0]) >= 64, "the counter counts test frames")
@@ -37,7 +37,7 @@ extension RealHosts {
         #expect(
           after.reason.hasPrefix("\(before.mode): as the program that was there; not tested"),
           "\(after)")
-        // A burst of the test would be more; a few frames are the container's own.
+        // Allow for the container's own frames; a self test would send more.
         #expect(try framesSent(by: container) < sent + 32)
         try container.pingUntilAnswered(bed.containersOfB[0])
       }

@@ -4,9 +4,9 @@ import Foundation
 import Testing
 
 extension RealHosts {
-  /// The host's half: what passes between the overlay and machines that know nothing of it.
+  /// Service export, import and routing between the overlay and external machines.
   @Suite struct ServiceTests {
-    /// Answers each connection with a name and the client's address, and then repeats what it gets.
+    /// Starts a TCP server that sends `name` and the client's address, then echoes.
     private func serve(_ name: String, in namespace: TestNamespace) throws -> RunningProcess {
       let script = """
         import socketserver, sys
@@ -56,7 +56,7 @@ extension RealHosts {
         let ofB = try weft(b, "expose")
         try expect("a1 \(ofB)", three, "192.0.2.2 2211")
         try expect("a1 \(ofB)", b.namespace, "192.0.2.2 2211")
-        // From the overlay back into it.
+        // Hairpin from the overlay.
         try expect("a1 \(ofB)", inner.namespace, "\(ofB) 2211")
 
         let client = try bed.attachByItself(2, to: b, "--resolver")
@@ -82,7 +82,7 @@ extension RealHosts {
       }
     }
 
-    /// 100 connections a second, all of which are answered; the first one lasts to the end.
+    /// Rebinds a service under 100 connections/s. All must succeed, and the first must stay open.
     private func bindUnderLoad(_ host: TestHost, _ client: TestContainer) throws {
       let script = """
         import signal, socket, time
@@ -153,7 +153,8 @@ extension RealHosts {
       }
     }
 
-    /// Firewalls of others are named, with commands that work as they are printed.
+    /// Checks that the status reports conflicting firewalls and that its suggested commands work
+    /// verbatim.
     private func followAdvice(_ host: TestHost) throws {
       try host.namespace.run("iptables-legacy -P FORWARD DROP")
       try host.namespace.run([

@@ -4,9 +4,9 @@ import Foundation
 import Testing
 
 extension RealHosts {
-  /// How weftd is started, and how it refuses to: an exit code and a sentence.
+  /// weftd startup, and the exit codes and messages of failed starts.
   @Suite struct StartTests {
-    /// `sysexits.h`.
+    /// Exit codes from `sysexits.h`.
     private static let unavailable: Int32 = 69
     private static let permission: Int32 = 77
     private static let configuration: Int32 = 78
@@ -68,7 +68,7 @@ extension RealHosts {
     @Test(.timeLimit(.minutes(5))) func withoutRootItSaysSo() throws {
       try Testbed.run(containers: 0) { bed in
         bed.a.stop()
-        // The build folder may be closed to other users.
+        // Other users may not have access to the build directory.
         let copy = bed.a.directory.appendingPathComponent("weftd")
         try FileManager.default.copyItem(
           at: URL(fileURLWithPath: try Programs.weftd).resolvingSymlinksInPath(), to: copy)

@@ -4,10 +4,9 @@ import Foundation
 import Testing
 
 extension RealHosts {
-  /// What a starting weftd finds on the host: a predecessor's leavings are its own, others' things
-  /// are not.
+  /// At startup weftd adopts the old daemon's state and leaves other software's state alone.
   @Suite struct TakeOverTests {
-    /// `sysexits.h`.
+    /// `EX_UNAVAILABLE` from `sysexits.h`.
     private static let unavailable: Int32 = 69
 
     @Test(.timeLimit(.minutes(5)), arguments: ForeignProgram.Mode.allCases)
@@ -134,7 +133,7 @@ extension RealHosts {
         let host = bed.a.namespace
         let inside = container.namespace.name
         try host.ip("link add weft-0123abcd type veth peer name ethwe netns \(inside)")
-        // Not a name of ours, and not without an alias.
+        // These must survive: one has a foreign name, the other a foreign alias.
         try host.ip("link add weft-12 type veth peer name mine0 netns \(inside)")
         try host.ip("link add weft-99999999 type veth peer name mine1 netns \(inside)")
         try host.run(["ip", "link", "set", "weft-99999999", "alias", "somebody's"])

@@ -9,7 +9,7 @@ extension RealHosts {
     @Test(.timeLimit(.minutes(5))) func pingBetweenTwoHostsIsFollowedOnBoth() throws {
       try Testbed.run(containers: 1) { bed in
         let (one, other) = (bed.containersOfA[0], bed.containersOfB[0])
-        // Nothing but pings: a new interface announces itself to IPv6.
+        // Suppress the IPv6 announcements of new interfaces.
         for container in [one, other] {
           try container.namespace.run("sysctl -qw net.ipv6.conf.all.disable_ipv6=1")
         }
@@ -30,7 +30,7 @@ extension RealHosts {
         let (one, other) = (bed.containersOfA[0], bed.containersOfB[0])
         try one.ping(other)
         let interface = try #require(one.interface)
-        // Longer than fits the underlay with VXLAN, not longer than the kernel lets over a veth.
+        // Too large for the underlay once encapsulated, but still accepted by the veth.
         try one.namespace.ip("link set \(interface) mtu 1454")
         let port = try #require(try bed.a.attachments().first).host_interface
         let mac = try #require(try bed.b.attachments().first).mac
@@ -64,14 +64,14 @@ extension RealHosts {
       }
     }
 
-    /// Requests and replies in turn, each with all stages; on the pinger's host requests come from
-    /// the container and replies from the underlay, on the other host the other way round.
+    /// Expects traced echo requests and replies with all their stages. On the sender's host
+    /// requests enter from the container; on the other host, from the underlay.
     private func expectPing(
       _ frames: [TraceJSON.Frame], inAt container: TestContainer, of host: TestHost, isSender: Bool
     ) throws {
       let port = try #require(try host.attachments().first).host_interface
       #expect(frames.count == 4)
-      // The container's kernel may have said something else meanwhile.
+      // Ignore unrelated frames from the container's kernel.
       let ping = frames.filter { frame in
         frame.steps.contains { $0.stage == "parse" && $0.text.hasSuffix(" ICMP") }
       }
@@ -99,7 +99,7 @@ extension RealHosts {
   }
 }
 
-/// What the tests read of `weft trace --json`.
+/// The output of `weft trace --json`.
 struct TraceJSON: Decodable {
   struct Step: Decodable {
     let stage: String
@@ -119,11 +119,11 @@ struct TraceJSON: Decodable {
   let frames: [Frame]
 }
 
-/// A `weft trace` that runs beside the test.
+/// A `weft trace` running in the background.
 struct RunningTrace {
   let process: RunningProcess
 
-  /// Waits until it ends and returns its frames.
+  /// Waits for the trace to finish and returns its frames.
   func answer() throws -> [TraceJSON.Frame] {
     guard process.wait(.seconds(40)) == 0 else {
       throw TestbedError("'\(process.line)' failed: \(process.output)\(process.errors)")
@@ -133,7 +133,7 @@ struct RunningTrace {
 }
 
 extension TestHost {
-  /// Waits until the first trace of this host is under way, of which weftd writes a line.
+  /// Waits until weftd logs the start of its first trace.
   func waitUntilTraced() throws {
     try weftd?.expect("info trace ")
   }

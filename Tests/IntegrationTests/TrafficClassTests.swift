@@ -4,9 +4,10 @@ import Foundation
 import Testing
 
 extension RealHosts {
-  /// ECN and DSCP between inner and outer headers, with the kernel's VXLAN as the other end.
+  /// ECN and DSCP propagation between inner and outer headers, tested against kernel VXLAN.
   @Suite struct TrafficClassTests {
-    /// Sends ten datagrams of class 0xBA, or sends each back with that class and prints its own.
+    /// A UDP echo client and server that send with TOS 0xBA. The client prints the TOS of ten
+    /// replies.
     private static let script = """
       import socket, sys
       one = socket.socket(2, 2)
@@ -67,7 +68,7 @@ extension RealHosts {
         let capture = try Capture("eth0", in: a.namespace)
         try one.namespace.run("ping -nq -c 20 -i 0.05 -Q 0xb8 \(two.address)")
         capture.stop()
-        // The answers have that class only inside.
+        // Replies carry this DSCP only in the inner header.
         let senders = try capture.frames("udp && ip.dsfield#1 == 0xb8", fields: ["ip.src"])
         #expect(!senders.isEmpty && senders.allSatisfy { $0.hasPrefix("192.0.2.1") }, "\(senders)")
       }

@@ -4,7 +4,7 @@ import Foundation
 import Testing
 
 extension RealHosts {
-  /// The kernel's VXLAN has the host's UDP port, for GRO and for NICs.
+  /// The kernel VXLAN socket that binds the overlay's UDP port to enable GRO and NIC offloads.
   @Suite struct TunnelSocketTests {
     @Test(.timeLimit(.minutes(5))) func groJoinsAStreamOfVXLANAndTheKernelCarriesIt() throws {
       try Self.run { host, kernel, pair in
@@ -20,7 +20,7 @@ extension RealHosts {
       }
     }
 
-    /// Both ways by another interface, so through the host's stack.
+    /// Routes both directions over a second interface, so that packets traverse the host's stack.
     @Test(.timeLimit(.minutes(5))) func whatComesToItReachesTheWorkers() throws {
       try Self.run { host, kernel, pair in
         try host.namespace.ip("link add eth1 up type veth peer eth1 netns \(kernel.namespace.name)")
@@ -44,7 +44,7 @@ extension RealHosts {
           #expect(port.received_frames - before > 690 && port.kernel_drops.missed == 0)
         }
         #expect(try pair.0.count(of: "TcpInCsumErrors") == 0)
-        // TCP gets there without GSO packets, too, by sending all of them again.
+        // Retransmissions would otherwise mask the loss of all GSO packets.
         #expect(try pair.1.count(of: "TcpRetransSegs") < 700)
         try host.waitForSocket(at: 4789, isTunnel: true)
       }

@@ -4,8 +4,7 @@ import Foundation
 import Testing
 
 extension RealHosts {
-  /// The outer network changes under a running weftd: traffic resumes by itself, and until then the
-  /// status says why it does not pass.
+  /// Underlay changes while weftd runs: the status must report the problem and traffic must resume.
   @Suite struct UnderlayTests {
     private static let minutes = TimeLimitTrait.Duration.minutes(5)
 
@@ -41,7 +40,7 @@ extension RealHosts {
         try one.pingEventually(other)
         let host = bed.a.namespace
         if isAddedFirst {
-          // Otherwise the second address goes with the first, whose subnet it shares.
+          // Otherwise deleting the primary address deletes the secondary too.
           try host.run("sysctl -q -w net.ipv4.conf.eth0.promote_secondaries=1")
           try host.ip("address add \(new)/24 dev eth0")
           try host.ip("address del \(TestHost.Place.a.address)/24 dev eth0")
@@ -80,7 +79,7 @@ extension RealHosts {
           }
           try expectNoProblem(bed.a)
           try expectNoProblem(bed.b)
-          // The container was told what fitted then, and believes it for ten minutes.
+          // The container caches the lower path MTU for ten minutes.
           try one.namespace.run("ip route flush cache")
           try one.pingEventually(other)
           #expect(try one.reaches(other, packetOf: 1450))
@@ -106,7 +105,7 @@ extension RealHosts {
           #expect(status.losses.underlay == round)
           #expect(status.endpoints.map(\.reason) == ["the underlay eth0 is not in use"])
           try eventually("the underlay's socket is closed") {
-            // On the default datapath it may have none of its own.
+            // On the default datapath the underlay may have no socket of its own.
             try weftd.sockets() <= sockets - (datapath == "engine" ? 1 : 0)
           }
           try one.ping(bed.containersOfA[1])
@@ -198,7 +197,7 @@ extension RealHosts {
         let (one, other) = (bed.containersOfA[0], bed.containersOfB[0])
         try one.ping(other)
         #expect(try bed.a.status().port("eth0")?.queues == 1)
-        // The driver wants an end's frames to have a queue to arrive on.
+        // The veth driver requires an RX queue for each of the peer's TX queues.
         for direction in ["rx", "tx"] {
           for host in [bed.a, bed.b] {
             try host.namespace.run("ethtool -L eth0 \(direction) 2")
@@ -217,7 +216,7 @@ extension RealHosts {
       }
     }
 
-    /// Both forms of the status say it.
+    /// Expects the problem in both the JSON and the text status.
     private func expectProblem(_ host: TestHost, _ text: String) throws {
       try eventually("host \(host.place.name) says '\(text)'", within: .seconds(10)) {
         try host.status().problems.contains { $0.contains(text) }

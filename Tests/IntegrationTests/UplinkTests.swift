@@ -4,7 +4,7 @@ import Foundation
 import Testing
 
 extension RealHosts {
-  /// Hosts whose way to the others is nothing that AF_XDP could be used on.
+  /// Hosts whose underlay interface cannot use AF_XDP.
   @Suite struct UplinkTests {
     private static let minutes = TimeLimitTrait.Duration.minutes(5)
 
@@ -85,9 +85,9 @@ extension RealHosts {
       }
     }
 
-    // MARK: Ways
+    // MARK: Underlay setup
 
-    /// Moves the host's address from `eth0` to a bridge, of which that becomes a port.
+    /// Adds `eth0` to a new bridge and moves the host's address to the bridge.
     private func putBridge(under host: TestHost, _ number: Int) throws {
       try host.namespace.ip("link add br0 type bridge")
       try host.namespace.ip("address flush dev eth0")
@@ -96,8 +96,7 @@ extension RealHosts {
       try host.namespace.ip("address add \(MeshBed.address(number))/24 dev br0")
     }
 
-    /// Moves the host's address from `eth0` to a tunnel without Ethernet to another host, which
-    /// passes over `eth0` by addresses of its own.
+    /// Moves the host's address to a layer 3 tunnel that runs over `eth0` to host `other`.
     private func openTunnel(
       of host: TestHost, _ number: Int, to other: Int
     ) throws -> RunningProcess {
@@ -117,7 +116,7 @@ extension RealHosts {
 
     private func outer(_ number: Int) -> String { "198.51.100.\(number)" }
 
-    /// Has each host but the first dial the first.
+    /// Writes a configuration in which every other host dials host 1.
     private func configure(
       _ bed: MeshBed, _ host: TestHost, _ number: Int, interface: String?
     ) throws {
@@ -125,9 +124,9 @@ extension RealHosts {
         bed.meshConfig(host, number, peers: number == 1 ? [] : [1], interface: interface))
     }
 
-    // MARK: What has to be so
+    // MARK: Assertions
 
-    /// Starts two hosts, and has a container on each exchange packets of all lengths and a stream.
+    /// Starts two hosts and checks pings, full-size packets and TCP between their containers.
     @discardableResult
     private func expectTraffic(
       _ bed: MeshBed, _ a: TestHost, _ b: TestHost
@@ -154,7 +153,7 @@ extension RealHosts {
       #expect(underlay.method == "socket" && underlay.mode == nil, "\(underlay)")
       #expect(underlay.method_reason.contains(reason), "\(underlay)")
       #expect(try host.statusText().contains("Mode: sockets ("))
-      // No program, nor anything else of ours, is on an interface but the ports'.
+      // Weft must not have an XDP program on the underlay interface.
       let ours = try host.namespace.links().filter {
         ($0["ifname"] as? String) == underlay.interface
       }

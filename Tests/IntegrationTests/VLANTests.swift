@@ -4,7 +4,7 @@ import Foundation
 import Testing
 
 extension RealHosts {
-  /// All networks have the overlay's subnet here, so that any leak between them is answered.
+  /// VLAN attachments. All networks share one subnet, so that any leak between them gets a reply.
   @Suite struct VLANTests {
     @Test(.timeLimit(.minutes(5)), arguments: ["automatic", "engine"])
     func containersLiveBesideAPlainHost(datapath: String) throws {
@@ -60,7 +60,7 @@ extension RealHosts {
       }
     }
 
-    /// Large segments pass the wire whole here, and one host has several workers.
+    /// Covers unsegmented GSO packets on the underlay and a host with several workers.
     @Test(.timeLimit(.minutes(5))) func underlayCarriesAVLANBesideTheOverlay() throws {
       let configure = { (bed: Testbed) throws in
         for host in [bed.a, bed.b] {
@@ -91,7 +91,7 @@ extension RealHosts {
       }
     }
 
-    /// Gives a host `eth1`, behind which a machine is on VLAN 100 while the process runs.
+    /// Adds `eth1` to the host, with `plain` on its VLAN 100 while the returned process runs.
     private func connect(_ host: TestHost, to plain: TestContainer) throws -> RunningProcess {
       try host.namespace.ip("link add eth1 up type veth peer trunk netns \(plain.namespace.name)")
       try host.namespace.disableOffloads(of: "eth1")
@@ -142,7 +142,7 @@ extension RealHosts {
       #expect(try client.namespace.interfaces() == ["ethwe"])
     }
 
-    /// Who takes a hardware address that is in use is told of, and gets it once it is free.
+    /// Expects a duplicate MAC address to be reported, and accepted once its owner detaches.
     private func expectAddress(
       of holder: TestContainer, passesTo heir: TestContainer, at host: TestHost
     ) throws {
@@ -164,7 +164,8 @@ extension RealHosts {
       #expect(try host.status().port("eth1.100")?.kind == "uplink")
     }
 
-    /// None hears another, although it knows that one's hardware address or its tag.
+    /// Expects no traffic between the containers, even with static neighbour entries or forged VLAN
+    /// tags.
     private func expectApart(_ all: [TestContainer], at host: TestHost) throws {
       let before = try all.map { try $0.count(of: "IcmpInEchos") }
       var senders: [RunningProcess] = []

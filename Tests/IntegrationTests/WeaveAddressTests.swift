@@ -4,10 +4,10 @@ import Foundation
 import Testing
 
 extension RealHosts {
-  /// A real Weave router and Weft give out addresses of one range.
+  /// IPAM interoperability with a real Weave router.
   @Suite(.enabled(if: WeaveRouter.program != nil, WeaveRouter.absence))
   struct WeaveAddressTests {
-    /// Router 2 and host 1 that divide the range between them.
+    /// Runs a test with host 1 and router 2 sharing the allocation range.
     private func run(_ test: (TestHost, WeaveRouter) throws -> Void) throws {
       try MeshBed.run { bed in
         let (host, router) = (try bed.addHost(1, peers: [2]), try bed.addRouter(2))
@@ -44,7 +44,7 @@ extension RealHosts {
         let ours = try address(host.call("POST", "/ip/h"))
         #expect(try host.call("PUT", "/ip/x/\(theirs)/12").hasPrefix("400"))
         #expect(throws: (any Error).self) { try router.sendQuery("PUT", "/ip/x/\(ours)/12") }
-        // What is free changes its owner.
+        // Claiming a free address transfers its ownership.
         let (low, high) = ("10.32.200.7", "10.47.200.7")
         for free in [low, high] {
           #expect(try host.call("PUT", "/ip/x\(free)/\(free)/12").hasPrefix("204"))
@@ -79,7 +79,7 @@ extension RealHosts {
 
     @Test(.timeLimit(.minutes(5))) func spaceIsGivenAwayAndAllOfItAtAReset() throws {
       try run { host, router in
-        // Both halves of the range, so that each has to ask the other for one.
+        // One subnet in each half of the range, so that each side must request space.
         for subnet in ["10.33.0.0/24", "10.46.0.0/24"] {
           let (one, other) = (
             try address(host.call("POST", "/ip/h/\(subnet)")),

@@ -4,11 +4,11 @@ import Foundation
 import Testing
 
 extension RealHosts {
-  /// Containers of ours and of real Weave Net routers on one network.
+  /// Container traffic between Weft hosts and real Weave Net routers.
   @Suite(.enabled(if: WeaveRouter.program != nil, WeaveRouter.absence))
   struct WeaveFrameTests {
     static let passwords: [String?] = [nil, "a secret of many"]
-    /// Bytes of a stream; all of them are compared.
+    /// The size of a verified TCP transfer in bytes.
     static let streamLength =
       ProcessInfo.processInfo.environment["WEFT_SOAK"] == "1" ? 100_000_000 : 20_000_000
 
@@ -16,7 +16,7 @@ extension RealHosts {
       password.map { ["--password=\($0)"] } ?? []
     }
 
-    /// A host of ours and a router, connected, with a container each.
+    /// Runs a test with a connected Weft host and Weave router that have a container each.
     private func run(
       _ password: String?, mtu: Int = 65_535,
       _ test: (MeshBed, TestHost, WeaveRouter, TestContainer, TestContainer) throws -> Void

@@ -4,10 +4,10 @@ import Foundation
 import Testing
 
 extension RealHosts {
-  /// A real Weave router and Weft know each other's names.
+  /// DNS interoperability with a real Weave router.
   @Suite(.enabled(if: WeaveRouter.program != nil, WeaveRouter.absence))
   struct WeaveNameTests {
-    /// What the router answers to a query.
+    /// Resolves `name` with the router's DNS server.
     private func sendQuery(_ router: WeaveRouter, _ name: String) throws -> String {
       try router.namespace.run("dig +short +time=3 @127.0.0.1 \(name)")
     }
@@ -30,8 +30,8 @@ extension RealHosts {
       }
     }
 
-    /// Removed names are gone on both sides, and nothing that the other one still has from before a
-    /// restart brings them back.
+    /// Checks that deletions propagate both ways and that stale gossip cannot restore a record
+    /// after a restart.
     private func forget(_ host: TestHost, _ router: WeaveRouter) throws {
       _ = try router.sendQuery("DELETE", "/name/r1")
       try eventually("their name is gone", within: .seconds(10)) {

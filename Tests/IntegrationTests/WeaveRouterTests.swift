@@ -11,7 +11,7 @@ extension RealHosts {
   struct WeaveRouterTests {
     static let passwords: [String?] = [nil, "a secret of many"]
 
-    /// What a password adds to our configuration and to a router's flags.
+    /// Writes the password file and returns its configuration line, or "" without a password.
     private func secret(_ password: String?, on host: TestHost) throws -> String {
       guard let password else { return "" }
       let file = host.directory.appendingPathComponent("password")
@@ -139,7 +139,7 @@ extension RealHosts {
       }
     }
 
-    // MARK: Judging
+    // MARK: Assertions
 
     private func expectChain(
       ours: [TestHost], routers: [WeaveRouter], ends: [(TestHost, Int)]
@@ -154,7 +154,7 @@ extension RealHosts {
       }
     }
 
-    /// Both know the same of everybody, and the router's own routes are those that we compute for
+    /// Expects identical topologies, and the router's routes to match those that Weft computes for
     /// it.
     private func expectEqualPictures(
       _ ours: @autoclosure () throws -> MeshReportJSON,
@@ -198,7 +198,7 @@ extension RealHosts {
       return ""
     }
 
-    /// What we would compute in a router's place from its own picture.
+    /// Runs Weft's route computation on a Weave router's topology.
     private func routes(
       of router: MeshReportJSON.Router
     ) throws -> (

@@ -45,7 +45,7 @@ class Ring:
         self.available, self.used = self.table + 4096, self.table + 8192
         self.offered = self.taken = 0
         self.call = os.eventfd(0, os.EFD_NONBLOCK)
-        # Indexes of 16 bits have to be written in one piece.
+        # 16-bit ring indexes must be written atomically.
         self.words = memoryview(memory).cast("H")
         ask(SET_VRING_NUM, struct.pack("II", number, ENTRIES))
         ask(SET_VRING_BASE, struct.pack("II", number, 0))

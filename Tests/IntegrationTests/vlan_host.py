@@ -27,7 +27,7 @@ while True:
         frame = os.read(tap, 65536)
         wire.send(frame[:12] + struct.pack("!HH", 0x8100, number) + frame[12:])
     if wire in ready:
-        # The kernel has taken the tag off, and tells it beside the frame.
+        # The kernel strips the VLAN tag and reports it as ancillary data.
         frame, notes, _, _ = wire.recvmsg(65536, 64)
         if struct.unpack("16xHH", notes[0][2]) == (number, 0x8100):
             os.write(tap, frame)

@@ -10,7 +10,8 @@ import Testing
   private let cluster = NodePeerMapping(identity: "one")
   private let start: ContinuousClock.Instant = .now
 
-  /// The first second at which `own` takes somebody over; nil if it does not in five minutes.
+  /// Returns the second at which `own` first takes over a peer's addresses, or nil if not within
+  /// five minutes.
   private func takeover(
     by own: String = "a", nodes: (Int) -> [String], reached: (Int) -> [String] = { _ in ["a"] },
     owners: [PeerReference]? = nil

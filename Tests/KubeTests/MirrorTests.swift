@@ -9,7 +9,7 @@ import Testing
 
 @testable import weft_kube
 
-/// An API server that lists prepared objects, and whose watches stay open.
+/// A fake Kubernetes API server that lists canned objects and keeps watches open.
 private final class Stage {
   final class Answer: HTTPTransfer {
     var piece: ResponseChunk
@@ -25,7 +25,7 @@ private final class Stage {
   }
 
   var items: [String: [String]] = ["namespaces": [#"{"metadata":{"name":"x"}}"#]]
-  /// A part of the paths that are refused.
+  /// Requests whose path contains this string get a 404.
   var missing: String = "k8s.io/v1/endpointslices"
   var watches: [String: Answer] = [:]
   var now: ContinuousClock.Instant = .now
@@ -64,11 +64,11 @@ private final class Stage {
   }
 }
 
-/// A weftd that keeps what it is told.
+/// A fake weftd that stores the cluster state it receives.
 private final class Daemon: ClusterStateSink {
   var failure: ControlClientError?
   var revision: UInt64?
-  /// A word for each request that it has taken.
+  /// A summary of each accepted request.
   var requests: [String] = []
   var pods: [String: Workload] = [:]
   var services: [String: KubernetesService] = [:]
@@ -181,7 +181,7 @@ private func pod(
     stage.add(pod: pod("a", metadata: #","annotations":{"a":"b"}"#), to: &mirror)
     #expect(runIfDue(after: 1) == [])
     #expect(runIfDue(after: 15) == ["sign"])
-    // Somebody else has told it something.
+    // Simulate an update from another client.
     daemon.revision = nil
     stage.add(pod: pod("d"), to: &mirror)
     #expect(runIfDue(after: 1) == ["all 4"])

@@ -47,7 +47,7 @@ import Testing
     #expect(verdict(false, isUp: false, at: 25) == .down)
     #expect(verdict(true, isUp: false, at: 26) == nil)
     #expect(verdict(true, isUp: true, at: 27) == .up)
-    // It hangs, so the next question ends late.
+    // weftd hangs, so the next status query returns late.
     #expect(verdict(false, isUp: false, at: 57) == .down)
   }
 

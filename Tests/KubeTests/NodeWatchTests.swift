@@ -5,7 +5,7 @@ import Testing
 
 @testable import weft_kube
 
-/// An API server that gives prepared answers, each in small pieces.
+/// A fake Kubernetes API server that streams canned responses in small chunks.
 private final class Script {
   private final class Answer: HTTPTransfer {
     let status: Int
@@ -23,7 +23,7 @@ private final class Script {
   private(set) var paths: [String] = []
   private(set) var nodes: [String: ClusterNode]?
 
-  /// Has a watch run until it asks once more than there are answers.
+  /// Runs a watcher until it has consumed all responses and sent one more request.
   init(_ answers: [(Int, String)]) {
     var watch = ResourceWatcher<ClusterNode>(
       KubernetesClient { request in

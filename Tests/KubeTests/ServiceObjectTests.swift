@@ -7,7 +7,7 @@ import Testing
 
 @testable import weft_kube
 
-/// Fields and labels as kube-proxy reads them.
+/// Checks that Service fields and labels are interpreted as kube-proxy does.
 struct ServiceObjectTests {
   private func service(
     _ spec: String = "", labels: String = "", endpoints: [String] = []

@@ -3,47 +3,41 @@
 public import Inet
 public import Mesh
 
-/// The owner of a made-up channel, as one is written: each peer has a counter, everybody knows all
-/// of them, and of two values of a counter the higher one is the newer one.
+/// An example gossip channel owner: one replicated counter per peer, where the higher value wins.
+/// It also broadcasts, unicasts and records text messages ("words").
 ///
-/// Besides counters there are words, which are said to everybody or to one peer and remembered.
-///
-/// On the wire a message is one byte, `c` or `w`, and then counters, each as the peer's name (6
-/// bytes) and its value (8), or a word. Messages of another kind are for newer peers than this one.
+/// A message is the byte `c` followed by counters (6-byte peer name, 8-byte value), or `w` followed
+/// by text. Other types are ignored for forward compatibility.
 public struct Tally: Sendable {
-  /// The channel.
   public static let channel = GossipChannel("tally")
 
-  /// Whose counter is ours.
+  /// The local peer's name.
   public let own: PeerName
-  /// The counters of all peers that are there; those without one are at 0.
+  /// The counters of known peers. A missing entry means 0.
   public private(set) var counts: [PeerName: UInt64] = [:]
-  /// The peers that are there, without us.
+  /// The known remote peers.
   public private(set) var others: Set<PeerName> = []
-  /// What was heard of words, in order.
+  /// The text messages received, in order.
   public private(set) var words: [GossipMessage] = []
-  /// Whoever was forgotten, in order.
+  /// The peers removed from the topology, in order.
   public private(set) var forgotten: [PeerName] = []
 
-  /// Begins at 0, alone.
   public init(own: PeerName) { self.own = own }
 
-  /// What all counted together.
   public var sum: UInt64 { counts.values.reduce(0, &+) }
 
-  /// Counts one more.
   public mutating func count() -> MeshInput {
     let count = counts[own, default: 0]
     counts[own] = count == .max ? count : count + 1
     return .sendGossip(Self.channel, Self.payload(counts.filter { $0.key == own }), to: .neighbours)
   }
 
-  /// Says a word.
+  /// Returns the input that sends a text message.
   public func say(_ word: String, to audience: GossipRecipients) -> MeshInput {
     .sendGossip(Self.channel, Array("w\(word)".utf8), to: audience)
   }
 
-  /// Takes what the mesh wants, and answers.
+  /// Handles a mesh effect and returns the response, if any.
   public mutating func take(_ effect: MeshEffect) -> MeshInput? {
     switch effect {
     case .heard(let message) where message.channel == Self.channel: return handle(message)
@@ -90,13 +84,13 @@ public struct Tally: Sendable {
     }
   }
 
-  /// Takes what is higher than known; gives back that alone.
+  /// Merges received counters and returns those that increased.
   private mutating func merge(_ entries: ArraySlice<UInt8>) -> [PeerName: UInt64] {
     var news: [PeerName: UInt64] = [:]
     for start in stride(from: entries.startIndex, to: entries.endIndex, by: 14) {
       let name = PeerName(octets: entries[start..<start + 6]) ?? .unknown
       let count = entries[start + 6..<start + 14].reduce(0) { $0 << 8 | UInt64($1) }
-      // As many peers as anybody makes up would fill the memory.
+      // Ignore unknown peers, so that forged names cannot exhaust memory.
       guard name == own || others.contains(name), count > counts[name, default: 0] else { continue }
       counts[name] = count
       news[name] = count
@@ -104,7 +98,7 @@ public struct Tally: Sendable {
     return news
   }
 
-  /// Counters on the wire.
+  /// Encodes a counter message.
   public static func payload(_ counts: [PeerName: UInt64]) -> [UInt8] {
     var bytes = [UInt8(ascii: "c")]
     for (name, count) in counts.sorted(by: { $0.key < $1.key }) {

@@ -9,7 +9,7 @@ import Testing
 
   private func bucket() -> TokenBucket { TokenBucket(countMax: 20, pause: Self.pause) }
 
-  /// How many of so many attempts at one moment succeed.
+  /// Returns how many of `count` simultaneous attempts get a token.
   private func taken(_ count: Int, _ bucket: inout TokenBucket, at moment: MeshInstant) -> Int {
     (0..<count).count { _ in bucket.take(now: moment) }
   }
@@ -58,7 +58,7 @@ import Testing
       if isTaken { count += 1 }
       #expect(count <= 20 + Int(passed / Self.pause), "\(generator)")
     }
-    // Nobody was kept waiting without need.
+    // The achieved rate is at least 90 % of the limit.
     #expect(count >= Int(passed / Self.pause) * 9 / 10, "\(generator)")
   }
 

@@ -69,7 +69,7 @@ import Testing
       }
       socket.send(noise)
     }
-    // An answer is never answered.
+    // The server never replies to a response.
     var answer = ServerFixture.query("web")
     answer.flags = .response
     socket.send(answer.bytes())

@@ -23,7 +23,7 @@ import Testing
         TCPMessageFramer.framed(
           ServerFixture.query(text, identifier: UInt16(index)).bytes()) ?? []
     }
-    // In pieces that end anywhere; then the client says that no more queries come.
+    // Send in chunks that ignore message boundaries, then half-close.
     for start in stride(from: 0, to: bytes.count, by: 1001) {
       socket.send(Array(bytes[start..<min(start + 1001, bytes.count)]))
     }
@@ -53,7 +53,7 @@ import Testing
       guard count > 0 else { break }
       sentCount += count
     }
-    // What it asked was not read for ever.
+    // The server applied backpressure.
     #expect(sentCount < 50 << 20)
     try station.wait("the end") { station.server.counts.drops[.slow] == 1 }
     #expect(try station.sendQuery("web", over: .tcp).addresses.count == 1)
@@ -113,7 +113,7 @@ import Testing
     #expect(ContinuousClock.now - start < .seconds(2))
     for transport in DNSTransport.allCases {
       let socket = try TestSocket(transport)
-      // A process that another test is starting has copies of all sockets for a moment.
+      // A child process spawned by another test briefly inherits the sockets.
       try station.wait("a free address") { (try? socket.bind(to: station.place(1))) != nil }
     }
     isOver.store(true, ordering: .relaxed)

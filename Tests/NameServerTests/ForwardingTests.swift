@@ -26,7 +26,7 @@ import Testing
       #expect(answer.addresses == [address("192.0.2.9")])
     }
     #expect(other.heard.count == 2)
-    // Identifiers are ours.
+    // Forwarded queries get fresh IDs.
     #expect(other.heard[0].query.identifier != other.heard[1].query.identifier)
     let counts = station.server.counts
     #expect(counts.forwarding.asked == 2 && counts.latency.count == 2 && counts.latency.sum > .zero)
@@ -46,7 +46,7 @@ import Testing
     let start = ContinuousClock.now
     #expect(try station.sendQuery("www.example.org").addresses == [address("192.0.2.2")])
     #expect(ContinuousClock.now - start >= .milliseconds(150))
-    // It is asked last from now on.
+    // The slow server is now tried last.
     #expect(try station.sendQuery("www.example.com").addresses == [address("192.0.2.2")])
     #expect(slow.heard.count == 1 && next.heard.count == 2)
     let failing = try Self.server(station, 202) { query, _ in
@@ -89,14 +89,14 @@ import Testing
     #expect(silent.heard.count == 4 && station.server.counts.forwarding.unanswered == 1)
     try station.replaceServers([1])
     usleep(60_000)
-    // Its own address is no server for it.
+    // The server never uses its own address as an upstream.
     #expect(try station.sendQuery("www.example.org").code == .serverFailure)
     #expect(station.server.counts.forwarding.refused == 1)
     #expect(station.notes.last == .servers([]))
   }
 
   @Test func ownQuestionsThatComeBackAreRefused() throws {
-    // All addresses are the server's: so is the first one of the file.
+    // With a wildcard listener, the upstream in resolv.conf is the server itself.
     let station = try ServerFixture(servers: [7], isListening: false)
     try station.listen(at: [address("0.0.0.0")])
     #expect(try station.sendQuery("www.example.org").code == .refused)

@@ -13,7 +13,7 @@ import Testing
     let station = try ServerFixture()
     let (one, two) = (station.local(1), station.local(2))
     for _ in 0..<10 {
-      // Both changes at once, and each after the other.
+      // Remove and re-add addresses without waiting in between.
       station.server.listen(at: [])
       try station.listen(at: [one, two])
       #expect(try station.sendQuery("web", at: 1).addresses.count == 1)
@@ -40,7 +40,7 @@ import Testing
       }
     }
     try station.wait("a problem") { !problems().isEmpty }
-    // Names its process, which is this one.
+    // The message names the process that holds the port.
     let port = "\(transport.rawValue.uppercased()) port \(station.port)"
     #expect(problems()[0].contains("(process \(getpid())) is using \(port);"), "\(problems())")
     #expect(try station.sendQuery("web").addresses.count == 1)
@@ -51,7 +51,7 @@ import Testing
     #expect(try station.sendQuery("web", over: transport, at: 2).addresses.count == 1)
   }
 
-  /// As it is with the host's address in the overlay: the interface comes later, and goes.
+  /// Models the host's overlay address, which can appear and disappear after startup.
   @Test(.enabled(if: geteuid() == 0, "needs root, for a network namespace"))
   func addressThatTheHostHasNotYetIsWaitedFor() throws {
     let result = Mutex<Result<[Bool], any Error>?>(nil)
@@ -64,7 +64,8 @@ import Testing
     #expect(answers == [false, true, false, true])
   }
 
-  /// Whether there are answers before the address comes, after that, without it, and with it again.
+  /// Returns whether the server responds initially, and after the address is added, removed and
+  /// re-added.
   private static func answersWhileAddressComesAndGoes() throws -> [Bool] {
     try enterNewNetworkNamespace()
     try run("ip", "link", "set", "lo", "up")

@@ -5,9 +5,9 @@ import Foundation
 import Inet
 import Synchronization
 
-/// Another server, which answers as a test wants it to.
+/// A scriptable upstream DNS server on UDP and TCP.
 final class MockServer: Sendable {
-  /// The messages that it sends for a query.
+  /// Returns the encoded responses to a query.
   typealias Behaviour = @Sendable (DNSMessage, DNSTransport) -> [[UInt8]]
 
   private let isStopped = Atomic(false)
@@ -33,10 +33,10 @@ final class MockServer: Sendable {
 
   deinit { isStopped.store(true, ordering: .relaxed) }
 
-  /// What it was asked so far.
+  /// The queries received so far.
   var heard: [(query: DNSMessage, transport: DNSTransport)] { queries.withLock { $0 } }
 
-  /// What its threads know of it, without keeping it.
+  /// A server thread's handle, which does not retain the server.
   private final class Mock: @unchecked Sendable {
     private weak let server: MockServer?
     private let behaviour: Behaviour
@@ -63,7 +63,7 @@ final class MockServer: Sendable {
     }
   }
 
-  /// An answer with addresses, of which `first` is the last octet of the first one.
+  /// Returns a response with `count` A records, starting at 192.0.2.`first`.
   static func answer(
     _ query: DNSMessage, first: UInt32 = 1, count: UInt32 = 1, code: ResponseCode = .noError
   ) -> DNSMessage {

@@ -5,20 +5,20 @@ import Inet
 import NameServer
 import Testing
 
-/// Programs that people ask with.
+/// Common DNS lookup tools.
 enum ResolverProgram: String, CaseIterable {
   case dig = "dig"
   case kdig = "kdig"
   case drill = "drill"
 
-  /// What it writes about a name.
+  /// Runs a lookup and returns the tool's output.
   func sendQuery(_ name: String, _ type: String, at address: SocketAddress) throws -> String {
     switch self {
     case .dig, .kdig:
       try run(
         rawValue, "@\(address.address)", "-p", "\(address.port)", "+time=3", name, type)
     case .drill:
-      // With -a it asks by TCP for what does not fit.
+      // With -a, drill retries truncated responses over TCP.
       try run(rawValue, "-a", "-p", "\(address.port)", name, "@\(address.address)", type)
     }
   }

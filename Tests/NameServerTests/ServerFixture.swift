@@ -8,13 +8,12 @@ import Synchronization
 import TestSupport
 import Testing
 
-/// An address in dotted decimal.
+/// Parses an IPv4 address literal, returning 0.0.0.0 if it is invalid.
 func address(_ text: String) -> IPv4Address { IPv4Address(text) ?? IPv4Address(bits: 0) }
 
-/// A name as text.
 func name(_ text: String) -> DomainName { DomainName(text) ?? .root }
 
-/// A table with names and their addresses.
+/// Builds a DNS table from name and address pairs.
 func table(_ names: KeyValuePairs<String, String>) throws -> NameTable {
   var registry = NameRegistry(name: PeerName(bits: 1), random: SeededGenerator(seed: 1))
   for (index, entry) in names.enumerated() {
@@ -23,9 +22,9 @@ func table(_ names: KeyValuePairs<String, String>) throws -> NameTable {
   return registry.table
 }
 
-/// A server with a piece of 127.0.0.0/8, a port and a resolv.conf of its own.
+/// A `NameServer` with its own loopback /24, port and resolv.conf.
 ///
-/// Other servers are at the same port of the addresses from `upstream` on.
+/// Upstream servers use the same port on other addresses of that subnet.
 final class ServerFixture: Sendable {
   let port: UInt16
   let server: NameServer
@@ -35,7 +34,7 @@ final class ServerFixture: Sendable {
 
   private final class Box: Sendable { let notes = Mutex<[NameServerEvent]>([]) }
 
-  /// Starts a server that knows `web` (10.32.0.5) and `big` (50 addresses), and listens.
+  /// Starts a server with records for `web` (10.32.0.5) and `big` (50 addresses).
   init(
     servers: [Int] = [], isListening: Bool = true,
     _ configure: (inout NameServer.Options) -> Void = { _ in }
@@ -69,17 +68,16 @@ final class ServerFixture: Sendable {
     try? FileManager.default.removeItem(atPath: file)
   }
 
-  /// An address of the station's piece.
+  /// Returns an address in the fixture's loopback subnet.
   func local(_ index: Int) -> IPv4Address { IPv4Address(bits: base + UInt32(index)) }
 
-  /// Where it listens mostly.
+  /// The default listen address.
   var home: IPv4Address { local(1) }
 
   func place(_ index: Int) -> SocketAddress { SocketAddress(local(index), port: port) }
 
   var notes: [NameServerEvent] { box.notes.withLock { $0 } }
 
-  /// Listens and waits until it does.
   func listen(at addresses: Set<IPv4Address>) throws {
     let before = notes.count
     server.listen(at: addresses)
@@ -97,7 +95,7 @@ final class ServerFixture: Sendable {
     throw TestFailure("waited 5 s in vain: \(what); notes: \(notes)")
   }
 
-  /// Replaces the resolv.conf as programs do it: by a new file.
+  /// Replaces resolv.conf atomically, by renaming a new file.
   func replaceServers(_ servers: [Int]) throws {
     try ServerFixture.write(servers.map(local), to: file + ".new")
     try replace(file, by: file + ".new")
@@ -110,7 +108,7 @@ final class ServerFixture: Sendable {
     try "# Made by a test.\n\(lines)".write(toFile: file, atomically: false, encoding: .utf8)
   }
 
-  // MARK: Asking
+  // MARK: Queries
 
   static func query(
     _ text: String, _ type: RecordType = .a, size: UInt16? = nil, identifier: UInt16 = 77
@@ -120,7 +118,7 @@ final class ServerFixture: Sendable {
       extensions: size.map { EDNSRecord(udpSize: $0) })
   }
 
-  /// Asks as a client does that takes answers from the address it asked only.
+  /// Queries over a connected socket, which accepts responses only from the queried address.
   func sendQuery(
     _ text: String, _ type: RecordType = .a, over transport: DNSTransport = .udp,
     size: UInt16? = nil, at index: Int = 1
@@ -143,7 +141,7 @@ final class ServerFixture: Sendable {
 }
 
 extension TestSocket {
-  /// The only message of a connection so far; nil if there is none in time.
+  /// Reads one DNS message from TCP and discards any excess. Returns nil on timeout or EOF.
   func nextMessage() throws -> [UInt8]? {
     var stream = TCPMessageFramer()
     while let bytes = receive(), !bytes.isEmpty {
@@ -155,7 +153,7 @@ extension TestSocket {
 }
 
 extension DNSMessage {
-  /// The addresses of its answers, in their order.
+  /// The addresses of the A records in the answer section, in order.
   var addresses: [IPv4Address] {
     answers.filter { $0.type == .a && $0.data.count == 4 }.map {
       IPv4Address(bits: $0.data.reduce(0) { $0 << 8 | UInt32($1) })

@@ -6,7 +6,7 @@ import Inet
 import NameServer
 import Testing
 
-/// What one client takes, its neighbour does not miss.
+/// Per-client quotas: one DNS client must not starve another.
 @Suite struct ShareTests {
   private static func client(
     _ station: ServerFixture, _ index: Int, _ transport: DNSTransport

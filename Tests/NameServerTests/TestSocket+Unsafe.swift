@@ -15,8 +15,7 @@ struct TestFailure: Error, CustomStringConvertible {
   }
 }
 
-/// A socket that waits, made of plain calls, so that the product's own ones are not tested by
-/// themselves.
+/// A blocking socket built on raw system calls, independent of the socket code under test.
 final class TestSocket: Sendable {
   let descriptor: Int32
 
@@ -59,7 +58,6 @@ final class TestSocket: Sendable {
     guard result == 0 else { throw TestFailure.errno("bind to \(address)") }
   }
 
-  /// From then on only what comes from there is received.
   func connect(to address: SocketAddress) throws {
     let result = unsafe TestSocket.withAddress(address) {
       unsafe Glibc.connect(descriptor, $0, $1)
@@ -77,7 +75,7 @@ final class TestSocket: Sendable {
     return TestSocket(descriptor: descriptor)
   }
 
-  /// Sends what it can; gives how much that was.
+  /// Returns the number of bytes sent, or -1 on error.
   @discardableResult
   func send(_ bytes: [UInt8]) -> Int {
     unsafe bytes.withUnsafeBytes { buffer in
@@ -85,7 +83,7 @@ final class TestSocket: Sendable {
     }
   }
 
-  /// What came, nothing at the end of a connection; nil if nothing came in time.
+  /// Returns the received bytes: empty at EOF, nil on timeout or error.
   func receive() -> [UInt8]? {
     var bytes = [UInt8](repeating: 0, count: 65_536)
     let count = unsafe bytes.withUnsafeMutableBytes { buffer in
@@ -94,7 +92,7 @@ final class TestSocket: Sendable {
     return count < 0 ? nil : Array(bytes[..<count])
   }
 
-  /// Takes a datagram and sends back what `body` makes of it.
+  /// Receives one datagram and replies with the datagrams that `body` returns.
   func reply(_ body: ([UInt8]) -> [[UInt8]]) {
     var bytes = [UInt8](repeating: 0, count: 65_536)
     var name = sockaddr_storage()
@@ -114,7 +112,7 @@ final class TestSocket: Sendable {
     }
   }
 
-  /// Whether something has come, or does within so many milliseconds.
+  /// Whether the socket becomes readable within the timeout.
   func isReady(within milliseconds: Int32) -> Bool {
     var entry = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
     return unsafe poll(&entry, 1, milliseconds) > 0

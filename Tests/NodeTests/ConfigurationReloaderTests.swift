@@ -9,12 +9,12 @@ import Testing
 @testable import Node
 
 @Suite struct ConfigurationReloaderTests {
-  /// What a reloader reads, writes and hands on.
+  /// Fake reloader dependencies that supply the file and record logs and applied configurations.
   private final class World: Sendable {
     let file: Mutex<Result<Configuration, DaemonError>>
     let lines = Mutex<[String]>([])
     let applied = Mutex<[Configuration]>([])
-    /// The UDP ports of what ran when the file was read.
+    /// The running configuration's UDP ports at each read.
     let served = Mutex<[Set<UInt16>]>([])
     let threshold = LogThreshold(.info)
 
@@ -34,7 +34,7 @@ import Testing
     func reloader(_ configuration: Configuration) -> ConfigurationReloader {
       let logger = Logger(label: "test") { _ in
         LineLogHandler(threshold: self.threshold) { line in
-          // Without the time.
+          // Strip the timestamp.
           let text = line.split(separator: " ", maxSplits: 1).last.map(String.init) ?? line
           self.lines.withLock { $0.append(text.filter { $0 != "\n" }) }
         }

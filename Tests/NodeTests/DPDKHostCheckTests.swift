@@ -9,9 +9,10 @@ import Tuning
 
 @testable import Node
 
-/// A folder that imitates a host's sysfs, procfs and packages: no real NIC is behind it.
+/// A directory that fakes a host's sysfs, procfs and installed packages.
 ///
-/// It begins ready: two NUMA nodes of four cores, and on node 0 an ixgbe NIC on vfio-pci.
+/// It starts ready for DPDK: two NUMA nodes of four cores, and an ixgbe NIC on node 0 bound to
+/// vfio-pci.
 private final class ImitatedHost {
   static let nic = "0000:01:00.0"
   static let drivers = "\(PollModeDrivers.directory)/pmds-23.0"
@@ -66,7 +67,7 @@ private final class ImitatedHost {
     "/sys/bus/pci/devices/\(address)/\(file)"
   }
 
-  /// A device in IOMMU group 7.
+  /// Adds a PCI device to IOMMU group 7.
   func add(_ address: String, driver: String, kind: String = "0x020000") throws {
     let files = ["class": kind, "vendor": "0x8086", "device": "0x10fb", "numa_node": "0"]
     for (name, text) in files { try write(pci(name, of: address), text) }
@@ -80,7 +81,7 @@ private final class ImitatedHost {
     if let interface { try directory(pci("net/\(interface)", of: address)) }
   }
 
-  /// Free huge pages of 2 MiB on the two nodes.
+  /// Sets the number of free 2 MiB huge pages on each NUMA node.
   func pages(_ first: Int, _ second: Int) throws {
     let nodes = "/sys/devices/system/node"
     let counts = [
@@ -101,7 +102,7 @@ private final class ImitatedHost {
       isServed: isServed)
   }
 
-  /// Expects just these complaints: each a level, and words of its sentence, divided by `|`.
+  /// Expects exactly these findings, each given as a level and message substrings separated by `|`.
   func says(_ expected: String..., at place: SourceLocation = #_sourceLocation) throws {
     let found = try examination().findings.filter { $0.level != .ok }
     let lines = found.map { "\($0.level) \($0.sentence)" }
@@ -115,7 +116,7 @@ private final class ImitatedHost {
   }
 }
 
-/// What is said of imitated hosts; `Tests/Clients/package` has real ones, without a NIC.
+/// DPDK readiness checks on fake hosts. `Tests/Clients/package` covers real hosts without a NIC.
 @Suite struct DPDKHostCheckTests {
   private let address = [IPv4Address(bits: 0xC633_6401)]
 
@@ -144,7 +145,7 @@ private final class ImitatedHost {
     host.remove("\(ImitatedHost.drivers)/librte_net_ixgbe.so.23")
     try host.says("problem|apt install weft-dpdk", "problem|apt install librte-net-ixgbe23")
     try host.write("/lib.so")
-    // Of a NIC that is not known nothing is guessed.
+    // No driver package is suggested for an unknown NIC.
     try host.write(host.pci("device"), "0x0001")
     try host.says()
     try host.write(host.pci("vendor"), "0x1af4")
@@ -168,7 +169,7 @@ private final class ImitatedHost {
   @Test func anIdleNICIsToldHowToBindIt() throws {
     let host = try ImitatedHost()
     try host.bind("ixgbe", as: "eth1")
-    // What each interface has that is up.
+    // Every interface that is up has a link-local address and a multicast route.
     try host.write("/proc/net/if_inet6", "fe800000000000000000000000000001 03 40 20 80 eth1")
     try host.write("/proc/net/ipv6_route", "ff000000000000000000000000000000 08 0 eth1")
     try host.write("/proc/net/route", "eth10 00000000 010200C0")

@@ -53,7 +53,7 @@ import Testing
     }
     let known = machine(1, board: 1, card: 2)
     #expect(machine(5, board: 2, card: 2).succeeding(known).name == PeerName(bits: 5))
-    // Another machine-id, and later another NIC.
+    // The machine-id changes first, then the NIC.
     let later = machine(5, board: 1, card: 2).succeeding(known)
     #expect(machine(5, board: 1, card: 4).succeeding(later).name == known.name)
   }

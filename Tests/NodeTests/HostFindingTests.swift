@@ -10,7 +10,7 @@ import Testing
 @testable import HostNetwork
 @testable import Node
 
-/// What `weft doctor` makes of hosts that tests cannot have; `Tests/Clients/launch` has real ones.
+/// `weft doctor` findings for synthetic hosts. `Tests/Clients/launch` covers real ones.
 @Suite struct HostFindingTests {
   private func diagnostics(
     datapath: String = "engine", _ change: (inout HostFacts) throws -> Void
@@ -27,7 +27,7 @@ import Testing
     return found.map { "\($0.level) \($0.check.rawValue)" }
   }
 
-  /// Rules of the chain `in`, and of the chain `more`.
+  /// Builds a ruleset with the input base chain `in` and the regular chain `more`.
   private func filter(
     _ policy: String, _ rules: [NFTRule], more: [NFTRule] = []
   ) throws -> Ruleset {
@@ -42,7 +42,7 @@ import Testing
     let narrow = SocketRoute(interface: "eth0", sourceAddress: peer, mtu: 1400)
     let hosts: [([String], (inout HostFacts) throws -> Void)] = [
       ([], { $0.isReversePathStrict = true }),
-      // RHEL 9 has features of Linux 6.6 under this number.
+      // RHEL 9 backports Linux 6.6 features to 5.14.
       (
         [],
         {

@@ -6,7 +6,7 @@ import Testing
 
 @testable import Tuning
 
-/// On folders that imitate sysfs and procfs.
+/// CPU, interrupt and NIC tuning checks against a fake sysfs and procfs.
 @Suite struct TuningCheckTests {
   private static let cpu = "/sys/devices/system/cpu"
   private static let nic = "/sys/class/net/eth0/device"

@@ -4,7 +4,7 @@ import Testing
 
 @testable import Node
 
-/// The workers' cores where the configuration names none.
+/// The default choice of worker cores.
 struct UsualCoresTests {
   @Test func allCoresButTheFirstAreWorkersUnlessTheUnderlayHasFewerQueues() {
     #expect(Daemon.defaultCores(of: [0, 1, 4, 5], queueCount: nil) == [1, 4, 5])

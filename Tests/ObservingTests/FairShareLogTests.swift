@@ -5,7 +5,7 @@ import Testing
 @testable import Observing
 
 struct FairShareLogTests {
-  /// Each record is its own number.
+  /// Returns a log in which each record's value is its sequence number.
   private func log(_ owners: some Sequence<Int>) -> FairShareLog<Int, UInt64> {
     var log = FairShareLog<Int, UInt64>(countMax: 64, from: 100)
     for owner in owners { log.append(log.next, of: owner) }

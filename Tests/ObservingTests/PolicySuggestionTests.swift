@@ -8,7 +8,7 @@ import Reports
 import Routing
 import Testing
 
-/// What is suggested is read back and compiled, and then asked about connections.
+/// Parses and compiles suggested policies, then checks their verdicts on flows.
 struct PolicySuggestionTests {
   private static func party(
     _ number: UInt32, _ name: String? = nil, _ labels: [String: String] = [:],

@@ -9,7 +9,7 @@ import Testing
 private let a = PeerName(bits: 0x0200_0000_000A)
 private let b = PeerName(bits: 0x0200_0000_000B)
 
-/// One host that has the whole range to itself.
+/// A single host that owns the whole allocation range.
 private struct Lone {
   var allocator: AddressAllocator
   var disk = SavedAddresses()
@@ -27,7 +27,7 @@ private struct Lone {
     )
   }
 
-  /// What is answered at once; nil if the request waits.
+  /// Runs a request and returns its immediate result, or nil if the request is pending.
   mutating func result(
     _ ask: (inout AddressAllocator, UInt64) -> Void
   ) -> Result<IPv4Prefix, AddressError>? {

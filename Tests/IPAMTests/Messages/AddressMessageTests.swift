@@ -8,7 +8,7 @@ import Testing
 
 @testable import IPAM
 
-/// Bytes that Go's types for the channel `IPallocation` gave.
+/// Compares `IPallocation` gossip messages with bytes from Go's gob encoder.
 @Suite struct AddressMessageTests {
   private static let a = PeerName(bits: 0x0200_0000_000A)
   private static let b = PeerName(bits: 0x0200_0000_000B)
@@ -89,7 +89,7 @@ import Testing
     #expect(try AddressRange(gob: bytes) == AddressRange(.of("10.32.0.0/12")))
   }
 
-  // MARK: What is refused
+  // MARK: Invalid messages
 
   private func refuses(_ state: IPAMGossipState, _ hint: String) {
     let error = #expect(throws: AddressError.self) {
@@ -143,14 +143,13 @@ import Testing
   }
 }
 
-/// What two Weave routers said about addresses.
+/// Tests against IPAM gossip captured between two Weave routers.
 @Suite struct RecordedAddressTests {
-  /// The way, the source and the payload of each message.
   private static func messages() throws -> [(
     way: GossipDeliveryMode, source: PeerName, payload: [UInt8]
   )] {
     let session = try #require(try Capture(named: "weave-v2-plain").sessions.first)
-    // In the order in which they were said; a frame counts when its last byte has come.
+    // Keep capture order: a frame counts when its last byte arrives.
     var streams: [Bool: [UInt8]] = [:]
     var counts: [Bool: Int] = [:]
     var frames: [[UInt8]] = []
@@ -203,7 +202,7 @@ import Testing
     #expect(
       shares.map(\.nickname) == ["hostA", "hostB"] && shares.map(\.count) == [1 << 19, 1 << 19])
     #expect(allocator.report(at: .seconds(2)).conflicts == [])
-    // It asks one of them for space.
+    // The allocator requests space from one of the routers.
     _ = allocator.takeEffects()
     allocator.allocate(nil, for: "c1", request: 1, at: .seconds(3))
     guard case .sendGossip(let peer, let request) = allocator.takeEffects().first else {
@@ -215,8 +214,7 @@ import Testing
     #expect(try AddressRange(gob: Array(request.dropFirst())) == hosts)
   }
 
-  /// Both routers' halves of the election, played by our allocators: the same votes lead to the
-  /// same ring.
+  /// Two Weft allocators must agree on the same ring as the captured Weave routers.
   @Test func theElectionEndsWithTheRecordedRing() throws {
     let recorded = try #require(
       try Self.messages().compactMap { message -> AddressRing? in

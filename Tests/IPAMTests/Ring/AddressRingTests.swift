@@ -38,7 +38,7 @@ private func ring(_ entries: (UInt32, PeerName, UInt32, UInt32)...) -> AddressRi
         RingEntry(given.start, b, version: 0, free: 256),
         RingEntry(given.end, a, version: 0, free: 523_776),
       ])
-    // Back again: the tokens stay.
+    // A second grant keeps the existing tokens.
     ring.grant(AddressRange(allocationRange.start, given.end), to: c) { $0.count }
     #expect(ring.entries.prefix(3).map(\.peer) == [c, c, a])
     #expect(ring.entries.prefix(3).map(\.version) == [2, 1, 0])
@@ -92,7 +92,7 @@ private func ring(_ entries: (UInt32, PeerName, UInt32, UInt32)...) -> AddressRi
     #expect(ofB.merging(ofA, for: b).entries[0] == RingEntry(0, a, version: 4))
   }
 
-  /// Both gave way, and either took the addresses for the other's ever after.
+  /// If both owners yielded, each would treat the addresses as the other's forever.
   @Test(arguments: [0, 5, 9] as [UInt32], [0, 5, 9] as [UInt32])
   func ofTwoOwnersOneStaysWhateverIsFree(freeOfA: UInt32, freeOfB: UInt32) {
     let (ofA, ofB) = (ring((0, a, 4, freeOfA)), ring((0, b, 4, freeOfB)))
@@ -106,7 +106,7 @@ private func ring(_ entries: (UInt32, PeerName, UInt32, UInt32)...) -> AddressRi
     #expect(mine.merging(ring((0, a, 5, 1)), for: a).entries[0].peer == a)
   }
 
-  /// A peer that is gone had given something away, and others took it over without knowing.
+  /// A departed peer donated a range, and the peer that took it over never saw the donation.
   @Test func newTokensOfAnOverruledPastArePassedOver() {
     let mine = ring((0, b, 101, 0), (50, a, 0, 1))
     let past = ring((0, c, 2, 1), (10, a, 0, 10), (20, c, 0, 1), (50, a, 0, 1))

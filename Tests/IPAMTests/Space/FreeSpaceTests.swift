@@ -7,7 +7,7 @@ import Testing
 @testable import IPAM
 
 @Suite struct FreeSpaceTests {
-  /// Any ranges, against a list of single addresses.
+  /// Compares random range operations with a bitmap model.
   @Test func itAgreesWithAListOfAddresses() {
     var random = SeededGenerator(seed: 5)
     for _ in 0..<20 {
@@ -44,7 +44,7 @@ import Testing
     #expect(space.donation(in: whole) == nil)
     space.insert(whole)
     #expect(space.donation(in: whole)?.description == "10.32.0.128/25")
-    // Of many small pieces the largest goes as it is.
+    // When free space is fragmented, the largest fragment is donated whole.
     space.remove(AddressRange(.of("10.32.0.64/26")))
     space.remove(AddressRange(.of("10.32.0.192/27")))
     #expect(space.donation(in: whole)?.description == "10.32.0.0/26")

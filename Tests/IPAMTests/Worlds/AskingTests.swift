@@ -5,7 +5,7 @@ import Testing
 
 @testable import IPAM
 
-/// How hosts ask each other for space, and what becomes of it.
+/// Address space requests and donations between hosts.
 @Suite struct AskingTests {
   private func twoHosts() throws -> World {
     var world = World(
@@ -15,7 +15,8 @@ import Testing
     return world
   }
 
-  /// Each gift arrives twice, and may be used up before it does so again.
+  /// Each donation arrives twice (unicast and broadcast) and may be exhausted before the second
+  /// copy.
   @Test(arguments: [GossipDeliveryMode.broadcast, .unicast])
   func whoeverGaveSpaceIsAskedForMoreAtOnce(first: GossipDeliveryMode) throws {
     var world = try twoHosts()
@@ -27,7 +28,7 @@ import Testing
     #expect(world.users.count == 62 && world.callers.isEmpty)
   }
 
-  /// Three hosts of which some own the range, 10 s after a gossip and 20 s before the next.
+  /// Returns three hosts, 20 s before the next gossip round. `owners` share the range.
   private func threeHosts(owners: [Int]) throws -> World {
     var world = World(
       .init(range: .of("10.32.0.0/26"), start: .seed(owners.map(World.name))), hosts: 3, seed: 1)
@@ -58,7 +59,8 @@ import Testing
     #expect(world.users.count == 62 && world.callers.isEmpty)
   }
 
-  /// The last free address is on its way to host 1, which wants it no more; host 2 knows of that.
+  /// Returns a cluster in which the donation of the last free address is in flight to host 1, which
+  /// has cancelled its request. Host 2 has already seen the donation.
   private func giftOnItsWay() throws -> World {
     var world = try threeHosts(owners: [0])
     world.hasRelays = false
@@ -96,7 +98,7 @@ import Testing
 
   @Test func aHostThatDoesNotAnswerIsAskedLast() throws {
     var world = try threeHosts(owners: [0, 1])
-    // The others still take it to be there.
+    // The other hosts still consider host 0 reachable.
     world.hosts[0].allocator = nil
     for number in 0..<20 {
       try world.allocate(2, "c\(number)")
@@ -130,7 +132,7 @@ import Testing
     try world.run(for: .seconds(2))
     world.users = [:]
     try world.claim(1, holder, address)
-    // So that the first host keeps it at its start.
+    // Prevents host 0 from releasing the address at startup.
     world.users[address.address.bits] = Caller(host: 0, holder: holder)
     try world.start(0)
     try world.run(for: .seconds(60))
@@ -162,7 +164,7 @@ import Testing
     }
   }
 
-  /// Otherwise it stays with a host that may never come back.
+  /// Otherwise the donated range would stay with a host that may never return.
   @Test func aGiftThatComesAfterLeavingIsHandedOn() throws {
     var world = try twoHosts()
     for number in 0..<32 { try world.allocate(0, "c\(number)") }
@@ -176,7 +178,7 @@ import Testing
     #expect(world.hosts[1].allocator?.ring.owners == [World.name(1)])
   }
 
-  /// What it gave away would be forgotten with all that it has saved, and given out again.
+  /// The donation would be erased with the host's store, and the addresses allocated twice.
   @Test func aHostThatHasLeftGivesNoSpaceAway() throws {
     var world = try twoHosts()
     world.islands = [0, 1]
@@ -192,7 +194,8 @@ import Testing
     #expect(world.users.count == 31)
   }
 
-  /// A peer that took the address over moved the version on as fast as its user did.
+  /// The host using an address must raise the ring entry's version faster than a peer that took it
+  /// over.
   @Test func whoUsesAnAddressOutrunsWhoOnlyOwnsIt() throws {
     var world = try twoHosts()
     try world.allocate(0, "c")
@@ -209,7 +212,7 @@ import Testing
     #expect(ring.entries[index].version > claimed + 5)
   }
 
-  /// Two hosts had taken it over by the same version, and one had forgotten that.
+  /// Two rings disagree about an entry's owner at the same version after concurrent takeovers.
   @Test func whatEachTakesForTheOthersIsGivenOutAgain() throws {
     var world = try twoHosts()
     try world.act(0) { $0.ring.entries[0].peer = World.name(1) }

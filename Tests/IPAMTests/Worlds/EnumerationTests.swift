@@ -5,16 +5,14 @@ import Testing
 
 @testable import IPAM
 
-/// Small rings, in which everything that can happen happens: each order of a few operations and of
-/// all messages that follow from them.
+/// Model-checks small rings: every interleaving of a few operations and their messages.
 @Suite struct EnumerationTests {
-  /// What may happen at any moment, in this order.
+  /// Operations that run in order, interleaved arbitrarily with message deliveries.
   private typealias Script = [(inout World) throws -> Void]
 
-  /// Visits all states that can be reached, and gives their number and those in which all is over.
+  /// Visits every reachable state and returns the state count and the terminal states.
   ///
-  /// With `hasOrder` the messages of one host to another arrive in the order in which they were
-  /// sent, as those between neighbours do.
+  /// With `hasOrder`, delivery between each pair of hosts is FIFO, as between neighbours.
   private func explore(
     _ world: World, hasOrder: Bool = false, _ script: Script
   ) throws -> (count: Int, ends: [World]) {
@@ -41,7 +39,7 @@ import Testing
     return (seen.count, ends)
   }
 
-  /// Hosts that have divided 8 addresses and heard of each other.
+  /// Returns a cluster whose hosts have divided `range` and exchanged state.
   private func hosts(_ count: Int, range: String = "10.32.0.0/29") throws -> World {
     var world = World(
       .init(range: .of(range), start: .seed((0..<count).map(World.name))), hosts: count, seed: 1)
@@ -127,7 +125,7 @@ import Testing
 }
 
 extension World {
-  /// All that the future depends on.
+  /// A fingerprint of the simulation state, used to skip visited states.
   fileprivate var digest: [String] {
     var digest = hosts.map { host in
       guard let allocator = host.allocator else { return "down \(host.disk.held.count)" }

@@ -5,7 +5,7 @@ import Testing
 
 @testable import IPAM
 
-/// What has stopped clusters of Weave Net, each by the number of its report there.
+/// Regression tests for IPAM failures reported against Weave Net.
 @Suite struct KnownTroubleTests {
   private func world(
     _ count: Int, range: String = "10.32.0.0/24", takesOverAfter: Duration? = nil
@@ -24,8 +24,7 @@ import Testing
     world.running.flatMap { world.hosts[$0].allocator?.report(at: world.now).conflicts ?? [] }
   }
 
-  /// #1593: all hosts were reset one after the other, and the range belonged to nobody who was
-  /// there.
+  /// Weave #1593: after a rolling reset, no live host owned any of the range.
   @Test func aRollingResetStrandsNoAddress() throws {
     var world = try world(2)
     for host in 0..<2 {
@@ -47,7 +46,7 @@ import Testing
     #expect(world.users.count == 2)
   }
 
-  /// #1946: a ring in which more was free than is there ended the process, and connections before.
+  /// Weave #1946: a free count larger than its range closed connections and crashed the process.
   @Test func tooMuchFreeSpaceIsCutToWhatIsThere() throws {
     var world = try world(2)
     var state = IPAMGossipState()
@@ -60,7 +59,7 @@ import Testing
     #expect(world.hosts[1].allocator?.ring.entries[0].free == 128)
   }
 
-  /// #2797: hosts came and went until all of the range belonged to those that had gone.
+  /// Weave #2797: host churn left the whole range owned by departed hosts.
   @Test func hostsThatAreGoneAreNamedAndTakenOver() throws {
     var world = try world(4, takesOverAfter: .seconds(600))
     try world.lose(3)
@@ -93,7 +92,7 @@ import Testing
     #expect(world.users.count == 1 && conflicts(world) == [])
   }
 
-  /// #3310: two hosts took the same one over, and closed each other's connections ever after.
+  /// Weave #3310: two hosts took over the same peer, then kept closing each other's connections.
   @Test func hostsThatTakeOverTheSameOneAgree() throws {
     var world = try world(4)
     let (lost, now) = (world.hosts[0].name, world.now)
@@ -106,7 +105,6 @@ import Testing
     #expect(Set(rings).count == 1 && rings.first?.contains(lost) == false)
   }
 
-  /// The same, of a host that was alive and went on.
   @Test func aHostThatWasTakenOverByMistakeKeepsWhatIsInUse() throws {
     var world = try world(3)
     for number in 0..<5 { try world.allocate(2, "c\(number)") }
@@ -128,7 +126,7 @@ import Testing
     #expect(world.users.count == 245)
   }
 
-  /// An old copy of a host's disk: what it gave away since is not its own any more.
+  /// A store restored from a backup still lists ranges that the host has since donated.
   @Test func aHostWithAnOldStoreListensBeforeItGives() throws {
     var world = try world(2, range: "10.32.0.0/28")
     let old = world.hosts[0].disk
@@ -144,7 +142,7 @@ import Testing
     #expect(world.users.count == 14 && conflicts(world) == [])
   }
 
-  /// #3427: clusters that had divided the range by themselves met, and memory ran out.
+  /// Weave #3427: merging independently seeded clusters exhausted memory.
   @Test func clustersThatMeetBecomeOne() throws {
     var world = World(
       .init(range: .of("10.32.0.0/24"), start: .consensus(peerCount: 1)), hosts: 3, seed: 1)
@@ -165,7 +163,7 @@ import Testing
     #expect(world.hosts[0].allocator?.ring.owner(of: 0x0A20_004D) == world.hosts[2].name)
   }
 
-  /// #3659: a host with another range was refused again and again, and memory ran out.
+  /// Weave #3659: repeatedly rejecting a host with a different range exhausted memory.
   @Test func anotherRangeIsReportedAndCostsNothing() throws {
     var world = try world(2)
     var state = IPAMGossipState()

@@ -7,10 +7,10 @@ import Testing
 
 @testable import IPAM
 
-/// Worlds in which everything goes wrong.
+/// Randomised IPAM simulation with crashes, partitions and message loss.
 ///
-/// `WEFT_WORLD_STEPS` is how much happens in all, with `WEFT_SOAK=1` a million times; `WEFT_SEED`
-/// repeats one world. Both together play the worlds from that seed on.
+/// `WEFT_WORLD_STEPS` sets the total step count (a million with `WEFT_SOAK=1`). `WEFT_SEED` alone
+/// replays one episode; with a step count it is the first seed.
 @Suite struct SimulationTests {
   private static let environment = ProcessInfo.processInfo.environment
   private static let stepCount =
@@ -34,7 +34,7 @@ import Testing
   }
 }
 
-/// A world from its first host until all is mended.
+/// One simulation run: random operations and faults, then recovery and final checks.
 struct Episode {
   var world: World
   private var holderCount = 0
@@ -123,18 +123,17 @@ struct Episode {
     try world.connect()
   }
 
-  /// Whether another host remembers the ring.
+  /// Whether another host has the ring on disk.
   ///
-  /// The last one that does must neither go nor be wiped. All the others may have joined later, as
-  /// observers, and no allocator can tell that there is no ring left to wait for: only an operator
-  /// can, who then starts a host that is none.
+  /// The last such host must not be lost or wiped. The rest may all be observers, which would wait
+  /// for a ring until an operator starts a non-observer.
   private func isRingKnown(besides host: Int) -> Bool {
     world.hosts.indices.contains {
       $0 != host && !world.hosts[$0].isLost && world.hosts[$0].disk.allocationRange != nil
     }
   }
 
-  /// A host burns down, another one is bought, and whoever hears of it removes the old one.
+  /// Destroys a host, runs `rmpeer` on some of the others and adds a replacement.
   private mutating func loseOne(_ host: Int) throws {
     let others = world.hosts.indices.filter { $0 != host && !world.hosts[$0].isLost }
     let hasRing = world.hosts[host].disk.allocationRange != nil
@@ -154,7 +153,7 @@ struct Episode {
     _ = try? world.hosts[host].allocator?.takeOver(name, at: now)
   }
 
-  /// `weft reset` and a new start under the same name.
+  /// Simulates `weft reset` and a restart under the same peer name.
   private mutating func reset(_ host: Int) throws {
     guard world.running.count > 1 else { return }
     world.crashesAfter = nil
@@ -169,13 +168,13 @@ struct Episode {
     }
     world.record("reset \(host)")
     try world.act(host) { allocator in allocator.leave(at: now) }
-    // The daemon ends once others know, or when the operator's patience does.
+    // The daemon exits once the handover is acknowledged or times out.
     for _ in 0..<10 where world.hosts[host].allocator?.isHandedOver == false {
       try world.run(for: .seconds(1))
     }
     guard let allocator = world.hosts[host].allocator else { return }
     try world.crash(host)
-    // It is handed over at once if nobody is there.
+    // Without reachable peers, the handover completes immediately.
     if allocator.isHandedOver, !allocator.hasRing || isRingKnown(besides: host) {
       world.hosts[host].disk = SavedAddresses()
       world.hosts[host].isLate = allocator.hasRing
@@ -183,9 +182,9 @@ struct Episode {
     try world.start(host)
   }
 
-  // MARK: In the end
+  // MARK: Final checks
 
-  /// All comes back that can, and the rest is removed everywhere.
+  /// Heals the network, restarts crashed hosts, removes lost ones and checks convergence.
   private mutating func repair() throws {
     world.record("mend")
     (world.lossRate, world.repetitionRate, world.crashesAfter) = (0, 0, nil)
@@ -211,7 +210,7 @@ struct Episode {
     }
   }
 
-  /// Every address of the range can be given, wherever it is asked for.
+  /// Checks that a random host can allocate every remaining address.
   private mutating func fill() throws {
     let hostCount = 62
     let host = try #require(pick(world.running))

@@ -5,12 +5,12 @@ import TestSupport
 
 @testable import IPAM
 
-/// A promise that was broken, with what led to it.
+/// An invariant violation in the simulation.
 struct Broken: Error, CustomStringConvertible {
   let description: String
 }
 
-/// A message on its way.
+/// A gossip message in flight.
 struct Packet {
   let from: Int
   let to: Int
@@ -18,53 +18,51 @@ struct Packet {
   let source: PeerName
   let payload: [UInt8]
   let arrives: Duration
-  /// Where the receiver passes a broadcast on to, as its own state.
+  /// The host to which the receiver relays this broadcast, by sending its own state.
   var onward: Int?
 }
 
-/// A host: what it remembers, and the allocator while it runs.
+/// A simulated host: its persistent state and, while running, its allocator.
 struct Host {
   let name: PeerName
   var allocator: AddressAllocator?
   var disk = SavedAddresses()
-  /// Whether it joined a cluster that had a ring, so that it takes no part in making one.
+  /// Whether the host joined after the ring was created, and so starts as an observer.
   var isLate = false
-  /// Whether it will never start again.
+  /// Whether the host is permanently down.
   var isLost = false
   var life: UInt64 = 0
-  /// Whom it has been told to be there.
+  /// The hosts reported to the allocator as reachable.
   var found: Set<Int> = []
 }
 
-/// Somebody who asked for an address.
+/// A client that requested an address.
 struct Caller: Hashable {
   let host: Int
   let holder: String
 }
 
-/// Many allocators in one played mesh.
-///
-/// It knows who really has which address, and fails as soon as somebody gets one that is in use.
+/// A simulated mesh of address allocators that throws as soon as an address is allocated twice.
 struct World {
   var settings: AddressAllocator.Settings
   var random: SeededGenerator
   var now = Duration.zero
   var hosts: [Host] = []
-  /// Hosts with the same number reach each other.
+  /// Each host's network partition. Hosts in the same partition reach each other.
   var islands: [Int] = []
   var packets: [Packet] = []
   var callers: [UInt64: Caller] = [:]
   var failures: [UInt64: AddressError] = [:]
-  /// Who uses which address.
+  /// The actual user of each address.
   var users: [UInt32: Caller] = [:]
   var nextRequest: UInt64 = 1
-  /// Of 1000 messages, how many are lost and how many come twice.
+  /// Messages lost per 1000. `repetitionRate` counts duplicates likewise.
   var lossRate = 0
   var repetitionRate = 0
   var delayMax = 200
-  /// The next effects are cut off after so many steps, as the host crashes.
+  /// The number of effects to execute before the acting host crashes.
   var crashesAfter: Int?
-  /// Whether some broadcasts come by way of another host, as its own state.
+  /// Whether some broadcasts are relayed through a third host.
   var hasRelays = true
   var log: [String] = []
   var isLogging = false
@@ -108,7 +106,7 @@ struct World {
       random: SeededGenerator(seed: random.next()),
       now: now)
     try act(host) { _ in }
-    // Whoever has vanished meanwhile gives back what it had.
+    // Release the addresses of containers that exited while the host was down.
     for held in hosts[host].allocator?.held ?? []
     where users[held.prefix.address.bits] != Caller(host: host, holder: held.holder) {
       let now = now
@@ -117,7 +115,7 @@ struct World {
     try connect()
   }
 
-  /// The process ends at once; containers go on.
+  /// Kills the host's daemon. Its containers keep their addresses.
   mutating func crash(_ host: Int) throws {
     record("crash \(host)")
     hosts[host].allocator = nil
@@ -126,7 +124,7 @@ struct World {
     try connect()
   }
 
-  /// The host and its containers will never be seen again.
+  /// Permanently removes the host and its containers.
   mutating func lose(_ host: Int) throws {
     record("lose \(host)")
     hosts[host].isLost = true
@@ -134,9 +132,7 @@ struct World {
     try crash(host)
   }
 
-  /// Tells all who is there now.
-  ///
-  /// Those who meet tell each other everything.
+  /// Notifies allocators of reachability changes. Newly connected hosts exchange their full state.
   mutating func connect() throws {
     let now = now
     for host in running {
@@ -152,7 +148,7 @@ struct World {
 
   // MARK: Effects
 
-  /// Has an allocator do something, and does what it wants.
+  /// Runs `body` on the host's allocator and executes the resulting effects.
   mutating func act(_ host: Int, _ body: (inout AddressAllocator) throws -> Void) throws {
     guard var allocator = hosts[host].allocator else { return }
     let before = isLogging ? allocator.summary : ""
@@ -239,7 +235,7 @@ struct World {
     }
   }
 
-  /// Has a host tell all that it knows, after all that it wants done before.
+  /// Executes the host's pending effects, then sends its full state to `other`.
   mutating func emitState(
     of host: Int, to other: Int, _ way: GossipDeliveryMode, source: PeerName? = nil,
     isSure: Bool = false
@@ -252,7 +248,6 @@ struct World {
     send(state, way, from: host, to: other, source: source, isSure: isSure)
   }
 
-  /// Delivers the message at an index.
   mutating func deliver(_ index: Int) throws {
     let packet = packets.remove(at: index)
     guard reaches(packet.from, packet.to) || hosts[packet.to].allocator != nil else { return }
@@ -296,7 +291,7 @@ struct World {
 
   // MARK: Time
 
-  /// Lets time pass, with all that is due, and the gossip of every 30 seconds.
+  /// Advances time, delivering messages, firing timers and gossiping every 30 s.
   mutating func run(for time: Duration) throws {
     let end = now + time
     while true {
@@ -323,7 +318,7 @@ struct World {
 }
 
 extension IPv4Prefix {
-  /// For tests: text that is known to be right.
+  /// Parses a prefix literal and traps if it is invalid.
   static func of(_ text: String) -> IPv4Prefix {
     guard let prefix = IPv4Prefix(text) else { preconditionFailure("'\(text)' is no prefix") }
     return prefix
@@ -331,7 +326,7 @@ extension IPv4Prefix {
 }
 
 extension AddressAllocator {
-  /// Who owns what in a line, for a failure's log.
+  /// A one-line summary of ring ownership for failure logs.
   var summary: String {
     let entries = ring.entries.map {
       "\($0.token & 0xFFFF)=\($0.peer.bits & 0xFF)v\($0.version)"

@@ -3,12 +3,11 @@
 import Foundation
 import Testing
 
-/// Two hosts that are connected, a container on each that pings the other, and an attacker on the
-/// same wire.
+/// Two connected hosts whose containers ping each other, and an attacker on the same underlay.
 final class AttackTestbed {
-  /// How much a weftd holds.
+  /// The resource usage of a weftd process.
   struct Holding {
-    /// Memory in KiB.
+    /// Resident memory in KiB.
     var memory = 0
     var descriptors = 0
     var logLines = 0
@@ -23,7 +22,7 @@ final class AttackTestbed {
       logLines = weftd.errors.count { $0 == "\n" } + weftd.output.count { $0 == "\n" }
     }
 
-    /// The larger of each.
+    /// Returns the element-wise maximum.
     func most(_ other: Holding) -> Holding {
       var most = self
       most.memory = max(memory, other.memory)
@@ -33,14 +32,14 @@ final class AttackTestbed {
     }
   }
 
-  /// What strangers may make a weftd hold, beyond what it held before.
+  /// Limits on the extra resources that an attack may make weftd use. Memory is in KiB.
   private static let memoryMax = 64 << 10
   private static let descriptorsMax = 64
   private static let logLinesMax = 150
 
   private static let seed = UInt64.random(in: 0...UInt64(UInt32.max))
 
-  /// The host that is attacked; the other one has dialled it.
+  /// The attacked host, which `other` has dialled.
   let host: TestHost
   let other: TestHost
   private let attacker: TestNamespace
@@ -66,7 +65,8 @@ final class AttackTestbed {
     before = try Holding(#require(host.weftd))
   }
 
-  /// Runs attacks, and then requires that they did nobody any harm.
+  /// Runs `attacks`, then checks that no ping or connection was lost and resource usage stayed
+  /// bounded.
   static func run(_ attacks: (AttackTestbed) throws -> Void) throws {
     try MeshBed.run { bed in
       let siege = try AttackTestbed(bed)
@@ -80,7 +80,7 @@ final class AttackTestbed {
     }
   }
 
-  /// The attacked host's own words for its connection with the other one, its port included.
+  /// Returns the remote address and port of the host's connection to host 2.
   private static func connection(_ host: TestHost) throws -> String {
     let router = try host.report().router
     let own = router.Peers.first { $0.Name == router.Name }
@@ -90,19 +90,18 @@ final class AttackTestbed {
 
   // MARK: Attacks
 
-  /// An attack that goes on.
   struct Attack {
     let role: String
     let process: RunningProcess
   }
 
-  /// Begins an attack: one of the roles of `Attacker`.
+  /// Starts an `Attacker` role.
   func start(_ role: String, _ arguments: String...) throws -> Attack {
     let words = Attacker.command(role, host.place.address, ["\(Self.seed)"] + arguments)
     return Attack(role: role, process: try attacker.start(words))
   }
 
-  /// Waits for the end of attacks and looks meanwhile at what the attacked weftd holds.
+  /// Waits for the attacks to finish while sampling weftd's resource usage.
   func wait(for attacks: Attack...) throws {
     while attacks.contains(where: \.process.isRunning) {
       most = most.most(try Holding(#require(host.weftd)))
@@ -115,12 +114,12 @@ final class AttackTestbed {
     }
   }
 
-  /// Sessions refused so far for a reason.
+  /// Returns the number of sessions rejected for `reason`.
   func refused(_ reason: String) throws -> UInt64 {
     try host.status().mesh?.refusals[reason] ?? 0
   }
 
-  // MARK: What is left of them
+  // MARK: Final checks
 
   private func end() throws {
     let weftd = try #require(host.weftd)

@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Somebody on the wire who means harm to a mesh: a small Python program with a few roles.
+/// A Python script that attacks a test host's mesh ports, with one role per kind of attack.
 ///
-/// Every role is bounded in count, ends by itself after 50 s at the latest, and prints in one line
-/// how much it did.
+/// Each role sends a bounded amount, exits within 50 s and prints a one-line summary.
 enum Attacker {
-  /// The words that play a role against the peer at an address.
+  /// Returns the command line that runs `role` against the peer at `address`.
   static func command(_ role: String, _ address: String, _ arguments: [String]) -> [String] {
     ["timeout", "-k", "1", "50", "/usr/bin/python3", "-u", "-c", source, role, address] + arguments
   }

@@ -2,15 +2,15 @@
 
 import Foundation
 
-/// Frames recorded on an interface, judged by tshark with all checksums verified.
+/// A packet capture of an interface, analysed by tshark with checksum verification.
 final class Capture {
-  /// Frames that are recorded at most, so that judging them stays quick.
+  /// Limits the capture to keep analysis fast.
   static let frameCountMax = 20_000
 
   private let file: URL
   private let recorder: RunningProcess
 
-  /// Begins to record.
+  /// Starts capturing.
   init(_ interface: String, in namespace: TestNamespace) throws {
     file = try Leftovers.scratch().appendingPathComponent("\(namespace.name).pcap")
     let options = "-n -U --immediate-mode -B 32768 -s 0 -c \(Self.frameCountMax)"
@@ -21,7 +21,7 @@ final class Capture {
 
   deinit { try? FileManager.default.removeItem(at: file) }
 
-  /// Ends the recording, once nothing more has come for half a second.
+  /// Stops capturing after half a second without traffic.
   func stop() {
     var length = -1
     for _ in 0..<60 where length != lengthNow {
@@ -36,16 +36,17 @@ final class Capture {
     return attributes?[.size] as? Int ?? 0
   }
 
-  /// Ends the recording; everything in it as text of single bytes.
+  /// Stops capturing and returns the pcap file decoded as ASCII.
   func bytes() throws -> String {
     stop()
     return String(decoding: try Data(contentsOf: file), as: Unicode.ASCII.self)
   }
 
-  /// One line of fields for each frame that passes the filter; only the outermost of each field.
+  /// Returns one line per frame that matches the display filter, with each field's outermost
+  /// occurrence.
   func frames(_ filter: String, fields: [String] = ["frame.number"]) throws -> [String] {
     let options = ["ip", "udp", "tcp"].flatMap { ["-o", "\($0).check_checksum:TRUE"] }
-    // Or a transfer's random bytes are read as the protocol that has its client's random port.
+    // Otherwise tshark may pick a dissector from the client's ephemeral port.
     let ports = ["udp.port==4789,vxlan", "tcp.port==5001,data"].flatMap { ["-d", $0] }
     let shown = ["-T", "fields", "-E", "occurrence=f"] + fields.flatMap { ["-e", $0] }
     let output = try run(

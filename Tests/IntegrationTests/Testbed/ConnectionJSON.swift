@@ -2,7 +2,7 @@
 
 import Foundation
 
-/// What the tests read of `weft status connections --json`.
+/// An entry of `weft status connections --json`.
 struct ConnectionJSON: Decodable {
   struct Security: Decodable {
     let suite: String
@@ -23,7 +23,6 @@ struct ConnectionJSON: Decodable {
 }
 
 extension TestHost {
-  /// `weft status connections`.
   func connections() throws -> [ConnectionJSON] {
     let outcome = try sendQuery(["status", "connections", "--json"])
     guard outcome.status == 0 else { throw TestbedError("\(outcome)") }

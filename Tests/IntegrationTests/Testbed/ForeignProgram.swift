@@ -2,22 +2,20 @@
 
 import Foundation
 
-/// Somebody else's XDP program, which passes everything on, on an interface.
+/// A pass-through XDP program that simulates third-party software on an interface.
 ///
-/// It is put there as `ip link set dev eth0 xdp` does it, without a link, so that it stays when the
-/// process that did it has ended.
+/// It is attached through netlink without a BPF link, so it outlives the attaching process.
 struct ForeignProgram {
-  /// Where an interface runs it.
+  /// The XDP attach mode.
   enum Mode: String, CaseIterable {
     case native = "xdpdrv"
     case generic = "xdpgeneric"
 
     fileprivate var flag: Int { self == .generic ? 2 : 4 }
 
-    /// In which the program of `interface` runs; native if it has none.
+    /// Reads the mode of the program on `interface`, defaulting to native.
     ///
-    /// A port's test frames decide on its mode, and the kernel runs programs of one interface in
-    /// one mode only.
+    /// The self test picks a port's mode, and the kernel allows only one mode per interface.
     init(of interface: String, in namespace: TestNamespace) throws {
       let link = try namespace.links().first { $0["ifname"] as? String == interface }
       let attached = (link?["xdp"] as? [String: Any])?["mode"] as? Int
@@ -29,18 +27,17 @@ struct ForeignProgram {
   static let name = "somebodys"
 
   private let namespace: TestNamespace
-  /// The interface's name, to be changed with it.
+  /// Update this when the interface is renamed.
   var interface: String
   private let mode: Mode
 
-  /// Puts it there, in place of what may be there.
+  /// Attaches the program, replacing any existing one.
   init(_ interface: String, in namespace: TestNamespace, _ mode: Mode) throws {
     (self.namespace, self.interface, self.mode) = (namespace, interface, mode)
     try namespace.run(
       ["/usr/bin/python3", "-c", Self.source, interface, "\(mode.flag)", Self.name])
   }
 
-  /// Whether it still is there.
   func isAttached() throws -> Bool {
     let link = try namespace.links().first { $0["ifname"] as? String == interface }
     let program = (link?["xdp"] as? [String: Any])?["prog"] as? [String: Any]
@@ -49,7 +46,6 @@ struct ForeignProgram {
     return shown.contains("\"\(Self.name)\"")
   }
 
-  /// Takes it off.
   func detach() throws { try namespace.ip("link set dev \(interface) \(mode.rawValue) off") }
 
   private static let source = """

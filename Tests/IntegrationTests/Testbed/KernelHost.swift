@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A host without weftd: the kernel's own VXLAN and a bridge with the containers.
+/// A host that uses a Linux VXLAN device and bridge instead of weftd.
 final class KernelHost {
-  /// The host's network, with `eth0`.
   let namespace: TestNamespace
   let place: TestHost.Place
 
@@ -11,7 +10,7 @@ final class KernelHost {
     namespace = try TestNamespace("kernel")
   }
 
-  /// Makes tunnel and bridge; `eth0` is there.
+  /// Creates the VXLAN device and the bridge. `eth0` must exist.
   func start() throws {
     try namespace.ip("link add br0 type bridge")
     try namespace.ip("link set br0 mtu 1450 up")
@@ -21,7 +20,7 @@ final class KernelHost {
     try namespace.ip("link set vxlan0 mtu 1450 master br0 up")
   }
 
-  /// Plugs a container into the bridge.
+  /// Attaches a container to the bridge. `finishesFrames` disables its offloads.
   func attach(_ container: TestContainer, finishesFrames: Bool = true) throws {
     let port = "p\(container.address.split(separator: ".").last ?? "")"
     try namespace.ip(

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// One connection of TCP with some megabytes a second, for five minutes or as long as this lives.
+/// A TCP stream of a few MB/s that runs until deinitialisation, or for five minutes.
 final class LastingStream {
   private let ends: (receiver: RunningProcess, sender: RunningProcess)
 
@@ -35,7 +35,7 @@ final class LastingStream {
     ends.receiver.stop()
   }
 
-  /// Waits until more has arrived, unchanged.
+  /// Waits until more data has arrived intact.
   func expectProgress() throws {
     let before = ends.receiver.output.count
     try eventually("the stream goes on", within: .seconds(20)) {

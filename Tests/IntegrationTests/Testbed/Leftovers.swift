@@ -4,10 +4,9 @@ import Foundation
 import Laboratory
 import Synchronization
 
-/// What the tests made outside of themselves and what goes away with them, also when they are
-/// interrupted.
+/// Cleans up processes, namespaces and files when the test run exits or is interrupted.
 ///
-/// Whoever makes something takes it back itself; this is for what then still is there.
+/// This is a fallback: tests normally remove what they create.
 enum Leftovers {
   private struct List {
     var processes: Set<pid_t> = []
@@ -19,29 +18,28 @@ enum Leftovers {
   private static let interruption = Atomic<Int32>(0)
   private static let watch: Void = watchForTheEnd()
 
-  /// Ends the process should it still run in the end.
+  /// Registers a process to kill at exit.
   static func add(process: pid_t) {
     _ = watch
     list.withLock { _ = $0.processes.insert(process) }
   }
 
-  /// The process has ended.
   static func forget(process: pid_t) {
     list.withLock { _ = $0.processes.remove(process) }
   }
 
-  /// Deletes the namespace should it still be there in the end.
+  /// Registers a namespace to delete at exit.
   static func add(namespace: String) {
     _ = watch
     list.withLock { _ = $0.namespaces.insert(namespace) }
   }
 
-  /// The namespace has been deleted.
   static func forget(namespace: String) {
     list.withLock { _ = $0.namespaces.remove(namespace) }
   }
 
-  /// A folder of this run, which everybody may enter: not all programs here run as root.
+  /// Returns this run's temporary directory, world-readable because some processes are
+  /// unprivileged.
   static func scratch() throws -> URL {
     _ = watch
     return try list.withLock { list in
@@ -56,7 +54,7 @@ enum Leftovers {
   }
 
   private static func watchForTheEnd() {
-    // Not SIG_IGN, which programs started from here would inherit.
+    // Not SIG_IGN, which child processes would inherit.
     for number in [SIGINT, SIGTERM, SIGHUP] {
       signal(number) { Leftovers.interruption.store($0, ordering: .relaxed) }
     }

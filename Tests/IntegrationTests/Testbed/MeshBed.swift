@@ -3,16 +3,14 @@
 import Foundation
 import Testing
 
-/// Several hosts on one wire that find each other by the mesh; hosts may be cut off from others.
+/// A testbed of mesh hosts connected by a bridge, with optional partitions and packet filters.
 final class MeshBed {
-  /// The bridge that is the wire.
+  /// The namespace that contains the underlay bridge.
   private let wire: TestNamespace
-  /// Hosts with a weftd, in the order they were added.
   private(set) var hosts: [TestHost] = []
-  /// Hosts with a Weave router, in the order they were added.
   private(set) var routers: [WeaveRouter] = []
   private var containers: [TestContainer] = []
-  /// That of all its hosts; nil leaves it to them.
+  /// The datapath for all hosts, or nil for their default.
   private var datapath: String?
 
   private init() throws {
@@ -21,8 +19,7 @@ final class MeshBed {
     try wire.ip("link set br0 up")
   }
 
-  /// Runs a test on an empty wire; at the end the accounts of every weftd are looked at and
-  /// everything is taken away.
+  /// Runs a test on an empty testbed, then checks each weftd's frame accounting and cleans up.
   static func run(datapath: String? = nil, _ test: (MeshBed) throws -> Void) throws {
     try Testbed.requireRoot()
     let bed = try MeshBed()
@@ -37,7 +34,7 @@ final class MeshBed {
     }
   }
 
-  /// The place of a number: its underlay address is 192.0.2.`number`.
+  /// Returns the settings of host `number`, whose underlay address is 192.0.2.`number`.
   static func place(_ number: Int) -> TestHost.Place {
     let core = (number - 1) % max(1, ProcessInfo.processInfo.activeProcessorCount)
     return TestHost.Place(
@@ -46,10 +43,10 @@ final class MeshBed {
 
   static func address(_ number: Int) -> String { "192.0.2.\(number)" }
 
-  /// The mesh name of a number.
+  /// Returns the peer name of host `number`.
   static func name(_ number: Int) -> String { "02:00:00:00:00:0\(number)" }
 
-  /// Adds a host with a weftd that is not started; `peers` are numbers of hosts.
+  /// Adds a Weft host without starting it. `peers` are host numbers.
   @discardableResult
   func addHost(
     _ number: Int, peers: [Int] = [], password: String? = nil, overlayMTU: Int? = nil,
@@ -65,7 +62,7 @@ final class MeshBed {
     return host
   }
 
-  /// The text of a config file without endpoints and with a mesh.
+  /// Returns a configuration with a `[mesh]` section and no VTEPs.
   func meshConfig(
     _ host: TestHost, _ number: Int, peers: [Int] = [], interface: String? = "eth0",
     overlayMTU: Int? = nil, mesh: String = ""
@@ -83,7 +80,7 @@ final class MeshBed {
       """
   }
 
-  /// Adds a host with a Weave router that is not started.
+  /// Adds a Weave router without starting it.
   func addRouter(_ number: Int, peers: [Int] = [], _ flags: [String] = []) throws -> WeaveRouter {
     let router = try WeaveRouter(
       number, name: Self.name(number), arguments: flags + peers.map(Self.address))
@@ -92,7 +89,7 @@ final class MeshBed {
     return router
   }
 
-  /// Adds a host that runs neither; it is gone when its value ends.
+  /// Adds a plain host to the underlay. The caller must keep the result alive.
   func addStranger(_ number: Int) throws -> TestNamespace {
     let stranger = try TestNamespace("s\(number)")
     try plug(stranger, number)
@@ -108,31 +105,30 @@ final class MeshBed {
     try wire.disableOffloads(of: "p\(number)")
   }
 
-  /// Keeps two hosts from reaching each other.
+  /// Partitions two hosts with blackhole routes.
   func cut(_ left: (TestNamespace, Int), _ right: (TestNamespace, Int)) throws {
     try left.0.ip("route add blackhole \(Self.address(right.1))/32")
     try right.0.ip("route add blackhole \(Self.address(left.1))/32")
   }
 
-  /// Gives the wire, and what is plugged into it, another MTU.
+  /// Sets the MTU of the bridge and of every Weft host's link.
   func setWireMTU(_ mtu: Int) throws {
     for host in hosts { try setMTU(mtu, of: host) }
     try wire.ip("link set br0 mtu \(mtu)")
   }
 
-  /// Gives one host's way to the wire another MTU.
+  /// Sets the MTU of one host's underlay link.
   func setMTU(_ mtu: Int, of host: TestHost) throws {
     try host.namespace.ip("link set eth0 mtu \(mtu)")
     let number = host.place.address.split(separator: ".").last ?? ""
     try wire.ip("link set p\(number) mtu \(mtu)")
   }
 
-  /// Has the wire lose everything that goes to a UDP port.
+  /// Drops all underlay packets to a UDP port.
   func dropOnWire(udpPort: Int) throws {
     try dropOnWire("udp dport \(udpPort)")
   }
 
-  /// Has the wire lose all ESP packets.
   func dropESPOnWire() throws { try dropOnWire("ether type ip ip protocol esp") }
 
   private func dropOnWire(_ match: String) throws {
@@ -142,14 +138,13 @@ final class MeshBed {
     try wire.run(["nft", "add rule \(table) lost \(match) drop"])
   }
 
-  /// Has the wire lose nothing any more.
   func dropNothingOnWire() throws { try wire.run("nft delete table bridge weft") }
 
-  /// Begins to record what the first host sends and receives.
+  /// Starts capturing host 1's underlay traffic.
   func captureOnWire() throws -> Capture { try Capture("p1", in: wire) }
 
-  /// Puts a gate with masquerading between a host and the wire: the wire sees the gate's address,
-  /// that of number `gate`, and the host has one of a network of its own.
+  /// Moves a host to a private subnet behind a NAT gateway with host number `gate`, and returns the
+  /// gateway.
   func hide(_ host: TestNamespace, _ number: Int, behind gate: Int) throws -> TestNamespace {
     let middle = try addStranger(gate)
     try host.ip("link delete eth0")
@@ -166,7 +161,7 @@ final class MeshBed {
     return middle
   }
 
-  /// Plugs a container into a router's bridge; its address is 10.32.0.`number`.
+  /// Attaches a new container with address 10.32.0.`number` to a Weave router.
   func attach(_ number: Int, to router: WeaveRouter) throws -> TestContainer {
     let container = try TestContainer(number)
     containers.append(container)
@@ -174,7 +169,7 @@ final class MeshBed {
     return container
   }
 
-  /// Makes and attaches a container with the address 10.32.0.`number`.
+  /// Attaches a new container with address 10.32.0.`number`.
   func attach(_ number: Int, to host: TestHost) throws -> TestContainer {
     let container = try TestContainer(number)
     containers.append(container)
@@ -182,7 +177,7 @@ final class MeshBed {
     return container
   }
 
-  /// Makes a container and attaches it with an address that the host finds.
+  /// Attaches a new container with an automatically allocated address.
   func attachByItself(
     _ number: Int, to host: TestHost, _ arguments: String...
   ) throws -> TestContainer {
@@ -211,20 +206,19 @@ final class MeshBed {
 }
 
 extension TestHost {
-  /// `weft report`.
   func report() throws -> MeshReportJSON {
     let outcome = try sendQuery(["report"])
     guard outcome.status == 0 else { throw TestbedError("\(outcome)") }
     return try JSONDecoder().decode(MeshReportJSON.self, from: Data(outcome.output.utf8))
   }
 
-  /// `weft connect` or `weft forget`.
+  /// Runs a `weft` command and throws if it fails.
   func askMesh(_ words: String...) throws {
     let outcome = try sendQuery(words)
     guard outcome.status == 0 else { throw TestbedError("\(outcome)") }
   }
 
-  /// Waits until connections to these peers, by number, are established.
+  /// Waits for established connections to the given host numbers.
   func waitUntilConnected(
     _ numbers: Int..., within limit: Duration = .seconds(30)
   ) throws {
@@ -234,7 +228,7 @@ extension TestHost {
     }
   }
 
-  /// Waits until that many peers, this host included, are known.
+  /// Waits until the topology has `count` peers, including this host.
   func waitUntilKnown(_ count: Int, within limit: Duration = .seconds(30)) throws {
     try eventually("host \(place.name) knows \(count) peers", within: limit) {
       try report().router.Peers.count == count

@@ -2,7 +2,7 @@
 
 import Foundation
 
-/// What the tests read of a report, ours or a Weave router's: the names are Weave's.
+/// The JSON report of a Weft host or Weave router. Field names follow Weave.
 struct MeshReportJSON: Decodable {
   struct Router: Decodable {
     struct Peer: Decodable {
@@ -52,12 +52,11 @@ struct MeshReportJSON: Decodable {
     let Targets: [String]?
     let TerminationCount: UInt64
 
-    /// Whether frames for a peer, by number, go to another one.
+    /// Whether the unicast route to host `peer` goes through host `other`.
     func reaches(_ peer: Int, via other: Int) -> Bool {
       UnicastRoutes.contains(Unicast(Dest: MeshBed.name(peer), Via: MeshBed.name(other)))
     }
 
-    /// Names of the peers with whom there is an established connection.
     var establishedPeers: Set<String> {
       let own = Peers.first { $0.Name == Name }
       return Set((own?.Connections ?? []).filter(\.Established).map(\.Name))

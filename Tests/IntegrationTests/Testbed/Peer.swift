@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The containers' side of a conversation: a small Python program with a few roles.
+/// A Python script with client and server roles that generate test traffic.
 ///
-/// Each role that waits for others says `ready` first, and every role ends by itself after five
-/// minutes.
+/// Servers print `ready` once listening. Every role times out after five minutes.
 enum Peer {
-  /// The words that play a role.
+  /// Returns the command line that runs `role`.
   static func command(_ role: String, _ arguments: [String] = []) -> [String] {
     ["timeout", "-k", "1", "300", "/usr/bin/python3", "-u", "-c", source, role] + arguments
   }

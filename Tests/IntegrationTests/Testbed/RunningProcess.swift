@@ -4,10 +4,10 @@ import Foundation
 import Laboratory
 import Synchronization
 
-/// A program that runs beside the test; it is killed, by its id, no later than this value ends.
+/// A background child process, killed on deinitialisation.
 ///
-/// Its output goes to files and not through pipes, so that nobody has to read while it runs and
-/// nothing that it leaves behind can hold the test up.
+/// Output goes to files rather than pipes, so it needs no draining and orphaned descendants cannot
+/// block the test.
 final class RunningProcess {
   private static let count = Atomic<Int>(0)
 
@@ -15,10 +15,9 @@ final class RunningProcess {
   private var ending: Int32?
   private let outputFile: URL
   private let errorFile: URL
-  /// The command, for messages.
   let line: String
 
-  /// Starts a program that is found in the PATH.
+  /// Starts a command, searching `PATH` for the executable.
   init(_ words: [String], environment: [String: String] = [:]) throws {
     line = words.joined(separator: " ")
     let number = Self.count.add(1, ordering: .relaxed).newValue
@@ -52,20 +51,18 @@ final class RunningProcess {
     return environment
   }()
 
-  /// The process's id.
   var id: pid_t { process.id }
-  /// Whether it has not ended yet.
   var isRunning: Bool { exitCode() == nil }
-  /// What it has written to standard output so far.
+  /// The standard output so far.
   var output: String { Self.text(outputFile) }
-  /// What it has written to standard error so far.
+  /// The standard error output so far.
   var errors: String { Self.text(errorFile) }
 
   private static func text(_ file: URL) -> String {
     String(decoding: (try? Data(contentsOf: file)) ?? Data(), as: UTF8.self)
   }
 
-  /// The descriptors it has open, as `/proc` shows what they are.
+  /// Returns the link targets in `/proc/PID/fd`.
   func descriptors() throws -> [String] {
     let directory = "/proc/\(id)/fd"
     return try FileManager.default.contentsOfDirectory(atPath: directory).compactMap {
@@ -73,7 +70,7 @@ final class RunningProcess {
     }
   }
 
-  /// Its open AF_XDP sockets, by the kernel's list of all of its network namespace.
+  /// Counts the process's AF_XDP sockets: those absent from the other `/proc/PID/net` tables.
   func sockets() throws -> Int {
     let inodes = try descriptors().filter { $0.hasPrefix("socket:[") }
     let others = try ["unix", "netlink", "packet", "tcp", "udp", "raw"].flatMap { kind in
@@ -85,8 +82,7 @@ final class RunningProcess {
     }.count
   }
 
-  /// Waits for its end and returns its exit code, 128 + the signal that killed it, or nil if it
-  /// still runs after `limit`.
+  /// Returns the exit code (128 plus the signal if killed), or nil if still running after `limit`.
   func wait(_ limit: Duration) -> Int32? {
     let end = ContinuousClock.now + limit
     while true {
@@ -104,13 +100,13 @@ final class RunningProcess {
     return ending
   }
 
-  /// Sends a signal unless it has ended; when it kills, also to what the program has started.
+  /// Signals the process if it is running. SIGKILL goes to its whole process group.
   func send(_ number: Int32) {
     guard isRunning else { return }
     kill(number == SIGKILL ? -process.id : process.id, number)
   }
 
-  /// Asks it to end, waits, and then kills it; returns its exit code.
+  /// Sends a signal, escalates to SIGKILL after `limit`, and returns the exit code.
   @discardableResult
   func stop(with number: Int32 = SIGTERM, within limit: Duration = .seconds(30)) -> Int32 {
     send(number)
@@ -119,7 +115,7 @@ final class RunningProcess {
     return wait(.seconds(30)) ?? -1
   }
 
-  /// Waits until standard output or standard error has the text.
+  /// Waits until standard output or standard error contains `text`.
   func expect(_ text: String, within limit: Duration = .seconds(10)) throws {
     try eventually("'\(line)' says '\(text)'", within: limit) {
       if output.contains(text) || errors.contains(text) { return true }
@@ -132,24 +128,22 @@ final class RunningProcess {
 }
 
 extension Duration {
-  /// The duration in seconds.
   var seconds: Double {
     Double(components.seconds) + Double(components.attoseconds) * 1e-18
   }
 }
 
-/// Something that a test needs did not work.
+/// A failed command, timeout or setup error in the testbed.
 struct TestbedError: Error, CustomStringConvertible {
   let description: String
 
   init(_ description: String) { self.description = description }
 }
 
-/// How many times longer than on a quiet machine anything may take, as others may use this one.
+/// The factor applied to time limits to tolerate a loaded machine.
 private let timeout = 6
 
-/// Asks again and again until the answer is yes; throws when it is still no after `timeout` times
-/// `limit`.
+/// Polls until `isTrue` holds. Throws after `limit` multiplied by `timeout`.
 func eventually(
   _ what: String, within limit: Duration = .seconds(5), _ isTrue: () throws -> Bool
 ) throws {

@@ -2,7 +2,7 @@
 
 import Foundation
 
-/// What the tests read of `weft status --json`.
+/// The output of `weft status --json`.
 struct StatusJSON: Decodable {
   struct Underlay: Decodable {
     let interface: String?
@@ -83,7 +83,7 @@ struct StatusJSON: Decodable {
   let drops: [Drop]
   let mesh: Mesh?
 
-  /// Why the accounts are wrong, or nil if every frame is accounted for and none is held back.
+  /// Describes a frame accounting mismatch. Nil if the counters balance and no frame is held.
   var imbalance: String? {
     let incoming = frames.received + frames.generated + frames.copied + frames.taken_over
     let outgoing =
@@ -100,12 +100,11 @@ struct StatusJSON: Decodable {
     return nil
   }
 
-  /// The drops that happened, for messages.
+  /// The nonzero drop counters, for failure messages.
   var dropsThatHappened: [String] {
     drops.filter { $0.frames > 0 }.map { "\($0.reason) \($0.frames)" }
   }
 
-  /// Frames dropped for a reason.
   func dropped(_ reason: String) -> UInt64 {
     drops.first { $0.reason == reason }?.frames ?? 0
   }
@@ -113,7 +112,7 @@ struct StatusJSON: Decodable {
   func port(_ interface: String) -> Port? { ports.first { $0.interface == interface } }
 }
 
-/// What the tests read of an attachment, as `weft attach`, `detach` and `ps` write it.
+/// An attachment in the JSON output of `weft attach`, `detach` and `ps`.
 struct AttachmentJSON: Decodable {
   let host_interface: String
   let interface: String

@@ -4,7 +4,7 @@ import Foundation
 
 /// One host with its own weftd, config file and socket.
 final class TestHost {
-  /// What tells one host from the other.
+  /// A host's name, underlay address, remote VTEP address and worker core.
   struct Place {
     let name: String
     let address: String
@@ -17,18 +17,17 @@ final class TestHost {
       core: min(1, ProcessInfo.processInfo.activeProcessorCount - 1))
   }
 
-  /// The default, and AF_XDP: for tests that have to hold on both.
+  /// The default and AF_XDP datapaths, for tests that must pass on both.
   static let datapaths = ["automatic", "engine"]
 
-  /// The host's network, with `eth0`.
   let namespace: TestNamespace
   let place: Place
-  /// The folder of its config file and socket.
+  /// The directory of the configuration file and API socket.
   let directory: URL
-  /// What its file says of `datapath`: nothing, as most users' files, unless a test or
-  /// `WEFT_DATAPATH` chooses.
+  /// The `datapath` setting. Omitted from the configuration unless set by a test or
+  /// `WEFT_DATAPATH`.
   var datapath: String? = ProcessInfo.processInfo.environment["WEFT_DATAPATH"]
-  /// Its weftd; nil while there is none.
+  /// The daemon process, or nil while stopped.
   private(set) var weftd: RunningProcess?
 
   var configFile: String { directory.appendingPathComponent("weftd.toml").path }
@@ -48,9 +47,7 @@ final class TestHost {
     try? FileManager.default.removeItem(at: directory)
   }
 
-  /// The text of the config file.
-  ///
-  /// Its endpoints are `peers`, or the one at the end of the wire.
+  /// Returns a configuration whose VTEPs are `peers`, by default the other host.
   func config(
     interface: String? = "eth0", mode: String = "automatic", top: String = "",
     onStop: String? = nil, peers: [String]? = nil
@@ -72,7 +69,7 @@ final class TestHost {
       """
   }
 
-  /// Writes the config file, or another one beside it; returns its path.
+  /// Writes a file, by default the configuration, to the host's directory and returns its path.
   @discardableResult
   func writeConfig(_ text: String? = nil, name: String = "weftd.toml") throws -> String {
     let file = directory.appendingPathComponent(name)
@@ -80,13 +77,13 @@ final class TestHost {
     return file.path
   }
 
-  /// Writes the usual config file with a `datapath`.
+  /// Writes the default configuration with the given datapath.
   func choose(datapath: String) throws {
     self.datapath = datapath
     try writeConfig()
   }
 
-  /// Writes a file with a password that only we can read; returns its path.
+  /// Writes a password file with mode 0600 and returns its path.
   func writePassword(_ word: String) throws -> String {
     let file = directory.appendingPathComponent("password")
     try Data(word.utf8).write(to: file)
@@ -94,18 +91,17 @@ final class TestHost {
     return file.path
   }
 
-  /// The words that run weftd on this host.
   func weftdCommand(_ arguments: String...) throws -> [String] {
     namespace.command([try Programs.weftd] + arguments)
   }
 
-  /// Starts weftd and waits until it serves; its endpoint need not be reachable yet.
+  /// Starts weftd and waits until it is ready. Its endpoints may still be unresolved.
   func start() throws {
     try launch().expect("notice ready ")
     _ = try status()
   }
 
-  /// Starts weftd and does not wait for anything.
+  /// Starts weftd without waiting for readiness.
   @discardableResult
   func launch() throws -> RunningProcess {
     let process = try RunningProcess(try weftdCommand("--config", configFile))
@@ -113,8 +109,8 @@ final class TestHost {
     return process
   }
 
-  /// Takes the underlay's filter away, or ends the link of its XDP program, of which the kernel
-  /// tells nobody.
+  /// Removes the underlay's tc filter, or detaches its XDP link, which causes no kernel
+  /// notification.
   func takeProgramOffUnderlay() throws {
     guard datapath == "engine" else {
       try namespace.run("tc filter del dev eth0 ingress")
@@ -128,14 +124,15 @@ final class TestHost {
     try namespace.run("bpftool link detach id \(ours)")
   }
 
-  /// Waits until the way to the other host is known.
+  /// Waits until the next hops of all endpoints are resolved.
   func waitUntilResolved() throws {
     try eventually("host \(place.name) reaches \(place.peer)", within: .seconds(5)) {
       try status().endpoints.allSatisfy { $0.state == "resolved" }
     }
   }
 
-  /// Waits for what the fast path makes in the second after its first path to another host.
+  /// Waits for the VXLAN device that the fast path creates within a second of its first remote
+  /// path.
   func waitForDecapDevice() throws {
     guard try status().fast_path != nil else { return }
     try eventually("host \(place.name) has a decap device") {
@@ -143,7 +140,7 @@ final class TestHost {
     }
   }
 
-  /// Waits until a UDP port is a tunnel socket's, which belongs to no process, or weftd's own.
+  /// Waits until a UDP port is bound by a kernel tunnel socket (`isTunnel`) or by weftd.
   func waitForSocket(at port: Int, isTunnel: Bool) throws {
     try eventually("UDP port \(port) \(isTunnel ? "has a" : "has no") tunnel socket") {
       let sockets = try namespace.run("ss -Hulnp sport = :\(port)")
@@ -151,7 +148,7 @@ final class TestHost {
     }
   }
 
-  /// Has weftd take over a change of its file.
+  /// Edits the configuration file and waits until weftd has reloaded it.
   func reload(_ change: (String) -> String) throws {
     try writeConfig(change(String(contentsOfFile: configFile, encoding: .utf8)))
     let before = weftd?.errors.ranges(of: "notice reloaded").count
@@ -161,36 +158,36 @@ final class TestHost {
     }
   }
 
-  /// Ends weftd as systemd does; returns its exit code.
+  /// Stops weftd with SIGTERM and returns its exit code.
   @discardableResult
   func stop() -> Int32? {
     defer { weftd = nil }
     return weftd?.stop(within: .seconds(10))
   }
 
-  /// Ends weftd so that it cannot tidy up.
+  /// Kills weftd with SIGKILL, so that it cannot clean up.
   func kill() {
     weftd?.stop(with: SIGKILL)
     weftd = nil
   }
 
-  /// Begins to ask weftd something.
+  /// Starts a `weft` command in the background.
   func startAsking(_ arguments: [String]) throws -> RunningProcess {
     try RunningProcess([try Programs.weft] + arguments, environment: ["WEFT_SOCKET": socket])
   }
 
-  /// Asks weftd something, which may be refused.
+  /// Runs a `weft` command that may fail.
   func sendQuery(_ arguments: [String]) throws -> Outcome {
     try attempt([try Programs.weft] + arguments, environment: ["WEFT_SOCKET": socket])
   }
 
-  /// A request to the API as Weave's users make it; the status and the body.
+  /// Sends a raw HTTP request to the API and returns the status code and body.
   func call(_ method: String, _ path: String) throws -> String {
     try run(Peer.command("call", [socket, method, path]))
       .trimmingCharacters(in: .whitespacesAndNewlines)
   }
 
-  /// `weft status` as a person sees it.
+  /// Returns the text output of `weft status`.
   func statusText() throws -> String {
     let outcome = try sendQuery(["status"])
     guard outcome.status == 0 else { throw TestbedError("\(outcome)") }
@@ -205,7 +202,6 @@ final class TestHost {
     return Data(outcome.output.utf8)
   }
 
-  /// `weft attach`, with what the container is given.
   @discardableResult
   func attach(_ container: TestContainer, mac: String? = nil) throws -> AttachmentJSON {
     let address = mac.map { ["--mac", $0] } ?? []
@@ -216,30 +212,27 @@ final class TestHost {
     return attachment
   }
 
-  /// `weft detach` of the whole interface.
   func detach(_ container: TestContainer) throws {
     _ = try answer(["detach", "--netns", container.namespace.path])
     container.interface = nil
   }
 
-  /// `weft ps`.
   func attachments() throws -> [AttachmentJSON] {
     try JSONDecoder().decode([AttachmentJSON].self, from: try answer(["ps"]))
   }
 
-  /// `weft status`.
   func status() throws -> StatusJSON {
     try JSONDecoder().decode(StatusJSON.self, from: try answer(["status"]))
   }
 }
 
-/// The programs under test.
+/// Paths of the binaries under test.
 enum Programs {
   static var weftd: String { get throws { try path("weftd") } }
   static var weft: String { get throws { try path("weft") } }
   static var weftCNI: String { get throws { try path("weft-cni") } }
 
-  /// The repository.
+  /// The repository's root directory.
   static let root = URL(fileURLWithPath: #filePath)
     .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
     .deletingLastPathComponent()

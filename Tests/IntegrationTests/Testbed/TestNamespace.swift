@@ -4,7 +4,7 @@ import Foundation
 import Laboratory
 import Synchronization
 
-/// A network namespace with a name of its own, deleted no later than this value ends.
+/// A uniquely named network namespace, deleted on deinitialisation.
 final class TestNamespace {
   private static let count = Atomic<Int>(0)
 
@@ -12,7 +12,6 @@ final class TestNamespace {
   var name: String { host.name }
   var path: String { host.path }
 
-  /// Makes a namespace whose name ends in `suffix`.
   init(_ suffix: String) throws {
     let number = Self.count.add(1, ordering: .relaxed).newValue
     host = LabHost(name: "weft-\(getpid())-\(number)-\(suffix)")
@@ -22,61 +21,60 @@ final class TestNamespace {
 
   deinit { delete() }
 
-  /// Deletes it, if it is still there.
+  /// Deletes the namespace. Idempotent.
   func delete() {
     Self.removeSettings(of: name)
     host.delete()
     Leftovers.forget(namespace: name)
   }
 
-  /// Removes files that only programs in a namespace see, such as its resolv.conf.
+  /// Removes the namespace's files in `/etc/netns`, such as resolv.conf.
   static func removeSettings(of name: String) {
     try? FileManager.default.removeItem(atPath: "/etc/netns/\(name)")
   }
 
-  /// Configures it: `ip("link set eth0 up")`.
+  /// Runs `ip` in the namespace, for example `ip("link set eth0 up")`.
   @discardableResult
   func ip(_ line: String) throws -> String {
     try IntegrationTests.run(["ip", "-n", name] + words(line))
   }
 
-  /// The words that run a command inside of it.
+  /// Prefixes a command line with `ip netns exec`.
   func command(_ words: [String]) -> [String] { ["ip", "netns", "exec", name] + words }
 
-  /// Runs a command inside of it that has to succeed; words are separated by blanks.
+  /// Runs a space-separated command line in the namespace and throws if it fails.
   @discardableResult
   func run(_ line: String, limit: Duration = .seconds(90)) throws -> String {
     try run(words(line), limit: limit)
   }
 
-  /// Runs a command inside of it that has to succeed.
+  /// Runs a command in the namespace and throws if it fails.
   @discardableResult
   func run(_ words: [String], limit: Duration = .seconds(90)) throws -> String {
     try IntegrationTests.run(command(words), limit: limit)
   }
 
-  /// Starts a program inside of it.
   func start(_ words: [String]) throws -> RunningProcess {
     try RunningProcess(command(words))
   }
 
-  /// The names of its interfaces, but `lo` and those that the fast path makes as it needs them.
+  /// Returns the interface names, except `lo` and the fast path's helper devices.
   func interfaces() throws -> [String] {
     let own = ["weft-near", "weft-far", "weft-gate", "weft-vx"]
     return try allInterfaces().filter { !own.contains(where: $0.hasPrefix) }
   }
 
-  /// The names of its interfaces, but `lo`.
+  /// Returns the interface names, except `lo`.
   func allInterfaces() throws -> [String] {
     try links().compactMap { $0["ifname"] as? String }.filter { $0 != "lo" }.sorted()
   }
 
-  /// What `ip -j link show` says, with statistics.
+  /// Returns the parsed output of `ip -j link show`, with statistics.
   func links() throws -> [[String: Any]] {
     try list(json: try run("ip -j -d -s link show"))
   }
 
-  /// The addresses of an interface as `10.32.0.1/24`.
+  /// Returns an interface's IPv4 addresses in CIDR notation.
   func addresses(of interface: String) throws -> [String] {
     let text = try run("ip -j -4 address show dev \(interface)")
     let found = try list(json: text).flatMap { $0["addr_info"] as? [[String: Any]] ?? [] }
@@ -86,19 +84,19 @@ final class TestNamespace {
     }
   }
 
-  /// Takes checksumming and segmentation from the sender's kernel side: frames leave complete.
+  /// Disables TX checksum and segmentation offloads.
   func disableOffloads(of interface: String) throws {
     try run("ethtool -K \(interface) tx off tso off gso off")
   }
 }
 
-/// Reads a list of objects; tools that have nothing to say may also write nothing.
+/// Parses a JSON array of objects. Blank input is an empty array.
 func list(json text: String) throws -> [[String: Any]] {
   if text.allSatisfy(\.isWhitespace) { return [] }
   let value = try JSONSerialization.jsonObject(with: Data(text.utf8))
   guard let objects = value as? [[String: Any]] else {
     throw TestbedError("not a list of objects: \(text)")
   }
-  // iproute2 writes an empty object for what a filter left out.
+  // iproute2 prints an empty object for each entry that a filter excludes.
   return objects.filter { !$0.isEmpty }
 }

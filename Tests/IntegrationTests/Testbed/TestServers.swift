@@ -2,11 +2,12 @@
 
 import Foundation
 
-/// Servers that say their names by TCP and UDP at ports 80 and 81, and their clients.
+/// Runs servers that reply with their name on TCP and UDP ports 80 and 81, and clients for them.
 final class TestServers {
   private var processes: [RunningProcess] = []
 
-  /// SIGUSR1 makes it answer HTTP with 503; an @ in its name stands for the client's address.
+  /// The server script. After SIGUSR1 it answers HTTP with 503. An @ in its name expands to the
+  /// client's address.
   private static let server: String = """
     import signal, socketserver as s, sys, threading
     name, status = sys.argv[1].encode() + b"\\n", [200]
@@ -27,7 +28,8 @@ final class TestServers {
     while True: signal.pause()
     """
 
-  /// Started some hundred times: without `site` and `socket` that takes half the time.
+  /// The client script. It runs hundreds of times; skipping `site` and `socket` halves its startup
+  /// time.
   private static let client: String = """
     import _socket as s, sys, time
     kind, host, port, count, patience = sys.argv[1:]
@@ -63,13 +65,13 @@ final class TestServers {
     return process
   }
 
-  /// Waits for more answers than a client prints when it gives up.
+  /// Waits until the client has printed more output than a single failure would produce.
   static func expectProgress(_ client: RunningProcess) throws {
     let before = client.output.count
     try eventually("the client goes on", within: .seconds(40)) { client.output.count > before + 16 }
   }
 
-  /// How often each answer comes from `tcp|udp HOST PORT`.
+  /// Queries `tcp|udp HOST PORT` `count` times and returns how often each reply occurred.
   static func sendQuery(
     _ client: TestNamespace, _ target: String, count: Int = 1, timeout: Double = 10
   ) throws -> [String: Int] {
@@ -78,7 +80,7 @@ final class TestServers {
     return lines.split(separator: "\n").reduce(into: [:]) { $0[String($1), default: 0] += 1 }
   }
 
-  /// Waits until these answers come, and no others.
+  /// Retries until the set of replies equals the space-separated `answers`.
   static func expect(
     _ answers: String, _ client: TestNamespace, _ target: String, count: Int = 1
   ) throws {
@@ -96,7 +98,7 @@ final class TestServers {
 }
 
 extension TestHost {
-  /// What a command of `weft` prints that has to succeed.
+  /// Runs a `weft` command and returns its output. Throws if it fails.
   @discardableResult
   func order(_ line: String) throws -> String {
     let outcome = try sendQuery(words(line))

@@ -4,14 +4,12 @@ import Foundation
 import Laboratory
 import Testing
 
-/// Two hosts and the wire between them.
+/// Two hosts joined by a veth pair and configured as each other's VTEP.
 ///
-/// A test gets one from `run`, which at the end looks at the accounts of every weftd and takes
-/// everything away again.
+/// `run` creates the testbed, checks frame accounting after the test, and cleans up.
 final class Testbed {
   let a: TestHost
   let b: TestHost
-  /// The containers on each host, in the order they were attached.
   private(set) var containersOfA: [TestContainer] = []
   private(set) var containersOfB: [TestContainer] = []
 
@@ -23,10 +21,10 @@ final class Testbed {
     try Self.connect((a.namespace, .a), (b.namespace, .b))
   }
 
-  /// Runs a test with two hosts whose weftd serves, each with this many attached containers.
+  /// Runs a test with two started hosts that have `count` containers each.
   ///
-  /// `configure` may write other config files than the usual ones; endpoints that are not there
-  /// must not be waited for.
+  /// `configure` can replace the configuration files. Disable `waitsForEndpoints` if it adds
+  /// unreachable endpoints.
   static func run(
     containers count: Int, datapath: String? = nil, configure: (Testbed) throws -> Void = { _ in },
     waitsForEndpoints: Bool = true, _ test: (Testbed) throws -> Void
@@ -50,9 +48,9 @@ final class Testbed {
     }
   }
 
-  /// Runs a test with weftd on host A and the kernel as host B, with one container each.
+  /// Runs a test with weftd on host A and kernel VXLAN on host B, with one container each.
   ///
-  /// The kernel finishes its frames, or it leaves to `eth0` what a card would do.
+  /// `finishesFrames` disables checksum and segmentation offloads.
   static func runWithKernel(
     finishesFrames: Bool = true, datapath: String? = nil,
     _ test: (_ host: TestHost, _ kernel: KernelHost, _ pair: (TestContainer, TestContainer)) throws
@@ -79,11 +77,10 @@ final class Testbed {
     }
   }
 
-  /// Makes the wire between the two hosts, which have none.
+  /// Recreates the underlay link after a test has deleted it.
   func connect() throws { try Self.connect((a.namespace, .a), (b.namespace, .b)) }
 
-  /// The wire: a veth pair whose ends are both named `eth0`, with complete frames on it, unless
-  /// they are as the kernel leaves them to a card.
+  /// Creates a veth pair with both ends named `eth0`. `finishesFrames` disables its offloads.
   private static func connect(
     _ left: (TestNamespace, TestHost.Place), _ right: (TestNamespace, TestHost.Place),
     finishesFrames: Bool = true
@@ -107,7 +104,7 @@ final class Testbed {
     for container in containers { container.namespace.delete() }
   }
 
-  /// Shows what a person would look at first.
+  /// Records both daemons' logs as test issues.
   private func tellLogs() {
     for host in [a, b] {
       let text = host.weftd?.errors ?? "nothing: it does not run"
@@ -115,7 +112,7 @@ final class Testbed {
     }
   }
 
-  /// The accounting identity: every frame is accounted for, and none is held once traffic rests.
+  /// Expects the frame counters to balance, with no frames held, once traffic stops.
   static func expectBalance(
     _ host: TestHost, sourceLocation: SourceLocation = #_sourceLocation
   ) throws {
@@ -129,8 +126,7 @@ final class Testbed {
       "accounts of host \(host.place.name): \(imbalance ?? "")", sourceLocation: sourceLocation)
   }
 
-  /// Namespaces, XDP and pinned memory are for root only; a skipped test would look like a
-  /// passed one.
+  /// Throws unless running as root, because a skipped test would look like a pass.
   static func requireRoot() throws {
     guard geteuid() == 0 else {
       throw TestbedError("integration tests make network namespaces: run them as root")

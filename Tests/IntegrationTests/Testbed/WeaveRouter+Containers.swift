@@ -17,6 +17,6 @@ extension WeaveRouter {
     container.interface = "ethwe"
   }
 
-  /// What Weave Net gives containers where frames travel by sleeve.
+  /// Weave Net's container MTU when it uses sleeve.
   private static let containerMTU = 65_535
 }

@@ -3,13 +3,12 @@
 import Foundation
 import Testing
 
-/// A real Weave Net router in a namespace of its own, as a peer of ours.
+/// A real Weave Net router in its own namespace, using sleeve only.
 ///
-/// The program is not part of this project: WEAVE_ROUTER names one. It uses sleeve only.
+/// WEAVE_ROUTER gives the path of the binary, which is not part of this project.
 final class WeaveRouter {
-  /// The program; nil if WEAVE_ROUTER is not set.
   static let program = ProcessInfo.processInfo.environment["WEAVE_ROUTER"]
-  /// What a skipped test says.
+  /// The reason shown when a test is skipped.
   static let absence: Comment =
     "WEAVE_ROUTER is not set: NOT TESTED WITH A REAL WEAVE ROUTER; give the path of a weaver 2.8"
 
@@ -20,7 +19,6 @@ final class WeaveRouter {
   private let directory: URL
   private var process: RunningProcess?
 
-  /// What it has written so far.
   var log: String { process?.errors ?? "nothing: it does not run" }
 
   init(_ number: Int, name: String, arguments: [String]) throws {
@@ -38,13 +36,13 @@ final class WeaveRouter {
     try? FileManager.default.removeItem(at: directory)
   }
 
-  /// Starts it and waits until it serves.
+  /// Starts the router and waits for its API.
   ///
-  /// In a process namespace of its own, because it looks into the network of every process that it
-  /// sees.
+  /// It gets its own PID namespace, because it inspects the network of every visible process.
   func start() throws {
     let program = try #require(Self.program)
-    // In a folder of its own, where it leaves a file that has the next one resume.
+    // Use a private working directory: the router leaves a file there that makes the next start
+    // resume.
     let own = [
       "unshare", "--pid", "--fork", "--mount-proc", "--kill-child", "env", "-C", directory.path,
       program,
@@ -66,13 +64,12 @@ final class WeaveRouter {
     ]
   }
 
-  /// Ends it.
   func stop() {
     process?.stop(with: SIGKILL)
     process = nil
   }
 
-  /// `GET` or `POST` of its API; the body.
+  /// Sends an HTTP request to the router's API and returns the response body.
   func sendQuery(_ method: String, _ path: String) throws -> String {
     let source = """
       import sys, urllib.request
@@ -84,12 +81,11 @@ final class WeaveRouter {
     return try namespace.run(["/usr/bin/python3", "-c", source, method, path])
   }
 
-  /// Its report.
   func report() throws -> MeshReportJSON {
     try JSONDecoder().decode(MeshReportJSON.self, from: Data(sendQuery("GET", "/report").utf8))
   }
 
-  /// Waits until connections to these peers, by number, are established.
+  /// Waits for established connections to the given host numbers.
   func waitUntilConnected(_ numbers: Int..., within limit: Duration = .seconds(30)) throws {
     let names = Set(numbers.map(MeshBed.name))
     try eventually("\(name) is connected with \(names)", within: limit) {
@@ -97,7 +93,7 @@ final class WeaveRouter {
     }
   }
 
-  /// Waits until that many peers, the router included, are known.
+  /// Waits until the topology has `count` peers, including the router.
   func waitUntilKnown(_ count: Int, within limit: Duration = .seconds(30)) throws {
     try eventually("\(name) knows \(count) peers", within: limit) {
       try report().router.Peers.count == count

@@ -5,7 +5,7 @@ import Inet
 import MeshTestSupport
 import Testing
 
-/// Who is asked for what, and who is told.
+/// Digest-based anti-entropy: which neighbours are pulled from and which are notified.
 @Suite struct DigestExchangeTests {
   private var bench = MachineBench {
     $0.channels = [Tally.channel]
@@ -49,7 +49,7 @@ import Testing
     try say(.pulled(Tally.channel, digest.total), on: links[0])
     bench.wait(.seconds(5))
     #expect(bench.tally?.sum == 5)
-    // They are not sent what they have, either.
+    // Nor do neighbours receive state that they already have.
     for link in links { #expect(bench.takeHeard(on: link).allSatisfy { $0.tag == .digest }) }
     #expect(bench.machine.responseDeadline == nil)
   }

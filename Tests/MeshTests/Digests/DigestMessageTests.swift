@@ -5,7 +5,7 @@ import Inet
 import TestSupport
 import Testing
 
-/// The messages of neighbours that have digests, and changes of a description.
+/// Encoding of digest messages and application of topology deltas.
 @Suite struct DigestMessageTests {
   private static func peer(_ number: UInt8, with others: [UInt8]) -> PeerDescription {
     PeerDescription(
@@ -33,14 +33,14 @@ import Testing
     #expect(try DigestMessage([99, 1, 2]) == nil)
   }
 
-  /// Hosts of different versions have to agree on these.
+  /// The encoding and hashes must stay compatible across versions.
   @Test func bytesAndHashesStayWhatTheyAre() {
     let versions = DigestMessage.versions([PeerVersion(of: Self.peer(1, with: []))])
     #expect(
       versions.bytes == [1, 2, 0, 0, 0, 0, 1] + [UInt8](repeating: 255, count: 8) + [172, 2])
     var hash = GossipHash()
     hash.add(0)
-    // The first number of SplitMix64 from the seed 0.
+    // The first SplitMix64 output for seed 0.
     #expect(hash.value == 0xE220_A839_7B1D_CDAF)
   }
 

@@ -6,14 +6,14 @@ import MeshTestSupport
 import TestSupport
 import Testing
 
-/// A channel with an owner beside the machine.
+/// A gossip channel whose owner is outside the mesh state machine.
 @Suite struct GossipChannelTests {
   private typealias Heard = (tag: MessageTag, envelope: GossipEnvelope)
 
   private static let names = (0...9).map { MachineNetwork.name($0) }
 
-  /// A bench whose tally is at 1, with players 2 and 3, who have described their connection with
-  /// the machine.
+  /// Returns a testbed with its counter at 1 and fake peers 2 and 3, which have advertised their
+  /// connections.
   private func pair() throws -> (
     bench: MachineBench, two: SessionIdentifier, three: SessionIdentifier
   ) {
@@ -43,7 +43,7 @@ import Testing
     GossipEnvelope(channel: "tally", source: source, destination: destination, payload: payload)
   }
 
-  /// What a player heard on channels that the machine does not own.
+  /// Drains the non-topology gossip that a fake peer has received.
   private func heard(_ bench: inout MachineBench, on link: SessionIdentifier) throws -> [Heard] {
     try bench.takeHeard(on: link).map { tag, payload in
       (tag, try GossipEnvelope(gob: payload, isUnicast: tag == .gossipUnicast))
@@ -82,7 +82,7 @@ import Testing
     #expect(bench.tally?.sum == 6)
     let onward = try heard(&bench, on: three)
     #expect(onward.map(\.tag) == [.gossip])
-    // The source of gossip is whoever passes it on.
+    // Relayed gossip names the relaying peer as its source.
     #expect(onward.map(\.envelope) == [envelope(Tally.payload([Self.names[2]: 5]))])
     try expectHeard([], &bench, on: two)
   }
@@ -90,7 +90,7 @@ import Testing
   @Test func broadcastsAreHeardAndPassedOnWithTheirSource() throws {
     var (bench, two, three) = try pair()
     try bench.say(.gossipBroadcast, "tally", Array("whello".utf8), on: two)
-    // Ours come back only by mistake.
+    // A looped copy of the local peer's broadcast is not relayed.
     try bench.say(.gossipBroadcast, "tally", Array("wours".utf8), source: 1, on: two)
     let words = try #require(bench.tally?.words)
     #expect(words.map(\.way) == [.broadcast, .broadcast])
@@ -105,7 +105,7 @@ import Testing
     var (bench, two, three) = try pair()
     try bench.say("all", to: .everybody)
     try bench.say("three", to: .peer(Self.names[3]))
-    // Nobody knows these ways, and to ourselves there is none.
+    // There is no route to the local peer or to an unknown one.
     for number in [1, 9] { try bench.say("lost", to: .peer(Self.names[number])) }
     try bench.say("silence", to: .nobody)
     let one = try heard(&bench, on: two)
@@ -143,7 +143,7 @@ import Testing
   @Test func ownerHearsWhoIsThereAndWhoIsGone() throws {
     var (bench, two, _) = try pair()
     #expect(bench.tally?.others == [Self.names[2], Self.names[3]])
-    // One that is only mentioned is there, too.
+    // A peer that appears only in another's connection list counts as known.
     let connections = [1, 9].map { MachineBench.connection(to: $0) }
     try bench.describe(2, version: 2, connections: connections, on: two)
     #expect(bench.tally?.others == [Self.names[2], Self.names[3], Self.names[9]])
@@ -177,7 +177,7 @@ import Testing
     }
     try bench.say("psst", to: .peer(Self.names[2]))
     bench.wait(.seconds(29))
-    // What only it can have is sent all the same.
+    // Unicasts are sent despite congestion.
     try expectHeard([Array("wpsst".utf8)], &bench, on: two)
     let early = bench.takeUpdates(on: two)
     let others = try heard(&bench, on: three)
@@ -188,7 +188,7 @@ import Testing
     let updates = bench.takeUpdates(on: two)
     #expect(updates.count == 1)
     #expect(updates.first?.peers.last?.version == 100)
-    // And that is all.
+    // Nothing else is pending.
     bench.give(.congested(two, false))
     bench.wait(.milliseconds(1))
     try expectHeard([], &bench, on: two)
@@ -210,7 +210,6 @@ import Testing
 }
 
 extension MachineBench {
-  /// The tally counts one more.
   fileprivate mutating func count() throws {
     let input = tally?.count()
     give(try #require(input))

@@ -5,9 +5,9 @@ import Inet
 import TestSupport
 import Testing
 
-/// What becomes of gossip, of our own channel and of others.
+/// Relaying of gossip on the topology channel and on unknown channels.
 @Suite struct GossipRelayTests {
-  /// A bench with players 2 and 3, who have described their connection with the machine.
+  /// Returns a testbed with fake peers 2 and 3, which have advertised their connections.
   private func pair() throws -> (
     bench: MachineBench, two: SessionIdentifier, three: SessionIdentifier
   ) {
@@ -47,7 +47,7 @@ import Testing
     #expect(envelope.channel == "IPallocation" && envelope.payload == [1, 2, 3])
     #expect(envelope.source == MachineBench.name)
     expectHeard(0, &bench, on: [two])
-    // The same again is old, from wherever; on another channel it is something else.
+    // Duplicates are suppressed per channel, regardless of the sender.
     try bench.say(.gossip, "IPallocation", [1, 2, 3], on: three)
     try bench.say(.gossip, "IPallocation", [1, 2, 3], on: two)
     expectHeard(0, &bench, on: [two, three])
@@ -68,7 +68,7 @@ import Testing
       #expect(envelope.source == MachineNetwork.name(2) && envelope.payload == [7])
       expectHeard(0, &bench, on: [two])
     }
-    // Ours come back only by mistake, and nobody knows the way from peer 9.
+    // Neither a looped local broadcast nor one from unknown peer 9 is relayed.
     try bench.say(.gossipBroadcast, "IPallocation", [7], source: 1, on: two)
     try bench.say(.gossipBroadcast, "IPallocation", [7], source: 9, on: two)
     expectHeard(0, &bench, on: [two, three])
@@ -77,7 +77,7 @@ import Testing
   @Test func whatIsPassedOnTakesTheWaysOfNow() throws {
     var (bench, two, three) = try pair()
     let four = bench.join(4)
-    // Routes were calculated when it joined; now they are due again only in 100 ms.
+    // Routes were computed when peer 4 joined, and are not due again for 100 ms.
     try bench.describe(4, connections: [MachineBench.connection(to: 1)], on: four)
     try bench.say(.gossipBroadcast, "IPallocation", [7], on: four)
     expectHeard(2, &bench, on: [two, three])
@@ -87,7 +87,7 @@ import Testing
 
   @Test func unicastIsPassedOnByteForByte() throws {
     var (bench, two, three) = try pair()
-    // A stream with a definition that nobody needs, as another encoder might write it.
+    // Include an unused gob type definition, as another encoder might.
     let envelope = GossipEnvelope(
       channel: "IPallocation", source: MachineNetwork.name(2),
       destination: MachineNetwork.name(3), payload: [9])
@@ -98,7 +98,7 @@ import Testing
     let heard = bench.takeHeard(on: three)
     #expect(heard.map(\.tag) == [.gossipUnicast])
     #expect(heard.first?.payload == spare + envelope.gob)
-    // For us, for nobody, and back.
+    // Not relayed: to the local peer, to an unknown peer, or back to the sender.
     for destination: UInt8 in [1, 9, 2] {
       try bench.say(.gossipUnicast, "IPallocation", [9], destination: destination, on: two)
     }
@@ -115,7 +115,7 @@ import Testing
     #expect(updates.map { $0.peers.map(\.name) } == [[MachineNetwork.name(2)]])
     #expect(updates.first?.peers.first?.connections.map(\.peer) == connections.map(\.peer))
     expectNoUpdates(&bench, on: two)
-    // Old news are none.
+    // A repeated update is not relayed.
     try bench.describe(2, version: 2, connections: connections, on: two)
     bench.wait(MeshTiming.news)
     expectNoUpdates(&bench, on: three)
@@ -131,7 +131,7 @@ import Testing
     }
     bench.wait(MeshTiming.news)
     let updates = bench.takeUpdates(on: three)
-    // Of each the latest, in the order of names.
+    // The latest version of each peer, sorted by name.
     #expect(
       updates.map { $0.peers.map(\.name) } == [[MachineNetwork.name(2), MachineNetwork.name(9)]])
     #expect(updates.first?.peers.map(\.version) == [40, 40])
@@ -167,7 +167,7 @@ import Testing
     let updates = bench.takeUpdates(on: four)
     let first = try #require(updates.first)
     #expect(first.peers.map(\.name) == (1...4).map { MachineNetwork.name($0) })
-    // Two changes within a second are told as one.
+    // Two changes within a second are coalesced.
     expectNoUpdates(&bench, on: three)
     let five = bench.join(5)
     _ = bench.takeUpdates(on: five)
@@ -208,7 +208,7 @@ import Testing
     #expect(bench.report.counts.terminations == 1)
     let note = try #require(bench.notes.last { $0.text == "connection ended" })
     #expect(note.details["reason"]?.contains("gossip") == true)
-    // The others hear of it.
+    // The remaining neighbour learns of the disconnect.
     bench.wait(.seconds(2))
     let updates = bench.takeUpdates(on: three)
     let update = try #require(updates.last)

@@ -5,7 +5,7 @@ import Inet
 import TestSupport
 import Testing
 
-/// Gossip that was merged before is not decoded again, unless something was forgotten since.
+/// Already merged gossip is not decoded again, unless a peer has since been removed.
 @Suite struct KnownGossipTests {
   private let payload: [UInt8] = [1, 2, 3]
 

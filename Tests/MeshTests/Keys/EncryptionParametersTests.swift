@@ -6,7 +6,7 @@ import Inet
 import TestSupport
 import Testing
 
-/// What two ends agree on.
+/// Cipher suite negotiation.
 @Suite struct EncryptionParametersTests {
   private func agreed(
     _ ours: [CipherSuite], _ theirs: [String]?, isOutbound: Bool
@@ -65,7 +65,7 @@ import Testing
     #expect(terms.info(.sleeve, receiver: dialler) == expected)
   }
 
-  /// Whoever takes the best suite out of a list gets keys that open nothing.
+  /// A downgrade attack on the suite list must produce mismatched keys.
   @Test func endsThatSawOtherListsHaveOtherKeys() throws {
     let ours: [CipherSuite] = [.aes256gcm, .chacha20poly1305]
     let honest = try agreed(ours, ours.map(\.name), isOutbound: true)

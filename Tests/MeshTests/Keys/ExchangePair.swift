@@ -4,7 +4,7 @@ import Inet
 @testable import Mesh
 @testable import Sealing
 
-/// Terms with a seed of equal bytes; with peers of Weft if `suites` are offered by both ends.
+/// Returns negotiated parameters with both ends offering `suites`. Nil simulates a Weave peer.
 func sealingTerms(
   _ seed: UInt8 = 1, isOutbound: Bool = true, suites: [CipherSuite]? = [.aes256gcm]
 ) throws -> EncryptionParameters {
@@ -15,20 +15,20 @@ func sealingTerms(
 }
 
 extension FrameKey {
-  /// Whether packets sealed with one of two keys are opened with the other.
+  /// Whether packets encrypted with one key can be decrypted with the other.
   func isSame(as other: FrameKey) -> Bool {
     suite == other.suite && layout == other.layout && identifier == other.identifier
       && secret == other.secret && salt == other.salt
   }
 }
 
-/// Both ends of one overlay's choice of keys; what they say waits until it is delivered.
+/// Both ends of an overlay's key exchange, with manual message delivery.
 struct ExchangePair {
   var ends: [KeyExchange]
-  /// By who gets it.
+  /// Undelivered messages, indexed by receiving end.
   var waiting: [[KeyExchange.Message]] = [[], []]
   var refusedCount = 0
-  /// How often an end gave up a key that was not confirmed.
+  /// The number of keys abandoned for lack of confirmation.
   var unconfirmedCount = 0
 
   init(
@@ -44,7 +44,7 @@ struct ExchangePair {
     }
   }
 
-  /// Lets an end do something.
+  /// Runs `work` on one end and queues the resulting messages.
   mutating func at(_ end: Int, _ work: (inout KeyExchange) -> [KeyExchange.Message]) {
     let messages = work(&ends[end])
     unconfirmedCount += messages.count { $0 == .unconfirmed }
@@ -63,7 +63,6 @@ struct ExchangePair {
     if let answer { waiting[1 - end] += answer } else { refusedCount += 1 }
   }
 
-  /// Delivers everything.
   mutating func settle(now: MeshInstant) {
     while let end = [0, 1].first(where: { !waiting[$0].isEmpty }) { deliver(to: end, now: now) }
   }

@@ -6,7 +6,7 @@ import Inet
 import TestSupport
 import Testing
 
-/// Offers and confirmations that make no sense.
+/// Malformed and replayed key offers and confirmations.
 @Suite struct HostileOfferTests {
   private func exchange(_ layout: FrameKey.Layout) throws -> KeyExchange {
     KeyExchange(
@@ -59,7 +59,7 @@ import Testing
     }
   }
 
-  /// The same key once more would count from the beginning: numbers would be given out twice.
+  /// Reinstalling a key would reset its sequence number and reuse nonces.
   @Test func offerThatWasTakenIsNotTakenAgain() throws {
     var exchange = try exchange(.esp)
     #expect(exchange.receiveOffer(offer(1)[...], now: moment(.zero)) != nil)
@@ -71,7 +71,7 @@ import Testing
     #expect(exchange.receiveOffer(offer(1)[...], now: moment(.seconds(3))) == nil)
   }
 
-  /// What we offered, sent back, gives another key: who receives is part of it.
+  /// A reflected offer yields a different key, because derivation includes the receiver's name.
   @Test func ourOwnOfferLeadsToAnotherKey() throws {
     for layout in [FrameKey.Layout.esp, .sleeve] {
       var exchange = try exchange(layout)

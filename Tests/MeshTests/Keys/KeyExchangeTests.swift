@@ -6,7 +6,6 @@ import Inet
 import TestSupport
 import Testing
 
-/// Two ends that choose keys.
 @Suite struct KeyExchangeTests {
   private func pair(
     _ layout: FrameKey.Layout, rekeyInterval: Duration = .seconds(3600)
@@ -18,7 +17,7 @@ import Testing
     return pair
   }
 
-  /// HKDF-SHA256 as routers of Weave Net use it (docs/internals/wire.md).
+  /// Key derivation must match Weave Net's HKDF-SHA256 (docs/internals/wire.md).
   @Test func keysAreThoseOfWeave() throws {
     let terms = try sealingTerms(suites: nil)
     var exchange = KeyExchange(
@@ -58,7 +57,7 @@ import Testing
     #expect(pair.ends[0].security.openings.count == 2)
     #expect(pair.ends[0].security.openings.last == former)
     #expect(pair.ends[0].nextDeadline == moment(.seconds(3660)))
-    // As long as nothing says that the new key is used, the former one stays.
+    // The old key stays until the new one is confirmed.
     pair.at(0) { $0.advance(now: moment(.seconds(3659))) }
     #expect(pair.ends[0].security.openings.count == 2)
     pair.settle(now: moment(.milliseconds(3_659_500)))
@@ -77,7 +76,7 @@ import Testing
     var pair = try pair(layout)
     pair.settle(now: moment(.zero))
     let former = try #require(pair.ends[0].security.openings.first)
-    // Both the offer and the next one are refused.
+    // Drop two consecutive offers.
     for round in 0..<2 {
       let start = 3600 + 60 * round
       pair.at(0) { $0.advance(now: moment(.seconds(start))) }
@@ -90,7 +89,7 @@ import Testing
     let refused = pair.ends[0].security.openings[0]
     pair.at(0) { $0.advance(now: moment(.seconds(3720))) }
     #expect(!pair.ends[0].security.openings.contains(refused))
-    // A confirmation of what was given up changes nothing.
+    // A late confirmation of an abandoned key has no effect.
     let late = refused.identifier.bigEndianBytes
     let before = pair.ends[0].security
     #expect(pair.ends[0].receiveConfirmation(late[...], now: moment(.seconds(3721))) == nil)
@@ -101,7 +100,7 @@ import Testing
     #expect(pair.ends[0].security.openings.count == 1 && pair.unconfirmedCount == 2)
   }
 
-  /// Who cannot use the overlay never confirms, and is not to be asked for ever.
+  /// A peer that cannot use the overlay never confirms, so retries would never end.
   @Test func firstOfferIsMadeOnce() throws {
     var pair = try pair(.esp)
     let before = pair.ends[0].security
@@ -142,7 +141,7 @@ import Testing
 
   @Test func renewalWaitsForRoom() throws {
     var pair = try pair(.esp)
-    // Nobody has confirmed the first one yet.
+    // The first key is still unconfirmed.
     pair.at(0) { $0.renew(now: moment(.zero)) }
     #expect(pair.ends[0].security.openings.count == 1)
     pair.settle(now: moment(.zero))
@@ -171,13 +170,13 @@ import Testing
     #expect(exchange.renew(now: moment(.seconds(1))).isEmpty)
     #expect(exchange.advance(now: moment(.seconds(90_000))).isEmpty)
     #expect(exchange.receiveConfirmation(bytes[32..<36], now: moment(.zero)) == nil)
-    // What Weave leaves zero is nothing to it.
+    // The generation byte, which Weave leaves zero, is ignored.
     let offer = KeyOffer(nonce: Array(0..<32), identifier: 256, generation: 9)
     #expect(exchange.receiveOffer(offer.bytes[...], now: moment(.zero)) == [])
     #expect(exchange.canSend)
   }
 
-  // MARK: Another base
+  // MARK: Session key changes
 
   @Test func keysFollowTheConnectionsKeyWhateverIsOnItsWay() throws {
     for seed in fixedSeeds {
@@ -190,7 +189,8 @@ import Testing
         let end = generator.number(below: 2)
         switch generator.number(below: 8) {
         case 0:
-          // Both ends agree in messages between those about keys, so these are delivered before.
+          // Reauthentication shares an ordered stream with key messages, so earlier ones arrive
+          // first.
           let key = try #require(SessionKey(bytes: generator.bytes(32)))
           generation &+= 1
           let next = generation

@@ -6,7 +6,7 @@ import Sealing
 import TestSupport
 import Testing
 
-/// Two ends whose datagrams are sealed: what no key opens is lost.
+/// Encrypted overlays between two simulated ends, which drop datagrams without a matching key.
 @Suite struct SealedPairTests {
   private func pair(
     _ suite: CipherSuite = .aes256gcm, overlays: [String] = ["fastdp", "sleeve"], seed: UInt64 = 1,
@@ -26,7 +26,7 @@ import Testing
     var pair = try pair(suite)
     pair.confirmBoth()
     pair.run(until: .seconds(5))
-    // VXLAN has a suite of its own.
+    // ESP uses AES-GCM regardless of sleeve's suite.
     #expect(pair.chosen == [.fastdp, .fastdp])
     for end in pair.ends {
       #expect(end.fastdpLink?.security?.suite == .aes256gcm)
@@ -62,12 +62,12 @@ import Testing
     for end in [0, 1] {
       let offers = pair.controls[end].filter { $0[1] == 0x81 || $0[0] == 0 && $0[1] == 1 }
       let confirmations = pair.controls[end].filter { $0[1] == 0x82 }
-      // One of each overlay each second, or a little later.
+      // About one per overlay per second.
       #expect(1100...1202 ~= offers.count && 1100...1202 ~= confirmations.count)
     }
   }
 
-  /// Somebody in between made the dialled end believe in a shorter list.
+  /// Simulates a man in the middle that shortens the suite lists.
   @Test func endsThatSawOtherListsNeverHearEachOther() throws {
     var terms = try [0, 1].map { try sealingTerms(UInt8($0 + 1), isOutbound: $0 == 0) }
     try terms[0].agree(

@@ -5,7 +5,7 @@ import Inet
 import TestSupport
 import Testing
 
-/// Whom the machine dials, and what it makes of who answers.
+/// Which addresses the mesh state machine dials, and which peers it accepts there.
 @Suite struct ConnectionMakerTests {
   @Test func discoveredAddressIsDialledAndItsPeerMustBeKnown() throws {
     var bench = MachineBench()
@@ -87,7 +87,7 @@ import Testing
     try bench.describe(2, connections: connections, on: two)
     bench.wait(.seconds(1))
     #expect(bench.dials.count == 64)
-    // The user's wish comes first all the same.
+    // User-supplied targets still take priority.
     bench.give(.connect([MachineNetwork.target(5)], isReplacing: false))
     bench.give(.dialFailed(bench.dials[0].link, reason: "no way"))
     #expect(bench.dials.map(\.address).last == MachineNetwork.address(5))
@@ -123,7 +123,7 @@ import Testing
     #expect(bench.dials.count == 3)
   }
 
-  /// It may know us by an address that we do not have any more.
+  /// The peer may only know an address that this host no longer has.
   @Test func peerThatDialledAndFellSilentIsDialledForTenMinutes() {
     var bench = MachineBench()
     let link = bench.join(2)

@@ -5,7 +5,7 @@ import Mesh
 import TestSupport
 import Testing
 
-/// Two machines, or a few, from dialling to the end.
+/// The connection lifecycle between simulated peers.
 @Suite struct ConnectionTests {
   @Test(arguments: [nil, "secret"])
   func twoPeersConnect(password: String?) throws {
@@ -75,7 +75,7 @@ import Testing
     #expect(one.isOutbound != other.isOutbound, "seed \(seed)")
     #expect(network.report(1).connections.count == 1)
     #expect(network.report(2).connections.count == 1)
-    // Each side dialled once and left it at that.
+    // Each side dialled only once.
     #expect(network.hosts[1]?.dials.count == 1)
     #expect(network.hosts[2]?.dials.count == 1)
   }
@@ -89,10 +89,10 @@ import Testing
       let survivor = numbers[0] < numbers[1] ? links[0] : links[1]
       #expect(bench.closed == Set(links).subtracting([survivor]), "seed \(seed)")
       #expect(bench.report.connections.count == 1)
-      // Who is connected by another way is not forgotten in between.
+      // Replacing a connection does not remove the peer from the topology.
       #expect(bench.forgotten.isEmpty)
       outcomes.insert(survivor == links[0])
-      // The machine's half of the next number is the same in a copy.
+      // Use a copy to predict the state machine's half of the next connection UID.
       var copy = bench
       let probe = copy.join(2) { $0.connectionID = 0 }
       let next = try #require(copy.players[probe]).connectionUID
@@ -190,7 +190,7 @@ import Testing
     let line = try #require(network.report(1).connections.first)
     #expect(line.retryAfter == nil)
     #expect(line.problem.contains("02:00:00:00:00:01"))
-    // Whoever asks again is heard.
+    // An explicit connect request triggers another dial.
     network.connect(1, to: 2)
     network.run(for: .seconds(10))
     #expect(network.hosts[1]?.dials.count == 2)
@@ -208,13 +208,13 @@ import Testing
     network.run(for: .seconds(20))
     #expect(network.established(1).count == 2)
     #expect(try #require(network.report(1).counts.refusals["limit"]) > 0)
-    // Nor are any dialled.
+    // The limit also suppresses outbound dials.
     network.connect(1, to: 2, 3, 4)
     network.run(for: .seconds(100))
     #expect(network.hosts[1]?.dials.count == 0)
     let suspended = network.report(1).connections.filter { $0.state == .suspended }
     #expect(suspended.count == 1)
-    // Where one leaves another one comes in.
+    // A disconnect frees a slot.
     let leaving = try #require(network.established(1).min())
     network.stop(UInt8(leaving.bits & 0xFF))
     #expect(network.run(atMost: .seconds(400)) { $0.established(1).count == 2 })

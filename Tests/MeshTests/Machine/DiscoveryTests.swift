@@ -5,7 +5,7 @@ import Mesh
 import TestSupport
 import Testing
 
-/// What peers make of each other's connections, and of the user's wishes.
+/// Peer discovery, user-supplied targets and dial backoff.
 @Suite struct DiscoveryTests {
   private func chain(seed: UInt64, hasDiscovery: Bool) -> MachineNetwork {
     var network = MachineNetwork(seed: seed)
@@ -27,7 +27,7 @@ import Testing
     let middle = try #require(network.hosts[2]?.machine.forwarding)
     #expect(middle.peers.map(\.broadcast) == [[names[2]], [names[0]]])
     #expect(middle.broadcast == [names[0], names[2]])
-    // When the middle is gone, so is what was behind it.
+    // Losing the middle peer also removes the peer behind it.
     network.stop(2)
     network.run(for: .seconds(5))
     #expect(network.report(1).peers.count == 1)
@@ -40,7 +40,7 @@ import Testing
     network.run(for: .seconds(60))
     let routes = network.report(1).unicastRoutes.map(\.via)
     #expect(routes == [.unknown, MachineNetwork.name(2), MachineNetwork.name(3)])
-    // Nobody goes on dialling.
+    // Dialling has stopped.
     let dials = network.hosts.mapValues(\.dials.count)
     network.run(for: .seconds(1000))
     #expect(network.hosts.mapValues(\.dials.count) == dials)
@@ -107,7 +107,7 @@ import Testing
     #expect(dials.count > 40)
     var interval = 2.0
     for (before, after) in zip(dials, dials.dropFirst()) {
-      // A dial takes a little until it has failed.
+      // Subtract the time that a dial takes to fail.
       let wait = before.duration(to: after) / .seconds(1) - 0.002
       #expect(wait >= interval / 2 - 0.001 && wait < interval * 3 / 2 + 0.001)
       interval = min(interval * 1.5, 360)
@@ -127,7 +127,7 @@ import Testing
       network.run(for: .seconds(3600))
       #expect(try #require(network.hosts[1]?.dials.count) < 30)
       #expect(network.established(1).isEmpty && network.established(2).isEmpty)
-      // Neither end ever took it for a connection that carries frames.
+      // Neither end ever considered the connection established.
       #expect(network.notes(1, "connection established").isEmpty)
       #expect(network.notes(2, "connection established").isEmpty)
       network.deafHosts = []

@@ -5,9 +5,9 @@ import Inet
 import TestSupport
 import Testing
 
-/// One peer that invents others does not keep the rest of the mesh from working.
+/// A peer that advertises fake peers must not disrupt the rest of the mesh.
 @Suite struct LiarTests {
-  /// Hosts 1 and 2, connected with each other and with the liar 4, that know as many as they keep.
+  /// Returns a network in which host 4 has filled the topologies of hosts 1 and 2 with fake peers.
   private func crowdedNetwork(hasDiscovery: Bool) -> MachineNetwork {
     var network = MachineNetwork(seed: 1)
     for number: UInt8 in 1...4 { network.add(number) { $0.hasDiscovery = hasDiscovery } }
@@ -50,7 +50,7 @@ import Testing
       let routes = try #require(network.hosts[number]?.machine.forwarding.peers)
       let newcomer = routes.first { $0.name == MachineNetwork.name(3) }
       #expect(newcomer?.nextHop == MachineNetwork.name(3))
-      // What we say of ourselves goes on being heard.
+      // Honest hosts' topology updates still propagate.
       let said = network.hosts[number]?.machine.topology.own
       let heard = network.hosts[number % 2 + 1]?.machine.topology.peers[MachineNetwork.name(number)]
       #expect(heard == said)
@@ -76,7 +76,7 @@ import Testing
     var invented = [described(MachineNetwork.name(2), uid: 2, version: 1)]
     invented[0].connections = connections
     if shouldDisableKeepAlive {
-      // Each of many has one address instead.
+      // Spread the addresses over many fake peers instead.
       invented += connections.map { connection in
         var one = described(connection.peer, version: 1)
         one.connections = [connection]
@@ -100,7 +100,7 @@ import Testing
     var routes = MeshRoutes(topology)
     let start = MeshInstant(nanoseconds: 1)
     #expect(try pause(&routes, topology, start) == .milliseconds(100))
-    // A ring of rings: each is connected with the 60 next to it.
+    // A ring in which each peer connects to its 60 nearest neighbours.
     let count: UInt64 = 500
     var random = SeededGenerator(seed: 1)
     var crowd: [PeerDescription] = []
@@ -117,7 +117,8 @@ import Testing
     #expect(long > .milliseconds(100) && long <= MeshTiming.routesMax)
   }
 
-  /// From a calculation, with the ways of everybody's floods, to the next one.
+  /// Computes all routes, including broadcast routes, and returns the delay until the next
+  /// computation.
   private func pause(
     _ routes: inout MeshRoutes, _ topology: Topology, _ start: MeshInstant
   ) throws -> Duration {

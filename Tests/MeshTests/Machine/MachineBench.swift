@@ -7,19 +7,17 @@ import Sealing
 import TestSupport
 import Testing
 
-/// One machine among peers that a test plays: they say whatever the test wants.
+/// A testbed for one `MeshStateMachine` with scripted fake peers.
 ///
-/// The machine is host 1 of `MachineNetwork`'s names and addresses.
+/// The state machine has the name and address of host 1 in `MachineNetwork`.
 struct MachineBench {
-  /// A peer that a test plays.
+  /// A fake peer controlled by the test.
   struct Player {
     let number: UInt8
     var session: SessionCodec
-    /// The connection's number.
     var connectionUID: UInt64
-    /// What the machine said, without what is on `topology`.
+    /// Messages received from the state machine, except topology gossip.
     var heard: [(tag: MessageTag, payload: [UInt8])] = []
-    /// What it said on `topology`.
     var updates: [TopologyUpdate] = []
     var isClosed = false
   }
@@ -35,9 +33,9 @@ struct MachineBench {
   private(set) var dials: [(link: SessionIdentifier, address: UnderlaySocketAddress)] = []
   private(set) var closed: Set<SessionIdentifier> = []
   private(set) var forgotten: [PeerName] = []
-  /// The owner of a channel; nil: nobody owns one.
+  /// An optional gossip channel owner.
   var tally: Tally?
-  /// Whose keys the data plane has no room for.
+  /// Peers whose keys the simulated data plane has no capacity for.
   var keysWithoutRoom: Set<PeerName> = []
   private(set) var sent: [SessionIdentifier: Int] = [:]
   private let password: Password?
@@ -60,7 +58,7 @@ struct MachineBench {
 
   // MARK: Inputs
 
-  /// Gives an input to the machine, and lets the players answer.
+  /// Feeds an input to the state machine and processes the fake peers' responses.
   mutating func give(_ input: MeshInput) {
     var inputs = [input]
     while !inputs.isEmpty {
@@ -85,7 +83,6 @@ struct MachineBench {
     }
   }
 
-  /// Lets time pass.
   mutating func wait(_ duration: Duration) {
     let end = now.advanced(by: duration)
     while let next = machine.nextDeadline, next <= end {
@@ -95,7 +92,7 @@ struct MachineBench {
     now = end
   }
 
-  /// Somebody dials the machine and says nothing.
+  /// Simulates an inbound connection that sends nothing.
   mutating func accept(from host: UInt8) -> SessionIdentifier {
     acceptedCount += 1
     let link = SessionIdentifier(acceptedCount)
@@ -105,7 +102,7 @@ struct MachineBench {
     return link
   }
 
-  /// A player dials the machine and presents itself.
+  /// Simulates an inbound connection and handshake from a fake peer.
   mutating func join(
     _ number: UInt8, _ change: (inout HandshakeFeatures) -> Void = { _ in }
   )
@@ -119,7 +116,7 @@ struct MachineBench {
     return link
   }
 
-  /// A player answers what the machine dialled.
+  /// Completes an outbound dial and its handshake as a fake peer.
   mutating func answer(
     _ number: UInt8, _ dial: (link: SessionIdentifier, address: UnderlaySocketAddress)
   ) {
@@ -145,7 +142,7 @@ struct MachineBench {
       connectionUID: features.connectionID)
   }
 
-  /// Takes bytes for a player; returns what it answers.
+  /// Delivers bytes to a fake peer and returns its reply.
   private mutating func handle(_ bytes: [UInt8], on link: SessionIdentifier) -> [UInt8]? {
     guard players[link] != nil else { return nil }
     let isFirst = sent[link] == bytes.count
@@ -176,15 +173,14 @@ struct MachineBench {
     }
   }
 
-  // MARK: What players say
+  // MARK: Messages from fake peers
 
-  /// A player sends a message.
   mutating func say(_ tag: MessageTag, _ payload: [UInt8], on link: SessionIdentifier) throws {
     let bytes = try players[link]?.session.seal(tag, payload) ?? []
     give(.received(link, bytes))
   }
 
-  /// A player sends a heartbeat of an overlay.
+  /// Sends an overlay heartbeat from a fake peer.
   mutating func beat(_ overlay: OverlayKind = .sleeve, on link: SessionIdentifier) {
     guard let player = players[link] else { return }
     give(
@@ -197,7 +193,7 @@ struct MachineBench {
             connectionUID: player.connectionUID, announcedLength: overlay == .fastdp ? 1390 : 0))))
   }
 
-  /// A player sends gossip; `source` is its number, or who is to be named instead.
+  /// Sends gossip from a fake peer. `source` overrides the origin's host number.
   mutating func say(
     _ tag: MessageTag, _ channel: String, _ payload: [UInt8], source: UInt8? = nil,
     destination: UInt8? = nil, on link: SessionIdentifier
@@ -209,7 +205,7 @@ struct MachineBench {
     try say(tag, envelope.gob, on: link)
   }
 
-  /// A player describes a peer, mostly itself.
+  /// Sends a topology update for host `number` from the fake peer on `link`.
   mutating func describe(
     _ number: UInt8, version: UInt64 = 1, connections: [PeerDescription.Connection],
     on link: SessionIdentifier
@@ -220,7 +216,6 @@ struct MachineBench {
     try say(.gossip, "topology", TopologyUpdate(peers: [peer]).gob, on: link)
   }
 
-  /// A connection as a player describes it.
   static func connection(
     to number: UInt8, address: String = "10.0.0.1:6783", isOutbound: Bool = true
   ) -> PeerDescription.Connection {
@@ -229,13 +224,13 @@ struct MachineBench {
       isEstablished: true)
   }
 
-  /// What a player heard besides heartbeats and overlay control, and forgets.
+  /// Drains a fake peer's received messages, omitting heartbeats and overlay control.
   mutating func takeHeard(on link: SessionIdentifier) -> [(tag: MessageTag, payload: [UInt8])] {
     defer { players[link]?.heard = [] }
     return (players[link]?.heard ?? []).filter { $0.tag != .heartbeat && $0.tag != .overlayControl }
   }
 
-  /// The topology updates a player heard, and forgets.
+  /// Drains a fake peer's received topology updates.
   mutating func takeUpdates(on link: SessionIdentifier) -> [TopologyUpdate] {
     defer { players[link]?.updates = [] }
     return players[link]?.updates ?? []

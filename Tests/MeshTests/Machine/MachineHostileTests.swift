@@ -5,7 +5,7 @@ import Mesh
 import TestSupport
 import Testing
 
-/// Whatever comes in, nothing traps, nobody else suffers, and the log stays short.
+/// Hostile input must not trap, affect other connections or flood the log.
 @Suite struct MachineHostileTests {
   @Test(arguments: 1...40 as ClosedRange<UInt64>)
   func randomInputsNeverTrap(seed: UInt64) {
@@ -99,7 +99,7 @@ import Testing
     #expect(bench.report.counts.terminations == 1)
   }
 
-  /// Says something that is nearly right; in the end it is wrong.
+  /// Sends a random, possibly corrupted message.
   private func talk(
     _ bench: inout MachineBench, _ link: SessionIdentifier, _ random: inout SeededGenerator
   ) throws {

@@ -6,12 +6,12 @@ import Sealing
 import TestSupport
 import Testing
 
-/// A network of machines in one value, with a time of its own: everything follows from the seed.
+/// A deterministic simulation of mesh state machines in virtual time.
 ///
-/// Host `n` has the address 10.0.0.n and the name 02:00:00:00:00:n. Sessions deliver their bytes in
-/// order, in pieces of random length; datagrams arrive too, unless the path is cut.
+/// Host `n` has the address 10.0.0.n and the name 02:00:00:00:00:n. Sessions deliver bytes in
+/// order, in chunks of random size. Datagrams arrive unless the path is cut.
 struct MachineNetwork {
-  /// A machine with its surroundings.
+  /// A state machine with its simulated sessions and data plane.
   struct Host {
     var options: MeshStateMachine.Options
     var machine: MeshStateMachine
@@ -19,12 +19,12 @@ struct MachineNetwork {
     var sessions: [SessionIdentifier: (host: UInt8, link: SessionIdentifier)] = [:]
     var notes: [MeshLogMessage] = []
     var forgotten: [PeerName] = []
-    /// What the data plane has of `forwarding` from when on, the newest last.
+    /// Forwarding states and when the data plane applies each, oldest first.
     var readings: [(at: MeshInstant, forwarding: MeshForwarding)] = []
-    /// When it has all keys of it.
+    /// When the data plane has installed all pending keys.
     var keysReadAt = MeshInstant(nanoseconds: 0)
     var dials: [(at: MeshInstant, address: UnderlaySocketAddress)] = []
-    /// Counts starts; what is on its way to an earlier one is lost.
+    /// Incremented at each stop, to discard events for an earlier process.
     var incarnation = 0
     var isUp = true
   }
@@ -42,12 +42,11 @@ struct MachineNetwork {
   private var events: [(at: MeshInstant, event: Event)] = []
   private var random: SeededGenerator
   private var cuts: Set<[UInt8]> = []
-  /// Hosts that no datagrams reach.
+  /// Hosts that receive no datagrams.
   var deafHosts: Set<UInt8> = []
-  /// Overlays by which nothing gets through at all.
   var blockedOverlays: Set<OverlayKind> = []
   private var acceptedCount: UInt64 = 1 << 63
-  /// How long the data plane goes on with what it has after `forwarding` changed.
+  /// The delay before the data plane applies a forwarding change.
   var keyDelay = Duration.zero
   /// Probes that the receiver had no key for.
   private(set) var unopenedCount = 0
@@ -78,14 +77,14 @@ struct MachineNetwork {
     var options = MeshStateMachine.Options(
       name: Self.name(number), uid: random.next() | 1, nickname: "host\(number)")
     options.password = password.map { Password(Array($0.utf8)) }
-    // What this machine's processor can does not matter: nothing is sealed here.
+    // Nothing is really encrypted, so CPU support is irrelevant.
     options.suites = [.aes256gcm, .chacha20poly1305, .secretbox]
     options.canUseESP = true
     configure(&options)
     hosts[number] = Host(options: options, machine: machine(options))
   }
 
-  /// Starts a host anew, with another UID; `isSilent`: nobody is told that the sessions are gone.
+  /// Restarts a host with a new UID. With `isSilent`, peers do not see its sessions close.
   mutating func restart(
     _ number: UInt8, isSilent: Bool = false,
     _ configure: (inout MeshStateMachine.Options) -> Void = { _ in }
@@ -116,7 +115,7 @@ struct MachineNetwork {
     MeshStateMachine(options, random: SeededGenerator(seed: random.next()))
   }
 
-  // MARK: What the user does
+  // MARK: User actions
 
   mutating func connect(_ number: UInt8, to others: UInt8..., isReplacing: Bool = false) {
     let targets = others.map { Self.target($0) }
@@ -127,30 +126,29 @@ struct MachineNetwork {
     give(.forget([Self.target(other)]), to: number)
   }
 
-  /// Cuts or mends the path between two hosts; nobody is told.
+  /// Silently blocks or restores the path between two hosts.
   mutating func setCut(_ isCut: Bool, _ one: UInt8, _ other: UInt8) {
     if isCut { cuts.insert([one, other].sorted()) } else { cuts.remove([one, other].sorted()) }
   }
 
-  // MARK: What can be seen
+  // MARK: Inspection
 
   func report(_ number: UInt8) -> MeshReport {
     hosts[number]?.machine.report(now: now) ?? MeshReport()
   }
 
-  /// With whom a host's connections are established.
+  /// Returns the peers to which a host has an established connection.
   func established(_ number: UInt8) -> Set<PeerName> {
     Set(report(number).connections.filter { $0.state == .established }.compactMap(\.peer))
   }
 
-  /// Whether each of these hosts has an established connection with each other one.
   func isFullMesh(_ numbers: [UInt8]) -> Bool {
     numbers.allSatisfy { number in
       established(number) == Set(numbers.filter { $0 != number }.map { Self.name($0) })
     }
   }
 
-  /// What a host's data plane has.
+  /// Returns the forwarding state currently applied by a host's data plane.
   func read(_ number: UInt8) -> MeshForwarding? {
     hosts[number]?.readings.last { $0.at <= now }?.forwarding
   }
@@ -165,7 +163,7 @@ struct MachineNetwork {
     _ = run(atMost: duration) { _ in false }
   }
 
-  /// Lets time pass until something is true; whether it became true.
+  /// Advances time until the condition holds. Returns false on timeout.
   mutating func run(atMost duration: Duration, until: (MachineNetwork) -> Bool) -> Bool {
     let end = now.advanced(by: duration)
     while !until(self) {
@@ -213,7 +211,7 @@ struct MachineNetwork {
         guard host.sessions[link] != nil else { return }
       case .closed(let link, _):
         guard hosts[number]?.sessions.removeValue(forKey: link) != nil else { return }
-      // Newer ones came meanwhile.
+      // Newer keys are still pending.
       case .keysRead where host.keysReadAt > now: return
       default: break
       }
@@ -226,7 +224,7 @@ struct MachineNetwork {
 
   // MARK: Effects
 
-  /// Gives an input to a machine and carries out what it wants.
+  /// Feeds an input to a host's state machine and executes its effects.
   mutating func give(_ input: MeshInput, to number: UInt8) {
     guard let before = hosts[number]?.machine.forwarding,
       let effects = hosts[number]?.machine.handle(input, now: now),
@@ -351,13 +349,12 @@ struct MachineNetwork {
 }
 
 extension MeshForwarding {
-  /// How a host of `MachineNetwork` is reached by an overlay.
   func link(to number: UInt8, _ overlay: OverlayKind) -> Neighbour.Link? {
     let neighbour = neighbours.first { $0.name == MachineNetwork.name(number) }
     return overlay == .fastdp ? neighbour?.fastdp : neighbour?.sleeve
   }
 
-  /// Whether what a host seals with a key is opened.
+  /// Whether packets that host `number` encrypts with `key` can be decrypted.
   func opens(_ key: FrameKey, from number: UInt8, _ overlay: OverlayKind) -> Bool {
     link(to: number, overlay)?.security?.openings.contains { $0.isSame(as: key) } ?? false
   }

@@ -5,7 +5,7 @@ import Inet
 import TestSupport
 import Testing
 
-/// Peers with one name and different UIDs, of whom nobody answers questions about that.
+/// Duplicate peer names with different UIDs, when neither peer answers name conflict queries.
 @Suite struct NamesakeTests {
   private let name = MachineNetwork.name(2)
 
@@ -25,7 +25,7 @@ import Testing
     var bench = MachineBench()
     let first = bench.join(2)
     let second = bench.join(2) { $0.uid = 99 }
-    // What is under way from a process that has ended proves nothing.
+    // A heartbeat this early could still be in flight from a dead process.
     bench.beat(on: first)
     #expect(bench.closed.isEmpty)
     #expect(heard(by: first, &bench).map(\.kind) == [.question])
@@ -45,7 +45,7 @@ import Testing
     var bench = MachineBench()
     let first = bench.join(2)
     let second = bench.join(2) { $0.uid = 99 }
-    // What it says meanwhile is not lost.
+    // Messages from the waiting connection are buffered.
     try bench.describe(2, version: 7, connections: [MachineBench.connection(to: 1)], on: second)
     bench.wait(.seconds(20))
     #expect(bench.closed.isEmpty)
@@ -85,7 +85,7 @@ import Testing
     for _ in 0..<2000 {
       var payload = (0..<random.number(below: 40)).map { _ in UInt8(random.number(below: 256)) }
       if !payload.isEmpty { payload[0] = UInt8(random.number(below: 6)) }
-      // Each speaks in the other's name.
+      // Each peer spoofs the other as the source.
       for (link, source) in zip(links, [3, 2] as [UInt8]) {
         try bench.say(
           .gossipUnicast, GossipChannel.nameConflicts.name, payload, source: source, destination: 1,

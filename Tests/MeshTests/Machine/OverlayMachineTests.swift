@@ -5,7 +5,7 @@ import Mesh
 import TestSupport
 import Testing
 
-/// Overlays as the machine runs them, and as its neighbours see it.
+/// Overlay selection and path MTU handling in the mesh state machine.
 @Suite struct OverlayMachineTests {
   private func meshed(
     password: String? = nil, _ configure: (inout MeshStateMachine.Options) -> Void = { _ in }
@@ -93,7 +93,7 @@ import Testing
     #expect(try neighbour(of: 1, network).sleeve?.datagramLengthMax == 1272)
     network.deafHosts = []
     network.run(for: .seconds(1))
-    // The path is as it was.
+    // Probing finds the original path MTU.
     #expect(try neighbour(of: 1, network).sleeve?.datagramLengthMax == 1472)
     let stranger = MeshInput.datagramTooLong(
       destination: MachineNetwork.address(9), pathMTU: 1300)

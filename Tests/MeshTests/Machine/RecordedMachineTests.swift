@@ -6,10 +6,10 @@ import Inet
 import Mesh
 import Testing
 
-/// What two real Weave routers said to each other, said to a machine instead.
+/// Replays a captured session between two Weave routers into the state machine.
 ///
-/// In clear, what one end says does not depend on the other end's numbers, so that each half of a
-/// recorded session makes a peer of its own.
+/// Without encryption, neither direction depends on the other's random values, so each can be
+/// replayed alone.
 @Suite struct RecordedMachineTests {
   @Test(arguments: [true, false])
   func weaveRouterIsUnderstoodAndPassedOn(isFromClient: Bool) throws {
@@ -36,7 +36,7 @@ import Testing
     let peer = try #require(report.peers.first { $0.name == router })
     #expect(peer.version >= 2 && peer.shortID != nil)
     #expect(peer.connections.map(\.peer) == [own])
-    // The player hears all of it that is not for the machine alone.
+    // Gossip on the other channels is relayed to the fake peer.
     let heard = bench.takeHeard(on: player)
     let envelopes = try heard.map { try GossipEnvelope(gob: $0.payload, isUnicast: false) }
     #expect(Set(envelopes.map(\.channel)) == ["IPallocation", "nameserver"])
@@ -46,7 +46,7 @@ import Testing
     #expect(heard.contains { $0.tag == .gossipBroadcast })
   }
 
-  /// A session with the router, which dials or is dialled.
+  /// Opens an outbound (`isDialed`) or inbound session with the router.
   private func meet(_ bench: inout MachineBench, isDialed: Bool) -> SessionIdentifier {
     guard isDialed else { return bench.accept(from: 11) }
     bench.give(.connect([MachineNetwork.target(10)], isReplacing: false))

@@ -6,7 +6,7 @@ import Inet
 import TestSupport
 import Testing
 
-/// Keys and passwords that change while frames travel.
+/// Key and password rotation under traffic.
 @Suite struct RekeyingTests {
   private static let numbers: [UInt8] = [1, 2, 3]
 
@@ -55,12 +55,12 @@ import Testing
     #expect(network.unopenedCount == 0)
   }
 
-  /// The steps of each host: accept the new password, show it, forget the old one.
+  /// The rotation steps: accept the new password, make it primary, remove the old one.
   private static func steps() -> [PasswordRing?] {
     [ring("old", "new"), ring("new", "old"), ring("new")]
   }
 
-  /// In any order in which nobody forgets the old password before everybody accepts the new one.
+  /// Covers orders in which every host accepts the new password before any removes the old one.
   @Test(arguments: 1...24)
   func passwordChangesInAnyOrderWithoutAGap(seed: UInt64) throws {
     var network = try mesh(seed: seed, rekeyInterval: .seconds(7))
@@ -85,7 +85,7 @@ import Testing
       }
     }
     #expect(network.unopenedCount == 0, "\(random)")
-    // Whoever has only the old one is a stranger now.
+    // A host with only the old password is now rejected.
     network.add(4, password: "old")
     network.connect(4, to: 1)
     network.run(for: .seconds(5))
@@ -141,7 +141,7 @@ import Testing
     #expect(network.hosts[1]?.machine.forwarding == before)
   }
 
-  /// The ring changes between the first byte and the features.
+  /// The passwords change between the first handshake byte and the feature exchange.
   @Test func passwordsThatChangeDuringAHandshakeAreFollowed() throws {
     for milliseconds in 0..<12 {
       var network = MachineNetwork(seed: 1)
@@ -157,7 +157,7 @@ import Testing
       for number: UInt8 in [1, 2] {
         let connection = try #require(network.hosts[number]?.machine.connections.values.first)
         let password = connection.peering?.reauthentication?.authentication
-        // Who accepts both keeps what was shown if it was shown before the change.
+        // A handshake that used the old password before the change may keep it.
         #expect(password == Self.password("new") || connection.codec.authentication == password)
       }
       network.give(.passwords(try #require(Self.ring("new"))), to: 2)

@@ -5,9 +5,9 @@ import Inet
 import TestSupport
 import Testing
 
-/// Peers that were gone for a moment.
+/// Reconnection speed after brief outages.
 @Suite struct ReturnTests {
-  /// Hosts of which each dials the one before.
+  /// Returns a network in which each host dials the previous one.
   private func chain(_ count: UInt8, hasDiscovery: Bool = true) -> MachineNetwork {
     var network = MachineNetwork(seed: 1)
     for number in 1...count {
@@ -18,7 +18,7 @@ import Testing
     return network
   }
 
-  /// Whether all have a way to all others, and know the short numbers that these have now.
+  /// Whether every host has a route to, and the current short ID of, every other host.
   private func carriesFrames(_ network: MachineNetwork) -> Bool {
     network.hosts.values.allSatisfy { host in
       network.hosts.values.filter { $0.options.name != host.options.name }.allSatisfy { other in

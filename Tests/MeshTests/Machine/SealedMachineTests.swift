@@ -6,7 +6,7 @@ import Sealing
 import TestSupport
 import Testing
 
-/// One machine that has a password, among peers of all kinds.
+/// A state machine with a password, facing Weave and Weft peers.
 @Suite struct SealedMachineTests {
   private func bench(
     _ configure: (inout MeshStateMachine.Options) -> Void = { _ in }
@@ -87,7 +87,7 @@ import Testing
     #expect(bench.machine.handle(.keysRead(except: []), now: now).isEmpty)
     let security = bench.machine.forwarding.neighbours.first?.sleeve?.security
     #expect(security?.openings.map(\.identifier) == [2, 1])
-    // The first offers as well, which come with much else.
+    // The same ordering holds for the initial offers during the handshake.
     var machine = MeshStateMachine(
       MeshStateMachine.Options(name: MachineBench.name, uid: 1, nickname: ""),
       random: SeededGenerator(seed: 1))
@@ -161,7 +161,7 @@ import Testing
     #expect(identifiers.allSatisfy { $0 >= 256 })
   }
 
-  /// Without that somebody could take suites out of the list.
+  /// Prevents cipher suite downgrade attacks.
   @Test func featuresThatWereChangedOnTheirWayAreRefused() throws {
     for position in stride(from: 0, to: 250, by: 7) {
       var bench = bench()
@@ -198,7 +198,7 @@ import Testing
     #expect(bench.closed == [weave, weft])
   }
 
-  /// It opens nothing that we say, and can only close.
+  /// The router cannot decrypt any message, so it just closes the connection.
   @Test func routerOfWeaveWithALineBreakMoreInItsPasswordIsToldWhy() throws {
     var bench = MachineBench(password: "secret\n") {
       $0.passwords = PasswordRing(Password(Array("secret".utf8)))?.acceptingOtherSpellings
@@ -229,16 +229,17 @@ import Testing
   }
 }
 
-/// A peer that dials a machine and presents itself, over a path that may change a byte.
+/// A fake peer that performs an inbound handshake, optionally with one corrupted byte.
 private struct Handshake {
   private let link = SessionIdentifier(1 << 63)
   private let now = MeshInstant(nanoseconds: 1_000_000_000)
   private var session: SessionCodec
-  /// Which byte of our sealed features is changed.
+  /// The offset of the byte to corrupt in the encrypted features.
   var tamperedByte: Int?
-  /// What the machine said of itself.
+  /// The features received from the state machine.
   var features: FeatureMap?
-  /// What it wanted done when it got our features, and which of that were offers.
+  /// The state machine's effects after receiving the features. `offerIndices` locates the key
+  /// offers.
   var effects: [MeshEffect] = []
   var offerIndices: [Int] = []
 
@@ -262,7 +263,7 @@ private struct Handshake {
     effects = machine.handle(.received(link, toMachine), now: now)
     said += handle(effects)
     toMachine = said
-    // A length of four bytes is in front of what is sealed.
+    // Skip the 4-byte length prefix.
     if let tamperedByte { toMachine[4 + tamperedByte % (toMachine.count - 4)] ^= 1 }
     effects = machine.handle(.received(link, toMachine), now: now)
     if effects.contains(.keysAwaited) {
@@ -279,7 +280,7 @@ private struct Handshake {
     }
   }
 
-  /// Takes what the machine sends; returns the answer.
+  /// Receives the state machine's output and returns the reply.
   private mutating func handle(_ effects: [MeshEffect]) -> [UInt8] {
     var answer: [UInt8] = []
     for case .send(link, let bytes) in effects {

@@ -6,8 +6,8 @@ import Sealing
 import TestSupport
 import Testing
 
-/// Frames on their way between the hosts of a network: each is sealed with the key of the moment
-/// when it is sent, and has to be opened when it arrives.
+/// Simulated traffic that checks that each frame's encryption key is still installed when it
+/// arrives.
 struct SealedTraffic {
   private struct Packet {
     let due: MeshInstant
@@ -21,12 +21,12 @@ struct SealedTraffic {
   private var packets: [Packet] = []
   private var random: SeededGenerator
   private(set) var openedCount = 0
-  /// Keys that were used.
+  /// All encryption keys used so far.
   private(set) var keys: Set<FrameKey> = []
 
   init(seed: UInt64) { random = SeededGenerator(seed: seed) }
 
-  /// Lets time pass while frames travel between all of these hosts, which are neighbours.
+  /// Advances time while sending frames between all pairs of `numbers`, which must be neighbours.
   mutating func run(
     _ network: inout MachineNetwork, for duration: Duration, among numbers: [UInt8],
     every pause: Duration = .milliseconds(50)

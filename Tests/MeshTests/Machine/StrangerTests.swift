@@ -5,7 +5,7 @@ import Mesh
 import TestSupport
 import Testing
 
-/// Those who want no good, or do not know better.
+/// Unauthenticated connections and misbehaving peers.
 @Suite struct StrangerTests {
   @Test func silentStrangerIsDroppedAfterTenSeconds() {
     var bench = MachineBench()
@@ -42,7 +42,7 @@ import Testing
     #expect(bench.closed.count == 1000 - 64)
     #expect(bench.refusals == ["crowded": 1000 - 64])
     #expect(bench.notes.count <= 21)
-    // A peer still gets in.
+    // A legitimate peer can still connect.
     let peer = bench.join(200)
     #expect(bench.report.connections.count == 1)
     bench.wait(.seconds(30))
@@ -91,7 +91,7 @@ import Testing
     let link = bench.join(2)
     let before = bench.notes.count
     for number in 0..<1000 {
-      // A frame of one byte, in clear: length and tag.
+      // An unencrypted frame with only a length and a tag.
       bench.give(.received(link, [0, 0, 0, 1, UInt8(8 + number % 200)]))
     }
     #expect(bench.report.counts.unknownMessages == 1000)
@@ -117,7 +117,7 @@ import Testing
     bench.beat(on: link)
     try bench.say(.overlayControl, [0, 1], on: link)
     #expect(bench.report.connections.map(\.state) == [.established])
-    // What was counted stays when the connection goes.
+    // Counters outlive the connection.
     bench.give(.closed(link, reason: "gone"))
     #expect(bench.report.counts.overlays.badControls == 4)
   }
@@ -152,7 +152,7 @@ import Testing
 }
 
 extension HandshakeFeatures {
-  /// The machine's own features, as it would meet itself.
+  /// Adopts the state machine's name and UID to simulate a connection to self.
   fileprivate init(ourselves other: HandshakeFeatures) {
     self = other
     name = MachineBench.name

@@ -7,10 +7,9 @@ import Mesh
 import TestSupport
 import Testing
 
-/// Messages that come from anybody: they are understood or refused, and what is understood can be
-/// said again.
+/// Fuzzes the message decoders: input must be rejected or survive a round trip.
 @Suite struct HostileMessageTests {
-  /// The recorded frames of features, and the gossip after its tag.
+  /// Returns the captured feature frames, and the later messages without their tags.
   private static func recorded() throws -> [[UInt8]] {
     let session = try #require(try Capture(named: "weave-v2-plain").sessions.first)
     return try [session.clientBytes, session.serverBytes].flatMap { stream in

@@ -7,7 +7,7 @@ import Mesh
 import TestSupport
 import Testing
 
-/// The messages of two Weave routers.
+/// Tests against messages captured between two Weave routers.
 @Suite struct RecordedMessageTests {
   private static func frames() throws -> [[[UInt8]]] {
     let session = try #require(try Capture(named: "weave-v2-plain").sessions.first)
@@ -16,7 +16,6 @@ import Testing
     }
   }
 
-  /// The envelopes with their tags.
   private static func envelopes() throws -> [(tag: UInt8, envelope: GossipEnvelope, gob: [UInt8])] {
     try frames().flatMap { $0.dropFirst() }.compactMap { frame in
       guard let tag = frame.first, 4...6 ~= tag else { return nil }

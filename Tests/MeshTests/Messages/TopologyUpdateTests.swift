@@ -37,7 +37,7 @@ import Testing
     010c000103554944010600010756657273696f6e010600010753686f72744944010600010a48617353686f72744944
     0102000000
     """)
-  /// Bytes that a Go program printed for the same update.
+  /// The same update as encoded by Go.
   private static let exampleBytes =
     summaryDefinition
     + hexadecimal(
@@ -92,7 +92,7 @@ import Testing
       .structure(
         GobStructure(["ShortID": shortID, "HasShortID": .bool(true), "NameByte": name])), as: type)
     encoder.encode(.sequence([]), as: .sequence(element: .uint))
-    // A peer that has only a bad number is there without one.
+    // A peer with an invalid short ID is kept without one.
     let peers = try TopologyUpdate(gob: encoder.bytes).peers
     #expect(peers.count == (what.hasPrefix("ShortID") ? 1 : 0), "\(what)")
     #expect(peers.allSatisfy { $0.shortID == nil })
@@ -160,7 +160,7 @@ import Testing
     let parts = TopologyUpdate(peers: peers).parts(lengthMax: 1000)
     #expect(parts.count > 10)
     #expect(parts.flatMap(\.peers) == peers)
-    // Definitions of types come on top.
+    // The limit excludes gob type definitions.
     let definitions = TopologyUpdate(peers: [described(peer(1), connectedWith: [peer(2)])]).gob
     for part in parts where part.peers.count > 1 {
       #expect(part.gob.count <= 1000 + definitions.count)

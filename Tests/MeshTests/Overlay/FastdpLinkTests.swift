@@ -5,7 +5,7 @@ import Mesh
 import TestSupport
 import Testing
 
-/// VXLAN's heartbeats, ports and lengths.
+/// Heartbeats, UDP ports and frame length limits of the VXLAN overlay.
 @Suite struct FastdpLinkTests {
   private func confirmed(
     isOutbound: Bool = true, _ configure: (inout OverlaySelector.Options) -> Void = { _ in }
@@ -54,7 +54,7 @@ import Testing
     #expect(overlay.fastdpLink?.frameLengthMax == 1464)
     _ = overlay.receive(heartbeat(.fastdp, fromDialler: false), now: moment(.zero))
     #expect(overlay.fastdpLink?.frameLengthMax == 1390)
-    // Our heartbeats go on being longer: the other end has to hear them.
+    // Heartbeats may still exceed the peer's frame length.
     #expect(overlay.fastdpLink?.probeLengthMax == 1464)
     _ = overlay.underlayChanged(1400, now: moment(.zero))
     #expect(overlay.fastdpLink?.frameLengthMax == 1364)

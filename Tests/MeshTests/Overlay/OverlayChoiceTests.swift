@@ -5,7 +5,7 @@ import Mesh
 import TestSupport
 import Testing
 
-/// Which of two overlays carries frames when one of them fails.
+/// Failover between VXLAN and sleeve.
 @Suite struct OverlayChoiceTests {
   private func working(
     key: Bool = false, hasFastHeartbeats: Bool = true, until: Duration = .seconds(20)
@@ -23,7 +23,7 @@ import Testing
     pair.deafEnds[.fastdp] = [0, 1]
     pair.run(until: .seconds(20) + (hasFastHeartbeats ? .seconds(10) : .seconds(61)))
     #expect(pair.chosen == [.sleeve, .sleeve])
-    // Whoever notices first tells the other one, if that is a Weft peer.
+    // The end that detects the failure first notifies the other, if that runs Weft.
     let silence = "nothing received over fastdp for \(hasFastHeartbeats ? 8 : 60) s"
     #expect(pair.ends.contains { $0.reason == silence })
     let others = pair.ends.map(\.reason).filter { $0 != silence }
@@ -41,7 +41,7 @@ import Testing
     }
   }
 
-  /// Who hears nothing says so, as who is heard no more cannot know.
+  /// The receiver must report a one-way failure, which the sender cannot detect.
   @Test(arguments: [0, 1])
   func bothLivelyEndsLeaveAnOverlayThatLeadsOneWay(deafEnd: Int) throws {
     var pair = try working()
@@ -57,7 +57,7 @@ import Testing
     #expect(pair.chosen == [.fastdp, .fastdp])
   }
 
-  /// A Weave router can neither be told nor tell.
+  /// Weave routers neither send nor understand overlay failure notifications.
   @Test func weaveRouterIsToldNothingItDoesNotKnow() throws {
     var pair = try working(hasFastHeartbeats: false)
     pair.deafEnds[.fastdp] = [1]
@@ -112,7 +112,7 @@ import Testing
         ["name": "sleeve", "mtu": "1338"],
         ["name": "sleeve", "mtu": "1338"],
       ])
-    // After a minute there is no hurry any more.
+    // Heartbeats slow down after the first minute.
     #expect(pair.beatCount(0, .fastdp) < 160)
   }
 }

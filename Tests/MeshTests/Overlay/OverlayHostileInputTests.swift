@@ -5,9 +5,9 @@ import Inet
 import TestSupport
 import Testing
 
-/// Whatever neighbours and strangers say, what comes of it is little.
+/// Hostile input to `OverlaySelector` must cause only bounded effects.
 @Suite struct OverlayHostileInputTests {
-  /// A special frame near to what a peer sends, or far from it.
+  /// Returns a random control frame, plausible or invalid.
   private func hostile(_ random: inout SeededGenerator) -> OverlayControlFrame {
     let contents: [OverlayControlFrame.Content] = [
       .heartbeat(connectionUID: testUID, announcedLength: random.number(below: 3) * 700),
@@ -56,7 +56,7 @@ import Testing
         Issue.record("a probe of \(probe.frameLength) bytes, \(random)")
       }
     }
-    // Ten seconds of it.
+    // The loop covers ten seconds.
     #expect(controlCount < 600, "\(random)")
     #expect(overlay.counts.badControls > 0 && overlay.counts.foreignSpecials > 0)
     #expect(overlay.counts.unansweredTests > 0 && overlay.counts.unfollowedAddresses > 0)
@@ -93,7 +93,7 @@ import Testing
       pair.at(0) { $0.tooLong(pathMTU: pathMTU, now: $1) }
       #expect(pair.ends[0].attributes["mtu"] == "1438")
     }
-    // What may be true is tested first.
+    // A plausible MTU is probed before it is applied.
     pair.at(0) { $0.tooLong(pathMTU: 576, now: $1) }
     #expect(pair.ends[0].attributes["mtu"] == "1438")
     pair.run(until: .seconds(2))

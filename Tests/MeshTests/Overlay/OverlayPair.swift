@@ -6,17 +6,17 @@ import Sealing
 import TestSupport
 import Testing
 
-/// The peer that is dialled, at 10.99.0.1, and the one that dials, at 10.99.0.2.
+/// The accepting peer, at 10.99.0.1. `dialler` is at 10.99.0.2.
 let dialled = PeerName(bits: 0x0200_0000_000A)
 let dialler = PeerName(bits: 0x0200_0000_000B)
 let dialledAddress = UnderlaySocketAddress(UnderlayAddress(bits: 0x0A63_0001), port: 6783)
 let diallerAddress = UnderlaySocketAddress(UnderlayAddress(bits: 0x0A63_0002), port: 6783)
 let testUID: UInt64 = 0x1122_3344_5566_7788
 
-/// The key 00 01 … 1f, which vectors made with Weave's code have.
+/// The key 00 01 … 1f, used by test vectors generated with Weave's code.
 let testKey = SessionKey(bytes: Array(0..<32))
 
-/// One end's view of the connection; who dials has a TCP port of its own.
+/// Returns the options for one end of the connection. The dialler uses an ephemeral TCP port.
 func overlayOptions(isOutbound: Bool, key: SessionKey? = nil) -> OverlaySelector.Options {
   let session = UnderlaySocketAddress(diallerAddress.address, port: 41_234)
   return OverlaySelector.Options(
@@ -26,7 +26,6 @@ func overlayOptions(isOutbound: Bool, key: SessionKey? = nil) -> OverlaySelector
     localAddress: isOutbound ? session : dialledAddress, key: key, underlayMTU: 1500)
 }
 
-/// One end that both ends' lists allow.
 func overlaySwitch(
   isOutbound: Bool, key: SessionKey? = nil, remoteOverlays: [String] = ["fastdp", "sleeve"]
 ) throws -> OverlaySelector {
@@ -34,12 +33,11 @@ func overlaySwitch(
     overlayOptions(isOutbound: isOutbound, key: key), remoteOverlays: remoteOverlays)
 }
 
-/// A moment of the tests' clock.
 func moment(_ duration: Duration) -> MeshInstant {
   MeshInstant(nanoseconds: 1_000_000_000_000).advanced(by: duration)
 }
 
-/// A special frame that one of the two ends hears of the other.
+/// Returns a control frame as received from the other end.
 func special(
   _ overlay: OverlayKind, fromDialler: Bool, _ content: OverlayControlFrame.Content,
   length: Int = 22,
@@ -51,7 +49,7 @@ func special(
     content: content)
 }
 
-/// A heartbeat that one of the two ends hears of the other.
+/// Returns a heartbeat as received from the other end.
 func heartbeat(
   _ overlay: OverlayKind = .sleeve, fromDialler: Bool, _ connectionUID: UInt64 = testUID,
   source: UnderlaySocketAddress? = nil
@@ -64,7 +62,7 @@ func heartbeat(
     length: length, source: source)
 }
 
-/// A heartbeat that one of the two ends sends.
+/// Returns the effect that sends a heartbeat.
 func heartbeatProbe(_ overlay: OverlayKind = .sleeve, fromDialler: Bool) -> OverlayEffect {
   .probe(
     OverlayProbe(
@@ -73,16 +71,16 @@ func heartbeatProbe(_ overlay: OverlayKind = .sleeve, fromDialler: Bool) -> Over
 }
 
 extension OverlayProbe {
-  /// Bytes of the IP packet that carries it.
+  /// Returns the length of the probe's outer IP packet.
   func packetLength(isEncrypted: Bool) -> Int {
     if overlay == .fastdp { return frameLength + (isEncrypted ? sealedOverhead : 36) }
     return frameLength + 14 + (isEncrypted ? 30 : 6) + 28
   }
 
-  /// IPv4, SPI and number, IV, UDP, VXLAN, trailer with what fills up to 4 bytes, tag.
+  /// IPv4, SPI and sequence number, IV, UDP, VXLAN, ESP trailer with padding, and tag.
   private var sealedOverhead: Int { 20 + 16 + 8 + 8 + 2 + (-(18 + frameLength) & 3) + 16 }
 
-  /// What the other end hears of it.
+  /// Converts the probe to the control frame that the other end receives.
   func heard(from peer: PeerName, at source: UnderlaySocketAddress) -> OverlayControlFrame {
     let content: OverlayControlFrame.Content =
       if let connectionUID {
@@ -95,7 +93,7 @@ extension OverlayProbe {
 }
 
 extension OverlaySelector {
-  /// Whether what was sealed with a key is opened; what was not is taken if nothing is sealed.
+  /// Whether a packet encrypted with `key` is accepted. Nil stands for an unencrypted packet.
   fileprivate func opens(_ key: FrameKey?, _ overlay: OverlayKind) -> Bool {
     let security = overlay == .fastdp ? fastdpLink?.security : sleeveLink?.security
     guard let key else { return security == nil }
@@ -103,8 +101,8 @@ extension OverlaySelector {
   }
 }
 
-/// Both ends of a connection in virtual time; datagrams may be lost, late and out of order, control
-/// messages arrive in order.
+/// Simulates both ends of a connection in virtual time. Datagrams may be lost, delayed or
+/// reordered; control messages arrive in order.
 struct OverlayPair {
   private enum Content {
     case special(OverlayControlFrame, FrameKey?)
@@ -118,37 +116,33 @@ struct OverlayPair {
     var content: Content
   }
 
-  /// A choice that an end made.
   struct Choice: Equatable {
     var at: Duration
     var overlay: OverlayKind
     var former: OverlayKind?
   }
 
-  /// Both ends: who dials first.
+  /// Index 0 is the dialler.
   var ends: [OverlaySelector]
-  /// Of a hundred datagrams, so many are lost.
   var lossPercent = 0
-  /// The ends that hear nothing by an overlay.
+  /// The ends that receive nothing, per overlay.
   var deafEnds: [OverlayKind: Set<Int>] = [:]
-  /// The latest that a datagram may be.
+  /// The maximum datagram delay.
   var lateMillisecondsMax = 5
-  /// What the dialler's datagrams seem to come from.
+  /// The dialler's source address after NAT.
   var diallerSeenAt = diallerAddress
-  /// What the path carries in one piece, and whether it says so to who sends more.
+  /// Larger packets are fragmented or dropped. With `hasRouters`, a drop causes an ICMP error.
   var pathMTU = 1500
   var hasRouters = false
-  /// Whether fragments arrive.
   var carriesFragments = true
-  /// What each end chose, and why it failed.
+  /// Each end's history of overlay selections.
   private(set) var choices: [[Choice]] = [[], []]
   private(set) var failures: [String?] = [nil, nil]
-  /// What happened so far.
   private(set) var probes: [[OverlayProbe]] = [[], []]
   private(set) var controls: [[[UInt8]]] = [[], []]
   private(set) var now = Duration.zero
 
-  /// Datagrams that were sealed with a key that the receiver does not have.
+  /// Datagrams for which the receiver had no key.
   private(set) var unopenedCount = 0
   /// Datagrams that were sent before there was a key.
   private(set) var unsealedCount = 0
@@ -176,36 +170,34 @@ struct OverlayPair {
   /// When each end was established.
   var established: [Duration?] { choices.map { $0.first?.at } }
 
-  /// What carries frames at each end.
+  /// The active overlay at each end.
   var chosen: [OverlayKind?] { ends.map(\.chosen) }
 
-  /// Heartbeats that an end sent.
+  /// Counts the heartbeats that an end sent.
   func beatCount(_ end: Int, _ overlay: OverlayKind = .sleeve) -> Int {
     probes[end].count { $0.overlay == overlay && $0.connectionUID != nil }
   }
 
-  /// Control messages of an end that are not answers to tests.
+  /// Returns the control messages that an end sent, except replies to MTU and fragmentation probes.
   func acknowledgements(_ end: Int) -> [[UInt8]] { controls[end].filter { $0[1] < 2 || $0[1] > 3 } }
 
   // MARK: Time
 
-  /// Confirms both ends.
   mutating func confirmBoth() {
     confirm(0)
     confirm(1)
   }
 
-  /// Confirms one end; 0 is who dials.
+  /// Confirms the connection at one end; 0 is the dialler.
   mutating func confirm(_ index: Int) {
     execute(ends[index].confirm(now: moment(now)), of: index)
   }
 
-  /// Lets an end do something.
+  /// Runs `work` on one end and executes the resulting effects.
   mutating func at(_ index: Int, _ work: (inout OverlaySelector, MeshInstant) -> [OverlayEffect]) {
     execute(work(&ends[index], moment(now)), of: index)
   }
 
-  /// Lets time go by; stops earlier when nothing more can happen.
   mutating func run(until end: Duration) {
     while let next = nextEvent(), next <= end {
       now = max(now, next)

@@ -5,7 +5,7 @@ import Mesh
 import TestSupport
 import Testing
 
-/// Two ends that begin with each other, and lose each other.
+/// Overlay establishment and heartbeat timeouts between two ends.
 @Suite struct OverlayPairTests {
   @Test func bothEndsAreEstablishedWithinMilliseconds() throws {
     var pair = try OverlayPair()
@@ -45,7 +45,7 @@ import Testing
     #expect(pair.ends.map(\.counts) == [OverlaySelector.Counts(), OverlaySelector.Counts()])
   }
 
-  /// The end that was dialled is confirmed when heartbeats have come and gone.
+  /// The accepting end confirms the connection only after missing several heartbeats.
   @Test func lateConfirmationDoesNoHarm() throws {
     var pair = try OverlayPair(overlays: ["sleeve"])
     pair.confirm(0)

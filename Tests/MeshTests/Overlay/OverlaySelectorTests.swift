@@ -87,7 +87,7 @@ import Testing
       }
       #expect(overlay.counts.badControls == 2 && !overlay.isEstablished)
     }
-    // The end that was dialled does not know where to send sleeve's.
+    // The accepting end has no address to send sleeve heartbeats to yet.
     var overlay = try overlaySwitch(isOutbound: false)
     _ = overlay.confirm(now: moment(.zero))
     #expect(overlay.receiveControl([1, 1], now: moment(.zero)).isEmpty)

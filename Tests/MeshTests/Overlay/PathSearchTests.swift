@@ -5,7 +5,7 @@ import Mesh
 import TestSupport
 import Testing
 
-/// How long sleeve's datagrams may be.
+/// Path MTU discovery for sleeve.
 @Suite struct PathSearchTests {
   private static func pathMTUs(_ count: Int, seed: UInt64) -> [Int] {
     var random = SeededGenerator(seed: seed)
@@ -44,7 +44,7 @@ import Testing
       pair.pathMTU = 65_535
       pair.confirmBoth()
       pair.run(until: .seconds(5))
-      // A frame as long as a test of fragmentation would be taken for one.
+      // An MTU probe must not have the length that identifies a fragmentation probe.
       let expected = min(underlayMTU, 65_535) - 62 - (underlayMTU == 60_049 ? 1 : 0)
       #expect(pair.ends[0].attributes["mtu"] == String(expected), "underlay of \(underlayMTU)")
       let tests = pair.probes[0].filter { $0.connectionUID == nil && !$0.isFragmentable }
@@ -65,7 +65,7 @@ import Testing
     }
   }
 
-  /// If the first tests were lost by chance, the whole length is found all the same.
+  /// The full MTU is found even if the first probes are lost.
   @Test(arguments: [1400, 1500]) func firstGuessIsNotUsedForLong(later: Int) throws {
     var pair = try pair(underlayMTU: 1500, isEncrypted: false)
     pair.pathMTU = 1400
@@ -93,7 +93,7 @@ import Testing
       for case .probe(let probe) in overlay.advance(now: moment(now)) where probe.frameLength > 22 {
         probeCount += 1
       }
-      // The length that did not arrive is not used while shorter ones are tried.
+      // A failed length is not used while shorter ones are probed.
       if now > .seconds(3) { #expect(overlay.attributes["mtu"] != "1438") }
     }
     #expect(overlay.attributes["mtu"] == "552")
@@ -139,7 +139,7 @@ import Testing
       pair.run(until: pair.now + .milliseconds(50))
       #expect(pair.ends[0].sleeveLink?.datagramLengthMax == 1472)
     }
-    // There is one test of each claim that is heard at all.
+    // One probe for each ICMP report that passes the rate limit.
     let tests = pair.probes[0].dropFirst(before).filter { $0.connectionUID == nil }
     #expect(200...220 ~= tests.count && tests.allSatisfy { $0.frameLength == 1452 })
   }
@@ -150,7 +150,7 @@ import Testing
     pair.confirmBoth()
     pair.run(until: .seconds(1))
     pair.at(0) { $0.underlayChanged(9000, now: $1) }
-    // What is longer than before has to be tested first.
+    // A larger MTU must be probed before use.
     #expect(pair.ends[0].attributes["mtu"] == "1438")
     pair.run(until: .seconds(2))
     #expect(pair.ends[0].attributes["mtu"] == "8938")
@@ -160,7 +160,7 @@ import Testing
     #expect(pair.ends[0].attributes["mtu"] == "1218")
   }
 
-  /// Nothing tells that the path became narrower, and heartbeats still get through.
+  /// An MTU black hole: no ICMP errors arrive, and heartbeats still pass.
   @Test(arguments: [false, true], [9000, 1300])
   func pathThatBecomesNarrowerInSilenceIsFoundSoon(hasFastHeartbeats: Bool, before: Int) throws {
     var pair = try OverlayPair(
@@ -174,7 +174,7 @@ import Testing
     try #require(pair.ends.map { $0.attributes["mtu"] }.allSatisfy { $0 == String(before - 86) })
     pair.pathMTU = 1200
     pair.run(until: .seconds(100 + 15 + 7 + 3))
-    // What does not arrive is not used any more, whether the search is over or not.
+    // The failed length is abandoned even before the search ends.
     for end in pair.ends { #expect(try #require(end.sleeveLink).datagramLengthMax <= 1172) }
     pair.run(until: .seconds(160))
     #expect(pair.ends.map { $0.attributes["mtu"] } == ["1114", "1114"])
@@ -240,7 +240,7 @@ import Testing
     pair.run(until: .seconds(200))
     #expect(pair.probes[0].count(where: \.isFragmentable) == 1)
     pair.carriesFragments = false
-    // Tests are at 300, 301 and 303 seconds; that of 307 arrives.
+    // The probes at 300, 301 and 303 s are lost; the one at 307 s arrives.
     for second in 300...306 {
       pair.run(until: .seconds(second))
       #expect(pair.ends.allSatisfy { $0.sleeveLink?.mayFragment == true })

@@ -19,12 +19,12 @@ private func sessionKey(of name: String) throws -> SessionKey? {
   try keys[name].map { try #require(SessionKey(bytes: hexadecimal($0))) }
 }
 
-/// What sleeve sent, in the order of the recording.
+/// Returns a capture's sleeve datagrams in order.
 private func datagrams(of name: String) throws -> [CapturedDatagram] {
   try Capture(named: name).datagrams.filter { $0.destination.port == 6783 }
 }
 
-/// What comes instead of containers' frames in a datagram of one end.
+/// Decrypts a captured datagram and returns its control frames.
 private func specials(
   of datagram: CapturedDatagram, _ key: SessionKey?, isFromDialler: Bool
 ) throws -> [OverlayControlFrame] {
@@ -56,7 +56,7 @@ private func specials(
   return found
 }
 
-/// What one end said by TCP: the features, then the payloads of its overlay control messages.
+/// Returns the handshake features and overlay control payloads that one end sent over TCP.
 private func session(
   of name: String, isOutbound: Bool
 ) throws -> (features: HandshakeFeatures, controls: [[UInt8]]) {
@@ -76,7 +76,7 @@ private func session(
 }
 
 @Suite struct RecordedSleeveTests {
-  /// Each end's place is taken by ours, which hears what that end heard.
+  /// Replays each router's input into an `OverlaySelector` and compares the responses.
   @Test(
     arguments: ["weave-v2-plain", "weave-v2-encrypted"], [false, true])
   func answersAreThoseOfTheRecordedPeer(name: String, isOutbound: Bool) throws {
@@ -101,7 +101,7 @@ private func session(
     #expect(controls == ownControls && controls.count == 3)
     #expect(overlay.sleeveLink?.remote == (isOutbound ? dialledAddress : diallerAddress))
     #expect(overlay.counts == OverlaySelector.Counts())
-    // What we test is what the recorded end tested, but for Weave's trigger of the search.
+    // The probes match the router's, except for the one that triggers Weave's MTU search.
     let last = remoteControls.flatMap { overlay.receiveControl($0, now: moment(.seconds(25))) }
     let lengths = last.compactMap { effect -> Int? in
       if case .probe(let probe) = effect { probe.frameLength } else { nil }

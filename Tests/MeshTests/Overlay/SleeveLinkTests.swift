@@ -5,7 +5,7 @@ import Mesh
 import TestSupport
 import Testing
 
-/// An end that both ends' lists allow sleeve only, confirmed and with nothing heard yet.
+/// Returns a confirmed, sleeve-only end that has received nothing yet.
 private func confirmed(isOutbound: Bool = false) throws -> OverlaySelector {
   var overlay = try overlaySwitch(isOutbound: isOutbound, remoteOverlays: ["sleeve"])
   let count = overlay.confirm(now: moment(.zero)).count
@@ -13,7 +13,7 @@ private func confirmed(isOutbound: Bool = false) throws -> OverlaySelector {
   return overlay
 }
 
-/// What the dialler sends.
+/// Returns a probe frame from the dialler.
 private func test(_ content: OverlayControlFrame.Content, length: Int) -> OverlayControlFrame {
   special(.sleeve, fromDialler: true, content, length: length)
 }

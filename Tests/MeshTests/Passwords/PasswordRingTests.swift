@@ -6,7 +6,7 @@ import Testing
 @testable import Mesh
 
 extension PasswordRing {
-  /// A ring of passwords that are numbers.
+  /// Creates a ring of single-byte passwords.
   static func made(_ primary: UInt8, _ others: [UInt8]) throws -> PasswordRing {
     try #require(PasswordRing(Password([primary]), others: others.map { Password([$0]) }))
   }
@@ -60,7 +60,7 @@ extension PasswordRing {
     dump(ring, to: &dumped)
     for text in ["\(ring)", String(reflecting: ring), dumped] {
       #expect(!text.contains("horse") && !text.contains("battery") && !text.contains("99"))
-      // Not even how many there are.
+      // The number of passwords is hidden too.
       #expect(!text.contains("others"))
     }
   }

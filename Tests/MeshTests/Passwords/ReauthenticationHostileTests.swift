@@ -10,7 +10,7 @@ import Testing
 @Suite struct ReauthenticationHostileTests {
   private typealias Message = ReauthenticationPair.Message
 
-  /// An end with the message that makes sense to it, and what that leads to.
+  /// An end, the valid message that it awaits, and whether that message causes a rekey.
   private struct Expectant {
     var pair: ReauthenticationPair
     let end: Int
@@ -18,7 +18,7 @@ import Testing
     let isRekeying: Bool
   }
 
-  /// For each of the three messages the end that waits for it.
+  /// Returns one waiting end for each of the three message types.
   private static func expectants() throws -> [Expectant] {
     var pair = try ReauthenticationPair([.made(1, [2]), .made(1, [2, 3])], authentication: 1)
     pair.configure(0, try .made(2, [1]))
@@ -34,7 +34,6 @@ import Testing
     }
   }
 
-  /// What an end does with a message.
   private static func receive(
     _ message: Message, _ expectant: inout Expectant
   ) -> [Reauthentication.Effect]? {
@@ -42,7 +41,7 @@ import Testing
       message.subTag, message.data, now: expectant.pair.now)
   }
 
-  /// Delivers what was meant, which has to work whatever came before it.
+  /// Delivers the valid message, which must succeed despite earlier invalid input.
   private static func expectSuccess(_ expectant: Expectant, _ comment: Comment) {
     var expectant = expectant
     let count = expectant.pair.ends[expectant.end].machine.ignoredCount
@@ -52,7 +51,7 @@ import Testing
     #expect(expectant.pair.ends[expectant.end].machine.ignoredCount == count, comment)
   }
 
-  // MARK: Wrong messages
+  // MARK: Invalid messages
 
   @Test func messagesOfOtherLengthsMakeNoSense() throws {
     for var expectant in try Self.expectants() {
@@ -75,7 +74,7 @@ import Testing
         changed.data[bit / 8] ^= 1 << UInt8(bit % 8)
         var copy = expectant
         let effects = Self.receive(changed, &copy)
-        // Only a proof is answered, unless it belongs to another time.
+        // Only a proof with the right generation gets a response.
         let isAnswered = message.subTag == Reauthentication.prove && bit >= 8
         #expect(
           effects == (isAnswered ? [.send(Reauthentication.unknown, [1])] : nil), "bit \(bit)")
@@ -106,7 +105,7 @@ import Testing
           subTag: 0x80 + UInt8(random.number(below: 8)),
           data: random.bytes(lengths[random.number(below: lengths.count)]))
         if !message.data.isEmpty, random.next() & 1 == 0 { message.data[0] = 1 }
-        // That one is right.
+        // Skip the one valid message.
         if message.subTag == Reauthentication.unknown && message.data == [1] { continue }
         expectant.pair.now = expectant.pair.now.advanced(by: .milliseconds(50))
         let effects = Self.receive(message, &expectant) ?? []
@@ -117,7 +116,7 @@ import Testing
     }
   }
 
-  // MARK: Right messages at wrong times and places
+  // MARK: Replayed and reflected messages
 
   @Test func messagesOfEarlierChangesMakeNoSense() throws {
     var pair = try ReauthenticationPair([.made(1, [2]), .made(1, [2])], authentication: 1)
@@ -131,7 +130,7 @@ import Testing
     }
     #expect(pair.ends[0].keys.count == 6 && heard.allSatisfy { $0.count == 6 })
     pair.expectAgreement("before the replays")
-    // And while a proof is under way.
+    // Also replay while a proof is in flight.
     var busy = pair
     busy.configure(0, try .made(3, [1, 2]))
     for state in [pair, busy] {
@@ -142,7 +141,7 @@ import Testing
             var data = message.data
             data[0] = generation
             let isProof = message.subTag == Reauthentication.prove
-            // Who knows nothing but what was said cannot know whether a proof would fit again.
+            // A proof for the next generation gets a response rather than being ignored.
             if isProof && generation == machine.generation &+ 1 { continue }
             #expect(machine.receive(message.subTag, data, now: state.now) == nil)
           }
@@ -160,10 +159,10 @@ import Testing
       let proof = try #require(pair.ends[1 - end].wire.first)
       var machine = pair.ends[end].machine
       let effects = machine.receive(proof.subTag, proof.data, now: pair.now)
-      // The end that was dialled takes it for one that crossed its own, and proves again.
+      // The accepting end treats it as a simultaneous proof and sends its own again.
       #expect(effects?.count == (end == 0 ? 0 : 2))
       #expect(machine.generation == 0 && machine.authentication == Password([1]))
-      // What authenticates a proof does not authenticate its confirmation.
+      // A proof's authenticator is not valid for a confirmation.
       let confirmation = [proof.data[0]] + proof.data[33...]
       #expect(machine.receive(Reauthentication.proven, confirmation, now: pair.now) == nil)
     }
@@ -189,7 +188,7 @@ import Testing
     }
   }
 
-  // MARK: Work
+  // MARK: Rate limits
 
   @Test func tenProofsAreTriedAtOnceAndASecond() throws {
     let valid = try #require(try Self.expectants().first)
@@ -200,7 +199,7 @@ import Testing
     for _ in 0..<9 { #expect(Self.receive(wrong, &expectant) == refusal) }
     Self.expectSuccess(expectant, "the tenth is tried")
     for _ in 0..<1000 { #expect(Self.receive(wrong, &expectant) == refusal) }
-    // A right one is not tried either, and its sender comes again.
+    // The rate limit rejects valid proofs too; the sender will retry.
     #expect(Self.receive(valid.message, &expectant) == refusal)
     expectant.pair.now = expectant.pair.now.advanced(by: .milliseconds(99))
     #expect(Self.receive(valid.message, &expectant) == refusal)
@@ -218,7 +217,7 @@ import Testing
       for case .send(Reauthentication.prove, _) in effects ?? [] { sent += 1 }
     }
     #expect(sent == 10)
-    // It is not forgotten.
+    // A retry remains scheduled.
     #expect(pair.ends[1].machine.nextDeadline == pair.now.advanced(by: .seconds(10)))
   }
 }

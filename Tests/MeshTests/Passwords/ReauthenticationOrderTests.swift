@@ -5,16 +5,16 @@ import Testing
 
 @testable import Mesh
 
-/// Everything that can happen in every order that is possible.
+/// Model-checks reauthentication over all interleavings of messages and password changes.
 @Suite struct ReauthenticationOrderTests {
-  /// Passwords of both ends at the start and after it, the primary one first.
+  /// Each end's initial passwords and later changes, with the primary password first.
   struct Plan: CustomTestStringConvertible {
     let testDescription: String
     let start: [[UInt8]]
     let steps: [[[UInt8]]]
-    /// Whether on some way proofs of both ends are under way at once.
+    /// Whether some interleaving has proofs from both ends in flight at once.
     let hasCrossings: Bool
-    /// The password in the end; nil: one that both accept.
+    /// The expected final password. Nil allows any that both ends accept.
     var result: UInt8?
   }
 
@@ -54,16 +54,15 @@ import Testing
       steps: [[[3, 2], [3]], [[3, 2]]], hasCrossings: true, result: 3),
   ]
 
-  /// What was seen on all ways.
+  /// A depth-first search over interleavings, with statistics.
   private struct Exploration {
     let plan: Plan
     var endCount = 0
     var crossings = 0
     var stepCount = 0
-    /// Far above what any plan takes, and without it a conversation that never ends would be
-    /// followed for ever.
+    /// Stops a nonterminating exchange; far above what any plan needs.
     let stepCountMax = 40_000
-    /// How often time may pass while messages are on their way.
+    /// How many timers may fire while messages are in flight.
     let hurriesMax = 1
     let waitsMax = 4
 

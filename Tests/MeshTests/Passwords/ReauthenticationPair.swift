@@ -6,15 +6,15 @@ import Testing
 
 @testable import Mesh
 
-/// The two ends of a connection, with what is on its way between them.
+/// Two `Reauthentication` state machines and the messages in flight between them.
 struct ReauthenticationPair {
-  /// What can happen next; `end` 0 dialled.
+  /// A simulation step. End 0 is the dialler.
   enum Action {
-    /// The next message to an end arrives.
+    /// Delivers the next message to an end.
     case deliver(end: Int)
-    /// An end gets the next passwords of its list.
+    /// Applies an end's next password configuration.
     case configure(end: Int)
-    /// Time passes until an end's deadline.
+    /// Advances time to the next deadline.
     case wait
   }
 
@@ -25,9 +25,9 @@ struct ReauthenticationPair {
 
   struct End {
     var machine: Reauthentication
-    /// On its way to this end.
+    /// Messages in flight to this end.
     var wire: [Message] = []
-    /// Passwords that it is still to be given.
+    /// Password configurations still to be applied.
     var configurations: [PasswordRing] = []
     var keys: [SessionKey] = []
     var failure: String?
@@ -38,8 +38,8 @@ struct ReauthenticationPair {
   var ends: [End]
   var now = MeshInstant(nanoseconds: 1_000_000_000_000)
 
-  /// A connection whose handshake was made with a password that is a number; `shown` is what the
-  /// end that was dialled sealed with, if not with that one.
+  /// Creates a connection authenticated with a single-byte password. `shown` is the password that
+  /// the accepting end used, if different.
   init(_ rings: [PasswordRing], authentication: UInt8, shown: UInt8? = nil) throws {
     let key = try #require(SessionKey(bytes: [UInt8](repeating: 0x5A, count: 32)))
     ends = rings.enumerated().map { index, ring in
@@ -63,7 +63,7 @@ struct ReauthenticationPair {
 
   var nextDeadline: MeshInstant? { ends.compactMap(\.machine.nextDeadline).min() }
 
-  /// Whether the message that was delivered made sense; true for everything else.
+  /// Performs an action. Returns false if a delivered message was ignored as invalid.
   @discardableResult
   mutating func take(_ action: Action) -> Bool {
     switch action {
@@ -85,10 +85,10 @@ struct ReauthenticationPair {
     execute(ends[end].machine.setRing(ring, now: now), of: end)
   }
 
-  /// Gives an end the one of the passwords 1 and 2 first that is not the connection's.
+  /// Sets an end's primary password to whichever of 1 and 2 the connection is not using.
   mutating func toggle(end: Int, _ round: Int) {
     let next: UInt8 = ends[end].machine.authentication == Password([1]) ? 2 : 1
-    // Another one that is new makes it a change in any case.
+    // A fresh secondary password ensures that the ring changes.
     let others = [3 - next, UInt8(3 + round % 200)].map { Password([$0]) }
     guard let ring = PasswordRing(Password([next]), others: others) else { return }
     configure(end, ring)
@@ -114,7 +114,7 @@ struct ReauthenticationPair {
     }
   }
 
-  /// Holds once nothing is on its way.
+  /// Expects both ends to agree on keys and password. No message may be in flight.
   func expectAgreement(_ comment: Comment, sourceLocation: SourceLocation = #_sourceLocation) {
     let (here, there) = (ends[0], ends[1])
     #expect(here.failure == nil && there.failure == nil, comment, sourceLocation: sourceLocation)

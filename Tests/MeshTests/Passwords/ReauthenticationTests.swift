@@ -7,12 +7,12 @@ import Testing
 @testable import Mesh
 
 @Suite struct ReauthenticationTests {
-  /// A connection made with password 1, which both ends also accept in the place of 2.
+  /// Returns a connection authenticated with password 1, whose ends also accept password 2.
   private static func pair() throws -> ReauthenticationPair {
     try ReauthenticationPair([.made(1, [2]), .made(1, [2])], authentication: 1)
   }
 
-  // MARK: What is on the wire
+  // MARK: Wire format
 
   @Test func messagesHaveTheFormThatIsDescribed() throws {
     var pair = try Self.pair()
@@ -55,7 +55,7 @@ import Testing
       for message in pair.ends[1 - end].wire { nonces.insert(Array(message.data[1..<33])) }
       pair.run()
     }
-    // Generations have wrapped, and every key was another one.
+    // Keys stay unique after the generation counter wraps.
     #expect(nonces.count == 300 && pair.ends[0].keys.count == 300)
     pair.expectAgreement("300 changes")
     for (index, key) in pair.ends[0].keys.enumerated() {
@@ -63,10 +63,10 @@ import Testing
     }
   }
 
-  // MARK: Who proves what
+  // MARK: Proof exchange
 
   @Test func nothingIsProvedBeforePasswordsChange() throws {
-    // The end that was dialled has another primary password than the connection.
+    // The accepting end's primary password differs from the connection's.
     var pair = try ReauthenticationPair([.made(1, [2]), .made(2, [1])], authentication: 1)
     #expect(pair.nextDeadline == nil)
     pair.configure(1, try .made(2, [1]))
@@ -88,7 +88,7 @@ import Testing
     pair.expectAgreement("simultaneous")
     #expect(pair.ends[1].machine.authentication == Password([2]))
     #expect(pair.ends[0].keys.count == 1 && pair.nextDeadline == nil)
-    // A change of its own lets it prove its primary one again.
+    // A local password change makes the losing end prove its primary password again.
     pair.configure(1, try .made(3, [2]))
     pair.run()
     pair.expectAgreement("afterwards")
@@ -110,7 +110,7 @@ import Testing
       var pair = try ReauthenticationPair([start, other], authentication: 1)
       pair.configure(0, try .made(2, [1, 3]))
       pair.configure(0, try .made(3, [1, 2]))
-      // One at a time; whether the first one is known or not, the second follows without a pause.
+      // Only one proof is in flight. The second follows immediately, even if the first is rejected.
       #expect(pair.ends[1].wire.count == 1)
       pair.run()
       pair.expectAgreement("the last one in the end")
@@ -155,7 +155,7 @@ import Testing
     pair.configure(0, try .made(2, []))
     pair.run()
     pair.now = start.advanced(by: .seconds(4))
-    // Another change gives it no more time.
+    // A further change does not extend the deadline.
     pair.configure(0, try .made(2, [3]))
     pair.run()
     #expect(pair.nextDeadline == start.advanced(by: .seconds(10)) && pair.ends[0].failure == nil)
@@ -165,7 +165,7 @@ import Testing
     #expect(failure.contains("give that peer the new password"))
     #expect(failure.contains("\(ReauthenticationPair.names[1])"))
     #expect(pair.nextDeadline == nil && pair.actions.isEmpty)
-    // Nothing more is said, and that only once.
+    // The failure is reported once, and nothing follows it.
     #expect(pair.ends[0].machine.advance(now: start.advanced(by: .seconds(100))).isEmpty)
     pair.configure(0, try .made(3, []))
     pair.configure(1, try .made(2, []))
@@ -173,7 +173,7 @@ import Testing
     #expect(pair.ends[0].keys.isEmpty && pair.ends[0].failure == failure)
   }
 
-  /// Who was dialled may have shown another password than the one that the dialler uses.
+  /// The accepting end may have authenticated with a different password than the dialler.
   @Test func whatTheDialledEndShowedIsForgottenWithItsPassword() throws {
     var pair = try ReauthenticationPair(
       [.made(2, [1]), .made(1, [])], authentication: 2, shown: 1)
@@ -182,7 +182,7 @@ import Testing
     #expect(pair.actions.isEmpty && pair.nextDeadline == nil)
     pair.configure(0, try .made(2, []))
     pair.run()
-    // It does not know the other one, and is not believed any more.
+    // The peer lacks password 2, and password 1 is no longer accepted.
     #expect(pair.nextDeadline == pair.now.advanced(by: .seconds(10)))
     pair.take(.wait)
     #expect(pair.ends[0].failure != nil)
@@ -191,7 +191,7 @@ import Testing
   @Test func dialledEndThatHasTheNewPasswordTooIsAskedToShowIt() throws {
     var pair = try ReauthenticationPair(
       [.made(2, [1]), .made(1, [2])], authentication: 2, shown: 1)
-    // The connection has it already: nothing is proved.
+    // The connection already uses this password, so no proof is sent.
     pair.configure(1, try .made(2, [1]))
     #expect(pair.actions.isEmpty)
     pair.configure(0, try .made(2, []))
@@ -230,7 +230,7 @@ import Testing
     var pair = try ReauthenticationPair([.made(1, [2]), .made(1, [2])], authentication: 1)
     pair.configure(0, try .made(2, [1]))
     pair.take(.deliver(end: 1))
-    // While the confirmation is under way, password 2 is taken back, and the other end forgets 1.
+    // With the confirmation in flight, end 0 removes password 2 and end 1 removes password 1.
     pair.configure(0, try .made(1, []))
     pair.configure(1, try .made(2, []))
     #expect(pair.ends[0].machine.failsAt == nil)
@@ -241,7 +241,7 @@ import Testing
     #expect(pair.ends[0].failure != nil && pair.ends[1].failure == nil)
   }
 
-  // MARK: Words
+  // MARK: Descriptions
 
   @Test func nothingThatPrintsItShowsSecrets() throws {
     var pair = try Self.pair()

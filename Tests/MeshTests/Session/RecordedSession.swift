@@ -6,14 +6,13 @@ import Testing
 
 @testable import Mesh
 
-/// A recorded session with the throw-away keys that were published with it.
+/// A captured Weave session with its published throwaway keys.
 struct RecordedSession {
-  /// The name of the recording.
   let name: String
   let password: Password?
-  /// Private keys of the end that dialled, B, and of the other one, A.
+  /// The private keys of the dialler (host B) and the acceptor (host A).
   let privateKeys: (client: [UInt8], server: [UInt8])
-  /// The session's key as it was published.
+  /// The published session key.
   let key: SessionKey?
 
   static let plain = RecordedSession(
@@ -46,13 +45,13 @@ struct RecordedSession {
     KeyPair(privateKey: isClient ? privateKeys.client : privateKeys.server)
   }
 
-  /// How one of the two ends began.
+  /// Returns the codec options of one captured end.
   func options(isClient: Bool) -> SessionCodec.Options {
     SessionCodec.Options(
       isOutbound: isClient, password: password, keyPair: keyPair(isClient: isClient))
   }
 
-  /// A nonce of the stream, as the wire's description has it.
+  /// Builds a stream nonce as the wire protocol specifies.
   static func nonce(isFromClient: Bool, _ number: Int) -> [UInt8] {
     var nonce = [UInt8](repeating: 0, count: 24)
     nonce[0] = isFromClient ? 0xC0 : 0x40
@@ -60,7 +59,7 @@ struct RecordedSession {
     return nonce
   }
 
-  /// What is inside the frames of one end, opened without a `SessionCodec`.
+  /// Returns one end's frame bodies, decrypted independently of `SessionCodec`.
   func bodies(isFromClient: Bool) throws -> [[UInt8]] {
     let session = try captured()
     let stream = try #require(

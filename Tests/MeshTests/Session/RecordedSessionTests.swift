@@ -8,7 +8,7 @@ import Testing
 
 @testable import Mesh
 
-/// Sessions of two Weave routers, with a `SessionCodec` in the place of one of them.
+/// Replays captured Weave sessions with a `SessionCodec` replacing one router.
 @Suite struct RecordedSessionTests {
   @Test(arguments: [RecordedSession.plain, .encrypted], [true, false])
   func linkHearsAllThatTheOtherRouterSaid(recorded: RecordedSession, isClient: Bool) throws {
@@ -38,8 +38,7 @@ import Testing
     }
   }
 
-  /// With a router's keys, features and messages, the bytes are the router's own, except that we
-  /// offer version 2 only.
+  /// The only difference is the header, where Weft offers protocol version 2 only.
   @Test(arguments: [RecordedSession.plain, .encrypted], [true, false])
   func linkSaysTheSameBytesAsTheRouter(recorded: RecordedSession, isClient: Bool) throws {
     let session = try recorded.captured()
@@ -70,9 +69,9 @@ import Testing
     }
   }
 
-  // MARK: Protocol 1, which a link refuses but whose keys and boxes are the same
+  // MARK: Protocol 1 (rejected, but with the same keys and encryption)
 
-  /// The features of one end, in clear, and the boxes that follow.
+  /// Splits a protocol 1 stream into its unencrypted features and encrypted messages.
   private static func protocol1(_ stream: [UInt8]) throws -> (FeatureMap, boxes: [[UInt8]]) {
     var decoder = GobDecoder(Array(stream.dropFirst(7)))
     let pairs = try #require(try decoder.next()).map(at: 0)
@@ -100,7 +99,7 @@ import Testing
     #expect(key == recorded.key)
     #expect(boxes.count > 5)
     for (number, box) in boxes.enumerated() {
-      // The features went in clear and were not counted.
+      // The unencrypted features consume no nonce.
       let nonce = RecordedSession.nonce(isFromClient: isFromClient, number)
       let body = try #require(SecretBox.open(box, nonce: nonce, key: key), "message \(number)")
       #expect(body.first.flatMap(MessageTag.init) != nil)

@@ -17,7 +17,7 @@ import Testing
     return SessionCodec(options, features: features)
   }
 
-  /// The bytes of a frame in clear.
+  /// Returns an unencrypted, length-prefixed frame.
   private static func frame(_ body: [UInt8]) -> [UInt8] {
     [0, 0, UInt8(body.count >> 8), UInt8(body.count & 0xFF)] + body
   }

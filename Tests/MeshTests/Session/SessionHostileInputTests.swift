@@ -7,10 +7,10 @@ import Testing
 @testable import Mesh
 
 @Suite struct SessionHostileInputTests {
-  /// Every seed makes so many streams; eight seeds make 100,000.
+  /// Streams per seed; eight seeds give 100,000.
   private static let streamCount = 12_500
 
-  /// What a stranger may send: right beginnings, right frames, and noise.
+  /// Returns a random mix of valid headers, valid frames and garbage.
   private static func stream(_ random: inout SeededGenerator, _ key: [UInt8]?) -> [UInt8] {
     var bytes: [UInt8] = []
     if random.number(below: 20) > 0 { bytes += Array("weave".utf8) + [1, 2] }
@@ -47,7 +47,7 @@ import Testing
     #expect(refusals > Self.streamCount / 8 && refusals < Self.streamCount, "\(random)")
   }
 
-  /// Feeds a stream in pieces; whether it was refused.
+  /// Feeds a stream in random chunks and returns whether it was rejected.
   private static func feed(
     _ bytes: [UInt8], _ session: SessionStream, _ random: inout SeededGenerator
   ) -> Bool {
@@ -64,7 +64,7 @@ import Testing
         #expect(throws: error, "\(random)") { try session.receive(Array(rest)) }
         return true
       }
-      // One frame at most, with its length, and the read.
+      // At most one frame, its length prefix and the current chunk are buffered.
       #expect(session.bufferedCount < 404 + piece.count, "\(random)")
     }
     #expect(bodyCount <= bytes.count, "\(random)")
@@ -93,7 +93,7 @@ import Testing
   }
 
   @Test func bufferMovesAByteABoundedNumberOfTimes() throws {
-    // A frame that comes byte by byte is never moved, and let go of when it is complete.
+    // A frame that arrives byte by byte is never moved, and is freed once consumed.
     var buffer = SessionBuffer()
     var isEarly = false
     for index in 0..<100_000 {

@@ -5,13 +5,12 @@ import TestSupport
 
 @testable import Mesh
 
-/// Two ends of a session with a wire between them that cuts bytes anywhere.
+/// Two ends of a session, connected by a byte stream that splits data at random points.
 struct SessionPair {
-  /// One end, and what the other one told it.
   struct End {
     var session: SessionStream
     var bodies: [[UInt8]] = []
-    /// On its way to this end.
+    /// Bytes in flight to this end.
     var wire: [UInt8] = []
     var error: SessionError?
   }
@@ -28,7 +27,7 @@ struct SessionPair {
     self.dialler.wire = acceptor.start
   }
 
-  /// A pair with these passwords; features are `dialler` and `acceptor`.
+  /// Creates a pair whose feature payloads are the strings "dialler" and "acceptor".
   init(_ passwords: (String?, String?), _ random: SeededGenerator) {
     var random = random
     self.init(
@@ -36,7 +35,7 @@ struct SessionPair {
       .made(isOutbound: false, passwords.1, "acceptor", &random), random)
   }
 
-  /// Carries bytes until none is left or an end has refused.
+  /// Delivers bytes until each end has drained its input or failed.
   mutating func run() {
     while dialler.canTake || acceptor.canTake {
       let isTowardsDialler = acceptor.canTake ? random.next() & 1 == 0 : true
@@ -52,7 +51,7 @@ struct SessionPair {
 extension SessionPair.End {
   var canTake: Bool { !wire.isEmpty && error == nil }
 
-  /// Takes a few bytes, mostly very few; the answer.
+  /// Receives a random, usually small, chunk and returns the reply.
   mutating func take(_ random: inout SeededGenerator) -> [UInt8] {
     let most = [1, 2, 5, 40, 3000][random.number(below: 5)]
     let piece = Array(wire.prefix(1 + random.number(below: most)))
@@ -69,7 +68,7 @@ extension SessionPair.End {
 }
 
 extension SessionStream {
-  /// A session with a drawn key pair.
+  /// Creates a session with a random key pair.
   static func made(
     isOutbound: Bool, _ password: String?, _ features: String, _ random: inout SeededGenerator
   ) -> SessionStream {

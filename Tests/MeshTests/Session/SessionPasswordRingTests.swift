@@ -8,7 +8,7 @@ import Testing
 @testable import Mesh
 
 @Suite struct SessionPasswordRingTests {
-  /// All rings of three passwords.
+  /// Returns every combination of primary and accepted passwords out of three.
   private static func rings() throws -> [PasswordRing] {
     try (UInt8(1)...3).flatMap { primary in
       let rest = (UInt8(1)...3).filter { $0 != primary }
@@ -23,9 +23,9 @@ import Testing
     return SessionStream(options, features: Array((isOutbound ? "dialler" : "acceptor").utf8))
   }
 
-  // MARK: Who understands whom
+  // MARK: Password compatibility
 
-  /// Each end has to accept what the other one uses, and the one that dialled chooses the key.
+  /// The dialler's primary password determines the session key.
   @Test(arguments: UInt64(1)...2)
   func endsUnderstandEachOtherIfEachAcceptsTheOthersPrimaryPassword(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
@@ -50,7 +50,7 @@ import Testing
         random = pair.random
       }
     }
-    // With the same primary password any others do; with different ones each has to name the other.
+    // Equal primary passwords always succeed; different ones must be accepted by both ends.
     #expect(agreements == 3 * 4 * 4 + 6 * 2 * 2)
   }
 
@@ -94,7 +94,7 @@ import Testing
     #expect(pair.dialler.bodies.isEmpty && pair.acceptor.bodies.isEmpty)
   }
 
-  // MARK: What is on the wire
+  // MARK: Wire format
 
   @Test(arguments: [true, false])
   func otherPasswordsDoNotShowInWhatIsSent(isOutbound: Bool) throws {
@@ -136,7 +136,7 @@ import Testing
     #expect(try link.receive(bytes).bodies == recorded.bodies(isFromClient: !isClient))
     #expect((link.sessionKey == recorded.key) == !isClient)
     #expect(link.authentication == (isClient ? Password([1]) : password))
-    // Whatever we dialled with, it is not what the router showed.
+    // The peer's password is tracked independently of the local primary one.
     #expect(link.peerPassword == password)
   }
 
@@ -159,7 +159,7 @@ import Testing
         var later: [UInt8] = []
         change.seal([7], appendingTo: &later)
         later = []
-        // As the second message, whose nonce is right.
+        // Encrypt a second message, so that the nonce matches.
         change.seal([8], appendingTo: &later)
         var copy = receiver
         #expect(copy.open(later[...]) == nil)

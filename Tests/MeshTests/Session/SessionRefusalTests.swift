@@ -14,7 +14,7 @@ import Testing
     return .made(isOutbound: false, password, "us", &random)
   }
 
-  /// What a session says to bytes, at once and byte by byte.
+  /// Returns the error for `bytes`, which must be the same when they arrive whole or one at a time.
   private static func refusal(_ bytes: [UInt8], password: String? = nil) -> SessionError? {
     var whole = session(password)
     var pieces = session(password)
@@ -53,7 +53,7 @@ import Testing
     #expect(pair.dialler.bodies.isEmpty && pair.acceptor.bodies.isEmpty)
   }
 
-  /// The first end that refuses closes the session, so that the other one may not hear enough.
+  /// Only one end may detect the mismatch, because it closes the session first.
   @Test(arguments: fixedSeeds)
   func wrongPasswordIsNoticed(seed: UInt64) {
     var pair = SessionPair(("x", "y"), SeededGenerator(seed: seed))
@@ -99,7 +99,7 @@ import Testing
       #expect(throws: SessionError.tooLong(length: 10 * 1024 * 1024 + 1)) {
         try pair.dialler.session.seal(longest + [7])
       }
-      // The refusal cost no number of the nonces.
+      // The rejected message consumed no nonce.
       let frame = try pair.dialler.session.seal(longest)
       #expect(try pair.acceptor.session.receive(frame).bodies == [longest])
       #expect(pair.acceptor.session.bufferedCount == 0)
@@ -143,7 +143,7 @@ import Testing
     #expect(session.bufferedCount == 0)
   }
 
-  // MARK: Words
+  // MARK: Descriptions
 
   @Test func refusalsSayWhatToDo() {
     let errors: [SessionError] = [

@@ -14,14 +14,14 @@ import Testing
     return SessionStream(options, features: Array("us".utf8))
   }
 
-  // MARK: What is on the wire
+  // MARK: Wire format
 
   @Test func plainSessionBeginsWithHeaderAndFlag() throws {
     var session = Self.session(nil)
     #expect(session.start == Array("weave".utf8) + [2, 2, 0])
     let first = try session.receive(Array("weave".utf8) + [1, 2])
     #expect(first.reply.isEmpty && first.bodies.isEmpty)
-    // Our features go out once the other end's flag is known.
+    // Features are sent once the peer's encryption flag has arrived.
     let second = try session.receive([0])
     #expect(second.reply == [0, 0, 0, 2] + Array("us".utf8))
     let third = try session.receive([0, 0, 0, 3, 7, 8, 9])
@@ -40,7 +40,7 @@ import Testing
     #expect(Self.session([]).start == Self.session(nil).start)
   }
 
-  /// The vectors of another implementation: both private keys and the password are theirs.
+  /// Test vectors from an independent implementation.
   @Test(arguments: [
     (true, ["82da7f9d4aea54fba5948f174c08061e10", "37671e8f67f6dd81ab8856cbbfb17f7322"]),
     (false, ["ebdcfad6a677b6c2868a679b141c76ea1d"]),
@@ -57,7 +57,7 @@ import Testing
       #expect(output == hexadecimal(box))
       #expect(receiver.open(output[...]) == [0])
     }
-    // The same polarity at both ends opens nothing.
+    // Decryption fails if both ends use the same direction.
     var mirror = SessionCipher(key: key, isOutbound: isOutbound)
     #expect(mirror.open(hexadecimal(boxes[0])[...]) == nil)
   }
@@ -101,7 +101,7 @@ import Testing
     let there = try pair.dialler.session.seal([1, 2, 3])
     let back = try pair.acceptor.session.seal([1, 2, 3])
     #expect(there != back && there.count == back.count)
-    // What an end sent itself does not open, whoever sends it back.
+    // A reflected message fails authentication.
     #expect(throws: SessionError.notAuthentic(isFirst: false)) {
       try pair.dialler.session.receive(there)
     }

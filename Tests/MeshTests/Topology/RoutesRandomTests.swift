@@ -6,13 +6,13 @@ import Mesh
 import TestSupport
 import Testing
 
-/// Ways through random topologies, compared with the textbook and followed by floods.
+/// Checks routes in random topologies against a reference implementation and simulated floods.
 struct RoutesRandomTests {
-  /// A thousand topologies, or a hundred thousand with `WEFT_SOAK=1`, in ten parts.
+  /// Topologies in each of the ten test cases.
   private static let countOfAPart =
     ProcessInfo.processInfo.environment["WEFT_SOAK"] == "1" ? 10_000 : 100
 
-  /// Mostly small ones, which have all there is to get wrong; one in a hundred is larger.
+  /// Returns a small topology, which covers the edge cases, or 1 % of the time a larger one.
   private static func randomPicture(_ random: inout SeededGenerator) -> TestTopology {
     let isLarge = random.number(below: 100) == 0
     let count = isLarge ? 13 + random.number(below: 48) : 1 + random.number(below: 12)
@@ -29,7 +29,7 @@ struct RoutesRandomTests {
     }
   }
 
-  /// What is different between `Routes` of any peer and the textbook; nil if nothing is.
+  /// Describes the first mismatch between `Routes` and `TextbookRoutes`, or returns nil.
   private func firstDifference(_ picture: TestTopology) throws -> String? {
     for edges in [Routes.EdgeFilter.all, .established] {
       let textbook = TextbookRoutes(picture.peers, edges: edges)
@@ -72,7 +72,7 @@ struct RoutesRandomTests {
     }
   }
 
-  /// Everybody who received a frame, as often as that happened; ends at `limit`.
+  /// Simulates a flood and returns each receiver once per copy. Stops after `limit` copies.
   private func flood(
     from source: PeerName, _ routes: inout [PeerName: Routes], limit: Int
   ) -> [PeerName] {

@@ -4,7 +4,7 @@ import Inet
 import Mesh
 import Testing
 
-/// Ways that Weave's own code computed.
+/// Route test vectors computed by Weave's code.
 struct RoutesVectorTests {
   /// Five peers: a-b a-c b-d c-d d-e.
   private func picture(establishedBD: Bool = true) -> TestTopology {
@@ -24,7 +24,7 @@ struct RoutesVectorTests {
     String(names.map { Character(UnicodeScalar(UInt8($0.bits + 96))) })
   }
 
-  /// "c->a d->a" as at `own`.
+  /// Formats the unicast routes at `own` as destination and next hop pairs, like "ca da".
   private func unicast(
     _ picture: TestTopology, _ own: Character, _ edges: Routes.EdgeFilter
   ) throws -> String {
@@ -33,7 +33,7 @@ struct RoutesVectorTests {
       .joined(separator: " ")
   }
 
-  /// "a:bc b:d": everybody with whom it passes on what `source` broadcasts.
+  /// Formats each peer's next hops for a broadcast from `source`, like "a:bc b:d".
   private func broadcast(
     _ picture: TestTopology, _ source: Character, _ edges: Routes.EdgeFilter
   ) throws
@@ -127,7 +127,7 @@ struct RoutesVectorTests {
   }
 
   @Test func namesAreOrderedAsNumbersWithoutASign() throws {
-    // Whoever comes first in a level leads to the fourth; the highest bit does not make it early.
+    // The lowest name breaks the tie; a set top bit must not sort as negative.
     let (low, high) = (peer(2), peer(0x8000_0000_0000))
     var picture = TestTopology([peer(1), low, high, peer(9)])
     for middle in [low, high] {

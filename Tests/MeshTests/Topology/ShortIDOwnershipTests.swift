@@ -5,7 +5,7 @@ import Mesh
 import TestSupport
 import Testing
 
-/// Who has which short number, and who has to draw another.
+/// Short ID ownership and collision resolution.
 struct ShortIDOwnershipTests {
   private var random = SeededGenerator(seed: 1)
   private let seven = ShortID(truncating: 7)
@@ -80,7 +80,7 @@ struct ShortIDOwnershipTests {
     }
   }
 
-  /// Peers 1 to `count`, with short numbers from 0 on, connected with `other`.
+  /// Returns peers 1 to `count`, with short IDs from 0, each connected to `other`.
   private func crowd(_ count: UInt64, connectedWith other: PeerName) -> [PeerDescription] {
     (1...count).map {
       described(peer($0), version: 1, shortID: ShortID($0 - 1), connectedWith: [other])
@@ -101,7 +101,7 @@ struct ShortIDOwnershipTests {
     #expect(!topology.merge(TopologyUpdate(peers: crowd), random: &random).isOwnChanged)
     #expect(topology.own.shortID == seven && topology.own.version == 0)
     #expect(topology.owner(of: seven) == peer(8))
-    // We are connected with 1, who is with everybody but 1235, who had number 1234.
+    // Connect to peer 1, which reaches all peers except 1235, the owner of short ID 1234.
     topology.addConnection(to: crowd[0], address: "", isOutbound: true)
     let others = (2...4096).filter { $0 != 1235 }.map { peer($0) }
     let hub = described(peer(1), version: 2, shortID: ShortID(0), connectedWith: others)

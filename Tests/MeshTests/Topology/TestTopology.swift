@@ -4,17 +4,17 @@ import Inet
 import Mesh
 import TestSupport
 
-/// Who lists whom, for tests: the same picture can be looked at from every peer.
+/// A mesh graph from which any peer's `Topology` can be built.
 struct TestTopology {
-  /// By name, everybody's own description.
   var peers: [PeerName: PeerDescription] = [:]
 
-  /// Peers that nobody is connected with.
+  /// Creates unconnected peers.
   init(_ names: some Sequence<PeerName>) {
     for name in names { peers[name] = described(name, version: 1) }
   }
 
-  /// Adds that `source` lists `destination`; whom nobody describes becomes a placeholder.
+  /// Adds a connection advertised only by `source`. An undescribed destination becomes a
+  /// placeholder.
   mutating func list(_ source: PeerName, _ destination: PeerName, established: Bool) {
     peers[source]?.connections.removeAll { $0.peer == destination }
     peers[source]?.connections.append(
@@ -23,13 +23,13 @@ struct TestTopology {
         isEstablished: established))
   }
 
-  /// Adds that both list each other.
+  /// Adds a connection advertised by both ends.
   mutating func connect(_ one: PeerName, _ other: PeerName, established: Bool = true) {
     list(one, other, established: established)
     list(other, one, established: established)
   }
 
-  /// What `name` knows when it has heard of everybody.
+  /// Returns the converged topology as seen by `name`.
   func topology(of name: PeerName) -> Topology {
     var topology = Topology(own: described(name))
     for connection in peers[name]?.connections ?? [] {
@@ -44,8 +44,8 @@ struct TestTopology {
     return topology
   }
 
-  /// Up to `count` peers, with connections of which some have only one end or work at only one,
-  /// and with some that lead to somebody who describes nothing.
+  /// Returns a graph of up to `count` peers, including one-sided and half-established connections
+  /// and placeholder peers.
   static func random(count: Int, _ random: inout SeededGenerator) -> TestTopology {
     let names = Self.names(count: count, &random)
     let described = names.filter { _ in random.number(below: 12) > 0 }
@@ -62,7 +62,7 @@ struct TestTopology {
     return picture
   }
 
-  /// As many names, of which the high, the low or all bits differ.
+  /// Returns distinct names that differ in their high bits, low bits or all bits.
   private static func names(count: Int, _ random: inout SeededGenerator) -> [PeerName] {
     var names: Set<PeerName> = []
     while names.count < count {
@@ -77,7 +77,7 @@ struct TestTopology {
   }
 }
 
-/// A description with nothing in it that tests look at.
+/// Returns a peer description with default values.
 func described(
   _ name: PeerName, uid: UInt64 = 1, version: UInt64 = 0, shortID: ShortID? = nil,
   connectedWith others: [PeerName] = []
@@ -90,5 +90,4 @@ func described(
     })
 }
 
-/// The name with that number.
 func peer(_ bits: UInt64) -> PeerName { PeerName(bits: bits) }

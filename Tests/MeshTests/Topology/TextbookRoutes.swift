@@ -3,10 +3,9 @@
 import Inet
 import Mesh
 
-/// How Weave finds its ways, step by step, with sets and dictionaries and no thought of speed: what
-/// `Routes` is compared with.
+/// A naive implementation of Weave's routing algorithm, used as the reference for `Routes`.
 struct TextbookRoutes {
-  /// What was reached when the widening came to a peer.
+  /// For each peer, the peers already reached when the search visited it.
   typealias ReachedByPeer = [PeerName: Set<PeerName>]
 
   private var neighbours: [PeerName: Set<PeerName>] = [:]
@@ -22,10 +21,8 @@ struct TextbookRoutes {
     }
   }
 
-  /// Widens from a peer to the end.
-  ///
-  /// Stopping at a peer means to look at what was reached when it is taken, so that is noted for
-  /// all of them.
+  /// Runs a full breadth-first search from `start`, recording the reached set at each peer instead
+  /// of stopping there.
   func widen(from start: PeerName) -> (firstHops: [PeerName: PeerName], ReachedByPeer) {
     var firstHops: [PeerName: PeerName] = [:]
     var reached: Set<PeerName> = [start]

@@ -5,12 +5,12 @@ import Mesh
 import TestSupport
 import Testing
 
-/// Updates in any order, repeated and hostile.
+/// Topology convergence under reordered, duplicated and hostile updates.
 struct TopologyConvergenceTests {
   private static let own = peer(0x100)
 
-  /// What a dozen honest peers say in the course of time, some after a restart: no two descriptions
-  /// with the same version and UID differ.
+  /// Returns successive descriptions of 12 honest peers, some of which restart. A peer's version
+  /// and UID determine its description.
   private func history(_ random: inout SeededGenerator) -> [PeerDescription] {
     var history: [PeerDescription] = []
     for name in 1...12 as ClosedRange<UInt64> {
@@ -27,8 +27,7 @@ struct TopologyConvergenceTests {
     return history
   }
 
-  /// A peer that hears all of `history`, in its own order, with repetitions, in updates of any
-  /// size, and tells nobody.
+  /// Returns a topology that has merged `history` shuffled, with duplicates, in random batches.
   private func listener(
     _ history: [PeerDescription], _ random: inout SeededGenerator
   ) throws -> Topology {
@@ -60,7 +59,7 @@ struct TopologyConvergenceTests {
       }
       let complete = first.update(about: nil)
       #expect(first.merge(complete, random: &random).changed == [], "\(random)")
-      // Whoever hears only the result knows as much as who heard how it came about.
+      // Merging only the final state equals merging the whole history.
       var late = try listener(complete.peers.filter { $0.name != Self.own }, &random)
       _ = first.collectGarbage(random: &random)
       _ = late.collectGarbage(random: &random)
@@ -72,7 +71,7 @@ struct TopologyConvergenceTests {
     var random = SeededGenerator(seed: seed)
     let names = (1...10).map(peer)
     var topologies = names.map {
-      // Numbers collide on purpose.
+      // Short IDs collide on purpose.
       Topology(own: described($0, uid: random.next(), shortID: ShortID(random.next() % 4)))
     }
     for index in names.indices {
@@ -81,7 +80,7 @@ struct TopologyConvergenceTests {
           to: described(names[other]), address: "", isOutbound: index < other)
       }
     }
-    // Enough rounds for the last correction of a number to come to the other end of the chain.
+    // Enough rounds for the last short ID change to cross the chain.
     for _ in 0..<60 {
       for index in names.indices.shuffled(using: &random) {
         let update = topologies[index].update(about: nil)
@@ -97,7 +96,7 @@ struct TopologyConvergenceTests {
     #expect(Set(topologies.map(\.own.shortID)).count == names.count, "\(random)")
   }
 
-  /// Anything that fits the types, mostly about few names, versions and numbers.
+  /// Returns a random description, biased towards colliding names, versions and short IDs.
   private func hostilePeer(_ random: inout SeededGenerator) -> PeerDescription {
     func name(_ random: inout SeededGenerator) -> PeerName {
       let kind = random.number(below: 20)
@@ -155,7 +154,7 @@ struct TopologyConvergenceTests {
     }
   }
 
-  /// What holds for every picture.
+  /// Checks the topology's invariants.
   private func expectSound(_ topology: Topology, _ random: SeededGenerator) {
     var owners: [ShortID: PeerName] = [:]
     var connectionCount = 0
@@ -169,17 +168,17 @@ struct TopologyConvergenceTests {
       if let shortID = peer.shortID { owners[shortID] = min(owners[shortID] ?? name, name) }
     }
     #expect(topology.connectionCount == connectionCount, "\(random)")
-    // Our own few may come on top, and everybody's share.
+    // Direct neighbours and per-peer quotas may exceed the limits.
     #expect(topology.peers.count <= 24 + 8, "\(random)")
     #expect(connectionCount <= 60 + 8 + 24 * 2 + 8 * 4, "\(random)")
-    // What others claim is below 8; ours may be anything.
+    // Remote short IDs are below 8; the local one can have any value.
     for number in (0..<8).map({ ShortID(truncating: $0) }) + owners.keys {
       #expect(topology.owner(of: number) == owners[number], "\(random)")
     }
   }
 
   private func expectSoundRoutes(_ topology: Topology, _ random: SeededGenerator) {
-    // Connections with those that there was no room for lead nowhere.
+    // Connections to peers omitted by the limit yield no routes.
     let known = topology.peers.mapValues { peer in
       var peer = peer
       peer.connections.removeAll { topology.peers[$0.peer] == nil }

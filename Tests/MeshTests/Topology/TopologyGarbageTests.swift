@@ -5,11 +5,11 @@ import Mesh
 import TestSupport
 import Testing
 
-/// Who is forgotten.
+/// Garbage collection of unreachable peers.
 struct TopologyGarbageTests {
   private var random = SeededGenerator(seed: 1)
 
-  /// 1 lists 2, 2 lists 3, 3 lists 4 and 1; 8 and 9 list each other, and 8 lists us.
+  /// Returns peer 5's view of the edges 5→1, 1→2, 2→3, 3→1, 3→4, 8↔9 and 8→5.
   private mutating func topology() throws -> Topology {
     var topology = Topology(own: described(peer(5)))
     topology.addConnection(to: described(peer(1)), address: "", isOutbound: true)

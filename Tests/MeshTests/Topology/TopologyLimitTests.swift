@@ -5,7 +5,7 @@ import Mesh
 import TestSupport
 import Testing
 
-/// What is taken when as much is known as is kept, most of it perhaps invented.
+/// Which updates a topology accepts at its size limits, possibly when filled with fake peers.
 struct TopologyLimitTests {
   private let own = described(peer(5), uid: 50, version: 10)
   private var random = SeededGenerator(seed: 1)
@@ -35,10 +35,10 @@ struct TopologyLimitTests {
     let newcomer = described(peer(4), version: 1, connectedWith: [peer(1)])
     let merge = merge([second, newcomer], into: &topology)
     #expect(merge.changed == [peer(1)] && merge.leftOutCount == 1)
-    // Others are to hear of it as it is.
+    // The description is stored unmodified, so that it can be relayed.
     #expect(topology.peers[peer(1)] == second)
     #expect(topology.peers.keys.sorted() == [1, 2, 3, 5].map { peer($0) })
-    // Nothing leads to 3 any more, so that there is room for 4.
+    // Collecting the unreachable peers frees capacity for peer 4.
     #expect(topology.collectGarbage(random: &random).forgotten == [peer(1), peer(2), peer(3)])
     topology.addConnection(to: described(peer(1)), address: "", isOutbound: true)
     #expect(self.merge([second, newcomer], into: &topology).leftOutCount == 0)
@@ -62,7 +62,7 @@ struct TopologyLimitTests {
   @Test mutating func ofManyNewNamesTheNearestAreTakenInTurn() {
     var topology = topology { $0.peerCount = 10 }
     topology.addConnection(to: described(peer(8)), address: "", isOutbound: true)
-    // We know 8, which knows the liar 1 and 7; 7 knows 9 and 10, and 1 a crowd.
+    // Neighbour 8 connects to 1 and 7. Peer 7 lists 9 and 10; peer 1 lists many fake peers.
     let crowd = (100...200).map { peer($0) }
     let update =
       [
@@ -92,7 +92,7 @@ struct TopologyLimitTests {
     let fitting = described(peer(1), version: 1, connectedWith: four)
     #expect(merge([fitting], into: &topology).leftOutCount == 0)
     #expect(topology.connectionCount == 5)
-    // One is a peer's share, three that of somebody we are connected with.
+    // The quota is one connection per peer and three per direct neighbour.
     let wide = described(peer(2), version: 1, connectedWith: [peer(1), peer(3)])
     let merged = merge([wide], into: &topology)
     #expect(merged.changed == [] && merged.leftOutCount == 1)
@@ -101,7 +101,7 @@ struct TopologyLimitTests {
     let neighbour = described(peer(8), version: 1, connectedWith: [peer(1), peer(2), peer(5)])
     #expect(merge([neighbour], into: &topology).changed == [peer(8)])
     #expect(topology.connectionCount == 9)
-    // What makes room is taken, and at once what has room then.
+    // Capacity freed by an update is available within the same merge.
     let less = described(peer(1), version: 2, connectedWith: [])
     topology.removeConnection(with: peer(8))
     let gone = described(peer(8), version: 2)

@@ -5,7 +5,7 @@ import Mesh
 import TestSupport
 import Testing
 
-/// The rules for taking an update, one by one.
+/// The rules for merging a topology update.
 struct TopologyMergeTests {
   private let own = described(peer(5), uid: 50, version: 10)
   private var random = SeededGenerator(seed: 1)
@@ -33,7 +33,7 @@ struct TopologyMergeTests {
 
   @Test(
     arguments: [
-      // version and UID of the update, whether it is taken; known are version 7 and UID 100.
+      // The update's version and UID, and whether it replaces version 7 with UID 100.
       (6, 200, false), (7, 99, false), (7, 100, false), (7, 101, true), (8, 1, true),
     ] as [(UInt64, UInt64, Bool)])
   mutating func knownPeerIsReplacedByWhatIsNewer(version: UInt64, uid: UInt64, isTaken: Bool) throws
@@ -80,7 +80,7 @@ struct TopologyMergeTests {
 
   @Test(
     arguments: [
-      // version of the update, our version afterwards; ours was 10.
+      // The update's version and the resulting local version, initially 10.
       (9, 10), (10, 11), (11, 12), (.max, .max),
     ] as [(UInt64, UInt64)])
   mutating func earlierIncarnationIsOutlived(version: UInt64, expected: UInt64) throws {

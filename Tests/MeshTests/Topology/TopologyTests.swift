@@ -5,7 +5,7 @@ import Mesh
 import TestSupport
 import Testing
 
-/// Our own connections, and what we tell others.
+/// Local connection changes and the topology updates that they produce.
 struct TopologyTests {
   private let own = described(peer(5), uid: 55, shortID: ShortID(7))
 

@@ -9,9 +9,9 @@ import Testing
 @testable import Config
 @testable import TOML
 
-/// Passwords that others may have for a time, and the change from one to another.
+/// `mesh.accepted_password_files` and password rotation by reload.
 @Suite struct AcceptedPasswordTests {
-  /// A folder with a configuration and passwords.
+  /// A temporary directory with a configuration and password files.
   private struct Folder {
     let url: URL
 
@@ -23,7 +23,7 @@ import Testing
         [.posixPermissions: mode], ofItemAtPath: path(name))
     }
 
-    /// Loads a file whose `[mesh]` has our own password from `own` and these accepted.
+    /// Loads a configuration with the given primary and accepted password files.
     func load(
       own: String?, accepted: [String], environment: [String: String] = [:]
     ) throws(ConfigurationErrors) -> Configuration {
@@ -38,7 +38,7 @@ import Testing
         path: path("x.toml"), against: machine, environment: environment)
     }
 
-    /// What is wrong with such a file: the line and the message of each mistake.
+    /// Returns the line, key and message of each error that `load` reports.
     func mistakes(
       own: String?, accepted: [String], environment: [String: String] = [:]
     ) -> [String] {
@@ -54,7 +54,7 @@ import Testing
   }
 
   private func withFolder(_ body: (Folder) throws -> Void) throws {
-    // A short one: messages show no more than the beginning of a long path.
+    // Keep the path short, because messages truncate long paths.
     let number = String(UInt32.random(in: 0 ... .max), radix: 36)
     let url = URL(filePath: "/tmp/weft-\(number)")
     try FileManager.default.createDirectory(at: url, withIntermediateDirectories: true)
@@ -177,7 +177,7 @@ import Testing
         #expect(running == before && running.mesh.password == before.mesh.password)
         #expect(running.mesh.acceptedPasswords == before.mesh.acceptedPasswords)
       }
-      // From a file to the environment is no such change.
+      // Moving the password from a file to the environment needs no restart.
       var running = try directory.load(own: "one", accepted: [])
       let environment = ["WEFT_PASSWORD": "one"]
       let file = try directory.load(own: nil, accepted: [], environment: environment)

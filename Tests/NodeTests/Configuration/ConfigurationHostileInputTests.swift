@@ -6,7 +6,7 @@ import Testing
 @testable import Config
 @testable import TOML
 
-/// Whatever a file holds, reading it ends in a configuration or in errors.
+/// Fuzzes the configuration parser, which must return a configuration or errors for any input.
 @Suite struct ConfigurationHostileInputTests {
   @Test func everyTruncationIsReadOrRefused() {
     let bytes = Array((completeFile + trickyFile).utf8)
@@ -30,7 +30,7 @@ import Testing
       let text = String(decoding: bytes, as: UTF8.self)
       if check(text, "seed \(seed), round \(round)") { accepted += 1 }
     }
-    // Were nearly all refused by the syntax, nothing behind it would have been tried.
+    // Enough inputs must be valid TOML to exercise validation.
     #expect(accepted > rounds / 10, "seed \(seed)")
   }
 }
@@ -39,7 +39,8 @@ import Testing
 private let seedFromEnvironment = ProcessInfo.processInfo.environment["WEFT_SEED"]
   .flatMap { UInt64($0) }
 
-/// Reads `text` and returns whether it is TOML.
+/// Checks that the error messages for `text` are bounded and printable. Returns whether it is valid
+/// TOML.
 @discardableResult
 private func check(_ text: String, _ trace: String) -> Bool {
   let found = mistakes(in: text)
@@ -73,7 +74,7 @@ private let pieces: [[UInt8]] = [
   "9223372036854775808", "true", "vtep", "[[vtep]]\n", "[underlay]\n", "a.b", "\u{FEFF}", "\0",
 ].map { Array($0.utf8) }
 
-/// Valid TOML with everything that is easy to get wrong.
+/// Valid TOML with syntactic edge cases.
 private let trickyFile = """
 
   [tricky]

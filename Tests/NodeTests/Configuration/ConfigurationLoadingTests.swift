@@ -81,7 +81,7 @@ import Testing
   }
 }
 
-/// What is said about a file that cannot be read, without its name; nil if it can.
+/// Returns the load error without its location prefix, or nil if the file loads.
 private func loading(_ path: String, line: Int? = nil, column: Int? = nil) -> String? {
   do throws(ConfigurationErrors) {
     _ = try Configuration.load(path: path)

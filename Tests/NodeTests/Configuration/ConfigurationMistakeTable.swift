@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Files and everything that is said about them, without the file's name.
+/// Configuration texts and their expected errors, without the file name.
 let mistakeTable: [(String, [String])] = [
   ("", []),
   (
@@ -182,7 +182,7 @@ private let faultInterface =
   "accepted: the interface of [underlay], \"weft0\" or \"containers\""
 private let address = "accepted: an address of one host like \"192.0.2.1\" or \"2001:db8::1\""
 
-/// A good file of two lines, and what follows it.
+/// Appends `rest` to a valid two-line configuration.
 private func good(_ rest: String) -> String { "[underlay]\ninterface = \"eth0\"\n\(rest)" }
 
 private func vtep(_ address: String, _ vni: Int) -> String {

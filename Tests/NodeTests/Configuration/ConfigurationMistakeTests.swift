@@ -153,7 +153,7 @@ import Testing
   }
 }
 
-/// A good file in which a key stands.
+/// Returns a valid configuration that sets `key`.
 private func file(having key: ConfigurationKey) -> String {
   if dpdkKeys.contains(key.dottedName) || key.name == "dpdk" { return fileWithDPDK }
   return key.table == "port" || memifKeys.contains(key.dottedName) ? fileWithPorts : completeFile
@@ -168,7 +168,7 @@ private func issues(in text: String) -> [ConfigurationIssue] {
   }
 }
 
-/// A key of the section with another type; only the type counts.
+/// Returns a dummy key of the given type.
 private func anyKey(of table: ConfigurationTable, type: String) -> ConfigurationKey {
   ConfigurationKey(
     table: table.name, name: "any", type: type, fallback: nil, accepted: "",
@@ -176,8 +176,7 @@ private func anyKey(of table: ConfigurationTable, type: String) -> Configuration
 }
 
 extension String {
-  /// The file with the first line of that key's section that sets it set differently, and the
-  /// number of the line.
+  /// Replaces the key's first value in its section. Returns the new text and the line number.
   fileprivate func settingValue(
     of key: ConfigurationKey, to value: String
   ) -> (text: String, line: Int) {
@@ -190,7 +189,6 @@ extension String {
     return (lines.joined(separator: "\n"), index + 1)
   }
 
-  /// The file without the lines that set the key.
   fileprivate func removing(_ key: ConfigurationKey) -> String {
     split(separator: "\n", omittingEmptySubsequences: false)
       .filter { !$0.hasPrefix("\(key.name) = ") }.joined(separator: "\n")

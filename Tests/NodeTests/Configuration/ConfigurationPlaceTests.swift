@@ -8,7 +8,7 @@ import Testing
 @testable import TOML
 
 @Suite struct ConfigurationPlaceTests {
-  /// What a reload reports: each key, and each repeated section as a whole.
+  /// The units in which a reload reports changes: single keys and whole repeated sections.
   private let places: [(name: String, takesEffect: ConfigurationKey.Effect)] =
     ConfigurationTable.all.flatMap { table in
       table.isRepeated
@@ -59,7 +59,7 @@ import Testing
 
   @Test func changedFilesChangeEveryPlace() {
     let names = Set(places.map(\.name))
-    // The tests of ports and of DPDK change the others.
+    // The port and DPDK tests cover the remaining keys.
     #expect(Set(changedFiles.map(\.0) + memifKeys + dpdkKeys + ["port"]) == names)
   }
 
@@ -126,7 +126,7 @@ import Testing
   }
 }
 
-/// For each place a line of the complete file, and another that changes only it.
+/// For each key or repeated section, a substitution in `completeFile` that changes only that.
 private let changedFiles = [
   ("datapath", "datapath = \"segments\"", "datapath = \"automatic\""),
   ("log_level", "log_level = \"trace\"", "log_level = \"error\""),

@@ -30,7 +30,7 @@ import Testing
   }
 
   @Test func defaultsInTheReferenceAreTheOnesThatHold() throws {
-    // Writing a default down must change nothing.
+    // Setting a default explicitly must change nothing.
     let bare = "[underlay]\ninterface = \"eth0\"\n"
     for table in ConfigurationTable.all where !table.isRepeated {
       let section = table.isSwitch ? "[\(table.name)]\n" : ""

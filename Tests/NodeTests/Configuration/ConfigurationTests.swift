@@ -231,8 +231,8 @@ import Testing
   }
 }
 
-/// A good file with every key but those of `fileWithPorts`, none at its default, one vtep with and
-/// one without a port.
+/// A valid configuration with non-default values for all keys except those for ports, memif and
+/// DPDK.
 let completeFile = """
   log_level = "trace"
   datapath = "segments"
@@ -360,7 +360,7 @@ func files(in directory: String, suffix: String) throws -> [String] {
   return names.filter { $0.hasSuffix(suffix) }.sorted().map { "\(path)/\($0)" }
 }
 
-/// What is wrong with `text`, a line for each mistake; empty if nothing is.
+/// Parses a configuration and returns its error messages.
 func mistakes(in text: String, against machine: MachineFacts? = nil) -> [String] {
   do throws(ConfigurationErrors) {
     _ = try Configuration.parse(text: text, file: "x.toml", against: machine)

@@ -7,10 +7,10 @@ import Testing
 @testable import Config
 @testable import TOML
 
-/// The keys that only DPDK has, but for that of `[[port]]`.
+/// The DPDK-only keys, except `port.dpdk`.
 let dpdkKeys = ["underlay.dpdk", "dpdk.huge_pages", "dpdk.memory", "dpdk.zero_copy"]
 
-/// A good file with those keys and that one.
+/// A valid configuration that sets all DPDK keys.
 let fileWithDPDK = """
   [underlay]
   mode = "dpdk"

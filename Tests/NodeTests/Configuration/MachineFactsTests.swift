@@ -43,11 +43,11 @@ import Testing
     #expect(errors?.issues.map(\.description) == expected)
   }
 
-  // MARK: What may come later, and what never will
+  // MARK: Transient and permanent errors
 
   private let interface = "[underlay]\ninterface = \"wan\"\n"
 
-  /// What is said about a file although weftd starts with it; throws what keeps it from that.
+  /// Loads a configuration and returns its warnings. Throws errors that would prevent startup.
   private func remarks(
     _ text: String, on machine: MachineFacts, waits: Bool = true
   ) throws -> [String] {
@@ -140,7 +140,7 @@ import Testing
 
   // MARK: Ports and addresses
 
-  /// The machine with 192.0.2.1 on wan and 198.51.100.1 on eth0, and somebody at a UDP port.
+  /// Returns a machine with 192.0.2.1 on wan, 198.51.100.1 on eth0 and one bound UDP port.
   private func machine(takingUDPAt address: String, port: UInt16) throws -> MachineFacts {
     MachineFacts(
       cores: [0], interfaces: ["eth0", "lo", "wan"],

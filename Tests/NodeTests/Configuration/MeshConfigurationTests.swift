@@ -11,7 +11,7 @@ import Testing
 @testable import Config
 @testable import TOML
 
-/// `[mesh]`; where its secrets come from is `MeshPasswordTests`'.
+/// The `[mesh]` section. `MeshPasswordTests` covers its passwords.
 @Suite struct MeshConfigurationTests {
   private let bare = "[underlay]\ninterface = \"eth0\"\n"
   private let machine = MachineFacts(

@@ -10,7 +10,7 @@ import Testing
 @testable import Config
 @testable import TOML
 
-/// Where the secrets of `[mesh]` come from, and what becomes of other ones.
+/// Reading and validating the mesh password from a file or the environment.
 @Suite struct MeshPasswordTests {
   private let bare = "[underlay]\ninterface = \"eth0\"\n"
   private let machine = MachineFacts(
@@ -65,7 +65,7 @@ import Testing
     #expect(both.value != nil)
   }
 
-  /// What is said of a password in the environment.
+  /// Returns the warnings for a password given in the environment.
   private func remarks(on password: String) throws -> [String] {
     var told: [String] = []
     try withFile(Data((bare + "[mesh]\n").utf8), mode: 0o644) { path in

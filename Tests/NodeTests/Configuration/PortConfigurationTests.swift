@@ -8,10 +8,10 @@ import Testing
 @testable import ControlPlane
 @testable import TOML
 
-/// The keys of `[underlay]` that only the mode memif takes.
+/// The `[underlay]` keys that configure a memif underlay.
 let memifKeys = ["underlay.memif", "underlay.address", "underlay.mac", "underlay.mtu"]
 
-/// A good file with those keys, and with every key of `[[port]]`.
+/// A valid configuration that sets `memifKeys` and all `[[port]]` keys except `dpdk`.
 let fileWithPorts = """
   [underlay]
   mode = "memif"

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// TOML and what it means, as `TOMLParserTests` spells it.
+/// Valid TOML and its expected parse result, formatted as `key@line=value`.
 let validTable: [(String, String)] = [
   ("", ""),
   ("# only a comment", ""),
@@ -46,7 +46,7 @@ let validTable: [(String, String)] = [
   ("\u{FEFF}a = '\u{20AC}'\r\nb = 2\r\n", "a@1='\u{20AC}' b@2=2"),
 ]
 
-/// Texts that are not TOML, with the line and column of what is wrong.
+/// Invalid TOML with the line and column of the expected error.
 let invalidTable: [(String, Int, Int)] = [
   // Sections.
   ("[", 1, 2), ("[]", 1, 2), ("[[", 1, 3), ("[[[a]]]", 1, 3), ("[ [a]]", 1, 3), ("[a]]", 1, 4),

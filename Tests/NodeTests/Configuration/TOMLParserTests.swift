@@ -41,7 +41,7 @@ import Testing
     #expect(error?.message == message)
   }
 
-  /// What web pages and word processors make of `interface = "eth0"`.
+  /// Covers lookalike characters pasted from web pages and word processors.
   @Test(arguments: [
     ("a\u{A0}= 1", 2, blankInstead("no-break space (U+00A0)")),
     ("a =\u{A0}\"eth0\"", 4, blankInstead("no-break space (U+00A0)")),
@@ -100,7 +100,7 @@ private func blankInstead(_ name: String) -> String {
   "\(name) is not allowed here; type a plain space instead"
 }
 
-/// The text as values in the order of their keys, each with its line: `a@1=1`.
+/// Parses TOML and formats it as `key@line=value` entries sorted by key.
 @discardableResult
 private func read(_ text: String) throws -> String {
   var parser = TOMLParser(text)

@@ -3,10 +3,10 @@
 @testable import Config
 @testable import TOML
 
-/// A value that a key must refuse, and what the message has to show of it.
+/// An invalid value for a configuration key.
 struct WrongValue {
   let written: String
-  /// What was found, as the message says it.
+  /// A substring expected in the error message.
   let found: String
 
   init(_ written: String, _ found: String) {
@@ -15,9 +15,7 @@ struct WrongValue {
   }
 }
 
-/// What each key must refuse beyond values of the wrong type; a key without a line here fails.
-///
-/// Below and above the range, empty, with a unit or in quotes, nearly right, and wrong inside.
+/// Invalid values for each key, in addition to `valuesOfWrongType`. Every key needs an entry.
 let wrongValuesByKey: [String: [WrongValue]] = [
   "datapath": words("engine"),
   "log_level": words("info") + [
@@ -261,7 +259,7 @@ let wrongValuesByKey: [String: [WrongValue]] = [
   "fault.corruption": percentages, "fault.truncation": percentages,
 ]
 
-/// One value of each type of TOML, with the types that take it left out.
+/// Returns sample values of each TOML type that `key` does not accept.
 func valuesOfWrongType(for key: ConfigurationKey) -> [WrongValue] {
   let all: [(type: String, values: [WrongValue])] = [
     ("text", [.init("\"\\t\"", "\"\\t\""), .init("''", "\"\""), .init("\"x\"", "\"x\"")]),
@@ -296,7 +294,7 @@ func valuesOfWrongType(for key: ConfigurationKey) -> [WrongValue] {
       [.init("{}", "is a section"), .init("{ a = 1 }", "is a section")]
     ),
   ]
-  // Texts and numbers that a key of their type refuses are in the table above.
+  // `wrongValuesByKey` covers invalid values of the right type.
   let taken =
     switch key.type {
     case "percentage": ["number", "decimal"]
@@ -344,7 +342,8 @@ private let text: [WrongValue] = [
   .init("\"\\u001b[2J\"", "\"\\u{1B}[2J\"")
 ]
 
-/// What a list of texts refuses; `right` is one that it takes, and `wrong` what it says of others.
+/// Returns invalid values for a string list. `right` is a valid element, and `wrong` the message
+/// for an invalid one.
 private func texts(_ right: String, _ wrong: String) -> [WrongValue] {
   [
     .init("\"\(right)\"", "\"\(right)\" is text, not a list"), .init("[1]", "1 is a number"),
