@@ -5,7 +5,7 @@ import Testing
 
 @testable import pktbench
 
-/// The scenarios of control planes, as short as they can be; `Tests/Clients/bench-page` has all.
+/// Minimal runs of the control plane scenarios; `Tests/Clients/bench-page` runs them all.
 extension LiveScenarioTests {
   private func names(
     _ scenario: any Scenario.Type, entries: Int, against: [String]

@@ -14,7 +14,6 @@ private func streamPlan(_ line: String) throws -> ScenarioPlan {
     for: ScenarioOptions<StreamScenario>.parse(words).requested)
 }
 
-/// What the options of `stream` mean.
 @Suite struct StreamOptionTests {
   @Test(arguments: ["", "--offloads off", "--size 600 --against kernel-vxlan"])
   func formerOptionsMeasureTheBareEngine(line: String) throws {

@@ -37,7 +37,7 @@ import Testing
           thread: thread, comm: "weftd\n", schedstat: "\(seconds * 1_000_000_000) 0 1\n"))
     }
     let before = ThreadTimes(entries: [try entry("1", 5), try entry("2", 7)])
-    // One has ended, one is new.
+    // Thread 2 has exited and thread 3 is new.
     let after = ThreadTimes(entries: [try entry("1", 6), try entry("3", 2)])
     #expect(after.seconds(since: before) == 3)
     #expect(before.seconds(since: before) == 0)

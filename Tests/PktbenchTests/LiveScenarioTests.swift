@@ -4,7 +4,7 @@ import Testing
 
 @testable import pktbench
 
-/// The live scenarios with the real kernel, as short as they can be.
+/// Minimal runs of the live scenarios against the real kernel.
 @Suite(.serialized) struct LiveScenarioTests {
   @Test(arguments: [TrafficDirection.encap, .decap, .bridge], [60, 1500])
   func everyFrameIsAccountedFor(way: TrafficDirection, size: Int) throws {
@@ -69,8 +69,8 @@ import Testing
 }
 
 extension LiveScenarioTests {
-  /// Measures, for longer if a side moved nothing or too little, as a worker may have to wait for
-  /// its core on a busy machine.
+  /// Runs a scenario, retrying for longer if too few frames arrive: a busy machine can starve a
+  /// worker.
   func measured(_ scenario: any Scenario.Type, _ plan: ScenarioPlan) throws -> [BenchmarkResult] {
     var plan = plan
     while true {

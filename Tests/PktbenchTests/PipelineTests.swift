@@ -53,7 +53,7 @@ struct PipelineTests {
     var way = try FullPipelineBenchmark(options)
     _ = try way.round(seconds: 0, in: ScenarioRun())
     #expect(try way.lost() == 0)
-    // These arrive and are drawn, but never leave.
+    // These frames are received but never sent.
     try way.pipeline.fill()
     #expect(try way.lost() > 0)
   }
@@ -97,7 +97,7 @@ struct InterruptedProgramTests {
     process.standardOutput = FileHandle.nullDevice
     process.standardInput = FileHandle.nullDevice
     try process.run()
-    // The first line is written when the signals are already being taken.
+    // Signal handling is set up before the first line is written.
     #expect(!errors.fileHandleForReading.availableData.isEmpty)
     kill(process.processIdentifier, number)
     let rest = String(decoding: errors.fileHandleForReading.readDataToEndOfFile(), as: UTF8.self)

@@ -5,9 +5,7 @@ import Testing
 
 @testable import pktbench
 
-// What the tests of this module share: a scenario that measures nothing.
-
-/// Takes every option there is; each size is "measured" as one frame in each nanosecond.
+/// A stub scenario that reports 1 ns per frame for every size.
 enum PretendScenario: Scenario {
   static let description = ScenarioDescription(
     name: "pretend", abstract: "Measures nothing.", method: "No method.",

@@ -4,7 +4,7 @@ import Testing
 
 @testable import pktbench
 
-/// Among the live scenarios, so that none of them runs at the same time on the same cores.
+/// Part of the serialised suite, so that scenarios do not compete for cores.
 extension LiveScenarioTests {
   private func measures(_ count: Int, against: [String]) throws -> [String: BenchmarkResult] {
     let plan = ScenarioPlan(

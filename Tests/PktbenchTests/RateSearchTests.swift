@@ -5,7 +5,7 @@ import Testing
 
 @testable import pktbench
 
-/// Loses what is above its capacity, and a frame in 1,000 from `clean` on.
+/// Simulates a switch that drops load above `capacity`, and 0.1% of frames above the rate `clean`.
 private func trial(
   _ order: RateSearch.TrialRequest, capacity: Double, clean: Double = .infinity
 )
@@ -37,7 +37,7 @@ private func isJustBelow(_ rate: Double?, _ limit: Double) -> Bool {
     }
     #expect(isJustBelow(found.rate(for: .partialDrop), capacity / 0.996))
     #expect(isJustBelow(found.rate(for: .noDrop), capacity * 0.6))
-    // Two halvings by full trials would take 40 s and more.
+    // Two binary searches with full-length trials would take at least 40 s.
     #expect(seconds < 26)
   }
 

@@ -10,7 +10,6 @@ import Testing
 
 @testable import pktbench
 
-/// Captures through the switch, and the frames that must come out.
 @Suite struct ReplayCommandTests {
   private let directory: URL
 
@@ -44,7 +43,7 @@ import Testing
       .vxlan(network: 42, inner: inner)
   }
 
-  /// A file of these frames, at these seconds.
+  /// Writes a pcap file from (timestamp in seconds, frame) pairs.
   private func write(_ frames: [(UInt64, [UInt8])], _ name: String) throws {
     var writer = try PcapWriter(path: path(name))
     for (second, bytes) in frames {

@@ -19,7 +19,6 @@ private func slice(_ frames: Int, _ distances: Double...) -> LoadSample {
   LoadSample(frames: frames, seconds: 1, waiting: 0.5, lost: 0, distances: distances)
 }
 
-/// What the options of ports in shared memory mean, and how their slices are sorted.
 @Suite struct SharedMemoryOptionTests {
   @Test(arguments: [
     ("", ["ovs-dpdk", "testpmd"]), ("--client own", ["testpmd"]), ("--encrypted", ["plain"]),

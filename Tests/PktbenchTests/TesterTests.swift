@@ -7,7 +7,7 @@ import Testing
 
 @testable import pktbench
 
-/// What needs no port; `Tests/Clients/tester` has the rest.
+/// Traffic tester tests that need no port; `Tests/Clients/tester` covers the rest.
 @Suite struct TesterTests {
   @Test func aPortsDropsExplainNoMoreThanIsMissing() {
     var tally = tester_tally()

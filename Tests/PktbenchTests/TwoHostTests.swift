@@ -33,7 +33,7 @@ extension LiveScenarioTests {
     plan.sizes = [size]
     plan.against = ["vxlan", "xdp"]
     let measures = try measured(SleeveScenario.self, plan)
-    // Through the kernel's sockets only streams are sent.
+    // The UDP socket path is measured only with streams.
     let isStream = size == 1428
     #expect(measures.map(\.name) == (isStream ? ["sleeve", "sockets"] : ["sleeve"]))
     #expect(measures.map(\.against) == (isStream ? ["vxlan", "xdp"] : ["vxlan"]))
@@ -96,7 +96,6 @@ extension LiveScenarioTests {
     }
   }
 
-  /// Suites besides secretbox.
   private var suites: [CipherSuite] { CipherSuite.available.filter { $0 != .secretbox } }
 
   private func expectBothSides(of measure: BenchmarkResult, size: Int) {
@@ -139,12 +138,12 @@ extension LiveScenarioTests {
   @Test(arguments: ["stream", "sleeve", "encrypted", "latency", "loss", "idle"])
   func anInterruptionEndsItSoon(name: String) throws {
     let scenario = try #require(Scenarios.all.first { $0.description.name == name })
-    // A trial of a search is short, and not interrupted.
+    // A rate search trial cannot be interrupted, so keep it short.
     var plan = try plan(scenario, seconds: name == "loss" ? 0.5 : 60)
-    // Nor is a generator, so that those that can have a stream have one.
+    // Nor can a generator, so use the size that selects a stream where possible.
     plan.sizes = plan.sizes.suffix(1)
     let interruption = Interruption()
-    // Whatever it reports first, it is then in the middle of something.
+    // Interrupt mid-measurement, shortly after the first progress message.
     let run = ScenarioRun(interruption: interruption) { _ in
       DispatchQueue.global().asyncAfter(deadline: .now() + 0.2) { interruption.request() }
     }
@@ -161,7 +160,7 @@ extension LiveScenarioTests {
   func aSignalEndsTestpmdToo(number: Int32) throws {
     let (process, errors) = try started(
       "encap", "--size", "64", "--against", "testpmd", "--pairs", "101")
-    // The first line is written when testpmd has been started and proven.
+    // The first line is written once testpmd has been started and verified.
     #expect(!errors.fileHandleForReading.availableData.isEmpty)
     let mark = "--file-prefix=pktbench-\(process.processIdentifier)\0"
     #expect(processes(with: mark) == 1)
@@ -190,14 +189,14 @@ extension LiveScenarioTests {
     let manager = FileManager.default
     let left = try manager.contentsOfDirectory(atPath: manager.temporaryDirectory.path)
       .filter { $0.hasPrefix(mark) }
-    // Whoever is killed cannot remove a file.
+    // SIGKILL prevents cleanup.
     #expect(left.count == (number == SIGINT ? 0 : 2))
     for name in left {
       try manager.removeItem(at: manager.temporaryDirectory.appending(path: name))
     }
   }
 
-  /// Starts the program that was built with these tests.
+  /// Launches the `pktbench` binary built with these tests.
   private func started(_ arguments: String...) throws -> (Process, errors: Pipe) {
     let program = try #require(DaemonPair.program("pktbench"))
     let process = Process()
@@ -211,7 +210,7 @@ extension LiveScenarioTests {
     return (process, errors)
   }
 
-  /// Ends a program by a signal, and waits for those that it started.
+  /// Signals the process and expects its children to exit too.
   private func expectNobodyIsLeft(of process: Process, with mark: String, after number: Int32) {
     kill(process.processIdentifier, number)
     process.waitUntilExit()
@@ -222,7 +221,7 @@ extension LiveScenarioTests {
     #expect(processes(with: mark) == 0)
   }
 
-  /// How many programs have this in an argument.
+  /// Counts the processes whose command line contains `mark`.
   private func processes(with mark: String) -> Int {
     let entries = (try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []
     return entries.count { entry in

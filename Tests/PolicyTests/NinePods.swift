@@ -14,12 +14,12 @@ func policies(_ text: String) throws(RequestError) -> [NetworkPolicy] {
   try PolicyFile.read(text.utf8, name: "p.yaml")
 }
 
-/// Three pods in each of three namespaces, and three strangers.
+/// A policy test cluster: three pods in each of three namespaces, and three external addresses.
 struct NinePods {
   static let namespaces: [String: [String: String]] = [
     "default": [:], "y": ["project": "myproject"], "z": ["project": "other", "user": "alice"],
   ]
-  /// `web` is another port at each role, and the client has none of UDP.
+  /// The named port `web` differs by role, and clients have no UDP port.
   static let pods: [Workload] = (0..<9).map { (index: Int) in
     let role = ["db", "frontend", "client"][index % 3]
     var pod = Workload(
@@ -35,9 +35,9 @@ struct NinePods {
 
   private let text: String
   private let specification: Specification
-  /// For each of the addresses.
+  /// Indexed like `addresses`.
   private let filters: [PortFilter]
-  /// The same with the families of all blocks exchanged.
+  /// The filters with the address family of every `ipBlock` swapped.
   private let ipv6Filters: [PortFilter]
   private let wiring: Wiring
 
@@ -62,7 +62,7 @@ struct NinePods {
     ipv6Filters = others + filters.dropFirst(own.count)
   }
 
-  /// Policies that are to mean for IPv6 what these mean for IPv4.
+  /// Rewrites IPv4 policies as their IPv6 equivalents.
   private static func exchangingFamilies(_ text: String) -> String {
     text.replacing(/'::\/0'|\d+\.\d+\.\d+\.\d+\/\d+/) { match in
       guard let block = IPv4Prefix(String(match.output)) else { return "0.0.0.0/0" }
@@ -70,8 +70,8 @@ struct NinePods {
     }
   }
 
-  /// Asks model, compiler and worker about all pairs in both families; returns how many were
-  /// admitted and refused in each.
+  /// Checks that the reference model, compiler and worker agree on all pairs in both families.
+  /// Returns the allowed and denied counts.
   func probe(_ ports: () -> [(PortTransport, UInt16)]) throws -> SIMD2<Int> {
     var counts = SIMD2<Int>()
     let ingress = Self.addresses.map { specification.rules(of: $0, "Ingress") }

@@ -138,14 +138,14 @@ import Testing
     #expect(error?.description.contains(limit) == true)
   }
 
-  /// In a time that grows with the square of the length, this would take hours.
+  /// A quadratic parser would take hours.
   @Test func longTextIsRead() throws {
     let note = String(repeating: "x", count: 1_500_000)
     let text = "spec: {}\nmetadata:\n  name: p\n  annotations: {note: \"\(note)\"}"
     #expect(try policies(text).count == 1)
   }
 
-  /// None of these is YAML to libyaml, or not the same.
+  /// libyaml alone would reject or misread each of these.
   @Test(arguments: [
     "metadata: {name: a}\nspec: {podSelector:{}, ingress:[], egress:}\n...\n$B",
     #"{"metadata": {"name": "a", "annotations": {"x": "\ud83d\ude00"}}, $S}$B"#,

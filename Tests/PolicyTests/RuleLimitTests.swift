@@ -6,9 +6,8 @@ import PolicyRules
 import Routing
 import Testing
 
-/// What is left out when rules find no room.
 @Suite struct RuleLimitTests {
-  /// Policies for everybody, with so many rules of two entries each.
+  /// Creates policies that select all pods, with the given numbers of two-entry rules.
   private func compiler(_ counts: [String: Int], _ limits: RuleLimits) throws -> PolicyCompiler {
     let texts = counts.map { name, count in
       let rules = (1...count).map { "{ports: [{port: \($0)}]}" }.joined(separator: ",")

@@ -4,9 +4,10 @@ import Inet
 import Policy
 import Reports
 
-/// The text of the specification, asked one connection at a time.
+/// A reference implementation of Kubernetes network policies that evaluates one connection at a
+/// time.
 ///
-/// It reads untyped JSON, and knows neither `NetworkPolicy` nor anything of the compiler.
+/// Reads untyped JSON, to stay independent of `NetworkPolicy` and the compiler.
 struct Specification {
   private let policies: [JSONValue]
   private let pods: [IPv4Address: Workload]
@@ -26,7 +27,7 @@ struct Specification {
     self.pods = Dictionary(uniqueKeysWithValues: pods.map { ($0.addresses[0], $0) })
   }
 
-  /// The rules of ingress or egress that are about an address; nil if it is not isolated.
+  /// Returns the ingress or egress rules for an address, or nil if it is not isolated.
   func rules(of own: IPv4Address, _ type: String) -> [Rule]? {
     let (rules, peers) = type == "Ingress" ? ("ingress", "from") : ("egress", "to")
     guard let subject = pods[own] else { return nil }

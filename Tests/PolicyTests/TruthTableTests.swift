@@ -69,7 +69,7 @@ let firstExample: String = """
 
   @Test func firstExampleAdmitsWhatItsTextSays() throws {
     let cluster = try NinePods(firstExample, on: wiring)
-    // Of the 22 pairs with db, 6 clients and 8 servers have one port each.
+    // Of the 22 pairs with db, 6 clients and 8 servers are allowed on one port each.
     #expect(try cluster.probe { both(6379, 5978) }[1] == 22 * 4 - 6 - 8)
   }
 
@@ -116,7 +116,6 @@ let firstExample: String = """
   }
 }
 
-/// Writes random policies.
 private final class Author {
   private var random: SeededGenerator
 

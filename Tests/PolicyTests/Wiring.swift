@@ -9,14 +9,13 @@ import Routing
 import TestSupport
 import Testing
 
-/// A worker with each of the nine pods at a port, and the strangers behind another host.
+/// An in-memory switch with a port for each pod and the external addresses behind a remote host.
 final class Wiring {
   private let bridge: MemorySwitch
-  /// Another one for each probe, so that each is a new connection.
+  /// Incremented so that each probe is a new connection.
   private var clientPort: UInt16 = 10_000
-  /// Whether it sends IPv6.
   private let isIPv6: Bool
-  /// The same for IPv6.
+  /// The IPv6 counterpart.
   let other: Wiring?
 
   init(isIPv6: Bool = false) throws {
@@ -37,7 +36,7 @@ final class Wiring {
     #expect(isDone)
   }
 
-  /// Whether a first frame arrives; its answer then has to as well.
+  /// Returns whether a connection's first frame arrives. If so, expects the reply to arrive too.
   func connects(
     _ client: Int, _ server: Int, _ transport: PortTransport, _ port: UInt16
   ) throws -> Bool {

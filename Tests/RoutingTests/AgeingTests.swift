@@ -4,7 +4,6 @@ import Forwarding
 import Routing
 import Testing
 
-/// When stations are forgotten.
 struct AgeingTests {
   @Test func stationIsForgottenAtExactlyTheLimit() throws {
     let memory = try roomySnapshotMemory()

@@ -7,7 +7,7 @@ import Tables
 import TestSupport
 import Testing
 
-/// Endpoints that go, and whoever gets their index afterwards.
+/// Endpoint removal and index reuse.
 struct EndpointRemovalTests {
   private static let network = VirtualNetwork(bits: 7)
 
@@ -127,7 +127,7 @@ struct EndpointRemovalTests {
       model.learn(round, at: port(2 + round / 10 % 2))
       _ = model.commit()
     }
-    // Flood lists may take the pages that are kept back from stations.
+    // Flood lists may use the reserved pages that MAC entries cannot.
     for round in 0..<50 {
       model.addPort(PortIndex(20), receivesFloods: round % 2 == 0)
       _ = model.commit()

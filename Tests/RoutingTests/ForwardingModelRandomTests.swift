@@ -7,7 +7,7 @@ import Tables
 import TestSupport
 import Testing
 
-/// The same stations in a dictionary: what the model must agree with.
+/// A dictionary-based reference MAC table.
 private struct Mirror {
   struct Station {
     var location: Location
@@ -61,7 +61,6 @@ private struct Mirror {
   }
 }
 
-/// Random operations on model and mirror side by side.
 struct ForwardingModelRandomTests {
   private static let numbers = 400
 
@@ -118,7 +117,7 @@ struct ForwardingModelRandomTests {
     }
   }
 
-  /// Leaves marks as a worker would: under entries of the newest snapshot.
+  /// Marks random entries of the latest snapshot as seen, as a worker would.
   private func mark(
     _ mirror: inout Mirror, _ snapshot: ForwardingSnapshot, _ reader: borrowing SnapshotReader,
     _ generator: inout SeededGenerator

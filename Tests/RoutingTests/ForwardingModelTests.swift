@@ -7,7 +7,6 @@ import Tables
 import Testing
 import TestSupport
 
-/// Stations as they come and go one by one.
 struct ForwardingModelTests {
   @Test func newModelPublishesAnEmptySnapshot() throws {
     let memory = try roomySnapshotMemory()

@@ -22,7 +22,8 @@ import Testing
       replicas: replicas.map { .init(socket($0), mac: MACAddress(bits: 2)) })
   }
 
-  /// What a worker finds under a key: nothing, a mark, or a frontend with the start of its table.
+  /// Looks up a key as a worker does. Returns nothing, a marker, or a frontend with the start of
+  /// its hash table.
   private func found(_ key: UInt64, in image: FrontendTableBuilder) -> [UInt64] {
     let mask = image.slots.count / 2 - 1
     guard mask > 0 else { return [] }

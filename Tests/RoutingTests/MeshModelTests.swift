@@ -8,13 +8,11 @@ import TestSupport
 import Testing
 import Wire
 
-/// Peers of the mesh in the model and in its snapshots.
 struct MeshModelTests {
   private let memory: SnapshotMemory
 
   init() throws { memory = try roomySnapshotMemory() }
 
-  /// The snapshot as worker 0 gets it.
   private func refresh() -> ForwardingSnapshot {
     SnapshotReader(memory: memory, worker: 0).refresh()
   }
@@ -199,7 +197,6 @@ struct MeshModelTests {
   }
 }
 
-/// The way to a test's peer.
 func path(to number: Int) -> EndpointPath {
   EndpointPath(
     sourceMAC: MACAddress(bits: 0x02_00_00_00_AA_01),
@@ -209,7 +206,6 @@ func path(to number: Int) -> EndpointPath {
     network: VirtualNetwork(bits: 99), innerLengthMax: 1464)
 }
 
-/// Publishes everything.
 func publish(
   _ model: inout ForwardingModel, sourceLocation: SourceLocation = #_sourceLocation
 ) {
@@ -226,7 +222,7 @@ extension ForwardingModel {
 }
 
 extension ForwardingSnapshot {
-  /// Whom floods from the peer with this short number are passed on to; nil if there is none.
+  /// Returns the endpoints to which a peer's floods are relayed, or nil for an unknown short ID.
   func list(_ shortID: Int) -> [UInt16]? {
     guard let entry = peer(ShortID(truncating: UInt32(shortID))) else { return nil }
     let relays = relays

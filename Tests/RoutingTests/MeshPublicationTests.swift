@@ -8,12 +8,12 @@ import TestSupport
 import Testing
 import Wire
 
-/// All of a mesh changes at once, or not yet.
+/// Mesh changes are published atomically.
 struct MeshPublicationTests {
   private static let count = 200
 
-  /// In state *s* peer *p* has the number 1 + (p + s) mod 200, the next hop s, and the list of
-  /// those *l* with l mod 7 = s mod 7.
+  /// In state s, peer p has short ID 1 + (p + s) mod 200 and next hop s mod 50, and relays to the
+  /// peers l with l mod 7 = s mod 7.
   private func set(_ state: Int, _ peers: [EndpointIndex], in model: inout ForwardingModel) {
     let list = peers.indices.filter { $0 % 7 == state % 7 }.map { peers[$0] }
     for (number, peer) in peers.enumerated() {
@@ -23,7 +23,7 @@ struct MeshPublicationTests {
     }
   }
 
-  /// What does not belong to one state.
+  /// Counts the peers that are inconsistent with the first peer's state.
   private func problemCount(_ peers: [EndpointIndex], _ snapshot: ForwardingSnapshot) -> Int {
     let first = snapshot.endpoints[Int(peers[0].number)].template
     let state = Int(first.network.destination.number) - 1
@@ -79,7 +79,7 @@ struct MeshPublicationTests {
     #expect(model.generation == generation)
   }
 
-  /// While a worker holds pages back, snapshots show the state before or the state after.
+  /// While a worker pins pages, each snapshot shows either the old or the new state.
   @Test(arguments: [58, 62, 66, 70])
   func shortMemoryShowsNoMixture(pageCount: Int) throws {
     let memory = try SnapshotMemory(pageCount: pageCount, entryCountMax: 1000)
@@ -115,7 +115,7 @@ struct MeshPublicationTests {
     let memory = try SnapshotMemory(pageCount: 1024, entryCountMax: 100)
     var model = try model(memory)
     model.setMesh(shortID: ShortID(0), port: 6784)
-    // A hub: floods of each go on to all the others.
+    // A hub relays each peer's floods to all other peers.
     var peers: [EndpointIndex] = []
     for _ in 0..<600 { peers.append(try model.addedPeer()) }
     for (number, peer) in peers.enumerated() {

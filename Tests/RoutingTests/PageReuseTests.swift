@@ -7,7 +7,7 @@ import Tables
 import TestSupport
 import Testing
 
-/// The snapshot's pages: bounded, reused when nobody reads them, and not before.
+/// Snapshot pages are bounded and reused only after all readers have released them.
 struct PageReuseTests {
   @Test(arguments: [true, false])
   func tenThousandCommitsStayWithinAFewPages(readerIsOnline: Bool) throws {
@@ -144,7 +144,7 @@ struct PageReuseTests {
       _ = model.commit()
     }
     #expect(model.counts.refused > 0)
-    // Flood lists may take the pages that are kept back from stations.
+    // Flood lists may use the reserved pages that MAC entries cannot.
     for round in 0..<50 {
       model.addPort(PortIndex(20), receivesFloods: round % 2 == 0)
       _ = model.commit()

@@ -8,7 +8,6 @@ import TestSupport
 import Testing
 import Wire
 
-/// What comes and goes with ports, and how endpoints are reached.
 struct PortsAndEndpointsTests {
   private let path = EndpointPath(
     sourceMAC: MACAddress(bits: 0x02_00_00_00_AA_01),

@@ -6,7 +6,7 @@ import Routing
 import Tables
 import TestSupport
 
-/// Room for tests: 1024 pages and as many entries as the default limits ask for.
+/// Snapshot memory large enough for the default limits.
 func roomySnapshotMemory() throws -> SnapshotMemory {
   try SnapshotMemory(pageCount: 1024, entryCountMax: 131_072)
 }
@@ -28,42 +28,34 @@ func model(
 }
 
 extension ForwardingModel {
-  /// Adds a port that receives floods.
   mutating func addPort(port number: Int) {
     addPort(PortIndex(UInt16(number)), receivesFloods: true)
   }
 
-  /// Learns a station by its number.
   mutating func learn(_ station: Int, at location: Location, _ nowSeconds: UInt64 = 0) {
     learn(MACLearnEvent(mac: stationMAC(station).bits, location: location), nowSeconds: nowSeconds)
   }
 }
 
-/// The address of a test's station.
 func stationMAC(_ number: Int) -> MACAddress {
   MACAddress(bits: 0x02_00_00_00_00_00 + UInt64(number))
 }
 
-/// The location behind a port.
 func port(_ number: Int) -> Location { Location(PortIndex(UInt16(number))) }
 
-/// The location behind an endpoint.
 func endpoint(_ number: Int) -> Location { Location(EndpointIndex(UInt16(number))) }
 
 extension ForwardingSnapshot {
-  /// What the snapshot says of a test's station.
   func station(_ number: Int) -> MACTableEntry? {
     let value = stations.value(for: SnapshotKey.station(stationMAC(number)))
     return value == PagedTableReader.missing ? nil : MACTableEntry(value: value)
   }
 
-  /// The endpoint that sends from `address` with `network`.
   func source(_ address: UnderlayAddress, _ network: VirtualNetwork) -> EndpointIndex? {
     let value = sources.value(for: SnapshotKey.source(address, network, seed: sources.seed))
     return value == PagedTableReader.missing ? nil : EndpointIndex(UInt16(value))
   }
 
-  /// The ports and endpoints that a flood goes to.
   var flood: (ports: [UInt16], endpoints: [UInt16]) {
     let ports = floodPorts
     let endpoints = floodEndpoints

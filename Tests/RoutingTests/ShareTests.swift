@@ -6,7 +6,7 @@ import Testing
 
 @testable import Routing
 
-/// What one port, policy or service may take of the tables.
+/// Table quotas per port, policy and service.
 @Suite struct ShareTests {
   private let refusal = RuleGroup.groups(of: [FilterRule("rest", admits: false)])
   private let large = RuleGroup.groups(

@@ -2,7 +2,7 @@
 
 @testable import Sealing
 
-/// Packets in one memory, to be sealed or opened together.
+/// A batch of packets in one buffer, for encryption or decryption.
 struct BatchFixture {
   private(set) var memory: [UInt8] = []
   private(set) var rows: [CryptoBatch.Packet] = []
@@ -12,7 +12,7 @@ struct BatchFixture {
     _ packet: [UInt8], key: UInt16, formerKey: UInt16 = FrameKeys.none,
     isFragmentable: Bool = false
   ) {
-    // Something between them, so that they begin anywhere.
+    // A padding byte varies the alignment.
     memory.append(0xDD)
     var row = CryptoBatch.Packet(
       offset: UInt32(memory.count), length: UInt32(packet.count), key: key)
@@ -38,7 +38,6 @@ struct BatchFixture {
     outcomes = (0..<batch.count).map { batch.outcome(of: $0) }
   }
 
-  /// What a packet is now.
   func packet(_ row: Int) -> [UInt8] {
     let start = Int(rows[row].offset)
     return Array(memory[start..<start + Int(rows[row].length)])

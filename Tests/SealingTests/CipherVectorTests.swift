@@ -7,7 +7,7 @@ import Testing
 
 @testable import Sealing
 
-/// Known texts and tags, and those of another implementation.
+/// Known-answer tests and comparisons with libsodium.
 @Suite struct CipherVectorTests {
   private struct Vector {
     var cipher: RawCipher
@@ -52,7 +52,7 @@ import Testing
     ).check()
   }
 
-  /// The texts for AES-256 in the proposal of Galois/Counter mode, test cases 13 to 16.
+  /// AES-256 test cases 13 to 16 of the GCM specification.
   @Test(arguments: [false, true])
   func textsOfTheProposalAreSealedByAES(isPortable: Bool) throws {
     try #require(isPortable ? cciphers_portable_has_aes() : CipherSuite.aes256gcm.isAvailable)
@@ -91,7 +91,7 @@ import Testing
     ).check()
   }
 
-  /// What Weave Net's own code derives for what peer 02:00:00:00:00:0a receives by ESP.
+  /// The inbound ESP key that Weave Net derives for peer 02:00:00:00:00:0a.
   @Test func keyForESPIsThatOfTheVector() throws {
     let key = PacketKind.aesESP.key(isEncrypting: true, session: try sessionKey())
     #expect(
@@ -100,8 +100,7 @@ import Testing
     #expect(key.salt == SecretBytes(bytes("d49e8e08")))
   }
 
-  /// What processors without AES get and what the others do open each other's texts, whatever the
-  /// lengths.
+  /// The portable and optimised implementations interoperate at all lengths.
   @Test func chaCha20IsTheSameWithAESAndWithout() {
     var generator = SeededGenerator(seed: 2)
     for length in Array(0...1100) + [1400, 1499, 4096, 9000, 65_477] {
@@ -117,7 +116,7 @@ import Testing
     }
   }
 
-  /// Every length, for which a cipher may take another way, against libsodium's one-shot calls.
+  /// Compares with libsodium's one-shot API at lengths that may take different code paths.
   @Test(arguments: PacketKind.allCases)
   func everyLengthIsSealedAsByAnotherImplementation(kind: PacketKind) throws {
     var generator = SeededGenerator(seed: 1)

@@ -5,9 +5,9 @@ import Testing
 
 @testable import Sealing
 
-/// Packets together, against the same packets one by one.
+/// Compares batch processing with per-packet processing.
 @Suite struct CryptoBatchTests {
-  // MARK: Rows
+  // MARK: Grouping
 
   @Test(arguments: fixedSeeds)
   func everyRowIsInOneGroupWithItsMark(seed: UInt64) {
@@ -148,7 +148,7 @@ private struct Mixture {
     }
   }
 
-  /// A key to seal with, mostly.
+  /// Picks an encryption key, occasionally an invalid one.
   func sender(_ generator: inout SeededGenerator) -> (PacketKind, UInt16) {
     let end = ends[generator.number(below: ends.count)]
     switch generator.number(below: 20) {
@@ -158,13 +158,13 @@ private struct Mixture {
     }
   }
 
-  /// A key to open with, mostly.
+  /// Picks a decryption key, occasionally none.
   func opening(_ generator: inout SeededGenerator) -> UInt16 {
     generator.number(below: 4) == 0
       ? FrameKeys.none : ends[generator.number(below: ends.count)].opening
   }
 
-  /// A packet, new or not, as it was or not.
+  /// Returns a packet that may be replayed, corrupted or paired with the wrong key.
   func arrival(
     _ sent: inout [(packet: [UInt8], key: UInt16)], _ generator: inout SeededGenerator
   ) -> (packet: [UInt8], key: UInt16) {
@@ -190,7 +190,7 @@ private struct Mixture {
       #expect(
         keys.counts(of: end.opening) == other.keys.counts(of: end.opening), comment,
         sourceLocation: location)
-      // The sender of what is opened is of one of them only.
+      // In decryption tests only one of the two tables encrypts.
       let sealed = [self, other].map { $0.keys.counts(of: end.sealing) }
       #expect(sealed[0] == sealed[1] || sealed[1] == KeyCounts(), comment, sourceLocation: location)
     }

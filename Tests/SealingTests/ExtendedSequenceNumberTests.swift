@@ -5,16 +5,16 @@ import Testing
 
 @testable import Sealing
 
-/// The half of ESP's numbers that is not sent.
+/// Recovery of the untransmitted high 32 bits of ESP sequence numbers.
 @Suite struct ExtendedSequenceNumberTests {
   private static let border: UInt64 = 1 << 32
 
   // MARK: Without packets
 
-  /// How far behind the newest a number is found.
+  /// The maximum distance behind the newest number at which recovery works.
   private static let reach: UInt64 = (1 << 30) - 1
 
-  /// Newest numbers around every place where the derivation takes another way.
+  /// Values around each boundary case of the algorithm.
   private static let newest: [UInt64] = [0, 1, 5, 7].flatMap { high in
     [0, 1, 2, reach - 1, reach, reach + 1, 1 << 31, border - reach, border - 2, border - 1]
       .map { high * border + $0 }
@@ -43,7 +43,7 @@ import Testing
       let number = ExtendedSequenceNumber.full(low: low, newest: newest)
       #expect(UInt32(truncatingIfNeeded: number) == low, "\(newest) \(generator)")
       let isNear = number + Self.reach >= newest && number < newest + Self.border
-      // Below the first border nothing is before it.
+      // There is no earlier epoch before the first wraparound.
       #expect(isNear || number < 2 * Self.border && newest < Self.border, "\(newest) \(generator)")
     }
   }
@@ -67,7 +67,7 @@ import Testing
   func latePacketsComeBackOverTheBorder(kind: PacketKind) throws {
     let first = 3 * Self.border - 8000
     let ends = try PacketEnds(kind, firstNumbers: .init(unfragmentable: first))
-    // The receiver has to be near it, as it would be after all that came before.
+    // Advance the receiver's window, as earlier traffic would have.
     for number in stride(from: Self.border / 2, to: first, by: Int(Self.border / 2)) {
       #expect(try ends.open(ends.seal([0], number: number)).outcome == .done)
     }
@@ -85,11 +85,11 @@ import Testing
   func packetOfAnotherHalfIsNotAuthentic(kind: PacketKind) throws {
     let ends = try PacketEnds(kind)
     let packet = try ends.seal([1, 2, 3], number: Self.border + 7)
-    // Nothing has come: the number is taken for 7.
+    // With nothing received yet, the sequence number is inferred as 7.
     #expect(ends.open(packet).outcome == .notAuthentic)
     #expect(try ends.open(ends.seal([1], number: Self.border - 7)).outcome == .done)
     #expect(ends.open(packet).outcome == .done)
-    // The half that is not sent is part of what is authenticated.
+    // The untransmitted high bits are authenticated.
     #expect(try ends.open(ends.seal([1], number: 3 * Self.border + 9)).outcome == .notAuthentic)
     #expect(try ends.open(ends.seal([1], number: 9)).outcome == .notAuthentic)
   }
@@ -101,7 +101,7 @@ import Testing
     #expect(try ends.open(#require(ends.seal([1]))).outcome == .done)
   }
 
-  /// RFC 4106 leaves the IV to the sender, as long as it has each once.
+  /// RFC 4106 lets the sender choose any unique IV.
   @Test(arguments: PacketKind.esp, fixedSeeds)
   func anyVectorOfTheSenderIsTaken(kind: PacketKind, seed: UInt64) throws {
     var generator = SeededGenerator(seed: seed)

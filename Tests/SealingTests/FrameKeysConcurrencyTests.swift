@@ -7,19 +7,17 @@ import Testing
 
 @testable import Sealing
 
-/// Numbers that several threads add to, under a lock that the thread sanitizer knows.
+/// A shared array, protected by a lock that Thread Sanitizer recognises.
 private final class Numbers: @unchecked Sendable {
   private let lock = NSLock()
   private var numbers: [UInt64] = []
 
-  /// All that were added.
   var all: [UInt64] { lock.withLock { numbers } }
 
-  /// Adds some.
   func add(_ some: [UInt64]) { lock.withLock { numbers += some } }
 }
 
-/// Several threads and one key.
+/// Concurrent use of one key.
 @Suite(.serialized) struct FrameKeysConcurrencyTests {
   private static let threadCount = 4
   private static let count = 50_000
@@ -38,7 +36,7 @@ private final class Numbers: @unchecked Sendable {
     group.wait()
   }
 
-  /// Each thread goes through all packets in an order of its own, not far from the numbers'.
+  /// Each thread decrypts all packets, slightly reordered.
   @Test(arguments: kinds)
   func everyPacketIsOpenedByOneThread(kind: PacketKind) throws {
     let ends = try PacketEnds(kind)
@@ -66,7 +64,7 @@ private final class Numbers: @unchecked Sendable {
       }
     }
     #expect(others.value == 0)
-    // A thread that the machine holds up may find numbers too old, but then others opened them.
+    // A delayed thread may find packets too old, but another thread has then decrypted them.
     #expect(opened.allSatisfy { $0.value == 1 })
     let counts = ends.keys.counts(of: ends.opening)
     #expect(counts.opened == Self.count)
@@ -109,7 +107,7 @@ private final class Numbers: @unchecked Sendable {
     #expect(ends.keys.counts(of: ends.sealing).sealed == expected)
   }
 
-  /// Keys come and go while others are used, as the control plane has them do.
+  /// Adds and removes keys while others are in use, as the control plane does.
   @Test func keysComeAndGoBesideOthers() throws {
     let ends = try PacketEnds(.aesESP)
     let failures = AtomicCount()
@@ -131,7 +129,6 @@ private final class Numbers: @unchecked Sendable {
   }
 }
 
-/// A number that threads raise together.
 private final class AtomicCount: Sendable {
   private let count = Atomic(0)
 

@@ -104,7 +104,7 @@ import Testing
     }
   }
 
-  // MARK: What is no packet, and no key
+  // MARK: Invalid packets and keys
 
   @Test(arguments: PacketKind.allCases)
   func tooShortPacketsAreNotSealed(kind: PacketKind) throws {
@@ -161,7 +161,7 @@ import Testing
     #expect(ends.open(packet).outcome == .done)
   }
 
-  // MARK: Life
+  // MARK: Key lifecycle
 
   @Test func tableHasRoomForItsCapacityAndSlotsAreUsedAgain() throws {
     let keys = FrameKeys()

@@ -6,10 +6,10 @@ import Testing
 
 @testable import Sealing
 
-/// Very many packets that were changed on the way: only those of the sender are opened, and each of
-/// them once.
+/// Fuzzes decryption: only authentic packets are accepted, each once.
 ///
-/// `WEFT_HOSTILE_DATAGRAMS` says how many, with `WEFT_SOAK=1` a million; `make soak` asks for ten.
+/// `WEFT_HOSTILE_DATAGRAMS` sets the count: a million with `WEFT_SOAK=1`, ten million in `make
+/// soak`.
 @Suite struct HostilePacketTests {
   private static let environment = ProcessInfo.processInfo.environment
 
@@ -27,11 +27,11 @@ import Testing
   }
 }
 
-/// A sender, a receiver, and somebody between them.
+/// Passes randomly mutated packets from a sender to a receiver.
 private struct PacketFlood {
   private let ends: PacketEnds
   private var generator: SeededGenerator
-  /// What the sender sealed last, and whether it was opened.
+  /// The most recent authentic packets.
   private var genuine: [(packet: [UInt8], text: [UInt8], wasOpened: Bool)] = []
   private var oldest = 0
   private(set) var openedCount: UInt64 = 0
@@ -65,7 +65,7 @@ private struct PacketFlood {
     var changed = genuine[generator.number(below: genuine.count)].packet
     change(&changed)
     let (outcome, after) = ends.open(changed)
-    // The name is not authenticated by secretbox.
+    // Secretbox does not authenticate the peer name.
     let free = ends.kind == .secretbox ? 6 : 0
     let found = genuine.firstIndex { $0.packet.dropFirst(free) == changed.dropFirst(free) }
     switch outcome {

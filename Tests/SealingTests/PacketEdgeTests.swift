@@ -5,15 +5,15 @@ import Testing
 
 @testable import Sealing
 
-/// What may be wrong with a packet, for each suite and layout.
+/// Corrupted, replayed and wrongly keyed packets, for each suite and layout.
 @Suite struct PacketEdgeTests {
-  // MARK: Changed on the way
+  // MARK: Tampering
 
-  /// Bits whose change leads to another key, or to none.
+  /// Whether the bit is part of the key ID.
   private func areOfIdentifier(_ bit: Int, _ kind: PacketKind) -> Bool {
     switch kind {
     case .secretbox: false
-    // Bits 56 to 62 of the number.
+    // Bits 56 to 62 of the sequence number.
     case .aesSleeve, .chachaSleeve: bit / 8 == 6 && bit % 8 != 7
     case .aesESP, .chachaESP: bit < 32
     }
@@ -26,7 +26,7 @@ import Testing
     let packet = try #require(ends.seal(text))
     var changedCount: UInt64 = 0
     for bit in 0..<packet.count * 8 {
-      // Secretbox does not authenticate the name.
+      // Secretbox does not authenticate the peer name.
       if kind == .secretbox, bit < 48 { continue }
       var changed = packet
       changed[bit / 8] ^= 1 << UInt8(bit % 8)
@@ -35,7 +35,7 @@ import Testing
       #expect(ends.open(changed).outcome == expected, "bit \(bit)")
       changedCount += expected == .notAuthentic ? 1 : 0
     }
-    // None of these has moved the window.
+    // The rejected packets have not moved the replay window.
     let (outcome, opened) = ends.open(packet)
     #expect(outcome == .done && kind.text(of: opened) == text)
     let counts = ends.keys.counts(of: ends.opening)
@@ -72,7 +72,7 @@ import Testing
     #expect(outcome == .done && kind.text(of: opened) == text)
   }
 
-  // MARK: Sent again
+  // MARK: Replay
 
   @Test(arguments: PacketKind.allCases)
   func packetIsOpenedOnce(kind: PacketKind) throws {
@@ -137,7 +137,7 @@ import Testing
   @Test(arguments: PacketKind.allCases, PacketKind.allCases)
   func packetsOfOtherKindsDoNotOpen(kind: PacketKind, other: PacketKind) throws {
     guard kind != other else { return }
-    // Where the other layout has its identifier, this one has the same.
+    // Both kinds use the same key ID.
     let identifier: UInt32 = 5
     let ends = try PacketEnds(kind, identifier: identifier)
     let others = try PacketEnds(other, keys: ends.keys, identifier: identifier)

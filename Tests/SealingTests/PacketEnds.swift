@@ -4,13 +4,12 @@ import Testing
 
 @testable import Sealing
 
-/// Both ends of one direction, in one table.
+/// A matching encryption and decryption key in one table.
 struct PacketEnds: Sendable {
   typealias Outcome = CryptoBatch.Outcome
 
   let kind: PacketKind
   let keys: FrameKeys
-  /// What the sender seals with.
   let key: FrameKey
   let sealing: UInt16
   let opening: UInt16
@@ -34,19 +33,18 @@ struct PacketEnds: Sendable {
     opening = try #require(keys.add(other))
   }
 
-  /// A sealed packet with this text; nil if it cannot be sealed.
+  /// Returns the encrypted packet, or nil on failure.
   func seal(_ text: some Collection<UInt8>, isFragmentable: Bool = false) -> [UInt8]? {
     let (outcome, packet) = keys.seal(
       kind.packet(text), key: sealing, isFragmentable: isFragmentable)
     return outcome == .done ? packet : nil
   }
 
-  /// What the other end makes of a packet.
   func open(_ packet: [UInt8]) -> (outcome: Outcome, packet: [UInt8]) {
     keys.open(packet, key: opening)
   }
 
-  /// A packet with a number of the sender's choice; it takes a key of its own for it.
+  /// Encrypts with a given sequence number, using a temporary key slot.
   func seal(_ text: [UInt8], number: UInt64, isFragmentable: Bool = false) throws -> [UInt8] {
     let first = FrameKeys.InitialSequenceNumbers(unfragmentable: number, fragmentable: number)
     let place = try #require(keys.add(key, firstNumbers: first))
@@ -58,7 +56,7 @@ struct PacketEnds: Sendable {
 }
 
 extension FrameKeys {
-  /// Seals one packet; what came of it, and what it then is.
+  /// Encrypts a single packet.
   func seal(
     _ packet: [UInt8], key: UInt16, isFragmentable: Bool = false
   ) -> (outcome: CryptoBatch.Outcome, packet: [UInt8]) {
@@ -72,7 +70,7 @@ extension FrameKeys {
     return (batch.outcome(of: 0), memory)
   }
 
-  /// Opens one packet; what came of it, and what it then is.
+  /// Decrypts a single packet.
   func open(
     _ packet: [UInt8], key: UInt16, formerKey: UInt16 = FrameKeys.none
   ) -> (outcome: CryptoBatch.Outcome, packet: [UInt8]) {

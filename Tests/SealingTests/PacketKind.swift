@@ -4,7 +4,7 @@ import Testing
 
 @testable import Sealing
 
-/// A suite with a layout that it is used in.
+/// A combination of cipher suite and packet layout.
 enum PacketKind: CaseIterable, Sendable {
   case secretbox, aesSleeve, chachaSleeve, aesESP, chachaESP
 
@@ -26,10 +26,10 @@ enum PacketKind: CaseIterable, Sendable {
   static let sleeve = allCases.filter { $0.layout == .sleeve }
   static let esp = allCases.filter { $0.layout == .esp }
 
-  /// Bytes before the text and, with ESP, behind it.
+  /// Header and trailer bytes.
   var overhead: Int { layout == .esp ? 32 : 30 }
 
-  /// The first number that is not given out.
+  /// The exclusive upper bound of sequence numbers.
   var numberLimit: UInt64 {
     switch self {
     case .aesSleeve, .chachaSleeve: (1 << 56) - (1 << 32)
@@ -37,22 +37,21 @@ enum PacketKind: CaseIterable, Sendable {
     }
   }
 
-  /// The number that the first packet has.
   var firstNumber: UInt64 { layout == .esp ? 1 : 0 }
 
-  /// A packet to be sealed: of peer 02:00:00:00:00:0a, if it is of sleeve.
+  /// Builds a plaintext packet with space for the header and tag.
   func packet(_ text: some Collection<UInt8>) -> [UInt8] {
     let filler = [UInt8](repeating: 0xEE, count: 24)
     guard layout == .esp else { return name + filler + text }
     return Array(filler[..<16]) + text + filler[..<16]
   }
 
-  /// The text of a packet, sealed or not.
+  /// Returns the payload, encrypted or not.
   func text(of packet: [UInt8]) -> [UInt8] {
     layout == .esp ? Array(packet[16..<packet.count - 16]) : Array(packet[30...])
   }
 
-  /// One end's key; both ends of a direction say the same but `isEncrypting`.
+  /// Derives a key. Sender and receiver differ only in `isEncrypting`.
   func key(
     isEncrypting: Bool, identifier: UInt32 = 5, session: SessionKey, nonce: UInt8 = 0x40
   ) -> FrameKey {
@@ -65,27 +64,24 @@ enum PacketKind: CaseIterable, Sendable {
   }
 }
 
-/// The peer that sends in these tests.
+/// The sender's peer name.
 let name = bytes("02000000000a")
 
-/// Set in the number of a datagram that must not be fragmented.
+/// The don't-fragment flag in a sleeve sequence number.
 let unfragmentable: UInt64 = 1 << 63
 
-/// The key 00 01 … 1f.
 func sessionKey(_ bytes: [UInt8] = Array(0..<32)) throws -> SessionKey {
   try #require(SessionKey(bytes: bytes))
 }
 
-/// The sequence number of a datagram of sleeve as it was sent.
+/// Returns a sleeve datagram's raw sequence number field.
 func number(of datagram: [UInt8]) -> UInt64 { bigEndian(datagram[6..<14]) }
 
-/// The lower half of a number of ESP.
+/// Returns the low 32 bits of an ESP sequence number.
 func lowHalf(of packet: [UInt8]) -> UInt32 { UInt32(bigEndian(packet[4..<8])) }
 
-/// Bytes as a number.
 func bigEndian(_ bytes: ArraySlice<UInt8>) -> UInt64 { bytes.reduce(0) { $0 << 8 | UInt64($1) } }
 
-/// A number as bytes, as many as there is room for.
 func bigEndian<Number: FixedWidthInteger>(_ number: Number) -> [UInt8] {
   (0..<Number.bitWidth / 8).reversed().map { UInt8(truncatingIfNeeded: number >> Number($0 * 8)) }
 }

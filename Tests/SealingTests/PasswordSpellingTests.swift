@@ -4,11 +4,10 @@ import Testing
 
 @testable import Sealing
 
-/// Passwords that look the same.
 @Suite struct PasswordSpellingTests {
   private func password(_ text: String) -> Password { Password(Array(text.utf8)) }
 
-  /// What `echo`, editors, Notepad and secrets made of their files lead to.
+  /// Variants produced by `echo`, editors and Notepad.
   private let spellings = [
     "pass word", "pass word\n", "pass word\r\n", "\u{FEFF}pass word", "\u{FEFF}pass word\n",
     "\u{FEFF}pass word\r\n",

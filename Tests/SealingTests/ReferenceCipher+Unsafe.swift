@@ -6,9 +6,9 @@ import Testing
 
 @testable import Sealing
 
-/// Packets as libsodium's one-shot calls make them, which share no code with what is tested.
+/// Builds reference packets with libsodium's one-shot API, independently of the code under test.
 extension PacketEnds {
-  /// The packet with a text and a number; that of a datagram is as it is sent, without identifier.
+  /// Builds an encrypted packet. For sleeve, `number` is the wire value without the key ID.
   func reference(_ text: [UInt8], number: UInt64) throws -> [UInt8] {
     let salt = key.salt.disclosed()
     switch kind.layout {
@@ -42,10 +42,10 @@ extension PacketEnds {
   }
 }
 
-/// The library's functions, called as `PacketCipher` does.
+/// Calls the `CCiphers` functions as `PacketCipher` does.
 struct RawCipher {
   let suite: CipherSuite
-  /// Whether it is libsodium's, which arm64 gets, and of ChaCha20-Poly1305 processors without AES.
+  /// Selects libsodium, as used on arm64 and for ChaCha20-Poly1305 on CPUs without AES.
   var isPortable = false
   let key: [UInt8]
   let nonce: [UInt8]

@@ -5,7 +5,6 @@ import Testing
 
 @testable import Sealing
 
-/// One key after another on one link.
 @Suite struct RekeyingTests {
   private static let kinds = PacketKind.allCases.filter { $0 != .secretbox }
 
@@ -56,7 +55,7 @@ import Testing
     #expect(keys.counts(of: former.opening) == KeyCounts())
   }
 
-  /// A connection begins with secretbox, and goes on with the suite that both ends have.
+  /// A connection starts with secretbox, then switches to the negotiated suite.
   @Test(arguments: [PacketKind.aesSleeve, .chachaSleeve])
   func suiteFollowsSecretbox(kind: PacketKind) throws {
     let keys = FrameKeys()
@@ -80,7 +79,7 @@ import Testing
 
   @Test func keysOfOtherLayoutsAreNotMixedUp() throws {
     let keys = FrameKeys()
-    // The name that a datagram begins with is the SPI here.
+    // The SPI equals the first bytes of the sleeve datagram's peer name.
     let esp = try PacketEnds(.aesESP, keys: keys, identifier: 0x0200_0000)
     let sleeve = try PacketEnds(.aesSleeve, keys: keys, identifier: 3)
     let packet = try #require(sleeve.seal([1, 2, 3, 4]))
@@ -102,7 +101,7 @@ import Testing
     #expect(number(of: packet) == 5 << 56 | unfragmentable && ends.open(packet).outcome == .done)
   }
 
-  /// The session's key is that of both ends; the nonce is what makes each direction's another.
+  /// Both ends share the session key; only the nonce separates the directions.
   @Test(arguments: kinds)
   func packetOfTheOtherDirectionDoesNotOpen(kind: PacketKind) throws {
     let keys = FrameKeys()

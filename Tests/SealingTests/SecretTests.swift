@@ -7,14 +7,15 @@ import Testing
 @Suite struct SecretTests {
   // MARK: Nothing is revealed
 
-  /// Not private: the name of a private type is shown with an address, which has any digits.
+  /// Not private: a private type's printed name includes an address, which could match the secret's
+  /// digits.
   struct Holder {
     let password = Password(Array("open sesame".utf8))
     let pair = KeyPair(privateKey: [UInt8](repeating: 0xA7, count: 32))
     let key = SessionKey(bytes: [UInt8](repeating: 0xA7, count: 32))
   }
 
-  /// Everything that printing, dumping and a mirror show of a value.
+  /// Returns all output of printing, dumping and reflecting a value.
   private static func shown(_ value: some Any) -> String {
     var text = "\(value) \(String(reflecting: value)) "
     dump(value, to: &text)

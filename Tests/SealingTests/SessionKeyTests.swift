@@ -48,7 +48,7 @@ import Testing
     }
   }
 
-  // MARK: What is refused
+  // MARK: Invalid keys
 
   /// Points of small order, for which X25519 gives zero whatever the private key is.
   @Test(arguments: [
@@ -74,7 +74,7 @@ import Testing
     #expect(SessionKey(Self.first, remotePublicKey: other, password: Self.password) == nil)
   }
 
-  // MARK: Drawing
+  // MARK: Key generation
 
   @Test(arguments: fixedSeeds)
   func drawnPairsAgreeOnAKey(seed: UInt64) {
@@ -93,9 +93,9 @@ import Testing
     #expect(KeyPair(random: &again).publicKey == here.publicKey, "\(random)")
   }
 
-  // MARK: What is made of a key
+  // MARK: Key derivation
 
-  /// RFC 4231 has no key of 32 bytes; this is of another implementation.
+  /// RFC 4231 has no 32-byte key, so these vectors come from another implementation.
   @Test func authenticatorIsHMAC() throws {
     let key = try #require(SessionKey(bytes: Array(0..<32)))
     #expect(

@@ -5,9 +5,8 @@ import Testing
 
 @testable import Sealing
 
-/// The windows of a key, without packets.
 @Suite struct SharedReplayWindowTests {
-  /// How far behind the newest number one is never too old.
+  /// The guaranteed window size behind the newest sequence number.
   private static let reach: UInt64 = 16_368
 
   private let slot: KeySlot
@@ -33,7 +32,7 @@ import Testing
   }
 
   @Test func numbersWithinReachAreAcceptedAfterTheNewest() {
-    // Every second one comes late, as late as it may.
+    // Odd numbers arrive at the trailing edge of the window.
     for number in stride(from: UInt64(0), to: 100_000, by: 2) {
       #expect(slot.accept(number), "\(number)")
       guard number > Self.reach else { continue }
@@ -44,7 +43,7 @@ import Testing
 
   @Test func numbersAreRefusedWhenALaterRoundTookTheirWord() {
     for number in UInt64(0)..<40_000 where number % 3 != 0 { #expect(slot.accept(number)) }
-    // The word of 39,999 is that of the numbers 16,384 before it and the like.
+    // Numbers 16,384 apart share a bitmap word.
     for number in stride(from: UInt64(0), to: 39_984 - 16_384, by: 3) {
       #expect(!slot.accept(number), "\(number)")
     }

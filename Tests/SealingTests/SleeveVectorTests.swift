@@ -7,7 +7,7 @@ import Testing
 
 @testable import Sealing
 
-/// Sealed by Weave Net's own code, with the key 00 01 … 1f.
+/// A datagram encrypted by Weave Net with the key 00 01 … 1f.
 struct SleeveVector: Sendable {
   var isFromDialler: Bool
   var isFragmentable: Bool
@@ -46,7 +46,7 @@ private let captureKeys = [
   "weave-v1-encrypted": "754bb502fb3833f116239a4342a3a1cfcf06afbdfa01825189ffeeae616f9390",
 ]
 
-/// A connection's four keys, as both ends have them.
+/// The encryption and decryption keys for both directions of a connection.
 private struct Connection {
   let keys = FrameKeys()
   private let sealing: [Bool: UInt16]
@@ -112,8 +112,7 @@ private struct Connection {
     }
   }
 
-  /// Our counters give the recorded numbers, except for those that Weave used in vain, for what was
-  /// too long to be sent.
+  /// Sequence numbers match the capture, except those Weave Net spent on oversized datagrams.
   @Test(arguments: captureKeys.keys.sorted(), [false, true])
   func everyRecordedDatagramIsSealedAgainAsRecorded(name: String, isOutbound: Bool) throws {
     let sent = try recorded(name).map(\.payload).filter { isFromDialler($0) == isOutbound }
@@ -139,7 +138,7 @@ private struct Connection {
     try Capture(named: name).datagrams.filter { $0.destination.port == 6783 }
   }
 
-  /// Whether router B sent it, which dials.
+  /// Router B is the dialler in the captures.
   private func isFromDialler(_ datagram: [UInt8]) -> Bool {
     datagram.starts(with: bytes("02000000000b"))
   }

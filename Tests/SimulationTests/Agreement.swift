@@ -3,7 +3,7 @@
 import Inet
 @testable import Mesh
 
-/// What has to be true at rest, when everybody has heard everything.
+/// Invariants of a converged mesh.
 extension World {
   /// Whether each of these hosts has an established connection with each other one.
   func isFullMesh(_ numbers: [Int]) -> Bool {
@@ -15,7 +15,7 @@ extension World {
     Set(numbers.map { hosts[$0].options.name })
   }
 
-  /// Whether these hosts know each other and nobody else.
+  /// Whether each host's topology contains exactly these hosts.
   func isOnlyAware(of numbers: [Int]) -> Bool {
     guard numbers.allSatisfy({ hosts[$0].machine.topology.peers.count == numbers.count }) else {
       return false
@@ -24,8 +24,7 @@ extension World {
     return numbers.allSatisfy { hosts[$0].machine.topology.peers.keys.allSatisfy(names.contains) }
   }
 
-  /// The first thing about which these hosts, all those of their part that run, do not agree; nil
-  /// if everything is in order.
+  /// Describes the first inconsistency among all running hosts of a partition, or returns nil.
   func disagreement(among numbers: [Int]) -> String? {
     guard isOnlyAware(of: numbers) else {
       let number = numbers.first { !isOnlyAware(of: numbers, $0) } ?? 0
@@ -79,7 +78,7 @@ extension World {
     return nil
   }
 
-  /// Pairs of a host and a peer whose established connection was lost since then.
+  /// Describes the established connections lost since `moment`.
   func flapping(since moment: MeshInstant) -> [String] {
     var counts: [String: Int] = [:]
     for loss in losses where loss.at >= moment {

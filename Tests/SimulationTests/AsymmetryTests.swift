@@ -5,7 +5,7 @@ import Mesh
 import TestSupport
 import Testing
 
-/// Paths that lead one way only, clocks that leap and hosts that stall.
+/// One-way paths, clock jumps and stalled hosts.
 @Suite struct AsymmetryTests {
   private typealias Way = Conditions.Way
   private let test = "AsymmetryTests"
@@ -20,7 +20,7 @@ import Testing
     spoilWays(world)
     world.pass(.seconds(60))
     disturb(world)
-    // The last fault ends after 90 s; a minute later all is calm.
+    // The last fault ends after 90 s; allow a minute to converge.
     world.pass(.seconds(150))
     let calm = world.now
     world.pass(.seconds(240))
@@ -47,7 +47,7 @@ import Testing
       return Way(from: from, to: (from + 1 + world.random.number(below: count - 1)) % count)
     }
     for _ in 0..<count / 4 { world.conditions.deafForDatagrams.insert(draw()) }
-    // Everybody can dial those it begins with, which are earlier ones.
+    // Initial peers have lower indices and must remain dialable.
     for way in (0..<count / 2).map({ _ in draw() }) where way.from < way.to {
       world.conditions.deafForDials.insert(way)
     }
@@ -61,8 +61,7 @@ import Testing
     world.stall(order[3], for: .seconds(90))
   }
 
-  /// Two hosts that hear each other and of which one can dial the other, and which are not
-  /// connected.
+  /// Describes a pair of hosts that could connect but have not, or returns nil.
   private func missingConnection(_ world: World) -> String? {
     for one in world.living {
       for other in world.living where other > one {

@@ -6,14 +6,13 @@ import MeshTestSupport
 import TestSupport
 import Testing
 
-/// Owners of a channel in a mesh that falls apart, loses peers, and has a liar in it.
+/// Gossip channels under partitions, restarts and malformed messages.
 @Suite struct ChannelTests {
   private let test = "ChannelTests"
-  /// How often each host counts.
+  /// Counter increments per host.
   private let countOfEach = 30
-  /// Who says what no owner says.
+  /// The host that sends malformed gossip.
   private let liar = 2
-  /// Hosts that are started anew.
   private let restarted = [3, 4]
 
   @Test(arguments: WorldRun.runs(4))
@@ -22,7 +21,7 @@ import Testing
     world.pass(.seconds(20))
     count(in: world)
     disturb(world)
-    // Targets that were away for long are dialled again within minutes.
+    // Dial backoff can reach minutes after a long outage.
     world.pass(.seconds(150))
     let time = world.pass(atMost: .seconds(900)) { world in
       world.disagreement(among: world.living) == nil && world.disagreementOfOwners == nil
@@ -32,7 +31,7 @@ import Testing
       let problem = world.disagreement(among: world.living) ?? world.disagreementOfOwners
       return world.fail(problem ?? "hosts are missing", in: test)
     }
-    // Nothing was lost, and nothing made up.
+    // No increment was lost or duplicated.
     for number in world.owners where !restarted.contains(number) {
       let name = world.hosts[number].options.name
       let count = world.hosts[number].tally.counts[name]
@@ -42,10 +41,10 @@ import Testing
     die(in: world)
   }
 
-  // MARK: A mesh in which not everybody is connected
+  // MARK: Setup and faults
 
-  /// Hosts in a tree, which every second world makes a full mesh of; the first one owns no channel
-  /// and passes on what others say.
+  /// Builds a tree, which discovery turns into a full mesh for even seeds. The root has no channel
+  /// and only relays.
   private static func world(_ run: WorldRun) -> World {
     let world = World(run)
     world.conditions.lossPer10000 = 100
@@ -75,7 +74,7 @@ import Testing
   private func disturb(_ world: World) {
     let liar = liar
     for second in [5, 45, 100] {
-      // Half a counter, and a message of a kind that nobody knows yet.
+      // A truncated counter and an unknown message type.
       for payload in ["c123", "?"] {
         world.after(.seconds(second)) {
           $0.give(.sendGossip(Tally.channel, Array(payload.utf8), to: .everybody), to: liar)
@@ -89,7 +88,7 @@ import Testing
         $0.start(number, connectedTo: Self.parents(of: number))
       }
     }
-    // Connections outlive the first cut, and what is said meanwhile waits.
+    // Connections survive the first partition and queue their messages.
     for (start, length) in [(40, 30), (80, 65)] {
       let bit = world.random.number(below: 3)
       world.after(.seconds(start)) { $0.divide { $0 >> bit & 1 } }
@@ -97,9 +96,9 @@ import Testing
     }
   }
 
-  // MARK: A mesh at rest
+  // MARK: Converged mesh
 
-  /// Each owner says a word to everybody, and one to each other owner.
+  /// Each channel member sends a broadcast, and a unicast to every other member.
   private func speak(in world: World) {
     let owners = world.owners
     for number in owners {
@@ -122,7 +121,7 @@ import Testing
     }
   }
 
-  /// A host that no other one needs is gone for good.
+  /// Powers off a leaf host and expects the others to remove it.
   private func die(in world: World) {
     let last = world.run.peerCount - 1
     let name = world.hosts[last].options.name
@@ -139,7 +138,7 @@ import Testing
 }
 
 extension World {
-  /// Hosts that run and own a channel.
+  /// Running hosts that subscribe to a channel.
   fileprivate var owners: [Int] { living.filter { !hosts[$0].options.channels.isEmpty } }
 
   fileprivate func count(_ number: Int) {
@@ -152,8 +151,7 @@ extension World {
     give(hosts[number].tally.say(word, to: audience), to: number)
   }
 
-  /// The first thing about which owners do not agree; nil if all have the same counters and know
-  /// the peers that there are.
+  /// Describes the first mismatch in members' counters or peer sets, or is nil.
   fileprivate var disagreementOfOwners: String? {
     let names = Set(living.map { hosts[$0].options.name })
     let counts = owners.first.map { hosts[$0].tally.counts }

@@ -5,7 +5,7 @@ import Inet
 import TestSupport
 import Testing
 
-/// Newcomers with names and short numbers that others have.
+/// New peers with duplicate names and short IDs.
 @Suite struct CollisionTests {
   private let test = "CollisionTests"
 
@@ -15,7 +15,7 @@ import Testing
     let founders = world.living
     let chosen = founders.shuffled(using: &world.random)
     let (namesake, renumbered, keeping) = (chosen[0], chosen[1], chosen[2])
-    // Who has a name first keeps it, and loses nothing either.
+    // The first peer with a name keeps it and loses no packets.
     let bystanders = founders.filter { $0 != renumbered }
     watchPackets(world, among: bystanders, for: .seconds(60))
     let lower = world.add(shortID: world.shortID(renumbered)) {
@@ -56,7 +56,7 @@ import Testing
     world.figure("renumbered", time)
   }
 
-  /// Sends a packet from each to each other one ten times a second.
+  /// Checks all-pairs delivery every 100 ms.
   private func watchPackets(_ world: World, among numbers: [Int], for duration: Duration) {
     var hostOf: [PeerName: Int] = [:]
     for number in world.living { hostOf[world.hosts[number].options.name] = number }
@@ -75,6 +75,5 @@ import Testing
 }
 
 extension World {
-  /// The short number a host has now.
   func shortID(_ number: Int) -> UInt16 { hosts[number].machine.forwarding.shortID?.number ?? 0 }
 }

@@ -4,7 +4,7 @@ import Mesh
 import TestSupport
 import Testing
 
-/// A quarter of the peers is gone at once.
+/// A quarter of the peers fail at once.
 @Suite struct DeathTests {
   @Test(arguments: WorldRun.runs(3))
   func resetsAreHeardOfByEverybody(run: WorldRun) {

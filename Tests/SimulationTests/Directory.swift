@@ -3,7 +3,7 @@
 import Inet
 import Mesh
 
-/// What the data plane of a host knows, made ready to be asked often.
+/// A host's forwarding state, indexed for fast lookup.
 struct Directory {
   let shortID: ShortID?
   let broadcast: [PeerName]
@@ -30,8 +30,8 @@ extension World {
     return directory
   }
 
-  /// Sends a packet from host to host as data planes do, by VXLAN, which knows the two only by
-  /// their short numbers, or if one has none by sleeve; why it is lost, or nil.
+  /// Follows next hops by short ID (VXLAN), or by name (sleeve) if an ID is missing. Returns the
+  /// reason for a loss, or nil.
   func lossOfPacket(from source: Int, to destination: Int, hostOf: [PeerName: Int]) -> String? {
     let name = hosts[destination].options.name
     let shortID = directory(source).peers[name]?.shortID
@@ -55,7 +55,7 @@ extension World {
     return "what host \(source) sends to host \(destination) goes in circles"
   }
 
-  /// Floods from a host along the trees; why somebody does not get it once, or nil.
+  /// Follows the broadcast tree. Returns an error unless each host receives exactly one copy.
   func problemOfFlood(from source: Int, hostOf: [PeerName: Int]) -> String? {
     let name = hosts[source].options.name
     var copies: [Int: Int] = [:]

@@ -2,7 +2,7 @@
 
 import Mesh
 
-/// What is to happen, the earliest first; of equal moments in the order of their coming.
+/// A priority queue ordered by time, then by insertion.
 struct EventQueue<Event> {
   private struct Entry {
     let at: MeshInstant
@@ -17,7 +17,6 @@ struct EventQueue<Event> {
   private var heap: [Entry] = []
   private var count: UInt64 = 0
 
-  /// When the first event is due.
   var firstMoment: MeshInstant? { heap.first?.at }
 
   mutating func insert(_ event: Event, at moment: MeshInstant) {

@@ -8,16 +8,15 @@ import Sealing
 import TestSupport
 import Testing
 
-/// What a mesh costs as it grows; each host has the defaults and ten containers with names.
+/// Scaling costs of a mesh whose hosts have default settings and ten named containers each.
 @Suite struct GrowthTests {
   private static let environment = ProcessInfo.processInfo.environment
-  /// `WEFT_GROWTH_HOSTS`; with `WEFT_SOAK=1` 300.
   private static let hostCount =
     environment["WEFT_GROWTH_HOSTS"].flatMap { Int($0) } ?? (WorldRun.isSoak ? 300 : 12)
-  /// `WEFT_GROWTH_IDLE`, seconds; an hour has the rarest test in it.
+  /// The idle measurement time. An hour covers the least frequent probe.
   private static let idleSeconds = environment["WEFT_GROWTH_IDLE"].flatMap { Int($0) } ?? 120
 
-  /// With `WEFT_GROWTH_PASSWORD` all is encrypted.
+  /// `WEFT_GROWTH_PASSWORD` enables encryption.
   @Test func hostsAgreeAfterAStartASplitAndAHeal() {
     let before = MemoryTests.residentLength
     let world = World.growing(Self.hostCount, password: Self.environment["WEFT_GROWTH_PASSWORD"])
@@ -28,7 +27,7 @@ import Testing
     let idle = world.idleTraffic(seconds: Self.idleSeconds)
     print(
       "figure: \(count) hosts: an idle host sends \(idle.total) B/s, \(idle.sessions) in sessions")
-    // It receives as much.
+    // Doubled to include received traffic.
     #expect(2 * idle.total <= max(100_000, 334 * count))
 
     let halves = [0, 1].map { half in all.filter { $0 % 2 == half } }
@@ -56,7 +55,7 @@ import Testing
     #expect(large.join <= small.join * 5 && large.join < 1_000_000, "\(small), \(large)")
   }
 
-  /// Guarded memory takes four mappings a key, and a process may have 65,530.
+  /// Guarded memory takes four mappings per key, and a process is limited to 65,530.
   @Test func sessionsInClearKeepNoKeys() throws {
     let world = World.growing(3)
     try #require(world.agree([world.living], after: "the start"))
@@ -66,7 +65,7 @@ import Testing
     #expect(world.hosts[0].machine.connections.values.map { holdsKey($0.codec) } == [false, false])
   }
 
-  /// Short heartbeats still pass there.
+  /// Short heartbeats still pass on such a path.
   @Test func pathThatLosesLongFramesIsLeftAndTakenAgain() throws {
     let world = World.growing(10)
     try #require(world.agree([world.living], after: "the start"))
@@ -99,7 +98,7 @@ import Testing
 }
 
 extension World {
-  /// Hosts of one data centre that start at once, and know the first two.
+  /// Starts hosts simultaneously on a low-latency network, with the first two as initial peers.
   fileprivate static func growing(_ count: Int, password: String? = nil) -> World {
     let world = World(WorldRun(seed: 1, peerCount: count))
     world.conditions.delay = .microseconds(200) ... .milliseconds(2)
@@ -107,12 +106,12 @@ extension World {
     return world
   }
 
-  /// Adds a host; traffic is counted from there on.
+  /// Adds a host and resets the traffic counters.
   fileprivate func addGrowing(password: String? = nil) {
     traffic = Traffic()
     let number = addWithNames {
       $0.password = password.map { Password(Array($0.utf8)) }
-      // Past the default a mesh is no full one.
+      // The default limit would prevent a large full mesh.
       $0.connectionCountMax = max($0.connectionCountMax, run.peerCount)
     }
     name(containers: 0..<10, on: number)
@@ -128,7 +127,7 @@ extension World {
     tellNames(number)
   }
 
-  /// Waits until each part is a full mesh that agrees, and prints what that took.
+  /// Waits for each partition to converge to a full mesh, and prints the time and traffic.
   fileprivate func agree(_ parts: [[Int]], after event: String) -> Bool {
     func problem(_ world: World) -> String? {
       guard parts.allSatisfy(world.isFullMesh) else { return "connections are missing" }
@@ -140,7 +139,7 @@ extension World {
     var questions = 0
     let time = pass(atMost: .seconds(300)) { world in
       guard let problem = problem(world) else { return true }
-      // A second of a large world takes minutes.
+      // Print progress: a simulated second can take minutes.
       if run.peerCount > 100, questions % 4 == 0 {
         let links = hosts.reduce(0) { $0 + $1.established.count } / 2
         print("\(questions / 4) s after \(event), with \(links) connections: \(problem)")
@@ -153,7 +152,7 @@ extension World {
       fail("after \(event): \(problem(self) ?? "too late")", in: "GrowthTests")
       return false
     }
-    // What is still on its way belongs to it.
+    // Include messages still in flight.
     let sent = traffic.total
     pass(.seconds(2))
     print(
@@ -162,7 +161,7 @@ extension World {
     return true
   }
 
-  /// What one host sends in a second, once the pauses of a small mesh are over.
+  /// Returns the steady-state bytes sent per host per second.
   fileprivate func idleTraffic(seconds: Int) -> Traffic {
     pass(.seconds(35))
     traffic = Traffic()

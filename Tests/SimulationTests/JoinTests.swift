@@ -43,7 +43,7 @@ import Testing
       return world.journal.hash
     }
     let first = hash(1)
-    // Each process has another order of its dictionaries: compare this line of two of them.
+    // Dictionary order varies by process, so also compare this line across runs.
     print("equal seeds lead to equal events: seed 1 leads to \(first)")
     #expect(hash(1) == first)
     #expect(hash(2) != first)
@@ -51,16 +51,15 @@ import Testing
 }
 
 extension World {
-  /// Adds all hosts; each begins with knowing one or two earlier ones, at some time.
-  ///
-  /// Returns when the last one does.
+  /// Adds all hosts, each dialling one or two earlier hosts at a random time. Returns the last such
+  /// time.
   func join(within duration: Duration, shortID: UInt16? = nil) -> MeshInstant {
     for _ in 0..<run.peerCount { add(shortID: shortID) }
     let span = Int(duration / .milliseconds(1))
     let moments = (1..<run.peerCount).map { _ in random.number(below: span) }.sorted()
     for (index, moment) in moments.enumerated() {
       let number = index + 1
-      // Nobody begins with the last two, so that they may be behind a NAT.
+      // The last two hosts are never initial peers, so they can be behind NAT.
       let choice = min(number, run.peerCount - 2)
       let known = (0...random.number(below: 2)).map { _ in random.number(below: choice) }
       after(.milliseconds(moment)) { $0.connect(number, to: known) }
@@ -68,7 +67,7 @@ extension World {
     return now.advanced(by: .milliseconds(moments.last ?? 0))
   }
 
-  /// A world in which all hosts are connected with each other; nil if they do not get there.
+  /// Returns a converged full mesh, or nil on timeout.
   static func meshed(_ run: WorldRun, _ prepare: (World) -> Void = { _ in }) -> World? {
     let world = World(run)
     prepare(world)
@@ -84,7 +83,7 @@ extension World {
     return world
   }
 
-  /// Prints what was measured, if everything is tried in full or one run is repeated.
+  /// Prints a measurement in soak and single-seed runs.
   func figure(_ name: String, _ duration: Duration) {
     guard WorldRun.hasFigures else { return }
     let gossip = hosts.map { Int($0.machine.counts.gossipReceived) }.reduce(0, +)

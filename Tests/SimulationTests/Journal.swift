@@ -3,7 +3,7 @@
 import Inet
 import Mesh
 
-/// What happened: a hash of everything and the last events in words.
+/// A hash of all simulation events and a log of the most recent.
 struct Journal {
   private static let lineCountMax = 60
 
@@ -16,7 +16,7 @@ struct Journal {
 
   private var lines: [Line] = []
   private var next = 0
-  /// Equal for worlds in which the same happened.
+  /// Equal for identical event histories.
   private(set) var hash: UInt64 = 0xCBF2_9CE4_8422_2325
 
   mutating func record(_ at: MeshInstant, host: Int, _ input: MeshInput, _ effects: [MeshEffect]) {
@@ -88,7 +88,7 @@ struct Journal {
     hash ^= hash >> 29
   }
 
-  /// Long ones are sampled: an order that differs shows all the same.
+  /// Samples long payloads, which suffices to detect reordering.
   private mutating func mix(_ bytes: [UInt8]) {
     mix(UInt64(bytes.count))
     for index in stride(from: 0, to: bytes.count, by: bytes.count / 64 + 1) {

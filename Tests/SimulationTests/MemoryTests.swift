@@ -6,7 +6,7 @@ import Inet
 import TestSupport
 import Testing
 
-/// What a peer keeps in a mesh of 300 in which everybody is connected with everybody.
+/// Per-peer memory use in a full mesh of 300.
 @Suite struct MemoryTests {
   private static let peerCount = 300
   private static let machineCount = 2
@@ -16,7 +16,7 @@ import Testing
     let before = Self.residentLength
     var machines: [MeshStateMachine] = []
     for number in 1...Self.machineCount {
-      // Each peer decodes for itself.
+      // Decode per peer so that no storage is shared.
       let decoded = try TopologyUpdate(gob: update.gob)
       var machine = Self.machine(number)
       _ = machine.topology.merge(decoded, random: &machine.random)
@@ -49,7 +49,6 @@ import Testing
       shortID: ShortID(number), connections: connections)
   }
 
-  /// Bytes of memory that the process has.
   static var residentLength: Int {
     let text = (try? String(contentsOfFile: "/proc/self/statm", encoding: .utf8)) ?? ""
     let pages = text.split(separator: " ").dropFirst().first.flatMap { Int($0) } ?? 0

@@ -10,11 +10,10 @@ import Inet
 import TestSupport
 import Testing
 
-/// Hosts tell each other by a real mesh which names their containers have.
+/// DNS record gossip over the real mesh protocol.
 @Suite struct NameWorldTests {
   private let test = "NameWorldTests"
-  /// Containers that get a name or end, `WEFT_WORLD_CHANGES` of them, with `WEFT_SOAK=1` a hundred
-  /// thousand.
+  /// The number of DNS record additions and removals.
   private static let changeCount =
     ProcessInfo.processInfo.environment["WEFT_WORLD_CHANGES"].flatMap { Int($0) }
     ?? (WorldRun.isSoak ? 100_000 : 1000)
@@ -29,7 +28,7 @@ import Testing
     world.pass(.seconds(60))
     var rest = Self.changeCount
     while rest > 0 {
-      // A daemon is started anew now and then, but not in the end.
+      // Restart a daemon in every round but the last.
       if rest > 2500 { world.restartNames(world.random.number(below: run.peerCount)) }
       for index in 0..<min(rest, 2500) {
         world.after(.milliseconds(index * 4)) { $0.changeNames() }
@@ -51,7 +50,7 @@ import Testing
 extension World {
   private var wallClock: Int64 { 1_700_000_000 + Int64(now.nanoseconds / 1_000_000_000) }
 
-  /// Adds a host that owns the channels about names.
+  /// Adds a host that subscribes to the DNS gossip channels.
   @discardableResult
   func addWithNames(_ configure: (inout MeshStateMachine.Options) -> Void = { _ in }) -> Int {
     let number = add {
@@ -69,7 +68,7 @@ extension World {
       name: hosts[number].options.name, random: SeededGenerator(seed: random.next()))
   }
 
-  /// A host's daemon ends and begins again, without its containers.
+  /// Restarts a daemon with an empty DNS registry.
   fileprivate func restartNames(_ number: Int) {
     stop(number)
     after(.seconds(1)) { world in
@@ -78,7 +77,7 @@ extension World {
     }
   }
 
-  /// One container gets a name, or ends.
+  /// Adds or removes a random container's DNS record.
   fileprivate func changeNames() {
     guard let number = living.randomElement(using: &random) else { return }
     let container = random.number(below: 100)
@@ -135,7 +134,7 @@ extension World {
 
   fileprivate var disagreementOfNames: String? { disagreementOfNames(among: living) }
 
-  /// The first of these hosts that knows other names than theirs; nil if there is none.
+  /// Describes the first host whose DNS records have not converged, or returns nil.
   func disagreementOfNames(among numbers: [Int]) -> String? {
     func live(_ number: Int) -> [NameEntry] {
       hosts[number].names?.entries.filter(\.isLive) ?? []

@@ -5,11 +5,11 @@ import Inet
 import TestSupport
 import Testing
 
-/// Machines made from one image have one name, as a machine has that was started anew.
+/// Duplicate peer names: a cloned machine must be distinguished from a restarted one.
 @Suite struct NamesakeTests {
   private let test = "NamesakeTests"
 
-  /// A chain of two hubs; host 2 is at the first one.
+  /// Connects hubs 0 and 1, with host 2 attached to hub 0.
   private func chain(_ run: WorldRun) -> World? {
     let world = World(run)
     world.conditions.lossPer10000 = 100
@@ -35,7 +35,7 @@ import Testing
     world.connect(clone, to: [hub])
     world.pass(.seconds(1))
     let begin = world.losses.count
-    // It goes on trying: none of the hubs may ever believe it.
+    // The clone keeps retrying; neither hub may accept it.
     let lost = world.pass(atMost: .seconds(600)) { world in
       [0, 1].contains {
         world.hosts[$0].machine.topology.peers[name]?.uid != uid
@@ -55,7 +55,7 @@ import Testing
       }
       #expect(world.hosts[number].warnings == ["two hosts have the same name": 1], "\(run)")
     }
-    // Once the first one is gone there is room for it.
+    // The clone can join once the original has stopped.
     world.stop(2)
     let time = world.pass(atMost: .seconds(600)) { !$0.hosts[clone].established.isEmpty }
     #expect(time != nil, "\(run)")
@@ -84,7 +84,6 @@ import Testing
 }
 
 extension MeshForwarding {
-  /// Through whom frames go to a peer.
   fileprivate func nextHop(to name: PeerName) -> PeerName? {
     peers.first { $0.name == name }?.nextHop
   }

@@ -5,7 +5,7 @@ import Mesh
 import TestSupport
 import Testing
 
-/// Paths that one overlay does not take, and paths of odd lengths.
+/// Overlay fallback and path MTU discovery.
 @Suite struct OverlayTests {
   private typealias Way = Conditions.Way
   private let test = "OverlayTests"
@@ -18,7 +18,7 @@ import Testing
     for number in 1..<5 { world.connect(number, to: [0]) }
     guard reach(world, .fastdp, within: .seconds(60)) != nil else { return }
     world.pass(.seconds(30))
-    // Two that dial each other at once while the mesh forms end one of their connections.
+    // Simultaneous dials during startup close duplicate connections.
     let lossCount = world.losses.count
     let all = Set(world.living)
     let ways = all.flatMap { from in all.map { Way(from: from, to: $0) } }
@@ -33,7 +33,7 @@ import Testing
     if world.losses.count > lossCount { world.fail("connections were lost", in: test) }
   }
 
-  /// Waits until everybody reaches everybody by an overlay, and fails if that takes too long.
+  /// Waits until all links use `overlay`. Fails the test on timeout.
   private func reach(_ world: World, _ overlay: OverlayKind, within limit: Duration) -> Duration? {
     let time = world.pass(atMost: limit) { world in
       world.living.allSatisfy { number in
@@ -73,7 +73,7 @@ import Testing
           return world.fail(
             "host \(number) finds \(found) bytes to host \(other) of \(pathMTU ?? 0)", in: test)
         }
-        // Heartbeats of VXLAN are as long as frames of containers.
+        // VXLAN heartbeats are full-sized frames.
         let expected: OverlayKind = (pathMTU ?? 0) >= 1426 ? .fastdp : .sleeve
         guard neighbour.chosen == expected else {
           return world.fail("host \(number) reaches \(other) not by \(expected)", in: test)

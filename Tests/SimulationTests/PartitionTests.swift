@@ -4,7 +4,7 @@ import Mesh
 import TestSupport
 import Testing
 
-/// The network falls into two halves, and is whole again.
+/// The network splits in two and heals.
 @Suite struct PartitionTests {
   @Test(arguments: WorldRun.runs(2))
   func halvesLiveOnAndFindEachOther(run: WorldRun) {

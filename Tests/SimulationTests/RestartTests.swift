@@ -4,7 +4,7 @@ import Mesh
 import TestSupport
 import Testing
 
-/// Some peers go, with or without a word, and come back as new ones with their names.
+/// Peers stop or lose power, then restart under the same names.
 @Suite struct RestartTests {
   @Test(arguments: WorldRun.runs(2))
   func everybodyAgreesAboutThemAgain(run: WorldRun) {

@@ -6,7 +6,7 @@ import Sealing
 import TestSupport
 import Testing
 
-/// Meshes with a password: keys are renewed, and passwords change, whatever the network does.
+/// Rekeying and password rotation under network faults.
 @Suite struct SealedTests {
   private let test = "SealedTests"
 
@@ -15,7 +15,7 @@ import Testing
       Password(Array(primary.utf8)), others: others.map { Password(Array($0.utf8)) })
   }
 
-  /// Hosts with keys of different lives, each of which knows an earlier one.
+  /// Creates hosts with random rekey intervals, each dialling an earlier host.
   private func world(_ run: WorldRun, suites: [CipherSuite]) -> World {
     let world = World(run)
     world.conditions.lossPer10000 = 100
@@ -57,7 +57,7 @@ import Testing
     guard world.isSound(in: test) else { return }
     if world.losses.count > lossCount { return world.fail("connections were lost", in: test) }
     if !areConnected(world, by: overlay) { return world.fail("not all by \(overlay)", in: test) }
-    // Who has only the old password is not let in.
+    // A peer with only the old password is rejected.
     let stranger = world.add { $0.passwords = Self.ring("old") }
     world.connect(stranger, to: [0, 1])
     world.pass(.seconds(20))
@@ -67,7 +67,7 @@ import Testing
     }
   }
 
-  /// Hosts do nothing for a while, and keys are used up.
+  /// Schedules host stalls and key exhaustion.
   private func problem(_ world: World) {
     for second in stride(from: 0, to: 140, by: 2) {
       let number = world.random.number(below: world.run.peerCount)
@@ -81,7 +81,7 @@ import Testing
     }
   }
 
-  /// Each host accepts the new password, then shows it, then forgets the old one.
+  /// Each host adds the new password, makes it primary, then removes the old one.
   private func changePasswords(_ world: World) {
     let steps = [Self.ring("old", "new"), Self.ring("new", "old"), Self.ring("new")]
     for (step, ring) in steps.enumerated() {
@@ -96,7 +96,7 @@ import Testing
     }
   }
 
-  /// Sessions that are ended and begun anew have new keys, and no frame is opened by old ones.
+  /// Re-established sessions use fresh keys.
   @Test(arguments: WorldRun.runs(1))
   func sealedMeshHealsAfterRestarts(run: WorldRun) {
     let world = world(run, suites: [.aes256gcm])

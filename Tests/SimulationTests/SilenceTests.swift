@@ -4,7 +4,7 @@ import Inet
 import Mesh
 import Testing
 
-/// What people are told of links before the mesh gives them up.
+/// Reporting of unresponsive links before they time out.
 @Suite struct SilenceTests {
   private func world(_ count: Int) -> World {
     let world = World(WorldRun(seed: 1, peerCount: count))

@@ -2,9 +2,9 @@
 
 /// Bytes on the wire, with the headers of Ethernet, IPv4, and TCP or UDP.
 struct Traffic {
-  /// Of sessions: each message is in segments of its own, and every second one is acknowledged.
+  /// TCP bytes, assuming no coalescing of messages and one ACK per two segments.
   var sessions = 0
-  /// Of heartbeats and tests.
+  /// Heartbeat and probe bytes.
   var datagrams = 0
 
   var total: Int { sessions + datagrams }

@@ -4,11 +4,11 @@ import Inet
 import Mesh
 import TestSupport
 
-/// What data planes and the network do with special frames of overlays.
+/// Simulated delivery of overlay control frames.
 extension World {
   private static let fastdpPort: UInt16 = 6784
 
-  /// Where a host's datagrams seem to come from.
+  /// Returns a host's source address after NAT.
   private func visible(_ number: Int) -> UnderlaySocketAddress {
     guard let gateway = hosts[number].gateway else { return hosts[number].address }
     return UnderlaySocketAddress(gateway, port: UInt16(20_000 + number))
@@ -41,8 +41,8 @@ extension World {
     }
   }
 
-  /// The host that gets what is sent there; a NAT lets in only what its host asked for, which is
-  /// sleeve, as VXLAN comes to another port than it goes from.
+  /// Returns the receiving host. Only sleeve traverses NAT, since VXLAN's source and destination
+  /// ports differ.
   private func receiver(of overlay: OverlayKind, at remote: UnderlaySocketAddress) -> Int? {
     switch overlay {
     case .sleeve:
@@ -69,7 +69,7 @@ extension World {
       && !chance(of10000: conditions.lossPer10000)
   }
 
-  /// Whether a frame is not too long for the way, or may be fragmented on it.
+  /// Whether a probe fits the path MTU or may be fragmented.
   private func fits(
     _ probe: OverlayProbe, isEncrypted: Bool, from number: Int, to other: Int,
     at remote: UnderlaySocketAddress
@@ -89,7 +89,7 @@ extension World {
 }
 
 extension [MeshForwarding.Neighbour] {
-  /// The one with a name; they are in the order of names.
+  /// Binary search; the array is sorted by name.
   func named(_ name: PeerName) -> Element? {
     var (low, high) = (0, count)
     while low < high {
@@ -101,16 +101,16 @@ extension [MeshForwarding.Neighbour] {
 }
 
 extension OverlayProbe {
-  /// Bytes of the IP packet that carries it.
+  /// Returns the outer IP packet's length.
   fileprivate func packetLength(isEncrypted: Bool) -> Int {
     if overlay == .fastdp, isEncrypted {
-      // IPv4, SPI and number, IV, UDP, VXLAN, trailer and what fills up to 4 bytes, tag.
+      // IPv4, SPI and sequence number, IV, UDP, VXLAN, trailer, padding to 4 bytes, tag.
       return 20 + 16 + (18 + frameLength + 3) / 4 * 4 + 16
     }
     return overlay == .fastdp ? frameLength + 36 : frameLength + 14 + (isEncrypted ? 30 : 6) + 28
   }
 
-  /// What the other end hears of it.
+  /// Converts the probe to the control frame that the receiver sees.
   fileprivate func heard(
     from peer: PeerName, at source: UnderlaySocketAddress
   ) -> OverlayControlFrame {

@@ -4,9 +4,9 @@ import Inet
 import Mesh
 import MeshTestSupport
 
-/// What goes wrong with hosts and paths.
+/// Fault injection.
 extension World {
-  /// The process ends; its kernel tells the other ends of its links.
+  /// Stops the process, resetting its connections.
   func stop(_ number: Int) {
     let ends = hosts[number].ends.sorted { $0.key.number < $1.key.number }.map(\.value)
     for end in ends {
@@ -16,7 +16,7 @@ extension World {
     leave(number, .stopped)
   }
 
-  /// The host is gone and nobody is told.
+  /// Powers the host off without notifying its peers.
   func darken(_ number: Int) {
     for end in hosts[number].ends.values { network.sessions[end.session][end.side].isOpen = false }
     leave(number, .dark)
@@ -35,7 +35,7 @@ extension World {
     directories[number] = nil
   }
 
-  /// The peer starts anew, with another UID.
+  /// Restarts the peer with a new UID.
   func start(_ number: Int, connectedTo others: [Int]) {
     hosts[number].options.uid = random.next() | 1
     hosts[number].machine = machine(hosts[number].options)
@@ -44,24 +44,23 @@ extension World {
     connect(number, to: others)
   }
 
-  /// Hosts hear only those of their own part from now on.
+  /// Partitions the network; `part` maps each host to its partition.
   func divide(_ part: (Int) -> Int) {
     for number in hosts.indices { conditions.parts[number] = part(number) }
   }
 
-  /// Everybody can be heard again.
   func heal() {
     conditions.parts = [:]
     unstick()
   }
 
-  /// A host's clock leaps ahead, as after a sleep.
+  /// Advances a host's clock, as after a suspend.
   func leap(_ number: Int, by duration: Duration) {
     hosts[number].clockLead += duration
     give(.deadline, to: number)
   }
 
-  /// A host does nothing for some time; what comes waits for it.
+  /// Pauses a host and queues its inputs.
   func stall(_ number: Int, for duration: Duration) {
     guard hosts[number].backlog == nil else { return }
     hosts[number].backlog = []
@@ -72,7 +71,7 @@ extension World {
   func wakeUp(_ number: Int) {
     guard let backlog = hosts[number].backlog else { return }
     hosts[number].backlog = nil
-    // The clock is looked at before or after what waited.
+    // Timers may fire before or after the queued inputs.
     let isClockFirst = chance(of10000: 5000)
     if isClockFirst { give(.deadline, to: number) }
     for input in backlog { give(input, to: number) }

@@ -3,12 +3,10 @@
 import Inet
 @testable import Mesh
 
-/// What has to be true after every event, whatever the network does.
+/// Invariants checked after every event.
 extension World {
-  /// All of it looks at one machine only.
-  ///
-  /// What costs a walk over everybody it knows is done when
-  /// `forwarding` changed, and otherwise after every 64th event.
+  /// Checks one state machine. Checks that visit all peers run only when `forwarding` changes, or
+  /// on every 64th event.
   func evaluate(
     _ number: Int, _ input: MeshInput, _ effects: [MeshEffect], clock: MeshInstant,
     before: MeshForwarding
@@ -35,7 +33,7 @@ extension World {
     problem = "host \(number) broke the rule: \(rule())"
   }
 
-  /// Effects name only links that are open, as the machine was told.
+  /// Effects may refer only to open sessions.
   private func judgeLinks(_ number: Int, _ input: MeshInput, _ effects: [MeshEffect]) {
     switch input {
     case .accepted(let link, _, _), .dialed(let link, _, _): hosts[number].live.insert(link)
@@ -85,8 +83,8 @@ extension World {
       usable.isSuperset(of: named + forwarding.broadcast), number, "next hops are neighbours")
   }
 
-  /// Whatever carries frames from now on instead of something else is noted; that it is the first
-  /// is among the lines of which a log takes only so many a second.
+  /// Every overlay switch must be logged. The initial choice is exempt because its message is
+  /// rate-limited.
   private func judgeChoices(
     _ number: Int, _ effects: [MeshEffect], before: MeshForwarding, after: MeshForwarding
   ) {

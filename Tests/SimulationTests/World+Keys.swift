@@ -4,18 +4,17 @@ import Inet
 import Mesh
 @testable import Sealing
 
-/// With what a frame is sealed, and in which connection.
+/// The key and connection of a simulated encrypted frame.
 struct Seal: Sendable {
   let key: FrameKey
   let connectionUID: UInt64
 }
 
-/// Frames that are sealed.
 extension World {
-  /// A sealed frame comes to a host, which may be busy: its data plane is not.
+  /// Decrypts a frame. The data plane does so even while the control plane is stalled.
   func open(_ special: OverlayControlFrame, _ seal: Seal, at number: Int) {
     let neighbours = hosts[number].machine.forwarding.neighbours
-    // What belongs to a connection that ended is nobody's.
+    // Ignore frames of closed connections.
     guard let neighbour = neighbours.named(special.peer),
       neighbour.connectionUID == seal.connectionUID
     else { return }
@@ -25,7 +24,7 @@ extension World {
     if isOpened { give(.special(special), to: number) }
   }
 
-  /// Every link of a sealed connection has keys, not too many, and nobody else's.
+  /// Checks that each encrypted link has one or two decryption keys and that SPIs are unique.
   func judgeKeys(_ number: Int, _ forwarding: MeshForwarding) {
     var identifiers: [UInt32] = []
     for neighbour in forwarding.neighbours {
@@ -47,7 +46,7 @@ extension World {
 }
 
 extension FrameKey {
-  /// Whether it opens what is sealed with another key.
+  /// Whether this key decrypts frames encrypted with `sealing`.
   fileprivate func opens(_ sealing: FrameKey) -> Bool {
     suite == sealing.suite && layout == sealing.layout && identifier == sealing.identifier
       && secret == sealing.secret && salt == sealing.salt

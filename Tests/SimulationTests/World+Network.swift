@@ -4,35 +4,32 @@ import Inet
 import Mesh
 import TestSupport
 
-/// What the network does to what travels through it.
+/// Network impairments.
 struct Conditions {
-  /// An ordered pair of hosts.
   struct Way: Hashable {
     let from: Int
     let to: Int
   }
 
   var delay = Duration.milliseconds(1)...Duration.milliseconds(50)
-  /// Of 10,000 datagrams, or segments of TCP.
+  /// Applies to datagrams and TCP segments.
   var lossPer10000 = 0
   var duplicatesPer10000 = 0
   var latePer10000 = 0
-  /// A dial that nobody answers fails after that.
   var dialTimeout = Duration.seconds(10)
-  /// The part of the network that a host is in; hosts of different parts do not hear each other.
+  /// Each host's partition.
   var parts: [Int: Int] = [:]
-  /// Ways that datagrams do not take.
+  /// Paths that drop all datagrams.
   var deafForDatagrams: Set<Way> = []
-  /// Ways that datagrams of one overlay do not take.
+  /// Paths that drop one overlay's datagrams.
   var deafForOverlay: [OverlayKind: Set<Way>] = [:]
-  /// What ways carry in one piece, other than 1500 bytes with all headers.
+  /// Overrides of the default path MTU of 1500.
   var pathMTUs: [Way: Int] = [:]
-  /// Whether routers say so to who sends more.
+  /// Whether oversized packets trigger ICMP errors.
   var hasRouters = false
-  /// How many messages wait for a path that is cut when a machine is told that they do; nil: it is
-  /// not.
+  /// The queue length at which a partitioned session reports congestion; nil for never.
   var congestedCount: Int?
-  /// Ways that nobody can dial.
+  /// Paths on which dials time out.
   var deafForDials: Set<Way> = []
 
   func isOpen(_ one: Int, _ other: Int) -> Bool {
@@ -40,28 +37,27 @@ struct Conditions {
   }
 }
 
-/// The TCP connections that there are, and were.
+/// All simulated TCP connections, open and closed.
 struct Network {
   struct Half {
     let host: Int
     let incarnation: Int
     let link: SessionIdentifier
     var isOpen = true
-    /// When the last of what was sent to it arrives.
+    /// The latest scheduled delivery to this end.
     var lastArrival = MeshInstant(nanoseconds: 0)
-    /// What could not be sent to it, as the path is cut.
+    /// Messages for this end, queued during a partition.
     var held: [[UInt8]] = []
   }
 
   var sessions: [[Half]] = []
-  /// Sessions of which something is held.
+  /// Sessions with queued messages.
   var stuck: Set<Int> = []
 }
 
 extension World {
   // MARK: Delays
 
-  /// Whether something happens that happens so often.
   func chance(of10000 count: Int) -> Bool { count > 0 && random.number(below: 10_000) < count }
 
   func delay() -> Duration {
@@ -70,7 +66,7 @@ extension World {
     return .nanoseconds(Int(low) + random.number(below: max(1, Int(high - low))))
   }
 
-  /// TCP repeats what is lost, each time after twice as long.
+  /// Includes TCP retransmissions with exponential backoff.
   private func delayWithRepetitions() -> Duration {
     var sum = delay()
     var pause = Duration.milliseconds(200)
@@ -90,7 +86,7 @@ extension World {
     schedule(.answer(host: number, incarnation: incarnation, link, address), after: delay())
   }
 
-  /// What becomes of a dial when it reaches the other host, or nobody.
+  /// Accepts, refuses or times out a dial.
   func answer(_ number: Int, _ link: SessionIdentifier, _ address: UnderlaySocketAddress) {
     guard hosts[number].dialing.contains(link) else { return }
     let other = host(at: address.address)
@@ -100,7 +96,7 @@ extension World {
     guard hosts[other].life == .up, hosts[other].address == address else {
       return failDial(number, link, "connection refused", after: delay())
     }
-    // The transport lets in a burst of links and then one each 50 ms.
+    // The transport accepts a burst of connections, then one every 50 ms.
     let earliest = hosts[other].acceptAt
     if now.advanced(by: .seconds(1)) < earliest {
       let pause = Duration.milliseconds(50)
@@ -150,7 +146,7 @@ extension World {
 
   func half(_ end: SessionEnd) -> Network.Half { network.sessions[end.session][end.side] }
 
-  /// Has something arrive in order.
+  /// Schedules an in-order delivery.
   private func send(_ input: MeshInput, to end: SessionEnd, after delay: Duration) {
     let last = half(end).lastArrival
     let at = max(now.advanced(by: delay), last.advanced(by: .nanoseconds(1)))
@@ -168,7 +164,7 @@ extension World {
       if half(other).held.count == conditions.congestedCount { tellCongested(true, end) }
       return
     }
-    // Now and then a message comes in two pieces.
+    // Occasionally split a message across two reads.
     let cut =
       bytes.count > 1 && chance(of10000: 1000) ? 1 + random.number(below: bytes.count - 1) : 0
     if cut > 0 {
@@ -179,14 +175,14 @@ extension World {
       after: delayWithRepetitions())
   }
 
-  /// Tells who sends from an end that a lot waits there, or not any more.
+  /// Notifies the sender that congestion has started or ended.
   private func tellCongested(_ isCongested: Bool, _ end: SessionEnd) {
     let half = half(end)
     let input = MeshInput.congested(half.link, isCongested)
     schedule(.input(host: half.host, incarnation: half.incarnation, input), after: .zero)
   }
 
-  /// The machine closes a link; the other end hears of it if it can.
+  /// Closes a session and resets the remote end if it is reachable.
   func close(_ link: SessionIdentifier, at number: Int) {
     hosts[number].dialing.remove(link)
     guard let end = hosts[number].ends[link] else { return }
@@ -194,14 +190,13 @@ extension World {
     reset(end.other)
   }
 
-  /// An end is no more.
   func shut(_ end: SessionEnd) {
     network.sessions[end.session][end.side].isOpen = false
     network.sessions[end.session][end.side].held = []
     hosts[half(end).host].ends[half(end).link] = nil
   }
 
-  /// Tells an end that the other one is no more, unless the path is cut.
+  /// Delivers a TCP reset unless the path is partitioned.
   func reset(_ end: SessionEnd) {
     guard half(end).isOpen, conditions.isOpen(half(end).host, half(end.other).host) else { return }
     network.sessions[end.session][end.side].held = []
@@ -212,7 +207,7 @@ extension World {
     let half = half(end)
     guard hosts[half.host].life != .dark else { return }
     guard half.isOpen, isAlive(half.host, half.incarnation) else {
-      // Whoever sends to an end that is no more is told so.
+      // Data sent to a closed end triggers a reset.
       if case .received = input { reset(end.other) }
       return
     }
@@ -220,7 +215,7 @@ extension World {
     give(input, to: half.host)
   }
 
-  /// Sends what waited for the path, as TCP does after a while.
+  /// Retransmits messages queued during a partition.
   func unstick() {
     for session in network.stuck.sorted() {
       for side in [0, 1] {

@@ -10,58 +10,52 @@ import Inet
 import MeshTestSupport
 import TestSupport
 
-/// Machines in a network that does to them what networks do, in a time of its own: everything
-/// follows from the seed.
+/// A deterministic, virtual-time simulation of mesh state machines on an unreliable network.
 ///
-/// Host `n` has the name 02:00:00:00:00:n and the address 10.1.n/256.n%256. After every event the
-/// machine that it was for is judged (`World+Judgement`); what is wrong first is kept in `problem`,
-/// and nothing happens any more. `Agreement` judges the whole at rest.
+/// The nth host has the name 02:00:00:00:00:n and the address 10.1.n/256.n%256. `World+Judgement`
+/// checks invariants after each event; the first failure sets `problem` and stops the run.
+/// `Agreement` checks convergence.
 final class World {
-  /// How well a host can be heard.
   enum Life {
-    /// It runs.
     case up
-    /// Its process is gone; its kernel refuses what comes.
+    /// The process has exited; the kernel refuses connections.
     case stopped
-    /// Nothing answers any more.
+    /// Powered off.
     case dark
   }
 
-  /// A machine with its surroundings.
+  /// A mesh state machine and its simulated environment.
   struct Host {
     var options: MeshStateMachine.Options
     var machine: MeshStateMachine
     let address: UnderlaySocketAddress
-    /// Where it seems to be, seen from outside, if it is behind a NAT.
+    /// The public address, if the host is behind NAT.
     var gateway: UnderlayAddress?
     var life = Life.up
-    /// Counts starts; what is on its way to an earlier one is lost.
+    /// Counts restarts. Events for an earlier incarnation are dropped.
     var incarnation = 0
-    /// How far its clock runs ahead of the world's.
+    /// The host clock's offset from simulation time.
     var clockLead = Duration.zero
-    /// What waits while it is stalled; nil: it is not.
+    /// Inputs queued during a stall; nil if not stalled.
     var backlog: [MeshInput]?
-    /// What its links are to the network.
     var ends: [SessionIdentifier: SessionEnd] = [:]
-    /// Links that its machine may name.
+    /// Sessions that the state machine knows to be open.
     var live: Set<SessionIdentifier> = []
-    /// Dials that were not answered yet.
     var dialing: Set<SessionIdentifier> = []
-    /// When it was last told to look at its clock, in the world's time.
+    /// The next scheduled deadline event, in simulation time.
     var deadlineAt: MeshInstant?
-    /// When it may accept one more link beyond a burst.
+    /// The accept rate limiter's next slot.
     var acceptAt = MeshInstant(nanoseconds: 0)
-    /// Its own version when it was last looked at.
+    /// The host's topology version at the last check.
     var version: UInt64 = 0
-    /// With whom its connections are established.
     var established: Set<PeerName> = []
-    /// The owner of a channel, unless `options` has none.
+    /// The test gossip channel's state.
     var tally: Tally
-    /// The owner of the names' channels in worlds that are about names.
+    /// Set only in DNS simulations.
     var names: NameRegistry?
     var nameDigests = DNSGossipDigests()
     var dialCount = 0
-    /// Warnings in its log, by text.
+    /// Logged warning counts, by message.
     var warnings: [String: Int] = [:]
   }
 
@@ -74,13 +68,13 @@ final class World {
 
   enum Event {
     case input(host: Int, incarnation: Int, MeshInput)
-    /// A special frame that has to be opened first.
+    /// An encrypted control frame.
     case sealed(host: Int, incarnation: Int, OverlayControlFrame, Seal)
     case arrival(SessionEnd, MeshInput)
     case answer(host: Int, incarnation: Int, SessionIdentifier, UnderlaySocketAddress)
     case deadline(host: Int, incarnation: Int)
     case wakeUp(host: Int, incarnation: Int)
-    /// Something that the scenario wants done.
+    /// An action scheduled by the test.
     case script(@Sendable (World) -> Void)
   }
 
@@ -99,16 +93,14 @@ final class World {
   var network = Network()
   var events = EventQueue<Event>()
   var journal = Journal()
-  /// What was wrong first.
+  /// The first failure.
   var problem: String?
-  /// Losses of established connections so far.
   var losses: [Loss] = []
   /// Every name that any host ever had.
   var names: Set<PeerName> = []
   var eventCount = 0
-  /// What all hosts have sent.
   var traffic = Traffic()
-  /// What hosts' data planes know, by host, as far as it was asked for since it changed.
+  /// A per-host cache, invalidated when forwarding changes.
   var directories: [Int: Directory] = [:]
   var acceptedCount: UInt64 = 1 << 63
 
@@ -127,15 +119,12 @@ final class World {
     UnderlaySocketAddress(UnderlayAddress(bits: 0x0A01_0000 + UInt32(number)), port: 6783)
   }
 
-  /// The host that has an address.
   func host(at address: UnderlayAddress) -> Int? {
     let number = Int(address.digest) - 0x0A01_0001
     return hosts.indices.contains(number) ? number : nil
   }
 
-  /// Adds a host, which starts with the short number `shortID` if there is one.
-  ///
-  /// Returns its number.
+  /// Adds a host and returns its index.
   @discardableResult
   func add(
     shortID: UInt16? = nil, _ configure: (inout MeshStateMachine.Options) -> Void = { _ in }
@@ -159,7 +148,6 @@ final class World {
       options, random: LoadedGenerator(first: shortID.map { UInt64($0) }, rest: rest))
   }
 
-  /// Tells a host to be connected with others.
   func connect(_ number: Int, to others: [Int]) {
     let targets = others.map {
       MeshTarget(
@@ -169,16 +157,14 @@ final class World {
     give(.connect(targets, isReplacing: false), to: number)
   }
 
-  /// Hosts that run.
   var living: [Int] { hosts.indices.filter { hosts[$0].life == .up } }
 
   // MARK: Time
 
-  /// Lets time pass.
   func pass(_ duration: Duration) { _ = pass(atMost: duration) { _ in false } }
 
-  /// Lets time pass until something is true, which is asked four times a second; how long it took,
-  /// or nil if it did not become true.
+  /// Advances time, polling the condition every 250 ms. Returns the elapsed time, or nil on
+  /// timeout.
   func pass(atMost duration: Duration, until isTrue: (World) -> Bool) -> Duration? {
     let start = now
     let end = now.advanced(by: duration)
@@ -206,7 +192,6 @@ final class World {
     events.insert(event, at: now.advanced(by: delay))
   }
 
-  /// Has something done later.
   func after(_ delay: Duration, _ action: @escaping @Sendable (World) -> Void) {
     schedule(.script(action), after: delay)
   }
@@ -236,7 +221,7 @@ final class World {
 
   // MARK: Inputs
 
-  /// Gives an input to a machine and carries out what it wants; a stalled one gets it later.
+  /// Delivers an input and performs its effects, or queues it if the host is stalled.
   func give(_ input: MeshInput, to number: Int) {
     guard problem == nil else { return }
     if hosts[number].backlog != nil {
@@ -257,7 +242,7 @@ final class World {
     guard let next = hosts[number].machine.nextDeadline else { return }
     let lead = hosts[number].clockLead
     let at = max(now, next.advanced(by: .zero - lead))
-    // An earlier look at the clock does no harm, and brings this one about.
+    // An earlier deadline is harmless and will reschedule this one.
     if let known = hosts[number].deadlineAt, known <= at { return }
     hosts[number].deadlineAt = at
     events.insert(.deadline(host: number, incarnation: hosts[number].incarnation), at: at)
@@ -291,7 +276,7 @@ final class World {
   }
 }
 
-/// A generator whose first number is chosen, which a machine makes its short number of.
+/// A generator with a preset first value, which determines the peer's short ID.
 struct LoadedGenerator: RandomNumberGenerator, Sendable {
   var first: UInt64?
   var rest: SeededGenerator

@@ -4,26 +4,24 @@ import Foundation
 import Mesh
 import Testing
 
-/// What a world follows from: its seed and how many peers it begins with.
+/// The parameters that determine a `World` simulation.
 struct WorldRun: Sendable, CustomTestStringConvertible {
   let seed: UInt64
   let peerCount: Int
 
-  /// Whether every third host has no digests, as routers of Weave Net and earlier versions.
+  /// Whether every third host lacks gossip digests, like Weave Net and older Weft versions.
   var isMixed: Bool { seed % 4 >= 2 }
 
   var testDescription: String { "seed \(seed), \(peerCount) peers" }
 
   private static let environment = ProcessInfo.processInfo.environment
 
-  /// Whether everything is tried in full.
   static let isSoak = environment["WEFT_SOAK"] == "1"
 
-  /// A few small worlds.
+  /// Returns `count` small runs, or 100 runs of 50 peers with `WEFT_SOAK=1`.
   ///
-  /// With `WEFT_SOAK=1` a hundred of fifty peers, with `WEFT_WORLD_SEED` the one that a failure
-  /// printed. `WEFT_WORLD_PEERS` sets the size of all. What a mixed world costs grows with
-  /// about the third power of its size: one of fifty takes up to minutes, optimised.
+  /// `WEFT_WORLD_SEED` selects one seed and `WEFT_WORLD_PEERS` the size. A mixed run's cost is
+  /// roughly cubic: 50 peers can take minutes in a release build.
   static func runs(_ count: Int) -> [WorldRun] {
     let size = environment["WEFT_WORLD_PEERS"].flatMap { Int($0) }.map { max(8, $0) }
     if let seed = environment["WEFT_WORLD_SEED"].flatMap({ UInt64($0) }) {
@@ -35,10 +33,9 @@ struct WorldRun: Sendable, CustomTestStringConvertible {
     return (1...100).map { WorldRun(seed: $0, peerCount: size ?? 50) }
   }
 
-  /// Whether figures are printed.
   static let hasFigures = isSoak || environment["WEFT_WORLD_SEED"] != nil
 
-  /// The command that repeats exactly this.
+  /// Returns the command that reproduces this run.
   func command(_ test: String) -> String {
     "WEFT_WORLD_SEED=\(seed) WEFT_WORLD_PEERS=\(peerCount)"
       + " swift test --filter SimulationTests.\(test)"
@@ -46,7 +43,7 @@ struct WorldRun: Sendable, CustomTestStringConvertible {
 }
 
 extension World {
-  /// Fails the test that runs in this world, with all that is needed to see why.
+  /// Fails the test with the recent events and a command to reproduce it.
   func fail(_ problem: String, in test: String) {
     Issue.record(
       """
@@ -57,13 +54,13 @@ extension World {
       """)
   }
 
-  /// Fails the test if anything was wrong so far; whether all is well.
+  /// Reports any recorded failure. Returns true if there is none.
   func isSound(in test: String) -> Bool {
     guard let problem else { return true }
     fail(problem, in: test)
     return false
   }
 
-  /// Seconds since the world began.
+  /// Seconds since the simulation started.
   var elapsed: Double { Double(now.nanoseconds) / 1e9 - 1 }
 }

@@ -12,7 +12,7 @@ import Testing
 
   init() throws { directory = try TemporaryFolder() }
 
-  /// What is in the stored files, by the version that could hold it first.
+  /// The fixtures' contents, grouped by the schema version that introduced them.
   static let stored: [[StoreChange]] = [
     first, second, third,
   ]
@@ -38,7 +38,7 @@ import Testing
     .targets(StoredTargets(configured: ["host-b"], wanted: ["host-b", "10.9.0.2:6784"])),
   ]
 
-  /// A version that adds names of another kind.
+  /// A hypothetical future schema with an extra table.
   private let later = Schema(
     steps: Schema.current.steps + [
       [
@@ -89,7 +89,7 @@ import Testing
   @Test func laterVersionThatIsOnlyInTheLogIsRefusedAndKept() throws {
     try copyFixture(1)
     let store = try StoreFile(path: directory(), schema: later)
-    // As a crash leaves them.
+    // Copy the files while open, to simulate a crash.
     let crashed = directory("crashed.db")
     let files = try (bytes(of: directory()), bytes(of: directory("store.db-wal")))
     try write(files.0, to: crashed)

@@ -4,17 +4,16 @@ import Foundation
 import Glibc
 import Testing
 
-/// Whether this process may mount, and act as another user.
 let isRoot = geteuid() == 0
 
-/// What a run without root reports for each test that it leaves out.
+/// The skip message for tests that need root.
 let rootComment: Comment = "not run: needs root, to mount a small disk or to be another user"
 
 struct TestFailure: Error, CustomStringConvertible {
   let description: String
 }
 
-/// Runs `body` on a thread that ends with it, and takes along what it changed of itself.
+/// Runs `body` on a disposable thread, so that per-thread state does not leak.
 func onOwnThread<Value: Sendable>(
   _ body: @escaping @Sendable () throws -> Value
 ) async throws -> Value {
@@ -23,8 +22,7 @@ func onOwnThread<Value: Sendable>(
   }
 }
 
-/// Runs `body` where an empty disk of `size` bytes is mounted on `directory`, which nobody else
-/// sees.
+/// Runs `body` in a private mount namespace with a tmpfs of `size` bytes on `directory`.
 func withDisk<Value: Sendable>(
   on directory: String, size: Int, _ body: @escaping @Sendable () throws -> Value
 ) async throws -> Value {
@@ -39,13 +37,12 @@ func withDisk<Value: Sendable>(
   }
 }
 
-/// Makes the disk on `directory` one that can only be read.
 func makeReadOnly(_ directory: String) throws {
   // MS_REMOUNT and MS_RDONLY.
   try mount("tmpfs", directory, flags: 32 | 1)
 }
 
-/// Runs `body` with the permissions that `nobody` has for files.
+/// Runs `body` with the filesystem UID of `nobody`.
 func asNobody<Value: Sendable>(
   _ body: @escaping @Sendable () throws -> Value
 ) async throws -> Value {
@@ -68,7 +65,7 @@ private func mount(_ kind: String, _ directory: String, flags: UInt, options: St
   }
 }
 
-/// A function of the C library that Swift does not see the declaration of.
+/// Looks up a libc function that Swift does not import.
 private func function(_ name: String) throws -> UnsafeMutableRawPointer {
   guard let address = unsafe dlsym(nil, name) else {
     throw TestFailure(description: "there is no \(name)")

@@ -7,7 +7,7 @@ import Testing
 
 @testable import Store
 
-/// Processes that are killed while they write; `WEFT_KILLS` says how many.
+/// Kills processes during writes; `WEFT_KILLS` sets how many.
 @Suite struct StoreCrashTests {
   private let directory: TemporaryFolder
   private let kills: Int
@@ -26,7 +26,7 @@ import Testing
     var last = 0
     for index in 0..<kills {
       let delay = UInt32(generator.number(below: 40_000))
-      // Every other one has written something, however slow the machine is.
+      // Every second process completes a write first, even on a slow machine.
       last = try await countAfterKilling(
         path: directory(), after: delay, isWriting: index % 2 == 0, atLeast: last)
       #expect(last > 0, "seed \(seed)")
@@ -42,10 +42,10 @@ import Testing
     }
   }
 
-  /// Kills a process that writes, and returns how many pairs of addresses the store holds then.
+  /// Kills a writer process and returns the number of address pairs stored.
   ///
-  /// The delay, in microseconds, begins with the process or, if it `isWriting`, with what is first
-  /// acknowledged to it.
+  /// `delay` is in microseconds from process start or, with `isWriting`, from the first
+  /// acknowledged write.
   private func countAfterKilling(
     path: String, after delay: UInt32, isWriting: Bool, atLeast last: Int
   ) async throws -> Int {
@@ -79,9 +79,8 @@ private func killThisProcess(after delay: UInt32) {
   }
 }
 
-/// Holds one pair of addresses after the other, and never returns.
-///
-/// Each that is acknowledged adds a byte to `told`; `begun` is called after the first.
+/// Stores address pairs forever, appending a byte to the file `told` per acknowledgement. Calls
+/// `begun` after the first.
 private func holdPairs(
   path: String, telling told: String, begun: @escaping @Sendable () -> Void
 ) throws {

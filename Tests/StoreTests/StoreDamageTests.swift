@@ -6,7 +6,7 @@ import Testing
 
 @testable import Store
 
-/// Files that are not what a store has left: refused with a reason, and left as they are.
+/// Corrupt and foreign files are rejected with a reason and left unchanged.
 @Suite struct StoreDamageTests {
   let directory: TemporaryFolder
 
@@ -58,7 +58,7 @@ import Testing
         #expect(try bytes(of: path) == torn)
       }
     }
-    // Most pages of a store with little in it are empty but for their ends.
+    // Most sectors of a small store are unused.
     #expect(refused > whole.count / 512 / 3)
   }
 
@@ -74,7 +74,7 @@ import Testing
     for end in stride(from: 0, through: log.count, by: 3001) + ends {
       let path = directory("\(end).db")
       try write(database, to: path)
-      // What a disk writes last may be any bytes.
+      // A torn write can leave arbitrary bytes.
       try write(log.prefix(end) + Data(repeating: 0xA5, count: 5000), to: "\(path)-wal")
       let count = ends.count { $0 <= end }
       let expected = StoredAllocation.pairs(count, apart: 1000)
@@ -90,7 +90,7 @@ import Testing
     #expect(expected.description.contains(directory()))
   }
 
-  /// A closed store with something in each table, and a row of several pages.
+  /// Returns a populated store file that includes a multi-page row.
   private func storedBytes() throws -> Data {
     let ring = (0..<9000).map { UInt8(truncatingIfNeeded: $0 | 1) }
     try StoreFile(path: directory()).write(

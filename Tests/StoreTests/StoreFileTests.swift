@@ -50,7 +50,7 @@ import Testing
     #expect(!FileManager.default.fileExists(atPath: directory("store.db-wal")))
   }
 
-  /// Not the arguments themselves, which the runner would print.
+  /// Passed by index, because the test runner prints its arguments.
   private static let refused: [StoreChange] = [
     .held(.range, holder: ""), .held(.range, holder: String(repeating: "ü", count: 2305)),
     .targets(StoredTargets(configured: [""], wanted: [])),

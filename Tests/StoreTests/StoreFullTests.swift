@@ -5,7 +5,7 @@ import Testing
 
 @testable import Store
 
-/// Disks that are full, each a small one of the test's own.
+/// Disk-full handling, on a small private tmpfs.
 @Suite(.enabled(if: isRoot, rootComment)) struct StoreFullTests {
   let directory: TemporaryFolder
 
@@ -23,7 +23,7 @@ import Testing
         guard error == .full(path), count > 10 else { throw TestFailure(description: "\(count)") }
         try require(store, holds: count)
       }
-      // The log cannot be moved into the database now, and is kept.
+      // The WAL cannot be checkpointed now, so it is kept.
       try require(StoreFile(path: path), holds: count)
       try FileManager.default.removeItem(atPath: filler)
       let store = try StoreFile(path: path)
@@ -42,7 +42,7 @@ import Testing
   }
 }
 
-/// Holds one address after the other until that fails.
+/// Stores addresses until a write fails.
 private func fill(_ store: StoreFile, _ count: inout Int) -> StoreError? {
   do throws(StoreError) {
     while count < 100_000 {

@@ -7,7 +7,7 @@ import Testing
 
 @testable import Store
 
-/// What operators run into with paths, permissions and full disks.
+/// Path, permission and locking errors.
 @Suite struct StorePathTests {
   let directory: TemporaryFolder
 

@@ -13,7 +13,7 @@ import Testing
 
   init() throws { directory = try TemporaryFolder() }
 
-  /// What savers were told, in that order.
+  /// Records save completions in order.
   final class Log: Sendable {
     let entries = Mutex<[(name: Int, error: StoreError?)]>([])
 
@@ -67,7 +67,7 @@ import Testing
     gate.open()
     waitForAll(writer)
     #expect(log.names == Array(0..<100))
-    // One by one they would be 100 pages at least.
+    // Separate transactions would write at least 100 pages.
     #expect(try bytes(of: directory("store.db-wal")).count - before < 10 * 4096)
     writer.close()
   }
@@ -127,7 +127,7 @@ import Testing
   }
 }
 
-/// Keeps a writer busy until it is opened.
+/// Blocks a writer until `open` is called.
 private struct Gate {
   private let semaphore = DispatchSemaphore(value: 0)
 

@@ -6,7 +6,7 @@ import Inet
 
 @testable import Store
 
-/// A folder of one test's own, which goes with the value.
+/// A temporary directory that is removed on deinit.
 final class TemporaryFolder: Sendable {
   let path: String
 
@@ -25,7 +25,6 @@ func bytes(of path: String) throws -> Data { try Data(contentsOf: URL(filePath: 
 
 func write(_ bytes: Data, to path: String) throws { try bytes.write(to: URL(filePath: path)) }
 
-/// The permission bits of what is at the path.
 func mode(of path: String) throws -> Int? {
   try FileManager.default.attributesOfItem(atPath: path)[.posixPermissions] as? Int
 }
@@ -33,7 +32,7 @@ func mode(of path: String) throws -> Int? {
 func numbered(_ index: Int) -> IPv4Address { IPv4Address(bits: 0x0A20_0000 + UInt32(index)) }
 
 extension StoreChange {
-  /// Address number `index` is held by a container named for it.
+  /// Allocates address `index` to a container ID derived from it.
   static func held(_ index: Int) -> StoreChange {
     .held(StoredAllocation(index).address, holder: StoredAllocation(index).holder)
   }
@@ -52,11 +51,10 @@ extension StoredAllocation {
 }
 
 extension IPv4Prefix {
-  /// Any.
   static let range: IPv4Prefix = read("10.32.0.0/12")
 }
 
-/// Why a store cannot be opened and read; nil if it can.
+/// Returns the error from opening and reading a store, if any.
 func refusal(_ path: String, schema: Schema = .current) -> StoreError? {
   do throws(StoreError) {
     _ = try StoreFile(path: path, schema: schema).contents()

@@ -2,12 +2,11 @@
 
 import Tables
 
-/// The memory of a ring with nothing in between: a test sets the cursors to what it likes.
+/// Raw ring memory whose cursors a test can set freely.
 final class BareRing: @unchecked Sendable {
   let capacity: UInt32
   private let memory: MappedMemory
 
-  /// A ring whose two cursors start at `cursor`.
   init(capacity: UInt32, cursor: UInt32 = 0) throws {
     self.capacity = capacity
     memory = try MappedMemory(length: 128 + Int(capacity) * 8, name: "weft-test-ring")
@@ -25,7 +24,6 @@ final class BareRing: @unchecked Sendable {
     set { unsafe memory.base.storeBytes(of: newValue, toByteOffset: 64, as: UInt32.self) }
   }
 
-  /// The entries as they lie in memory.
   var entries: [UInt64] {
     (0..<Int(capacity)).map {
       unsafe memory.base.load(fromByteOffset: 128 + $0 * 8, as: UInt64.self)

@@ -4,7 +4,7 @@ import Tables
 import TestSupport
 import Testing
 
-/// The other side is broken, or wants us to be.
+/// Rings whose other end is buggy or malicious.
 @Suite struct HostileRingTests {
   @Test func producerFarAheadCountsAsAFullRing() throws {
     let ring = try BareRing(capacity: 4)
@@ -51,7 +51,7 @@ import Testing
     let ring = try BareRing(capacity: 4)
     var producer = ring.producerHalf()
     ring.consumer = cursor
-    // -4 is a ring that was full before we came: the only one of these that could be true.
+    // Only -4 is a valid cursor: an initially full ring.
     #expect(producer.refreshedFreeCount() == 0)
     #expect(producer.freeCountSeen == 0)
     #expect(producer.outstandingCount() == 4)
@@ -98,7 +98,7 @@ import Testing
   }
 }
 
-/// How many entries a loop over `next()` takes; gives up far behind the ring's end.
+/// Counts the entries that `next()` returns, up to 1000.
 private func takenCount(_ ring: inout ConsumerRing<UInt64>) -> Int {
   var count = 0
   while count < 1000, ring.next() != nil { count += 1 }

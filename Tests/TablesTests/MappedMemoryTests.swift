@@ -59,7 +59,7 @@ import Testing
     let before = try MappedMemory(length: 4096, name: "weft-test").fileDescriptor
     for _ in 0..<50 { _ = try? MappedMemory(length: Int.max / 2, name: "weft-test") }
     let after = try MappedMemory(length: 4096, name: "weft-test").fileDescriptor
-    // Other tests open files meanwhile, but not fifty.
+    // Allow for descriptors opened by concurrent tests.
     #expect(after < before + 40)
   }
 }

@@ -93,7 +93,7 @@ import Testing
     #expect(read(page, in: arena) == 7)
   }
 
-  /// Readers stand in generations of their own choice; no page that one can see is handed out.
+  /// Readers lag by a random number of generations.
   @Test(arguments: UInt64(0)..<20)
   func noPageIsHandedOutWhileAReaderCanSeeIt(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
@@ -141,8 +141,8 @@ func makeArena(pages: Int) throws -> PageArena {
   PageArena(memory: try MappedMemory(length: pages * MappedMemory.pageLength, name: "weft-test"))
 }
 
-/// `#expect` and `#require` take calls apart and then cannot pass an arena on, as it is not
-/// copyable; comparisons they leave whole, hence the many `== true`.
+/// `#expect` and `#require` cannot decompose calls that take a noncopyable arena. Comparisons work,
+/// hence the many `== true`.
 extension PageArena {
   mutating func newPage() throws -> PageIndex {
     guard let page = allocate() else { throw ArenaIsFull() }
@@ -159,7 +159,7 @@ private func write(_ value: UInt64, to page: PageIndex, in arena: borrowing Page
   unsafe pointer.storeBytes(of: value, toByteOffset: 4088, as: UInt64.self)
 }
 
-/// What `write` wrote, or all ones where the two words differ.
+/// Returns the value stored by `write`, or all ones if the two words differ.
 private func read(_ page: PageIndex, in arena: borrowing PageArena) -> UInt64 {
   let pointer = unsafe arena.pointer(page)
   let first = unsafe pointer.load(as: UInt64.self)

@@ -3,7 +3,7 @@
 import Tables
 import Testing
 
-/// What a test build notices of pages that somebody reads too early or too late.
+/// Test builds detect reads of pages outside their valid generations.
 @Suite struct PageGenerationsTests {
   @Test func readersOfTheirOwnGenerationViolateNothing() throws {
     var scene = try StampedScene()
@@ -20,7 +20,7 @@ import Testing
     var scene = try StampedScene()
     let reader = scene.publish()
     scene.rewrite()
-    // Nobody has left the generation of `reader`.
+    // Reclaim prematurely, while `reader` still uses its generation.
     scene.arena.reclaim(observed: scene.arena.pending)
     #expect(reader.value(for: 1) == PagedTableReader.missing)
     #expect(scene.violationCount > 0)
@@ -76,7 +76,7 @@ private struct StampedScene: ~Copyable {
 
   var violationCount: Int { PageGenerations.violationCount(in: arena.memory) }
 
-  /// Publishes the table as it is; the reader is valid as long as the scene.
+  /// Publishes the table. The reader is valid for the lifetime of `self`.
   mutating func publish() -> PagedTableReader {
     root = arena.allocate() ?? .none
     let header = unsafe arena.pointer(root).assumingMemoryBound(to: PagedTableHeader.self)
@@ -87,7 +87,7 @@ private struct StampedScene: ~Copyable {
     return unsafe PagedTableReader(base: base, header: header, witness: witness)
   }
 
-  /// Replaces everything, so that the published leaves are given up.
+  /// Overwrites every value, retiring the published leaves.
   mutating func rewrite() {
     for key in 1...StampedScene.keyCount { _ = table.store(key + 1, for: key, arena: &arena) }
   }

@@ -3,9 +3,9 @@
 import Tables
 import Testing
 
-/// How keys spread over leaves, and what happens when one is full all the same.
+/// Key distribution over leaves, and leaf overflow.
 @Suite struct PagedTableLeafTests {
-  /// Addresses as machines hand them out: one behind the other, in steps of some byte.
+  /// Sequential MAC addresses, incremented at various byte positions.
   @Test(arguments: [UInt64(0), 8, 16, 24, 32], [UInt64(1), 2, 3, 0x9E37_79B9_7F4A_7C15])
   func sequencesOfAddressesFillLeavesEvenly(shift: UInt64, seed: UInt64) {
     let header = PagedTableHeader(seed: seed)
@@ -16,7 +16,7 @@ import Testing
         let key = 1 << 48 | address & 0xFFFF_FFFF_FFFF
         counts[Int(header.hash(key) >> 8) & (leafCount - 1)] += 1
       }
-      // 128 on average; of random keys, the fullest of these leaves has about 175.
+      // The mean is 128; with random keys the fullest leaf has about 175.
       #expect(counts.max() ?? 0 < 210, "\(leafCount) leaves")
     }
   }

@@ -4,7 +4,7 @@ import Tables
 import TestSupport
 import Testing
 
-/// What readers of earlier headers see, and what a change costs.
+/// Snapshot isolation and copy-on-write cost.
 @Suite struct PagedTableSnapshotTests {
   @Test(arguments: UInt64(0)..<8)
   func oldHeadersReadTheOldContent(seed: UInt64) throws {
@@ -69,7 +69,7 @@ import Testing
     #expect(arena.freeCount == before)
   }
 
-  /// For every size of arena: what was refused left everything as it was.
+  /// A failed insertion leaves the table unchanged at every arena size.
   @Test(arguments: 3...24)
   func fullArenaLeavesEverythingIntact(pages: Int) throws {
     var arena = try makeArena(pages: pages)
@@ -83,7 +83,7 @@ import Testing
     #expect(refused > 0)
     let published = PublishedTable(table.header, memory: arena.memory)
     #expect(published.matches(model, absent: 1...3000))
-    // Readers leave, pages come back, and the table goes on.
+    // The table recovers once pages are reclaimed.
     arena.advance()
     arena.reclaim(observed: arena.pending)
     for key in model.keys.sorted() where table.remove(key, arena: &arena) {

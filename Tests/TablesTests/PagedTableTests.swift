@@ -37,7 +37,7 @@ import Testing
     #expect(table.value(for: 1, in: arena) == nil)
   }
 
-  /// Few keys, so that inserts, replacements and removals of the same key meet.
+  /// Uses few keys, so that operations often hit the same key.
   @Test(arguments: UInt64(0)..<12)
   func behavesAsADictionary(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
@@ -71,7 +71,7 @@ import Testing
     var arena = try makeArena(pages: 8192)
     var table = try makeTable(seed: 5, in: &arena)
     let count: UInt64 = 100_000
-    // Addresses as one machine hands them out: one behind the other.
+    // Sequential MAC addresses.
     let first: UInt64 = 1 << 48 | 0x0242_AC11_0000
     for key in first..<first + count {
       try #require(table.store(key - first, for: key, arena: &arena) == true)
@@ -92,7 +92,7 @@ import Testing
     #expect(table.header.count == 0)
   }
 
-  /// All keys start in a few neighbouring slots, so that they make one run over the leaf's end.
+  /// The keys hash to nearby slots, forming one probe run that wraps around the leaf.
   @Test(arguments: UInt64(0)..<20)
   func removalFromLongRunsLosesNoOther(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)

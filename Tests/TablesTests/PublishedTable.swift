@@ -2,7 +2,7 @@
 
 import Tables
 
-/// A header as it was published, for reading the table it leads to at any later time.
+/// A copy of a published header, for reading that version of the table later.
 @safe
 final class PublishedTable {
   private let memory: MappedMemory
@@ -21,7 +21,7 @@ final class PublishedTable {
     unsafe PagedTableReader(base: memory.base, header: header)
   }
 
-  /// Whether the table holds just what `model` does; `absent` are keys that may not be there.
+  /// Whether the table equals `model`. Keys in `absent` must be missing unless `model` has them.
   func matches(_ model: [UInt64: UInt64], absent: some Sequence<UInt64> = []) -> Bool {
     let reader = reader
     return reader.count == model.count
@@ -33,8 +33,7 @@ final class PublishedTable {
 }
 
 extension PagedTableWriter {
-  /// A key whose probing starts at `slot`, the first of a cache line, of a table that still has one
-  /// leaf.
+  /// Finds a key whose home slot is `slot`, which must start a cache line. Assumes a single leaf.
   func key(startingAt slot: Int, after number: UInt64) -> UInt64 {
     var key = number + 1
     while Int(PagedTableHeader.homeSlot(header.hash(key))) != slot { key += 1 }

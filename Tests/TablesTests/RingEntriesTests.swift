@@ -4,7 +4,7 @@ import Tables
 import TestSupport
 import Testing
 
-/// Rings used several entries at a time.
+/// Bulk ring operations.
 @Suite struct RingEntriesTests {
   @Test(arguments: fixedSeeds, [UInt32(0), .max, 0x7FFF_FFFE])
   func runsOfEntriesArriveInOrderAcrossTheEndsOfTheRing(seed: UInt64, cursor: UInt32) throws {

@@ -111,7 +111,7 @@ import Testing
     #expect(drain(&consumer).count == 3)
   }
 
-  /// Any interleaving of the two sides is a queue with a published and an unpublished end.
+  /// Compares random interleavings of producer and consumer with a reference queue.
   @Test(arguments: UInt64(0)..<20)
   func behavesAsAQueue(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
@@ -156,7 +156,6 @@ import Testing
   }
 }
 
-/// Takes everything that is ready and gives the slots back.
 func drain(_ ring: inout ConsumerRing<UInt64>) -> [UInt64] {
   var entries: [UInt64] = []
   while let entry = ring.next() { entries.append(entry) }

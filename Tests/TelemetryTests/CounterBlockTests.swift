@@ -56,7 +56,7 @@ import Testing
     #expect(memory.wordBehind == 0)
   }
 
-  /// The counters stand in the first and the second cache line, so that a torn reading would show.
+  /// The counters are in different cache lines, to expose torn reads.
   @Test func readerNeverSeesHalfOfAChange() async {
     let memory = CounterMemory(count: 12)
     let rounds: UInt64 = 200_000
@@ -102,7 +102,7 @@ private func watch(_ memory: CounterMemory, until rounds: UInt64) -> Watch {
   return watch
 }
 
-/// The words of a block, and one more behind them.
+/// Backing memory for a counter block, followed by a guard word.
 @safe
 final class CounterMemory: @unchecked Sendable {
   let block: CounterBlock

@@ -2,29 +2,22 @@
 
 public import Inet
 
-/// Builds whole frames from one station to another.
+/// Builds Ethernet frames independently of the production packet code.
 ///
-/// Everything is appended byte by byte and summed by plain loops; nothing of the product's code for
-/// bytes is used. Frames are not padded to Ethernet's minimum; `padded` does that.
+/// Frames are not padded to the Ethernet minimum; use `padded`.
 public struct FrameBuilder: Sendable {
-  /// The sending station.
   public var sourceMAC: MACAddress
-  /// The receiving station.
   public var destinationMAC: MACAddress
-  /// The sender's address.
   public var source: IPv4Address
-  /// The receiver's address.
   public var destination: IPv4Address
-  /// Goes into every IPv4 header.
   public var identification: UInt16 = 0
-  /// Goes into every IPv4 header.
   public var timeToLive: UInt8 = 64
-  /// Goes into every IPv4 header that is not a fragment's.
+  /// Sets DF on unfragmented packets.
   public var dontFragment = false
-  /// Goes into every IPv4 header; a multiple of four bytes, at most 40.
+  /// IPv4 options: a multiple of four bytes, at most 40.
   public var options: [UInt8] = []
 
-  /// Takes both ends; without arguments, from 10.32.0.1 to 10.32.0.2.
+  /// The default addresses are 10.32.0.1 and 10.32.0.2.
   public init(
     sourceMAC: MACAddress = MACAddress(bits: 0x02_00_00_00_00_0A),
     destinationMAC: MACAddress = MACAddress(bits: 0x02_00_00_00_00_0B),
@@ -37,12 +30,11 @@ public struct FrameBuilder: Sendable {
     self.destination = destination
   }
 
-  /// A frame with any type and payload.
   public func ethernet(type: UInt16, payload: [UInt8]) -> [UInt8] {
     octets(destinationMAC.bits, 6) + octets(sourceMAC.bits, 6) + octets(type) + payload
   }
 
-  /// A broadcast frame that asks who has `destination`.
+  /// A broadcast ARP request for `destination`.
   public func arpRequest() -> [UInt8] {
     var broadcast = self
     broadcast.destinationMAC = MACAddress(bits: 0xFFFF_FFFF_FFFF)
@@ -52,7 +44,6 @@ public struct FrameBuilder: Sendable {
     return broadcast.ethernet(type: 0x0806, payload: packet)
   }
 
-  /// A frame with an IPv4 packet.
   public func ipv4(protocolNumber: UInt8, payload: [UInt8]) -> [UInt8] {
     let flags: UInt16 = dontFragment ? 0x4000 : 0
     return ethernet(type: 0x0800, payload: packet(protocolNumber, flags, payload))
@@ -80,9 +71,7 @@ public struct FrameBuilder: Sendable {
     return ipv4(protocolNumber: 1, payload: message)
   }
 
-  /// The frames of one UDP datagram cut into fragments of at most `size` bytes of payload each.
-  ///
-  /// `size` is a multiple of 8.
+  /// Fragments a UDP datagram. `size` is the maximum IP payload and must be a multiple of 8.
   public func fragments(
     size: Int, sourcePort: UInt16, destinationPort: UInt16, payload: [UInt8]
   ) -> [[UInt8]] {
@@ -103,7 +92,7 @@ public struct FrameBuilder: Sendable {
     return ethernet(type: 0x86DD, payload: packet + payload)
   }
 
-  /// An outer frame around `inner`, with don't-fragment and without UDP checksum (RFC 7348).
+  /// Encapsulates `inner` in VXLAN (RFC 7348), with DF set and no UDP checksum.
   public func vxlan(
     network: UInt32, inner: [UInt8], destinationPort: UInt16 = 4789, sourcePort: UInt16 = 49_152
   ) -> [UInt8] {
@@ -139,12 +128,12 @@ public struct FrameBuilder: Sendable {
   }
 }
 
-/// The frame with zeros appended until it has Ethernet's 60 bytes.
+/// Zero-pads a frame to the Ethernet minimum of 60 bytes.
 public func padded(_ frame: [UInt8]) -> [UInt8] {
   frame + [UInt8](repeating: 0, count: max(0, 60 - frame.count))
 }
 
-/// The checksum of RFC 1071 as its text defines it: one word after the other, carry by carry.
+/// A naive reference implementation of the RFC 1071 checksum.
 public func internetChecksum(_ bytes: [UInt8]) -> UInt16 {
   var sum = 0
   for (index, byte) in bytes.enumerated() {
@@ -165,8 +154,7 @@ public func octets(_ number: UInt16) -> [UInt8] { octets(UInt64(number), 2) }
 /// Four bytes, most significant first.
 public func octets(_ number: UInt32) -> [UInt8] { octets(UInt64(number), 4) }
 
-/// Bytes from hexadecimal digits; spaces and line ends between them are skipped, other characters
-/// are a mistake in the test.
+/// Parses hexadecimal, ignoring whitespace. Traps on other characters.
 public func hexadecimal(_ text: String) -> [UInt8] {
   let digits = text.filter { !$0.isWhitespace }.map { $0.hexDigitValue }
   precondition(digits.count % 2 == 0, "hexadecimal text needs two digits a byte")
@@ -178,7 +166,7 @@ public func hexadecimal(_ text: String) -> [UInt8] {
   }
 }
 
-/// An untagged frame of IPv4 or IPv6 with other DSCP and ECN, and the checksum that goes with them.
+/// Sets DSCP and ECN in an untagged IPv4 or IPv6 frame, updating the checksum.
 public func withTrafficClass(_ bits: UInt8, _ frame: [UInt8]) -> [UInt8] {
   var frame = frame
   guard frame[12] == 8 else {

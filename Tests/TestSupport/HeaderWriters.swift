@@ -3,34 +3,29 @@
 public import Inet
 public import Wire
 
-// Headers of whole frames and packets are changed in place, each field by itself.
-
 /// Changes the header of an Ethernet frame in place.
 public struct EthernetWriter: ~Copyable, ~Escapable {
   private var bytes: MutableSpan<UInt8>
 
-  /// Takes a frame of at least 14 bytes.
+  /// Returns nil if the frame is shorter than 14 bytes.
   @_lifetime(&bytes)
   public init?(_ bytes: inout MutableSpan<UInt8>) {
     guard bytes.count >= EthernetHeader.length else { return nil }
     self.bytes = bytes._mutatingExtracting(...)
   }
 
-  /// The station or group that the frame is for.
   public var destination: MACAddress {
     get { bytes.span.loadMACAddress(at: 0) }
     @_lifetime(self: copy self)
     set { bytes.store(newValue, at: 0) }
   }
 
-  /// The station that sent the frame.
   public var source: MACAddress {
     get { bytes.span.loadMACAddress(at: 6) }
     @_lifetime(self: copy self)
     set { bytes.store(newValue, at: 6) }
   }
 
-  /// What follows the header.
   public var etherType: EtherType {
     get {
       EtherType(rawValue: bytes.span.loadUInt16(at: 12))
@@ -40,13 +35,11 @@ public struct EthernetWriter: ~Copyable, ~Escapable {
   }
 }
 
-/// Changes the header of an IPv4 packet in place.
-///
-/// The checksum becomes wrong with the first change and is right again after `updateChecksum`.
+/// Modifies an IPv4 header in place. Call `updateChecksum` afterwards.
 public struct IPv4Writer: ~Copyable, ~Escapable {
   private var bytes: MutableSpan<UInt8>
 
-  /// Takes a packet that `IPv4Header` takes.
+  /// Returns nil if the header is invalid.
   @_lifetime(&bytes)
   public init?(_ bytes: inout MutableSpan<UInt8>) {
     guard IPv4Header(bytes.span) != nil else { return nil }
@@ -60,35 +53,31 @@ public struct IPv4Writer: ~Copyable, ~Escapable {
     set { bytes.store(newValue, at: 1) }
   }
 
-  /// Hops that the packet may still take.
   public var timeToLive: UInt8 {
     get { bytes[8] }
     @_lifetime(self: copy self)
     set { bytes.store(newValue, at: 8) }
   }
 
-  /// The checksum field.
   public var headerChecksum: UInt16 {
     get { bytes.span.loadUInt16(at: 10) }
     @_lifetime(self: copy self)
     set { bytes.store(newValue, at: 10) }
   }
 
-  /// The sender.
   public var source: IPv4Address {
     get { bytes.span.loadIPv4Address(at: 12) }
     @_lifetime(self: copy self)
     set { bytes.store(newValue, at: 12) }
   }
 
-  /// The receiver.
   public var destination: IPv4Address {
     get { bytes.span.loadIPv4Address(at: 16) }
     @_lifetime(self: copy self)
     set { bytes.store(newValue, at: 16) }
   }
 
-  /// Computes the checksum of the header, options included, anew.
+  /// Recomputes the header checksum, including options.
   @_lifetime(self: copy self)
   public mutating func updateChecksum() {
     headerChecksum = 0
@@ -102,28 +91,26 @@ public struct IPv4Writer: ~Copyable, ~Escapable {
 public struct UDPWriter: ~Copyable, ~Escapable {
   private var bytes: MutableSpan<UInt8>
 
-  /// Takes a datagram that `UDPHeader` takes.
+  /// Returns nil if the header is invalid.
   @_lifetime(&bytes)
   public init?(_ bytes: inout MutableSpan<UInt8>) {
     guard UDPHeader(bytes.span) != nil else { return nil }
     self.bytes = bytes._mutatingExtracting(...)
   }
 
-  /// The sender's port.
   public var sourcePort: UInt16 {
     get { bytes.span.loadUInt16(at: 0) }
     @_lifetime(self: copy self)
     set { bytes.store(newValue, at: 0) }
   }
 
-  /// The receiver's port.
   public var destinationPort: UInt16 {
     get { bytes.span.loadUInt16(at: 2) }
     @_lifetime(self: copy self)
     set { bytes.store(newValue, at: 2) }
   }
 
-  /// The checksum field; 0 says that there is none.
+  /// Zero means no checksum.
   public var checksum: UInt16 {
     get { bytes.span.loadUInt16(at: 6) }
     @_lifetime(self: copy self)

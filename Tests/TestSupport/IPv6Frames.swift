@@ -5,17 +5,17 @@ public import Inet
 /// The cluster's prefix in tests, fd00:1:2:3:4:5::/96.
 public let testPrefix = ClusterPrefix(
   of: IPv6Address(high: 0xFD00_0001_0002_0003, low: 0x4_0005 << 32))
-/// Where machines outside are in tests, 2001:db8::/96.
+/// The prefix of external hosts in tests, 2001:db8::/96.
 public let outsidePrefix = ClusterPrefix(of: IPv6Address(high: 0x2001_0DB8 << 32, low: 0))
 
-/// The address of IPv6 of who has one of IPv4: those from 128.0.0.0 on are outside.
+/// Maps an IPv4 address to IPv6. Addresses from 128.0.0.0 up are external.
 public func inIPv6(_ address: IPv4Address) -> IPv6Address {
   (address.bits >> 31 == 0 ? testPrefix : outsidePrefix).address(of: address)
 }
 
-/// A frame of IPv4 that is no fragment as one of IPv6 (RFC 7915), with right checksums.
+/// Translates an unfragmented IPv4 frame to IPv6 (RFC 7915), with valid checksums.
 ///
-/// `headers` are put before its payload: each one's number, and its bytes behind the first.
+/// `headers` lists extension headers as their type and the bytes after the next-header field.
 public func inIPv6(_ frame: [UInt8], behind headers: [(UInt8, [UInt8])] = []) -> [UInt8] {
   let addresses = [26, 30].flatMap { place in
     inIPv6(IPv4Address(bits: frame[place..<place + 4].reduce(0) { $0 << 8 | UInt32($1) })).bytes
@@ -37,12 +37,12 @@ public func inIPv6(_ frame: [UInt8], behind headers: [(UInt8, [UInt8])] = []) ->
 }
 
 extension FrameBuilder {
-  /// A message of ICMPv6; `body` follows its checksum.
+  /// An ICMPv6 message; `body` follows the checksum.
   public func icmpv6(type: UInt8, code: UInt8 = 0, _ body: [UInt8]) -> [UInt8] {
     inIPv6(ipv4(protocolNumber: 58, payload: [type, code, 0, 0] + body))
   }
 
-  /// A solicitation (135) or advertisement (136) of a neighbour, which names a hardware address.
+  /// A neighbour solicitation (135) or advertisement (136) with a link-layer address option.
   public func neighbour(
     _ type: UInt8, of target: IPv4Address, at mac: MACAddress? = nil, flags: UInt8 = 0
   ) -> [UInt8] {
@@ -52,7 +52,7 @@ extension FrameBuilder {
     return frame
   }
 
-  /// A frame of IPv6 with the link-local address of `sourceMAC` as its source.
+  /// Replaces an IPv6 frame's source with the link-local address of `sourceMAC`.
   public func fromLinkLocal(_ frame: [UInt8]) -> [UInt8] {
     let mac = octets(sourceMAC.bits, 6)
     let own: [UInt8] =

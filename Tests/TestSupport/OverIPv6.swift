@@ -3,17 +3,16 @@
 public import Inet
 
 extension UnderlayAddress {
-  /// An address of IPv4.
   public init(bits: UInt32) { self.init(IPv4Address(bits: bits)) }
 
-  /// The address of IPv6 that tests take in place of one of IPv4: 2001:db8::a.b.c.d.
+  /// Maps an IPv4 address to 2001:db8::a.b.c.d.
   public init(standingFor address: IPv4Address) {
     self.init(IPv6Address(high: 0x2001_0DB8 << 32, low: UInt64(address.bits)))
   }
 }
 
-/// The same frame with a header of IPv6 in place of its 20 bytes of IPv4, between the addresses
-/// that stand for those in it, and for UDP with a checksum.
+/// Replaces a 20-byte IPv4 header with an IPv6 header using 2001:db8::a.b.c.d addresses, and
+/// computes any UDP checksum.
 public func overIPv6(_ frame: [UInt8]) -> [UInt8] {
   let length: Int = (Int(frame[16]) << 8 | Int(frame[17])) - 20
   let prefix: [UInt8] = [0x20, 0x01, 0x0D, 0xB8] + [UInt8](repeating: 0, count: 8)

@@ -1,18 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// SplitMix64: a small generator whose whole run follows from one number.
+/// A deterministic SplitMix64 generator.
 public struct SeededGenerator: RandomNumberGenerator, Sendable, CustomStringConvertible {
-  /// What the generator was made of.
   public let seed: UInt64
   private var state: UInt64
 
-  /// Starts a sequence; equal seeds give equal sequences.
   public init(seed: UInt64) {
     self.seed = seed
     state = seed
   }
 
-  /// The next 64 bits.
   public mutating func next() -> UInt64 {
     state &+= 0x9E37_79B9_7F4A_7C15
     var mixed = state
@@ -21,7 +18,6 @@ public struct SeededGenerator: RandomNumberGenerator, Sendable, CustomStringConv
     return mixed ^ mixed >> 31
   }
 
-  /// That many random bytes.
   public mutating func bytes(_ count: Int) -> [UInt8] {
     var bytes: [UInt8] = []
     bytes.reserveCapacity(count + 7)
@@ -35,7 +31,7 @@ public struct SeededGenerator: RandomNumberGenerator, Sendable, CustomStringConv
     return bytes
   }
 
-  /// A number below `bound`, which is above 0.
+  /// Returns a value in `0..<bound`; `bound` must be positive.
   public mutating func number(below bound: Int) -> Int {
     Int(next() % UInt64(bound))
   }

@@ -1,14 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// What the tests of several modules share.
+// Helpers shared by several test modules.
 //
-// - `SeededGenerator`: random numbers that a failing test can be repeated with.
-// - `FrameBuilder`: whole, correct frames as byte arrays, built without the product's writers, so
-//   that the two check each other.
-// - `EthernetWriter`, `IPv4Writer`, `UDPWriter`: change single fields of such a frame.
+// - `SeededGenerator`: reproducible random numbers.
+// - `FrameBuilder`: valid frames, built independently of the production code.
+// - `EthernetWriter`, `IPv4Writer`, `UDPWriter`: modify individual header fields.
 //
-// A randomized test takes its seeds from `fixedSeeds` and puts the generator into the comment of
-// its expectations: it prints as its seed.
+// Randomised tests take seeds from `fixedSeeds` and include the generator, which prints its seed,
+// in failure messages.
 
 /// Seeds for parameterised tests, always the same ones.
 public let fixedSeeds: [UInt64] = Array(1...8)

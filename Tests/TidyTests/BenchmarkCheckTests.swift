@@ -3,7 +3,7 @@
 import Foundation
 import Testing
 
-/// What `Benchmarks/check` makes of counts; the gate on instructions rests on it.
+/// Tests `Benchmarks/check`, the instruction count regression gate.
 @Suite struct BenchmarkCheckTests {
   @Test func countThatGrowsByFivePercentFails() throws {
     #expect(try compare(counts: "{'A.b': 105.0}", thresholds: "{'A.b': 100.0}") == "(0, 1)")
@@ -37,7 +37,7 @@ import Testing
     return output.split(separator: "\n").last.map(String.init)
   }
 
-  /// Runs lines of Python that find the script's functions in `check`; returns all they print.
+  /// Runs Python code with the script's globals in `check`, and returns its output.
   private func run(_ lines: String) throws -> String {
     let script = Repository.root.appending(path: "Benchmarks/check").path
     let process = Process()

@@ -2,12 +2,11 @@
 
 import Foundation
 
-/// Parts of the control plane are objects with private state that do not know each other.
+/// Checks that control plane components keep their state private and do not reference each other.
 enum ComponentRules {
-  /// A type, and what is stored in it.
+  /// A type and its stored properties.
   struct Holder: Equatable {
     var name: String
-    /// Each with its line, and whether only the type itself sees it.
     var properties: [Property] = []
 
     struct Property: Equatable {
@@ -17,7 +16,7 @@ enum ComponentRules {
     }
   }
 
-  /// The parts that a file declares.
+  /// Returns the names of the components that a file declares.
   static func parts(in file: RepositoryFile) -> [String] {
     file.lines.compactMap { line in
       guard let colon = line.range(of: ": Component"), line.contains("class ") else { return nil }
@@ -25,9 +24,7 @@ enum ComponentRules {
     }
   }
 
-  /// Types at the outermost level and those one level below, with their stored properties.
-  ///
-  /// The formatter sees to two blanks for each level.
+  /// Returns a file's types and their stored properties. Relies on two-space indentation.
   static func types(in file: RepositoryFile) -> [Holder] {
     var types: [Holder] = []
     var open: [(index: Int, indent: Int)] = []
@@ -62,7 +59,7 @@ enum ComponentRules {
     return String(words[keyword + 1])
   }
 
-  /// What a part's file does that others would have to know.
+  /// Reports a component's non-private state and references to other components.
   static func findings(_ file: RepositoryFile, allParts: [String]) -> [Finding] {
     let own = parts(in: file)
     let open = types(in: file).filter { own.contains($0.name) }.flatMap(\.properties)

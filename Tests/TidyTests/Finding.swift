@@ -2,7 +2,7 @@
 
 import Testing
 
-/// A place where the repository breaks one of its rules, and what to do about it.
+/// A lint violation and how to fix it.
 struct Finding: Equatable, CustomStringConvertible {
   let path: String
   let line: Int
@@ -11,10 +11,10 @@ struct Finding: Equatable, CustomStringConvertible {
   var description: String { "\(path):\(line): \(advice)" }
 }
 
-/// A rule looks at one file and lists what is wrong with it.
+/// Returns the violations in one file.
 typealias Rule = @Sendable (RepositoryFile) -> [Finding]
 
-/// Fails with a line for each finding.
+/// Records an issue for each violation of the rule.
 func expectTidy(
   _ files: [RepositoryFile], _ rule: Rule, sourceLocation: SourceLocation = #_sourceLocation
 ) {
@@ -23,7 +23,6 @@ func expectTidy(
   expectNone(files.flatMap(rule), sourceLocation: sourceLocation)
 }
 
-/// Fails with a line for each finding.
 func expectNone(_ findings: [Finding], sourceLocation: SourceLocation = #_sourceLocation) {
   for finding in findings {
     Issue.record("\(finding)", sourceLocation: sourceLocation)

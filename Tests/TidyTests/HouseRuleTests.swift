@@ -2,9 +2,8 @@
 
 import Testing
 
-/// The rules of the house, each as a test over the whole repository.
-///
-/// `RuleTests` and its neighbours plant violations to show that each rule can fail.
+/// Runs each lint rule over the whole repository. `RuleTests` and related suites verify that the
+/// rules can fail.
 @Suite struct HouseRuleTests {
   @Test func repositoryIsFound() {
     #expect(Repository.files.contains { $0.path == "Package.swift" })
@@ -12,7 +11,7 @@ import Testing
   }
 
   @Test func linesFitInOneHundredColumns() {
-    // A query in a string of JSON cannot be broken.
+    // Queries in JSON strings cannot be wrapped.
     let files = Repository.ownText.filter { $0.path != "configs/grafana.json" }
     expectTidy(
       files.filter { $0.suffix != "md" && !$0.folders.contains("Fixtures") }, SizeRules.columns)

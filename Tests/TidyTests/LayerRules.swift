@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The architecture as a table: which modules there are, how high, and on which side.
+/// Each module's layer and plane, and the resulting import rules.
 enum LayerRules {
   enum Side {
-    /// Values both sides know, and what puts them together.
+    /// Modules used by both planes, or that assemble them.
     case shared
     case control
     case data
@@ -82,7 +82,7 @@ enum LayerRules {
     }
   }
 
-  /// The folder of `Sources` in which a module lies; nil if it has no place.
+  /// Returns a module's directory under `Sources`, or nil for an unknown module.
   static func directory(of module: String) -> String? {
     guard let place = places[module] else { return nil }
     switch place.side {
@@ -104,7 +104,7 @@ enum LayerRules {
     ]
   }
 
-  /// Libraries that only the upper layers know.
+  /// Restricts libraries such as Foundation to the upper layers.
   static let librariesStayAbove: Rule = { file in
     guard let layer = file.module.flatMap({ places[$0]?.layer }), file.isSwift else { return [] }
     return imports(of: file).compactMap { line, name in
@@ -115,7 +115,7 @@ enum LayerRules {
     }
   }
 
-  /// What `weft` is made of, which is started for a moment and has to be small.
+  /// The modules of the short-lived client programs, which must stay small.
   static let partsOfClient: Set = [
     "APICore", "ControlClient", "DockerProxy", "Flows", "Inet", "Policy", "ReportText", "Reports",
     "weft", "weft-cni",
@@ -142,7 +142,7 @@ enum LayerRules {
     }
   }
 
-  /// What a Swift file imports, with lines.
+  /// Returns a file's imports with their line numbers.
   static func imports(of file: RepositoryFile) -> [(Int, String)] {
     SwiftCode(file.text ?? "").lines.compactMap { line in
       let words = line.text.split(separator: " ")
@@ -159,13 +159,13 @@ enum LayerRules {
     "struct", "class", "enum", "protocol", "func", "var", "let", "typealias",
   ]
 
-  /// The dependencies of modules and programs as `Package.swift` declares them, with lines.
+  /// Parses the target dependencies in `Package.swift`.
   static func declaredDependencies(
     _ package: RepositoryFile
   ) -> [(line: Int, module: String, dependencies: [String])] {
     let text = package.text ?? ""
     var found: [(line: Int, module: String, dependencies: [String])] = []
-    // Names are between quotation marks, which are the odd pieces.
+    // After splitting at quotes, the names are at odd indices.
     for introducer in ["module(", "program("] {
       var rest = text[...]
       while let range = rest.firstRange(of: introducer) {
@@ -183,7 +183,7 @@ enum LayerRules {
 }
 
 extension Substring {
-  /// Up to the parenthesis that closes the one before the beginning.
+  /// Returns the text before the first unmatched closing parenthesis.
   fileprivate func prefix(untilClosing closing: Character) -> Substring {
     var depth = 0
     for index in indices {

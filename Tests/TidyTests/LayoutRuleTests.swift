@@ -2,7 +2,7 @@
 
 import Testing
 
-/// Planted violations of the rules about modules and files.
+/// Verifies that the module and file layout rules detect violations.
 @Suite struct LayoutRuleTests {
   @Test(arguments: [
     ("Wire", "Forwarding", true), ("Forwarding", "Wire", true), ("Dataplane", "XDP", true),

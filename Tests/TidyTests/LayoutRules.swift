@@ -11,7 +11,7 @@ enum LayoutRules {
     return [Finding(path: file.path, line: 1, advice: advice)]
   }
 
-  /// Modules whose folder has no file of the module's name that begins with a paragraph about it.
+  /// Reports modules whose main file lacks an introductory comment.
   static func modulesWithoutOpening(_ files: [RepositoryFile]) -> [Finding] {
     let folders = Set(files.filter { $0.module != nil }.map { $0.folders.prefix(3) })
     return folders.sorted { $0[2] < $1[2] }.compactMap { directory in
@@ -24,7 +24,7 @@ enum LayoutRules {
         return Finding(
           path: names[0], line: 1, advice: "add it, beginning with a paragraph for newcomers")
       }
-      // A shim needs a sentence, a module with types of its own a paragraph.
+      // A C shim needs only a sentence.
       return paragraph(of: opening).utf8.count >= (opening.isSwift ? 120 : 60)
         ? nil
         : Finding(
@@ -46,7 +46,7 @@ enum LayoutRules {
     return comment.map { $0.drop { "/* ".contains($0) } }.joined(separator: " ")
   }
 
-  /// Files that a build left behind and git should not know.
+  /// Reports build artefacts tracked by git.
   static func builtFiles(_ tracked: [String]) -> [Finding] {
     tracked.filter { path in
       path.split(separator: "/").contains { $0.hasPrefix(".build") }

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Links from one page to another, which break in silence when a page or a heading is renamed.
+/// Checks relative links in Markdown files.
 enum LinkRules {
-  /// Links of the pages among these files to a file or a heading that is not among them.
+  /// Reports links to missing files or headings.
   static func brokenLinks(_ files: [RepositoryFile]) -> [Finding] {
     let pages = files.filter { $0.suffix == "md" }
     let anchors = Dictionary(uniqueKeysWithValues: pages.map { ($0.path, headings(of: $0)) })
@@ -25,7 +25,7 @@ enum LinkRules {
     }
   }
 
-  /// What the headings of a page are called in links, as GitHub makes them.
+  /// Returns a page's GitHub-style heading anchors.
   private static func headings(of page: RepositoryFile) -> Set<String> {
     var anchors: Set<String> = []
     var isCode = false

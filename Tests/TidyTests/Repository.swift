@@ -2,38 +2,37 @@
 
 import Foundation
 
-/// A file of the repository.
 struct RepositoryFile: Sendable {
-  /// Relative to the top of the repository.
+  /// Relative to the repository root.
   let path: String
   /// In bytes.
   let length: Int
   let isExecutable: Bool
-  /// Nil if it is not text in UTF-8.
+  /// Nil unless the file is valid UTF-8.
   let text: String?
 
   var name: String { String(path.split(separator: "/").last ?? "") }
 
-  /// What follows the last dot of the name; empty if there is none.
+  /// The file extension, or an empty string.
   var suffix: String { name.split(separator: ".").dropFirst().last.map(String.init) ?? "" }
 
-  /// The folders on the way to it.
+  /// The directory components of `path`.
   var folders: [String] { path.split(separator: "/").dropLast().map(String.init) }
 
-  /// The module it belongs to, if it is in a folder of `Sources`.
+  /// Nil outside `Sources`.
   var module: String? { folders.first == "Sources" && folders.count > 2 ? folders[2] : nil }
 
   var isTest: Bool { folders.first == "Tests" }
 
   var isSwift: Bool { suffix == "swift" }
 
-  /// Cut at newlines only; as characters, a newline with a carriage return would be another one.
+  /// Splits by Unicode scalar, because CRLF is a single `Character`.
   var lines: [Substring] {
     let scalars = text?.unicodeScalars.split(separator: "\n", omittingEmptySubsequences: false)
     return scalars?.map(Substring.init) ?? []
   }
 
-  /// A file made up in a test of the rules.
+  /// Creates a synthetic file for testing rules.
   init(_ path: String, _ text: String, length: Int? = nil, isExecutable: Bool = false) {
     self.path = path
     self.text = text
@@ -58,7 +57,7 @@ enum Repository {
   static let root = URL(filePath: #filePath)
     .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
 
-  /// Every file that belongs to it, by path.
+  /// All files, sorted by path.
   static let files: [RepositoryFile] = {
     do {
       return try paths().sorted().map { try RepositoryFile($0, below: root) }
@@ -67,8 +66,7 @@ enum Repository {
     }
   }()
 
-  /// Those that are ours to keep tidy line by line: not the licence, whose text is given, and not
-  /// what is fed to parsers to see them cope.
+  /// Text files subject to linting: all but the licence and the fuzz corpora.
   static var ownText: [RepositoryFile] {
     files.filter {
       $0.text != nil && $0.path != "LICENSE" && !$0.path.hasPrefix("Tests/Fuzz/Corpora/")
@@ -77,7 +75,7 @@ enum Repository {
 
   static var swift: [RepositoryFile] { files.filter(\.isSwift) }
 
-  /// What git tracks or would add; in an archive without git, everything but what builds leave.
+  /// Lists tracked and unignored files or, without git, all files except build output.
   private static func paths() throws -> [String] {
     let listed = try? git(["ls-files", "-z", "--cached", "--others", "--exclude-standard"])
     if let listed, !listed.isEmpty {
@@ -93,7 +91,7 @@ enum Repository {
     }
   }
 
-  /// What git tracks; nil outside a git checkout.
+  /// Returns nil outside a git checkout.
   static func tracked() -> [String]? {
     guard let listed = try? git(["ls-files", "-z", "--cached"]), !listed.isEmpty else { return nil }
     return listed.split(separator: "\0").map(String.init)
@@ -103,7 +101,7 @@ enum Repository {
     let process = Process()
     let output = Pipe()
     process.executableURL = URL(filePath: "/usr/bin/env")
-    // A checkout of another user's is read all the same; nothing in it is run.
+    // Allow listing a checkout owned by another user; nothing in it is executed.
     process.arguments = ["git", "-c", "safe.directory=*", "-C", root.path] + arguments
     process.standardInput = FileHandle.nullDevice
     process.standardOutput = output

@@ -2,7 +2,7 @@
 
 import Testing
 
-/// Planted violations: each rule must find them where they are, and nothing beside them.
+/// Verifies that each rule reports exactly the planted violations.
 @Suite struct RuleTests {
   @Test func longLinesAreFoundByCharactersNotBytes() {
     let euros = String(repeating: "\u{20AC}", count: 100)

@@ -1,18 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 
 enum SafetyRules {
-  /// Modules that may hold unsafe code, in files named for it.
+  /// Modules that may contain `+Unsafe.swift` files.
   static let unsafeModules: Set = [
     "XDP", "weft-cni", "Dataplane", "Tables", "Telemetry", "Forwarding", "Sealing", "HostNetwork",
     "NameServer", "Transport", "FastPath", "Watching", "Observing", "Laboratory",
     "ControlClient", "DockerProxy", "Policy", "Store", "weft", "weft-kube", "pktbench",
   ]
 
-  /// The one other file: a serial executor cannot be written without the word
+  /// The only exception: a serial executor requires `unsafe`
   /// (docs/internals/decisions/003-where-unsafe-code-is.md).
   static let executorFile = "Sources/Control/ControlPlane/SerialQueueExecutor+Unsafe.swift"
 
-  /// Whether unsafe code is at home in this file.
   static func mayBeUnsafe(_ file: RepositoryFile) -> Bool {
     guard let module = file.module else { return true }
     if file.path == executorFile { return true }
@@ -60,7 +59,7 @@ enum SafetyRules {
     }
   }
 
-  /// Whether an exclamation mark follows a value or a type without a blank.
+  /// Detects force unwraps and implicitly unwrapped optionals.
   private static func unwraps(_ line: String) -> Bool {
     let bytes = Array(line.utf8)
     return bytes.indices.dropFirst().contains { index in
@@ -74,7 +73,7 @@ enum SafetyRules {
   }
 }
 
-/// The findings of a rule that looks at code line by line.
+/// Applies a check to each line, ignoring comments and string literals.
 func codeFindings(_ file: RepositoryFile, _ advice: (String) -> String?) -> [Finding] {
   SwiftCode(file.text ?? "").lines.compactMap { line in
     advice(line.text).map { Finding(path: file.path, line: line.number, advice: $0) }

@@ -4,7 +4,7 @@ enum SizeRules {
   static let columnsMax = 100
   static let trackedBytesMax = 256 * 1024
 
-  /// Larger files that are there for a reason, with the reason.
+  /// Files exempt from the size limit, with the reason.
   static let largeFiles: [String: String] = [
     "Sources/C/CPrograms/objects/fastpath.o": "committed, so that a build needs no compiler for BPF"
   ]

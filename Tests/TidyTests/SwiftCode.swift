@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Swift source with everything blanked that is not code: comments and quoted text.
+/// Swift source with comments and string contents replaced by spaces.
 ///
-/// Lines and columns stay; code inside an interpolation stays, too. A simple reading, not a parser:
-/// it does not know regular expression literals.
+/// Positions and interpolated code are preserved. Regex literals are not recognised.
 struct SwiftCode {
-  /// One byte for each of the source; newlines are where they were.
+  /// Has the same length and line breaks as the source.
   private(set) var bytes: [UInt8]
 
   private let source: [UInt8]
@@ -17,7 +16,7 @@ struct SwiftCode {
     readCode(untilParenthesis: false)
   }
 
-  /// The code's lines; the first has number one.
+  /// Numbered from 1.
   var lines: [(number: Int, text: String)] {
     bytes.split(separator: newline, omittingEmptySubsequences: false).enumerated().map {
       ($0.offset + 1, String(decoding: $0.element, as: UTF8.self))
@@ -59,7 +58,7 @@ struct SwiftCode {
     } while depth > 0 && offset < source.count
   }
 
-  /// Reads a literal of any kind; its quotation marks are kept.
+  /// Scans a string literal, keeping its delimiters.
   private mutating func readString(hashes: Int) {
     let marks = String(repeating: "#", count: hashes)
     keep(hashes)
@@ -77,7 +76,7 @@ struct SwiftCode {
         readCode(untilParenthesis: true)
         if offset < source.count { keep(1) }
       } else if begins("\\\(marks)") {
-        // What is escaped may be a quotation mark.
+        // Skip the escaped character, which may be a quote.
         offset = min(offset + hashes + 2, source.count)
       } else {
         offset += 1
@@ -127,9 +126,9 @@ extension SwiftCode {
 
   struct Word {
     let text: String
-    /// The byte before it; a blank at the beginning of the line.
+    /// The preceding byte, or a space at the start of a line.
     let before: UInt8
-    /// A few characters that follow.
+    /// Up to 12 following bytes.
     let after: String
   }
 

@@ -3,7 +3,7 @@
 import Foundation
 import Testing
 
-/// What `.ci/count-tests` makes of a run; the last line of `.ci/run` rests on it.
+/// Tests `.ci/count-tests`, which provides the totals that `.ci/run` prints.
 @Suite struct TestCountTests {
   @Test func testsAreCountedOnceHoweverOftenTheyFail() throws {
     let xml = """

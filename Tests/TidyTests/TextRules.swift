@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 enum TextRules {
-  // Put together here, so that this file does not break the rules itself.
+  // Concatenated so that this file passes its own rule.
   private static let later = "TO" + "DO"
   private static let never = "FIX" + "ME"
 
   static let openWorkHasANumber: Rule = { file in
-    // Pages may speak about the words; code may not use them.
+    // Documentation may mention the markers.
     guard file.suffix != "md" else { return [] }
     return lineFindings(file) { line in
       for word in SwiftCode.words(of: String(line)) {
@@ -40,13 +40,13 @@ enum TextRules {
     ]
   }
 
-  /// Folders of one machine or another, of no use on the reader's.
+  /// Machine-specific directories.
   static let machineFolders = ["opt", "work", "home", "root"].map { "/\($0)/" }
 
   static let noPathsOfOneMachine: Rule = { file in
     lineFindings(file) { line in
       for directory in machineFolders {
-        // Runtimes look for plugins of CNI in the same place on every machine.
+        // The CNI plugin directory is standard.
         for range in line.ranges(of: directory) where !line[range.upperBound...].hasPrefix("cni/") {
           let before = line[..<range.lowerBound].last
           let isRelative = before.map { $0.isLetter || $0.isNumber || "._-~*/".contains($0) }
@@ -61,13 +61,13 @@ enum TextRules {
     let commented = ["swift", "c", "h", "toml", "sh"].contains(file.suffix)
     let isScript = file.text?.hasPrefix("#!") == true
     guard commented || isScript || file.name == "Makefile" else { return [] }
-    // The interpreter and the tools version must stand in the first line.
+    // A shebang or tools version must be on the first line.
     let mayBeSecond = isScript || file.name == "Package.swift"
     let header = file.lines.prefix(mayBeSecond ? 2 : 1)
     let licences = file.path.hasPrefix("bpf/") ? ["GPL-2.0-only OR BSD-2-Clause"] : ["Apache-2.0"]
     let mark = "SPDX-License-Identifier: "
     let accepted = licences.flatMap { ["// \(mark)\($0)", "# \(mark)\($0)"] }
-    // Headers that both sides of the BPF objects include are under either's licence.
+    // Headers shared by BPF and userspace code offer both licences.
     let both = accepted + ["// \(mark)Apache-2.0 OR GPL-2.0-only OR BSD-2-Clause"]
     let isShared = file.suffix == "h" && ["CPrograms", "CWatch"].contains(file.module)
     guard !header.contains(where: { (isShared ? both : accepted).contains(String($0)) })
@@ -78,7 +78,7 @@ enum TextRules {
   }
 }
 
-/// The findings of a rule that looks at text line by line.
+/// Applies a check to each line of text.
 func lineFindings(_ file: RepositoryFile, _ advice: (Substring) -> String?) -> [Finding] {
   file.lines.enumerated().compactMap { index, line in
     advice(line).map { Finding(path: file.path, line: index + 1, advice: $0) }

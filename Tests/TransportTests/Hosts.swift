@@ -4,16 +4,15 @@ import HostNetwork
 import Laboratory
 import Testing
 
-/// Two hosts with a router in between, in network namespaces of their own.
-///
-/// `near` is 10.77.0.1 on a link of 1500 bytes, `far` is 10.77.1.2 on one of 1300.
+/// Two hosts and a router, each in its own network namespace. The `near` link has MTU 1500 and the
+/// `far` link 1300.
 struct Hosts {
   static let near = "10.77.0.1"
   static let far = "10.77.1.2"
 
   private let hosts: [LabHost]
 
-  /// Makes the namespaces for the length of `body` and removes them whatever happens.
+  /// Creates the namespaces for the duration of `body`.
   static func lend(_ body: (Hosts) throws -> Void) throws {
     try LabHost.withHosts(3) { hosts in
       let (near, router, far) = (hosts[0], hosts[1], hosts[2])
@@ -26,24 +25,22 @@ struct Hosts {
     }
   }
 
-  /// Opens a transport on the near host.
   func nearStation() throws -> TransportFixture { try station(hosts[0], Self.near) }
 
-  /// Opens a transport on the far host.
   func farStation() throws -> TransportFixture { try station(hosts[2], Self.far) }
 
-  /// Runs something on the near host; threads that it starts stay there.
+  /// Runs `body` in the near namespace, which any new threads inherit.
   func onNear<Value: Sendable>(_ body: @escaping @Sendable () throws -> Value) throws -> Value {
     let namespace = try NetworkNamespace(path: hosts[0].path)
     return try namespace.run { () throws(HostNetworkError) in Result { try body() } }.get()
   }
 
-  /// Has the router complain about every datagram, and not only now and then.
+  /// Disables the router's ICMP rate limit.
   func liftRouterLimits() throws {
     try hosts[1].execute("sysctl -q -w net.ipv4.icmp_ratemask=0")
   }
 
-  /// The transport's threads come from this one, and stay where it was when they were started.
+  /// The transport's threads inherit the namespace in which it is created.
   private func station(_ host: LabHost, _ address: String) throws -> TransportFixture {
     let namespace = try NetworkNamespace(path: host.path)
     return try namespace.run { () throws(HostNetworkError) in

@@ -8,7 +8,6 @@ import Testing
 @testable import Transport
 
 extension SocketTests {
-  /// Between hosts, with a router.
   @Suite(.enabled(if: geteuid() == 0, "making network namespaces needs root")) struct PathTests {
     @Test func addressesWithoutARouteAreTold() throws {
       try Hosts.lend { hosts in

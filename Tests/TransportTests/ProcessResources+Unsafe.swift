@@ -3,18 +3,18 @@
 import Foundation
 import Glibc
 
-/// What this process holds.
+/// Inspects this process's descriptors and threads.
 ///
-/// Safe to use: pointers do not leave a call.
+/// Safety: no pointer escapes a call.
 enum ProcessResources {
-  /// How many descriptors are open, with the one that it takes to look.
+  /// Includes the descriptor used for the listing.
   static var descriptorCount: Int {
     (try? FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd").count) ?? 0
   }
 
   /// How many raw sockets this process has in its own network namespace.
   static var rawSocketCount: Int {
-    // The tenth field of a line is the socket's number.
+    // The tenth field is the socket's inode.
     let listing = try? String(contentsOfFile: "/proc/self/net/raw", encoding: .utf8)
     let numbers = Set(
       (listing ?? "").split(separator: "\n").compactMap { line -> String? in
@@ -38,12 +38,12 @@ enum ProcessResources {
     return names.filter { $0.hasPrefix("NIO-ELT") || $0.hasPrefix("weft-") }.sorted()
   }
 
-  /// Lets nobody open another descriptor; gives what to restore.
+  /// Prevents new descriptors from being opened. Returns the previous limit.
   static func lowerDescriptorLimit() -> rlimit {
     var limit = rlimit()
     _ = unsafe getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
     var lowered = limit
-    // The lowest free number is the limit, so that nothing below it is free.
+    // Set the limit to the lowest free descriptor.
     let free = dup(0)
     close(free)
     lowered.rlim_cur = rlim_t(free)

@@ -4,20 +4,19 @@ import Glibc
 import Inet
 import TestSupport
 
-/// A TCP socket of the kernel's, with nothing of the transport in between.
+/// A plain TCP socket, independent of the transport.
 ///
-/// Safe to use: the descriptor belongs to this value alone and pointers do not leave a call.
+/// Safety: the descriptor is exclusively owned and no pointer escapes a call.
 final class RawSocket {
   struct Refusal: Error { let errno: Int32 }
 
   let descriptor: Int32
 
-  /// Makes a socket that is not connected.
   init(isBlocking: Bool = true) throws {
     let flags = isBlocking ? 0 : Int32(SOCK_NONBLOCK.rawValue)
     descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue) | flags, 0)
     guard descriptor >= 0 else { throw Refusal(errno: errno) }
-    // A read that nothing answers fails in the end, so that no test waits for ever.
+    // A receive timeout keeps tests from hanging.
     var time = timeval(tv_sec: 60, tv_usec: 0)
     _ = unsafe setsockopt(
       descriptor, SOL_SOCKET, SO_RCVTIMEO, &time, socklen_t(MemoryLayout<timeval>.size))
@@ -39,14 +38,14 @@ final class RawSocket {
     }
   }
 
-  /// Connects; gives whether the kernel did, or began to.
+  /// Returns true if connected or in progress.
   @discardableResult
   func connect(to address: UnderlaySocketAddress) -> Bool {
     let result = unsafe with(address) { unsafe Glibc.connect(descriptor, $0, $1) }
     return result == 0 || errno == EINPROGRESS
   }
 
-  /// Listens at a free port of the loopback interface; gives the port.
+  /// Listens on an ephemeral loopback port and returns it.
   func listen(backlog: Int32) -> UInt16 {
     let loopback = UnderlaySocketAddress(UnderlayAddress(bits: 0x7F00_0001), port: 0)
     guard unsafe with(loopback, { unsafe bind(descriptor, $0, $1) }) == 0,
@@ -62,7 +61,7 @@ final class RawSocket {
     return UInt16(bigEndian: name.sin_port)
   }
 
-  /// Writes bytes; gives how many, or −1.
+  /// Returns the number of bytes written, or -1.
   @discardableResult
   func write(_ bytes: [UInt8]) -> Int {
     unsafe bytes.withUnsafeBytes {
@@ -70,7 +69,7 @@ final class RawSocket {
     }
   }
 
-  /// Reads at most `limit` bytes: nil if the kernel tells an error, which `errno` has.
+  /// Returns nil and sets `errno` on failure.
   func read(limit: Int = 65_536) -> [UInt8]? {
     var bytes = [UInt8](repeating: 0, count: limit)
     let length = unsafe bytes.withUnsafeMutableBytes {
@@ -79,7 +78,7 @@ final class RawSocket {
     return length < 0 ? nil : Array(bytes.prefix(length))
   }
 
-  /// Reads to the end; gives the errno it ended with, 0 for an orderly end.
+  /// Drains the socket and returns the final errno, or 0 for EOF.
   func errorAtEnd() -> Int32 {
     while true {
       guard let bytes = read() else { return errno }
@@ -87,7 +86,7 @@ final class RawSocket {
     }
   }
 
-  /// Has the kernel reset the connection when it is closed.
+  /// Makes closing send a reset.
   func discardAtClose() {
     var setting = linger(l_onoff: 1, l_linger: 0)
     _ = unsafe setsockopt(

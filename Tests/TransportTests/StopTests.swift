@@ -9,10 +9,9 @@ import Testing
 @testable import Transport
 
 extension SocketTests {
-  /// What `stop()` leaves.
   @Suite struct StopTests {
     @Test func stopLeavesNoDescriptorAndNoThread() throws {
-      // What the libraries keep for good is there after the first.
+      // Warm up, so that the baseline includes the libraries' permanent resources.
       try TransportFixture().transport.stop()
       let (descriptors, threads) = (ProcessResources.descriptorCount, ProcessResources.threads)
       for _ in 0..<5 { try runAndStop() }
@@ -20,7 +19,7 @@ extension SocketTests {
       #expect(ProcessResources.threads == threads)
     }
 
-    /// Stops while sessions are open, bytes wait, and one is being dialled.
+    /// Stops with open sessions, queued data and a pending dial.
     private func runAndStop() throws {
       let (full, waiting) = (try RawSocket(), try RawSocket())
       let unanswering = UnderlaySocketAddress(

@@ -9,18 +9,16 @@ import Testing
 
 @testable import Transport
 
-/// Everything that opens sockets; one test at a time, since some of them count what the whole
-/// process holds.
+/// The parent suite of all socket tests, serialised because some count process-wide resources.
 @Suite(.serialized) enum SocketTests {}
 
-/// A transport with all that it told, for tests to wait on.
+/// A transport that records its events for tests to wait on.
 final class TransportFixture: Sendable {
   let transport: SocketTransport
   let record: Record
   private let host: UnderlayAddress
 
-  /// Opens a transport at a free port of the loopback interface, which consumes what it is told
-  /// unless `consumes` is false.
+  /// Listens on an ephemeral port. `consumes` marks received data as consumed automatically.
   init(
     consumes: Bool = true, address: String = "127.0.0.1",
     _ change: (inout TransportOptions) -> Void = { _ in },
@@ -40,10 +38,9 @@ final class TransportFixture: Sendable {
 
   deinit { transport.stop() }
 
-  /// Where the loopback interface, or `init`'s address, has it.
   var address: UnderlaySocketAddress { UnderlaySocketAddress(host, port: transport.localPort) }
 
-  /// Dials `other` and waits until both ends know it; gives its number on both.
+  /// Connects to `other` and returns both ends' session IDs.
   func dial(
     _ other: TransportFixture, number: UInt64 = 1
   ) throws -> (ours: SessionIdentifier, theirs: SessionIdentifier) {
@@ -54,7 +51,7 @@ final class TransportFixture: Sendable {
     return (ours, theirs)
   }
 
-  /// Waits until the counts say something.
+  /// Waits until the counters satisfy a condition.
   func wait(
     sourceLocation: SourceLocation = #_sourceLocation, _ holds: (TransportCounts) -> Bool
   ) {
@@ -63,7 +60,7 @@ final class TransportFixture: Sendable {
   }
 }
 
-/// Looks again every few milliseconds until something holds, for a generous time.
+/// Polls a condition for about a minute.
 func eventually(_ holds: () throws -> Bool) rethrows -> Bool {
   for _ in 0..<12_000 {
     if try holds() { return true }
@@ -72,9 +69,9 @@ func eventually(_ holds: () throws -> Bool) rethrows -> Bool {
   return false
 }
 
-/// What a transport told, in order.
+/// A thread-safe log of a transport's events.
 final class Record: @unchecked Sendable {
-  // Everything below is used with the condition's lock held.
+  // The condition's lock protects all state below.
   private let condition = NSCondition()
   private let consumes: Bool
   private let reaction: (@Sendable (Record, MeshInput) -> Void)?
@@ -85,17 +82,17 @@ final class Record: @unchecked Sendable {
   struct Story {
     var inputs: [MeshInput] = []
     var accepted: [SessionIdentifier] = []
-    /// Those that were let in, by the other end's address.
+    /// Accepted sessions, by remote address.
     var callers: [UnderlaySocketAddress: SessionIdentifier] = [:]
-    /// Our own ends' addresses.
+    /// The local addresses of dialled sessions.
     var dialed: [SessionIdentifier: UnderlaySocketAddress] = [:]
     var received: [SessionIdentifier: [UInt8]] = [:]
     var ends: [SessionIdentifier: String] = [:]
-    /// What was said of sessions being congested, in order.
+    /// Each session's congestion events, in order.
     var congestion: [SessionIdentifier: [Bool]] = [:]
-    /// The most bytes of one session that were handed up and not consumed.
+    /// The peak unconsumed byte count of any session.
     var unconsumedMost = 0
-    /// Breaches of the order that a session's inputs have.
+    /// Event ordering violations.
     var breaches: [String] = []
   }
   private var story = Story()
@@ -117,7 +114,7 @@ final class Record: @unchecked Sendable {
     if let transport = condition.withLock({ transport }) { body(transport) }
   }
 
-  /// Waits until there is an answer, for a generous time.
+  /// Waits up to a minute for `body` to return a value.
   func wait<Value>(_ body: (Story) -> Value?) -> Value? {
     let deadline = Date(timeIntervalSinceNow: 60)
     return condition.withLock {
@@ -128,10 +125,9 @@ final class Record: @unchecked Sendable {
     }
   }
 
-  /// Waits until there is an answer, which there has to be.
+  /// Like `wait`, but throws on timeout.
   ///
-  /// Closures of a macro's argument can be mistaken for others near them, so that this is not
-  /// written as `#require` by those who ask.
+  /// Callers avoid `#require` because closures in macro arguments can be confused with nearby ones.
   func need<Value>(
     sourceLocation: SourceLocation = #_sourceLocation, _ body: (Story) -> Value?
   ) throws -> Value {
@@ -152,7 +148,7 @@ final class Record: @unchecked Sendable {
     transport.consumed(bytes.count, on: session)
   }
 
-  /// Consumes bytes of a session that does not do so by itself.
+  /// Marks bytes as consumed when `consumes` is false.
   func consume(_ count: Int, on session: SessionIdentifier) {
     condition.withLock { unconsumed[session, default: 0] -= count }
     use { $0.consumed(count, on: session) }
@@ -187,7 +183,7 @@ final class Record: @unchecked Sendable {
   }
 }
 
-/// Bytes that tell where they were in a stream, which repeats itself after a prime number of them.
+/// Returns a slice of a pseudorandom byte stream with a prime period.
 func stream(_ length: Int, from start: Int = 0) -> [UInt8] {
   var bytes: [UInt8] = []
   bytes.reserveCapacity(length)

@@ -4,9 +4,9 @@ import TestSupport
 import Testing
 import Wire
 
-/// Large segments are cut and joined, against frames that are put together byte by byte.
+/// Compares GSO and GRO results with hand-built frames.
 struct CoalescedSegmentsTests {
-  /// A frame with these bytes of a stream, and its checksum unfinished.
+  /// Builds a frame with the given stream bytes and a partial checksum.
   private func frame(_ data: Range<Int>, _ isIPv6: Bool, _ isUDP: Bool) -> [UInt8] {
     var builder = FrameBuilder()
     builder.identification = UInt16(data.lowerBound / 300)

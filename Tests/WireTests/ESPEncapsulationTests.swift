@@ -30,7 +30,7 @@ import Wire
     return bytes
   }
 
-  /// What is before the SPI and behind the IV; those and the number are somebody else's.
+  /// Omits the SPI, sequence number and IV, which encryption fills in.
   private func parts(_ headers: [UInt8]) -> [[UInt8]] {
     [Array(headers[..<34]), Array(headers[50...])]
   }
@@ -70,7 +70,7 @@ import Wire
       #expect((16 + inner + behind) % 4 == 0 && 2...5 ~= behind)
       #expect(ESPEncapsulation.packetLength(innerLength: inner) == 66 + inner + behind + 16)
     }
-    // The longest one is what an IPv4 packet can hold.
+    // The limit is the maximum IPv4 packet length.
     let longest = ESPEncapsulation.packetLength(innerLength: ESPEncapsulation.innerLengthMax)
     #expect(65_535 - (longest - 14) < 4)
     #expect(

@@ -11,8 +11,7 @@ private let packet = octets(UInt32(0xA1B2_C3D4)) + (4..<60).map { UInt8($0) }
 private let golden = outer.ipv4(protocolNumber: 50, payload: packet)
 private let inner = FrameBuilder().udp(sourcePort: 1000, destinationPort: 2000, payload: [1, 2, 3])
 
-/// What is found by words, if there are enough of them; it must not differ from what is found field
-/// by field.
+/// Parses a frame and checks that the word-based fast parser agrees.
 private func open(_ frame: [UInt8]) -> ESPParseResult {
   let opening = parseESP(frame.span)
   if let words = HeaderWords(frame.span),
@@ -23,7 +22,7 @@ private func open(_ frame: [UInt8]) -> ESPParseResult {
   return opening
 }
 
-/// Puts a right checksum into a frame's IPv4 header without options.
+/// Recomputes the checksum of a 20-byte IPv4 header.
 private func resummed(_ frame: [UInt8]) -> [UInt8] {
   guard frame.count >= 34 else { return frame }
   var frame = frame
@@ -108,7 +107,6 @@ private func resummed(_ frame: [UInt8]) -> [UInt8] {
   }
 }
 
-/// What is in an ESP packet.
 @Suite struct ESPTextTests {
   private static let datagram =
     octets(UInt16(50_001)) + octets(UInt16(6784)) + octets(UInt16(16 + inner.count)) + [0, 0]

@@ -18,7 +18,7 @@ private enum Encoder: String, CaseIterable, Codable {
     }
   }
 
-  /// Encodes some value at `offset` of `count` bytes that were 0xEE.
+  /// Encodes a sample header into a buffer filled with 0xEE.
   func encode(at offset: Int, ofBytes count: Int) -> [UInt8] {
     var bytes = [UInt8](repeating: 0xEE, count: count)
     var span = bytes.mutableSpan
@@ -42,7 +42,7 @@ private enum Encoder: String, CaseIterable, Codable {
   }
 }
 
-/// Encoders are called with room; a mistake of the caller stops the program and writes nowhere.
+/// Encoders stay within bounds and trap if the buffer is too small.
 @Suite struct EncodingRoomTests {
   @Test(arguments: Encoder.allCases)
   private func encoderWritesItsLengthAndNothingElse(encoder: Encoder) {

@@ -9,12 +9,12 @@ private func hash(_ frame: [UInt8]) -> UInt32 { flowHash(frame.span) }
 
 private let ends = FrameBuilder()
 
-/// How many different outer ports the frames get.
+/// Counts distinct outer source ports.
 private func distinctPorts(_ frames: [[UInt8]]) -> Int {
   Set(frames.map { outerSourcePort(hash($0)) }).count
 }
 
-/// How many of 16,384 ports that many flows use when each is drawn at random.
+/// The expected number of distinct ports for a uniform hash over 16,384 ports.
 private func expectedPorts(_ flows: Int) -> Double {
   var unused = 1.0
   for _ in 0..<flows { unused *= 1 - 1 / 16_384 }
@@ -32,7 +32,7 @@ private func expectedPorts(_ flows: Int) -> Double {
     }
   }
 
-  /// Flows that differ in one field only, and in it by counting up: the hardest case.
+  /// The worst case: flows that differ only in one sequential field.
   @Test(arguments: ["source port", "destination port", "address", "MAC", "IPv6 port"])
   func tenThousandFlowsUseMostOfTheirPorts(varying: String) {
     let frames = (0..<10_000).map { (number: Int) -> [UInt8] in

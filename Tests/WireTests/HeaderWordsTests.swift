@@ -9,7 +9,7 @@ private let ends = FrameBuilder()
 private let inner = ends.udp(sourcePort: 1000, destinationPort: 2000, payload: [1, 2, 3])
 private let golden = ends.vxlan(network: 0x12_3ABC, inner: inner)
 
-/// The frame with a right checksum over its first 20 bytes of IPv4.
+/// Recomputes the checksum of a 20-byte IPv4 header.
 private func resummed(_ frame: [UInt8]) -> [UInt8] {
   guard frame.count >= 34 else { return frame }
   var frame = frame
@@ -18,7 +18,7 @@ private func resummed(_ frame: [UInt8]) -> [UInt8] {
   return frame
 }
 
-/// What a worker does first, if the frame is long enough for it.
+/// Runs the worker's fast parser.
 private func openQuickly(_ frame: [UInt8]) -> ParsedVXLAN? {
   guard frame.count >= 64, let words = HeaderWords(frame.span) else { return nil }
   return ParsedVXLAN(
@@ -30,7 +30,7 @@ private func quickFlowHash(_ frame: [UInt8]) -> UInt32? {
   return flowHash(words)
 }
 
-/// Counts the frames opened either way; fails if the quick way does not say what the other says.
+/// Checks the fast parser against the full parser and counts the outcomes.
 private struct Comparison {
   var quickCount = 0
   var rejectedCount = 0
@@ -44,7 +44,7 @@ private struct Comparison {
       if quick != nil { Issue.record("\(frame): \(opening), \(generator)") }
     case .opened(let opened):
       quickCount += quick == nil ? 0 : 1
-      // Options are all that the quick way leaves to the other.
+      // Only packets with IPv4 options need the full parser.
       let isExpected = opened.innerOffset == 50 ? quick == opened : quick == nil
       if !isExpected { Issue.record("\(frame): \(opening), \(generator)") }
     }
@@ -70,7 +70,7 @@ private struct Comparison {
     #expect(comparison.quickCount > 1000 && comparison.rejectedCount > 1000, "\(generator)")
   }
 
-  /// Each byte of the headers set to each value, with the checksum as it was and made right.
+  /// Tries every value of every header byte, with and without fixing the checksum.
   @Test func quickOpeningSaysWhatTheFullOneSaysForEveryByte() {
     var comparison = Comparison()
     let generator = SeededGenerator(seed: 0)

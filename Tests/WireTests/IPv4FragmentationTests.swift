@@ -5,7 +5,6 @@ import TestSupport
 import Testing
 import Wire
 
-/// The pieces that the product makes.
 private func pieces(
   _ frame: [UInt8], frameLength: Int? = nil, mtu: Int, identification: UInt16 = 0
 ) -> [[UInt8]]? {
@@ -22,10 +21,8 @@ private func pieces(
   }
 }
 
-/// The same as one would write it down from RFC 791, for frames without tag: eight bytes of payload
-/// after the other go into a piece until it is full.
-///
-/// What had don't-fragment gets `identification`.
+/// Reference RFC 791 fragmentation of untagged frames. Packets that had DF set get
+/// `identification`.
 private func slowPieces(
   _ frame: [UInt8], mtu: Int, identification: UInt16 = 0
 ) -> [[UInt8]] {
@@ -56,7 +53,6 @@ private func slowPieces(
   return pieces
 }
 
-/// The payload of all pieces, put where each says it belongs.
 private func reassemble(_ pieces: [[UInt8]]) -> (payload: [UInt8], isComplete: Bool) {
   var bytes: [Int: UInt8] = [:]
   var end: Int?
@@ -172,7 +168,7 @@ private func random(_ generator: inout SeededGenerator, payloadLength: Int) -> [
     #expect(pieces(plain, mtu: 28)?.count == 76)
   }
 
-  /// Nobody can be told what fits of them (RFC 1122, section 3.2.2).
+  /// ICMP errors are forbidden for multicast and broadcast (RFC 1122, section 3.2.2).
   @Test(arguments: [0x0100_5E01_0203, 0xFFFF_FFFF_FFFF] as [UInt64])
   func whatIsForAGroupIsCutInSpiteOfDontFragment(destination: UInt64) throws {
     var builder = FrameBuilder(destinationMAC: MACAddress(bits: destination))
@@ -194,10 +190,10 @@ private func random(_ generator: inout SeededGenerator, payloadLength: Int) -> [
       repair(&frame)
       return pieces(frame, mtu: 300)
     }
-    // 608 bytes of payload and the header behind 8112 * 8 are 65,524 bytes; behind 8115, too many.
+    // At offset 8112 * 8 the reassembled packet has 65,524 bytes; at 8115 * 8 it is too long.
     #expect(at(8112) != nil && at(8115) == nil && at(0x1FFF) == nil)
     #expect(at(0x2000 | 8112) != nil)
-    // The end of all but the last is at a multiple of 8.
+    // A non-final fragment's length must be a multiple of 8.
     var odd = FrameBuilder().udp(
       sourcePort: 1, destinationPort: 2, payload: [UInt8](repeating: 3, count: 601))
     odd.replaceSubrange(20..<22, with: [0x20, 0])

@@ -29,7 +29,6 @@ private func parse(_ bytes: [UInt8]) -> Reading? {
 private let golden = hexadecimal(
   "45 B8 0018 1234 4000 40 11 3BB2 C0000201 C6336402 DEADBEEF")
 
-/// The packet of a frame from the builder.
 private func packet(_ frame: [UInt8]) -> [UInt8] { Array(frame.dropFirst(14)) }
 
 @Suite struct IPv4Tests {

@@ -37,12 +37,11 @@ private func ipv6(_ nextHeader: UInt8 = 17, _ payload: [UInt8]? = nil) -> [UInt8
     nextHeader: nextHeader, payload: payload ?? [UInt8](repeating: 9, count: 1440))
 }
 
-/// The frame with a VLAN tag.
 private func tagged(_ frame: [UInt8]) -> [UInt8] {
   Array(frame.prefix(12)) + [0x81, 0, 0x20, 5] + frame.dropFirst(12)
 }
 
-/// The sum over pseudo header and message, which is 0 of a right checksum.
+/// Returns 0 if the ICMPv6 checksum is valid.
 private func ipv6Checksum(_ packet: [UInt8]) -> UInt16 {
   let message = Array(packet.dropFirst(40))
   return internetChecksum(
@@ -50,7 +49,7 @@ private func ipv6Checksum(_ packet: [UInt8]) -> UInt16 {
 }
 
 @Suite struct PacketTooBigTests {
-  /// 576 bytes fit; the message's sum is 0304 + 0240 + the quoted words.
+  /// With MTU 576 the ICMP sum is 0304 + 0240 + the quoted words.
   @Test func goldenAnswerNamesTheMTUAndQuotesTheHeader() throws {
     let quoted = hexadecimal(
       "45 B8 02BC 1234 4000 40 11 1103 0A200001 0A200002 03E8 07D0 02A8 1111")
@@ -204,7 +203,7 @@ private func ipv6Checksum(_ packet: [UInt8]) -> UInt16 {
     let chain = hop + options + routing + authentication + fragment
     #expect(answer(to: ipv6(0, chain + [128] + rest), mtu: 1400) != nil)
     #expect(answer(to: ipv6(0, chain + [1] + rest), mtu: 1400) == nil)
-    // Of headers that are not all there nothing can be told.
+    // A truncated extension header cannot be classified.
     let long: [UInt8] = [60, 255, 0, 0, 0, 0, 0, 0]
     #expect(answer(to: ipv6(60, long + rest), mtu: 1400) == nil)
   }
@@ -249,7 +248,7 @@ private func ipv6Checksum(_ packet: [UInt8]) -> UInt16 {
           ? internetChecksum(Array(packet[0..<20])) + internetChecksum(Array(packet[20...])) == 0
           : ipv6Checksum(packet) == 0)
       #expect(isSound, "\(random), round \(round)")
-      // Nobody answers an answer.
+      // An ICMP error never triggers another.
       #expect(answer(to: written, mtu: 30) == nil, "\(random), round \(round)")
     }
     #expect(answered > 500, "\(random)")
@@ -263,7 +262,7 @@ private func ipv6Checksum(_ packet: [UInt8]) -> UInt16 {
   }
 }
 
-/// Makes the checksum of an untagged frame's IPv4 header right.
+/// Recomputes an untagged frame's IPv4 header checksum.
 func repair(_ frame: inout [UInt8]) {
   let length = 4 * Int(frame[14] & 0xF)
   guard length >= 20, frame.count >= 14 + length else { return }

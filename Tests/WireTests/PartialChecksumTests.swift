@@ -5,7 +5,7 @@ import TestSupport
 import Testing
 import Wire
 
-/// The frame as the product finishes it; nil if it leaves it alone.
+/// Completes a partial checksum. Returns nil if the frame needs no change.
 private func finish(_ frame: [UInt8]) -> [UInt8]? {
   guard let found = PartialChecksum(frame.span),
     let checksum = found.finished(InternetChecksum.sum(frame[found.covered].span))
@@ -15,7 +15,7 @@ private func finish(_ frame: [UInt8]) -> [UInt8]? {
   return finished
 }
 
-/// Whether the first words of a frame say that it is worth a look.
+/// Runs the fast pre-check for a partial checksum.
 private func isSuspected(_ frame: [UInt8]) -> Bool {
   guard let words = HeaderWords(frame.span) else { return false }
   guard let offset = words.checksumWordOffset else { return words.mayHaveOtherChecksum }
@@ -24,8 +24,8 @@ private func isSuspected(_ frame: [UInt8]) -> Bool {
 }
 
 @Suite struct PartialChecksumTests {
-  /// A datagram of Linux 6.18 from 10.32.0.2 to 10.32.0.1, as it left a VXLAN device for a veth:
-  /// the addresses, 17 and 12 add up to 0x1460.
+  /// Captured from a Linux 6.18 VXLAN device over veth. The pseudo header (10.32.0.2, 10.32.0.1,
+  /// 17, 12) sums to 0x1460.
   @Test func whatLinuxLeavesOpenIsFinished() {
     let start = "02000000000A 02000000000B 0800 4500 0020 65D0 4000 4011 C0BA 0A200002 0A200001"
     let frame = hexadecimal(start + "0035 0007 000C 1460 01020304")
@@ -55,7 +55,7 @@ private func isSuspected(_ frame: [UInt8]) -> Bool {
       let open = replacing(whole, isTCP: isTCP, with: sum)
       #expect(finish(open) == whole, "\(random), round \(round)")
       #expect(isSuspected(open), "\(random), round \(round)")
-      // Whatever else is in the field is an error of somebody's, and stays one.
+      // Any other invalid checksum must be left unchanged.
       let wrong = replacing(whole, isTCP: isTCP, with: sum ^ 0x0100)
       #expect(finish(wrong) == nil, "\(random), round \(round)")
     }
@@ -73,7 +73,7 @@ private func isSuspected(_ frame: [UInt8]) -> Bool {
     #expect(finish(open) == whole && isSuspected(open) && finish(whole) == nil)
   }
 
-  /// Some finished checksums look like unfinished ones.
+  /// A complete checksum can equal the partial one by chance.
   @Test func aRightChecksumStaysWhateverItLooksLike() {
     let frame = FrameBuilder().udp(sourcePort: 1, destinationPort: 2, payload: [0, 0])
     let sum = pseudoSum(frame, isTCP: false)
@@ -104,7 +104,7 @@ private func isSuspected(_ frame: [UInt8]) -> Bool {
     hammer(seed: seed, golden: golden) { _ = finish($0) }
   }
 
-  /// The sum of the pseudo header of a frame without tag, from RFC 768 and RFC 9293.
+  /// The pseudo header sum of an untagged frame (RFC 768, RFC 9293).
   private func pseudoSum(_ frame: [UInt8], isTCP: Bool) -> UInt16 {
     let headerLength = Int(frame[14] % 16) * 4
     let length = Int(frame[16]) * 256 + Int(frame[17]) - headerLength

@@ -5,7 +5,7 @@ import TestSupport
 import Testing
 import Wire
 
-/// The frame after the clamp, nil if nothing was to be done.
+/// Clamps the MSS. Returns nil if the frame is unchanged.
 private func clamped(_ frame: [UInt8], frameLength: Int? = nil, mtu: Int) -> [UInt8]? {
   var bytes = frame
   var span = bytes.mutableSpan
@@ -14,7 +14,7 @@ private func clamped(_ frame: [UInt8], frameLength: Int? = nil, mtu: Int) -> [UI
   return isChanged ? bytes : nil
 }
 
-/// A TCP segment with a right checksum for the addresses of `FrameBuilder`.
+/// Builds a TCP segment with a zero checksum field.
 private func segment(_ options: [UInt8], flags: UInt8 = 2, payload: [UInt8] = []) -> [UInt8] {
   precondition(options.count % 4 == 0)
   var bytes = octets(UInt16(40_000)) + octets(UInt16(80)) + octets(UInt32(7)) + octets(UInt32(0))
@@ -36,9 +36,8 @@ private func ipv6(_ segment: [UInt8]) -> [UInt8] {
   return FrameBuilder().ipv6(nextHeader: 6, payload: segment)
 }
 
-/// The checksum over the pseudo header and a segment; 0 if the segment holds the right one.
-///
-/// Zeros do not count, so IPv6's pseudo header adds up to IPv4's here.
+/// Returns the TCP checksum, or 0 if the segment's is valid. The test addresses have the same sum
+/// in IPv4 and IPv6.
 private func sum(_ segment: [UInt8], isIPv6: Bool) -> UInt16 {
   let builder = FrameBuilder()
   return internetChecksum(
@@ -193,7 +192,7 @@ private func words(_ frame: [UInt8]) -> (HeaderWords, UInt64)? {
       let mtu = random.number(below: 1600)
       guard let changed = clamped(frame, mtu: mtu) else { continue }
       changes += 1
-      // Right or wrong before, the sum of all that is covered is the same after.
+      // Clamping preserves the sum, whether or not the checksum was valid.
       #expect(folded(frame) == folded(changed), "\(random), round \(round)")
       if let (first, next) = words(frame), frame[12] != 0x81 {
         #expect(first.mayBeSYN(next), "\(random), round \(round)")
@@ -202,7 +201,7 @@ private func words(_ frame: [UInt8]) -> (HeaderWords, UInt64)? {
     #expect(changes > 500, "\(random)")
   }
 
-  /// The sum of a frame's packet as 16-bit words from an even place.
+  /// The normalised checksum of the entire IP packet.
   private func folded(_ frame: [UInt8]) -> UInt16 {
     internetChecksum(Array(frame.dropFirst(14))) % 0xFFFF
   }

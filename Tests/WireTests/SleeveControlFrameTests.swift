@@ -33,7 +33,7 @@ private let golden = zeros(14) + hexadecimal("1122 3344 5566 7788")
         case 60_001: .fragmentationTest
         default: .mtuTest(mtu: UInt16(length - 14))
         }
-      // Tens of thousands of long arrays take too long in a build for debugging.
+      // Testing every length is too slow in debug builds.
       guard length < 100 || length > 65_500 || 59_990...60_010 ~= length else { continue }
       #expect(parse(zeros(length)) == expected, "length \(length)")
     }
@@ -47,7 +47,7 @@ private let golden = zeros(14) + hexadecimal("1122 3344 5566 7788")
     }
   }
 
-  /// A Weave router looks at nothing but the header either.
+  /// Weave Net also checks only the header.
   @Test func mtuTestMayHaveAnythingBehindItsHeader() {
     #expect(parse(zeros(14) + [1, 2, 3]) == .mtuTest(mtu: 3))
   }

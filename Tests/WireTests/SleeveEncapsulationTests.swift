@@ -23,7 +23,7 @@ import Wire
     return bytes
   }
 
-  /// The same headers with plain loops, and a UDP checksum of 0.
+  /// Builds reference headers with a zero UDP checksum.
   private func expected(
     _ ends: FrameBuilder, payload: Int, from sourcePort: UInt16, to port: UInt16
   ) -> [UInt8] {

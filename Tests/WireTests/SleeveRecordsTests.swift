@@ -5,7 +5,6 @@ import TestSupport
 import Testing
 import Wire
 
-/// What is found, and whether something is left.
 private func parse(_ bytes: [UInt8]) -> (records: [SleeveRecord], isMalformed: Bool) {
   var cursor = SleeveRecords(bytes.span)
   var records: [SleeveRecord] = []

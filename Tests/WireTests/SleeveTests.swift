@@ -5,7 +5,6 @@ import TestSupport
 import Testing
 import Wire
 
-/// What a record says, with its frame.
 private func parse(_ bytes: [UInt8]) -> SleeveRecordFields? {
   guard let header = SleeveRecordHeader(bytes.span) else { return nil }
   return SleeveRecordFields(header)
@@ -26,7 +25,7 @@ private let golden = hexadecimal("0200 0000 000A 0200 0000 000B 0002 BEEF")
 private let goldenFields = SleeveRecordFields(
   source: PeerName(bits: 0x0200_0000_000A), destination: PeerName(bits: 0x0200_0000_000B),
   frameLength: 2)
-/// The third of those datagrams of peer a that may not be fragmented.
+/// The header of peer a's third unfragmentable datagram.
 private let goldenSealed = hexadecimal("0200 0000 000A 8000 0000 0000 0002")
 private let goldenSealedFields = SleeveFields(
   sender: PeerName(bits: 0x0200_0000_000A),

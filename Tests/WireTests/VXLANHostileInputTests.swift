@@ -7,16 +7,14 @@ import Wire
 
 private let inner = FrameBuilder().udp(sourcePort: 1000, destinationPort: 2000, payload: [1, 2, 3])
 
-/// An outer frame with that many bytes of IPv4 options; 20 + `options` bytes from 14 on are its
-/// IPv4 header.
+/// Builds a VXLAN frame with `options` bytes of IPv4 options.
 private func outer(options: Int = 0, inner: [UInt8] = inner) -> [UInt8] {
   var builder = FrameBuilder()
   builder.options = [UInt8](repeating: 1, count: options)
   return builder.vxlan(network: 7, inner: inner)
 }
 
-/// The frame with these lengths in its headers and a right checksum over what was `options` bytes
-/// of them; nothing is added or cut.
+/// Overwrites the length fields and fixes the IPv4 checksum without resizing the frame.
 private func relabelled(
   _ frame: [UInt8], totalLength: Int, udpLength: Int?, options: Int = 0
 ) -> [UInt8] {
@@ -31,7 +29,7 @@ private func relabelled(
   return frame
 }
 
-/// What the inner frame is, or nil; the test fails if it is not within the frame.
+/// Returns the inner frame's range, or nil if rejected. Fails the test if it is out of bounds.
 private func opened(_ frame: [UInt8], _ comment: @autoclosure () -> String) -> Range<Int>? {
   guard case .opened(let opened) = parseVXLAN(frame.span) else { return nil }
   let end = opened.innerOffset + opened.innerLength
@@ -53,7 +51,7 @@ private let everyOptionLength = Array(stride(from: 0, through: 40, by: 4))
     }
   }
 
-  /// The sender cut the frame and says so: only what is missing in the end counts.
+  /// The length fields match the truncated frame.
   @Test(arguments: everyOptionLength)
   func cutFramesWithFittingLengthsAreJudgedByWhatIsLeft(options: Int) {
     let whole = outer(options: options)
@@ -77,20 +75,20 @@ private let everyOptionLength = Array(stride(from: 0, through: 40, by: 4))
     }
   }
 
-  /// The packet was cut and its IPv4 length is right, but UDP still claims the rest.
+  /// The IPv4 length matches the truncated packet, but the UDP length does not.
   @Test func datagramLongerThanItsPacketIsRefused() {
     let whole = outer()
     for length in 42..<whole.count {
       let cut = Array(whole.prefix(length))
       let frame = relabelled(cut, totalLength: length - 14, udpLength: nil)
       #expect(parseVXLAN(frame.span) == .rejected(.badUDPLength), "length \(length)")
-      // The bytes may even be there, as padding behind the packet.
+      // Also rejected if the bytes are present as trailing padding.
       let withRest = relabelled(whole, totalLength: length - 14, udpLength: nil)
       #expect(parseVXLAN(withRest.span) == .rejected(.badUDPLength), "length \(length)")
     }
   }
 
-  /// Both lengths, from 0 to more than there is, against the text of RFC 791 and RFC 768.
+  /// Checks all IPv4 and UDP length combinations against RFC 791 and RFC 768.
   @Test func everyPairOfLengthsIsJudgedByTheSmallest() {
     let whole = outer(inner: Array(inner.prefix(20)))
     for total in 0...(whole.count + 6) {

@@ -12,7 +12,7 @@ private let outer = FrameBuilder(
   source: IPv4Address(bits: 0xC000_0201), destination: IPv4Address(bits: 0xC000_0202))
 private let golden = outer.vxlan(network: 0x12_3ABC, inner: inner, destinationPort: 6784)
 
-/// Puts a right checksum into a frame's IPv4 header without options.
+/// Recomputes the checksum of a 20-byte IPv4 header.
 private func resummed(_ frame: [UInt8]) -> [UInt8] {
   var frame = frame
   frame.replaceSubrange(24..<26, with: [0, 0])
@@ -94,7 +94,6 @@ private func changed(_ index: Int, to byte: UInt8) -> [UInt8] {
     }
   }
 
-  /// Each mistake alone, and the reason it must give.
   @Test(arguments: [
     (changed(12, to: 0x86), VXLANRejection.notIPv4),
     (changed(14, to: 0x65), .notIPv4),
@@ -132,7 +131,7 @@ private func changed(_ index: Int, to byte: UInt8) -> [UInt8] {
     #expect(parts.map(open).allSatisfy { $0 == .rejected(.fragment) } && parts.count > 1)
   }
 
-  /// What is accepted after a mutation must still lie within the frame.
+  /// Returns whether the frame parses, and checks that the inner frame is in bounds.
   private func check(_ frame: [UInt8], _ message: @autoclosure () -> String) -> Bool {
     guard case .opened(let opened) = open(frame) else { return false }
     let end = opened.innerOffset + opened.innerLength

@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Each file mirrors one of `Sources/Shared/Wire` and has the same five parts: a golden frame
-// decoded, encoded back, random values round trip, truncations, random bytes.
+// Header tests mirror `Sources/Shared/Wire`. Each covers golden decoding and encoding, random round
+// trips, truncation and fuzzing.
 //
-// Views cannot leave a function, so each file starts with one that reads every field of a view
-// into the value. It also calls every accessor, so that a trap in any of them would show.
+// Header views are non-escapable, so each file has a helper that copies all fields into a value,
+// which also exercises every accessor.
 
 import Inet
 import TestSupport
 
-/// Random bytes without any structure would fail the first check nearly always; these start with
-/// `prefix`, in which up to three bytes are then changed.
+/// Mutates up to three bytes of `prefix` and sometimes truncates it. Purely random input rarely
+/// passes a parser's first check.
 func plausible(_ prefix: [UInt8], _ generator: inout SeededGenerator) -> [UInt8] {
   var bytes = prefix
   for _ in 0..<generator.number(below: 4) where !bytes.isEmpty {
@@ -21,7 +21,7 @@ func plausible(_ prefix: [UInt8], _ generator: inout SeededGenerator) -> [UInt8]
   return bytes
 }
 
-/// Calls `parse` with 100,000 strings, half of them near `golden`; that it returns is the test.
+/// Checks that `parse` does not trap on 100,000 inputs, half of them mutations of `golden`.
 func hammer(seed: UInt64, golden: [UInt8], _ parse: ([UInt8]) -> Void) {
   var generator = SeededGenerator(seed: seed)
   for _ in 0..<50_000 {

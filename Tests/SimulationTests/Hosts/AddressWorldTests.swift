@@ -12,9 +12,9 @@ import Testing
 @testable import ControlTypes
 @testable import MeshControl
 
-/// Whole hosts give out a small range while everything goes wrong.
+/// Address allocation from a small range under random faults.
 ///
-/// `WEFT_WORLD_STEPS` is how much happens in all, with `WEFT_SOAK=1` a million times.
+/// `WEFT_WORLD_STEPS` sets the total step count: a million with `WEFT_SOAK=1`.
 @Suite struct AddressWorldTests {
   private static let environment = ProcessInfo.processInfo.environment
   private static let stepCount =
@@ -37,12 +37,12 @@ import Testing
 
 private final class AddressStory {
   let world: HostWorld
-  /// What was acknowledged and not given back.
+  /// Acknowledged allocations that have not been released.
   private var given: [IPv4Address: (host: Int, holder: String)] = [:]
-  /// Names of hosts that are gone for good.
+  /// Permanently lost hosts.
   private var gone: [PeerName] = []
   private var holderCount = 0
-  /// Of `HostWorld.allocation`.
+  /// The usable addresses in `HostWorld.allocation`.
   private static let addressCount = 126
 
   init(seed: UInt64) {
@@ -107,13 +107,13 @@ private final class AddressStory {
     }
   }
 
-  /// A host burns, and another with an empty disk and a new name takes its place.
+  /// Replaces a host with one that has an empty disk and a new name.
   private func replace(_ machine: HostWorld.Machine) {
     guard world.machines.allSatisfy({ $0.daemon?.dispatcher.addresses?.hasRing == true }),
       let name = machine.options.mesh?.name
     else { return }
     world.kill(machine, isDark: true)
-    // Until its last transaction has come to the disk, or has not.
+    // Let the last transaction commit or fail.
     world.pass(.milliseconds(10))
     gone.append(name)
     given = given.filter { $0.value.host != machine.number }
@@ -122,13 +122,13 @@ private final class AddressStory {
     machine.options.allocation?.settings.start = .observer
   }
 
-  /// It is refused while the host has not noticed that they are gone.
+  /// The takeover is rejected until the host notices that the peers are gone.
   private func removeGone(on machine: HostWorld.Machine) {
     for name in gone { _ = try? machine.daemon?.dispatcher.takeOver("\(name)") }
     world.settle(machine)
   }
 
-  /// A minute after the last trouble any one host can give out all that nobody holds.
+  /// Ends all faults, and expects that a minute later one host can allocate every free address.
   func heal() {
     for machine in world.machines {
       machine.side = 0
@@ -148,7 +148,7 @@ private final class AddressStory {
     }
   }
 
-  /// Also by those whose answer, or whose release, a crash has cut off.
+  /// Includes allocations whose response or release was lost in a crash.
   private var held: [IPv4Prefix] {
     world.machines.flatMap { $0.daemon?.dispatcher.addresses?.holders.flatMap(\.addresses) ?? [] }
   }

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// All changes of policies and services in a world, and which of them a host may not go back to.
+/// Tracks the causal order of policy and service changes, to detect a host reverting to an old
+/// state.
 ///
-/// It knows nothing of versions and clocks. A change replaces what its host had when it was made;
-/// of two that were made apart from each other either may win. A change is known by its number.
+/// Ignores versions and clocks. A change supersedes its host's state at the time; either of two
+/// concurrent changes may win.
 struct ChangeHistory {
-  /// The change that a host shows for each name; none for what it does not list.
+  /// The ID of the change that a host reports for each listed name.
   typealias Listing = [String: Int]
 
   private struct Change {
@@ -15,11 +16,11 @@ struct ChangeHistory {
   }
 
   private let names: [String]
-  /// The first ones say of each name that there is no such thing yet.
+  /// Starts with a removal for each name, representing the initial absence.
   private var changes: [Change]
-  /// By host.
+  /// Superseded changes, by host.
   private var outdated: [Int: Set<Int>] = [:]
-  /// Those of them that stay so after a restart.
+  /// Changes that must remain superseded after a restart.
   private var outdatedOnDisk: [Int: Set<Int>] = [:]
   private var listings: [Int: Listing] = [:]
 
@@ -28,10 +29,9 @@ struct ChangeHistory {
     changes = names.map { Change(name: $0, isRemoval: true) }
   }
 
-  /// The number of the next change.
   var next: Int { changes.count }
 
-  /// A host makes a change; returns its number.
+  /// Records a change and returns its ID.
   mutating func add(_ name: String, isRemoval: Bool, on host: Int) -> Int {
     var replaced = outdated[host, default: []].filter { changes[$0].name == name }
     replaced.formUnion([names.firstIndex(of: name), listings[host]?[name]].compactMap(\.self))
@@ -40,24 +40,23 @@ struct ChangeHistory {
     return changes.count - 1
   }
 
-  /// The host has said that a change is done.
+  /// Records that the host has acknowledged a change as durable.
   mutating func acknowledge(_ change: Int, on host: Int) {
     outdatedOnDisk[host, default: []].formUnion(changes[change].replaced)
   }
 
-  /// All that a host knows is on its disk.
+  /// Records that the host's entire state is on disk.
   mutating func recordSaved(on host: Int) { outdatedOnDisk[host] = outdated[host] }
 
-  /// A host has a new disk.
+  /// Records the loss of a host's disk.
   mutating func recordLoss(on host: Int) { outdatedOnDisk[host] = nil }
 
-  /// A host starts, with what is on its disk or with nothing.
   mutating func noteStart(of host: Int, readsDisk: Bool) {
     outdated[host] = readsDisk ? outdatedOnDisk[host] : nil
     listings[host] = nil
   }
 
-  /// Notes what a host shows; returns what is wrong with that.
+  /// Records a host's listing. Returns an error if it has regressed.
   mutating func record(_ listing: Listing, of host: Int) -> String? {
     var outdated = outdated[host, default: []]
     for name in names {

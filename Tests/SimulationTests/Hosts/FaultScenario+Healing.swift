@@ -10,10 +10,9 @@ import Reports
 @testable import HostControl
 @testable import MeshControl
 
-/// What has to be true once all trouble is over.
+/// Recovery checks that run after all faults have ended.
 extension FaultScenario {
-  /// Lets time pass until something is so, and not longer: gossip mends much in half a minute that
-  /// users would not wait for.
+  /// Advances time only until the condition holds, since periodic gossip would mask slow recovery.
   func wait(_ problem: @autoclosure () -> String, seconds: Int = 90, until isSo: () -> Bool) {
     let end = world.now.advanced(by: .seconds(seconds))
     var pause = Duration.milliseconds(10)
@@ -28,7 +27,7 @@ extension FaultScenario {
     world.machines.compactMap { $0.daemon?.dispatcher.allocationReport() }
   }
 
-  /// Mends disks and wires, starts all hosts, and does what their status asks for.
+  /// Repairs disks and links, starts all hosts, removes lost peers and checks convergence.
   func heal() {
     guard world.problem == nil else { return }
     for machine in world.machines { set(.sound, on: machine) }
@@ -38,7 +37,7 @@ extension FaultScenario {
       if machine.daemon == nil { start(machine) }
       world.keep(on: machine) {}
     }
-    // The last sessions that were cut are noticed.
+    // Let the remaining broken sessions time out.
     world.pass(.seconds(5))
     reconnect()
     wait("hosts have other policies or services: \(world.machines.map(judge.listing))") {
@@ -46,8 +45,8 @@ extension FaultScenario {
     }
     wait("hosts disagree on addresses: \(reports.map { ($0.unreachableCount, $0.problems) })") {
       for machine in world.machines { remove(burnt, on: machine) }
-      // For a second after the last way to it has gone, a burnt host passes for reachable, and
-      // `weft rmpeer` is refused.
+      // A lost host counts as reachable for a second after its last route disappears, so `weft
+      // rmpeer` can be rejected.
       return reports.allSatisfy { report in
         report.phase == .ready && report.unreachableCount == 0 && report.problems.isEmpty
           && !report.shares.contains { burnt.contains($0.owner.name) }
@@ -71,8 +70,7 @@ extension FaultScenario {
     return Self.addressCount - Set(held.flatMap(\.addresses)).count
   }
 
-  /// Whoever asks gets an address within 2 s while one is free, down to the last one, and also one
-  /// that has become free just now.
+  /// Expects every free address, including a just-released one, to be allocated within 2 s.
   private func expectAddresses() {
     var given: [(machine: Machine, holder: String)] = []
     var used = Set(present.map(\.address))
@@ -107,7 +105,7 @@ extension FaultScenario {
     given.forEach(release)
   }
 
-  /// All that policies admit passes, so that a world in which nothing does is not taken for safe.
+  /// Expects all allowed traffic to pass, so that dropping everything fails the test.
   private func expectConnections() {
     var missing: [(client: SimulatedContainer, server: SimulatedContainer)] = []
     let policies = judge.policies(on: 0)

@@ -16,23 +16,23 @@ import TestSupport
 @testable import HostControl
 @testable import MeshControl
 
-/// Disks fail, clocks jump, hosts are cut off, stay away or burn, and all the while users change
-/// policies, services and labels.
+/// Injects disk failures, clock jumps, partitions and host losses while policies, services and
+/// labels change.
 final class FaultScenario {
   typealias Machine = HostWorld.Machine
 
-  /// Few, so that hosts run out of them.
+  /// Small, so that hosts run out of addresses.
   static let addressCount = 30
   private static let apps = ["a", "b", "c"]
   private static let day = 86_400
 
   let world: HostWorld
   let judge: PolicyChecker
-  /// Names of hosts that are gone for good.
+  /// Permanently lost hosts.
   var burnt: [PeerName] = []
-  /// The host that stays without power until all is mended, with its disk or a new one.
+  /// The host that stays powered off until `heal`.
   private var away: Machine?
-  /// Whether a disk was lost since all was mended: somebody has to remember the ring.
+  /// Limits disk loss to one per round, so that the IPAM ring survives.
   private var hasLostDisk = false
 
   init(seed: UInt64) {
@@ -75,7 +75,7 @@ final class FaultScenario {
     world.containers.filter { one in one.host.map { world.machines[$0].daemon != nil } ?? false }
   }
 
-  /// So many things happen, and after each containers try to reach each other; then all is mended.
+  /// Runs random steps, probing connectivity after each, then heals all faults.
   func play(steps: Int) {
     for _ in 0..<steps where world.problem == nil {
       world.changeCount += 1
@@ -139,7 +139,7 @@ final class FaultScenario {
     world.pass(.milliseconds(12))
   }
 
-  // MARK: What users do
+  // MARK: User actions
 
   func addContainer(on machine: Machine) {
     guard machine.daemon?.dispatcher.addresses != nil else { return }
@@ -213,7 +213,7 @@ final class FaultScenario {
     world.settle(machine)
   }
 
-  /// A change that is refused changes nothing.
+  /// Applies a change and records it in the history unless it is rejected.
   private func change(
     _ name: String, isRemoval: Bool, on machine: Machine,
     _ body: (HostWorld.Daemon, _ number: Int) throws -> Void
@@ -233,7 +233,7 @@ final class FaultScenario {
     do { try body(daemon) } catch { world.fail("host \(machine.number) refuses: \(error)") }
   }
 
-  /// `weft rmpeer` on some host; it is refused while that has not noticed that they are gone.
+  /// Runs `weft rmpeer` on a random host, which rejects it while the peers seem reachable.
   private func removeGone() {
     guard let machine = world.living.randomElement(using: &world.random) else { return }
     remove(burnt + [away?.options.mesh?.name].compactMap(\.self), on: machine)
@@ -247,7 +247,7 @@ final class FaultScenario {
     world.settle(machine)
   }
 
-  // MARK: What happens to hosts
+  // MARK: Host faults
 
   func set(_ condition: SimulatedDisk.Condition, on machine: Machine) {
     world.log.record("the disk of host \(machine.number) is \(condition)")
@@ -255,7 +255,7 @@ final class FaultScenario {
     if condition != .sound { world.log.excused.insert(machine.number) }
   }
 
-  /// All hosts are on one side again, and their carriers tell them.
+  /// Ends the partition and notifies hosts, as a carrier event would.
   func reconnect() {
     world.log.record("the sides join")
     for machine in world.machines { machine.side = 0 }
@@ -279,7 +279,7 @@ final class FaultScenario {
       judge.standings[container] = standing
     }
     world.kill(machine, isDark: isDark)
-    // Until its last transaction has come to the disk, or has not.
+    // Let the last transaction commit or fail.
     world.pass(.milliseconds(5))
   }
 
@@ -288,7 +288,7 @@ final class FaultScenario {
     judge.history.noteStart(of: machine.number, readsDisk: readsDisk)
     for container in containers(on: machine) {
       var standing = judge.standings[container]
-      // The kernel has its labels, too.
+      // The labels are also stored in the kernel.
       standing.apps.formUnion(standing.appsOnDisk)
       standing.closed = readsDisk ? standing.lost : standing.restricted
       standing.hasSeenRestart = true
@@ -315,7 +315,7 @@ final class FaultScenario {
     }
   }
 
-  /// A host is shut down, and days pass; `forGood`, one with another name comes in its place.
+  /// Powers a host off, possibly for days. With `forGood`, a host with a new name replaces it.
   private func sendAway(_ machine: Machine, forGood: Bool) {
     guard away == nil, let name = machine.options.mesh?.name else { return }
     kill(machine, isDark: false)

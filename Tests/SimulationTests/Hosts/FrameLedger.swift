@@ -2,43 +2,40 @@
 
 import Forwarding
 
-/// What containers sent, and where it came to an end.
+/// Tracks the delivery of frames sent by containers.
 ///
-/// Workers keep books of their own, which `SimulatedEngine.problem` compares with what came and
-/// left. So a frame that no station saw is among the drops of some worker, or was lost between
-/// hosts.
+/// `SimulatedEngine.problem` verifies the workers' own accounting, so an undelivered frame must be
+/// a counted drop or an underlay loss.
 struct FrameLedger {
-  /// A frame from one container to another.
   struct Frame {
     let from: Int
     let to: Int
     let isAnswerWanted: Bool
-    /// Times that it came to where it was sent.
+    /// Deliveries to the destination.
     var arrivalCount = 0
-    /// Times that it came to others, as floods do.
+    /// Deliveries elsewhere, as by flooding.
     var strayCount = 0
   }
 
-  /// Those since the last `close`, by number.
+  /// Frames since the last `close`, in ID order.
   private(set) var frames: [Frame] = []
-  /// The number of the first of them.
+  /// The ID of `frames[0]`.
   private var first = 0
-  /// What workers dropped that are gone.
+  /// Drops by the workers of terminated daemons.
   private(set) var pastDrops: UInt64 = 0
-  /// Losses that were looked at.
+  /// Losses already accounted for.
   var settledLosses: UInt64 = 0
 
-  /// Frames so far.
   var count: Int { first + frames.count }
 
-  /// A frame is sent; returns its number.
+  /// Records a sent frame and returns its ID.
   mutating func record(from source: Int, to destination: Int, isAnswerWanted: Bool) -> Int {
     frames.append(Frame(from: source, to: destination, isAnswerWanted: isAnswerWanted))
     return count - 1
   }
 
-  /// A frame comes to a station, which may be the one it was sent to; returns it if it came there
-  /// for the first time and an answer is wanted.
+  /// Records a delivery; `exists` means that it reached its destination. Returns the frame if a
+  /// reply is now due.
   mutating func recordArrival(_ number: Int, exists: Bool) -> Frame? {
     let place = number - first
     guard frames.indices.contains(place) else { return nil }
@@ -50,10 +47,10 @@ struct FrameLedger {
     return frames[place].isAnswerWanted && frames[place].arrivalCount == 1 ? frames[place] : nil
   }
 
-  /// The workers of a daemon that is gone keep no books any more.
+  /// Preserves a terminated daemon's drop count.
   mutating func recordEnd(of engine: SimulatedEngine) { pastDrops += engine.drops.reduce(0, +) }
 
-  /// All frames have come to their ends; begins anew, and returns them.
+  /// Returns and clears the frames. Call when none are in flight.
   mutating func close() -> [Frame] {
     defer {
       first += frames.count

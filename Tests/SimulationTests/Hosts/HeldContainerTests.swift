@@ -13,8 +13,8 @@ import Testing
 @testable import ControlTypes
 @testable import HostControl
 
-/// A container whose ingress is held closed since its host lost its store, and whose egress a
-/// policy restricts only after that.
+/// An egress policy is added for a container whose ingress has failed closed after the loss of the
+/// store.
 @Suite struct HeldContainerTests {
   private let world = HostWorld(seed: 1)
   private let machine: HostWorld.Machine
@@ -50,7 +50,7 @@ import Testing
     world.pass(.seconds(2))
   }
 
-  /// Lets it reach only those with a label; nil removes that policy.
+  /// Restricts the container's egress to a label; nil removes the policy.
   private func restrictEgress(to peer: String?) throws {
     let policy = try peer.map {
       try SimulatedPolicy(direction: .egress, subject: "a", peer: $0).written(
@@ -62,7 +62,7 @@ import Testing
     world.pass(.seconds(2))
   }
 
-  /// Whether it reaches the container with the label `b`.
+  /// Whether the container reaches the one labelled `b`.
   private func getsOut() -> Bool {
     world.send(from: 0, to: 1, isAnswerWanted: true)
     world.pass(.milliseconds(10))

@@ -14,18 +14,15 @@ import TestSupport
 @testable import HostControl
 @testable import MeshControl
 
-/// What happens in a world, as its seed has it: hosts join a mesh; containers come, move and leave;
-/// hosts die and come back; and all the time containers talk.
+/// A seeded scenario with continuous traffic, in which containers move and hosts fail and restart.
 extension HostWorld {
-  /// Hosts that may be dead at the same time; each knows one more than these.
+  /// The maximum number of hosts down at once. Each host has one more initial peer than this.
   private static let deadMax = 2
-  /// How long it may take until everybody reaches everybody.
+  /// The time allowed to reach full connectivity.
   private static let timeoutSeconds = 60
 
-  /// Adds hosts that are to be connected with the three after them, and starts them one by one.
-  ///
-  /// With a password all that they say to each other is sealed. If they are `isAllocating`,
-  /// containers get their addresses from them.
+  /// Adds and starts hosts, each with the next three as peers. `password` enables encryption and
+  /// `isAllocating` IPAM.
   func join(_ count: Int, password: String? = nil, isAllocating: Bool = false) {
     for number in 0..<count {
       add { options in
@@ -43,7 +40,6 @@ extension HostWorld {
     pass(.seconds(2))
   }
 
-  /// Puts new containers onto any hosts.
   func populate(_ count: Int) {
     for number in 0..<count {
       containers.append(SimulatedContainer(number: number))
@@ -51,8 +47,7 @@ extension HostWorld {
     }
   }
 
-  /// Plays so many rounds: in each some things happen while containers talk, and then everybody has
-  /// to reach everybody.
+  /// Runs rounds of random changes under traffic, expecting full connectivity after each.
   func play(rounds: Int) {
     rest()
     for _ in 0..<rounds {
@@ -70,9 +65,9 @@ extension HostWorld {
     }
   }
 
-  // MARK: What happens
+  // MARK: Traffic and changes
 
-  /// Containers send frames to each other for so many seconds.
+  /// Generates random traffic between containers.
   private func talk(until seconds: Int) {
     let end = now.advanced(by: .seconds(seconds))
     func next(_ world: HostWorld) {
@@ -90,7 +85,6 @@ extension HostWorld {
     next(self)
   }
 
-  /// Something changes.
   private func change() {
     changeCount += 1
     let container = random.number(below: containers.count)
@@ -116,10 +110,9 @@ extension HostWorld {
     attach(container, to: machine)
   }
 
-  // MARK: What has to be true
+  // MARK: Invariants
 
-  /// Frames that no station saw are among those that workers dropped, or that were lost between
-  /// hosts.
+  /// Checks that worker drops and underlay losses cover all undelivered frames.
   func settleAccounts() {
     let missingCount = ledger.close().count { $0.arrivalCount == 0 && $0.strayCount == 0 }
     let lossCount = takeLosses()
@@ -128,7 +121,7 @@ extension HostWorld {
     }
   }
 
-  /// What was dropped, or lost between hosts, since the last call.
+  /// Returns the drops and underlay losses since the last call.
   private func takeLosses() -> UInt64 {
     let drops = living.compactMap(\.daemon).reduce(ledger.pastDrops) {
       $0 + $1.engine.drops.reduce(0, +)
@@ -137,7 +130,7 @@ extension HostWorld {
     return drops + wire.lostCount - ledger.settledLosses
   }
 
-  /// Waits until each container on a host that runs gets an answer of each other one, once.
+  /// Waits for full connectivity and consistent DNS records among running hosts.
   func rest() {
     var problem: String?
     for second in 0..<Self.timeoutSeconds {
@@ -150,9 +143,9 @@ extension HostWorld {
     fail("after \(Self.timeoutSeconds) s \(problem ?? "")")
   }
 
-  /// Two containers of which one does not get the other's frame once; nil if there are none.
+  /// Describes a container pair without exactly-once delivery, or returns nil.
   ///
-  /// Somebody who has moved may have told it in vain: if it `isAsking`, who gets no answer asks.
+  /// With `isAsking` the sender then sends an ARP request, in case a gratuitous ARP was lost.
   private func findUnreached(isAsking: Bool) -> String? {
     let present = containers.filter { container in
       container.host.map { machines[$0].daemon != nil } ?? false
@@ -174,7 +167,7 @@ extension HostWorld {
       + " \(wrong.arrivalCount) times"
   }
 
-  /// A host that does not know the name of a container, or still knows one that is gone.
+  /// Describes a missing or stale DNS record, or returns nil.
   private func findUnnamed() -> String? {
     let present = containers.filter { container in
       container.host.map { machines[$0].daemon != nil } ?? false
@@ -192,7 +185,7 @@ extension HostWorld {
     return nil
   }
 
-  /// However much was published, no more pages are in use than what there is takes.
+  /// Checks for leaked snapshot pages.
   private func judgePages() {
     for machine in living {
       let count = pageCount(of: machine)
@@ -204,7 +197,7 @@ extension HostWorld {
     SimulatedEngine.pageCount - (machine.daemon?.dispatcher.tables.freePageCount ?? 0)
   }
 
-  /// What there was of everything, in words.
+  /// Summary statistics of the run.
   var figures: String {
     let drops = living.compactMap(\.daemon).map(\.engine.drops)
     let reasons = DropReason.allCases.compactMap { reason in

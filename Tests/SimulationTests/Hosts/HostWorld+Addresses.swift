@@ -11,9 +11,9 @@ import TestSupport
 @testable import HostControl
 @testable import MeshControl
 
-/// Hosts give out addresses: none twice at the same time.
+/// Address allocation, checked for duplicates.
 extension HostWorld {
-  /// A range in which containers are not many, so that hosts have to ask each other.
+  /// A range small enough that hosts must request space from each other.
   static func allocation(hosts: Int) -> AllocationOptions? {
     IPv4Prefix("10.32.0.0/25").map {
       AllocationOptions(
@@ -21,7 +21,7 @@ extension HostWorld {
     }
   }
 
-  /// Has a host look for an address for a container, which may take a while.
+  /// Requests an address asynchronously.
   func findAddress(for container: Int, on machine: Machine, of daemon: Daemon) {
     containers[container].isExpected = true
     do {
@@ -36,7 +36,7 @@ extension HostWorld {
     settle(machine)
   }
 
-  /// Does what a control plane wants done beside it.
+  /// Performs a control plane effect.
   func run(_ effect: Effect, on machine: Machine, of daemon: Daemon) {
     switch effect {
     case .lookUp, .watchPathMTU, .enforce, .check, .answerChecks, .expose: break

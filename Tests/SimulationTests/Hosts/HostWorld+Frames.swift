@@ -11,12 +11,11 @@ import TestSupport
 @testable import ControlTypes
 @testable import HostControl
 
-/// The network between the hosts.
+/// The simulated underlay.
 struct Wire {
   var delayMicroseconds = 100..<5000
-  /// Of 10,000 packets.
   var lossPer10000 = 0
-  /// Packets that were lost on purpose, or came to nobody.
+  /// Packets dropped by loss injection or for lack of a receiver.
   var lostCount: UInt64 = 0
 
   func delay(_ random: inout SeededGenerator) -> Duration {
@@ -25,15 +24,14 @@ struct Wire {
   }
 }
 
-/// A container: one address wherever it is, or what it is given.
+/// A container with a fixed or allocated address.
 struct SimulatedContainer {
   let number: Int
   var address: IPv4Address
-  /// Whether a host looks for an address for it.
+  /// Whether an address allocation is pending.
   var isExpected = false
-  /// Where it is; nil while it is nowhere, or not on the switch.
+  /// Nil while detached.
   var host: Int?
-  /// What it is attached with.
   var labels: [String: String] = [:]
 
   var mac: MACAddress { MACAddress(bits: 0x0200_0C00_0000 + UInt64(number)) }
@@ -48,9 +46,9 @@ extension HostWorld {
   private static let questionPort: UInt16 = 7
   private static let answerPort: UInt16 = 1007
 
-  // MARK: Containers come and go
+  // MARK: Attach and detach
 
-  /// Puts a container onto the switch of a host.
+  /// Attaches a container, first allocating an address if IPAM is enabled.
   func attach(_ container: Int, to machine: Machine) {
     guard let daemon = machine.daemon, containers[container].host == nil,
       !containers[container].isExpected
@@ -64,7 +62,6 @@ extension HostWorld {
     attach(container, with: address, to: machine, of: daemon)
   }
 
-  /// Puts a container onto the switch with an address that it was given, or always has.
   func attach(
     _ container: Int, with address: IPv4Prefix, isAllocated: Bool = false, to machine: Machine,
     of daemon: Daemon
@@ -85,7 +82,7 @@ extension HostWorld {
     settle(machine)
   }
 
-  /// Takes a container off the switch, before it ends or `suddenly` with it.
+  /// Terminates a container, with a detach request first unless `suddenly` is set.
   func detach(_ container: Int, suddenly: Bool = false) {
     guard let machine = containers[container].host.map({ machines[$0] }) else { return }
     log.record("container \(container) \(suddenly ? "ends" : "leaves") on host \(machine.number)")
@@ -101,9 +98,9 @@ extension HostWorld {
     if let news = machine.network.end(container) { emit(.hostChanged([news]), to: machine) }
   }
 
-  // MARK: What containers say
+  // MARK: Container traffic
 
-  /// A container tells everybody where it is.
+  /// Sends a gratuitous ARP.
   func announce(_ container: Int) {
     let own = containers[container]
     enter(
@@ -111,7 +108,7 @@ extension HostWorld {
       from: container)
   }
 
-  /// A container asks everybody who has another one's address, as real ones do that get no answers.
+  /// Sends an ARP request for another container.
   func sendQuery(_ container: Int, for other: Int) {
     let own = containers[container]
     enter(
@@ -120,7 +117,7 @@ extension HostWorld {
       ).arpRequest(), from: container)
   }
 
-  /// A container that is asked for its address tells who asks.
+  /// Replies to an ARP request for the container's address.
   private func answer(_ question: [UInt8], by container: Int) {
     let own = containers[container]
     guard question[20..<22] == [0, 1],
@@ -134,7 +131,7 @@ extension HostWorld {
     after(.microseconds(random.number(below: 200))) { $0.enter(answer, from: container) }
   }
 
-  /// A container sends a frame to another one, which answers if that is `wanted`.
+  /// Sends a UDP datagram and records it in the ledger.
   func send(from source: Int, to destination: Int, isAnswerWanted: Bool, length: Int = 0) {
     let identifier = ledger.record(from: source, to: destination, isAnswerWanted: isAnswerWanted)
     let builder = FrameBuilder(
@@ -149,7 +146,7 @@ extension HostWorld {
       from: source)
   }
 
-  /// A frame leaves a container by its pair.
+  /// Injects a frame through a container's veth pair.
   func enter(_ bytes: [UInt8], from container: Int) {
     guard let machine = containers[container].host.map({ machines[$0] }),
       let interface = machine.network.interface(of: container), let daemon = machine.daemon,
@@ -161,7 +158,7 @@ extension HostWorld {
     breatheSoon(machine)
   }
 
-  /// A frame comes to a container, or to the host itself (nil), which look at those for them.
+  /// Delivers a frame to a container, or to the host if nil.
   private func reach(_ container: Int?, _ bytes: [UInt8]) {
     if let container, bytes.count >= 42, bytes[12] == 8, bytes[13] == 6 {
       return answer(bytes, by: container)
@@ -183,7 +180,7 @@ extension HostWorld {
 
   // MARK: Between hosts
 
-  /// A frame leaves a host's workers.
+  /// Routes a frame transmitted by a worker.
   func leave(_ departure: SimulatedEngine.Departure, _ machine: Machine) {
     mix(departure.bytes.count)
     switch departure.port {
@@ -198,7 +195,7 @@ extension HostWorld {
     }
   }
 
-  /// Carries an outer packet to the host that it is for.
+  /// Delivers an encapsulated packet over the underlay.
   private func carry(_ bytes: [UInt8], from source: Machine) {
     let destination = bytes[30..<34].reduce(0) { $0 << 8 | UInt32($1) }
     let isLost = wire.lossPer10000 > 0 && random.number(below: 10_000) < wire.lossPer10000

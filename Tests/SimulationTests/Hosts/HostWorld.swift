@@ -12,29 +12,25 @@ import TestSupport
 @testable import ControlPlane
 @testable import ControlTypes
 
-/// Whole hosts in a played network, in a time of its own: everything follows from the seed.
+/// A deterministic, virtual-time simulation of complete hosts.
 ///
-/// Each host has its control plane, its forwarding tables and real workers. Played are the kernel
-/// (`SimulatedHost`), the threads of the data plane (`SimulatedEngine`), the network between the
-/// hosts, and containers. After every event the books of all workers that had to do with it are
-/// looked at; what is wrong first is kept in `problem`, and nothing happens any more.
+/// Control planes, tables and workers are real. The kernel (`SimulatedHost`), worker threads
+/// (`SimulatedEngine`), underlay and containers are simulated. Frame accounting is checked after
+/// each event; the first failure sets `problem` and stops the run.
 final class HostWorld {
-  /// A host of the world.
   final class Machine {
     let number: Int
-    /// Its kernel's network, which is there as long as the host has power.
+    /// Kernel network state, which lasts until power is lost.
     var network: SimulatedHost
-    /// What runs there; nil while nothing does.
+    /// Nil while the daemon is down.
     var daemon: Daemon?
-    /// Counts starts of the daemon; what is on its way to an earlier one is lost.
+    /// Counts daemon starts. Messages for an earlier incarnation are dropped.
     var incarnation = 0
-    /// Whether nothing answers there at all.
+    /// Whether the host is powered off.
     var isDark = false
-    /// It has sessions only with hosts on the same side.
+    /// The host's network partition.
     var side = 0
-    /// What its disk keeps, whatever happens to the daemon.
     var disk = SimulatedDisk()
-    /// What the daemon is started with.
     var options: ControlPlaneOptions
 
     init(_ number: Int, _ network: SimulatedHost, _ options: ControlPlaneOptions) {
@@ -43,25 +39,24 @@ final class HostWorld {
       self.options = options
     }
 
-    /// Its address on the network between the hosts.
+    /// The underlay address.
     var address: IPv4Address { network.address.address }
   }
 
-  /// Control plane, tables and workers of a host.
   final class Daemon {
     let engine: SimulatedEngine
     let dispatcher: Dispatcher
-    /// When its parts are told that a deadline is reached.
+    /// The time of the next scheduled `due` event.
     var deadlineAt: MeshInstant?
     var isBreathDue = false
-    /// Containers that wait for an address, by the request's number.
+    /// Containers waiting for an address, by request ID.
     var controlRequests: [UInt64: Int] = [:]
-    /// Others who do.
+    /// Completion handlers of other allocation requests.
     var callers: [UInt64: (IPv4Address) -> Void] = [:]
-    /// What its workers had to tell when the control plane last heard of them.
+    /// The engine's `newsCount` when the control plane was last notified.
     var newsCount: UInt64 = 0
     var writer = SimulatedWriter()
-    /// Counts what its control plane has heard or done.
+    /// Counts control plane steps, for cache invalidation.
     var turnCount = 0
 
     init(_ engine: SimulatedEngine, _ dispatcher: Dispatcher) {
@@ -81,14 +76,14 @@ final class HostWorld {
   var wire = Wire()
   var sessions = SimulatedSessions()
   var ledger = FrameLedger()
-  /// Sees the frames of IPv4 that come to containers, in the place of `ledger`.
+  /// If set, receives IPv4 frames delivered to containers instead of `ledger`.
   var witness: ((_ container: Int, _ bytes: [UInt8]) -> Void)?
-  /// Changes of the story so far.
+  /// Scenario changes so far.
   var changeCount = 0
-  /// What was wrong first.
+  /// The first failure.
   private(set) var problem: String?
   private var events = EventQueue<Happening>()
-  /// Equal for worlds in which the same happened.
+  /// A hash of the event history, for checking determinism.
   private(set) var hash: UInt64 = 0xCBF2_9CE4_8422_2325
 
   init(seed: UInt64, workerCount: Int = 1) {
@@ -99,12 +94,10 @@ final class HostWorld {
 
   var now: MeshInstant { clock.now }
 
-  /// Notes what is wrong, unless something was before.
   func fail(_ text: String) {
     if problem == nil { problem = "after \(clock.seconds) s: \(text)" }
   }
 
-  /// Adds something that happened to the hash.
   func mix(_ word: Int) {
     hash = (hash ^ UInt64(truncatingIfNeeded: word) ^ now.nanoseconds) &* 0x100_0000_01B3
     hash ^= hash >> 29
@@ -112,12 +105,10 @@ final class HostWorld {
 
   // MARK: Time
 
-  /// Has something happen later.
   func after(_ delay: Duration, _ happening: @escaping Happening) {
     events.insert(happening, at: now.advanced(by: delay))
   }
 
-  /// Lets time pass.
   func pass(_ duration: Duration) {
     let end = now.advanced(by: duration)
     while problem == nil, let next = events.firstMoment, next <= end {
@@ -127,22 +118,19 @@ final class HostWorld {
     clock.now = end
   }
 
-  /// All hosts are suspended for a while, which costs nothing however long it is.
-  ///
-  /// What was due meanwhile happens at once, and each timer once.
+  /// Jumps the clock as if all hosts were suspended. Overdue events and timers then fire once.
   func suspend(for duration: Duration) { clock.now = now.advanced(by: duration) }
 
-  /// A duration up to so many milliseconds.
+  /// Returns a random duration.
   func milliseconds(below count: Int) -> Duration { .milliseconds(random.number(below: count)) }
 
   // MARK: Hosts
 
-  /// The address of a host.
   static func address(_ number: Int) -> IPv4Address {
     IPv4Address(bits: 0x0A01_0001 + UInt32(number))
   }
 
-  /// Adds a host, on which nothing runs yet.
+  /// Adds a host without starting its daemon.
   @discardableResult
   func add(_ configure: (inout ControlPlaneOptions) -> Void) -> Machine {
     let number = machines.count
@@ -154,7 +142,7 @@ final class HostWorld {
     return machine
   }
 
-  /// The network of a host that has just got power.
+  /// Returns the network state of a freshly booted host.
   func network(_ number: Int) -> SimulatedHost {
     SimulatedHost(
       address: IPv4Prefix(Self.address(number), length: 16) ?? IPv4Prefix.none,
@@ -164,7 +152,6 @@ final class HostWorld {
     }
   }
 
-  /// Starts the daemon of a host.
   func start(_ machine: Machine) {
     machine.incarnation += 1
     machine.isDark = false
@@ -211,8 +198,7 @@ final class HostWorld {
     }
   }
 
-  /// A host's daemon is gone from one moment to the next; its kernel refuses what comes, or if the
-  /// host `isDark`, is gone as well, with all containers.
+  /// Kills the daemon. With `isDark` the host also loses power, and with it all containers.
   func kill(_ machine: Machine, isDark: Bool) {
     log.record("host \(machine.number) \(isDark ? "loses power" : "is killed")")
     runIteration(machine)
@@ -230,12 +216,10 @@ final class HostWorld {
     machine.network = network(machine.number)
   }
 
-  /// Hosts whose daemons run.
   var living: [Machine] { machines.filter { $0.daemon != nil } }
 
   // MARK: Events
 
-  /// Has a host's control plane hear something.
   func emit(_ event: Event, to machine: Machine) { send(.event(event), to: machine) }
 
   func send(_ message: Message, to machine: Machine) {
@@ -244,7 +228,7 @@ final class HostWorld {
     settle(machine)
   }
 
-  /// Does what is left to do after the control plane did something.
+  /// Performs pending effects, schedules the next deadline and runs the workers.
   func settle(_ machine: Machine) {
     guard let daemon = machine.daemon else { return }
     daemon.turnCount += 1
@@ -265,7 +249,7 @@ final class HostWorld {
     runIteration(machine)
   }
 
-  /// Has a host's workers breathe in a moment, with all that comes until then.
+  /// Schedules the workers after a short delay, so that arrivals are batched.
   func breatheSoon(_ machine: Machine) {
     guard let daemon = machine.daemon, !daemon.isBreathDue else { return }
     daemon.isBreathDue = true
@@ -275,7 +259,7 @@ final class HostWorld {
     }
   }
 
-  /// Has a host's workers breathe until they find nothing to do, and looks at their books.
+  /// Runs the workers until idle and checks their accounting.
   func runIteration(_ machine: Machine) {
     guard let daemon = machine.daemon else { return }
     let engine = daemon.engine
@@ -291,7 +275,6 @@ final class HostWorld {
 }
 
 extension IPv4Prefix {
-  /// All addresses.
   fileprivate static var none: IPv4Prefix {
     guard let prefix = IPv4Prefix("0.0.0.0/0") else { preconditionFailure("it is a prefix") }
     return prefix

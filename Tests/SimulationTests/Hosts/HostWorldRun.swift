@@ -3,18 +3,18 @@
 import Foundation
 import Testing
 
-/// The seed of a world of whole hosts.
+/// The seed of a `HostWorld` simulation.
 struct HostWorldRun: Sendable, CustomTestStringConvertible {
   let seed: UInt64
 
   var testDescription: String { "seed \(seed)" }
 
-  /// Ten seeds that are others each time, `WEFT_WORLD_COUNT` of them, or the one in
-  /// `WEFT_WORLD_SEED`; with `WEFT_SOAK=1` a hundred.
+  /// Ten random seeds, or 100 with `WEFT_SOAK=1`. `WEFT_WORLD_COUNT` overrides the count, and
+  /// `WEFT_WORLD_SEED` selects one seed.
   static let all = seeds(usually: 10, inSoak: 100)
 
-  /// The same with other counts, and with seeds that have found faults; `WEFT_WORLD_FIRST` is the
-  /// first of the others, if it is set.
+  /// Returns the `known` regression seeds plus consecutive seeds from `WEFT_WORLD_FIRST` or a
+  /// random start.
   static func seeds(usually: Int, inSoak: Int, known: [UInt64] = []) -> [HostWorldRun] {
     let environment = ProcessInfo.processInfo.environment
     if let seed = environment["WEFT_WORLD_SEED"].flatMap({ UInt64($0) }) {
@@ -32,7 +32,7 @@ struct HostWorldRun: Sendable, CustomTestStringConvertible {
 }
 
 extension HostWorld {
-  /// Fails the test if anything was wrong, with all that is needed to see why.
+  /// Reports any failure with the log and a command to reproduce it.
   func expectSound(_ test: String, _ run: HostWorldRun) {
     if WorldRun.hasFigures { print("figure: seed \(run.seed): \(figures)") }
     guard let problem else { return }

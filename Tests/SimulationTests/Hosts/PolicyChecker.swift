@@ -9,20 +9,19 @@ import TestSupport
 @testable import ClusterControl
 @testable import ControlPlane
 
-/// A policy of a world, simple enough to be judged without the compiler of policies.
+/// A policy simple enough to evaluate without the policy compiler.
 struct SimulatedPolicy {
-  /// The one port of UDP that policies admit.
+  /// The only UDP port that policies allow.
   static let port: UInt16 = 7
-  /// The first of the ports of TCP by which a policy tells the number of its change.
+  /// A policy encodes its change ID as a TCP port at this offset.
   static let markPort = 1000
 
   let direction: NetworkPolicy.Direction
-  /// The label `app` of those whom it is about; nil: all.
+  /// The `app` label of the selected containers; nil selects all.
   let subject: String?
-  /// That of those at the other end.
+  /// The `app` label of allowed peers.
   let peer: String
 
-  /// As a user would write it.
   func written(name: String, change: Int) throws -> NetworkPolicy {
     let selector = subject.map { #"{"matchLabels": {"app": "\#($0)"}}"# } ?? "{}"
     let (list, end) = direction == .ingress ? ("ingress", "from") : ("egress", "to")
@@ -37,30 +36,31 @@ struct SimulatedPolicy {
   }
 }
 
-/// Sends first frames of connections, and fails the world if one passes that should not.
+/// Probes connections and fails the simulation if a denied one passes.
 ///
-/// Each end is judged by the policies that its host shows at that moment, and what a host shows is
-/// judged by `ChangeHistory`.
+/// Each end is checked against the policies its host currently reports, which `ChangeHistory`
+/// validates.
 final class PolicyChecker {
-  /// What a host may take a container for; the empty label stands for none.
+  /// The labels and restrictions that a host may validly apply to a container. An empty label means
+  /// none.
   struct Standing {
     var apps: Set<String>
-    /// What it may take it for after a restart.
+    /// The labels that may apply after a restart.
     var appsOnDisk: Set<String>
-    /// The directions in which it was restricted when its host's daemon ended last.
+    /// Directions restricted when the daemon last exited.
     var restricted: Set<NetworkPolicy.Direction> = []
-    /// Those in which it was when its host lost its disk.
+    /// Directions restricted when the host lost its disk.
     var lost: Set<NetworkPolicy.Direction> = []
-    /// Those in which nothing may pass, as its rules cannot be known.
+    /// Directions that must fail closed because the rules are unknown.
     var closed: Set<NetworkPolicy.Direction> = []
-    /// Whether its host has restarted, and so may keep it closed until it is attached anew.
+    /// After a restart the host may block the container until it is reattached.
     var hasSeenRestart = false
   }
 
   private struct Probe {
     let client: Int
     let host: Int
-    /// What its host showed when it was sent, and took the client for.
+    /// The policies on the client's host at send time.
     let policies: [SimulatedPolicy]
     let standing: Standing
     var server: Int?
@@ -72,11 +72,12 @@ final class PolicyChecker {
 
   private unowned let world: HostWorld
   var history = ChangeHistory(names: policyNames + serviceNames)
-  /// By the number of their change.
+  /// Keyed by change ID.
   var policies: [Int: SimulatedPolicy] = [:]
   /// By container.
   var standings: [Standing] = []
-  /// The labels that each address had since all hosts last agreed: others may not know better.
+  /// Every label of each address since the last convergence; remote hosts may still use any of
+  /// them.
   var rumours: [IPv4Address: Set<String>] = [:]
   private var probes: [Probe] = []
   private var shown: [Int: (start: Int, turn: Int, listing: ChangeHistory.Listing)] = [:]
@@ -109,7 +110,7 @@ final class PolicyChecker {
     return listing
   }
 
-  /// A direction that was held closed is the policies' again once one of them restricts it.
+  /// Ends the fail-closed state of directions that a policy restricts again.
   private func reopen(on host: Int, by policies: [SimulatedPolicy]) {
     for one in world.containers where one.host == host && one.number < standings.count {
       let apps = standings[one.number].apps
@@ -123,7 +124,7 @@ final class PolicyChecker {
     listing(of: world.machines[host]).values.compactMap { policies[$0] }
   }
 
-  /// The directions in which a container is restricted, whatever it is taken for.
+  /// Returns the directions restricted under all of a container's possible labels.
   func restrictions(of container: Int, on host: Int) -> Set<NetworkPolicy.Direction> {
     let policies = policies(on: host)
     return Set(NetworkPolicy.Direction.allCases).filter { direction in
@@ -133,7 +134,7 @@ final class PolicyChecker {
     }
   }
 
-  /// Whether one end may admit a connection with somebody who has one of the labels `peers`.
+  /// Whether one end may allow a connection with a peer that has any label in `peers`.
   static func admits(
     _ direction: NetworkPolicy.Direction, _ standing: Standing, _ policies: [SimulatedPolicy],
     peers: Set<String>, port: UInt16
@@ -146,14 +147,14 @@ final class PolicyChecker {
       }
   }
 
-  /// Notes the labels of all who are there.
+  /// Adds the labels of attached containers to `rumours`.
   func spreadRumours() {
     for one in world.containers where one.host != nil {
       rumours[one.address, default: []].formUnion(standings[one.number].apps)
     }
   }
 
-  /// A container opens a connection; returns its number.
+  /// Sends a connection's first frame and returns the probe ID.
   @discardableResult
   func probe(from client: Int, to address: IPv4Address, at mac: MACAddress, port: UInt16) -> Int {
     let (own, number) = (world.containers[client], probes.count)
@@ -171,7 +172,7 @@ final class PolicyChecker {
     return number
   }
 
-  /// The container that a connection came to; nil if it came to none.
+  /// Returns the container that received the probe, if any.
   func server(of probe: Int) -> Int? { probes[probe].server }
 
   private func evaluate(_ bytes: [UInt8], at server: Int) {

@@ -11,15 +11,14 @@ import TestSupport
 @testable import ControlPlane
 @testable import ControlTypes
 
-/// What a host has on its disk.
+/// An in-memory store with injectable disk faults.
 struct SimulatedDisk {
   enum Condition: CaseIterable {
     case sound
     /// The store opens, and no transaction succeeds.
     case full
-    /// The store can only be read.
     case readOnly
-    /// The store cannot even be read; it has all that it had when it is back.
+    /// The store is unreadable but keeps its contents.
     case unreachable
   }
 
@@ -28,10 +27,10 @@ struct SimulatedDisk {
   private var held: [IPv4Address: Store.StoredAllocation] = [:]
   private var names: Set<StoredName> = []
 
-  /// Whether a daemon that starts now has a store, which it writes to as soon as it can.
+  /// Whether a starting daemon can open the store.
   var opens: Bool { condition != .unreachable }
 
-  /// What a daemon finds there when it starts, as `Daemon.openStore` of weftd has it.
+  /// Loads the saved state, mirroring `Daemon.openStore` in weftd.
   func open(for options: inout ControlPlaneOptions) throws -> ControlPlane.SavedState {
     var state = state
     state.held = Array(held.values)
@@ -64,24 +63,24 @@ struct SimulatedDisk {
   }
 }
 
-/// Stands in for `StoreWriter`, which has a thread, and for `StoreState`: saves are written in
-/// their order, and lasting ones that fail go ahead of the next or are tried again by themselves.
+/// A threadless substitute for `StoreWriter` and `StoreState`. Saves are ordered; failed lasting
+/// saves are retried before the next save or on a timer.
 struct SimulatedWriter {
   var isOpen = true
   fileprivate var backlog = StoreBacklog()
-  /// What `FailClosedRequest.policiesUnsaved` said last.
+  /// The last value sent in `FailClosedRequest.policiesUnsaved`.
   fileprivate var lacksPolicies = false
   fileprivate var secondsToRetry = 0
   fileprivate var pendingCount = 0
   /// When the last save is done.
   fileprivate var doneAt = MeshInstant(nanoseconds: 0)
 
-  /// Whether the disk has all that the daemon wanted it to have.
+  /// Whether all changes are on disk.
   var isDone: Bool { isOpen && backlog.isEmpty && pendingCount == 0 }
 }
 
 extension HostWorld {
-  /// Has changes written; if the daemon lives to see it, `then` is told what went wrong, or nil.
+  /// Writes changes asynchronously. If the daemon survives, calls `then` with an error or nil.
   func save(
     _ changes: [StoreChange], areLasting: Bool, on machine: Machine, of daemon: Daemon,
     then: @escaping (String?) -> Void
@@ -96,8 +95,8 @@ extension HostWorld {
     daemon.writer.pendingCount += 1
     after(wait) { world in
       daemon.writer.pendingCount -= 1
-      // Whoever dies in the middle of a transaction cannot know whether it came to the disk. But it
-      // is decided by the time that a successor has the store's lock, and no later one comes there.
+      // A transaction interrupted by a crash may or may not commit, but never after a new daemon
+      // has locked the store.
       if machine.daemon !== daemon, machine.daemon != nil || world.random.number(below: 2) == 0 {
         daemon.writer.isOpen = false
       }
@@ -112,7 +111,7 @@ extension HostWorld {
     }
   }
 
-  /// Does each second what `ControlPlane.retryStore` does.
+  /// Mirrors `ControlPlane.retryStore`; called every second.
   func retryStore(on machine: Machine, of daemon: Daemon) {
     checkStore(on: machine, of: daemon)
     guard daemon.writer.isOpen, !daemon.writer.backlog.isEmpty else { return }
@@ -122,7 +121,7 @@ extension HostWorld {
     if machine.disk.write(daemon.writer.backlog.changes) { daemon.writer.backlog.removeAll() }
   }
 
-  /// Tells a control plane when its store begins or ends to lack a change of the policies.
+  /// Tells the control plane when policies become unsaved or saved again.
   private func checkStore(on machine: Machine, of daemon: Daemon) {
     let lacksPolicies = daemon.writer.backlog.hasRecord(where: \.isOfPolicies)
     guard machine.daemon === daemon, lacksPolicies != daemon.writer.lacksPolicies else { return }
@@ -130,7 +129,7 @@ extension HostWorld {
     send(.restrictions(.policiesUnsaved(lacksPolicies)), to: machine)
   }
 
-  /// Follows a request as `ControlPlane.keep` does: it is `acknowledged` once all is on the disk.
+  /// Calls `acknowledged` once all changes are on disk, as for an API request.
   func keep(on machine: Machine, acknowledged: @escaping () -> Void) {
     settle(machine)
     guard let daemon = machine.daemon else { return }

@@ -11,11 +11,11 @@ import Tables
 @testable import ControlPlane
 @testable import ControlTypes
 
-/// The data plane of a played host: real workers without threads, whose ports are over memory.
+/// A data plane of real workers with in-memory ports and no threads.
 ///
-/// Commands are carried out at once. A world has one thread, so nothing is locked.
+/// Commands run synchronously. The simulation is single-threaded, so no locks are needed.
 final class SimulatedEngine: IdleEngine, @unchecked Sendable {
-  /// A frame that left by an interface.
+  /// A transmitted frame.
   struct Departure {
     let port: PortIndex
     let interface: Int32
@@ -27,22 +27,19 @@ final class SimulatedEngine: IdleEngine, @unchecked Sendable {
     var queueCount: Int
   }
 
-  /// Pages for snapshots.
   static let pageCount = 512
-  /// The longest frame of the interface to the other hosts.
+  /// The underlay's maximum frame length.
   private static let underlayFrameLength = 1514
 
-  /// Where workers read what the control plane publishes.
   let snapshot: SnapshotMemory
   private let keys = FrameKeys()
   private let workers: [SimulatedWorker]
   private var ports: [PortIndex: Port] = [:]
-  /// UDP ports whose packets the underlay's program hands over, and those of sockets.
+  /// UDP ports that the underlay's BPF program punts to workers.
   private var overlayPorts: Set<UInt16> = []
   private var socketPorts: Set<UInt16> = []
   private var departures: [Departure] = []
 
-  /// An engine without ports.
   init(workerCount: Int) throws(MemoryError) {
     snapshot = try SnapshotMemory(pageCount: Self.pageCount, entryCountMax: 4096)
     let handOver = workerCount > 1 ? try HandoffMemory(workerCount: workerCount) : nil
@@ -58,7 +55,7 @@ final class SimulatedEngine: IdleEngine, @unchecked Sendable {
 
   // MARK: Frames
 
-  /// A frame arrives at an interface; false if no port is open there, or it has no room.
+  /// Injects a frame. Returns false if the port is closed or full.
   func arrive(_ bytes: [UInt8], at interface: Int32) -> Bool {
     guard let port = ports.first(where: { $0.value.interface == interface })?.key else {
       return false
@@ -66,9 +63,8 @@ final class SimulatedEngine: IdleEngine, @unchecked Sendable {
     return arrive(bytes, at: port)
   }
 
-  /// A packet comes from another host: what is for the overlay goes to the underlay's port, and
-  /// what came in several pieces, or while that port is closed, to a socket; false if nobody wants
-  /// it.
+  /// Injects an underlay packet, through a socket if it is fragmented or the underlay port is
+  /// closed. Returns false if it is not accepted.
   func arrive(outer bytes: [UInt8]) -> Bool {
     guard bytes.count >= 42 else { return false }
     let isEncrypted = bytes[23] == 50
@@ -88,7 +84,7 @@ final class SimulatedEngine: IdleEngine, @unchecked Sendable {
     return workers[flow % open.queueCount].arrive(bytes, at: port)
   }
 
-  /// All workers breathe until none of them finds anything to do.
+  /// Runs all workers until idle.
   func runIteration() {
     var count = 1
     while count > 0 {
@@ -109,25 +105,24 @@ final class SimulatedEngine: IdleEngine, @unchecked Sendable {
     }
   }
 
-  /// What left since the last call.
   func takeDepartures() -> [Departure] {
     defer { departures = [] }
     return departures
   }
 
-  // MARK: Books
+  // MARK: Accounting
 
-  /// Hints and reports so far.
+  /// The total of MAC learning events and punted frames.
   var newsCount: UInt64 { workers.reduce(0) { $0 + $1.newsCount } }
 
-  /// Frames that were dropped so far, for whatever reason, by reason.
+  /// Drop counts, indexed by reason.
   var drops: [UInt64] {
     workers.compactMap(\.account).reduce(Array(repeating: 0, count: DropReason.allCases.count)) {
       zip($0, $1.dropped).map { $0 + $1 }
     }
   }
 
-  /// What is wrong with the books of some worker after `runIteration`; nil if nothing is.
+  /// The first accounting error after `runIteration`, if any.
   var problem: String? {
     for (index, worker) in workers.enumerated() {
       if let problem = worker.problem { return "worker \(index): \(problem)" }
@@ -170,7 +165,7 @@ final class SimulatedEngine: IdleEngine, @unchecked Sendable {
     socketPorts = Set(request.udpPorts)
   }
 
-  /// A worker without a queue of the port hands its frames over to the first one.
+  /// Workers without a queue on the port hand their frames off to worker 0.
   private func open(
     _ index: PortIndex, _ port: Port, kind: PortKind, frameLengthMax: Int
   ) throws(EngineFailure) {
@@ -199,7 +194,7 @@ final class SimulatedEngine: IdleEngine, @unchecked Sendable {
 
   func closePort(_ port: PortIndex, keepsProgram: Bool) -> [EngineFailure] {
     guard let open = ports[port] else { return [] }
-    // Whatever was handed over before leaves by the port.
+    // Flush pending handoffs first.
     runIteration()
     for worker in workers.dropFirst(open.queueCount) {
       worker.command(WorkerCommand(.stopHandingOver, port: port))
@@ -216,7 +211,7 @@ final class SimulatedEngine: IdleEngine, @unchecked Sendable {
     overlayPorts = Set(addresses.map(\.port))
   }
 
-  /// The program of each port has the number of its interface.
+  /// Uses the interface index as the BPF program ID.
   func status(of port: PortIndex) -> PortStatus? {
     guard let open = ports[port] else { return nil }
     var status = PortStatus(

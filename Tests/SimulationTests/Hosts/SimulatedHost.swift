@@ -6,12 +6,11 @@ import Inet
 
 @testable import HostNetwork
 
-/// The network of a played host: an interface to the other hosts, the host's own pair and those of
+/// Simulated kernel networking: the underlay interface and the veth pairs of the host and its
 /// containers.
 ///
-/// It is the kernel's, and so outlives the daemon. A world has one thread, so nothing is locked.
+/// Outlives the daemon. The simulation is single-threaded, so no locks are needed.
 final class SimulatedHost: IdleHost, @unchecked Sendable {
-  /// A container's pair.
   private struct Pair {
     let container: Int
     var hostEnd: SimulatedInterface
@@ -19,27 +18,23 @@ final class SimulatedHost: IdleHost, @unchecked Sendable {
     var record: AttachmentRecord
   }
 
-  /// The interface to the other hosts.
   static let underlayName = "eth0"
   private static let underlayIndex: Int32 = 2
 
-  /// Its address.
   let address: IPv4Prefix
-  /// The queues of the interface to the other hosts; those of pairs are as many as were wanted.
   private let underlayQueueCount: Int
   private var pairQueueCount = 1
   /// Containers whose namespaces are here.
   var containers: Set<Int> = []
-  /// By the number of the host's end.
+  /// Keyed by the host end's interface index.
   private var pairs: [Int32: Pair] = [:]
   private var ownPair: HostVethPair?
   private var lastIndex: Int32 = 4
-  /// Hosts whose hardware addresses were asked for.
+  /// Addresses for which neighbour resolution has started.
   private var asked: Set<UnderlayAddress> = []
-  /// Has a container tell everybody where it is.
+  /// Sends a gratuitous ARP from the given container.
   private let announce: (Int) -> Void
 
-  /// A host without containers; `announce` is given the number of one that is to say where it is.
   init(
     address: IPv4Prefix, underlayQueueCount: Int, announce: @escaping (Int) -> Void
   ) {
@@ -48,10 +43,8 @@ final class SimulatedHost: IdleHost, @unchecked Sendable {
     self.announce = announce
   }
 
-  /// The path of a container's namespace.
   static func path(of container: Int) -> String { "/run/netns/c\(container)" }
 
-  /// The hardware address of the host with an address.
   private static func mac(of address: UnderlayAddress) -> MACAddress {
     MACAddress(bits: 0x0200_0000_0000 | UInt64(address.digest))
   }
@@ -63,15 +56,14 @@ final class SimulatedHost: IdleHost, @unchecked Sendable {
 
   // MARK: Containers
 
-  /// The container behind the host's end of a pair.
   func container(behind index: Int32) -> Int? { pairs[index]?.container }
 
-  /// The host's end of a container's pair; nil if it has none.
+  /// Returns the interface index of the host end of a container's veth pair.
   func interface(of container: Int) -> Int32? {
     pairs.first { $0.value.container == container }?.key
   }
 
-  /// A container ends, and its pair with it; what the kernel tells of that.
+  /// Removes a container and its veth pair, and returns the kernel notification.
   func end(_ container: Int) -> NetworkEvent? {
     containers.remove(container)
     guard let index = interface(of: container), let pair = pairs.removeValue(forKey: index) else {
@@ -153,7 +145,7 @@ final class SimulatedHost: IdleHost, @unchecked Sendable {
     remove(interface.hostEndIndex)
   }
 
-  // MARK: Interfaces and ways
+  // MARK: Interfaces and routes
 
   func link(named name: String) throws(HostNetworkError) -> Link? {
     if name == Self.underlayName { return try underlay.link }
@@ -183,7 +175,7 @@ final class SimulatedHost: IdleHost, @unchecked Sendable {
     return QueueCounts(receive: count, transmit: count)
   }
 
-  /// The first question for a host has no answer yet, as with ARP.
+  /// The first lookup of an address is unresolved, as with ARP.
   func nextHop(
     for address: UnderlayAddress, through index: InterfaceIndex
   ) throws(HostNetworkError) -> NextHopState {
@@ -217,7 +209,7 @@ final class SimulatedHost: IdleHost, @unchecked Sendable {
   func removeHostPair() throws(HostNetworkError) { ownPair = nil }
 }
 
-/// A container's pair whose ends are down.
+/// A container's veth pair before it is brought up.
 private final class PlayedPreparation: PreparedContainer {
   let hostEnd: Link
   private let host: SimulatedHost

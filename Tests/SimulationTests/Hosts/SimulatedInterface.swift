@@ -4,23 +4,23 @@ import CLinux
 import HostNetwork
 import Inet
 
-/// An interface of a played host, as its kernel describes it.
+/// A simulated network interface.
 struct SimulatedInterface {
   var index: Int32
   var name: String
-  /// What made it; nil for hardware.
+  /// The link kind, such as "veth"; nil for hardware.
   var kind: String?
   var mac: MACAddress
   var mtu = 1500
   var isUp = true
   var alias: String?
   var otherNames: Set<String> = []
-  /// The other end, if it is one of a pair.
+  /// The veth peer.
   var peer: ContainerInterface.Peer?
 
-  /// The kernel's message about it, read as any other.
+  /// The link, parsed from a synthesised netlink message.
   ///
-  /// It has an XDP program of its own number, so that a port that was opened on it stays open.
+  /// The XDP program ID equals the interface index, so that its port is not reopened.
   var link: Link {
     get throws(HostNetworkError) {
       var header = ifinfomsg()

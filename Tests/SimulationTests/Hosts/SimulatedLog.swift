@@ -3,37 +3,34 @@
 import Logging
 import Mesh
 
-/// The time of a world.
+/// The simulation's virtual clock.
 final class WorldClock: @unchecked Sendable {
   var now = MeshInstant(nanoseconds: 1_000_000_000)
-  /// Seconds by which the time of day is wrong, by host.
+  /// Wall clock offsets in seconds, by host.
   var skews: [Int: Int] = [:]
 
-  /// Seconds since 1970, as a host has them.
+  /// Returns the host's Unix time.
   func timeOfDay(on host: Int) -> Int { 1_700_000_000 + skews[host, default: 0] + Int(seconds) }
 
-  /// Seconds since the world began.
+  /// Seconds since the simulation started.
   var seconds: Double { Double(now.nanoseconds) / 1e9 - 1 }
 }
 
-/// What the daemons of a world say.
+/// The combined log of all simulated daemons.
 final class SimulatedLog: @unchecked Sendable {
   private static let lineCountMax = 200
 
   private let clock: WorldClock
   private var lines: [String] = []
-  /// The first line that tells of an error; nil if there is none.
   private(set) var firstError: String?
 
-  /// Hosts that have a reason to tell of errors.
+  /// Hosts that are expected to log errors.
   var excused: Set<Int> = []
 
   init(_ clock: WorldClock) { self.clock = clock }
 
-  /// The last lines.
   var text: String { lines.joined(separator: "\n") }
 
-  /// Adds a line.
   func record(_ line: String, isError: Bool = false) {
     let line = "\(clock.seconds) \(line)"
     if isError, firstError == nil { firstError = line }
@@ -41,7 +38,6 @@ final class SimulatedLog: @unchecked Sendable {
     lines.append(line)
   }
 
-  /// Writes the log of one host.
   struct Handler: LogHandler {
     let log: SimulatedLog
     let host: Int

@@ -10,23 +10,20 @@ import Transport
 /// One end of a TCP connection between two daemons.
 struct DaemonEnd: Hashable {
   let machine: Int
-  /// Which start of the daemon it belongs to.
   let incarnation: Int
   let session: SessionIdentifier
 }
 
-/// The TCP connections of a world.
 struct SimulatedSessions {
-  /// The other end of each end that is open.
+  /// Maps each open end to its remote end.
   var others: [DaemonEnd: DaemonEnd] = [:]
-  /// Ends whose dials were not answered yet.
   var dialling: Set<DaemonEnd> = []
-  /// When the last of what was sent to an end arrives.
+  /// The latest scheduled delivery to each end, to preserve ordering.
   var lastArrivals: [DaemonEnd: MeshInstant] = [:]
   var acceptedCount: UInt64 = 0
 }
 
-/// What a daemon's mesh has for its sockets.
+/// A mesh transport over simulated TCP connections.
 final class SimulatedTransport: MeshTransport, @unchecked Sendable {
   private unowned let world: HostWorld
   private let machine: Int
@@ -63,7 +60,7 @@ extension HostWorld {
     after(wire.delay(&random)) { $0.answer(remote, end) }
   }
 
-  /// What becomes of a dial when it reaches the other host, or nobody.
+  /// Accepts, refuses or times out a dial.
   private func answer(_ remote: UnderlaySocketAddress, _ end: DaemonEnd) {
     guard isAlive(end), sessions.dialling.contains(end) else { return }
     guard let other = machines.first(where: { $0.address == remote.address.ipv4 }), !other.isDark,
@@ -95,7 +92,7 @@ extension HostWorld {
     }
   }
 
-  /// Has something arrive after all that was sent to the same end before.
+  /// Schedules an in-order delivery.
   private func arrive(_ input: MeshInput, at end: DaemonEnd) {
     let last = sessions.lastArrivals[end] ?? now
     let wait = max(wire.delay(&random), now.duration(to: last) + .nanoseconds(1))
@@ -129,8 +126,8 @@ extension HostWorld {
     sessions.lastArrivals[end] = nil
   }
 
-  /// Ends sessions between hosts on different sides; what is under way is lost, and each end
-  /// notices in its own time.
+  /// Breaks sessions that cross the partition. Data in flight is lost, and each end times out
+  /// independently.
   func cutSides() {
     let ends = sessions.others.filter { machines[$0.machine].side != machines[$1.machine].side }
       .keys
@@ -145,7 +142,7 @@ extension HostWorld {
     }
   }
 
-  /// A daemon is gone; its kernel says so to the other ends, unless that is gone as well.
+  /// Ends a dead daemon's sessions, with resets unless the host is powered off.
   func cutSessions(of machine: Machine) {
     let ends = sessions.others.keys.filter { $0.machine == machine.number }
     for end in ends.sorted(by: { $0.session.number < $1.session.number }) {

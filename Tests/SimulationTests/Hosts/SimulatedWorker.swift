@@ -7,9 +7,8 @@ import Sealing
 import Tables
 import Telemetry
 
-/// A real worker of the data plane that breathes when it is told to, with its queues over memory.
+/// A real worker with in-memory queues, stepped manually.
 final class SimulatedWorker {
-  /// A frame that left.
   struct Departure {
     let port: PortIndex
     let bytes: [UInt8]
@@ -23,13 +22,13 @@ final class SimulatedWorker {
   private var hints: ConsumerRing<MACLearnEvent>
   private var controlFrames: ConsumerRing<ControlFrame>
   private var controlRequests: ProducerRing<ControlFrameRequest>
-  /// In the order of their ports; the slot of each is its port's number.
+  /// Sorted by port index, which is also the queue's slot.
   private var queues: [MemoryPort] = []
   private var departures: [Departure] = []
   private var arrivalCount: UInt64 = 0
   private var departureCount: UInt64 = 0
 
-  /// A worker without ports; `handOver` has the ways to the others, nil if it is alone.
+  /// `handOver` is nil if there is only one worker.
   init(
     index: Int, snapshot: SnapshotMemory, keys: FrameKeys, handOver: HandoffMemory?
   ) throws(MemoryError) {
@@ -45,7 +44,6 @@ final class SimulatedWorker {
 
   // MARK: Ports
 
-  /// Serves a queue of a port from now on.
   func open(_ port: PortIndex, kind: PortKind, frameLengthMax: Int) throws(MemoryError) {
     let memory = try MemoryPort(
       port: port, kind: kind, slot: port.number, ringCapacity: 256, frames: ends.frames)
@@ -60,7 +58,7 @@ final class SimulatedWorker {
     command(WorkerCommand(.startQueue, slot: port.number))
   }
 
-  /// Deals with what has come to a port, and serves it no more.
+  /// Drains and closes the port's queue.
   func close(_ port: PortIndex) {
     guard let place = queues.firstIndex(where: { $0.port == port }) else { return }
     while runIteration() > 0 {}
@@ -70,7 +68,6 @@ final class SimulatedWorker {
     command(WorkerCommand(.reclaimQueue, slot: port.number))
   }
 
-  /// Has a command carried out.
   func command(_ command: WorkerCommand) {
     precondition(commands.append(command), "the command ring has room")
     commands.publish()
@@ -79,7 +76,7 @@ final class SimulatedWorker {
 
   // MARK: Frames
 
-  /// A frame arrives at a port; false, as with a kernel, if there is no room for it.
+  /// Injects a frame. Returns false if the queue is missing or full.
   func arrive(_ bytes: [UInt8], at port: PortIndex) -> Bool {
     guard let queue = queues.first(where: { $0.port == port }), queue.arrive(bytes) else {
       return false
@@ -88,7 +85,7 @@ final class SimulatedWorker {
     return true
   }
 
-  /// One breath, whose frames leave at once; returns how much it found to do.
+  /// Runs one iteration, collects the sent frames and returns the amount of work done.
   func runIteration() -> Int {
     let count = worker.runIteration()
     for queue in queues {
@@ -100,13 +97,12 @@ final class SimulatedWorker {
     return count
   }
 
-  /// What left since the last call.
   func takeDepartures() -> [Departure] {
     defer { departures = [] }
     return departures
   }
 
-  // MARK: The control plane's ends
+  // MARK: The control plane rings
 
   func takeLearnEvents() -> [MACLearnEvent] {
     var taken: [MACLearnEvent] = []
@@ -127,19 +123,17 @@ final class SimulatedWorker {
     return wanted.allSatisfy { controlRequests.append($0) }
   }
 
-  // MARK: Books
+  // MARK: Accounting
 
-  /// Hints and reports so far.
+  /// The total of MAC learning events and punted frames.
   var newsCount: UInt64 {
     ends.counters.value(at: WorkerCounter.hints.rawValue)
       + ends.counters.value(at: WorkerCounter.punted.rawValue)
   }
 
-  /// What became of all frames.
   var account: FrameAccounting? { ends.counters.values().map { FrameAccounting(values: $0) } }
 
-  /// What is wrong after a breath that found nothing; nil if each frame and each chunk is accounted
-  /// for.
+  /// A frame or chunk accounting error, if any. Valid only when the worker is idle.
   var problem: String? {
     guard let account else { return "its counters keep changing" }
     guard account.isBalanced else { return "its books do not balance: \(account)" }

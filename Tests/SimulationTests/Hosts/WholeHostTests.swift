@@ -9,9 +9,9 @@ import Testing
 @testable import ControlTypes
 @testable import HostControl
 
-/// Control planes, tables and workers of several hosts, with nothing between them but frames.
+/// End-to-end simulations of the control planes, tables and workers of several hosts.
 @Suite struct WholeHostTests {
-  /// Two hosts that know each other by configuration or not at all, with a container each.
+  /// Creates two hosts with one container each, optionally configured as each other's VTEP.
   private func pair(areConfigured: Bool = true, workerCount: Int = 1) -> HostWorld {
     let world = HostWorld(seed: 1, workerCount: workerCount)
     for other in [1, 0] {
@@ -45,10 +45,10 @@ import Testing
     #expect(world.wire.lostCount == 0)
   }
 
-  // MARK: Stories
+  // MARK: Scenarios
 
-  /// Eight hosts join a mesh, in every third world with a password, in half of them to give out
-  /// addresses; containers come, move and leave; hosts die and come back.
+  /// Runs eight hosts with container churn and host failures. A third of the seeds use encryption,
+  /// and half use IPAM.
   private func story(_ run: HostWorldRun, test: String) -> HostWorld {
     let world = HostWorld(seed: run.seed, workerCount: 1 + Int(run.seed % 2))
     world.join(
@@ -64,18 +64,18 @@ import Testing
     _ = story(run, test: "everybodyIsReachedAndEveryFrameAccountedFor")
   }
 
-  /// So that a fault repeats from its seed.
+  /// Failures must be reproducible from the seed.
   @Test(arguments: [1, 3])
   func equalSeedsLeadToEqualEvents(seed: UInt64) {
     let hashes = (0..<2).map { _ in
       story(HostWorldRun(seed: seed), test: "equalSeedsLeadToEqualEvents").hash
     }
-    // Each process has another order of its dictionaries: compare this line of two of them.
+    // Dictionary order varies by process, so also compare this line across runs.
     print("equal seeds lead to equal events: hosts of seed \(seed) lead to \(hashes[0])")
     #expect(hashes[0] == hashes[1])
   }
 
-  // MARK: What a world notices
+  // MARK: Failure detection
 
   @Test func containersThatAreNotReachedAreNoticed() {
     let world = pair(areConfigured: false)

@@ -141,7 +141,7 @@ import Wire
     }
   }
 
-  /// Makes a packet's own lengths and checksum right, as far as there are such.
+  /// Fixes the outer lengths and the ICMP checksum if the packet is long enough.
   private static func repaired(_ packet: [UInt8]) -> [UInt8] {
     guard packet.count >= 24 else { return packet }
     var packet = packet

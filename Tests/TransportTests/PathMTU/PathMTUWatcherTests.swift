@@ -9,7 +9,7 @@ import Testing
 @testable import Transport
 
 extension SocketTests {
-  /// What a real router says, whose second link carries 1300 bytes.
+  /// ICMP errors from a real router whose second link has MTU 1300.
   @Suite(.enabled(if: geteuid() == 0, "making network namespaces needs root"))
   struct PathMTUWatcherTests {
     private final class Heard: Sendable {
@@ -29,7 +29,7 @@ extension SocketTests {
       init(_ hosts: Hosts, ports: Set<UInt16>) throws {
         let heard = heard
         (watcher, probe) = try hosts.onNear {
-          // A clock that stands still: what may be reported at once is all that ever is.
+          // A frozen clock limits reports to the initial burst.
           (
             try PathMTUWatcher(ports: ports, now: { 1 }) { heard.add($0) },
             try ProbeSocket(port: 6784)
@@ -74,7 +74,7 @@ extension SocketTests {
     @Test func otherComplaintsAreNotHeard() throws {
       try Hosts.lend { hosts in
         let near = try Near(hosts, ports: [6784])
-        // Nobody listens there, and the far host says so.
+        // Triggers ICMP port unreachable.
         #expect(near.probe.send(100, to: try far(9000)))
         #expect(near.counts { $0.refused == 1 })
         #expect(near.heard.all.isEmpty)
@@ -86,7 +86,7 @@ extension SocketTests {
         try hosts.liftRouterLimits()
         let near = try Near(hosts, ports: [6784])
         let target = try far(9000)
-        // One at a time, so that no queue on the way runs over.
+        // Send one at a time to avoid queue overflows.
         for number in 1...120 {
           #expect(near.probe.send(1400, to: target))
           #expect(near.counts { $0.reported + $0.withheld == number })

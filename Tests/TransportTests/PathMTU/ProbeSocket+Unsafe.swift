@@ -3,9 +3,9 @@
 import Glibc
 import Inet
 
-/// A UDP socket whose datagrams may not be fragmented, whatever the kernel knows of the path.
+/// A UDP socket that sets DF and ignores the cached path MTU.
 ///
-/// Safe to use: the descriptor belongs to this value alone and pointers do not leave a call.
+/// Safety: the descriptor is exclusively owned and no pointer escapes a call.
 final class ProbeSocket: Sendable {
   struct Refusal: Error { let errno: Int32 }
 
@@ -25,7 +25,7 @@ final class ProbeSocket: Sendable {
 
   deinit { if descriptor >= 0 { _ = Glibc.close(descriptor) } }
 
-  /// Sends a datagram, of 28 bytes more with its headers; gives whether the kernel took it.
+  /// Sends `length` payload bytes (plus 28 of headers). Returns whether the send succeeded.
   @discardableResult
   func send(_ length: Int, to remote: UnderlaySocketAddress) -> Bool {
     let bytes = [UInt8](repeating: 7, count: length)

@@ -4,12 +4,12 @@ import Inet
 import TestSupport
 import Wire
 
-/// An ICMP message as a router sends it, and ways to get it wrong.
+/// Builds valid or malformed ICMP "fragmentation needed" messages.
 struct RouterMessage {
-  /// What the message is about.
+  /// The quoted datagram's destination.
   var destination = UnderlaySocketAddress(UnderlayAddress(bits: 0x0A4D_0102), port: 6784)
   var source = UnderlaySocketAddress(UnderlayAddress(bits: 0x0A4D_0001), port: 50_000)
-  /// The address that the message itself is for.
+  /// The ICMP packet's destination.
   var receiver = UnderlayAddress(bits: 0x0A4D_0001)
   var pathMTU: UInt16 = 1300
   var totalLength: UInt16 = 1500
@@ -26,7 +26,7 @@ struct RouterMessage {
   var quotedPayload = 0
   var spoilsChecksum = false
 
-  /// The whole packet, as a raw socket gets it.
+  /// The packet as read from a raw socket.
   var packet: [UInt8] {
     var message = [type, code, 0, 0, 0, 0] + octets(pathMTU) + quote
     let sum = ~InternetChecksum.fold(InternetChecksum.sum(message.span))
@@ -38,7 +38,6 @@ struct RouterMessage {
       + message
   }
 
-  /// What the message quotes.
   var quote: [UInt8] {
     let words = 5 + optionWords
     return header(
@@ -61,7 +60,6 @@ struct RouterMessage {
   }
 }
 
-/// A number, big-endian.
 func octets<Number: FixedWidthInteger>(_ number: Number) -> [UInt8] {
   stride(from: Number.bitWidth - 8, through: 0, by: -8).map {
     UInt8(truncatingIfNeeded: number >> Number($0))

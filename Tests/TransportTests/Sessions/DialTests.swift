@@ -9,7 +9,7 @@ import Testing
 @testable import Transport
 
 extension SocketTests {
-  /// Dialling in vain is told in words.
+  /// Dial failures and their error messages.
   @Suite struct DialTests {
     private let session = SessionIdentifier(3)
 
@@ -28,7 +28,7 @@ extension SocketTests {
     }
 
     @Test func nobodyAnswers() throws {
-      // The kernel takes one connection more than the queue's length, and lets the others wait.
+      // The kernel accepts backlog + 1 connections and ignores further SYNs.
       let (full, waiting) = (try RawSocket(), try RawSocket())
       let port = full.listen(backlog: 0)
       let address = UnderlaySocketAddress(UnderlayAddress(bits: 0x7F00_0001), port: port)
@@ -79,7 +79,7 @@ extension SocketTests {
       #expect(error?.description.contains("TCP port \(station.transport.localPort)") == true)
     }
 
-    /// At boot it may come later than we do.
+    /// At boot, the address may be assigned after the daemon starts.
     @Test func addressThatThisHostDoesNotHaveIsListenedAtAllTheSame() throws {
       let station = try TransportFixture(address: "192.0.2.1")
       #expect(station.transport.localPort > 0)

@@ -8,9 +8,9 @@ import Testing
 @testable import Transport
 
 extension SocketTests {
-  /// Many connections, and such as say nothing, disturb no session that is there.
+  /// Connection floods and idle connections do not disturb existing sessions.
   @Suite struct FloodTests {
-    /// Sends numbers there and back, one after the other.
+    /// Performs `count` one-byte round trips.
     private func converse(
       _ first: TransportFixture, _ second: TransportFixture, _ count: Int
     ) throws {
@@ -42,7 +42,7 @@ extension SocketTests {
         first.transport.send(stream(10, from: number - 10), on: ours)
         let count = number
         _ = try second.record.need { $0.received[theirs]?.count == count ? count : nil }
-        // The flood's own ends, those let in, and one that is just being refused.
+        // The client sockets, the accepted sessions, and one being rejected.
         #expect(ProcessResources.descriptorCount <= before + flood.count + 16 + 1)
       }
       #expect(second.record.read { $0.received[theirs] } == stream(1000))
@@ -86,7 +86,7 @@ extension SocketTests {
       let failures = second.transport.counts.acceptsFailed
       ProcessResources.restoreDescriptorLimit(unread)
       #expect(failed)
-      // A loop that does not rest comes to more in a moment.
+      // A busy loop would fail far more often.
       #expect(failures < 1000)
       #expect(second.record.read { $0.received[theirs]?.count } == 50)
       second.wait { $0.sessionsAccepted == 2 }
@@ -121,7 +121,7 @@ extension SocketTests {
       }
       try converse(station, station, 10)
       station.wait { $0.sessions == 0 }
-      // Each that was told of was told of in order, and to its end.
+      // Every reported session has ordered events and a close.
       #expect(station.record.read { $0.breaches } == [])
       #expect(station.record.read { story in story.accepted.allSatisfy { story.ends[$0] != nil } })
     }
@@ -135,14 +135,14 @@ extension SocketTests {
       for _ in 0..<16 {
         let writer = try RawSocket(isBlocking: false)
         writer.connect(to: second.address)
-        // Otherwise the kernel goes on to offer what it has, behind which the end is not seen.
+        // Otherwise the FIN would queue behind unread data.
         writer.discardAtClose()
         writers.append(writer)
       }
       second.wait { $0.sessionsAccepted == before + 16 }
       let most = (256 << 10) + SessionOptions.readLength
       let piece = stream(64 << 10)
-      // Each round writes to all whatever the kernel takes; the conversation goes on meanwhile.
+      // Saturate all writers while the existing session stays active.
       for round in 1...200 {
         for writer in writers { writer.write(piece) }
         first.transport.send([UInt8(round)], on: ours)

@@ -9,7 +9,6 @@ import Testing
 @testable import Transport
 
 extension SocketTests {
-  /// Sessions as two transports have them.
   @Suite struct SessionTests {
     @Test func bytesGoThereAndBack() throws {
       let (first, second) = (try TransportFixture(), try TransportFixture())

@@ -7,7 +7,7 @@ import Testing
 @testable import Transport
 
 extension SocketTests {
-  /// Whoever does not read holds up nobody but himself.
+  /// A slow reader stalls only its own session.
   @Suite struct SlowSessionTests {
     private static let readMost = (256 << 10) + SessionOptions.readLength
 
@@ -20,7 +20,7 @@ extension SocketTests {
         first.transport.send(stream(1 << 20, from: start), on: ours)
       }
       second.wait { $0.unconsumedLength >= 256 << 10 }
-      // The kernel has at most its two buffers of it, the rest waits at the sender.
+      // Data beyond the two socket buffers queues at the sender.
       var readings: [Int] = []
       first.wait { counts in
         readings.append(counts.unsentLength)
@@ -85,7 +85,7 @@ extension SocketTests {
       let first = try station.record.need { $0.accepted.first }
       modest.connect(to: station.address)
       let second = try station.record.need { $0.accepted.dropFirst().first }
-      // The kernel takes less than one of each.
+      // The kernel buffers less than 1 MiB of each.
       station.transport.send(stream(6 << 20), on: first)
       station.transport.send(stream(4 << 20), on: second)
       let reason = station.record.wait { $0.ends[first] }

@@ -8,7 +8,7 @@ import Laboratory
 import Testing
 import XDP
 
-/// The program of an interface as the kernel reports it: id 0 is none.
+/// Queries an interface's XDP program. ID 0 means none.
 func attached(_ interfaceIndex: UInt32) throws -> cxdp_attached {
   var attached = cxdp_attached()
   let result = unsafe cxdp_query_program(interfaceIndex, &attached)
@@ -16,7 +16,7 @@ func attached(_ interfaceIndex: UInt32) throws -> cxdp_attached {
   return attached
 }
 
-/// A program of somebody else: the port program under another name, attached to the device.
+/// Simulates a third-party program by attaching a renamed port program.
 private func attachForeign(_ interfaceIndex: UInt32, _ mode: cxdp_mode) throws -> UInt32 {
   let embedded = unsafe cprograms_port()
   var bytes = unsafe Array(
@@ -122,7 +122,7 @@ private func attachForeign(_ interfaceIndex: UInt32, _ mode: cxdp_mode) throws -
       try makePair()
       let index = try interfaceIndex("left")
       let holder = try attachAndHandOver(index)
-      // Our own descriptors are closed: only the other process keeps the program there.
+      // Only the child's descriptor now keeps the program attached.
       usleep(100_000)
       #expect(try attached(index).id != 0)
       kill(holder, SIGKILL)
@@ -131,7 +131,7 @@ private func attachForeign(_ interfaceIndex: UInt32, _ mode: cxdp_mode) throws -
     }
   }
 
-  /// Attaches by a link, gives the link to a new process and drops it here.
+  /// Attaches with a BPF link and transfers the link to a child process.
   private func attachAndHandOver(_ index: UInt32) throws -> pid_t {
     let attachment = try XDPProgram(.underlay).attach(
       interfaceIndex: index, requested: .native, lifetime: .withProcess)
@@ -172,7 +172,7 @@ private func attachForeign(_ interfaceIndex: UInt32, _ mode: cxdp_mode) throws -
     }
   }
 
-  /// What a process that is killed leaves: an attached program that nobody holds.
+  /// Leaves a program attached with no open descriptor, as a killed process would.
   private func attachAndForget(_ index: UInt32, _ requested: XDPMode) throws -> UInt32 {
     try XDPProgram(.port).attach(
       interfaceIndex: index, requested: requested, lifetime: .withDevice

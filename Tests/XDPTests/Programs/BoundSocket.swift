@@ -3,10 +3,8 @@
 import Glibc
 import XDP
 
-/// An AF_XDP socket on queue 0 of an interface that receives up to 32 frames and keeps them.
-///
-/// It is written against the kernel's interface only, so that it does not trust the rings it might
-/// one day be used to test.
+/// An AF_XDP socket on queue 0 that receives up to 32 frames. Uses the kernel API directly,
+/// independently of Weft's rings.
 @safe
 struct BoundSocket: ~Copyable {
   let descriptor: CInt
@@ -28,7 +26,7 @@ struct BoundSocket: ~Copyable {
   }
 
   deinit {
-    // The kernel keeps the socket, and its place in the map, as long as a ring is mapped.
+    // A mapped ring keeps the socket alive and in the XSK map.
     unsafe munmap(rxRing, ringLength)
     _ = close(descriptor)
     unsafe munmap(umem, umemLength)
@@ -46,8 +44,8 @@ private let umemLength = frameCount * 4096
 /// Enough for every ring of 64 entries.
 private let ringLength = 4096
 
-/// Registers the UMEM, makes the rings and says where their parts are: for RX, TX, fill and
-/// completion the offsets of producer, consumer, entries and flags.
+/// Registers the UMEM and creates the rings. Returns the producer, consumer, descriptor and flags
+/// offsets of the RX, TX, fill and completion rings.
 private func setRings(_ descriptor: CInt, umem: UInt64) throws -> [UInt64] {
   try setOption(descriptor, Constant.umem, [umem, UInt64(umemLength), UInt64(4096), 0])
   for ring in [Constant.fillRing, Constant.completionRing, Constant.rxRing] {
@@ -61,7 +59,7 @@ private func setRings(_ descriptor: CInt, umem: UInt64) throws -> [UInt64] {
   return offsets
 }
 
-/// Gives every frame to the kernel.
+/// Puts all chunks on the fill ring.
 private func fill(_ descriptor: CInt, _ offsets: [UInt64]) throws {
   let ring = unsafe try map(
     descriptor, at: Constant.fillRingPage, MAP_SHARED | MAP_POPULATE)
@@ -75,7 +73,7 @@ private func fill(_ descriptor: CInt, _ offsets: [UInt64]) throws {
 }
 
 private func bindCopyMode(_ descriptor: CInt, _ interfaceIndex: UInt32) throws {
-  // Family and flags, interface, queue, and a descriptor that is not used.
+  // sockaddr_xdp: family and flags, interface, queue, unused shared UMEM descriptor.
   let family = UInt32(Constant.family)
   let address = [family | UInt32(Constant.copyMode) << 16, interfaceIndex, UInt32(0), 0]
   let result = unsafe address.withUnsafeBytes {
@@ -95,7 +93,7 @@ private func map(_ file: CInt, at page: Int, _ flags: CInt) throws -> UnsafeMuta
   return unsafe memory
 }
 
-/// Puts frames on the wire at an interface as they are.
+/// Sends raw frames through AF_PACKET.
 struct FrameSender: ~Copyable {
   private let descriptor: CInt
   private let interfaceIndex: UInt32
@@ -123,7 +121,7 @@ struct FrameSender: ~Copyable {
   }
 }
 
-/// The host's own UDP socket at a port of any address.
+/// A UDP socket bound to the wildcard address.
 struct HostSocket: ~Copyable {
   private let descriptor: CInt
 
@@ -142,7 +140,7 @@ struct HostSocket: ~Copyable {
 
   deinit { _ = close(descriptor) }
 
-  /// Waits for this many datagrams and says how many came.
+  /// Waits for datagrams and returns the number received.
   func receive(atLeast expected: Int) -> Int {
     var count = 0
     _ = eventually {
@@ -152,7 +150,7 @@ struct HostSocket: ~Copyable {
     return count
   }
 
-  /// Takes all datagrams that are there and says how many they were.
+  /// Discards pending datagrams and returns their count.
   func drain() -> Int {
     var count = 0
     var byte: UInt8 = 0

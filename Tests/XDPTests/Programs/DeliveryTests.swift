@@ -5,7 +5,7 @@ import Inet
 import Testing
 import XDP
 
-/// Real frames on a real veth: what the programs' verdicts do.
+/// Frame delivery by the XDP programs on a real veth pair.
 @Suite(.enabled(if: isRoot, rootComment)) struct DeliveryTests {
   @Test(arguments: [XDPMode.native, .generic])
   func underlayTakesOursAndLeavesTheRest(requested: XDPMode) async throws {

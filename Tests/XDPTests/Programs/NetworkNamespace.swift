@@ -5,10 +5,9 @@ import Glibc
 import Laboratory
 import Testing
 
-/// Whether this process may load programs and make namespaces.
 let isRoot = geteuid() == 0
 
-/// What a run without root reports for each test that it leaves out.
+/// The skip message for tests that need root.
 let rootComment: Comment = "not run: needs root, for bpf(2) and network namespaces"
 
 struct TestFailure: Error, CustomStringConvertible {
@@ -21,10 +20,10 @@ struct TestFailure: Error, CustomStringConvertible {
   }
 }
 
-/// Runs `body` on a thread of its own, in a network namespace that nobody else sees.
+/// Runs `body` on a new thread in an anonymous network namespace.
 ///
-/// The namespace has no name and goes with the thread and the last socket in it, so that nothing is
-/// left behind however the test ends. IPv6 is off in it: nothing is sent that a test did not send.
+/// The namespace disappears with the thread and its last socket. IPv6 is disabled to prevent
+/// background traffic.
 func inNewNamespace<Value: Sendable>(
   _ body: @Sendable () throws -> Value
 ) async throws -> Value {
@@ -37,14 +36,13 @@ func inNewNamespace<Value: Sendable>(
   }
 }
 
-/// A function of the C library that Swift does not see the declaration of.
+/// Looks up a libc function that Swift does not import.
 func function(_ name: String) throws -> UnsafeMutableRawPointer {
   guard let address = unsafe dlsym(nil, name) else { throw TestFailure("there is no \(name)") }
   return unsafe address
 }
 
-/// Runs `body` on a thread that nothing else runs on, before or after; the test's own expectations
-/// work in it.
+/// Runs `body` on a dedicated thread within the current task, so that `#expect` works.
 func onOwnThread<Value: Sendable>(
   _ body: @Sendable () throws -> Value
 ) async throws -> Value {
@@ -83,10 +81,10 @@ private final class ThreadExecutor: TaskExecutor, @unchecked Sendable {
   }
 }
 
-/// Runs a program in the namespace of the calling thread, and throws unless it ends with 0.
+/// Runs a command in the calling thread's namespace. Throws on a nonzero exit status.
 func run(_ command: String) throws { try Command.shell(command) }
 
-/// Makes the veth pair `left` and `right` with one queue between them, and brings both ends up.
+/// Creates and brings up the single-queue veth pair `left` and `right`.
 func makePair() throws {
   try run(
     "ip link add left numrxqueues 1 numtxqueues 1 "
@@ -103,7 +101,7 @@ func interfaceIndex(_ name: String) throws -> UInt32 {
   return index
 }
 
-/// Asks again and again until it is so, for twenty seconds: machines are busy.
+/// Polls a condition for about 20 s.
 func eventually(_ isSo: () throws -> Bool) rethrows -> Bool {
   for _ in 0..<4000 {
     if try isSo() { return true }

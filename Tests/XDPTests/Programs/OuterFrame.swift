@@ -3,7 +3,7 @@
 import Inet
 import XDP
 
-/// A frame on the outer network, whose every field can be made wrong.
+/// Builds valid or malformed underlay frames.
 struct OuterFrame {
   var destinationMAC: [UInt8] = [2, 0, 0, 0, 0, 1]
   var tags: [UInt8] = []
@@ -31,14 +31,13 @@ struct OuterFrame {
     ip += octets(source.bits) + octets(destination.bits) + options
     ip.replaceSubrange(10..<12, with: octets(~onesSum(ip)))
     let udp = octets(sourcePort) + octets(destinationPort)
-    // A UDP checksum of zero says that there is none (RFC 768).
+    // Zero means no UDP checksum (RFC 768).
     return destinationMAC + [2, 0, 0, 0, 0, 2] + tags + octets(etherType) + ip + udp
       + octets(UInt16(8 + payload.count)) + [0, 0] + payload
   }
 }
 
 extension IPv4Address {
-  /// The next address.
   var neighbour: IPv4Address { IPv4Address(bits: bits + 1) }
 }
 

@@ -115,7 +115,7 @@ import XDP
 
   @Test func descriptorsAreGivenBack() async throws {
     try await onOwnThread {
-      // Other tests open and close descriptors meanwhile, so the leak would have to be large.
+      // Allow for descriptors opened by concurrent tests.
       let before = try openDescriptorCount()
       for _ in 0..<50 { _ = try XDPProgram(.port).programDescriptor }
       #expect(try openDescriptorCount() < before + 100)
@@ -123,10 +123,10 @@ import XDP
   }
 }
 
-/// Takes all capabilities from the calling thread, for good.
+/// Permanently drops the calling thread's capabilities.
 private func dropCapabilities() throws {
   typealias CapSet = @convention(c) (UnsafePointer<UInt32>, UnsafePointer<UInt32>) -> CInt
-  // Unlike setuid, which glibc does for the whole process, it is about one thread.
+  // Unlike glibc's setuid, capset affects only one thread.
   let capset = unsafe unsafeBitCast(try function("capset"), to: CapSet.self)
   // Version 3 and the calling thread; then effective, permitted, inheritable of both halves.
   guard unsafe capset([0x2008_0522, 0], [0, 0, 0, 0, 0, 0]) == 0 else {

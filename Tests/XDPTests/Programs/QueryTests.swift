@@ -54,7 +54,7 @@ import XDP
   }
 }
 
-/// What the kernel answers, also where no interface of the tests does so.
+/// Parsing of netlink XDP query responses, including modes that veth cannot produce.
 @Suite struct AnswerTests {
   private static let modes: [(Answer, UInt32, cxdp_mode)] = [
     (Answer(attached: 0), 0, CXDP_MODE_NONE),
@@ -103,7 +103,7 @@ import XDP
     for bytes in [Answer(attached: 1, program: 11).bytes, Answer.failure(-ENODEV)] {
       for length in stride(from: 0, to: bytes.count, by: 4) {
         #expect(guarded.read(Array(bytes.prefix(length))).result == -EBADMSG)
-        // With a header that says so there is less to find, and no error past the fixed part.
+        // With a matching length field, truncation after the fixed header may still parse.
         let (result, found) = guarded.read(
           Answer.withLength(Array(bytes.prefix(max(length, 16)))))
         #expect(result == -EBADMSG || result == 0 && (found.id == 0 || found.id == 11))
@@ -122,14 +122,14 @@ import XDP
         bytes[generator.number(below: bytes.count)] = generator.bytes(1)[0]
       }
       let (result, found) = guarded.read(bytes)
-      // The kernel's errors are those above -4096.
+      // Kernel error codes are above -4096.
       #expect(result <= 0 && result > -4096, "\(generator)")
       #expect(found.mode.rawValue <= CXDP_MODE_OTHER.rawValue, "\(generator)")
     }
   }
 }
 
-/// The kernel's answer about an interface, with some attributes around the one that matters.
+/// A synthetic RTM_NEWLINK message with IFLA_XDP among other attributes.
 struct Answer: Sendable {
   static let asked: UInt32 = 7
   var interface = Answer.asked
@@ -150,7 +150,7 @@ struct Answer: Sendable {
     self.hardware = hardware
   }
 
-  /// The numbers are those of rtnetlink(7) and of linux/if_link.h.
+  /// Constants are from rtnetlink(7) and linux/if_link.h.
   var bytes: [UInt8] {
     let programs = [(4, program), (5, driver), (6, generic), (7, hardware)]
     let nest =
@@ -167,7 +167,7 @@ struct Answer: Sendable {
     message(2, octets(UInt32(bitPattern: number)) + [UInt8](repeating: 0, count: 16))
   }
 
-  /// The bytes with a header that claims no more and no less.
+  /// Sets the netlink length field to the actual length.
   static func withLength(_ bytes: [UInt8]) -> [UInt8] {
     octets(UInt32(bytes.count)) + bytes.dropFirst(4)
   }
@@ -186,7 +186,7 @@ struct Answer: Sendable {
   }
 }
 
-/// Memory with a page behind it whose reading ends the test.
+/// A buffer followed by a guard page, to catch overreads.
 @safe private final class GuardedBytes {
   private let pages: UnsafeMutableRawPointer
   private let page = 4096
@@ -202,7 +202,7 @@ struct Answer: Sendable {
 
   deinit { unsafe munmap(pages, 2 * page) }
 
-  /// Reads an answer that ends where the forbidden page begins.
+  /// Parses a response placed directly before the guard page.
   func read(_ bytes: [UInt8]) -> (result: CInt, found: cxdp_attached) {
     let start = unsafe pages + page - bytes.count
     unsafe start.copyMemory(from: bytes, byteCount: bytes.count)

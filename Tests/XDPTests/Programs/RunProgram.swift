@@ -4,7 +4,6 @@ import CXDP
 import Glibc
 import XDP
 
-/// What an XDP program says should become of a frame.
 enum XDPVerdict: UInt32 {
   case aborted, drop, pass, transmit, redirect
 }
@@ -13,9 +12,7 @@ enum XDPVerdict: UInt32 {
 let runnableLengthMin = 14
 
 extension XDPProgram {
-  /// The program's verdict on one frame, by the kernel's BPF_PROG_TEST_RUN.
-  ///
-  /// The frame comes in at queue 0 of the loopback interface, unless another interface is given.
+  /// Runs the program with BPF_PROG_TEST_RUN, by default on loopback queue 0.
   func testRun(
     _ frame: [UInt8], interfaceIndex: UInt32 = 0, queue: UInt32 = 0
   ) throws -> XDPVerdict {
@@ -32,9 +29,8 @@ extension XDPProgram {
   }
 }
 
-/// An AF_XDP socket that has an RX ring and is bound to nothing.
-///
-/// The kernel takes such a socket into the map, which is all that a verdict depends on.
+/// An unbound AF_XDP socket with an RX ring. The XSK map accepts it, which suffices to test
+/// verdicts.
 struct UnboundSocket: ~Copyable {
   let descriptor: CInt
 
@@ -46,7 +42,7 @@ struct UnboundSocket: ~Copyable {
 
   deinit { _ = close(descriptor) }
 
-  /// Numbers of `linux/if_xdp.h`.
+  /// Constants from `linux/if_xdp.h`.
   enum Constant {
     static let family: CInt = 44
     static let level: CInt = 283
@@ -60,15 +56,13 @@ struct UnboundSocket: ~Copyable {
   }
 }
 
-/// Opens a socket that no program started meanwhile inherits: an AF_XDP socket keeps its place in
-/// the map for as long as anybody has a copy of it.
+/// Opens a close-on-exec socket, since an inherited AF_XDP socket would stay in the XSK map.
 func openSocket(_ family: CInt, _ kind: __socket_type) throws -> CInt {
   let descriptor = socket(family, CInt(kind.rawValue | SOCK_CLOEXEC.rawValue), 0)
   guard descriptor >= 0 else { throw TestFailure.errno("socket(\(family))") }
   return descriptor
 }
 
-/// Sets an option of an AF_XDP socket to an array of numbers.
 func setOption(
   _ socket: CInt, _ option: CInt, _ value: [some FixedWidthInteger & BitwiseCopyable]
 ) throws {

@@ -11,7 +11,7 @@ extension OuterFrame {
   static let association = SecurityAssociation(
     address: .init(ours.address), identifier: 0x5EA1_0C0D)
 
-  /// An ESP packet; its header is as long as UDP's, with the identifier where UDP has its ports.
+  /// An ESP packet. Its header has the size of UDP's, with the SPI in place of the ports.
   static func sealed(
     _ association: SecurityAssociation = association, payload: [UInt8]? = nil
   ) -> OuterFrame {
@@ -23,7 +23,7 @@ extension OuterFrame {
     return frame
   }
 
-  /// The security parameters index, of an ESP packet.
+  /// The ESP SPI.
   var identifier: UInt32 {
     get { UInt32(sourcePort) << 16 | UInt32(destinationPort) }
     set {
@@ -33,8 +33,7 @@ extension OuterFrame {
   }
 }
 
-/// Whether a frame is an ESP packet of `OuterFrame.association`, written as differently from the
-/// program as can be.
+/// An independent reference classifier for ESP packets of `OuterFrame.association`.
 func isSealedForUs(_ frame: [UInt8]) -> Bool {
   let ip = Array(frame.dropFirst(14))
   guard frame.count >= 34, frame[0].isMultiple(of: 2), frame[12...13] == [8, 0],
@@ -48,8 +47,8 @@ func isSealedForUs(_ frame: [UInt8]) -> Bool {
 }
 
 extension SeededGenerator {
-  /// An untagged IPv4 frame for one station: noise of protocol 50, or an ESP packet for us with a
-  /// few bits changed or its end cut off.
+  /// Returns an untagged unicast IPv4 frame: random protocol 50 data, or a mutated or truncated ESP
+  /// packet.
   mutating func sealedFrame() -> [UInt8] {
     if number(below: 4) == 0 {
       var bytes = OuterFrame.sealed().bytes.prefix(14) + self.bytes(1 + number(below: 200))
@@ -68,14 +67,14 @@ extension SeededGenerator {
   }
 }
 
-/// What the host's stack sees of IPv4 at an interface, as it is.
+/// Captures the IPv4 frames that reach the host stack on an interface.
 struct HostTap: ~Copyable {
   private let descriptor: CInt
 
   init(_ interface: String) throws {
     let index = try interfaceIndex(interface)
     let descriptor = try openSocket(AF_PACKET, SOCK_RAW)
-    // sockaddr_ll: family with EtherType in network byte order, interface, and what is not used.
+    // sockaddr_ll: family and big-endian EtherType, interface, unused fields.
     let address = [UInt32(AF_PACKET) | 0x0008 << 16, index, 0, 0, 0]
     let result = unsafe address.withUnsafeBytes {
       unsafe bind(
@@ -87,7 +86,7 @@ struct HostTap: ~Copyable {
 
   deinit { _ = close(descriptor) }
 
-  /// Waits for this many frames and gives those that came, in order.
+  /// Waits for `count` frames and returns those received.
   func receive(_ count: Int) -> [[UInt8]] {
     var frames: [[UInt8]] = []
     _ = eventually {
@@ -97,7 +96,6 @@ struct HostTap: ~Copyable {
     return frames
   }
 
-  /// Takes all frames that are there.
   func drain() -> [[UInt8]] {
     var frames: [[UInt8]] = []
     var buffer = [UInt8](repeating: 0, count: 2048)

@@ -26,11 +26,9 @@ import XDP
   }
 }
 
-/// The map of the associations: what is set is what is there.
 @Suite(.enabled(if: isRoot, rootComment)) struct SecurityAssociationTests {
   private let capacity = XDPProgram.securityAssociationCapacity
 
-  /// Associations with identifiers from `first` on.
   private func associations(_ first: UInt32, _ count: Int) -> Set<SecurityAssociation> {
     Set(
       (0..<UInt32(count)).map {
@@ -97,8 +95,8 @@ import XDP
     }
   }
 
-  /// A thread replaces one association by the next, among others that come and go with it; another
-  /// one sees the old one go, and must find the new one there.
+  /// One thread rotates security associations. Once another sees the old one removed, the new one
+  /// must be present.
   @Test(.timeLimit(.minutes(5))) func newAssociationIsThereBeforeTheOldOneGoes() async throws {
     let chain = AssociationChain(try XDPProgram(.underlay))
     let socket = try UnboundSocket()
@@ -116,7 +114,7 @@ import XDP
         let old = OuterFrame.sealed(chain.association(UInt32(step) - 1), payload: []).bytes
         let new = OuterFrame.sealed(chain.association(UInt32(step)), payload: []).bytes
         let isGone = try eventually {
-          // Looked at without a pause, most of the time.
+          // Poll tightly to catch a brief gap.
           for _ in 0..<2000 where try chain.program.testRun(old) == .pass { return true }
           return false
         }
@@ -129,17 +127,17 @@ import XDP
   }
 }
 
-/// A program whose associations are those of one step after the other.
+/// An XDP program whose security associations are replaced at each step.
 private final class AssociationChain: Sendable {
   static let count = 50
 
   let program: XDPProgram
-  /// The last step that the other thread has seen.
+  /// The last step seen by the observer thread.
   let seen = Atomic<Int>(0)
 
   init(_ program: consuming XDPProgram) { self.program = program }
 
-  /// The association of a step that is looked at.
+  /// The association that the observer checks at this step.
   func association(_ step: UInt32) -> SecurityAssociation {
     SecurityAssociation(address: .init(OuterFrame.ours.address), identifier: step << 16)
   }

@@ -4,7 +4,7 @@ import Inet
 import Testing
 import XDP
 
-/// A frame that the underlay program is asked about; `isOurs` is what it has to say.
+/// A test frame, and whether the underlay program must redirect it.
 struct UnderlayCase: CustomTestStringConvertible {
   let testDescription: String
   let frame: [UInt8]
@@ -98,7 +98,7 @@ struct UnderlayCase: CustomTestStringConvertible {
     #expect(try program.testRun(tested.frame) == (tested.isOurs ? .redirect : .pass))
   }
 
-  /// Datagrams longer than a page has room for come to the program in several pieces.
+  /// Datagrams that do not fit in a page arrive as multi-buffer frames.
   @Test(arguments: [(3519, true), (3520, true), (3521, false), (3840, false), (9014, false)])
   func datagramsThatNoSocketTakesAreTheHosts(length: Int, isWhole: Bool) throws {
     var frame = OuterFrame()
@@ -160,7 +160,7 @@ struct UnderlayCase: CustomTestStringConvertible {
     #expect(try program.testRun(frame) == .pass)
     try program.setSocket(socket.descriptor, queue: 0)
     socket = try UnboundSocket()
-    // A process that another test starts holds a copy of the first one for a moment.
+    // Another test's child process may briefly hold the first socket open.
     #expect(try eventually { try program.testRun(frame) == .pass })
   }
 
@@ -236,7 +236,7 @@ struct UnderlayCase: CustomTestStringConvertible {
   }
 }
 
-/// Whether a frame is for `OuterFrame.ours`, written as differently from the program as can be.
+/// An independent reference classifier for datagrams to `OuterFrame.ours`.
 private func isOurs(_ frame: [UInt8]) -> Bool {
   let ip = Array(frame.dropFirst(14))
   guard frame.count >= 34, frame[0].isMultiple(of: 2), frame[12...13] == [8, 0],
@@ -249,7 +249,7 @@ private func isOurs(_ frame: [UInt8]) -> Bool {
     && ip[(header + 2)..<(header + 4)] == [0x1A, 0x80]
 }
 
-/// Random frames: noise, and ours with a few bytes changed or the end cut off (SplitMix64).
+/// Generates random bytes, or mutated and truncated overlay frames, using SplitMix64.
 private struct FrameRandom: RandomNumberGenerator {
   private var state: UInt64
 

@@ -6,8 +6,7 @@ import TestSupport
 import Testing
 import XDP
 
-/// The same echo over rings whose other half a function plays, and over a veth: what passes only
-/// with the function is a lie in the function.
+/// Runs the same echo over simulated rings and a real veth pair, to validate the simulation.
 @Suite struct EchoTests {
   @Test(arguments: UInt64(0)..<10)
   func portWithoutAKernelEchoes(seed: UInt64) throws {
@@ -85,11 +84,11 @@ import XDP
   }
 }
 
-/// Sends back every frame it gets, and knows where each of its chunks is.
+/// Echoes every frame and tracks chunk ownership.
 private struct EchoPort: ~Copyable {
   private var rings: SocketRings
   private var free: [UInt64]
-  /// Chunks on the fill ring or in a frame that the kernel was filling.
+  /// Chunks given to the kernel for RX.
   private var filled: Set<UInt64> = []
   private var sent: Set<UInt64> = []
 
@@ -98,7 +97,7 @@ private struct EchoPort: ~Copyable {
     free = chunks.map { UInt64($0) }
   }
 
-  /// Chunks handed over for sending and not seen again.
+  /// Chunks awaiting TX completion.
   var pendingCount: Int { sent.count }
 
   mutating func fill() {
@@ -134,14 +133,14 @@ private struct EchoPort: ~Copyable {
     rings.completion.release()
   }
 
-  /// Every chunk of the port, wherever it is; those filled are the ones on the fill ring.
+  /// Returns all tracked chunks, checking `filled` against the fill ring.
   mutating func allChunks() -> [Int] {
     #expect(filled.count == Int(rings.fill.outstandingCount()))
     return (free + filled + sent).map { Int($0) }.sorted()
   }
 }
 
-/// The kernel's part: fill → receive, transmit → completion.
+/// Simulates the kernel side of the rings: fill to RX, TX to completion.
 private struct PlayedKernel: ~Copyable {
   private var rings: KernelRings
   private let memory: MappedMemory
@@ -151,7 +150,7 @@ private struct PlayedKernel: ~Copyable {
     self.memory = memory
   }
 
-  /// Receives frames as long as there are chunks; says how many.
+  /// Delivers frames until chunks run out. Returns the number delivered.
   mutating func deliver(_ frames: [[UInt8]]) -> Int {
     var count = 0
     for frame in frames {
@@ -167,7 +166,7 @@ private struct PlayedKernel: ~Copyable {
     return count
   }
 
-  /// Sends what is on the TX ring and gives it back.
+  /// Drains the TX ring and completes its chunks.
   mutating func send() -> [[UInt8]] {
     var frames: [[UInt8]] = []
     while let descriptor = rings.transmit.next() {

@@ -9,7 +9,6 @@ import XDP
 
 @testable import Dataplane
 
-/// Security associations of an engine's underlay.
 @Suite(.serialized, .enabled(if: isRoot, rootComment))
 struct EngineSecurityTests {
   private let port = PortIndex(3)

@@ -10,7 +10,7 @@ import XDP
 
 @testable import Dataplane
 
-/// Whole engines over real veths: many ports with little to do, and fewer queues than workers.
+/// Engine tests on veth pairs: many idle ports, and fewer queues than workers.
 @Suite(.enabled(if: isRoot, rootComment))
 struct EngineTrafficTests {
   @Test(.timeLimit(.minutes(5))) func silentPortsAreLeftToTheKernelAndComeBackWithAFrame()
@@ -32,14 +32,14 @@ struct EngineTrafficTests {
         }
         #expect(eventually { lab.sent == UInt64(round * count) })
       }
-      // A flood leaves through ports that are watched, too, and none of them stays behind.
+      // Floods also reach idle ports, which then become idle again.
       try FrameSender("far0").send(lab.frame(flow: 0, to: 999))
       #expect(eventually { lab.sent == UInt64(3 * count + count - 1) })
       let isWatched = eventually { table.watchedCount == count - kept }
       #expect(isWatched)
       let account = try #require(lab.engine.account())
       #expect(account.isBalanced && account.received == UInt64(3 * count + 1))
-      // What is watched can be closed as well.
+      // Idle ports can be closed.
       for number in 0..<count { #expect(lab.engine.closePort(PortIndex(UInt16(number))) == []) }
       #expect(table.watchedCount == 0 && table.polledCount == 0)
     }
@@ -59,8 +59,7 @@ struct EngineTrafficTests {
     }
   }
 
-  /// Some cards have fewer queues to send by than to receive on: what is put on the TX ring of one
-  /// of the others stays there.
+  /// Some NICs have fewer TX than RX queues. Frames on an RX-only queue's TX ring are never sent.
   @Test(
     .timeLimit(.minutes(5)),
     arguments: [QueueCounts(receive: 1, transmit: 1), .init(receive: 2, transmit: 1)])
@@ -68,7 +67,7 @@ struct EngineTrafficTests {
     queues: QueueCounts
   ) async throws {
     try await inNewNamespace {
-      // Port 0 has a queue for each worker, port 1 one only, or one only to send by.
+      // Port 0 has a queue per worker; port 1 has a single TX queue.
       let lab = try EngineLab(ports: 2, queues: 2, cores: [0, 0], lastPort: queues)
       defer { lab.engine.stop() }
       let sender = try FrameSender("far0")
@@ -89,7 +88,7 @@ struct EngineTrafficTests {
     }
   }
 
-  /// As with `virtio_net`, which adds a queue for each core when it gets a program.
+  /// `virtio_net` adds a queue per core when an XDP program is attached.
   @Test(.timeLimit(.minutes(5))) func queuesThatComeWithTheProgramAreBoundAsWell() async throws {
     try await inNewNamespace {
       let lab = try EngineLab(ports: 1, queues: 2, cores: [0])
@@ -105,7 +104,7 @@ struct EngineTrafficTests {
       try lab.engine.openPort(port)
       let state = try #require(lab.engine.status(of: port.port))
       #expect(state.queueCount == 2 && state.transmitQueueCount == 1)
-      // One that needs more than there is leaves nothing behind.
+      // An excessive queue count fails and leaves no program attached.
       #expect(lab.engine.closePort(port.port) == [])
       port.recount = { QueueCounts(receive: 5000, transmit: 1) }
       let error = #expect(throws: EngineFailure.self) { try lab.engine.openPort(port) }
@@ -115,8 +114,7 @@ struct EngineTrafficTests {
   }
 }
 
-/// Veth pairs near0–far0, near1–far1, … whose near ends are ports of one engine, with a station
-/// behind each.
+/// An engine on the near ends of veth pairs near0–far0, near1–far1, …, with one MAC entry per port.
 final class EngineLab: Sendable {
   let engine: Engine
   private let portCount: Int
@@ -165,12 +163,11 @@ final class EngineLab: Sendable {
     return bytes + [UInt8](repeating: 7, count: 18)
   }
 
-  /// Frames that came in at a port.
   func received(_ number: Int) -> UInt64 {
     engine.status(of: PortIndex(UInt16(number)))?.counters[PortCounter.receivedFrames.rawValue] ?? 0
   }
 
-  /// Frames that the kernel has at the far end of a port's pair.
+  /// Returns the RX packet count of the port's veth peer.
   func arrived(_ number: Int) -> Int {
     let text = try? String(
       contentsOfFile: "/proc/thread-self/net/dev", encoding: .utf8)
@@ -179,17 +176,15 @@ final class EngineLab: Sendable {
     return columns.count > 1 ? Int(columns[1]) ?? -1 : -1
   }
 
-  /// Frames that a port's interface dropped.
   func dropped(_ number: Int) -> UInt64 {
     engine.status(of: PortIndex(UInt16(number)))?.counters[PortCounter.droppedFrames.rawValue] ?? 0
   }
 
-  /// Frames that left through any port.
   var sent: UInt64 { engine.account()?.sent ?? 0 }
 }
 
 extension Engine {
-  /// All workers' frames; nil if one never pauses long enough for a look.
+  /// Sums all workers' accounting. Returns nil if the counters cannot be read consistently.
   func account() -> FrameAccounting? {
     var sum: FrameAccounting?
     for worker in 0..<workerCount {

@@ -11,7 +11,7 @@ import XDP
 
 @testable import Dataplane
 
-/// Frames in several pieces over real veths with the largest MTU, through an engine in both modes.
+/// Multi-buffer frames on maximum-MTU veth pairs, in native and generic mode.
 @Suite(.enabled(if: isRoot && UMEM.isMultiBufferSupported, "needs root, and Linux 6.6"))
 struct LongFrameTests {
   @Test(.timeLimit(.minutes(5)), arguments: [XDPMode.native, .generic])
@@ -37,7 +37,6 @@ struct LongFrameTests {
     }
   }
 
-  /// What one engine sends in pieces comes into another's port as it left.
   @Test(.timeLimit(.minutes(5)), arguments: [XDPMode.native, .generic])
   func longFramesGoFromEngineToEngine(request: XDPMode) async throws {
     try await inNewNamespace {
@@ -105,8 +104,8 @@ struct LongFrameTests {
   }
 }
 
-/// An engine with two ports, by default the near ends of veth pairs near0–far0 and near1–far1,
-/// which it makes: what enters at one for station 1 leaves at the other.
+/// An engine that forwards from port 0 to port 1, by default on new veth pairs near0–far0 and
+/// near1–far1.
 private final class LongFrameLab: Sendable {
   let engine: Engine
   private static let frameCount = 2048
@@ -145,13 +144,12 @@ private final class LongFrameLab: Sendable {
     for end in ["near", "far"] { try run("ip link set \(end)\(number) mtu \(mtu) up") }
   }
 
-  /// Whether the first port's socket takes frames in several pieces.
   var isMultiBuffer: Bool? {
     (engine.device(of: PortIndex(0))?.port.queues.first?.owner as? AFXDPQueueOwner)?.socket
       .isMultiBuffer
   }
 
-  /// All that was received was sent, nothing is under way, and every chunk comes back.
+  /// Expects `count` frames forwarded and all TX chunks completed, then closes the ports.
   func expectRest(_ count: UInt64) throws {
     let isSent = eventually { engine.account()?.sent == count }
     #expect(isSent, "\(engine.account()?.sent ?? 0) of \(count) were sent")
@@ -169,7 +167,6 @@ private final class LongFrameLab: Sendable {
   }
 }
 
-/// Sends test frames from an interface that is up.
 private struct LongFrameSender: TestFrameSending {
   let interface: String
   let frameLengthMax: Int
@@ -189,7 +186,7 @@ private struct LongFrameSender: TestFrameSending {
   func end() {}
 }
 
-/// Takes whole frames off the wire at an interface.
+/// Captures frames through AF_PACKET.
 private final class FrameCatcher {
   private let descriptor: CInt
 
@@ -226,7 +223,7 @@ private final class FrameCatcher {
   }
 }
 
-/// A frame for station 1 of exactly `length` bytes, each unlike those a piece away from it.
+/// Builds a frame for station 1 whose payload differs from buffer to buffer.
 private func longFrame(_ length: Int) -> [UInt8] {
   [2, 0, 0, 0, 0, 1, 2, 0, 0, 0, 0, 2, 0x88, 0xB5]
     + (14..<length).map { UInt8(truncatingIfNeeded: $0 &* 7 &+ $0 / 251) }

@@ -5,7 +5,7 @@ import Tables
 import Testing
 import XDP
 
-/// What binding refuses, and what closing gives back.
+/// AF_XDP bind errors and cleanup on close.
 @Suite(.enabled(if: isRoot, rootComment)) struct OpenAndCloseTests {
   @Test func zeroCopyOnAVethIsRefused() async throws {
     try await inNewNamespace {
@@ -62,7 +62,7 @@ import XDP
     }
   }
 
-  /// A daemon tries zero-copy first, or a name that is not there yet.
+  /// The daemon tries zero-copy first, and may try an interface that does not exist yet.
   @Test(arguments: ["zero-copy", "no interface", "no queue", "odd capacity"])
   func memoryIsUsableAfterAFailedBind(failure: String) async throws {
     try await inNewNamespace {
@@ -131,7 +131,7 @@ import XDP
     }
   }
 
-  /// libxdp makes the first socket of a UMEM out of the UMEM's own descriptor.
+  /// libxdp reuses the UMEM's descriptor for its first socket.
   @Test func firstSocketKeepsItsQueueUntilTheLastCloses() async throws {
     try await inNewNamespace {
       try makePairs(queues: 1)
@@ -193,7 +193,7 @@ import XDP
     }
   }
 
-  /// The first socket's descriptor is the memory's own.
+  /// The first socket shares the UMEM's descriptor.
   @Test func descriptorsAreClosedOnExec() async throws {
     try await inNewNamespace {
       try makePairs(queues: 1)

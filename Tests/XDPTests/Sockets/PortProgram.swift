@@ -4,7 +4,7 @@ import CXDP
 import Forwarding
 import XDP
 
-/// A port program on an interface; it stays there until the interface goes.
+/// A port XDP program that stays attached for the interface's lifetime.
 final class PortProgram {
   private let program: XDPProgram
 
@@ -15,7 +15,7 @@ final class PortProgram {
     ).mode
   }
 
-  /// Sends queue 0, 1, … to these sockets.
+  /// Redirects queue i to `sockets[i]`.
   func set(_ sockets: [TestSocket]) throws { try set(sockets.map(\.socket.descriptor)) }
 
   func set(_ descriptors: [CInt]) throws {

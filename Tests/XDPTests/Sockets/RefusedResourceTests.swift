@@ -10,9 +10,8 @@ import XDP
 
 @testable import Dataplane
 
-/// What the kernel does not give is an error that says what to do, and nothing is left behind.
-///
-/// Limits are those of a process, so each test has one of its own.
+/// Resource exhaustion produces actionable errors and leaks nothing. Limits are per process, so
+/// each test runs in a subprocess.
 @Suite(.enabled(if: isRoot, rootComment))
 struct RefusedResourceTests {
   @Test func memoryThatMayNotBeLockedIsRefusedWithWhatToDo() async {
@@ -28,7 +27,7 @@ struct RefusedResourceTests {
             #expect(error?.description.contains(advice) == true, "\(advice)")
           }
         }
-        // Less is still to be had.
+        // A smaller allocation still succeeds.
         _ = try UMEM(memory: try MappedMemory(length: 8 * 4096, name: "weft-test"))
       }
     }
@@ -44,8 +43,7 @@ struct RefusedResourceTests {
     }
   }
 
-  /// A worker's memory is registered anew when its last socket closes: a refusal then must not keep
-  /// the worker from ever having sockets again.
+  /// A UMEM is re-registered when its last socket closes. A failure then must not be permanent.
   @Test func memoryThatCouldNotBeRegisteredAnewIsTriedAgain() async {
     await #expect(processExitsWith: .success) {
       try await inNewNamespace {
@@ -54,7 +52,7 @@ struct RefusedResourceTests {
         let umem = try UMEM(memory: try MappedMemory(length: 16 * 4096, name: "weft-test"))
         let options = XDPSocket.Options(interface: "left", queue: 0, ringCapacity: 16)
         let socket = try XDPSocket(umem: umem, options: options)
-        // The memory's own file has the one number that is left.
+        // The UMEM's memfd uses the only allowed descriptor.
         try limits.allow(1)
         socket.close()
         let error = #expect(throws: XDPError.self) {
@@ -90,7 +88,7 @@ struct RefusedResourceTests {
     }
   }
 
-  /// Of each length that is needed: a limit on the length of files is one on shared memory, too.
+  /// RLIMIT_FSIZE also limits shared memory, so sweep it across the allocation sizes.
   @Test func everyRefusedMemoryIsAnErrorAndLeavesNothingOpen() async {
     await #expect(processExitsWith: .success) {
       let snapshot = try SnapshotMemory(pageCount: 64, entryCountMax: 64)
@@ -110,13 +108,13 @@ struct RefusedResourceTests {
         refusals += 1
         #expect(error.description.contains("LimitFSIZE"), "\(error)")
       }
-      // What workers hand to each other takes a little more than 4 MiB.
+      // The handoff memory takes slightly more than 4 MiB.
       #expect(refusals == 11)
     }
   }
 }
 
-/// Starts an engine with each kind of port and ends it; gives why that failed.
+/// Starts an engine, opens each kind of port and stops it. Returns any error.
 private func openEverything(_ snapshot: SnapshotMemory, _ index: UInt32) -> EngineFailure? {
   do throws(EngineFailure) {
     var options = Engine.Options(cores: [0, 0], idle: .adaptive, frameCount: 1024)
@@ -140,12 +138,12 @@ private func openEverything(_ snapshot: SnapshotMemory, _ index: UInt32) -> Engi
   }
 }
 
-/// How many descriptors this process may open besides those that it has.
+/// Limits how many more descriptors this process can open.
 private final class DescriptorLimit {
   let openCountBefore: Int
   private let highest: CInt
 
-  /// Takes all numbers below the highest in use, so that each limit says how many more there are.
+  /// Fills gaps in the descriptor table so that the limits are exact.
   init() throws {
     let open = try DescriptorLimit.openNumbers()
     let highest = open.max() ?? 2
@@ -179,7 +177,8 @@ private final class DescriptorLimit {
   }
 }
 
-/// Lowers a limit of this process, for ever if it `isFinal`; nil raises it again.
+/// Sets a soft limit, and the hard limit too if `isFinal`. Nil raises the soft limit to the hard
+/// limit.
 private func limit(
   _ resource: __rlimit_resource, to bytes: rlim_t?, isFinal: Bool = true
 ) throws {
@@ -191,13 +190,13 @@ private func limit(
   guard unsafe setrlimit(number, &limit) == 0 else { throw TestFailure.errno("setrlimit") }
 }
 
-/// What root may do besides (linux/capability.h).
+/// Values from linux/capability.h.
 private enum Capability: UInt32 {
   case lockMemory = 14
   case raiseLimits = 24
 }
 
-/// Takes capabilities from the calling thread.
+/// Drops capabilities of the calling thread.
 private func giveUp(_ capabilities: [Capability]) throws {
   typealias Call =
     @convention(c) (UnsafeMutablePointer<UInt32>, UnsafeMutablePointer<UInt32>) -> CInt

@@ -8,7 +8,7 @@ import TestSupport
 import Testing
 import XDP
 
-/// Real ESP packets on a real veth: ours come to the socket, all others to the host.
+/// ESP packets of known associations reach the AF_XDP socket; all others reach the host stack.
 @Suite(.enabled(if: isRoot, rootComment)) struct SealedDeliveryTests {
   private let ours = (1...20).map { number in
     var frame = OuterFrame.sealed(payload: (0..<100).map { UInt8($0 &+ number) })
@@ -16,7 +16,7 @@ import XDP
     return frame.bytes
   }
 
-  /// Frames that are the host's, each for another reason.
+  /// Frames that must pass to the host, each for a different reason.
   private static let others: [[UInt8]] = {
     let changes: [(inout OuterFrame) -> Void] = [
       { $0.identifier += 1 }, { $0.destination = $0.destination.neighbour },
@@ -32,7 +32,7 @@ import XDP
       var short = OuterFrame.sealed(payload: [])
       short.totalLength = 20 + length
       frames.append(Array(short.bytes.prefix(14 + 20 + length)))
-      // Cut off on its way: the header says more than there is.
+      // Truncated: the IP length exceeds the frame.
       frames.append(Array(OuterFrame.sealed().bytes.prefix(14 + 20 + length)))
     }
     return frames
@@ -51,7 +51,7 @@ import XDP
       let passed = tap.receive(SealedDeliveryTests.others.count)
       #expect(passed == SealedDeliveryTests.others)
 
-      // What comes after them is the first thing that the socket gets.
+      // Verify that none of those frames reached the socket.
       let mixed = [OuterFrame().bytes, ours[0], OuterFrame().bytes]
       for frame in mixed { try sender.send(frame) }
       #expect(lab.socket.receive(3) == mixed)
@@ -87,10 +87,8 @@ import XDP
     }
   }
 
-  /// Another thread adds and removes associations all the time.
-  ///
-  /// Packets of the one that stays are never the host's, and those of the others come to one of
-  /// both.
+  /// While associations change concurrently, the stable association's packets always reach the
+  /// socket and no packet is lost.
   @Test(.timeLimit(.minutes(5)), arguments: [XDPMode.native, .generic])
   func changesNeverInterruptAnAssociationThatStays(requested: XDPMode) async throws {
     let shared = try SharedProgram()
@@ -143,7 +141,6 @@ import XDP
   }
 }
 
-/// An underlay program that threads share.
 private final class SharedProgram: Sendable {
   let program: XDPProgram
   let isOver = Atomic(false)
@@ -155,7 +152,7 @@ private final class SharedProgram: Sendable {
   }
 }
 
-/// The pair `left` and `right` with a program and a socket on `left`.
+/// A veth pair with the underlay program and an AF_XDP socket on `left`.
 private final class SealedLab {
   let socket: TestSocket
   private let shared: SharedProgram

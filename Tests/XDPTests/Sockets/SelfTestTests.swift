@@ -10,7 +10,7 @@ import XDP
 
 @testable import Dataplane
 
-/// How the mode of a port is found with test frames, on a real veth pair.
+/// XDP mode selection by self test, on a real veth pair.
 @Suite(.enabled(if: isRoot, rootComment)) struct SelfTestTests {
   @Test(.timeLimit(.minutes(5)), arguments: [1, 3])
   func vethCarriesTestFramesInNativeMode(queues: Int) async throws {
@@ -22,7 +22,7 @@ import XDP
       #expect(state.mode == .native)
       #expect(state.reason == "native: carried 64 of 64 test frames")
       #expect(bench.sentCount == 64)
-      // The port knows nothing of the test.
+      // The self test does not affect the port's counters.
       #expect(state.kernelDrops.missed == 0)
       #expect(state.counters.allSatisfy { $0 == 0 })
       let there = try attached(bench.interfaceIndex)
@@ -57,7 +57,7 @@ import XDP
       #expect(state.mode == .generic)
       #expect(state.reason.hasPrefix("generic: carried 64 of 64 test frames"), "\(state.reason)")
       #expect(state.reason.hasSuffix("; native carried 0 of 32"), "\(state.reason)")
-      // Both ends are down between one mode and the other.
+      // Each mode gets its own `begin` and `end`.
       #expect(bench.beginnings == 2 && bench.ends == 2)
     }
   }
@@ -67,7 +67,7 @@ import XDP
     try await inNewNamespace {
       let bench = try SelfTestBench(mode)
       defer { bench.engine.stop() }
-      // Frames come in, but none is as it was sent.
+      // Corrupt every test frame.
       bench.damages.withLock { $0 = true }
       let error = #expect(throws: EngineFailure.self) { try bench.open() }
       let tried =
@@ -138,14 +138,13 @@ import XDP
   }
 }
 
-/// An engine, and the pair `left` and `right` whose first end is to be its port.
+/// An engine with a veth pair: `left` is the port and `right` sends the test frames.
 private final class SelfTestBench: TestFrameSending {
   let engine: Engine
   let interfaceIndex: UInt32
   let port = PortIndex(3)
-  /// The mode in which frames get lost before they are on the wire.
+  /// The XDP mode in which the sender drops test frames.
   let lossy = Mutex<cxdp_mode>(CXDP_MODE_NONE)
-  /// Whether frames are damaged before they are on the wire.
   let damages = Mutex(false)
   private let queues: Int
   private let counts = Mutex((sent: 0, beginnings: 0, ends: 0))
@@ -154,7 +153,6 @@ private final class SelfTestBench: TestFrameSending {
   let destination = MACAddress(bits: 0x0200_0000_0002)
   let frameLengthMax = 1514
 
-  /// - `mode`: the one that the engine's options ask for.
   init(_ mode: XDPMode = .automatic, queues: Int = 1) throws {
     self.queues = queues
     let ends = "numrxqueues \(queues) numtxqueues \(queues)"
@@ -206,7 +204,7 @@ private final class SelfTestBench: TestFrameSending {
     return count
   }
 
-  /// No program, and a queue that can be bound.
+  /// Expects no attached program and a free queue.
   func expectNothingLeft() throws {
     #expect(try attached(interfaceIndex).id == 0)
     #expect(engine.status(of: port) == nil)

@@ -8,13 +8,13 @@ import XDP
 
 @testable import Dataplane
 
-/// An engine whose worker does not answer for longer than anybody waits for it.
+/// Engine recovery after a worker command times out.
 @Suite(.enabled(if: isRoot, rootComment))
 struct SilentWorkerTests {
   @Test(.timeLimit(.minutes(5))) func queuesAreKeptUntilTheWorkerAnswers() async throws {
     try await inNewNamespace {
       try makePair()
-      // The worker inherits what is blocked here, which may be nearly all.
+      // The worker inherits this thread's signal mask, which may block most signals.
       var silencing = sigset_t()
       unsafe sigemptyset(&silencing)
       unsafe sigaddset(&silencing, SIGUSR2)
@@ -48,7 +48,7 @@ struct SilentWorkerTests {
     }
   }
 
-  /// The port can be opened once the worker is back, which needs what was abandoned to be closed.
+  /// Reopening succeeds only if the abandoned queues are closed once the worker responds.
   private func expectRecovery(_ engine: Engine, _ port: PortRequest) throws {
     let hasAnswered = eventually { engine.hosts[0].hasAnswered }
     #expect(hasAnswered)
@@ -72,7 +72,7 @@ struct SilentWorkerTests {
   }
 }
 
-/// Whether the silenced thread stays where it is; made before any signal comes.
+/// Keeps the worker in the signal handler. Initialised before any signal arrives.
 private let isHeld = Atomic<Bool>(false)
 private let isSilent = Atomic<Bool>(false)
 

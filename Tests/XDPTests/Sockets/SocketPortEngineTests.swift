@@ -11,7 +11,7 @@ import XDP
 
 @testable import Dataplane
 
-/// Ports of UDP sockets under an engine's workers, and on interfaces with a small MTU.
+/// UDP socket ports with real workers, including on small-MTU interfaces.
 @Suite(.serialized, .enabled(if: isRoot, rootComment))
 struct SocketPortEngineTests {
   private let port = PortIndex(5)
@@ -168,8 +168,7 @@ struct SocketPortEngineTests {
     }
   }
 
-  /// The kernel says of a datagram that its interface's queue drops that it was sent, unless it is
-  /// asked for errors.
+  /// The kernel reports qdisc drops as successful sends unless error reporting is enabled.
   @Test(.timeLimit(.minutes(5))) func whatAFullQueueDropsIsCounted() async throws {
     try await inNewNamespace {
       try run("ip link set lo mtu 1500 up")
@@ -187,7 +186,7 @@ struct SocketPortEngineTests {
     }
   }
 
-  /// What the kernel would have to fragment it does not cut: each such datagram goes by itself.
+  /// UDP GSO rejects segments that need fragmentation, so they are sent individually.
   @Test(.timeLimit(.minutes(5))) func messageThatCannotBeCutGoesInPieces() async throws {
     try await inNewNamespace {
       try run("ip link set lo mtu 1500 up")
@@ -210,7 +209,7 @@ struct SocketPortEngineTests {
   }
 }
 
-/// Sends to UDP port 6783 from many ports of its namespace until it is told to stop.
+/// Sends to UDP port 6783 from several source ports until stopped.
 private final class Sender: Sendable {
   private let isStopped = Atomic(false)
   private let hasStopped = Atomic(false)
@@ -235,7 +234,7 @@ private final class Sender: Sendable {
   }
 }
 
-/// Sockets that one thread makes and another one uses.
+/// Transfers sockets to another thread.
 private final class UncheckedBox: @unchecked Sendable {
   let sockets: [PlainSocket]
 

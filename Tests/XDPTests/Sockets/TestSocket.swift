@@ -5,9 +5,8 @@ import Tables
 import Testing
 import XDP
 
-/// A socket with its rings, for tests that send and receive whole frames through it.
-///
-/// It knows which chunk is where and expects every chunk back exactly once.
+/// An AF_XDP socket wrapper that sends and receives frames, checking that each chunk returns
+/// exactly once.
 final class TestSocket {
   let socket: XDPSocket
   private let memory: MappedMemory
@@ -28,17 +27,17 @@ final class TestSocket {
     fill(upTo: chunks.count / 2)
   }
 
-  /// Chunks with us, with the kernel for receiving, and with the kernel for sending.
+  /// The numbers of free, RX and TX chunks.
   var chunkCounts: [Int] { [free.count, filled.count, sent.count] }
 
   func close() { socket.close() }
 
-  /// Puts frames on TX, asks the kernel to send, waits for the chunks and says how many came back.
+  /// Transmits frames, waits for their completions and returns the number completed.
   func send(_ frames: [[UInt8]]) -> Int {
     var addresses: [UInt64] = []
     for frame in frames {
       guard let chunk = free.popLast() else { break }
-      // Not at the chunk's start: completion gives back what TX was given.
+      // Use an offset to check that completions return the exact TX address.
       let address = chunk * UInt64(UMEM.chunkLength) + UInt64(UMEM.headroom)
       write(frame, at: address, in: memory)
       guard rings.transmit.append(XDPDescriptor(address: address, length: UInt32(frame.count)))
@@ -59,7 +58,7 @@ final class TestSocket {
     return completed.count
   }
 
-  /// Waits for `count` frames; `prompt` is called at each look.
+  /// Waits for `count` frames, calling `prompt` before each poll.
   func receive(_ count: Int, prompt: () -> Void = {}) -> [[UInt8]] {
     var frames: [[UInt8]] = []
     _ = eventually {
@@ -104,7 +103,7 @@ func read(_ frame: XDPDescriptor, in memory: MappedMemory) -> [UInt8] {
   return unsafe Array(bytes[Int(frame.address)..<Int(frame.address) + Int(frame.length)])
 }
 
-/// Makes the pairs `left`–`right` and `west`–`east`: four ends with this many queues, and up.
+/// Creates and brings up the veth pairs `left`–`right` and `west`–`east`.
 func makePairs(queues: Int) throws {
   let ends = "numrxqueues \(queues) numtxqueues \(queues)"
   for (near, far) in [("left", "right"), ("west", "east")] {
@@ -114,7 +113,7 @@ func makePairs(queues: Int) throws {
   }
 }
 
-/// A frame between two stations that do not exist, recognizable by its number.
+/// Builds a frame between dummy MAC addresses whose payload depends on `number`.
 func frame(_ number: Int, length: Int = 60) -> [UInt8] {
   var bytes: [UInt8] = [2, 0, 0, 0, 0, 2, 2, 0, 0, 0, 0, 1, 0x88, 0xB5]
   bytes += (0..<length - 14).map { UInt8(truncatingIfNeeded: $0 &* 7 &+ number) }

@@ -9,8 +9,7 @@ import XDP
 
 @testable import Dataplane
 
-/// An underlay where AF_XDP takes frames in one piece only, as before Linux 6.6, and where only
-/// native mode will do.
+/// Underlays without AF_XDP multi-buffer support (before Linux 6.6), or that require native mode.
 @Suite(.serialized, .enabled(if: isRoot, rootComment))
 struct WithoutPiecesTests {
   private let underlay = PortIndex(0)
@@ -38,7 +37,7 @@ struct WithoutPiecesTests {
     engine.status(of: port)?.counters[PortCounter.receivedFrames.rawValue] ?? 0
   }
 
-  /// None is lost between them, and sockets take what is longer than any frame of AF_XDP.
+  /// UDP sockets receive every datagram that is too long for AF_XDP.
   @Test(.timeLimit(.minutes(5)), arguments: [XDPMode.native, .generic])
   func datagramsThatAFXDPDoesNotTakeComeThroughSockets(mode: XDPMode) async throws {
     try await inNewNamespace {
@@ -62,7 +61,7 @@ struct WithoutPiecesTests {
         received(engine, underlay) + received(engine, sockets) == UInt64(lengths.count)
       }
       #expect(isComplete, "\(received(engine, underlay)) and \(received(engine, sockets))")
-      // Old kernels have all of a frame in one piece in generic mode.
+      // Old kernels linearise frames in generic mode.
       let count = received(engine, sockets)
       #expect(count == 5 || mode == .generic && count == 2)
       #expect(engine.status(of: underlay)?.kernelDrops.receiveDropped == 0)
@@ -95,7 +94,7 @@ struct WithoutPiecesTests {
       #expect(state.reason.hasSuffix("; native: supported by the driver; not tested"))
       #expect(engine.closePort(underlay) == [])
 
-      // A driver that has too few queues for its other end knows no native mode.
+      // veth rejects native mode with fewer RX queues than its peer has TX queues.
       try run("ip link delete left")
       let queues = "numrxqueues 1 numtxqueues 2"
       try run("ip link add left \(queues) type veth peer name right \(queues)")

@@ -5,7 +5,6 @@ import Tables
 import Testing
 import XDP
 
-/// Sockets that move frames over real veths.
 @Suite(.enabled(if: isRoot, rootComment)) struct XDPSocketTests {
   @Test(arguments: [60, 1500, 1514])
   func framesArriveAtTheOtherEndWithEqualBytes(length: Int) async throws {

@@ -4,7 +4,7 @@ import Glibc
 import Testing
 import XDP
 
-/// What goes with zero-copy and needs no NIC; `Tests/VirtualMachine/run nics` has those.
+/// Zero-copy tests that need no NIC; `Tests/VirtualMachine/run nics` covers the rest.
 struct ZeroCopyTests {
   @Test(arguments: [
     (EOPNOTSUPP, false, "no zero-copy, EOPNOTSUPP: ", "newer kernel"),
@@ -48,7 +48,7 @@ struct ZeroCopyTests {
   private let polls = "napi_defer_hard_irqs"
   private let timeout = "gro_flush_timeout"
 
-  /// Ordinary files stand for those of /sys.
+  /// Simulates sysfs with ordinary files.
   private func withFolder(
     _ files: [String: UInt64], _ body: (InterfaceSysfs) throws -> Void
   )
