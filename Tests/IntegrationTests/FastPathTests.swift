@@ -262,7 +262,7 @@ extension RealHosts {
         let streams = try ends.map { try LastingStream(from: one, to: $0) }
         let mac = try bed.hosts[0].attachments().last?.mac
         try bed.hosts[0].detach(moving)
-        let unacknowledgedPeers = [try bed.attach(6, to: bed.hosts[0])]
+        let successors = [try bed.attach(6, to: bed.hosts[0])]
         try bed.hosts[1].attach(moving, mac: mac)
         for stream in streams { try stream.expectProgress() }
         try bed.hosts[1].askMesh("attach", "--netns", leaving.namespace.path, "10.32.0.55/24")
@@ -277,7 +277,7 @@ extension RealHosts {
         for stream in streams[..<2] { try stream.expectProgress() }
         // Unknown unicast is flooded but never reaches IP input; a misdirected fast path frame
         // would.
-        for heir in unacknowledgedPeers + [later] {
+        for heir in successors + [later] {
           #expect(try heir.count(of: "IpInReceives") == 0)
         }
       }

@@ -60,7 +60,7 @@ import Testing
   }
 
   @Test(arguments: [true, false])
-  func discoveryGoesOnBesideInventedAddresses(shouldDisableKeepAlive: Bool) throws {
+  func discoveryGoesOnBesideInventedAddresses(isManyPeers: Bool) throws {
     var bench = MachineBench()
     let liar = bench.join(2)
     _ = bench.join(3)
@@ -75,7 +75,7 @@ import Testing
     }
     var invented = [described(MachineNetwork.name(2), uid: 2, version: 1)]
     invented[0].connections = connections
-    if shouldDisableKeepAlive {
+    if isManyPeers {
       // Spread the addresses over many fake peers instead.
       invented += connections.map { connection in
         var one = described(connection.peer, version: 1)
