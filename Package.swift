@@ -84,13 +84,13 @@ let unoptimised: [SwiftSetting] = [.unsafeFlags(["-Onone", "-no-emit-module-sepa
 /// Modules that work for each frame or DNS query, or that measure such work.
 let optimisedForSpeed: Set<String> = [
   "DNS", "Dataplane", "Forwarding", "Inet", "NameServer", "Routing", "Sealing", "Tables",
-  "Telemetry", "Watching", "Wire", "XDP", "pktbench",
+  "Telemetry", "Watching", "Wire", "Workloads", "XDP",
 ]
 
 /// Modules that run at start, once for a command, or wait for the kernel.
 let notOptimised: Set<String> = [
   "Config", "DockerPlugin", "Flows", "Laboratory", "Node",
-  "ReportText", "Reports", "TOML", "Tuning", "weft", "weft-cni", "weftd",
+  "ReportText", "Reports", "TOML", "Tuning", "pktbench", "weft", "weft-cni", "weftd",
 ]
 
 /// The optimisation level in a release build. Relative to `-O`, `-Osize` compiles in three quarters
@@ -123,7 +123,9 @@ let noAccessChecks: [SwiftSetting] = [
 
 /// The folders of `Sources`, one for each plane, with the modules that are not the control plane's.
 let folders: [String: [String]] = [
-  "Programs": ["Laboratory", "Node", "pktbench", "weft", "weft-cni", "weft-kube", "weftd"],
+  "Programs": [
+    "Laboratory", "Node", "Workloads", "pktbench", "weft", "weft-cni", "weft-kube", "weftd",
+  ],
   "Data": ["Dataplane", "XDP"],
   "Shared": ["Forwarding", "Inet", "Sealing", "Tables", "Telemetry", "Watching", "Wire"],
 ]
@@ -336,6 +338,12 @@ let upperLayers: [Target] = [
       "Mesh", "Reports", "Routing", "Sealing", "Store", "TOML", "Telemetry", "Transport", "Tuning",
       "XDP", logging,
     ]),
+  module(
+    "Workloads",
+    [
+      "CLaboratory", "CLinux", "CXDP", "Dataplane", "Forwarding", "Inet", "Routing", "Sealing",
+      "Tables", "Telemetry", "Wire", "XDP",
+    ]),
 
   // Layer 6: programs.
   .target(
@@ -355,7 +363,7 @@ let upperLayers: [Target] = [
     [
       "CLaboratory", "CLinux", "CSQLite", "CXDP", "ControlClient", "Dataplane", "Forwarding",
       "HostNetwork", "Inet", "Laboratory", "Reports", "Routing", "Sealing", "TOML", "Tables",
-      "Telemetry", "Tuning", "Wire", "XDP", arguments,
+      "Telemetry", "Tuning", "Wire", "Workloads", "XDP", arguments,
     ]),
 ]
 
@@ -479,7 +487,7 @@ let upperTests: [Target] = [
     "PktbenchTests",
     [
       "CLaboratory", "Dataplane", "Forwarding", "HostNetwork", "Inet", "Sealing", "TOML",
-      "pktbench", arguments,
+      "Workloads", "pktbench", arguments,
     ]),
   .testTarget(
     name: "FuzzTests", dependencies: ["FuzzTargets", "TestSupport"], path: "Tests/Fuzz/FuzzTests",

@@ -3,6 +3,7 @@
 import Foundation
 import Testing
 
+@testable import Workloads
 @testable import pktbench
 
 /// Minimal runs of the control plane scenarios; `Tests/Clients/bench-page` runs them all.

@@ -6,6 +6,7 @@ import Synchronization
 import TOML
 import Testing
 
+@testable import Workloads
 @testable import pktbench
 
 private func streamPlan(_ line: String) throws -> ScenarioPlan {

@@ -3,11 +3,12 @@
 import TestSupport
 import Testing
 
+@testable import Workloads
 @testable import pktbench
 
 @Suite struct RoundTripTests {
   @Test func mostIsWithinTheTimeOfTheSlowestOfThem() {
-    var times = RoundTripProbe.Times()
+    var times = RoundTripTimes()
     #expect(times.median == nil && times.within(0.99) == nil)
     times.nanoseconds = (1...100).reversed().map { Double($0) }
     #expect(times.median == 50.5)

@@ -2,6 +2,7 @@
 
 import Testing
 
+@testable import Workloads
 @testable import pktbench
 
 /// Minimal runs of the live scenarios against the real kernel.

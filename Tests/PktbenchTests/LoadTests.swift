@@ -3,6 +3,7 @@
 import TestSupport
 import Testing
 
+@testable import Workloads
 @testable import pktbench
 
 @Suite struct TokenBucketTests {

@@ -3,6 +3,7 @@
 import Synchronization
 import Testing
 
+@testable import Workloads
 @testable import pktbench
 
 @Suite("Alternating pairs")

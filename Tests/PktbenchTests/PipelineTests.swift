@@ -5,6 +5,7 @@ import HostNetwork
 import Synchronization
 import Testing
 
+@testable import Workloads
 @testable import pktbench
 
 @Suite("The scenario pipeline")

@@ -3,6 +3,7 @@
 import ArgumentParser
 import Testing
 
+@testable import Workloads
 @testable import pktbench
 
 /// A stub scenario that reports 1 ns per frame for every size.

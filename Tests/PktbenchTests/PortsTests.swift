@@ -2,6 +2,7 @@
 
 import Testing
 
+@testable import Workloads
 @testable import pktbench
 
 /// Part of the serialised suite, so that scenarios do not compete for cores.

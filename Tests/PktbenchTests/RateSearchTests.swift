@@ -3,6 +3,7 @@
 import TestSupport
 import Testing
 
+@testable import Workloads
 @testable import pktbench
 
 /// Simulates a switch that drops load above `capacity`, and 0.1% of frames above the rate `clean`.

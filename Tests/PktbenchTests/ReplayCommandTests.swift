@@ -8,6 +8,7 @@ import Inet
 import TestSupport
 import Testing
 
+@testable import Workloads
 @testable import pktbench
 
 @Suite struct ReplayCommandTests {

@@ -4,6 +4,7 @@ import Foundation
 import TestSupport
 import Testing
 
+@testable import Workloads
 @testable import pktbench
 
 @Suite("Results")

@@ -3,6 +3,7 @@
 import ArgumentParser
 import Testing
 
+@testable import Workloads
 @testable import pktbench
 
 @Suite("Scenario options")

@@ -3,6 +3,7 @@
 import Sealing
 import Testing
 
+@testable import Workloads
 @testable import pktbench
 
 @Suite("The scenario seal")

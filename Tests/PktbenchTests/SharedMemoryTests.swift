@@ -4,6 +4,7 @@ import ArgumentParser
 import Foundation
 import Testing
 
+@testable import Workloads
 @testable import pktbench
 
 private func plan<Measured: Scenario>(

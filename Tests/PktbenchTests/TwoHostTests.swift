@@ -5,6 +5,7 @@ import Sealing
 import Synchronization
 import Testing
 
+@testable import Workloads
 @testable import pktbench
 
 extension LiveScenarioTests {

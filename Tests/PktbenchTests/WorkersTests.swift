@@ -3,6 +3,7 @@
 import HostNetwork
 import Testing
 
+@testable import Workloads
 @testable import pktbench
 
 @Suite struct WorkersTests {

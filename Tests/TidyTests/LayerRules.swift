@@ -42,7 +42,7 @@ enum LayerRules {
         5, .control,
         ["ControlAPI", "ControlClient", "DockerPlugin", "DockerProxy", "FastPath", "Observing"]
       ),
-      (5, .shared, ["Node", "Laboratory"]),
+      (5, .shared, ["Node", "Laboratory", "Workloads"]),
       (6, .shared, ["weftd", "weft", "weft-cni", "weft-kube", "pktbench"]),
     ]
     var places: [String: Place] = [:]

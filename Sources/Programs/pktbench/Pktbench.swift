@@ -19,6 +19,7 @@
 
 import ArgumentParser
 import Reports
+import Workloads
 
 /// The root command.
 @main

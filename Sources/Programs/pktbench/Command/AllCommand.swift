@@ -2,6 +2,7 @@
 
 import ArgumentParser
 import HostNetwork
+import Workloads
 
 /// `pktbench all`: runs the standard suite against the installed competitors.
 struct AllCommand: ParsableCommand {

@@ -3,6 +3,7 @@
 import ArgumentParser
 import Foundation
 import Reports
+import Workloads
 
 /// `pktbench compare`: reports statistically significant differences between two runs.
 struct CompareCommand: ParsableCommand {

@@ -5,6 +5,7 @@ import HostNetwork
 import Reports
 import TOML
 import Tuning
+import Workloads
 
 /// `pktbench doctor`: reports machine settings that limit benchmark results.
 struct DoctorCommand: ParsableCommand {

@@ -4,6 +4,7 @@ import ArgumentParser
 import CLaboratory
 import Foundation
 import HostNetwork
+import Workloads
 
 /// `pktbench load`: sends traffic through an already running daemon.
 struct LoadCommand: ParsableCommand {

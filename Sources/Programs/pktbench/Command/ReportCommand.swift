@@ -2,6 +2,7 @@
 
 import ArgumentParser
 import Foundation
+import Workloads
 
 /// `pktbench report`: renders a saved result file.
 struct ReportCommand: ParsableCommand {

@@ -2,6 +2,7 @@
 
 import ArgumentParser
 import TOML
+import Workloads
 
 /// `pktbench run FILE`: runs a scenario file.
 struct RunFileCommand: ParsableCommand {

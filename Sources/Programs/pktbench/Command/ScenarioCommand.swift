@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ArgumentParser
+import Workloads
 
 /// A scenario's command-line options, which are also the keys of scenario files.
 ///

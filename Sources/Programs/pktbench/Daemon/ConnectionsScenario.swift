@@ -2,6 +2,7 @@
 
 import CLaboratory
 import Foundation
+import Workloads
 
 /// `pktbench connections`: the overhead of network policies and services.
 enum ConnectionsScenario: Scenario {

@@ -2,6 +2,7 @@
 
 import Foundation
 import Inet
+import Workloads
 
 /// `pktbench names`: the daemon's DNS throughput and latency.
 enum DNSScenario: Scenario {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CSQLite
+import Workloads
 
 /// An SQLite database: a stopped daemon's store, or a baseline for comparison.
 ///

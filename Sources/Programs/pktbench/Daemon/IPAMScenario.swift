@@ -4,6 +4,7 @@ import ControlClient
 import Foundation
 import Inet
 import Reports
+import Workloads
 
 /// `pktbench addresses`: the daemon's IP address allocation latency.
 enum IPAMScenario: Scenario {
@@ -56,9 +57,11 @@ enum IPAMScenario: Scenario {
       }
       if plan.against.contains(bareWrite) {
         let write: () throws -> Void = try bareWriter(in: run)
-        let theirs = { Sample(value: try time(seconds: plan.seconds) { _ in try write() }.median) }
+        let theirs = {
+          Sample(value: try Stopwatch.time(seconds: plan.seconds) { _ in try write() }.median)
+        }
         let net: () throws -> Sample = {
-          let idle: SampleStatistics = try time(seconds: plan.seconds) { _ in
+          let idle: SampleStatistics = try Stopwatch.time(seconds: plan.seconds) { _ in
             _ = try ours.api.call(API.allocate, "held1")
           }
           let whole: Double = try allocation(at: ours.api, seconds: plan.seconds)
@@ -101,21 +104,8 @@ enum IPAMScenario: Scenario {
     return write
   }
 
-  /// Calls `body` with increasing indices for `seconds`. Returns the latencies in microseconds.
-  private static func time(seconds: Double, _ body: (Int) throws -> Void) throws -> SampleStatistics
-  {
-    let end: UInt64 = Stopwatch.now + UInt64(seconds * 1e9)
-    var times: [Double] = []
-    while true {
-      let start: UInt64 = Stopwatch.now
-      try body(times.count)
-      times.append(Double(Stopwatch.now - start) / 1e3)
-      if Stopwatch.now >= end, let spread = SampleStatistics(times) { return spread }
-    }
-  }
-
   private static func allocation(at api: ControlClient, seconds: Double) throws -> Double {
-    let times: SampleStatistics = try time(seconds: seconds) {
+    let times: SampleStatistics = try Stopwatch.time(seconds: seconds) {
       _ = try api.call(API.allocate, "new\($0)")
     }
     for number in 0..<times.count { try api.call(API.release, "new\(number)") }
@@ -131,7 +121,9 @@ enum IPAMScenario: Scenario {
     let callers: [PinnedTask<[IPv4Prefix]>] = (0..<callerCount).map { caller in
       PinnedTask(in: daemon.host, core: nil) {
         var given: [IPv4Prefix] = []
-        _ = try time(seconds: seconds) { given += try api.call(API.allocate, "c\(caller)-\($0)") }
+        _ = try Stopwatch.time(seconds: seconds) {
+          given += try api.call(API.allocate, "c\(caller)-\($0)")
+        }
         return given
       }
     }

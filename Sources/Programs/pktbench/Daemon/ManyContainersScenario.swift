@@ -7,6 +7,7 @@ import HostNetwork
 import Inet
 import Reports
 import Synchronization
+import Workloads
 
 /// `pktbench crowd`: traffic interruption while a daemon with hundreds of containers restarts.
 enum ManyContainersScenario: Scenario {

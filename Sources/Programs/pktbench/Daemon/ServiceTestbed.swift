@@ -6,6 +6,7 @@ import Foundation
 import HostNetwork
 import Inet
 import Reports
+import Workloads
 
 /// Two hosts: one with a client, the other with a stream receiver and 16 service replicas in two
 /// namespaces.

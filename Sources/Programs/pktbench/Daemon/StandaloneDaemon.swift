@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Foundation
+import Workloads
 
 /// Starts a `weftd` without peers that serves DNS on its loopback address.
 enum StandaloneDaemon {

@@ -1,57 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// One measurement of Weft or of a competitor.
-struct Sample: Equatable, Sendable {
-  /// The number of frames delivered, or of bytes or requests, depending on the unit.
-  var frames: Int
-  var seconds: Double
-  /// Machine-wide CPU time, if measured.
-  var cpuSeconds: Double?
-  /// The fraction of idle worker iterations. Nil for competitors.
-  var idleShare: Double?
-  /// The forwarding core's busy time, if known.
-  var busySeconds: Double?
-  /// Frames processed by the forwarding core, if different from `frames`.
-  var forwarded: Int?
-  /// Frames sent by the generator, if recorded.
-  var offered: Int?
-  /// Frames delivered, including those still in flight when the sample ended.
-  var delivered: Int?
-  /// The result to compare, if it is not the rate.
-  var value: Double?
-  /// Frames neither delivered nor counted as dropped.
-  var lost: Int
-  /// A description of where frames were dropped.
-  var drops: String?
-
-  init(
-    frames: Int, seconds: Double, cpuSeconds: Double? = nil, idleShare: Double? = nil,
-    lost: Int = 0
-  ) {
-    self.frames = frames
-    self.seconds = seconds
-    self.cpuSeconds = cpuSeconds
-    self.idleShare = idleShare
-    self.lost = lost
-  }
-
-  init(value: Double) {
-    self.init(frames: 0, seconds: 0)
-    self.value = value
-  }
-
-  /// Frames per second.
-  var rate: Double { seconds > 0 ? Double(frames) / seconds : 0 }
-
-  /// Forwarding core nanoseconds per frame, if known.
-  var busyPerFrame: Double? {
-    let frames = forwarded ?? frames
-    return busySeconds.flatMap { frames > 0 ? $0 * 1e9 / Double(frames) : nil }
-  }
-
-  /// Frames per CPU second, if measured.
-  var perCPUSecond: Double? { cpuSeconds.flatMap { $0 > 0 ? Double(frames) / $0 : nil } }
-}
+import Workloads
 
 /// Measures Weft and a competitor alternately and compares them pairwise.
 ///

@@ -4,6 +4,7 @@ import CLinux
 import Foundation
 import HostNetwork
 import Synchronization
+import Workloads
 
 /// CPU pinning for the measuring thread.
 enum PinnedThread {

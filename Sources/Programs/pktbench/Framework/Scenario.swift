@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Workloads
+
 /// A benchmark with its own subcommand, registered in `Scenarios.all`.
 ///
 /// Its options, help and validation, for both the command line and scenario files, derive from

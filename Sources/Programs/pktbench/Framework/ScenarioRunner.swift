@@ -4,6 +4,7 @@ import ArgumentParser
 import Foundation
 import HostNetwork
 import Reports
+import Workloads
 
 /// Runs a benchmark command: checks prerequisites, handles signals, cleans up and writes results.
 struct ScenarioRunner {

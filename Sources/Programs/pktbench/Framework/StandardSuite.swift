@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Workloads
+
 /// The sequence of benchmarks that `pktbench all` runs.
 struct StandardSuite {
   /// One run of a scenario.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HostNetwork
+import Workloads
 
 /// The cores for the traffic generator and the worker.
 struct BenchmarkCores: Equatable, Sendable {

@@ -3,6 +3,7 @@
 import Foundation
 import HostNetwork
 import Inet
+import Workloads
 
 /// Two peered `weftd` hosts with the kernel fast path disabled. The first has idle containers.
 final class DaemonPair: Sendable {

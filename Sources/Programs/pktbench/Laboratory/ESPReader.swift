@@ -3,6 +3,7 @@
 import Inet
 import Sealing
 import Wire
+import Workloads
 
 /// Decrypts and verifies Weft's ESP packets as the remote peer would.
 final class ESPReader {

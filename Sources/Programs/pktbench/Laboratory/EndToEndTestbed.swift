@@ -4,6 +4,7 @@ import Foundation
 import HostNetwork
 import Inet
 import Reports
+import Workloads
 
 /// A TCP path configured as users would do it, with ordinary commands and default offloads.
 ///

@@ -3,6 +3,7 @@
 import Foundation
 import HostNetwork
 import Inet
+import Workloads
 
 /// A host under test between a traffic generator and a sink, each in its own network namespace.
 ///

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HostNetwork
+import Workloads
 
 /// Sends fixed-size frames from the first host's container and counts them at the second's.
 struct FrameSource {

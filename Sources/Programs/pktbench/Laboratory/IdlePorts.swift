@@ -5,6 +5,7 @@ import Forwarding
 import Foundation
 import HostNetwork
 import Inet
+import Workloads
 
 /// Idle veth pairs that simulate many containers on a host. Their peers share one namespace.
 final class IdlePorts: Sendable {

@@ -2,6 +2,7 @@
 
 import HostNetwork
 import Inet
+import Workloads
 
 /// The kernel competitor: a Linux bridge with a veth and a VXLAN device.
 ///

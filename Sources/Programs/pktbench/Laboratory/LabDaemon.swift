@@ -5,6 +5,7 @@ import Foundation
 import HostNetwork
 import Inet
 import Reports
+import Workloads
 
 /// A `weftd` process on one of two hosts; the second dials the first. It has a private `/run` and a
 /// temporary directory that `end` removes.

@@ -4,6 +4,7 @@ import CLinux
 import Foundation
 import HostNetwork
 import Laboratory
+import Workloads
 
 /// An anonymous network namespace. Only this process's descriptors keep it alive, so it and its
 /// interfaces are deleted even if the process crashes.

@@ -5,6 +5,7 @@ import Glibc
 import HostNetwork
 import Laboratory
 import Synchronization
+import Workloads
 
 /// A child process in a network namespace, with piped input and output.
 ///

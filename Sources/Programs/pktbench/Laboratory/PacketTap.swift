@@ -2,6 +2,7 @@
 
 import CLaboratory
 import HostNetwork
+import Workloads
 
 /// Measures tunnel packet sizes on a host's underlay as tcpdump would see them: after GSO on
 /// egress, after GRO on ingress.

@@ -5,6 +5,7 @@ import Foundation
 import Glibc
 import Inet
 import Synchronization
+import Workloads
 
 /// Measures UDP or TCP round-trip time between two namespaces, one request at a time.
 final class RoundTripProbe: Sendable {
@@ -74,19 +75,19 @@ final class RoundTripProbe: Sendable {
   }
 
   /// Pings for `seconds`, and at least 16 times, sleeping `pause` seconds before each request.
-  private func times(length: UInt32, pause: Double, seconds: Double) throws -> Times {
+  private func times(length: UInt32, pause: Double, seconds: Double) throws -> RoundTripTimes {
     let ending = AtomicFlag()
     let (question, answer, goesFirst, run) = (self.question, self.answer, self.goesFirst, self.run)
     let echo = PinnedTask(in: answerer, core: cores?.worker) {
       if goesFirst { _ = claboratory_go_first() }
       while !ending.isSet, !run.interruption.isRequested {
         let count = claboratory_echo(answer, Stopwatch.now + 50_000_000)
-        guard count >= 0 else { throw RoundTripProbe.error("echo", count) }
+        guard count >= 0 else { throw RoundTripTimes.error("echo", count) }
       }
     }
     let asking = PinnedTask(in: asker, core: cores?.generator) {
       if goesFirst { _ = claboratory_go_first() }
-      return try RoundTripProbe.query(question, length, pause: pause, seconds: seconds, in: run)
+      return try RoundTripTimes.query(question, length, pause: pause, seconds: seconds, in: run)
     }
     let result = Result { try asking.wait() }
     ending.set()
@@ -94,48 +95,9 @@ final class RoundTripProbe: Sendable {
     return try result.get()
   }
 
-  private static func query(
-    _ socket: Int32, _ length: UInt32, pause: Double, seconds: Double, in run: ScenarioRun
-  ) throws -> Times {
-    var times = Times()
-    let end = Stopwatch.now + UInt64(seconds * 1e9)
-    while Stopwatch.now < end || times.sent < 16 {
-      try run.check()
-      if pause > 0 { usleep(UInt32(pause * 1e6)) }
-      times.sent += 1
-      let time = claboratory_ping(socket, UInt64(times.sent), length)
-      if time == -Int64(ETIMEDOUT) { continue }
-      guard time >= 0 else { throw error("send", time) }
-      times.nanoseconds.append(Double(time))
-    }
-    return times
-  }
-
-  private static func error(_ call: String, _ result: Int64) -> ScenarioError {
-    ScenarioError(.failed, "round trip: \(call): errno \(-result)")
-  }
-
   func close() {
     Glibc.close(question)
     Glibc.close(answer)
-  }
-}
-
-extension RoundTripProbe {
-  /// The results of a series of pings.
-  struct Times: Equatable, Sendable {
-    var sent = 0
-    /// The round-trip times of the answered requests.
-    var nanoseconds: [Double] = []
-
-    var median: Double? { SampleStatistics(nanoseconds)?.median }
-
-    /// Returns the RTT quantile for `share` (0 to 1), or nil if there were no replies.
-    func within(_ share: Double) -> Double? {
-      let sorted = nanoseconds.sorted()
-      guard !sorted.isEmpty else { return nil }
-      return sorted[min(sorted.count - 1, Int(Double(sorted.count) * share))]
-    }
   }
 }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Foundation
+import Workloads
 
 /// One end of a wireguard-go or Nebula tunnel, which routes the containers' packets.
 ///

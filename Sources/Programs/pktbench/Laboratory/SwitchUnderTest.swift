@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Workloads
+
 /// A switch implementation that forwards between a testbed's two ports.
 protocol SwitchUnderTest {
   var bench: ForwardingTestbed { get }
@@ -26,13 +28,6 @@ extension SwitchUnderTest {
     try rest()
     return try result.get()
   }
-}
-
-/// The duration and rate of generated traffic.
-struct OfferedLoad: Equatable, Sendable {
-  var seconds: Double
-  /// Frames per second, or nil for no limit.
-  var pace: Double?
 }
 
 /// Which way frames go through the host under test.

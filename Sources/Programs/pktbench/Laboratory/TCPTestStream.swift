@@ -4,6 +4,7 @@ import CLaboratory
 import Foundation
 import Inet
 import Synchronization
+import Workloads
 
 /// A TCP stream between two namespaces that verifies every byte.
 ///

@@ -2,6 +2,7 @@
 
 import Foundation
 import HostNetwork
+import Workloads
 
 /// DPDK's testpmd in I/O forwarding mode over AF_XDP: a baseline for the cost of the sockets alone.
 ///

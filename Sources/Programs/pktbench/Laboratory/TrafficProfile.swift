@@ -2,6 +2,7 @@
 
 import Inet
 import Wire
+import Workloads
 
 /// The traffic of a live scenario: one sender, a few receivers, many flows.
 ///
@@ -14,7 +15,7 @@ struct TrafficProfile: Sendable {
   static let source = MACAddress(bits: 0x02_00_00_00_00_01)
   static let destinations = (0..<16).map { MACAddress(bits: 0x02_00_00_00_01_00 + UInt64($0)) }
   /// The number of flows.
-  static let count = 512
+  static let count: Int = GeneratorRings.frameCount
 
   private static let firstPort = 10_000
   private static let headersLength = 14 + 20 + 8

@@ -5,6 +5,7 @@ import Forwarding
 import Foundation
 import HostNetwork
 import Inet
+import Workloads
 
 /// Two hosts connected by a tunnel, measured with a TCP stream or with fixed-size frames.
 final class TunnelTestbed {

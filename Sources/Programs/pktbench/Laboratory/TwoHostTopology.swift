@@ -4,6 +4,7 @@ import CLaboratory
 import CLinux
 import HostNetwork
 import Inet
+import Workloads
 
 /// Two linked hosts with one container each, all in separate network namespaces.
 ///

@@ -2,6 +2,7 @@
 
 import Foundation
 import HostNetwork
+import Workloads
 
 /// A real Weave Net router on one of the two hosts, with the container on its bridge.
 final class WeaveHost {

@@ -8,6 +8,7 @@ import Inet
 import Routing
 import Sealing
 import Synchronization
+import Workloads
 import XDP
 
 /// An in-process Weft data plane with one worker. Its forwarding tables are filled statically,

@@ -2,6 +2,7 @@
 
 import Dataplane
 import Forwarding
+import Workloads
 
 /// Weft's data plane with one worker, forwarding between a testbed's two ports.
 struct WeftSwitch: SwitchUnderTest {

@@ -3,6 +3,7 @@
 import Forwarding
 import Inet
 import Sealing
+import Workloads
 
 /// The encapsulation and encryption between two Weft hosts.
 struct WeftTransport: Sendable {

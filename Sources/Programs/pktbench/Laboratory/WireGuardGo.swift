@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Foundation
+import Workloads
 
 /// Locates the wireguard-go executables.
 struct WireGuardGo: Equatable, Sendable {

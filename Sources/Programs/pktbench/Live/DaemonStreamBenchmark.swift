@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Foundation
+import Workloads
 
 /// Compares TCP performance through complete daemons with a competitor.
 struct DaemonStreamBenchmark {

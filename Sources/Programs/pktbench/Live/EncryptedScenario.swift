@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Sealing
+import Workloads
 
 /// `pktbench encrypted`: VXLAN in ESP, compared with Weft's other transports and third-party
 /// tunnels.

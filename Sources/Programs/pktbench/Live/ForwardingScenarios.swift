@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Workloads
+
 /// `pktbench encap`: VXLAN encapsulation rate, compared with the kernel's.
 enum EncapScenario: Scenario {
   static let description: ScenarioDescription = {

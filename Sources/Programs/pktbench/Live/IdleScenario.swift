@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import TOML
+import Workloads
 
 /// `pktbench idle`: the CPU usage of an idle worker and an idle daemon.
 enum IdleScenario: Scenario {

@@ -2,6 +2,7 @@
 
 import Dataplane
 import Forwarding
+import Workloads
 
 /// `pktbench latency`: UDP round-trip time between containers on two hosts.
 enum LatencyScenario: Scenario {

@@ -2,6 +2,7 @@
 
 import Dataplane
 import Forwarding
+import Workloads
 
 /// Compares Weft with competitors over veth ports, each on its own testbed. Shared by the `encap`,
 /// `decap`, `bridge` and `loss` scenarios.

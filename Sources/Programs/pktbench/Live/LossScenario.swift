@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Workloads
+
 /// `pktbench loss`: the highest lossless VXLAN encapsulation rate, and latency under load.
 enum LossScenario: Scenario {
   static let description = ScenarioDescription(

@@ -3,6 +3,7 @@
 import Dataplane
 import Forwarding
 import HostNetwork
+import Workloads
 
 /// `pktbench ports`: the memory and throughput cost of many idle ports.
 enum PortsScenario: Scenario {

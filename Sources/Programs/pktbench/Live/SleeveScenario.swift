@@ -2,6 +2,7 @@
 
 import Foundation
 import Sealing
+import Workloads
 
 /// `pktbench sleeve`: sleeve with and without encryption, compared with Weave Net and other
 /// tunnels.

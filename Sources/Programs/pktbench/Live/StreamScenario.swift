@@ -3,6 +3,7 @@
 import Dataplane
 import Forwarding
 import Foundation
+import Workloads
 
 /// `pktbench stream`: TCP throughput through the bare data plane or, with offloads, complete
 /// daemons.

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Workloads
+
 /// Compares two tunnels between two hosts at one frame size.
 struct TunnelComparison {
   let size: Int

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Foundation
+import Workloads
 
 /// Kernel memory usage in bytes, from `/proc/meminfo`.
 struct KernelMemory: Equatable, Sendable {

@@ -3,6 +3,7 @@
 import CLaboratory
 import Foundation
 import Glibc
+import Workloads
 
 /// CPU time since boot, summed over all cores, from `/proc/stat`.
 struct ProcessorTimes: Equatable, Sendable {

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Workloads
+
 extension BenchmarkReport {
   /// A benchmark parameter that can be a chart's x-axis.
   private struct Axis: Sendable {

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Workloads
+
 /// `pktbench pipeline`: one worker between two memory ports.
 enum PipelineScenario: Scenario {
   static let description = ScenarioDescription(

@@ -2,6 +2,7 @@
 
 import Forwarding
 import HostNetwork
+import Workloads
 
 /// `pktbench workers`: the scaling of workers that share forwarding tables.
 enum WorkersScenario: Scenario {

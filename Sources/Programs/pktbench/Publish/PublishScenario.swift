@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Workloads
+
 /// `pktbench publish`: the cost of updating forwarding tables while workers read them.
 enum PublishScenario: Scenario {
   static let description = ScenarioDescription(

@@ -4,6 +4,7 @@ import ArgumentParser
 import Forwarding
 import Foundation
 import Inet
+import Workloads
 
 /// A unicast IPv4 address argument.
 struct ReplayAddress: ExpressibleByArgument {
@@ -12,22 +13,6 @@ struct ReplayAddress: ExpressibleByArgument {
   init?(argument: String) {
     guard let address = IPv4Address(argument), address.isUnicast else { return nil }
     self.address = address
-  }
-}
-
-/// A port's capture files: `IN.pcap`, `IN.pcap,OUT.pcap` or `,OUT.pcap`.
-struct ReplayFiles: ExpressibleByArgument, Equatable {
-  /// The file of frames to receive on the port, if any.
-  let input: String?
-  /// The file for transmitted frames, or nil to only count them.
-  let output: String?
-
-  init?(argument: String) {
-    let names = argument.split(separator: ",", omittingEmptySubsequences: false).map(String.init)
-    guard names.count <= 2 else { return nil }
-    input = names[0].isEmpty ? nil : names[0]
-    output = names.count < 2 || names[1].isEmpty ? nil : names[1]
-    if input == nil && output == nil { return nil }
   }
 }
 
@@ -94,3 +79,5 @@ enum ResolvedFile: Hashable {
     }
   }
 }
+
+extension ReplayFiles: ExpressibleByArgument {}

@@ -2,6 +2,7 @@
 
 import Foundation
 import Reports
+import Workloads
 
 /// All results of a run with the machine description: the root of the JSON result file.
 struct BenchmarkReport: Codable, Equatable, Sendable {

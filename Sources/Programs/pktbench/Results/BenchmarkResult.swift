@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Workloads
+
 /// One measurement of Weft (`ours`) and, optionally, a competitor (`theirs`).
 ///
 /// Fields that do not apply are nil and are omitted from the JSON.
@@ -141,27 +143,5 @@ struct BenchmarkResult: Codable, Equatable, Sendable {
     self.ours = ours
     self.unit = unit
     self.lost = lost
-  }
-}
-
-/// The median and range of a set of values.
-struct SampleStatistics: Equatable, Sendable {
-  let median: Double
-  let min: Double
-  let max: Double
-  let count: Int
-
-  /// Returns nil if there are no values or any is not finite.
-  init?(_ figures: [Double]) {
-    let sorted = figures.sorted()
-    guard let first = sorted.first, let last = sorted.last, figures.allSatisfy(\.isFinite) else {
-      return nil
-    }
-    let middle = sorted.count / 2
-    median =
-      sorted.count % 2 == 1 ? sorted[middle] : (sorted[middle - 1] + sorted[middle]) / 2
-    min = first
-    max = last
-    count = sorted.count
   }
 }

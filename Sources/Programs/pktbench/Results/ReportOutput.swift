@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import FoundationEssentials
+import Workloads
 
 /// Writes a report as a terminal table and as optional JSON and HTML files.
 struct ReportOutput: Equatable {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Sealing
+import Workloads
 
 /// `pktbench seal`: the cost of encryption and decryption in a worker.
 enum CipherScenario: Scenario {

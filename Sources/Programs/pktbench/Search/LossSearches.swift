@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Workloads
+
 /// Repeats `RateSearch` for Weft and an optional competitor, and aggregates the results.
 struct LossSearches {
   /// A switch with its generator.

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Workloads
+
 /// Finds the highest rates with zero and 0.5 % loss (RFC 2544, 26.1), following MLRsearch
 /// (draft-ietf-bmwg-mlrsearch).
 ///

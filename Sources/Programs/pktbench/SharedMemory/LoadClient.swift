@@ -2,6 +2,7 @@
 
 import Foundation
 import HostNetwork
+import Workloads
 
 /// The load generator executable, using either DPDK's drivers or the built-in memif client.
 struct LoadClient: Sendable {

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Workloads
+
 /// A load generator process connected to one switch. See CLaboratory's `load.c` for its commands.
 struct LoadProcess: Sendable {
   /// The sockets at which frames enter a switch and leave it.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Glibc
+import Workloads
 
 /// The load generator's measurements for one time slice of about 0.1 s.
 struct LoadSample: Equatable, Sendable {

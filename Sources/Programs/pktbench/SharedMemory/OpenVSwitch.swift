@@ -2,6 +2,7 @@
 
 import Foundation
 import HostNetwork
+import Workloads
 
 /// The OVS-DPDK competitor with two vhost-user ports: a learning bridge, plus an underlay bridge
 /// for VXLAN. It runs from unpacked packages so that no system service starts.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Foundation
+import Workloads
 
 /// Compares a complete daemon with its competitors over shared-memory ports.
 struct SharedMemoryComparison {

@@ -3,6 +3,7 @@
 import Foundation
 import HostNetwork
 import Reports
+import Workloads
 
 /// A `weftd` process in its own namespace, with shared-memory ports and underlay.
 struct SharedMemoryHost {

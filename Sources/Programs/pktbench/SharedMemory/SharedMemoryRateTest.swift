@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Workloads
+
 /// Measures lossless rates and latency under load over shared-memory ports.
 struct SharedMemoryRateTest {
   let plan: ScenarioPlan

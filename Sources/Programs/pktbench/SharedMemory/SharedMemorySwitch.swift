@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Foundation
+import Workloads
 
 /// A switch with two shared-memory ports and its load generator. Both stop when the run ends.
 protocol SharedMemorySwitch {

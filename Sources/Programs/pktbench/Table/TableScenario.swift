@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Workloads
+
 /// `pktbench table`: the cost of MAC table lookups.
 enum TableScenario: Scenario {
   static let description = ScenarioDescription(

@@ -3,6 +3,7 @@
 import HostNetwork
 import Inet
 import TOML
+import Workloads
 
 /// Checks whether an interface in the calling thread's network namespace is safe to take over.
 struct InterfaceUsage {

@@ -3,6 +3,7 @@
 import CLaboratory
 import Foundation
 import Reports
+import Workloads
 
 /// The frame accounting of one run between two testers.
 struct RunFrameCounts: Codable, Equatable, Sendable {

@@ -3,6 +3,7 @@
 import ArgumentParser
 import CLaboratory
 import Inet
+import Workloads
 
 /// `pktbench send`: generates traffic on a real port and accounts for it with the remote tester.
 struct SendCommand: ParsableCommand {

@@ -4,6 +4,7 @@ import ArgumentParser
 import CLaboratory
 import Foundation
 import Inet
+import Workloads
 
 /// `pktbench sink`: the other end of `send`.
 struct SinkCommand: ParsableCommand {

@@ -2,6 +2,7 @@
 
 import CLaboratory
 import Dataplane
+import Workloads
 
 /// The sequence of frames that a sender repeats.
 enum TesterLoad: Equatable, Sendable {

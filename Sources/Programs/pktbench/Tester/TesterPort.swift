@@ -9,6 +9,7 @@ import HostNetwork
 import Inet
 import Reports
 import TOML
+import Workloads
 
 /// The port and local address options of `send`, `sink` and `reflect`.
 struct TesterPortOptions: ParsableArguments {

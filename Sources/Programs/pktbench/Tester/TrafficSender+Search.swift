@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Workloads
+
 extension TrafficSender {
   /// Finds the highest rates with zero and 0.5 % loss and, with a reflector, the RTT under load.
   ///

@@ -5,6 +5,7 @@ import ControlClient
 import HostNetwork
 import Inet
 import Reports
+import Workloads
 
 /// The sending end of runs between two testers.
 struct TrafficSender {

@@ -2,6 +2,7 @@
 
 import CLaboratory
 import Inet
+import Workloads
 
 /// A wrapper for the C traffic tester on one port; see `claboratory_tester.h`.
 ///

@@ -6,7 +6,7 @@ import Inet
 import Tables
 
 /// Measures lookups in a published MAC table, performed as a worker would.
-struct MACLookupBenchmark: ~Copyable {
+package struct MACLookupBenchmark: ~Copyable {
   let memory: SnapshotMemory
   private var writer: SnapshotWriter
   private let reader: SnapshotReader
@@ -14,7 +14,7 @@ struct MACLookupBenchmark: ~Copyable {
   private let expected: UInt64
 
   /// Publishes the workload's addresses and creates a reader as worker 0.
-  init(_ workload: LookupWorkload) throws {
+  package init(_ workload: LookupWorkload) throws {
     let count = workload.stations.count
     // A full page holds 256 entries. Leave space for two sparse tables.
     let memory = try SnapshotMemory(pageCount: 1024 + count / 16, entryCountMax: count)
@@ -38,7 +38,7 @@ struct MACLookupBenchmark: ~Copyable {
   }
 
   /// Repeats the lookup sequence for `seconds` and returns the median pass.
-  func lookUp(seconds: Double, in run: ScenarioRun) throws -> Sample {
+  package func lookUp(seconds: Double, in run: ScenarioRun) throws -> Sample {
     reader.goOnline()
     defer { reader.goOffline() }
     return try MedianTimer.measure(seconds: seconds, items: wanted.count, in: run) {
@@ -67,7 +67,7 @@ struct MACLookupBenchmark: ~Copyable {
   }
 
   /// The snapshot size in bytes.
-  var length: Int {
+  package var length: Int {
     let pages = memory.pages.length / MappedMemory.pageLength
     // The first page is reserved.
     return (pages - 1 - writer.freePageCount - writer.retiredPageCount) * MappedMemory.pageLength

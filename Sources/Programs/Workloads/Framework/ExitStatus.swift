@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 /// pktbench's exit codes, following sysexits.h where possible.
-enum ExitStatus: Int32, Sendable, CaseIterable {
+package enum ExitStatus: Int32, Sendable, CaseIterable {
   case measured = 0
   /// Something failed, or frames are missing from the frame accounting.
   case failed = 1
@@ -14,7 +14,7 @@ enum ExitStatus: Int32, Sendable, CaseIterable {
   /// The run was interrupted, and cleanup has completed.
   case interrupted = 130
 
-  static let help = """
+  package static let help = """
     EXIT STATUS
       0    everything was measured, and every frame is accounted for
       1    something failed, or the run is void: frames are not accounted for
@@ -28,11 +28,11 @@ enum ExitStatus: Int32, Sendable, CaseIterable {
 }
 
 /// A fatal scenario error with its exit status.
-struct ScenarioError: Error, Equatable, CustomStringConvertible {
-  let status: ExitStatus
-  let description: String
+package struct ScenarioError: Error, Equatable, CustomStringConvertible {
+  package let status: ExitStatus
+  package let description: String
 
-  init(_ status: ExitStatus, _ description: String) {
+  package init(_ status: ExitStatus, _ description: String) {
     self.status = status
     self.description = description
   }

@@ -8,7 +8,7 @@ import Tables
 import XDP
 
 /// Forwarding tables that several `PipelineSwitch` instances can share.
-struct PipelineTables: Sendable {
+package struct PipelineTables: Sendable {
   let snapshots: SnapshotMemory
   let control: PipelineControl
 }
@@ -17,30 +17,36 @@ struct PipelineTables: Sendable {
 ///
 /// It simulates the kernel: `fill()` delivers frames and `drain()` completes transmissions. Neither
 /// is timed.
-final class PipelineSwitch {
-  struct Options: Equatable {
-    var way: PipelinePath
-    var size: Int
-    var entries: Int
+package final class PipelineSwitch {
+  package struct Options: Equatable {
+    package var way: PipelinePath
+    package var size: Int
+    package var entries: Int
+
+    package init(way: PipelinePath, size: Int, entries: Int) {
+      self.way = way
+      self.size = size
+      self.entries = entries
+    }
   }
 
   /// Frames per burst: eight batches, which fill a ring.
   static let burst = 8 * Batch.capacity
   /// Fewer chunks than a default worker has, to speed up setup.
-  static let chunkCount = 4096
+  package static let chunkCount = 4096
 
-  let options: Options
+  package let options: Options
   let ends: WorkerResources
   let snapshots: SnapshotMemory
   let input: MemoryPort
   let output: MemoryPort
-  let control: PipelineControl
+  package let control: PipelineControl
   private var traffic: PipelineTraffic
   private(set) var arrivedCount = 0
   private(set) var leftCount = 0
 
   /// `shared`, if given, must come from a switch with the same options.
-  init(_ options: Options, sharing shared: PipelineTables? = nil) throws {
+  package init(_ options: Options, sharing shared: PipelineTables? = nil) throws {
     self.options = options
     ends = try WorkerResources(frameCount: PipelineSwitch.chunkCount)
     // A full page holds 256 entries. Leave space for two sparse tables.
@@ -73,10 +79,10 @@ final class PipelineSwitch {
     }
   }
 
-  var tables: PipelineTables { PipelineTables(snapshots: snapshots, control: control) }
+  package var tables: PipelineTables { PipelineTables(snapshots: snapshots, control: control) }
 
   /// Puts a burst of frames on the RX ring. Throws if it does not fit, which indicates a bug.
-  func fill() throws {
+  package func fill() throws {
     for _ in 0..<PipelineSwitch.burst {
       traffic.advance()
       guard input.arrive(traffic.bytes.span) else {

@@ -7,29 +7,37 @@ import Tables
 import Wire
 
 /// Encrypts and decrypts packets as a worker does, with one packet per chunk of frame memory.
-struct CipherWorkload: ~Copyable {
-  struct Options: Equatable, Sendable {
-    var form: CipherFormat
+package struct CipherWorkload: ~Copyable {
+  package struct Options: Equatable, Sendable {
+    package var form: CipherFormat
     /// The frame size in bytes.
-    var size: Int
+    package var size: Int
     /// Packets per crypto batch.
-    var batch: Int
+    package var batch: Int
     /// The number of peers, each with its own key, used round-robin.
-    var peers: Int
+    package var peers: Int
 
     /// The outer headers of ESP packets.
     let template = VXLANTemplate(
-      sourceMAC: ForwardingTestbed.wireMAC, destinationMAC: ForwardingTestbed.remoteMAC,
-      source: ForwardingTestbed.hostAddress,
-      destination: ForwardingTestbed.remoteAddress, destinationPort: Tunnel.port,
+      sourceMAC: MACAddress(bits: 0x02_00_00_00_02_01),
+      destinationMAC: MACAddress(bits: 0x02_00_00_00_02_02),
+      source: IPv4Address(bits: 0xC000_0201),
+      destination: IPv4Address(bits: 0xC000_0202), destinationPort: PipelineTopology.vxlanPort,
       network: VirtualNetwork(bits: 0x123_ABC))
 
     /// The offset of the encrypted payload in a chunk.
     var textStart: Int { CipherWorkload.frameStart - form.headerLength }
+
+    package init(form: CipherFormat, size: Int, batch: Int, peers: Int) {
+      self.form = form
+      self.size = size
+      self.batch = batch
+      self.peers = peers
+    }
   }
 
   static let packetCount = 1024
-  static let chunkLength = MappedMemory.pageLength
+  package static let chunkLength = MappedMemory.pageLength
   /// Where a frame begins in its chunk.
   static let frameStart = 256
 
@@ -40,7 +48,7 @@ struct CipherWorkload: ~Copyable {
   private var batch: CryptoBatch
 
   /// Fills each chunk with a frame and creates each peer's keys.
-  init(_ options: Options) throws {
+  package init(_ options: Options) throws {
     let memory = try MappedMemory(length: CipherWorkload.length, name: "pktbench-frames")
     keyAssignment = try PacketKeyAssignment(options)
     frames = FrameMemory(memory: memory)
@@ -63,12 +71,12 @@ struct CipherWorkload: ~Copyable {
   }
 
   /// Encrypts packets and returns the number that succeeded.
-  mutating func seal(_ packets: Range<Int>) -> Int {
+  package mutating func seal(_ packets: Range<Int>) -> Int {
     keyAssignment.seal(packets, with: &batch, in: &frames)
   }
 
   /// Decrypts packets and parses their headers. Returns the number that are valid.
-  mutating func open(_ packets: Range<Int>) -> Int {
+  package mutating func open(_ packets: Range<Int>) -> Int {
     keyAssignment.open(packets, with: &batch, in: &frames)
   }
 

@@ -2,39 +2,7 @@
 
 import Dispatch
 import Glibc
-import Synchronization
-
-/// A thread-safe cancellation flag for a run.
-final class Interruption: Sendable {
-  /// The error thrown by an interrupted scenario.
-  static let error = ScenarioError(.interrupted, "interrupted; nothing was recorded")
-
-  private let requested = Mutex(false)
-  private let semaphore = DispatchSemaphore(value: 0)
-
-  init() {}
-
-  var isRequested: Bool { requested.withLock { $0 } }
-
-  /// Requests cancellation. Returns true if it was already requested.
-  @discardableResult
-  func request() -> Bool {
-    let before = requested.withLock { requested in
-      defer { requested = true }
-      return requested
-    }
-    semaphore.signal()
-    return before
-  }
-
-  /// Sleeps for `seconds`, or returns true as soon as cancellation is requested.
-  func wait(seconds: Double) -> Bool {
-    guard semaphore.wait(timeout: .now() + seconds) == .success else { return false }
-    // Keep the semaphore signalled for later waiters.
-    semaphore.signal()
-    return true
-  }
-}
+import Workloads
 
 /// Converts SIGINT, SIGTERM and SIGHUP into cancellation for its lifetime.
 ///

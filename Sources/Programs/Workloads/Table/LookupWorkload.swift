@@ -4,7 +4,7 @@ import CLaboratory
 import Inet
 
 /// The MAC table contents and lookup sequence shared by Weft and the C baseline.
-struct LookupWorkload: Sendable {
+package struct LookupWorkload: Sendable {
   /// Distinct, nonzero MAC addresses.
   let stations: [MACAddress]
   /// The lookup sequence, as indices into `stations`.
@@ -14,7 +14,7 @@ struct LookupWorkload: Sendable {
   static let wantedCount = Int(CPROBE_WANTED)
 
   /// Generates random addresses and a uniformly random lookup sequence.
-  init(entries: Int, seed: UInt64) {
+  package init(entries: Int, seed: UInt64) {
     var random = SeededRandom(seed: seed)
     var known: Set<UInt64> = []
     var stations: [MACAddress] = []
@@ -29,16 +29,16 @@ struct LookupWorkload: Sendable {
 }
 
 /// The `c-probe` baseline: a minimal hash table in C.
-final class CTableBaseline {
-  static let name = "c-probe"
+package final class CTableBaseline {
+  package static let name = "c-probe"
   /// Frames in one pass of `writeHeaders()`.
-  static let frameCount = Int(CPROBE_FRAMES)
+  package static let frameCount = Int(CPROBE_FRAMES)
 
   private let handle: UInt64
   private let expected: UInt64
   private let expectedOfFrames: UInt64
 
-  init(_ workload: LookupWorkload) throws {
+  package init(_ workload: LookupWorkload) throws {
     handle = cprobe_make(UInt64(workload.stations.count))
     guard handle != 0 else {
       throw ScenarioError(.unavailable, "there is no memory for \(workload.stations.count) entries")
@@ -60,14 +60,14 @@ final class CTableBaseline {
   }
 
   /// Repeats the lookup sequence for `seconds` and returns the median pass.
-  func lookUp(seconds: Double, in run: ScenarioRun) throws -> Sample {
+  package func lookUp(seconds: Double, in run: ScenarioRun) throws -> Sample {
     try MedianTimer.measure(seconds: seconds, items: LookupWorkload.wantedCount, in: run) {
       guard cprobe_look_up(handle) == expected else { throw CTableBaseline.isWrong }
     }
   }
 
   /// Repeats lookup and encapsulation of all frames for `seconds` and returns the median pass.
-  func writeHeaders(seconds: Double, in run: ScenarioRun) throws -> Sample {
+  package func writeHeaders(seconds: Double, in run: ScenarioRun) throws -> Sample {
     try MedianTimer.measure(seconds: seconds, items: CTableBaseline.frameCount, in: run) {
       guard cprobe_write_headers(handle) == expectedOfFrames else { throw CTableBaseline.isWrong }
     }

@@ -6,14 +6,14 @@ import Tables
 import Telemetry
 
 /// Measures a worker from the RX ring to the TX ring.
-struct FullPipelineBenchmark: ~Copyable {
-  let pipeline: PipelineSwitch
+package struct FullPipelineBenchmark: ~Copyable {
+  package let pipeline: PipelineSwitch
   private var worker: Worker
   /// How long each burst of the round took, in nanoseconds.
   private var bursts: [UInt64]
 
   /// Creates a switch with one worker. `index` is the worker's snapshot reader slot.
-  init(
+  package init(
     _ options: PipelineSwitch.Options, sharing tables: PipelineTables? = nil, index: Int = 0
   ) throws {
     let pipeline = try PipelineSwitch(options, sharing: tables)
@@ -32,7 +32,7 @@ struct FullPipelineBenchmark: ~Copyable {
 
   /// Runs bursts for `seconds` of worker time. Returns the median burst's nanoseconds per frame.
   /// Filling and draining the rings is not timed.
-  mutating func round(seconds: Double, in run: ScenarioRun) throws -> Double {
+  package mutating func round(seconds: Double, in run: ScenarioRun) throws -> Double {
     let wanted = UInt64(seconds * 1e9)
     var spent: UInt64 = 0
     bursts.removeAll(keepingCapacity: true)
@@ -61,7 +61,7 @@ struct FullPipelineBenchmark: ~Copyable {
   }
 
   /// Returns the last round's totals, excluding preempted bursts (over eight times the median).
-  func steadySample() -> Sample {
+  package func steadySample() -> Sample {
     let sorted = bursts.sorted()
     let limit = 8 * (sorted.isEmpty ? 0 : sorted[sorted.count / 2])
     let steady = sorted.prefix { $0 <= limit }
@@ -71,7 +71,7 @@ struct FullPipelineBenchmark: ~Copyable {
 
   /// Returns the number of frames and chunks unaccounted for. Throws if frames were dropped or
   /// flooded.
-  mutating func lost() throws -> Int {
+  package mutating func lost() throws -> Int {
     // Reclaim the last TX completions.
     _ = worker.runIteration()
     guard let values = pipeline.ends.counters.values() else {

@@ -6,12 +6,12 @@ import Foundation
 import Synchronization
 
 /// A pinned worker with private ports and frame memory, which can share tables with other workers.
-final class BenchmarkWorker: Sendable {
+package final class BenchmarkWorker: Sendable {
   private let core: Int
   private let way: Mutex<FullPipelineBenchmark>
 
   /// Creates new forwarding tables unless `tables` is given.
-  init(
+  package init(
     _ options: PipelineSwitch.Options, sharing tables: PipelineTables? = nil, index: Int,
     core: Int
   ) throws {
@@ -19,13 +19,13 @@ final class BenchmarkWorker: Sendable {
     way = Mutex(try FullPipelineBenchmark(options, sharing: tables, index: index))
   }
 
-  var tables: PipelineTables { way.withLock { $0.pipeline.tables } }
+  package var tables: PipelineTables { way.withLock { $0.pipeline.tables } }
 
   /// Returns the number of frames unaccounted for.
-  func lost() throws -> Int { try way.withLock { way throws in try way.lost() } }
+  package func lost() throws -> Int { try way.withLock { way throws in try way.lost() } }
 
   /// Runs the workers concurrently for `seconds` and combines their results.
-  static func measure(
+  package static func measure(
     _ lanes: [BenchmarkWorker], seconds: Double, in run: ScenarioRun
   ) throws -> WorkerSamples {
     let gate = StartBarrier(count: lanes.count)
@@ -81,14 +81,14 @@ final class BenchmarkWorker: Sendable {
 
 /// The combined results of concurrent workers. A sample's duration is the mean time in the worker
 /// loop, so its rate is the sum of the workers' rates.
-struct WorkerSamples: Equatable, Sendable {
+package struct WorkerSamples: Equatable, Sendable {
   /// The result over all bursts.
-  let whole: Sample
+  package let whole: Sample
   /// The result based on each worker's median burst time.
-  let middle: Sample
+  package let middle: Sample
 
   /// `lanes` holds each worker's burst times in nanoseconds. None may be empty.
-  init(_ lanes: [[UInt64]]) {
+  package init(_ lanes: [[UInt64]]) {
     let frames = lanes.reduce(0) { $0 + $1.count } * PipelineSwitch.burst
     let spent = lanes.reduce(0) { $0 + Double($1.reduce(0, +)) }
     whole = Sample(frames: frames, seconds: spent / Double(lanes.count) / 1e9)

@@ -5,7 +5,7 @@ import Inet
 import Wire
 
 /// A forwarding path through the switch.
-enum PipelinePath: String, CaseIterable, Sendable {
+package enum PipelinePath: String, CaseIterable, Sendable {
   /// From a container to remote endpoints.
   case encapsulate
   /// From remote endpoints to a container.

@@ -5,15 +5,15 @@ import Forwarding
 import Tables
 
 /// A stage that is measured by itself.
-enum PipelineStage: String, CaseIterable, Sendable {
+package enum PipelineStage: String, CaseIterable, Sendable {
   case receive, open, parse, learn, lookup, encapsulate, send
 
   /// The path used to measure this stage.
-  var way: PipelinePath { self == .open ? .decapsulate : .encapsulate }
+  package var way: PipelinePath { self == .open ? .decapsulate : .encapsulate }
 }
 
 /// Times each pipeline stage separately, running it over eight batches before the next stage.
-struct StageBenchmark: ~Copyable {
+package struct StageBenchmark: ~Copyable {
   private let pipeline: PipelineSwitch
   private let ports: PortTable
   private let learnRing: RingMemory<MACLearnEvent>
@@ -27,7 +27,7 @@ struct StageBenchmark: ~Copyable {
   private var bursts: [[UInt64]]
 
   /// Sets up a switch without a `Worker`, since the stages are called directly.
-  init(_ options: PipelineSwitch.Options) throws {
+  package init(_ options: PipelineSwitch.Options) throws {
     let pipeline = try PipelineSwitch(options)
     let learnRing = try RingMemory<MACLearnEvent>(capacity: 64, name: "pktbench-hints")
     self.pipeline = pipeline
@@ -47,7 +47,7 @@ struct StageBenchmark: ~Copyable {
 
   /// Runs for `seconds`. Returns each stage's median nanoseconds per frame, in
   /// `PipelineStage.allCases` order.
-  mutating func round(seconds: Double, in run: ScenarioRun) throws -> [Double] {
+  package mutating func round(seconds: Double, in run: ScenarioRun) throws -> [Double] {
     let wanted = UInt64(seconds * 1e9)
     for stage in bursts.indices { bursts[stage].removeAll(keepingCapacity: true) }
     var spent: UInt64 = 0
@@ -66,7 +66,7 @@ struct StageBenchmark: ~Copyable {
   }
 
   /// The difference between frames received and sent.
-  var lost: Int { abs(pipeline.arrivedCount - pipeline.leftCount) }
+  package var lost: Int { abs(pipeline.arrivedCount - pipeline.leftCount) }
 
   private mutating func receive() {
     let started = Stopwatch.now
@@ -126,7 +126,7 @@ struct StageBenchmark: ~Copyable {
 }
 
 extension PipelineStage {
-  var index: Int {
+  package var index: Int {
     PipelineStage.allCases.firstIndex(of: self) ?? 0
   }
 }

@@ -6,7 +6,7 @@ import Routing
 import Synchronization
 
 /// Thread-safe access to a pipeline benchmark's forwarding model, in place of the control plane.
-final class PipelineControl: Sendable {
+package final class PipelineControl: Sendable {
   private let model: Mutex<ForwardingModel>
 
   init(_ model: consuming sending ForwardingModel) { self.model = Mutex(model) }

@@ -5,7 +5,7 @@ import Foundation
 import Synchronization
 
 /// A pinned thread that moves one MAC address and publishes a snapshot on each request.
-final class SnapshotPublisher: Sendable {
+package final class SnapshotPublisher: Sendable {
   private struct Totals {
     var published = 0
     var refused = 0
@@ -18,7 +18,7 @@ final class SnapshotPublisher: Sendable {
   private let books = Mutex(Totals())
 
   /// Starts the thread and waits until it runs on `core`.
-  init(_ control: PipelineControl, entries: Int, core: Int) {
+  package init(_ control: PipelineControl, entries: Int, core: Int) {
     let hasBegun = DispatchSemaphore(value: 0)
     Thread { [self] in
       _ = clinux_pin_thread(UInt32(core))
@@ -40,7 +40,7 @@ final class SnapshotPublisher: Sendable {
   }
 
   /// Triggers an update asynchronously. With `quietly`, the thread wakes but does nothing.
-  func request(quietly: Bool = false) {
+  package func request(quietly: Bool = false) {
     isQuiet.store(quietly, ordering: .relaxed)
     requested.signal()
   }
@@ -48,14 +48,14 @@ final class SnapshotPublisher: Sendable {
   var publishedCount: Int { books.withLock(\.published) }
 
   /// Stops the thread and waits for it to exit.
-  func end() {
+  package func end() {
     isStopping.store(true, ordering: .relaxed)
     requested.signal()
     hasEnded.wait()
   }
 
   /// A summary for the progress output.
-  var report: String {
+  package var report: String {
     books.withLock { "\($0.published) publications, \($0.refused) put off for lack of pages" }
   }
 }

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Dataplane
-import Forwarding
-import Inet
+package import Forwarding
+package import Inet
 import Routing
 import Tables
 import Telemetry
@@ -10,22 +10,37 @@ import Wire
 import XDP
 
 /// A single worker with pcap-backed ports and MAC learning.
-final class ReplaySwitch {
+package final class ReplaySwitch {
   /// A remote VXLAN endpoint.
-  struct Endpoint {
-    let address: IPv4Address
-    let network: VirtualNetwork
+  package struct Endpoint {
+    package let address: IPv4Address
+    package let network: VirtualNetwork
+
+    package init(address: IPv4Address, network: VirtualNetwork) {
+      self.address = address
+      self.network = network
+    }
   }
 
-  struct Options {
-    var underlay: ReplayFiles?
+  package struct Options {
+    package var underlay: ReplayFiles?
     var stations: [ReplayFiles]
-    var endpoints: [Endpoint] = []
-    var address = IPv4Address(bits: 0xC000_0201)
+    var endpoints: [Endpoint]
+    package var address = IPv4Address(bits: 0xC000_0201)
     var faults: FaultSettings?
+
+    package init(
+      underlay: ReplayFiles? = nil, stations: [ReplayFiles], endpoints: [Endpoint] = [],
+      faults: FaultSettings? = nil
+    ) {
+      self.underlay = underlay
+      self.stations = stations
+      self.endpoints = endpoints
+      self.faults = faults
+    }
   }
 
-  static let stationPortCountMax = 256
+  package static let stationPortCountMax = 256
   static let underlayPort = PortIndex(UInt16(stationPortCountMax))
   /// The local underlay MAC address.
   static let ownMAC = MACAddress(bits: 0x02_00_00_00_00_01)
@@ -39,7 +54,7 @@ final class ReplaySwitch {
   private var hints: ConsumerRing<MACLearnEvent>
   private let snapshots: SnapshotMemory
 
-  init(_ options: Options) throws {
+  package init(_ options: Options) throws {
     let frameCount = 4096 + options.stations.count * 64
     snapshots = try SnapshotMemory(pageCount: 65_536, entryCountMax: 131_072)
     var limits = ForwardingModel.Options()
@@ -110,7 +125,7 @@ final class ReplaySwitch {
   }
 
   /// Replays all input files and flushes the output.
-  func run() throws -> ReplayResult {
+  package func run() throws -> ReplayResult {
     var last: UInt64 = 0
     while let port = nextPort, let record = port.upcoming {
       last = record.nanoseconds
@@ -170,5 +185,21 @@ enum ReplayError: Error, CustomStringConvertible {
       "--vtep \(endpoint.address):\(endpoint.network) is there twice, or there are too many"
     case .stuck: "the worker takes no more frames; this is a bug in pktbench"
     }
+  }
+}
+
+/// A port's capture files: `IN.pcap`, `IN.pcap,OUT.pcap` or `,OUT.pcap`.
+package struct ReplayFiles: Equatable {
+  /// The file of frames to receive on the port, if any.
+  package let input: String?
+  /// The file for transmitted frames, or nil to only count them.
+  package let output: String?
+
+  package init?(argument: String) {
+    let names = argument.split(separator: ",", omittingEmptySubsequences: false).map(String.init)
+    guard names.count <= 2 else { return nil }
+    input = names[0].isEmpty ? nil : names[0]
+    output = names.count < 2 || names[1].isEmpty ? nil : names[1]
+    if input == nil && output == nil { return nil }
   }
 }

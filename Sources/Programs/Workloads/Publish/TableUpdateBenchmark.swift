@@ -9,32 +9,32 @@ import Synchronization
 import Tables
 
 /// Measures the time to move a MAC address and publish a snapshot.
-struct TableUpdateBenchmark: ~Copyable {
+package struct TableUpdateBenchmark: ~Copyable {
   private let workload: LookupWorkload
   private var table: MACLookupBenchmark
   private var random = SeededRandom(seed: 2)
   private var round = 0
 
   /// The number of updates timed together.
-  static let count = 64
+  package static let count = 64
 
-  init(entries: Int) throws {
+  package init(entries: Int) throws {
     workload = LookupWorkload(entries: entries, seed: 1)
     table = try MACLookupBenchmark(workload)
   }
 
   /// The snapshot size in bytes.
-  var length: Int { table.length }
+  package var length: Int { table.length }
 
   /// Starts a concurrent snapshot reader on `core`, as worker 1.
-  func startReader(core: Int) -> BusySnapshotReader {
+  package func startReader(core: Int) -> BusySnapshotReader {
     BusySnapshotReader(
       memory: table.memory, keys: workload.stations.prefix(4096).map(SnapshotKey.station),
       core: core)
   }
 
   /// Publishes single-entry updates for `seconds`.
-  mutating func publish(seconds: Double, in run: ScenarioRun) throws -> Sample {
+  package mutating func publish(seconds: Double, in run: ScenarioRun) throws -> Sample {
     try MedianTimer.measure(seconds: seconds, items: TableUpdateBenchmark.count, in: run) {
       for _ in 0..<TableUpdateBenchmark.count {
         let number = random.number(below: workload.stations.count)
@@ -46,7 +46,7 @@ struct TableUpdateBenchmark: ~Copyable {
 }
 
 /// A thread that reads snapshots continuously, like a busy worker.
-final class BusySnapshotReader: Sendable {
+package final class BusySnapshotReader: Sendable {
   private let isStopping = Atomic<Bool>(false)
   private let hasEnded = DispatchSemaphore(value: 0)
 
@@ -72,17 +72,17 @@ final class BusySnapshotReader: Sendable {
   }
 
   /// Stops the thread and waits for it to exit.
-  func end() {
+  package func end() {
     isStopping.store(true, ordering: .relaxed)
     hasEnded.wait()
   }
 }
 
 /// The `copy` baseline: a memcpy the size of the whole snapshot.
-final class MemcpyBaseline {
+package final class MemcpyBaseline {
   private let handle: UInt64
 
-  init(length: Int) throws {
+  package init(length: Int) throws {
     handle = cprobe_make_copier(UInt64(length))
     guard handle != 0 else {
       throw ScenarioError(.unavailable, "there is no memory for two copies of \(length) bytes")
@@ -94,7 +94,7 @@ final class MemcpyBaseline {
   }
 
   /// Copies repeatedly for `seconds` and returns the median time.
-  func copy(seconds: Double, in run: ScenarioRun) throws -> Sample {
+  package func copy(seconds: Double, in run: ScenarioRun) throws -> Sample {
     try MedianTimer.measure(seconds: seconds, items: 1, in: run) { cprobe_copy(handle) }
   }
 }

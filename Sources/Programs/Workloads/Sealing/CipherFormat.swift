@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CLaboratory
-import Sealing
+package import Sealing
 import Wire
 
 /// The ciphers and packet formats of the `seal` scenario. All but `esp` are sleeve datagrams.
-enum CipherFormat: String, CaseIterable, Sendable {
+package enum CipherFormat: String, CaseIterable, Sendable {
   case secretbox
   case aes256gcm
   case chacha20poly1305
   /// VXLAN in ESP.
   case esp
 
-  var suite: CipherSuite {
+  package var suite: CipherSuite {
     switch self {
     case .secretbox: .secretbox
     case .aes256gcm, .esp: .aes256gcm
@@ -35,7 +35,7 @@ enum CipherFormat: String, CaseIterable, Sendable {
   }
 
   /// The encrypted bytes before the frame: a sleeve record header, or UDP and VXLAN headers.
-  var headerLength: Int { self == .esp ? 8 + 8 : 14 }
+  package var headerLength: Int { self == .esp ? 8 + 8 : 14 }
 
   /// The encrypted bytes after the frame: ESP's padding, pad length and next header.
   func trailerLength(frame size: Int) -> Int {
@@ -52,7 +52,7 @@ enum CipherFormat: String, CaseIterable, Sendable {
   }
 
   /// Returns the encryption and decryption keys for one of up to 64 peers, or nil if out of memory.
-  func keys(peer: Int) -> (sealing: FrameKey, opening: FrameKey)? {
+  package func keys(peer: Int) -> (sealing: FrameKey, opening: FrameKey)? {
     // Benchmark keys need not be secret.
     guard let base = SessionKey(bytes: (0..<32).map { UInt8($0 + peer) }) else { return nil }
     let key = { (isEncrypting: Bool) in
