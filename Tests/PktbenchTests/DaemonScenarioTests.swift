@@ -22,7 +22,7 @@ extension LiveScenarioTests {
 
   @Test func aCrowdOutlastsTwoRestartsAndLeavesNothingElse() throws {
     #expect(
-      try names(ManyContainersScenario.self, entries: 2, against: [])
+      try names(RestartGapScenario.self, entries: 2, against: [])
         == ["crowd.stop, 2 containers", "crowd.kill, 2 containers"])
   }
 }

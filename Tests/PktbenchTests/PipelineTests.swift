@@ -50,7 +50,7 @@ struct PipelineTests {
 
   @Test("frames that nobody sent, and a worker that stands still, are noticed")
   func missingFramesAreNoticed() throws {
-    let options = PipelineSwitch.Options(way: .local, size: 64, entries: 16)
+    let options = WorkerFixture.Options(way: .local, size: 64, entries: 16)
     var way = try FullPipelineBenchmark(options)
     _ = try way.round(seconds: 0, in: ScenarioRun())
     #expect(try way.lost() == 0)
@@ -69,7 +69,7 @@ struct PipelineTests {
   @Test("a switch takes the largest frame and the largest table that options allow")
   func theLargestOptionsWork() throws {
     let description = PipelineScenario.description
-    let options = PipelineSwitch.Options(
+    let options = WorkerFixture.Options(
       way: .encapsulate, size: try #require(description.sizes).range.upperBound,
       entries: try #require(description.entries).range.upperBound)
     var way = try FullPipelineBenchmark(options)

@@ -71,7 +71,7 @@ struct PublishTests {
 
   @Test("a publisher publishes as often as it is asked, and ends")
   func aPublisherPublishes() throws {
-    let pipeline = try PipelineSwitch(.init(way: .encapsulate, size: 64, entries: 100))
+    let pipeline = try WorkerFixture(.init(way: .encapsulate, size: 64, entries: 100))
     let core = try #require(try SystemInfo().cores.first)
     let publisher = SnapshotPublisher(pipeline.control, entries: 100, core: core)
     let before = pipeline.control.generation

@@ -48,7 +48,7 @@ import Testing
   }
 
   @Test func theRateOfSeveralWorkersIsTheSumOfTheirs() {
-    let burst = UInt64(PipelineSwitch.burst)
+    let burst = UInt64(WorkerFixture.burst)
     let one = WorkerSamples([[10 * burst, 10 * burst, 40 * burst]])
     #expect(abs(one.whole.rate / 5e7 - 1) < 1e-9)
     #expect(abs(one.middle.rate / 1e8 - 1) < 1e-9)
@@ -57,7 +57,7 @@ import Testing
   }
 
   @Test func aWorkerThatCannotHaveItsCoreIsNotWaitedFor() throws {
-    let options = PipelineSwitch.Options(way: .encapsulate, size: 64, entries: 16)
+    let options = WorkerFixture.Options(way: .encapsulate, size: 64, entries: 16)
     let first = try BenchmarkWorker(options, index: 0, core: try #require(SystemInfo().cores.first))
     let second = try BenchmarkWorker(options, sharing: first.tables, index: 1, core: 1_000_000)
     #expect(throws: ScenarioError.self) {

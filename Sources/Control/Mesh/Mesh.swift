@@ -12,5 +12,5 @@
 // - Digests/: anti-entropy between Weft peers (`GossipDigest`, `PeerDelta`).
 // - Topology/: `Topology` and `Routes`.
 // - Overlay/: `OverlaySelector`, `FastdpLink`, `SleeveLink`, `HeartbeatMonitor`, `PathMTUSearch`.
-// - Keys/: frame keys (`EncryptionParameters`, `KeyExchange`, `KeyOffer`).
+// - Keys/: frame keys (`EncryptionParameters`, `FrameKeyRotation`, `KeyOffer`).
 // - Passwords/: password rotation (`PasswordRing`, `Reauthentication`).

@@ -46,7 +46,7 @@ public struct ForwardingModel: ~Copyable {
 
   public internal(set) var counts = Counts()
   /// Filters, frontends and their connections.
-  public let tracker: ConnectionTracker
+  public let tracker: FilterController
   /// The MAC table quotas; nil means first come, first served.
   public var shares: MACTableQuotas?
   /// The locations that hit a MAC limit, until a sweep finds capacity again.
@@ -92,7 +92,7 @@ public struct ForwardingModel: ~Copyable {
     _ writer: consuming SnapshotWriter, memory: SnapshotMemory, seed: UInt64, options: Options
   ) {
     self.writer = writer
-    tracker = ConnectionTracker(seed: seed)
+    tracker = FilterController(seed: seed)
     macTable = MACTable(capacity: min(options.stationCountMax, memory.entryCountMax))
     self.memory = memory
     self.options = options

@@ -9,5 +9,5 @@
 //
 // `MACTableQuotas` limits MAC learning. `IsolationRules` become `PortIsolation` records.
 // `FilterTableBuilder` compiles `PortFilter`s (`RuleList`, `RuleGroup`) into `Classifier`s, and
-// `Frontend`s through `FrontendTableBuilder`. `ConnectionTracker` owns the result and the conntrack
+// `Frontend`s through `FrontendTableBuilder`. `FilterController` owns the result and the conntrack
 // table.

@@ -11,8 +11,8 @@
 // Drivers/ has a directory for each port type, with a `WorkerQueue` for I/O and a `PortDevice` for
 // setup and teardown. `QueueDriver` lists the drivers. Offload/ implements GSO and GRO.
 //
-// A stage owns its state and has no access to the worker; shared state is in `FrameIO`. Output/ is
-// the last stage: flooding, MTU handling, sleeve packing and encryption.
+// A stage owns its state and has no access to the worker; shared state is in `StageResources`.
+// Output/ is the last stage: flooding, MTU handling, sleeve packing and encryption.
 //
 // Faults/ injects faults. Handoff/ passes frames between workers. `ActiveObserver` feeds Tracing/
 // (packet traces) and Monitoring/ (flows and captures). `Engine` owns the workers and ports and is

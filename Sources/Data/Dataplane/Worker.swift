@@ -12,7 +12,7 @@ internal import Telemetry
 /// every frame until it is sent or dropped.
 public struct Worker: ~Copyable {
   var batch = Batch()
-  var io: FrameIO
+  var io: StageResources
   let reader: SnapshotReader
 
   // The stages that have state. `Worker+Pipeline.swift` calls them; none of them sees the worker.
@@ -53,7 +53,7 @@ public struct Worker: ~Copyable {
     keys: FrameKeys,
     handoff: consuming HandoffRings
   ) {
-    io = FrameIO(
+    io = StageResources(
       memory: FrameMemory(memory: ends.frames), ports: ends.ports, counters: ends.counters,
       handoff: handoff, watcher: TrafficMonitor(desk: ends.watch))
     reader = SnapshotReader(memory: snapshot, worker: index)

@@ -75,9 +75,9 @@ import Testing
     #expect(also.suite == .aes256gcm)
     let base = try #require(testKey)
     for terms in [fooled, also] {
-      var outbound = KeyExchange(
+      var outbound = FrameKeyRotation(
         honest.suite, layout: .sleeve, terms: honest, base: base, own: dialler, remote: dialled)
-      var inbound = KeyExchange(
+      var inbound = FrameKeyRotation(
         terms.suite, layout: .sleeve, terms: terms, base: base, own: dialled, remote: dialler)
       guard case .offer(let offer) = inbound.begin(now: moment(.zero)).first else {
         Issue.record("no offer")

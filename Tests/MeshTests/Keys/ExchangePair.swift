@@ -24,9 +24,9 @@ extension FrameKey {
 
 /// Both ends of an overlay's key exchange, with manual message delivery.
 struct ExchangePair {
-  var ends: [KeyExchange]
+  var ends: [FrameKeyRotation]
   /// Undelivered messages, indexed by receiving end.
-  var waiting: [[KeyExchange.Message]] = [[], []]
+  var waiting: [[FrameKeyRotation.Message]] = [[], []]
   var refusedCount = 0
   /// The number of keys abandoned for lack of confirmation.
   var unconfirmedCount = 0
@@ -38,14 +38,14 @@ struct ExchangePair {
     ends = try [0, 1].map { end in
       var terms = try sealingTerms(UInt8(end + 1), isOutbound: end == 0, suites: [suite])
       terms.rekeyInterval = rekeyInterval
-      return KeyExchange(
+      return FrameKeyRotation(
         suite, layout: layout, terms: terms, base: bases[end], own: end == 0 ? dialler : dialled,
         remote: end == 0 ? dialled : dialler)
     }
   }
 
   /// Runs `work` on one end and queues the resulting messages.
-  mutating func at(_ end: Int, _ work: (inout KeyExchange) -> [KeyExchange.Message]) {
+  mutating func at(_ end: Int, _ work: (inout FrameKeyRotation) -> [FrameKeyRotation.Message]) {
     let messages = work(&ends[end])
     unconfirmedCount += messages.count { $0 == .unconfirmed }
     waiting[1 - end] += messages.filter { $0 != .unconfirmed }
@@ -54,7 +54,7 @@ struct ExchangePair {
   /// Delivers the first message for an end.
   mutating func deliver(to end: Int, now: MeshInstant) {
     guard !waiting[end].isEmpty else { return }
-    let answer: [KeyExchange.Message]? =
+    let answer: [FrameKeyRotation.Message]? =
       switch waiting[end].removeFirst() {
       case .offer(let bytes): ends[end].receiveOffer(bytes[...], now: now)
       case .confirmation(let bytes): ends[end].receiveConfirmation(bytes[...], now: now)

@@ -8,8 +8,8 @@ import Testing
 
 /// Malformed and replayed key offers and confirmations.
 @Suite struct HostileOfferTests {
-  private func exchange(_ layout: FrameKey.Layout) throws -> KeyExchange {
-    KeyExchange(
+  private func exchange(_ layout: FrameKey.Layout) throws -> FrameKeyRotation {
+    FrameKeyRotation(
       .aes256gcm, layout: layout, terms: try sealingTerms(), base: try #require(testKey),
       own: dialler, remote: dialled)
   }

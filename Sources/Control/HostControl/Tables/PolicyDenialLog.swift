@@ -23,7 +23,7 @@ struct PolicyDenialLog {
     1: "icmp", 6: "tcp", 17: "udp", 58: "icmpv6", 132: "sctp",
   ]
 
-  mutating func collect(from tracker: ConnectionTracker, at now: MeshInstant, _ logger: Logger) {
+  mutating func collect(from tracker: FilterController, at now: MeshInstant, _ logger: Logger) {
     guard tracker.isActive else { return }
     let names = Set(tracker.ruleNames.values)
     totals = totals.filter { names.contains($0.key) }

@@ -18,7 +18,7 @@ struct FastdpLink: Sendable {
   private var underlayMTU: Int
   private var overlayMTU: Int
   private var announcedLength: Int?
-  private var exchange: KeyExchange?
+  private var exchange: FrameKeyRotation?
   private var isConfirmed = false
   private var lengths = HeartbeatLengths()
   private var changes = TokenBucket(countMax: 1, pause: .seconds(1))
@@ -52,7 +52,7 @@ struct FastdpLink: Sendable {
         "fastdp has no port"
       } else { nil }
     guard refusal == nil, let key = options.key, let terms = options.terms else { return }
-    exchange = KeyExchange(
+    exchange = FrameKeyRotation(
       .aes256gcm, layout: .esp, terms: terms, base: key, own: options.own, remote: options.remote)
   }
 
@@ -210,7 +210,7 @@ struct FastdpLink: Sendable {
     return send(answer) + heartbeat(now: now)
   }
 
-  private func send(_ messages: [KeyExchange.Message]?) -> [OverlayEffect] {
+  private func send(_ messages: [FrameKeyRotation.Message]?) -> [OverlayEffect] {
     (messages ?? []).effects(.fastdp, index: index)
   }
 }

@@ -14,7 +14,7 @@ struct SleeveLink: Sendable {
   private let options: OverlaySelector.Options
   private var search: PathMTUSearch
   private var fragmentation = FragmentationTest()
-  private var exchange: KeyExchange?
+  private var exchange: FrameKeyRotation?
   /// The secretbox keys, which use the session key without a key exchange.
   private var sharedSecurity: LinkKeySet?
   private var isConfirmed = false
@@ -49,7 +49,7 @@ struct SleeveLink: Sendable {
     remote = options.isOutbound ? options.remoteAddress : nil
     if let key = options.key {
       if let terms = options.terms, terms.suite != .secretbox {
-        exchange = KeyExchange(
+        exchange = FrameKeyRotation(
           terms.suite, layout: .sleeve, terms: terms, base: key, own: options.own,
           remote: options.remote)
       } else {
@@ -189,7 +189,7 @@ struct SleeveLink: Sendable {
     return send(answer) + heartbeat(now: now)
   }
 
-  private func send(_ messages: [KeyExchange.Message]?) -> [OverlayEffect] {
+  private func send(_ messages: [FrameKeyRotation.Message]?) -> [OverlayEffect] {
     (messages ?? []).effects(.sleeve, index: index)
   }
 

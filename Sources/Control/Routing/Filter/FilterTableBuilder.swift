@@ -190,7 +190,7 @@ struct FilterTableBuilder {
   }
 }
 
-extension ConnectionTracker {
+extension FilterController {
   /// Warnings about filters or services degraded for lack of memory.
   public var imageProblems: [String] {
     let closed: String =

@@ -22,7 +22,7 @@ struct FilterStage: ~Copyable {
   /// Filters a batch sent by a container. Runs before the lookup stage.
   @inline(never)
   mutating func filterEgress(
-    _ batch: inout Batch, _ io: inout FrameIO, snapshot: ForwardingSnapshot
+    _ batch: inout Batch, _ io: inout StageResources, snapshot: ForwardingSnapshot
   ) {
     let (tables, port) = (snapshot.filter, Location(bits: batch.origins[0]).port)
     guard tables.hasFrontends || tables.isFiltered(port) else { return }
@@ -37,7 +37,7 @@ struct FilterStage: ~Copyable {
   /// Filters unicast frames for local ports. Runs after the lookup stage.
   @inline(never)
   mutating func filterIngress(
-    _ batch: inout Batch, _ io: inout FrameIO, snapshot: ForwardingSnapshot
+    _ batch: inout Batch, _ io: inout StageResources, snapshot: ForwardingSnapshot
   ) {
     let tables = snapshot.filter
     // Consecutive frames usually go to the same port.
@@ -63,7 +63,7 @@ struct FilterStage: ~Copyable {
   /// Filters one port's copy of a flooded frame. Returns false if it was dropped.
   @inline(never)
   static func filterFlooded(
-    _ frame: Frame, to port: PortIndex, _ io: inout FrameIO, snapshot: ForwardingSnapshot
+    _ frame: Frame, to port: PortIndex, _ io: inout StageResources, snapshot: ForwardingSnapshot
   ) -> Bool {
     let conntrack = Conntrack(tables: snapshot.filter, port: port, direction: .ingress)
     let verdict: Verdict? = conntrack.pass(frame, &io.memory, isFlooded: true)
@@ -79,7 +79,7 @@ struct FilterStage: ~Copyable {
   /// Applies NAT to an ICMP error generated on behalf of `speaker`, so that it quotes the packet as
   /// `listener` sent it.
   static func translate(
-    error: Frame, from speaker: Location, to listener: Location, _ io: inout FrameIO,
+    error: Frame, from speaker: Location, to listener: Location, _ io: inout StageResources,
     snapshot: ForwardingSnapshot
   ) {
     if !speaker.isEndpoint {
@@ -95,7 +95,7 @@ struct FilterStage: ~Copyable {
   @inline(__always)
   private mutating func readRows(
     _ direction: FlowDirection, _ connections: ConntrackTable, _ batch: inout Batch,
-    _ io: inout FrameIO
+    _ io: inout StageResources
   ) {
     let seed = connections.seed
     for row in batch.rows {
@@ -139,7 +139,7 @@ struct FilterStage: ~Copyable {
 
   @inline(never)
   private mutating func passEgress(
-    _ row: Int, at port: PortIndex, _ batch: inout Batch, _ io: inout FrameIO,
+    _ row: Int, at port: PortIndex, _ batch: inout Batch, _ io: inout StageResources,
     snapshot: ForwardingSnapshot
   ) {
     let frame = batch.frames[row]
@@ -158,7 +158,9 @@ struct FilterStage: ~Copyable {
 
   /// Sends ICMP port unreachable so that the client fails fast. One reply per frame cannot amplify
   /// the packet rate.
-  private mutating func sendUnreachable(_ frame: Frame, at port: PortIndex, _ io: inout FrameIO) {
+  private mutating func sendUnreachable(
+    _ frame: Frame, at port: PortIndex, _ io: inout StageResources
+  ) {
     var beginning = [128 of UInt8](repeating: 0)
     var bytes = beginning.mutableSpan
     let length = io.memory.read(frame, from: 0, into: &bytes)

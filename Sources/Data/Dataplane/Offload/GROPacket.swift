@@ -32,8 +32,10 @@ struct GROPacket {
   }
 
   /// Returns nil unless all datagrams belong to the same encrypted sleeve link.
-  init?(_ packet: Frame, _ offload: GSOMetadata, _ io: inout FrameIO, snapshot: ForwardingSnapshot)
-  {
+  init?(
+    _ packet: Frame, _ offload: GSOMetadata, _ io: inout StageResources,
+    snapshot: ForwardingSnapshot
+  ) {
     guard let borrowed = offload.borrowed, let outer = io.memory.joinedDatagram(packet),
       snapshot.sleevePort != 0, outer.destinationPort == snapshot.sleevePort,
       let name = Self.sender(ofAll: borrowed, offload),
@@ -72,7 +74,7 @@ struct GROPacket {
   /// them are queued in `unpack`, which the caller must drain first to keep the order.
   @inline(never)
   mutating func nextSegments(
-    _ decrypt: inout DecryptStage, _ unpack: inout UnpackStage, _ io: inout FrameIO
+    _ decrypt: inout DecryptStage, _ unpack: inout UnpackStage, _ io: inout StageResources
   ) -> Segments? {
     let buffer: BorrowedBuffer = borrowed.buffer
     while next < opened.upperBound {
@@ -94,7 +96,8 @@ struct GROPacket {
 
   /// Replaces the batch with one GSO packet; the batch is empty if too few chunks are free.
   func fill(
-    _ batch: inout Batch, with segments: Segments, _ io: inout FrameIO, snapshot: ForwardingSnapshot
+    _ batch: inout Batch, with segments: Segments, _ io: inout StageResources,
+    snapshot: ForwardingSnapshot
   ) {
     (batch.count, batch.relayCount) = (0, 0)
     let (run, start): (CoalescedSegments, Int) = (segments.run, segments.start)

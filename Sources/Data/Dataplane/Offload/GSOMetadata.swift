@@ -160,7 +160,8 @@ func finishedChecksum(of sum: UInt64) -> UInt16 {
 extension Batch {
   /// Replaces the frames with a GSO packet's segments from number `first` on.
   mutating func cut(
-    _ packet: Frame, _ offload: GSOMetadata, from first: Int, isSummed: Bool, _ io: inout FrameIO
+    _ packet: Frame, _ offload: GSOMetadata, from first: Int, isSummed: Bool,
+    _ io: inout StageResources
   ) {
     count = 0
     for number in first..<min(first &+ Batch.capacity, offload.segmentCount) {

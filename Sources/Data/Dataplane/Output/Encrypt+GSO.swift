@@ -21,7 +21,7 @@ extension EncryptStage {
   @inline(never)
   mutating func sealSegments(
     of packet: Frame, _ offload: GSOMetadata, to receiver: EndpointIndex, from source: PeerName,
-    _ io: inout FrameIO, snapshot: ForwardingSnapshot
+    _ io: inout StageResources, snapshot: ForwardingSnapshot
   ) -> Bool {
     let endpoint = Int(receiver.number)
     // Short segments take the normal path, which packs several into a datagram.
@@ -51,7 +51,7 @@ extension EncryptStage {
   @inline(__always)
   private mutating func sendRecord(
     _ record: Span<UInt8>, sealedBy sealer: inout DatagramEncryptor, _ hop: SleeveHop,
-    _ io: inout FrameIO, snapshot: ForwardingSnapshot
+    _ io: inout StageResources, snapshot: ForwardingSnapshot
   ) {
     let length: Int = FrameKey.Layout.sleeveTextOffset &+ record.count
     guard let frame = io.memory.allocateFrame(length: hop.outerLength &+ length) else {

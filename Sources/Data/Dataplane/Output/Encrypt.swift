@@ -42,7 +42,7 @@ struct EncryptStage: ~Copyable {
 
   /// Encrypts and sends the queued packets. A packet whose key is gone is dropped.
   @inline(never)
-  mutating func flush(_ io: inout FrameIO) {
+  mutating func flush(_ io: inout StageResources) {
     guard packets.count > 0 else { return }
     seal(in: &io.memory)
     let end: Int = packets.rows.upperBound
@@ -76,8 +76,9 @@ struct EncryptStage: ~Copyable {
 
   /// Queues the datagram `frame`, whose UDP payload is `payload`.
   @inline(__always)
-  mutating func enqueue(_ payload: Frame, outer frame: Frame, _ hop: SleeveHop, _ io: inout FrameIO)
-  {
+  mutating func enqueue(
+    _ payload: Frame, outer frame: Frame, _ hop: SleeveHop, _ io: inout StageResources
+  ) {
     guard !frame.isChained else { return sendLong(payload, outer: frame, hop, &io) }
     if packets.count == Batch.capacity { flush(&io) }
     if io.needsChecksum(hop) { checksumRows |= 1 &<< UInt64(packets.count) }
@@ -89,7 +90,7 @@ struct EncryptStage: ~Copyable {
   /// Flushes the queue, then encrypts a multi-buffer datagram in scratch memory and sends it.
   @inline(never)
   private mutating func sendLong(
-    _ payload: Frame, outer frame: Frame, _ hop: SleeveHop, _ io: inout FrameIO
+    _ payload: Frame, outer frame: Frame, _ hop: SleeveHop, _ io: inout StageResources
   ) {
     flush(&io)
     let range = 0..<Int(payload.length)
@@ -107,7 +108,7 @@ struct EncryptStage: ~Copyable {
   /// Returns their count.
   @inline(never)
   mutating func packEncryptedRun(
-    from first: Int, for endpoint: EndpointIndex, _ batch: inout Batch, _ io: inout FrameIO,
+    from first: Int, for endpoint: EndpointIndex, _ batch: inout Batch, _ io: inout StageResources,
     snapshot: ForwardingSnapshot
   ) -> Int {
     let endpoints = snapshot.endpoints
@@ -127,7 +128,7 @@ struct EncryptStage: ~Copyable {
   /// Encapsulates a frame in VXLAN and ESP. It is encrypted and sent no later than `flush`.
   @inline(__always)
   mutating func packEncrypted(
-    _ frame: Frame, _ record: EndpointRecord, from source: IngressPeer, _ io: inout FrameIO
+    _ frame: Frame, _ record: EndpointRecord, from source: IngressPeer, _ io: inout StageResources
   ) {
     let extra = Int(record.template.extraLength)
     let headerLength: Int = ESPEncapsulation.length &+ extra
@@ -163,7 +164,7 @@ struct EncryptStage: ~Copyable {
   /// sends it.
   @inline(never)
   private mutating func sendLongEncrypted(
-    _ frame: Frame, _ record: EndpointRecord, from source: IngressPeer, _ io: inout FrameIO
+    _ frame: Frame, _ record: EndpointRecord, from source: IngressPeer, _ io: inout StageResources
   ) {
     flush(&io)
     let extra = Int(record.template.extraLength)

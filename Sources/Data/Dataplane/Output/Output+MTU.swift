@@ -27,7 +27,7 @@ extension OutputStage {
   @inline(never)
   mutating func handleOversized(
     _ frame: Frame, _ ingress: Ingress, isFlood: Bool, to receiver: Location, limit: Int,
-    _ io: inout FrameIO, snapshot: ForwardingSnapshot
+    _ io: inout StageResources, snapshot: ForwardingSnapshot
   ) {
     let packet = InnerPacket(io.memory.bytes(of: frame), frameLength: Int(frame.length))
     let origin: Location = ingress.origin
@@ -101,7 +101,7 @@ extension OutputStage {
 
   /// Fragments an IPv4 packet. All fragments but one are counted as copies.
   private mutating func sendFragments(
-    of long: OversizedFrame, _ io: inout FrameIO, snapshot: ForwardingSnapshot
+    of long: OversizedFrame, _ io: inout StageResources, snapshot: ForwardingSnapshot
   ) {
     let frame = long.frame
     let identification = identification()
@@ -127,7 +127,7 @@ extension OutputStage {
   /// Segments a TCP packet that was meant for segmentation offload. Returns false, doing nothing,
   /// for other frames.
   private mutating func sendSegments(
-    of long: OversizedFrame, _ io: inout FrameIO, snapshot: ForwardingSnapshot
+    of long: OversizedFrame, _ io: inout StageResources, snapshot: ForwardingSnapshot
   ) -> Bool {
     let frame = long.frame
     let offload = GSOMetadata(
@@ -156,7 +156,8 @@ extension OutputStage {
   ///
   /// For a relayed frame the error's mesh source is the receiver's peer, otherwise this host.
   private mutating func notifySender(
-    of long: OversizedFrame, at origin: Location, _ io: inout FrameIO, snapshot: ForwardingSnapshot
+    of long: OversizedFrame, at origin: Location, _ io: inout StageResources,
+    snapshot: ForwardingSnapshot
   ) {
     guard answers.hasSome(at: cintrinsics_ticks()) else { return }
     let room = Self.lengthMax(to: origin, &io, snapshot)
@@ -174,7 +175,7 @@ extension OutputStage {
   }
 
   private mutating func makeAnswer(
-    to frame: Frame, _ limit: Int, room: Int, _ io: inout FrameIO
+    to frame: Frame, _ limit: Int, room: Int, _ io: inout StageResources
   ) -> Frame? {
     // A stack copy of the frame's start, longer than any ICMP quote.
     var beginning = [1298 of UInt8](repeating: 0)
@@ -199,7 +200,7 @@ extension OutputStage {
 
   /// Sends a frame that fits the path's MTU.
   private mutating func sendOn(
-    _ frame: Frame, _ way: ForwardingPath, _ io: inout FrameIO, snapshot: ForwardingSnapshot
+    _ frame: Frame, _ way: ForwardingPath, _ io: inout StageResources, snapshot: ForwardingSnapshot
   ) {
     guard way.receiver.isEndpoint else { return io.send(frame, to: way.receiver.port) }
     let entry = Self.entry(of: way, snapshot)
@@ -212,7 +213,7 @@ extension OutputStage {
 
   /// Returns the maximum frame length towards a location, as known to this worker.
   private static func lengthMax(
-    to location: Location, _ io: inout FrameIO, _ snapshot: ForwardingSnapshot
+    to location: Location, _ io: inout StageResources, _ snapshot: ForwardingSnapshot
   ) -> Int {
     guard !location.isEndpoint else {
       return Int(snapshot.record(of: location)?.frameLengthMax ?? 0)

@@ -68,7 +68,8 @@ struct OutputStage: ~Copyable {
   /// nothing done, if the receiver needs such frames.
   @inline(__always)
   mutating func send(
-    _ offload: GSOMetadata, of batch: inout Batch, _ io: inout FrameIO, snapshot: ForwardingSnapshot
+    _ offload: GSOMetadata, of batch: inout Batch, _ io: inout StageResources,
+    snapshot: ForwardingSnapshot
   ) -> Bool {
     let (packet, verdict): (Frame, Verdict) = (batch.frames[0], batch.verdicts[0])
     let receiver = Location(bits: verdict.bits)
@@ -95,7 +96,7 @@ struct OutputStage: ~Copyable {
   /// Consumes the frames from row `first` on that share a port or an ESP tunnel; returns how many.
   @inline(__always)
   mutating func sendRun(
-    from first: Int, of batch: inout Batch, _ io: inout FrameIO, snapshot: ForwardingSnapshot
+    from first: Int, of batch: inout Batch, _ io: inout StageResources, snapshot: ForwardingSnapshot
   ) -> Int {
     let count: Int = io.sendRun(of: &batch, from: first)
     guard count == 0, let endpoint = batch.verdicts[first].packEndpoint else { return count }
@@ -105,7 +106,7 @@ struct OutputStage: ~Copyable {
   /// Consumes the frame in one row.
   @inline(__always)
   mutating func send(
-    _ row: Int, of batch: inout Batch, _ io: inout FrameIO, snapshot: ForwardingSnapshot
+    _ row: Int, of batch: inout Batch, _ io: inout StageResources, snapshot: ForwardingSnapshot
   ) {
     let (frame, verdict): (Frame, Verdict) = (batch.frames[row], batch.verdicts[row])
     let ingress = Ingress(row, of: &batch)
@@ -129,7 +130,8 @@ struct OutputStage: ~Copyable {
   /// Sends a frame to a port, with MTU handling for access ports.
   @inline(__always)
   private mutating func sendToPort(
-    _ frame: Frame, _ port: PortIndex, _ ingress: Ingress, isFlood: Bool, _ io: inout FrameIO,
+    _ frame: Frame, _ port: PortIndex, _ ingress: Ingress, isFlood: Bool,
+    _ io: inout StageResources,
     snapshot: ForwardingSnapshot
   ) {
     let slot = io.ports.slot(for: port)
@@ -148,7 +150,7 @@ struct OutputStage: ~Copyable {
 
   @inline(never)
   private mutating func sendToEndpoint(
-    _ frame: Frame, _ verdict: Verdict, _ ingress: Ingress, _ io: inout FrameIO,
+    _ frame: Frame, _ verdict: Verdict, _ ingress: Ingress, _ io: inout StageResources,
     snapshot: ForwardingSnapshot
   ) {
     if let endpoint = verdict.packEndpoint {
@@ -168,7 +170,7 @@ struct OutputStage: ~Copyable {
   /// Encapsulates and sends a frame that the worker created, or drops it if it is too long.
   @inline(never)
   mutating func send(
-    _ frame: Frame, to endpoint: EndpointIndex, from entry: IngressPeer, _ io: inout FrameIO,
+    _ frame: Frame, to endpoint: EndpointIndex, from entry: IngressPeer, _ io: inout StageResources,
     snapshot: ForwardingSnapshot
   ) {
     var outer = frame
@@ -188,7 +190,8 @@ struct OutputStage: ~Copyable {
   /// `source` is the peer at which the frame entered the mesh.
   @inline(never)
   private mutating func pack(
-    _ frame: Frame, for endpoint: EndpointIndex, from source: IngressPeer, _ io: inout FrameIO,
+    _ frame: Frame, for endpoint: EndpointIndex, from source: IngressPeer,
+    _ io: inout StageResources,
     snapshot: ForwardingSnapshot
   ) {
     let endpoints = snapshot.endpoints
@@ -204,7 +207,7 @@ struct OutputStage: ~Copyable {
   /// Sends a frame, which must fit `hop.frameLengthMax`, in a sleeve datagram of its own.
   mutating func sendAlone(
     _ frame: Frame, to peer: PeerName, by hop: SleeveHop, from source: IngressPeer,
-    _ io: inout FrameIO, snapshot: ForwardingSnapshot
+    _ io: inout StageResources, snapshot: ForwardingSnapshot
   ) {
     packer.sendAlone(frame, to: peer, by: hop, from: source, &encrypt, &io, snapshot: snapshot)
   }
@@ -213,7 +216,7 @@ struct OutputStage: ~Copyable {
   mutating func identification() -> UInt16 { packer.identification() }
 
   @inline(__always)
-  mutating func flush(_ io: inout FrameIO, snapshot: ForwardingSnapshot) {
+  mutating func flush(_ io: inout StageResources, snapshot: ForwardingSnapshot) {
     guard packer.placeCount | encrypt.queuedCount > 0 else { return }
     packer.flush(&encrypt, &io, snapshot: snapshot)
     encrypt.flush(&io)
@@ -228,7 +231,7 @@ struct OutputStage: ~Copyable {
   /// The last recipient gets the original. Every copy, even a failed one, counts as `copied` and
   /// then as sent or dropped.
   private mutating func flood(
-    _ frame: Frame, _ ingress: Ingress, _ io: inout FrameIO, snapshot: ForwardingSnapshot
+    _ frame: Frame, _ ingress: Ingress, _ io: inout StageResources, snapshot: ForwardingSnapshot
   ) {
     let origin: Location = ingress.origin
     let hasIsolatedPorts = snapshot.hasIsolatedPorts
@@ -264,7 +267,7 @@ struct OutputStage: ~Copyable {
   /// Floods a frame to the other ports of its VLAN. Overlay filters do not apply.
   @inline(never)
   private mutating func flood(
-    _ frame: Frame, _ ingress: Ingress, on uplink: PortIndex, _ io: inout FrameIO,
+    _ frame: Frame, _ ingress: Ingress, on uplink: PortIndex, _ io: inout StageResources,
     snapshot: ForwardingSnapshot
   ) {
     let origin = ingress.origin.port
@@ -286,7 +289,7 @@ struct OutputStage: ~Copyable {
   /// which has no copy yet.
   @inline(never)
   private mutating func passOn(
-    _ frame: Frame, _ ingress: Ingress, waiting first: Location?, _ io: inout FrameIO,
+    _ frame: Frame, _ ingress: Ingress, waiting first: Location?, _ io: inout StageResources,
     snapshot: ForwardingSnapshot
   ) {
     var waiting = first
@@ -308,7 +311,7 @@ struct OutputStage: ~Copyable {
 
   @inline(always)
   private mutating func sendCopy(
-    of frame: Frame, to receiver: Location, _ ingress: Ingress, _ io: inout FrameIO,
+    of frame: Frame, to receiver: Location, _ ingress: Ingress, _ io: inout StageResources,
     snapshot: ForwardingSnapshot
   ) {
     guard let copy = countedCopy(of: frame, &io) else { return }
@@ -317,7 +320,7 @@ struct OutputStage: ~Copyable {
 
   /// Copies a frame and counts the copy. If no chunk is free, also counts a drop and returns nil.
   @inline(__always)
-  private mutating func countedCopy(of frame: Frame, _ io: inout FrameIO) -> Frame? {
+  private mutating func countedCopy(of frame: Frame, _ io: inout StageResources) -> Frame? {
     io.counters.add(1, .copied)
     if let copy = io.memory.copy(frame) { return copy }
     io.counters.add(1, dropped: .noFrameForCopy)
@@ -326,7 +329,7 @@ struct OutputStage: ~Copyable {
 
   @inline(always)
   private mutating func deliver(
-    _ frame: Frame, to receiver: Location, _ ingress: Ingress, _ io: inout FrameIO,
+    _ frame: Frame, to receiver: Location, _ ingress: Ingress, _ io: inout StageResources,
     snapshot: ForwardingSnapshot
   ) {
     guard receiver.isEndpoint else {
@@ -342,7 +345,7 @@ struct OutputStage: ~Copyable {
 
   @inline(never)
   private mutating func deliver(
-    _ frame: Frame, toEndpoint receiver: Location, _ ingress: Ingress, _ io: inout FrameIO,
+    _ frame: Frame, toEndpoint receiver: Location, _ ingress: Ingress, _ io: inout StageResources,
     snapshot: ForwardingSnapshot
   ) {
     var outer = frame
@@ -360,7 +363,7 @@ struct OutputStage: ~Copyable {
   @inline(never)
   private mutating func deliverOther(
     _ frame: Frame, _ verdict: Verdict, to receiver: Location, _ ingress: Ingress,
-    _ io: inout FrameIO, snapshot: ForwardingSnapshot
+    _ io: inout StageResources, snapshot: ForwardingSnapshot
   ) {
     if let reason = verdict.dropReason {
       io.drop(frame, reason)

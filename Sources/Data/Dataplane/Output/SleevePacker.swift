@@ -141,7 +141,7 @@ struct SleevePacker: ~Copyable {
   /// Closes all open datagrams.
   @inline(never)
   mutating func flush(
-    _ encrypt: inout EncryptStage, _ io: inout FrameIO, snapshot: ForwardingSnapshot
+    _ encrypt: inout EncryptStage, _ io: inout StageResources, snapshot: ForwardingSnapshot
   ) {
     for place in 0..<placeCount { sendOpen(at: place, &encrypt, &io, snapshot: snapshot) }
     placeCount = 0
@@ -151,7 +151,7 @@ struct SleevePacker: ~Copyable {
   mutating func packRecord(
     _ frame: Frame, _ record: EndpointRecord, from source: IngressPeer,
     _ encrypt: inout EncryptStage,
-    _ io: inout FrameIO, snapshot: ForwardingSnapshot
+    _ io: inout StageResources, snapshot: ForwardingSnapshot
   ) {
     let hop = SleeveHop(record, isFragmentable: false)
     guard frame.length <= min(record.frameLengthMax, hop.frameLengthMax) else {
@@ -180,7 +180,7 @@ struct SleevePacker: ~Copyable {
   /// must fit.
   mutating func sendAlone(
     _ frame: Frame, to peer: PeerName, by hop: SleeveHop, from source: IngressPeer,
-    _ encrypt: inout EncryptStage, _ io: inout FrameIO, snapshot: ForwardingSnapshot
+    _ encrypt: inout EncryptStage, _ io: inout StageResources, snapshot: ForwardingSnapshot
   ) {
     if let place = place(of: hop) { sendOpen(at: place, &encrypt, &io, snapshot: snapshot) }
     let fields = SleeveRecordFields(
@@ -194,7 +194,7 @@ struct SleevePacker: ~Copyable {
 
   /// Prepends the sender name, space for sequence number and tag, and the record header.
   private mutating func begin(
-    _ frame: Frame, _ fields: SleeveRecordFields, overhead: Int, _ io: inout FrameIO,
+    _ frame: Frame, _ fields: SleeveRecordFields, overhead: Int, _ io: inout StageResources,
     snapshot: ForwardingSnapshot
   ) -> Frame {
     var payload = frame
@@ -214,7 +214,7 @@ struct SleevePacker: ~Copyable {
 
   /// Appends a frame to an open datagram. Returns false if it does not fit.
   private mutating func append(
-    _ frame: Frame, _ fields: SleeveRecordFields, at place: Int, _ io: inout FrameIO
+    _ frame: Frame, _ fields: SleeveRecordFields, at place: Int, _ io: inout StageResources
   ) -> Bool {
     let length = frame.length &+ UInt32(SleeveRecordHeader.length)
     guard length <= datagrams[place].room else { return false }
@@ -237,7 +237,8 @@ struct SleevePacker: ~Copyable {
 
   /// Sends the slot's datagram, if any.
   private mutating func sendOpen(
-    at place: Int, _ encrypt: inout EncryptStage, _ io: inout FrameIO, snapshot: ForwardingSnapshot
+    at place: Int, _ encrypt: inout EncryptStage, _ io: inout StageResources,
+    snapshot: ForwardingSnapshot
   ) {
     let datagram: PartialDatagram = datagrams[place]
     guard datagram.payload.length > 0 else { return }
@@ -248,7 +249,7 @@ struct SleevePacker: ~Copyable {
 
   /// Prepends the outer headers, then sends the datagram or queues it for encryption.
   private mutating func sendPayload(
-    _ payload: Frame, _ hop: SleeveHop, _ encrypt: inout EncryptStage, _ io: inout FrameIO,
+    _ payload: Frame, _ hop: SleeveHop, _ encrypt: inout EncryptStage, _ io: inout StageResources,
     snapshot: ForwardingSnapshot
   ) {
     let identification = hop.isFragmentable ? identification() : nil

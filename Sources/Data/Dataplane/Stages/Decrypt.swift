@@ -21,7 +21,9 @@ struct DecryptStage: ~Copyable {
   /// ESP payloads continue as mesh VXLAN. Sleeve datagrams, encrypted or not, are trimmed to their
   /// records.
   @inline(never)
-  mutating func process(_ batch: inout Batch, _ io: inout FrameIO, snapshot: ForwardingSnapshot) {
+  mutating func process(
+    _ batch: inout Batch, _ io: inout StageResources, snapshot: ForwardingSnapshot
+  ) {
     packets.removeAll()
     var link = ESPLinkCache()
     for row in batch.rows {
@@ -88,7 +90,7 @@ struct DecryptStage: ~Copyable {
   /// unknown links.
   @inline(__always)
   private mutating func gatherPacket(
-    _ row: Int, _ link: inout ESPLinkCache, _ batch: inout Batch, _ io: inout FrameIO,
+    _ row: Int, _ link: inout ESPLinkCache, _ batch: inout Batch, _ io: inout StageResources,
     snapshot: ForwardingSnapshot
   ) {
     let identifier = batch.associations[row].identifier
@@ -105,7 +107,7 @@ struct DecryptStage: ~Copyable {
 
   @inline(never)
   private mutating func openLongPacket(
-    _ row: Int, _ link: DecryptionKeys, _ batch: inout Batch, _ io: inout FrameIO,
+    _ row: Int, _ link: DecryptionKeys, _ batch: inout Batch, _ io: inout StageResources,
     snapshot: ForwardingSnapshot
   ) {
     let packet = batch.frames[row]
@@ -127,7 +129,7 @@ struct DecryptStage: ~Copyable {
   /// Parses a decrypted ESP packet, or drops it if decryption failed.
   @inline(__always)
   private mutating func endPacket(
-    _ row: Int, _ outcome: CryptoBatch.Outcome, _ batch: inout Batch, _ io: inout FrameIO,
+    _ row: Int, _ outcome: CryptoBatch.Outcome, _ batch: inout Batch, _ io: inout StageResources,
     snapshot: ForwardingSnapshot
   ) {
     guard outcome == .done else {
@@ -143,7 +145,7 @@ struct DecryptStage: ~Copyable {
   /// Accepts an ESP payload only if it is VXLAN to a mesh port.
   @inline(__always)
   private mutating func enter(
-    _ opened: ParsedVXLAN?, _ row: Int, _ batch: inout Batch, _ io: inout FrameIO,
+    _ opened: ParsedVXLAN?, _ row: Int, _ batch: inout Batch, _ io: inout StageResources,
     snapshot: ForwardingSnapshot
   ) {
     guard let opened, Self.isMeshPort(opened.destinationPort, snapshot) else {
@@ -173,7 +175,7 @@ struct DecryptStage: ~Copyable {
   ///
   /// Handles unencrypted and chained datagrams immediately, and drops those of unknown links.
   private mutating func gatherDatagram(
-    _ row: Int, _ batch: inout Batch, _ io: inout FrameIO, snapshot: ForwardingSnapshot
+    _ row: Int, _ batch: inout Batch, _ io: inout StageResources, snapshot: ForwardingSnapshot
   ) {
     let frame = batch.frames[row]
     // Too short to contain a record.
@@ -194,7 +196,7 @@ struct DecryptStage: ~Copyable {
   }
 
   private mutating func gatherDatagram(
-    _ row: Int, _ link: DecryptionKeys, _ batch: inout Batch, _ io: inout FrameIO
+    _ row: Int, _ link: DecryptionKeys, _ batch: inout Batch, _ io: inout StageResources
   ) {
     let frame = batch.frames[row]
     if link.opening == EndpointRecord.noKey {

@@ -20,7 +20,7 @@ struct ChecksumStage {
 
   /// Completes checksums and clamps the MSS of overlay frames. Runs after the lookup stage.
   @inline(__always)
-  mutating func process(_ batch: inout Batch, _ io: inout FrameIO, iterationNumber: UInt32) {
+  mutating func process(_ batch: inout Batch, _ io: inout StageResources, iterationNumber: UInt32) {
     if wasIdle || unfinishedTimeout > 0 || iterationNumber & Self.checksumMask == 0 {
       inspectChecksums(&batch, &io)
     }
@@ -35,7 +35,7 @@ struct ChecksumStage {
   private static var checksumMask: UInt32 { 7 }
 
   @inline(never)
-  private mutating func inspectChecksums(_ batch: inout Batch, _ io: inout FrameIO) {
+  private mutating func inspectChecksums(_ batch: inout Batch, _ io: inout StageResources) {
     wasIdle = false
     if unfinishedTimeout > 0 || io.memory.mayBePartial(batch.frames[0]) {
       finishAll(&batch, &io)
@@ -47,7 +47,7 @@ struct ChecksumStage {
 
   /// Completes all partial checksums, except in oversized frames, which may still be segmented
   /// (`Output+MTU.swift`).
-  private mutating func finishAll(_ batch: inout Batch, _ io: inout FrameIO) {
+  private mutating func finishAll(_ batch: inout Batch, _ io: inout StageResources) {
     unfinishedTimeout = max(unfinishedTimeout, 1) &- 1
     for row in batch.rows where batch.verdicts[row].isAlive && batch.verdicts[row].isFrame {
       let frame = batch.frames[row]
@@ -59,7 +59,7 @@ struct ChecksumStage {
   }
 
   /// Returns false only if the frame exceeds the MTU of its local egress port.
-  private func fits(_ frame: Frame, _ verdict: Verdict, _ io: inout FrameIO) -> Bool {
+  private func fits(_ frame: Frame, _ verdict: Verdict, _ io: inout StageResources) -> Bool {
     guard verdict.isForPort else { return true }
     let slot = io.ports.slot(for: Location(bits: verdict.bits).port)
     return slot >= PortTable.capacity || frame.length <= io.ports.frameLengthMax(of: slot)
@@ -67,7 +67,7 @@ struct ChecksumStage {
 
   @inline(never)
   private mutating func clampArrival(
-    _ frame: Frame, to port: PortIndex, _ batch: inout Batch, _ io: inout FrameIO
+    _ frame: Frame, to port: PortIndex, _ batch: inout Batch, _ io: inout StageResources
   ) {
     // Clamping updates the checksum incrementally, so it must be complete first.
     if io.memory.finishChecksum(of: frame) { finishAll(&batch, &io) }

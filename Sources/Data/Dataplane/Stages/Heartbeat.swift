@@ -35,7 +35,7 @@ struct HeartbeatStage: ~Copyable {
   /// Sends the control frames requested by the control plane. Returns the number of requests.
   @inline(never)
   mutating func takeControlRequests(
-    _ output: inout OutputStage, _ io: inout FrameIO, snapshot: ForwardingSnapshot
+    _ output: inout OutputStage, _ io: inout StageResources, snapshot: ForwardingSnapshot
   ) -> Int {
     var count = 0
     io.counters.begin()
@@ -51,7 +51,7 @@ struct HeartbeatStage: ~Copyable {
 
   /// Sends one control frame, unless its link is missing or unresolved.
   private mutating func execute(
-    _ order: ControlFrameRequest, _ output: inout OutputStage, _ io: inout FrameIO,
+    _ order: ControlFrameRequest, _ output: inout OutputStage, _ io: inout StageResources,
     snapshot: ForwardingSnapshot
   ) {
     let name = PeerName(bits: order.name)
@@ -74,7 +74,7 @@ struct HeartbeatStage: ~Copyable {
   }
 
   /// Builds the requested frame. Returns nil if chunks run out.
-  private mutating func make(_ order: ControlFrameRequest, _ io: inout FrameIO) -> Frame? {
+  private mutating func make(_ order: ControlFrameRequest, _ io: inout StageResources) -> Frame? {
     let length = min(max(Int(order.frameLength), Self.leastLength(of: order)), Int(UInt16.max))
     guard let frame = io.memory.allocateFrame(length: length) else { return nil }
     io.scratch.clear(length)
@@ -103,7 +103,7 @@ struct HeartbeatStage: ~Copyable {
   /// rate-limited.
   @inline(never)
   mutating func puntHeartbeat(
-    _ row: Int, _ batch: inout Batch, _ io: inout FrameIO, snapshot: ForwardingSnapshot
+    _ row: Int, _ batch: inout Batch, _ io: inout StageResources, snapshot: ForwardingSnapshot
   ) {
     let frame = batch.frames[row]
     let sender = batch.senders[row]
@@ -127,7 +127,7 @@ struct HeartbeatStage: ~Copyable {
   }
 
   /// Queues a report for the control plane, or counts a drop if the ring is full.
-  mutating func report(_ frame: ControlFrame, _ io: inout FrameIO) {
+  mutating func report(_ frame: ControlFrame, _ io: inout StageResources) {
     guard controlFrames.append(frame) else {
       io.counters.add(1, dropped: .controlRingFull)
       return

@@ -7,7 +7,9 @@ internal import Wire
 /// Passes host traffic from a kernel-bypass underlay to its TAP device.
 enum TapStage {
   /// Moves non-overlay frames from the batch to the host, like `bpf/underlay.bpf.c`.
-  static func process(_ batch: inout Batch, _ io: inout FrameIO, snapshot: ForwardingSnapshot) {
+  static func process(
+    _ batch: inout Batch, _ io: inout StageResources, snapshot: ForwardingSnapshot
+  ) {
     guard batch.count > 0, io.ports.tapSlot != PortTable.none,
       case .tap(let tap) = io.ports.driver(of: io.ports.tapSlot)
     else { return }
@@ -28,7 +30,7 @@ enum TapStage {
   }
 
   @inline(never)
-  private static func passToHost(_ frame: Frame, _ io: inout FrameIO) {
+  private static func passToHost(_ frame: Frame, _ io: inout StageResources) {
     if frame.length < EthernetHeader.length {
       io.drop(frame, .frameTooShort)
     } else {
@@ -42,7 +44,7 @@ enum TapStage {
   /// Returns an `OverlayAddressTable` key for UDP or the tagged SPI for ESP. Returns 0 for other
   /// protocols, fragments and packets with options.
   @inline(__always)
-  private static func destination(of frame: Frame, _ io: inout FrameIO) -> UInt64 {
+  private static func destination(of frame: Frame, _ io: inout StageResources) -> UInt64 {
     guard frame.length >= 42, io.memory.word(of: frame, at: 12) & 0xFF_FFFF == 0x45_0008 else {
       return destination(overIPv6: frame, &io)
     }
@@ -54,7 +56,7 @@ enum TapStage {
   }
 
   @inline(never)
-  private static func destination(overIPv6 frame: Frame, _ io: inout FrameIO) -> UInt64 {
+  private static func destination(overIPv6 frame: Frame, _ io: inout StageResources) -> UInt64 {
     let head: Span<UInt8> = io.memory.bytes(of: frame)
     guard head.count >= 62, let packet = ParsedIPv6(head, frameLength: Int(frame.length)) else {
       return 0

@@ -35,7 +35,7 @@ struct UnpackStage: ~Copyable {
   /// Replaces the batch with the next frames, possibly none. Call it until `count` is 0.
   @inline(never)
   mutating func fill(
-    _ batch: inout Batch, _ heartbeats: inout HeartbeatStage, _ io: inout FrameIO,
+    _ batch: inout Batch, _ heartbeats: inout HeartbeatStage, _ io: inout StageResources,
     snapshot: ForwardingSnapshot
   ) {
     (batch.count, batch.relayCount) = (0, 0)
@@ -48,7 +48,7 @@ struct UnpackStage: ~Copyable {
 
   /// Unpacks the current datagram; returns false if the batch is full before its last record.
   private mutating func unpack(
-    _ batch: inout Batch, _ heartbeats: inout HeartbeatStage, _ io: inout FrameIO,
+    _ batch: inout Batch, _ heartbeats: inout HeartbeatStage, _ io: inout StageResources,
     snapshot: ForwardingSnapshot
   ) -> Bool {
     let datagram: DecryptedDatagram = datagrams[place]
@@ -120,7 +120,7 @@ struct UnpackStage: ~Copyable {
   /// Parses the record at `offset`. Returns nil if it is truncated.
   @inline(__always)
   private mutating func record(
-    of records: Frame, at offset: Int, _ io: inout FrameIO
+    of records: Frame, at offset: Int, _ io: inout StageResources
   ) -> RecordPrefix? {
     let left = Int(records.length) &- offset
     let beginning: RecordPrefix?
@@ -141,7 +141,7 @@ struct UnpackStage: ~Copyable {
   /// Parses a record prefix that may span two chunks.
   @inline(never)
   private static func beginning(
-    of records: Frame, at offset: Int, left: Int, _ io: inout FrameIO
+    of records: Frame, at offset: Int, left: Int, _ io: inout StageResources
   ) -> RecordPrefix? {
     let length = SleeveRecordHeader.length + EthernetHeader.length
     io.scratch.load(min(length, left), of: records, from: offset, in: io.memory)
@@ -152,8 +152,9 @@ struct UnpackStage: ~Copyable {
   /// otherwise as a copy.
   ///
   /// Returns nil if chunks run out.
-  private mutating func take(_ range: Range<Int>, of records: Frame, _ io: inout FrameIO) -> Frame?
-  {
+  private mutating func take(
+    _ range: Range<Int>, of records: Frame, _ io: inout StageResources
+  ) -> Frame? {
     let isLast = range.upperBound == Int(records.length)
     let address = records.address &+ UInt32(truncatingIfNeeded: range.lowerBound)
     let frame = Frame(address: address, length: UInt32(truncatingIfNeeded: range.count))
@@ -172,7 +173,7 @@ struct UnpackStage: ~Copyable {
   @inline(never)
   private mutating func end(
     _ record: RecordPrefix, of datagram: DecryptedDatagram, at start: Int, isReported: Bool,
-    _ heartbeats: inout HeartbeatStage, _ io: inout FrameIO, snapshot: ForwardingSnapshot
+    _ heartbeats: inout HeartbeatStage, _ io: inout StageResources, snapshot: ForwardingSnapshot
   ) {
     guard record.isControlFrame else {
       return io.counters.add(1, dropped: .innerTooShort)
@@ -198,7 +199,7 @@ struct UnpackStage: ~Copyable {
 
   /// Parses the control frame at `start`.
   private mutating func special(
-    of records: Frame, at start: Int, length: Int, _ io: inout FrameIO
+    of records: Frame, at start: Int, length: Int, _ io: inout StageResources
   ) -> SleeveControlFrame? {
     guard records.isChained else {
       let frame = Frame(

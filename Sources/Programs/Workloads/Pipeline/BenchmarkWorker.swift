@@ -12,7 +12,7 @@ package final class BenchmarkWorker: Sendable {
 
   /// Creates new forwarding tables unless `tables` is given.
   package init(
-    _ options: PipelineSwitch.Options, sharing tables: PipelineTables? = nil, index: Int,
+    _ options: WorkerFixture.Options, sharing tables: PipelineTables? = nil, index: Int,
     core: Int
   ) throws {
     self.core = core
@@ -89,12 +89,12 @@ package struct WorkerSamples: Equatable, Sendable {
 
   /// `lanes` holds each worker's burst times in nanoseconds. None may be empty.
   package init(_ lanes: [[UInt64]]) {
-    let frames = lanes.reduce(0) { $0 + $1.count } * PipelineSwitch.burst
+    let frames = lanes.reduce(0) { $0 + $1.count } * WorkerFixture.burst
     let spent = lanes.reduce(0) { $0 + Double($1.reduce(0, +)) }
     whole = Sample(frames: frames, seconds: spent / Double(lanes.count) / 1e9)
     let rate = lanes.reduce(0) { sum, bursts in
       var bursts = bursts
-      return sum + 1e9 / PipelineSwitch.perFrame(&bursts)
+      return sum + 1e9 / WorkerFixture.perFrame(&bursts)
     }
     middle = Sample(frames: frames, seconds: Double(frames) / rate)
   }

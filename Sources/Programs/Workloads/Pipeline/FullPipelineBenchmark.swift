@@ -7,16 +7,16 @@ import Telemetry
 
 /// Measures a worker from the RX ring to the TX ring.
 package struct FullPipelineBenchmark: ~Copyable {
-  package let pipeline: PipelineSwitch
+  package let pipeline: WorkerFixture
   private var worker: Worker
   /// How long each burst of the round took, in nanoseconds.
   private var bursts: [UInt64]
 
   /// Creates a switch with one worker. `index` is the worker's snapshot reader slot.
   package init(
-    _ options: PipelineSwitch.Options, sharing tables: PipelineTables? = nil, index: Int = 0
+    _ options: WorkerFixture.Options, sharing tables: PipelineTables? = nil, index: Int = 0
   ) throws {
-    let pipeline = try PipelineSwitch(options, sharing: tables)
+    let pipeline = try WorkerFixture(options, sharing: tables)
     var commands = pipeline.ends.commandEnd()
     for port in [pipeline.input, pipeline.output] {
       guard commands.append(WorkerCommand(.startQueue, slot: port.slot)) else {
@@ -42,7 +42,7 @@ package struct FullPipelineBenchmark: ~Copyable {
       spent += took
       bursts.append(took)
     } while spent < wanted
-    return PipelineSwitch.perFrame(&bursts)
+    return WorkerFixture.perFrame(&bursts)
   }
 
   /// Forwards one burst and returns the nanoseconds spent in the worker loop.
@@ -51,10 +51,10 @@ package struct FullPipelineBenchmark: ~Copyable {
     var drawn = 0
     let started = Stopwatch.now
     // A burst needs eight iterations. The limit guards against a stuck worker.
-    for _ in 0..<64 where drawn < PipelineSwitch.burst { drawn += worker.runIteration() }
+    for _ in 0..<64 where drawn < WorkerFixture.burst { drawn += worker.runIteration() }
     let took = Stopwatch.now - started
-    guard drawn == PipelineSwitch.burst else {
-      throw ScenarioError(.failed, "the worker received \(drawn) frames of \(PipelineSwitch.burst)")
+    guard drawn == WorkerFixture.burst else {
+      throw ScenarioError(.failed, "the worker received \(drawn) frames of \(WorkerFixture.burst)")
     }
     pipeline.drain()
     return took
@@ -66,7 +66,7 @@ package struct FullPipelineBenchmark: ~Copyable {
     let limit = 8 * (sorted.isEmpty ? 0 : sorted[sorted.count / 2])
     let steady = sorted.prefix { $0 <= limit }
     return Sample(
-      frames: steady.count * PipelineSwitch.burst, seconds: Double(steady.reduce(0, +)) / 1e9)
+      frames: steady.count * WorkerFixture.burst, seconds: Double(steady.reduce(0, +)) / 1e9)
   }
 
   /// Returns the number of frames and chunks unaccounted for. Throws if frames were dropped or
@@ -82,7 +82,7 @@ package struct FullPipelineBenchmark: ~Copyable {
     let unexplained =
       abs(arrived - Int(account.received)) + abs(Int(account.sources) - Int(account.ends))
       + abs(Int(account.sent) - pipeline.leftCount)
-      + abs(PipelineSwitch.chunkCount - knownChunkCount)
+      + abs(WorkerFixture.chunkCount - knownChunkCount)
     guard unexplained > 0 || Int(account.sent) == arrived else {
       throw ScenarioError(
         .failed,

@@ -14,7 +14,7 @@ package enum PipelineStage: String, CaseIterable, Sendable {
 
 /// Times each pipeline stage separately, running it over eight batches before the next stage.
 package struct StageBenchmark: ~Copyable {
-  private let pipeline: PipelineSwitch
+  private let pipeline: WorkerFixture
   private let ports: PortTable
   private let learnRing: RingMemory<MACLearnEvent>
   private let clockCost: UInt64
@@ -27,8 +27,8 @@ package struct StageBenchmark: ~Copyable {
   private var bursts: [[UInt64]]
 
   /// Sets up a switch without a `Worker`, since the stages are called directly.
-  package init(_ options: PipelineSwitch.Options) throws {
-    let pipeline = try PipelineSwitch(options)
+  package init(_ options: WorkerFixture.Options) throws {
+    let pipeline = try WorkerFixture(options)
     let learnRing = try RingMemory<MACLearnEvent>(capacity: 64, name: "pktbench-hints")
     self.pipeline = pipeline
     self.learnRing = learnRing
@@ -62,7 +62,7 @@ package struct StageBenchmark: ~Copyable {
       spent += Stopwatch.now - started
       pipeline.drain()
     } while spent < wanted
-    return bursts.indices.map { PipelineSwitch.perFrame(&bursts[$0]) }
+    return bursts.indices.map { WorkerFixture.perFrame(&bursts[$0]) }
   }
 
   /// The difference between frames received and sent.

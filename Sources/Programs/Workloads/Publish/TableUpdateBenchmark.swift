@@ -79,7 +79,7 @@ package final class BusySnapshotReader: Sendable {
 }
 
 /// The `copy` baseline: a memcpy the size of the whole snapshot.
-package final class MemcpyBaseline {
+package final class SnapshotCopyBaseline {
   private let handle: UInt64
 
   package init(length: Int) throws {

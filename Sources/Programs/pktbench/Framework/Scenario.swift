@@ -68,6 +68,6 @@ enum Scenarios {
     CipherScenario.self, EncapScenario.self, DecapScenario.self, BridgeScenario.self,
     StreamScenario.self, SleeveScenario.self, EncryptedScenario.self, LatencyScenario.self,
     LossScenario.self, IdleScenario.self, PortsScenario.self, ConnectionsScenario.self,
-    DNSScenario.self, IPAMScenario.self, ManyContainersScenario.self,
+    DNSScenario.self, IPAMScenario.self, RestartGapScenario.self,
   ]
 }

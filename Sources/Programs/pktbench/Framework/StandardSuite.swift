@@ -91,7 +91,7 @@ struct StandardSuite {
       title: "addresses", scenario: IPAMScenario.self, requested: .init(), samples: 12,
       brevity: 0.3),
     Step(
-      title: "restarts with 250 containers", scenario: ManyContainersScenario.self,
+      title: "restarts with 250 containers", scenario: RestartGapScenario.self,
       requested: .init(),
       samples: 10, setUp: 40),
   ]

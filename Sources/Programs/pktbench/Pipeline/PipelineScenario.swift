@@ -56,12 +56,12 @@ enum PipelineScenario: Scenario {
       for size in plan.sizes {
         for entries in plan.entries {
           for way in PipelinePath.allCases {
-            let options = PipelineSwitch.Options(way: way, size: size, entries: entries)
+            let options = WorkerFixture.Options(way: way, size: size, entries: entries)
             let isCompared = way == .encapsulate && !plan.against.isEmpty
             measures.append(try (isCompared ? compared : fullPipeline)(options, plan, run))
           }
           for way in [PipelinePath.decapsulate, .encapsulate] {
-            let options = PipelineSwitch.Options(way: way, size: size, entries: entries)
+            let options = WorkerFixture.Options(way: way, size: size, entries: entries)
             measures += try singleStages(options, plan, run)
           }
         }
@@ -72,7 +72,7 @@ enum PipelineScenario: Scenario {
 
   /// Compares a full pipeline path with the C baseline.
   private static func compared(
-    _ options: PipelineSwitch.Options, _ plan: ScenarioPlan, _ run: ScenarioRun
+    _ options: WorkerFixture.Options, _ plan: ScenarioPlan, _ run: ScenarioRun
   ) throws -> BenchmarkResult {
     let theirs = try CTableBaseline(LookupWorkload(entries: options.entries, seed: 1))
     var way = try FullPipelineBenchmark(options)
@@ -94,7 +94,7 @@ enum PipelineScenario: Scenario {
   }
 
   private static func fullPipeline(
-    _ options: PipelineSwitch.Options, _ plan: ScenarioPlan, _ run: ScenarioRun
+    _ options: WorkerFixture.Options, _ plan: ScenarioPlan, _ run: ScenarioRun
   ) throws -> BenchmarkResult {
     run.report("\(options.way): \(options.size) bytes, \(options.entries) entries")
     var way = try FullPipelineBenchmark(options)
@@ -107,7 +107,7 @@ enum PipelineScenario: Scenario {
   }
 
   private static func singleStages(
-    _ options: PipelineSwitch.Options, _ plan: ScenarioPlan, _ run: ScenarioRun
+    _ options: WorkerFixture.Options, _ plan: ScenarioPlan, _ run: ScenarioRun
   ) throws -> [BenchmarkResult] {
     run.report("stages of \(options.way): \(options.size) bytes, \(options.entries) entries")
     var stages = try StageBenchmark(options)
@@ -124,7 +124,7 @@ enum PipelineScenario: Scenario {
   }
 
   private static func measure(
-    _ name: String, _ options: PipelineSwitch.Options, _ rounds: [Double], lost: Int
+    _ name: String, _ options: WorkerFixture.Options, _ rounds: [Double], lost: Int
   ) throws -> BenchmarkResult {
     guard let spread = SampleStatistics(rounds) else {
       throw ScenarioError(.failed, "\(name): no round was measured")

@@ -46,7 +46,7 @@ enum WorkersScenario: Scenario {
     var measures: [BenchmarkResult] = []
     for size in plan.sizes {
       for entries in plan.entries {
-        let options = PipelineSwitch.Options(way: .encapsulate, size: size, entries: entries)
+        let options = WorkerFixture.Options(way: .encapsulate, size: size, entries: entries)
         measures += try compare(options, cores: Array(cores.prefix(2)), plan, in: run)
         measures += try curve(options, cores: cores, plan, in: run)
       }
@@ -61,7 +61,7 @@ enum WorkersScenario: Scenario {
   }
 
   private static func curve(
-    _ options: PipelineSwitch.Options, cores: [Int], _ plan: ScenarioPlan, in run: ScenarioRun
+    _ options: WorkerFixture.Options, cores: [Int], _ plan: ScenarioPlan, in run: ScenarioRun
   ) throws -> [BenchmarkResult] {
     var lanes: [BenchmarkWorker] = []
     return try counts(coreCount: cores.count).map { count in
@@ -84,7 +84,7 @@ enum WorkersScenario: Scenario {
   }
 
   private static func compare(
-    _ options: PipelineSwitch.Options, cores: [Int], _ plan: ScenarioPlan, in run: ScenarioRun
+    _ options: WorkerFixture.Options, cores: [Int], _ plan: ScenarioPlan, in run: ScenarioRun
   ) throws -> [BenchmarkResult] {
     let first = try BenchmarkWorker(options, index: 0, core: cores[0])
     let second = try BenchmarkWorker(options, sharing: first.tables, index: 1, core: cores[1])

@@ -54,7 +54,7 @@ enum PublishScenario: Scenario {
           continue
         }
         for size in plan.sizes {
-          let options = PipelineSwitch.Options(way: .encapsulate, size: size, entries: entries)
+          let options = WorkerFixture.Options(way: .encapsulate, size: size, entries: entries)
           measures.append(try cost(options, plan, run, writerCore: cores.generator))
         }
       }
@@ -68,7 +68,7 @@ enum PublishScenario: Scenario {
     run.report("publish: \(entries) entries")
     var changes = try TableUpdateBenchmark(entries: entries)
     let isCompared = !plan.against.isEmpty
-    let copier = isCompared ? try MemcpyBaseline(length: changes.length) : nil
+    let copier = isCompared ? try SnapshotCopyBaseline(length: changes.length) : nil
     let reader = changes.startReader(core: readerCore)
     defer { reader.end() }
     let pairs = PairedBenchmark(
@@ -87,7 +87,7 @@ enum PublishScenario: Scenario {
   }
 
   private static func cost(
-    _ options: PipelineSwitch.Options, _ plan: ScenarioPlan, _ run: ScenarioRun, writerCore: Int
+    _ options: WorkerFixture.Options, _ plan: ScenarioPlan, _ run: ScenarioRun, writerCore: Int
   ) throws -> BenchmarkResult {
     run.report("publish.cost: \(options.size) bytes, \(options.entries) entries")
     var way = try FullPipelineBenchmark(options)

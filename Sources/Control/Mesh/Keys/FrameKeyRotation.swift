@@ -9,7 +9,7 @@ import Sealing
 /// switches to it immediately. Weft peers confirm offers and rekey periodically, and the previous
 /// key stays valid briefly for packets in flight. At most two receive keys exist at a time. An
 /// unconfirmed key is replaced after a timeout.
-struct KeyExchange: Sendable {
+struct FrameKeyRotation: Sendable {
   /// The maximum time that the previous key stays valid after a rekey.
   static let overlapMax = Duration.seconds(10)
   /// The timeout for the confirmation of a key offer.
@@ -191,7 +191,7 @@ struct KeyExchange: Sendable {
   }
 }
 
-extension [KeyExchange.Message] {
+extension [FrameKeyRotation.Message] {
   /// Converts the messages to overlay effects, adding the overlay index and sub-tag.
   func effects(_ overlay: OverlayKind, index: UInt8) -> [OverlayEffect] {
     let offerTag =

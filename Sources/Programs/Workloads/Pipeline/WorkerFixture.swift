@@ -7,7 +7,7 @@ import Routing
 import Tables
 import XDP
 
-/// Forwarding tables that several `PipelineSwitch` instances can share.
+/// Forwarding tables that several `WorkerFixture` instances can share.
 package struct PipelineTables: Sendable {
   let snapshots: SnapshotMemory
   let control: PipelineControl
@@ -17,7 +17,7 @@ package struct PipelineTables: Sendable {
 ///
 /// It simulates the kernel: `fill()` delivers frames and `drain()` completes transmissions. Neither
 /// is timed.
-package final class PipelineSwitch {
+package final class WorkerFixture {
   package struct Options: Equatable {
     package var way: PipelinePath
     package var size: Int
@@ -48,7 +48,7 @@ package final class PipelineSwitch {
   /// `shared`, if given, must come from a switch with the same options.
   package init(_ options: Options, sharing shared: PipelineTables? = nil) throws {
     self.options = options
-    ends = try WorkerResources(frameCount: PipelineSwitch.chunkCount)
+    ends = try WorkerResources(frameCount: WorkerFixture.chunkCount)
     // A full page holds 256 entries. Leave space for two sparse tables.
     let stationCount = options.entries + PipelineTopology.nearCount
     snapshots =
@@ -65,13 +65,13 @@ package final class PipelineSwitch {
     let outward: PortKind = options.way == .encapsulate ? .underlay : .station
     input = try MemoryPort(
       port: PortIndex(isInbound ? 1 : 0), kind: isInbound ? .underlay : .station, slot: 0,
-      ringCapacity: UInt32(PipelineSwitch.burst), frames: ends.frames)
+      ringCapacity: UInt32(WorkerFixture.burst), frames: ends.frames)
     output = try MemoryPort(
       port: PortIndex(isInbound ? 0 : 1), kind: outward, slot: 1,
-      ringCapacity: UInt32(PipelineSwitch.burst), frames: ends.frames)
-    if shared == nil { try control.withModel { try PipelineSwitch.populate(&$0, options) } }
+      ringCapacity: UInt32(WorkerFixture.burst), frames: ends.frames)
+    if shared == nil { try control.withModel { try WorkerFixture.populate(&$0, options) } }
     for port in [input, output] {
-      let fillTarget = port === input ? PipelineSwitch.burst : 8
+      let fillTarget = port === input ? WorkerFixture.burst : 8
       ends.ports.fill(
         port.slot,
         with: port.queue(
@@ -83,7 +83,7 @@ package final class PipelineSwitch {
 
   /// Puts a burst of frames on the RX ring. Throws if it does not fit, which indicates a bug.
   package func fill() throws {
-    for _ in 0..<PipelineSwitch.burst {
+    for _ in 0..<WorkerFixture.burst {
       traffic.advance()
       guard input.arrive(traffic.bytes.span) else {
         throw ScenarioError(.failed, "the memory port has no free chunk; this is a bug")

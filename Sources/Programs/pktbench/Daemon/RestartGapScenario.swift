@@ -10,7 +10,7 @@ import Synchronization
 import Workloads
 
 /// `pktbench crowd`: traffic interruption while a daemon with hundreds of containers restarts.
-enum ManyContainersScenario: Scenario {
+enum RestartGapScenario: Scenario {
   static let description = ScenarioDescription(
     name: "crowd", abstract: "Traffic interruption while a weftd with many containers restarts.",
     method: """

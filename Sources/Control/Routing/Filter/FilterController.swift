@@ -23,7 +23,7 @@ public struct ConntrackParameters: Equatable, Sendable {
 
 /// The control plane side of the filter stage: compiles rules and frontends, expires conntrack
 /// entries and collects denials. It uses no memory until a filter or frontend exists.
-public final class ConnectionTracker {
+public final class FilterController {
   /// The count of frames denied by one rule.
   public struct RuleDenials: Sendable {
     public let rule: String

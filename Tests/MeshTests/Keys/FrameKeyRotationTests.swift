@@ -6,7 +6,7 @@ import Inet
 import TestSupport
 import Testing
 
-@Suite struct KeyExchangeTests {
+@Suite struct FrameKeyRotationTests {
   private func pair(
     _ layout: FrameKey.Layout, rekeyInterval: Duration = .seconds(3600)
   ) throws -> ExchangePair {
@@ -20,7 +20,7 @@ import Testing
   /// Key derivation must match Weave Net's HKDF-SHA256 (docs/internals/wire.md).
   @Test func keysAreThoseOfWeave() throws {
     let terms = try sealingTerms(suites: nil)
-    var exchange = KeyExchange(
+    var exchange = FrameKeyRotation(
       .aes256gcm, layout: .esp, terms: terms, base: try #require(testKey), own: dialler,
       remote: dialled)
     let offer = KeyOffer(nonce: Array(0x40...0x5F), identifier: 0x1234_5678, generation: 0)
@@ -158,7 +158,7 @@ import Testing
   }
 
   @Test func peerOfWeaveGetsOneOfferAndNoConfirmation() throws {
-    var exchange = KeyExchange(
+    var exchange = FrameKeyRotation(
       .aes256gcm, layout: .esp, terms: try sealingTerms(suites: nil),
       base: try #require(testKey), own: dialler, remote: dialled)
     guard case .offer(let bytes) = exchange.begin(now: moment(.zero)).first else {

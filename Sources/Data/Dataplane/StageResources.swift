@@ -9,7 +9,7 @@ internal import Wire
 ///
 /// `send` and `drop` consume a frame and count its outcome. Pass this value, batches and stages
 /// `inout` even to read them: the compiler may copy kilobytes for a borrowed argument.
-struct FrameIO: ~Copyable {
+struct StageResources: ~Copyable {
   var memory: FrameMemory
   let ports: PortTable
   let counters: CounterBlock
