@@ -3,8 +3,8 @@
 
 import PackageDescription
 
-/// Settings of every Swift target: memory safety is strict, warnings are errors, and an import
-/// brings in only what it names.
+/// Settings for every Swift target: strict memory safety, warnings as errors, and no transitive
+/// imports.
 let strict: [SwiftSetting] = [
   .strictMemorySafety(),
   .treatAllWarnings(as: .error),
@@ -19,20 +19,20 @@ let strict: [SwiftSetting] = [
 let stamps: [SwiftSetting] =
   Context.environment["WEFT_STAMPS"] == "1" ? [.define("WEFT_STAMPS")] : []
 
-/// `WEFT_PART` selects a part of the package, which has its own build directory.
+/// A subset of the package with its own build directory, selected by `WEFT_PART`.
 enum Part: String {
-  /// Everything; without the variable.
+  /// The whole package (the default).
   case whole
   /// Below layer 4, the tests of modules with unsafe code, for the address sanitizer.
   case unsafe
   /// Below layer 4, the tests that start threads, for the thread sanitizer.
   case threads
-  /// What the fuzzer runs.
+  /// The fuzzer and its dependencies.
   case fuzzing
-  /// The house rules, which need neither the product nor its libraries.
+  /// The lint tests, which need neither the product nor its libraries.
   case tidy
 
-  /// The files that a target of tests is made of; all where it is nil, none where it is empty.
+  /// Returns a test target's source files: nil for all, empty to skip the target.
   func sources(of tests: String) -> [String]? {
     switch self {
     case .whole, .fuzzing, .tidy: nil
@@ -62,16 +62,16 @@ let part =
     return part
   } ?? .whole
 
-/// The package manager looks for tests in an index, which needs nothing of the system's modules.
+/// SwiftPM discovers tests through the index, which need not cover system modules.
 let smallIndex: [String] = ["-index-ignore-system-modules"]
 
-/// Sanitizer builds start from nothing, where compiling a module at a time is a third faster. Other
-/// debug builds compile file by file, so that they are incremental.
+/// Sanitizer builds are clean builds, where whole-module compilation is a third faster. Other debug
+/// builds stay incremental.
 let wholeModules: [String] =
   part == .whole
   ? [] : ["-whole-module-optimization", "-num-threads", "1", "-no-emit-module-separately-wmo"]
 
-/// One optimised build serves programs, tests and benchmarks, so tests see into its modules.
+/// Programs, tests and benchmarks share one release build, so it enables `@testable` imports.
 let common: [SwiftSetting] =
   strict + stamps + [
     .unsafeFlags(["-enable-testing"], .when(configuration: .release)),
@@ -81,7 +81,7 @@ let common: [SwiftSetting] =
 /// For tests that take longer to compile than to run.
 let unoptimised: [SwiftSetting] = [.unsafeFlags(["-Onone", "-no-emit-module-separately-wmo"])]
 
-/// Modules that work for each frame or DNS query, or that measure such work.
+/// Modules on the per-frame or per-DNS-query path, and their benchmarks.
 let optimisedForSpeed: Set<String> = [
   "DNS", "Dataplane", "Forwarding", "Inet", "NameServer", "Routing", "Sealing", "Tables",
   "Telemetry", "Watching", "Wire", "Workloads", "XDP",
@@ -113,15 +113,15 @@ let quick: [SwiftSetting] =
   part == .threads || Context.environment["WEFT_HASTY"] != nil
   ? [] : [.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug))]
 
-/// For the hot path.
+/// Disables runtime exclusivity checks on the hot path.
 ///
-/// Where tests can see into a class, the compiler no longer proves that accesses
-/// to it never overlap, and checks each one as it happens. Builds with sanitizers still do.
+/// With `-enable-testing` the compiler cannot prove exclusive access to class properties and checks
+/// every access. Sanitizer builds keep the checks.
 let noAccessChecks: [SwiftSetting] = [
   .unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release))
 ]
 
-/// The folders of `Sources`, one for each plane, with the modules that are not the control plane's.
+/// Modules by subdirectory of `Sources`. Unlisted modules are in `Control`.
 let folders: [String: [String]] = [
   "Programs": [
     "Laboratory", "Node", "Workloads", "pktbench", "weft", "weft-cni", "weft-kube", "weftd",
@@ -134,14 +134,13 @@ func path(of module: String) -> String {
   "Sources/\(folders.first { $0.value.contains(module) }?.key ?? "Control")/\(module)"
 }
 
-/// A module in C, which needs these libraries of the system.
+/// A C target that links the given system libraries.
 func shim(_ name: String, linking libraries: [String] = []) -> Target {
   .target(
     name: name, path: "Sources/C/\(name)", linkerSettings: libraries.map { .linkedLibrary($0) })
 }
 
-/// Modules in the order of `docs/internals/architecture.md`; a module imports only from layers
-/// below it, or from its own layer where the architecture allows it.
+/// A Swift library target. See `docs/internals/architecture.md` for the layers it may import.
 func module(
   _ name: String, _ dependencies: [Target.Dependency] = [], settings: [SwiftSetting] = []
 ) -> Target {
@@ -159,7 +158,7 @@ func program(
     linkerSettings: linking)
 }
 
-/// For a program that is copied to hosts of any kind, which have none of its libraries.
+/// Static linking, for a binary that is copied to hosts without its libraries.
 let standalone: [LinkerSetting] =
   [.unsafeFlags(["-static-executable"])]
   + ["_FoundationCShims", "_FoundationCollections", "swiftSynchronization"].map {
@@ -190,9 +189,9 @@ let libraries: [Package.Dependency] = [
 
 let programs: [String] = ["weftd", "weft", "weft-cni", "weft-kube", "pktbench"]
 
-/// Intel's library for IPsec exists for amd64 alone; arm64 gets by with libsodium.
+/// libipsec-mb is amd64-only; arm64 uses libsodium.
 ///
-/// A manifest knows only where it runs, so a build for arm64 on amd64 says `WEFT_ARCH=arm64`.
+/// A manifest sees only the host architecture, so cross builds set `WEFT_ARCH=arm64`.
 #if arch(x86_64)
 let isForAMD64: Bool = Context.environment["WEFT_ARCH"] != "arm64"
 #else
@@ -217,7 +216,7 @@ let lowerLayers: [Target] = [
   .systemLibrary(name: "CYAML", path: "Sources/C/CYAML"),
   shim("CCiphers", linking: cipherLibraries),
 
-  // Layer 1: values, views and tables that both planes know.
+  // Layer 1: types and tables shared by both planes.
   module("Inet", settings: quick),
   module("Wire", ["Inet"], settings: quick),
   module("Tables", ["CIntrinsics", "CLinux"], settings: quick),
@@ -225,10 +224,10 @@ let lowerLayers: [Target] = [
   module("Forwarding", ["CIntrinsics", "Inet", "Tables", "Telemetry", "Wire"], settings: quick),
   module("Watching", ["CWatch", "Forwarding", "Inet", "Tables"], settings: quick),
 
-  // Keys and boxes, for both planes.
+  // Keys and encryption, for both planes.
   module("Sealing", ["CCiphers", "CIntrinsics", "CSodium", "Tables"], settings: quick),
 
-  // Layer 2: the mesh as pure machines, and the kernel's packet sockets.
+  // Layer 2: pure protocol state machines, and AF_XDP sockets.
   module("Gob", settings: quick),
   module("IPAM", ["Gob", "Inet"], settings: quick),
   module("DNS", ["Gob", "Inet"], settings: quick),
@@ -238,7 +237,7 @@ let lowerLayers: [Target] = [
     "XDP", ["CIntrinsics", "CLinux", "CPrograms", "CXDP", "Forwarding", "Inet", "Tables"],
     settings: []),
 
-  // Layer 3: what decides where frames go, and what moves them.
+  // Layer 3: routing and the data plane.
   module("Routing", ["Forwarding", "Inet", "Tables", "Wire"], settings: quick),
   module(
     "Dataplane",
@@ -498,7 +497,7 @@ let upperTests: [Target] = [
     resources: [.copy("esp_peer.py"), .copy("vlan_host.py"), .copy("vhost_guest.py")]),
 ]
 
-/// What the fuzzer runs; `FuzzTests` replays its corpora.
+/// The fuzz targets; `FuzzTests` replays their corpora.
 let fuzzTargets = Target.target(
   name: "FuzzTargets",
   dependencies: [
@@ -512,7 +511,7 @@ let fuzzTargets = Target.target(
 let fuzzer = Target.executableTarget(
   name: "Fuzzer", dependencies: ["FuzzTargets"], path: "Tests/Fuzz/Fuzzer", swiftSettings: strict)
 
-/// What `Benchmarks/check` counts the instructions of.
+/// Microbenchmarks whose instructions `Benchmarks/check` counts.
 let benchmarks: [Target] = [
   .target(name: "CCounting", path: "Benchmarks/Sources/CCounting"),
   .executableTarget(
@@ -524,7 +523,8 @@ let benchmarks: [Target] = [
     path: "Benchmarks/Sources/microbenchmarks", swiftSettings: strict),
 ]
 
-/// The wanted targets with all that they import, as a build of tests builds all that is declared.
+/// Returns `wanted` and its transitive dependencies. A test build compiles every declared target,
+/// so the rest are omitted.
 func needed(by wanted: [Target], of all: [Target]) -> [Target] {
   var found = wanted
   var index = 0

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Stands before the C library's allocator and counts calls, for each thread on its own. The
-// executable's symbols come first in the dynamic linker's order, so the Swift runtime's allocations
-// come through here too. The library's own names with __libc_ do the work; looking them up with
-// dlsym could allocate.
+// Interposes the libc allocator to count allocations per thread. The dynamic linker prefers the
+// executable's symbols, so the Swift runtime's allocations are counted too. Calls go to the __libc_
+// functions directly because dlsym could allocate.
 
 #include "CAllocationCounter.h"
 

@@ -6,19 +6,14 @@ public import Foundation
 public struct Capture: Sendable {
   /// A frame with its time since the first one.
   public struct Frame: Sendable {
-    /// The time.
     public let microseconds: Int
-    /// The whole frame.
     public let bytes: [UInt8]
   }
 
-  /// What is wrong with a file.
   public struct Failure: Error, CustomStringConvertible {
-    /// A sentence about it.
     public let description: String
   }
 
-  /// The frames.
   public let frames: [Frame]
 
   /// The recordings in `Fixtures/captures`.
@@ -26,18 +21,17 @@ public struct Capture: Sendable {
     "weave-v2-plain", "weave-v2-encrypted", "weave-v1-plain", "weave-v1-encrypted",
   ]
 
-  /// Where the recordings are.
   public static var directory: URL {
     URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
       .appending(path: "Fixtures/captures")
   }
 
-  /// Opens one of the recordings, by its name without suffix.
+  /// Loads a capture fixture by name, without the extension.
   public init(named name: String) throws {
     try self.init(pcap: Array(Data(contentsOf: Capture.directory.appending(path: "\(name).pcap"))))
   }
 
-  /// Takes apart a little-endian pcap file of Ethernet frames.
+  /// Parses a little-endian pcap file of Ethernet frames.
   public init(pcap: [UInt8]) throws(Failure) {
     guard pcap.count >= 24, pcap[20] == 1, [0xA1B2_C3D4, 0xA1B2_3C4D].contains(word(pcap, 0)) else {
       throw Failure(description: "this is no little-endian pcap file of Ethernet frames")
@@ -60,17 +54,17 @@ public struct Capture: Sendable {
     self.frames = frames
   }
 
-  /// The IPv4 packets, fragments each by itself.
+  /// The IPv4 packets, without reassembly.
   public var packets: [CapturedPacket] { frames.compactMap(CapturedPacket.init) }
 
-  /// The UDP datagrams that came whole, at the time of their last fragment.
+  /// The reassembled UDP datagrams; incomplete ones are omitted.
   public var datagrams: [CapturedDatagram] { CapturedDatagram.reassembled(from: packets) }
 
-  /// The TCP connections whose beginning was recorded.
+  /// The TCP connections whose SYN was captured.
   public var sessions: [CapturedSession] { CapturedSession.reassembled(from: packets) }
 }
 
-/// Four bytes, the least significant first.
+/// Reads a little-endian 32-bit integer.
 private func word(_ bytes: [UInt8], _ offset: Int) -> Int {
   bytes[offset..<offset + 4].reversed().reduce(0) { $0 << 8 | Int($1) }
 }

@@ -4,22 +4,17 @@ public import Inet
 
 /// A UDP datagram.
 public struct CapturedDatagram: Sendable {
-  /// When its last part was seen, since the first frame.
+  /// Time of the last fragment, relative to the start of the capture.
   public let microseconds: Int
-  /// Who sent it.
   public let source: SocketAddress
-  /// Whom it is for.
   public let destination: SocketAddress
-  /// Whether it must not be fragmented.
   public let dontFragment: Bool
-  /// Whether it came in several packets.
   public let wasFragmented: Bool
   /// The checksum as it was sent; 0: none.
   public let checksum: UInt16
-  /// What follows the UDP header.
   public let payload: [UInt8]
 
-  /// Nil unless `bytes`, all that followed the IPv4 header, are a whole datagram.
+  /// Returns nil unless the IPv4 payload `bytes` is a complete datagram.
   private init?(_ last: CapturedPacket, _ bytes: [UInt8]) {
     guard bytes.count >= 8, (8...bytes.count).contains(number(bytes, 4, 2)) else { return nil }
     microseconds = last.microseconds

@@ -4,29 +4,22 @@ public import Inet
 
 /// An IPv4 packet, or a fragment of one.
 public struct CapturedPacket: Sendable {
-  /// When it was seen, since the first frame.
+  /// Time since the start of the capture.
   public let microseconds: Int
-  /// Who sent it.
   public let source: IPv4Address
-  /// Whom it is for.
   public let destination: IPv4Address
   /// 6 for TCP, 17 for UDP.
   public let protocolNumber: UInt8
-  /// What all fragments of a packet have in common.
   public let identification: UInt16
-  /// Whether it must not be fragmented.
   public let dontFragment: Bool
-  /// Whether another fragment follows.
   public let hasMoreFragments: Bool
-  /// Where the payload belongs in the whole packet's, in bytes.
+  /// In bytes.
   public let fragmentOffset: Int
-  /// What follows the IPv4 header.
   public let payload: [UInt8]
 
-  /// Whether it is a part of a packet only.
   public var isFragment: Bool { hasMoreFragments || fragmentOffset > 0 }
 
-  /// The packet in an untagged frame; nil if it is no IPv4.
+  /// Parses an untagged frame; returns nil if it is not IPv4.
   public init?(_ frame: Capture.Frame) {
     let bytes = frame.bytes
     guard bytes.count >= 34, bytes[12] == 8, bytes[13] == 0, bytes[14] >> 4 == 4 else {
@@ -47,7 +40,7 @@ public struct CapturedPacket: Sendable {
   }
 }
 
-/// `count` bytes as a number, the first the most significant.
+/// Reads a big-endian integer of `count` bytes.
 func number(_ bytes: [UInt8], _ offset: Int, _ count: Int) -> Int {
   bytes[offset..<offset + count].reduce(0) { $0 << 8 | Int($1) }
 }

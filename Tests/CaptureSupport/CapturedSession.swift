@@ -4,32 +4,26 @@ public import Inet
 
 /// A TCP connection, from its first packet.
 public struct CapturedSession: Sendable {
-  /// Bytes that arrived in order, each once.
+  /// In-order stream data, without retransmissions.
   public struct Piece: Sendable {
-    /// When they were seen, since the first frame.
+    /// Time since the start of the capture.
     public let microseconds: Int
-    /// Whether the end that dialled sent them.
     public let isFromClient: Bool
-    /// The bytes.
     public let bytes: [UInt8]
   }
 
-  /// The end that dialled.
   public let client: SocketAddress
-  /// The end that was dialled.
   public let server: SocketAddress
-  /// What both said, in the order of the recording.
+  /// The data of both directions, in capture order.
   public private(set) var pieces: [Piece] = []
 
   private var ends: [Bool: End] = [:]
 
-  /// All that the end that dialled sent.
   public var clientBytes: [UInt8] { pieces.filter(\.isFromClient).flatMap(\.bytes) }
 
-  /// All that the end that was dialled sent.
   public var serverBytes: [UInt8] { pieces.filter { !$0.isFromClient }.flatMap(\.bytes) }
 
-  /// What one end has sent: the number of the next byte, and what came too early.
+  /// Reassembly state of one direction: the next sequence number and out-of-order segments.
   private struct End {
     var next: UInt32
     var early: [(sequence: UInt32, bytes: [UInt8])] = []
@@ -76,7 +70,6 @@ public struct CapturedSession: Sendable {
   }
 }
 
-/// What a TCP packet says.
 private struct Segment {
   let microseconds: Int
   let source: SocketAddress

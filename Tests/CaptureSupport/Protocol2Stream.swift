@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What one end says in protocol 2: header, key if there is a password, and frames.
+/// One direction of a mesh protocol 2 connection: header, optional public key, and frames.
 public struct Protocol2Stream: Sendable {
   /// The first seven bytes.
   public let header: [UInt8]
   /// The end's public key; nil without a password.
   public let publicKey: [UInt8]?
-  /// What follows the lengths, sealed if there is a key: first the features, then messages.
+  /// Frame payloads, encrypted if there is a key: first the features, then messages.
   public let frames: [[UInt8]]
   /// Bytes of a frame that is not complete.
   public let rest: [UInt8]
 
-  /// Cuts a stream; nil if it ends before the first frame.
+  /// Parses a stream; returns nil if the header or key is truncated.
   public init?(_ stream: [UInt8]) {
     guard stream.count >= 8 else { return nil }
     header = Array(stream[..<7])

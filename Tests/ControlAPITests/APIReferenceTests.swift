@@ -7,7 +7,7 @@ import Testing
 @testable import ControlAPI
 @testable import Node
 
-/// Holds the declarations, the daemon's routes and docs/reference/api.md against each other.
+/// Checks that the request declarations, the daemon's routes and docs/reference/api.md agree.
 @Suite struct APIReferenceTests {
   private let repository = URL(filePath: #filePath).appending(path: "../../..").standardized
   private let served: [RequestMetadata] =

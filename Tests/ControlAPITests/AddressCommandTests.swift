@@ -6,9 +6,9 @@ import ReportText
 import Reports
 import Testing
 
-/// What `weft` does about addresses, against a fake daemon.
+/// Tests the IPAM commands of `weft` against a fake daemon.
 @Suite struct AddressCommandTests {
-  /// Runs each command line and compares its exit code and what it printed, errors too.
+  /// Runs each command line and checks its exit code, stdout and stderr.
   private func expect(
     _ expected: [(arguments: String, code: Int32, text: String)],
     of service: FakeControlService = FakeControlService(

@@ -10,7 +10,7 @@ import Testing
 
 @testable import ControlAPI
 
-/// Weave's paths about addresses, as its programs ask for them.
+/// Tests the Weave-compatible IPAM HTTP endpoints.
 @Suite struct AddressPathTests {
   private static func service(
     refusal: ServiceError? = nil, delay: Duration = .zero
@@ -28,7 +28,7 @@ import Testing
     }
   }
 
-  /// A request like `POST /ip/c1`, and what came back: the status and the text.
+  /// Sends a request such as `POST /ip/c1`; returns the status and body.
   private func sendQuery(
     _ request: String, _ server: RunningServer, accept: String = "*/*"
   ) async throws -> String {

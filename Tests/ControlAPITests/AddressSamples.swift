@@ -3,7 +3,7 @@
 import Inet
 import Reports
 
-/// A range that a has half of; b is there, c is not.
+/// An allocation range of which host a owns half; b is reachable, c is not.
 extension Samples {
   static let hosts = [
     PeerReference(name: name(10), nickname: "hosta"),

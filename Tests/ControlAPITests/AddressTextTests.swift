@@ -8,7 +8,7 @@ import Testing
 
 @testable import ControlAPI
 
-/// How addresses are shown: to Weave's users, to people and to Prometheus.
+/// Tests IPAM status output in Weave's format, Weft's format and metrics.
 @Suite struct AddressTextTests {
   private static let status: StatusReport = {
     var status = Samples.status

@@ -4,18 +4,17 @@ import Foundation
 
 /// The programs of this package, as they were built with the tests.
 enum BuiltProgram {
-  /// Where a program is: beside the bundle of tests.
+  /// Returns the path of a binary next to the test bundle.
   static func path(_ name: String) -> String {
     URL(fileURLWithPath: CommandLine.arguments[0]).deletingLastPathComponent()
       .appendingPathComponent(name).path
   }
 
-  /// All that a program prints on standard output, however much it is.
+  /// Runs a built binary and returns its standard output.
   static func output(of name: String, _ arguments: [String]) async throws -> Data {
     try await output(ofFile: path(name), arguments)
   }
 
-  /// All that the program at a path prints on standard output.
   static func output(ofFile path: String, _ arguments: [String]) async throws -> Data {
     try await blocking {
       let process = Process()

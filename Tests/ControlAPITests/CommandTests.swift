@@ -11,7 +11,6 @@ import Testing
 
 /// The built `weft` program against a fake daemon.
 @Suite struct CommandTests {
-  /// What one run of the program left behind.
   struct Outcome: Sendable {
     let code: Int32
     let output: String
@@ -262,7 +261,7 @@ import Testing
     }
   }
 
-  /// It is started for a moment, and other programs like it for every container.
+  /// The CLI is short-lived, and similar clients run for every container, so it must stay small.
   @Test func nothingOfTheDaemonIsInTheProgram() async throws {
     let symbols = try await BuiltProgram.output(
       ofFile: "/usr/bin/nm", ["--format=just-symbols", BuiltProgram.path("weft")])

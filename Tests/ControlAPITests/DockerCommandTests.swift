@@ -6,7 +6,7 @@ import Testing
 
 @testable import weft
 
-/// What `weft` does to Docker's files; `Tests/Clients/docker` has a real Docker read them.
+/// Tests how `weft` edits Docker's configuration. `Tests/Clients/docker` uses a real Docker.
 @Suite final class DockerCommandTests {
   private let directory = FileManager.default.temporaryDirectory.appending(path: "weft-\(UUID())")
     .path

@@ -4,7 +4,7 @@ import ControlAPI
 import Inet
 import Reports
 
-/// Addresses from a range that is all ours; another host is there if the mesh has one.
+/// Fake IPAM that allocates locally from the whole range.
 extension FakeControlService {
   func allocation() async -> AllocationReport? { allocationReport }
 
@@ -94,7 +94,6 @@ extension FakeControlService {
     return hidden
   }
 
-  /// One address, as it was asked for.
   func grant(
     _ argument: AddressArgument, to holder: String
   ) async throws(ServiceError) -> IPv4Prefix {
@@ -105,7 +104,7 @@ extension FakeControlService {
     }
   }
 
-  /// Takes as long as the test says, or until whoever asks gives up.
+  /// Sleeps for `delay`; throws if the request is cancelled.
   private func wait() async throws(ServiceError) -> AllocationReport {
     waits += 1
     do {

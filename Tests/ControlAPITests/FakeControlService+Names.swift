@@ -4,7 +4,7 @@ import ControlAPI
 import Inet
 import Reports
 
-/// Names as they were asked for, without a rule.
+/// Fake DNS records, stored without validation.
 extension FakeControlService {
   private func kept() throws(ServiceError) -> DNSStatusReport {
     if let refusal { throw refusal }

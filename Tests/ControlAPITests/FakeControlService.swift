@@ -6,41 +6,33 @@ import Inet
 import Mesh
 import Reports
 
-/// A control service without a daemon behind it: keeps attachments in a dictionary.
-///
-/// What passes only with it is a lie in it; the real one is tested with the node.
+/// An in-memory `ControlService` that records requests. The real service is tested with the node.
 actor FakeControlService: ControlService {
   private var byNamespace: [String: AttachmentReport] = [:]
   let refusal: ServiceError?
   let delay: Duration
 
-  /// Every request that arrived, in order.
   private(set) var requests: [AttachRequest] = []
 
-  /// Every trace that was asked for, in order.
   private(set) var traces: [TraceRequest] = []
-  /// How many of them have ended.
   private(set) var tracesEnded = 0
 
-  /// Every request about peers that arrived, in order.
   private(set) var connects: [ConnectRequest] = []
   private(set) var forgets: [ForgetRequest] = []
   private let mesh: MeshReport?
   private let secured: [PeerName: EncryptionReport]
 
-  /// How addresses are given out; nil if they are not.
+  /// Nil if IPAM is disabled.
   let allocationReport: AllocationReport?
-  /// Who has which.
+  /// Allocated addresses by owner.
   var addresses: [String: [IPv4Prefix]] = [:]
-  /// Questions about addresses that had to wait, and how many of them ended without an answer.
+  /// The number of IPAM requests that waited; `waitsGivenUp` counts the cancelled ones.
   var waits = 0
   var waitsGivenUp = 0
 
-  /// The names that there are; nil if none are kept.
+  /// Nil if DNS is disabled.
   var namesReport: DNSStatusReport?
-  /// Every request about names that arrived, in order.
   var nameRequests: [DNSRecordRequest] = []
-  /// Every request about balancing.
   var balanceRequests: [DNSBalanceRequest] = []
 
   /// Refuses every change with `refusal` if there is one; answers after `delay`.
@@ -108,7 +100,7 @@ actor FakeControlService: ControlService {
   func trace(_ request: TraceRequest) async throws(ServiceError) -> TraceReport {
     traces.append(request)
     if let refusal { throw refusal }
-    // As the real one: a trace that is cancelled ends early with what there is.
+    // As in the daemon, a cancelled trace returns early with partial results.
     try? await Task.sleep(for: delay)
     tracesEnded += 1
     return Samples.trace

@@ -8,14 +8,14 @@ import Testing
 
 @testable import ControlAPI
 
-/// Whatever is written on the socket, the next client is served.
+/// Checks that the server keeps serving after malformed input.
 @Suite struct HostileConnectionTests {
   private static let good =
     "POST /attachments HTTP/1.1\r\nHost: weft\r\nContent-Type: application/json\r\n"
     + "Content-Length: 44\r\nConnection: close\r\n\r\n"
     + #"{"pid":1,"addresses":["10.32.0.1/12"],"x":7}"#
 
-  /// Each on a connection of its own, the next only after the server has had its say.
+  /// Sends each input on a new connection, in sequence, then checks that the server still responds.
   private func survives(_ inputs: [[UInt8]]) async throws {
     try await TemporaryDirectory.with { directory in
       try await RunningServer.run(at: "\(directory)/weft.sock") { server in
@@ -157,7 +157,8 @@ import Testing
     #expect(clock.now - start < .seconds(60), "started a stop that a silent client held up")
   }
 
-  /// Opens connections one inside the other, as a noncopyable one cannot be put in an array.
+  /// Holds `count` connections open during `body`. Recursive because arrays cannot store
+  /// noncopyable values.
   private static func holding(
     _ count: Int, of path: String, saying text: String, _ body: () async throws -> Void
   ) async throws {

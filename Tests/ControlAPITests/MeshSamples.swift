@@ -7,7 +7,7 @@ import Mesh
 import Reports
 import Sealing
 
-/// A mesh of four: we know b well, dial c in vain, reach d through b, and e not at all.
+/// A four-peer mesh: b is a neighbour, d is reached through b, e is unreachable. Dialling c fails.
 extension Samples {
   static let now = Date(timeIntervalSince1970: 1_440_000_000)
 
@@ -76,7 +76,7 @@ extension Samples {
     return mesh
   }()
 
-  /// What a router of Weave Net 2.8 said of a mesh of two, without what only it has.
+  /// A Weave Net 2.8 router's report for a two-peer mesh, without Weave-only fields.
   static let weaveRouter = """
     {
         "Protocol": "weave",

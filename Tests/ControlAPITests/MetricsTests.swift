@@ -10,9 +10,9 @@ import Testing
 
 @testable import ControlAPI
 
-/// `GET /metrics`, and the form of it.
+/// Tests `GET /metrics` and its exposition format.
 @Suite struct MetricsTests {
-  /// Everything that there can be.
+  /// The sample status, including the mesh summary.
   private static let status: StatusReport = {
     var status = Samples.status
     status.mesh = MeshSummaryReport(Samples.mesh)

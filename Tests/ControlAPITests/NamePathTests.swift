@@ -8,7 +8,7 @@ import Testing
 
 @testable import ControlAPI
 
-/// Names as Weave's programs and `weft` ask for them.
+/// Tests the Weave-compatible DNS endpoints and the DNS commands of `weft`.
 @Suite struct NamePathTests {
   private static var names: DNSStatusReport {
     var report = DNSStatusReport(domain: "weave.local.", isComplete: true, timeToLive: 1, port: 53)

@@ -9,7 +9,7 @@ import Testing
 @Suite struct NetavarkPluginTests {
   private let service = FakeControlService(mesh: Samples.mesh, allocation: Samples.allocation)
 
-  /// Gives each input to a command in turn.
+  /// Runs the command once per input, passed on stdin.
   private func call(
     _ arguments: [String], _ inputs: [String]
   ) async throws -> [CommandTests.Outcome] {

@@ -23,7 +23,7 @@ struct PrometheusForm {
   init(_ text: String) throws {
     guard text.hasSuffix("\n") || text.isEmpty else { throw Mistake(description: "no line break") }
     var help: String?
-    // Of bytes, as a line break combines with a carriage return before it.
+    // Split bytes, because CRLF is a single `Character`.
     for bytes in text.utf8.split(separator: 10, omittingEmptySubsequences: false).dropLast() {
       let line = Substring(bytes)
       do {
@@ -104,7 +104,7 @@ struct PrometheusForm {
 
   private static func quoted(_ rest: inout Substring) throws -> String {
     var text = String.UnicodeScalarView()
-    // A mark in a label may combine with the quote before it.
+    // Use scalars, because a combining mark would merge with the opening quote.
     var scalars = rest.unicodeScalars
     guard scalars.popFirst() == "\"" else { throw Mistake(description: "no quote") }
     while let scalar = scalars.popFirst() {

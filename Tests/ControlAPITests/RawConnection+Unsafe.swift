@@ -34,9 +34,9 @@ struct RawConnection: ~Copyable {
     self.descriptor = descriptor
   }
 
-  /// Connects, sends `bytes`, says that there is no more and reads the answer; nil if refused.
+  /// Sends `bytes`, half-closes and returns the response; nil if the connection fails.
   ///
-  /// On a thread of its own: the calls block, and tasks have only as many threads as cores.
+  /// Uses a dedicated thread to avoid blocking the cooperative pool.
   static func exchange(_ bytes: [UInt8], path: String) async -> [UInt8]? {
     await withCheckedContinuation { continuation in
       Thread.detachNewThread {
@@ -50,7 +50,7 @@ struct RawConnection: ~Copyable {
     }
   }
 
-  /// Sends as much as the other end takes within five seconds; returns how much that was.
+  /// Sends with a five-second timeout; returns the number of bytes sent.
   @discardableResult
   func send(_ bytes: [UInt8]) -> Int {
     var sent = 0
@@ -65,7 +65,7 @@ struct RawConnection: ~Copyable {
     return sent
   }
 
-  /// Says that nothing more will be sent.
+  /// Half-closes the connection.
   func finish() {
     shutdown(descriptor, Int32(SHUT_WR))
   }

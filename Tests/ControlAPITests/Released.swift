@@ -3,10 +3,9 @@
 import Foundation
 import Testing
 
-/// The lists of the first release. `Tests/Clients/released` checks its commands and keys, and all
-/// later releases.
+/// Fixtures listing the first release's public interface. `Tests/Clients/released` checks its
+/// commands and keys, and all later releases.
 enum Released {
-  /// The commit whose lists these are.
   static let commit = "c5c16a0"
 
   private static var directory: URL {

@@ -8,9 +8,9 @@ import Testing
 
 @testable import ControlAPI
 
-/// Whatever a release offered still works.
+/// Checks backward compatibility with the released API and metrics.
 ///
-/// A failure means that somebody's script, file or graph breaks: bring back what is missing.
+/// A failure would break users' scripts or dashboards: restore the missing item.
 @Suite struct ReleasedTests {
   @Test func metricsAndTheirLabels() throws {
     let form = try PrometheusForm(MetricsText.text(Self.status, Self.connections))
@@ -50,7 +50,7 @@ import Testing
     #expect(requests.count > 10)
     try await TemporaryDirectory.with { directory in
       try await RunningServer.run(service, at: "\(directory)/weft.sock") { server in
-        // What is attached first can be detached then.
+        // Reverse order runs POST (attach) before DELETE (detach).
         for line in requests.sorted(by: >) {
           let words = line.split(separator: " ", maxSplits: 2).map(String.init)
           let (status, answer) = try await Exchange.send(
@@ -62,7 +62,7 @@ import Testing
     }
   }
 
-  /// Reports in which nothing is left out.
+  /// The sample status, including the mesh summary.
   private static let status: StatusReport = {
     var status = Samples.status
     status.mesh = MeshSummaryReport(Samples.mesh)

@@ -90,7 +90,7 @@ import Testing
         #""security":{"key_age_seconds":723,"opened":80,"protocol":"sleeve","#
           + #""refused":{"not_authentic":9,"replayed":11},"sealed":70,"suite":"aes256gcm"}"#),
       "\(text)")
-    // An address that is dialled besides is not the connection.
+    // A second connection attempt to the same peer must not report encryption.
     var mesh = Samples.mesh
     mesh.connections[1].peer = Samples.name(11)
     let reports = ConnectionReport.all(in: mesh, security: Samples.security)

@@ -9,12 +9,10 @@ import NIOCore
 
 /// A server on a socket in a directory of its own, for the time of one test.
 struct RunningServer: Sendable {
-  /// The socket's path.
   let path: String
   private let task: Task<Void, any Error>
 
-  /// Asks the server as programs do, with a short timeout, so that a hanging server fails the test
-  /// and not the machine.
+  /// Calls the server through a `ControlClient`, with a timeout so that a hang fails the test.
   func sendQuery<Answer: Sendable>(
     _ question: @Sendable @escaping (ControlClient) throws -> Answer
   ) async throws -> Answer {
@@ -67,7 +65,7 @@ struct RunningServer: Sendable {
   }
 }
 
-/// Runs what blocks on a thread of its own, as tasks have only as many threads as cores.
+/// Runs blocking work on a dedicated thread, off the cooperative pool.
 func blocking<Value: Sendable>(
   _ body: @Sendable @escaping () throws -> Value
 ) async throws -> Value {
@@ -77,7 +75,6 @@ func blocking<Value: Sendable>(
 }
 
 extension Logger {
-  /// A logger that says nothing.
   static var silent: Logger { Logger(label: "test") { _ in SwiftLogNoOpLogHandler() } }
 }
 

@@ -13,7 +13,6 @@ enum Samples {
   static let prefix = prefix("10.32.0.1/12")
   static let mac = MACAddress(bits: 0x0200_0000_000A)
 
-  /// For literals in tests.
   static func prefix(_ text: String) -> IPv4Prefix {
     guard let prefix = IPv4Prefix(text) else { preconditionFailure("\(text) is no prefix") }
     return prefix

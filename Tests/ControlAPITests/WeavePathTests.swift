@@ -11,7 +11,7 @@ import Testing
 
 @testable import ControlAPI
 
-/// The paths that Weave has too, as its users and its programs ask for them.
+/// Tests the Weave-compatible HTTP endpoints.
 @Suite struct WeavePathTests {
   private func serve(
     _ service: FakeControlService = FakeControlService(mesh: Samples.mesh),
@@ -216,7 +216,7 @@ import Testing
   }
 }
 
-/// Peers and forms as people and programs write them.
+/// Tests parsing of peer targets and URL-encoded forms.
 @Suite struct PeerNameTests {
   @Test(
     arguments: [

@@ -8,7 +8,7 @@ import Testing
 
 @testable import ControlAPI
 
-/// The JSON that programs of Weave's users read, against what a router of Weave Net said.
+/// Compares the JSON report with one recorded from a Weave Net router.
 @Suite struct WeaveReportTests {
   /// The mesh of the sample.
   private static let mesh: MeshReport = {
@@ -47,7 +47,7 @@ import Testing
     ], now: Samples.now)
 
   @Test func theSameMeshHasTheSameReportToTheByte() {
-    // What follows is about the data plane, and ours is another.
+    // The remaining fields describe the data plane, which differs from Weave's.
     let end = "    \"Interface\": "
     let expected = Samples.weaveRouter.replacing(
       "\"ProtocolMinVersion\": 1", with: "\"ProtocolMinVersion\": 2")

@@ -10,7 +10,7 @@ import Testing
 
 @testable import ControlAPI
 
-/// The forms that scripts of Weave's users read.
+/// Tests the Weave-compatible text output.
 @Suite struct WeaveTextTests {
   private func report(_ mesh: MeshReport = Samples.mesh) -> WeaveRouterReport {
     WeaveRouterReport(mesh, status: Samples.status, macs: [], now: Samples.now)

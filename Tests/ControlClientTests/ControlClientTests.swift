@@ -5,7 +5,7 @@ import Testing
 
 @testable import ControlClient
 
-/// The client with servers that are not weftd, or not well.
+/// Tests the client against misbehaving servers.
 @Suite struct ControlClientTests {
   private static func client(_ path: String) -> ControlClient {
     ControlClient(socketPath: path, timeout: .seconds(20))

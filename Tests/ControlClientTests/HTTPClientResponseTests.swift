@@ -9,7 +9,7 @@ import Testing
   private static let good =
     "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nDate:\r\nContent-Length: 4 \r\n\r\n[7]\n"
 
-  /// The answer in pieces, and then the end of the connection.
+  /// Feeds the parser `pieces`, then EOF.
   private func read(
     _ pieces: [[UInt8]], bodyLengthMax: Int = 100
   ) throws(HTTPExchange.Failure) -> HTTPClientResponse? {

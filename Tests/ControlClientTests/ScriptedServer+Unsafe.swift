@@ -4,10 +4,10 @@ import Foundation
 import Glibc
 import Synchronization
 
-/// A unix socket that says what it was told to the first who connects and asks.
+/// A Unix socket server that sends a canned response to its first client.
 ///
-/// Safe to use: each descriptor is closed once, by the thread that has it, and pointers do not
-/// leave a call.
+/// Safe to use: each descriptor is closed once, by its owning thread, and pointers do not leave a
+/// call.
 enum ScriptedServer {
   /// Calls `body` with the socket's path; what the other end asked comes back, too.
   ///
@@ -37,7 +37,6 @@ enum ScriptedServer {
     return (value, request.text)
   }
 
-  /// What comes next; empty at the end.
   private static func receive(from connection: Int32) -> String {
     var buffer = [UInt8](repeating: 0, count: 4096)
     let count = unsafe recv(connection, &buffer, buffer.count, 0)
@@ -59,7 +58,6 @@ enum ScriptedServer {
   }
 }
 
-/// A text that one thread writes and another reads.
 private final class LockedText: Sendable {
   private let kept = Mutex("")
 

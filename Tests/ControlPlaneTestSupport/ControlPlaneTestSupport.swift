@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// What surrounds a control plane in tests.
+// Stub dependencies for control plane tests, which override only the methods they need.
 //
-// - `IdleEngine`: a data plane that does nothing; tests replace what they are about.
-// - `IdleHost`: the same for the network of a host.
+// - `IdleEngine`: a no-op data plane.
+// - `IdleHost`: no-op host networking.

@@ -104,8 +104,6 @@ extension IdleHost {
   package func makeTap(_ options: Tap.Options) throws(HostNetworkError) -> Tap { throw absent }
 }
 
-/// The plainest of them.
 package struct EmptyHost: IdleHost {
-  /// A host with nothing.
   package init() {}
 }

@@ -6,7 +6,7 @@ import Testing
 @testable import ControlPlane
 @testable import HostControl
 
-/// How long somebody else with a container's address is remembered.
+/// Tests the expiry of duplicate-address conflicts.
 @Suite struct AddressConflictsTests {
   private func rival(_ mac: UInt64, at seconds: UInt64) -> AddressConflicts.ConflictingOwner {
     AddressConflicts.ConflictingOwner(mac: MACAddress(bits: mac), seenAt: seconds)

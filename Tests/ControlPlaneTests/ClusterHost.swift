@@ -18,7 +18,7 @@ import TestSupport
 @testable import ControlTypes
 @testable import MeshControl
 
-/// The parts of one host for what holds on all, with what they have told.
+/// One host's cluster components, with their recorded output.
 final class ClusterHost {
   private struct Engine: IdleEngine {}
 
@@ -33,7 +33,7 @@ final class ClusterHost {
   var probes: [String] = []
   var refusalCount: Int = 0
 
-  /// Starts with a disk, and takes containers over.
+  /// Starts from stored state and adopts the containers in `finding`.
   init(
     _ number: UInt64, disk: StoredState = StoredState(), finding: [UInt16] = [],
     prefix: ClusterPrefix? = nil, log: any LogHandler = SwiftLogNoOpLogHandler()
@@ -112,7 +112,7 @@ final class ClusterHost {
     pass(.heard(message))
   }
 
-  /// Both tell each other all that they know, and what follows from it.
+  /// Exchanges full gossip state with `other`.
   func meet(_ other: ClusterHost) {
     for (from, to) in [(self, other), (other, self), (self, other)] {
       from.wait()

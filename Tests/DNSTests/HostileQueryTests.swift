@@ -6,10 +6,10 @@ import Inet
 import TestSupport
 import Testing
 
-/// Very many random and changed packets: nothing ends the process, no answer is answered, and
-/// nobody gets more than it takes.
+/// Checks that random and mutated packets cause no crash, no reply to a response and no oversized
+/// reply.
 ///
-/// `WEFT_HOSTILE_QUERIES` says how many there are, `WEFT_SEED` repeats a failure.
+/// `WEFT_HOSTILE_QUERIES` sets the count; `WEFT_SEED` reproduces a failure.
 @Suite struct HostileQueryTests {
   private static let count =
     ProcessInfo.processInfo.environment["WEFT_HOSTILE_QUERIES"].flatMap { Int($0) }
@@ -116,7 +116,7 @@ import Testing
     #expect(readCount > Self.count / 40)
   }
 
-  /// The same for what other servers may send back.
+  /// Mutates upstream responses.
   @Test func noAnswerOfAServerIsTrustedToBeOne() throws {
     var generator = SeededGenerator(seed: seedOfRun)
     let question = DNSQuestion(name("example.org"), .a)

@@ -10,7 +10,7 @@ import Testing
     NameRegistry(name: host, saved: saved, random: SeededGenerator(seed: host.bits))
   }
 
-  /// Tells one registry what another one says now.
+  /// Delivers gossip to `registry`; returns the number of payloads to relay.
   private static func emit(
     _ gossipPayloads: [NameGossipPayload], to registry: inout NameRegistry,
     at wallClock: Int64 = noon
@@ -80,7 +80,7 @@ import Testing
     #expect(gossipPayloads.count == 1 && registry.takeGossipPayloads(wallClock: noon).isEmpty)
     #expect(try Self.emit(gossipPayloads, to: &other) == 1)
     #expect(other.entries == registry.entries)
-    // What is known is no news.
+    // Duplicates are not relayed.
     #expect(try Self.emit(gossipPayloads, to: &other) == 0)
   }
 
@@ -175,7 +175,7 @@ import Testing
     #expect(try Self.emit(restarted.takeGossipPayloads(wallClock: noon), to: &other) == 1)
     #expect(other.table.addresses(of: name("gone.weave.local")) == nil)
     #expect(other.table.addresses(of: name("stays.weave.local")) == [address("10.32.0.2")])
-    // Now both say the same, and nothing more is to be told.
+    // Both registries have converged.
     #expect(try Self.emit(state, to: &restarted) == 0)
     #expect(restarted.takeGossipPayloads(wallClock: noon).isEmpty)
   }

@@ -115,7 +115,7 @@ import Testing
   func namesOfOthersAreForwarded(text: String, type: RecordType) throws {
     var asking = try Self.asking()
     #expect(asking.outcome(of: text, type) == .forward(type: type))
-    // Who does not want others to be asked gets nothing.
+    // Without the RD flag the query is refused.
     #expect(try asking.sendQuery(text, type, flags: []).code == .refused)
   }
 

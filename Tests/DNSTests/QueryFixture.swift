@@ -15,13 +15,10 @@ let noon: Int64 = 1_700_000_000
 
 /// The host that tests are on.
 let here = PeerName(bits: 0x0200_0000_000A)
-/// Another host.
 let there = PeerName(bits: 0x0200_0000_000B)
 
-/// An address in dotted decimal.
 func address(_ text: String) -> IPv4Address { IPv4Address(text) ?? IPv4Address(bits: 0) }
 
-/// A name as text.
 func name(_ text: String) -> DomainName { DomainName(text) ?? .root }
 
 /// Bytes as hexadecimal digits; blanks are left out.
@@ -30,10 +27,9 @@ func bytes(_ hexadecimal: String) -> [UInt8] {
   return stride(from: 0, to: digits.count - 1, by: 2).map { digits[$0] << 4 | digits[$0 + 1] }
 }
 
-/// A client and a server with memory between them.
+/// Queries a `DNSResponder` in memory.
 struct QueryFixture {
   var table: NameTable
-  /// Where the client asks from.
   var source = address("0.0.0.0")
   private var responder = DNSResponder(seed: 1)
 
@@ -48,7 +44,7 @@ struct QueryFixture {
     self.init(registry.table)
   }
 
-  /// What becomes of bytes, and the answer if there is one.
+  /// Processes a raw query; returns the outcome and any response.
   mutating func outcome(
     _ query: [UInt8], over transport: DNSTransport = .udp
   ) -> (outcome: QueryOutcome, answer: [UInt8]) {
@@ -62,7 +58,7 @@ struct QueryFixture {
     return (outcome, Array(memory[..<length]))
   }
 
-  /// Asks a question; `size` is what the client takes, with EDNS.
+  /// Sends a query; `size` is the EDNS UDP payload size.
   mutating func sendQuery(
     _ text: String, _ type: RecordType = .a, over transport: DNSTransport = .udp,
     size: UInt16? = nil, flags: DNSFlags = .recursionDesired
@@ -78,7 +74,7 @@ struct QueryFixture {
     return message
   }
 
-  /// What becomes of a question that is not answered here.
+  /// Returns the outcome of a recursive query.
   mutating func outcome(of text: String, _ type: RecordType = .a) -> QueryOutcome {
     let question = DNSQuestion(name(text), type)
     let query = DNSMessage(identifier: 1, flags: .recursionDesired, questions: [question])
@@ -87,7 +83,6 @@ struct QueryFixture {
 }
 
 extension DNSMessage {
-  /// The addresses of its answers, in their order.
   var addresses: [IPv4Address] {
     answers.filter { $0.type == .a && $0.data.count == 4 }.map {
       IPv4Address(bits: $0.data.reduce(0) { $0 << 8 | UInt32($1) })

@@ -3,7 +3,7 @@
 import DNS
 import Testing
 
-/// What a query has to be, and what is said to one that is none.
+/// Tests query validation and error responses.
 @Suite struct QueryRuleTests {
   private static let question = "02 6331 05 7765617665 05 6C6F63616C 00 0001 0001"
 
@@ -89,9 +89,9 @@ import Testing
   }
 }
 
-/// Queries as programs of the field sent them.
+/// Replays queries recorded from real DNS clients.
 @Suite struct RecordedQueryTests {
-  /// With EDNS: bytes that the client takes.
+  /// `size` is the EDNS UDP payload size.
   private static let queries: [(program: String, query: String, type: RecordType, size: UInt16?)] =
     [
       (

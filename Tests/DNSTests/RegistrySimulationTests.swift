@@ -5,10 +5,8 @@ import Inet
 import TestSupport
 import Testing
 
-/// Many hosts that lose, repeat and reorder what they say, are cut off, restart and die: after the
-/// last change all agree, and with what their containers have.
-///
-/// `WEFT_SEED=… swift test --filter RegistrySimulationTests` repeats a run.
+/// Checks that registries converge despite loss, duplication, reordering, partitions and restarts.
+/// `WEFT_SEED` reproduces a run.
 @Suite struct RegistrySimulationTests {
   @Test(arguments: fixedSeeds + [seedOfRun])
   func allAgreeAfterTheLastChange(seed: UInt64) throws {
@@ -44,7 +42,7 @@ private struct NamedWorld {
   /// Seconds by which a host's clock is wrong.
   private var skews: [PeerName: Int64] = [:]
   private var messages: [Message] = []
-  /// Hosts on the other side of a cut.
+  /// Partitioned hosts.
   private var cutOff: Set<PeerName> = []
   private var heardCount = 0
 
@@ -198,7 +196,7 @@ private struct NamedWorld {
 
   // MARK: The end
 
-  /// Lets everybody hear everybody until nothing is news.
+  /// Heals partitions and gossips until convergence.
   mutating func settle() throws {
     heal()
     for _ in 0..<3 {

@@ -54,7 +54,7 @@ import Testing
       try take(questions.handle(bytes.span, from: server, to: port, at: now))
     }
 
-    /// Hears the right answer to a query from where it was sent.
+    /// Delivers a valid upstream response to query `index`.
     mutating func reply(
       _ index: Int, code: ResponseCode = .noError, at now: Duration = .zero
     ) throws {

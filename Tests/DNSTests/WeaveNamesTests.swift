@@ -7,7 +7,7 @@ import Inet
 import TestSupport
 import Testing
 
-/// The channel `nameserver` as Weave's hosts speak it.
+/// Tests compatibility with Weave's `nameserver` gossip channel.
 @Suite struct WeaveNamesTests {
   /// The definitions of `GossipData`, a list of entries, and an entry.
   private static let definitions = bytes(
@@ -53,7 +53,7 @@ import Testing
     #expect(registry.table.count == 0 && registry.count == 1)
   }
 
-  /// What two routers said on the channel.
+  /// DNS gossip captured between two Weave routers.
   private static func recorded() throws -> [[UInt8]] {
     let session = try #require(try Capture(named: "weave-v2-plain").sessions.first)
     return try [session.clientBytes, session.serverBytes].flatMap { stream in
@@ -92,7 +92,7 @@ import Testing
     #expect(other.entries == entries)
   }
 
-  /// Weave ends itself over messages that are out of order or have a key twice.
+  /// Weave crashes on unsorted or duplicate entries.
   @Test(arguments: fixedSeeds)
   func whateverComesInIsPassedOnInOrderAndOnce(seed: UInt64) throws {
     var generator = SeededGenerator(seed: seed)

@@ -3,20 +3,17 @@
 import Inet
 package import TestSupport
 
-/// Good frames, garbage, frames that were cut off and frames with some bytes changed.
-///
-/// Good frames are built once and copied, so that millions can be drawn in seconds.
+/// Generates valid, random, truncated and mutated frames. Valid frames are prebuilt for speed.
 package struct HostileFrames {
-  /// What the choices follow from.
   package var random: SeededGenerator
   private let inner: [[UInt8]]
   private let outer: [[UInt8]]
   private let cruel: [[UInt8]]
-  /// By peer, packets of the mesh from there, from anywhere and for anybody.
+  /// Mesh VXLAN packets with random senders and short IDs.
   private let mesh: [[UInt8]]
-  /// Of the next sealed datagram of sleeve.
+  /// The sequence counter for encrypted sleeve datagrams.
   private var number: UInt64 = 0
-  /// The last one.
+  /// The last encrypted packet, kept for replays.
   private var sealed: [UInt8] = []
 
   /// The key of neighbour 2's sleeve; neighbour 1 seals nothing.
@@ -65,7 +62,7 @@ package struct HostileFrames {
     }
   }
 
-  /// A datagram of sleeve from a neighbour, or from somebody who is none.
+  /// A sleeve datagram from a neighbour or an invalid sender.
   private mutating func nextDatagram() -> [UInt8] {
     let count = random.number(below: 16) == 0 ? 70 : random.number(below: 4)
     var records = (0..<count).map { _ in nextRecord(isShort: count > 4) }
@@ -76,7 +73,7 @@ package struct HostileFrames {
     var datagram = sleeveDatagram(from: name, records)
     if sender % 2 == 1 && sender > 1 {
       number += 1
-      // Now and then one that was there before.
+      // Sometimes replay the previous packet.
       if random.number(below: 2) == 0 && number > 1 { return sealed }
       datagram = sealedDatagram(
         from: name, records, key: HostileFrames.key, number: number,
@@ -100,7 +97,7 @@ package struct HostileFrames {
       from: names[source], to: names[random.number(below: 2) * destination], frame)
   }
 
-  /// Of the switch, its three peers, and of nobody.
+  /// Names of the switch, its three peers and an unknown peer.
   private static let names = MemorySwitch.peerNames + [PeerName(bits: 0x99)]
 
   private mutating func mutate(_ bytes: inout [UInt8]) {
@@ -144,7 +141,7 @@ package struct HostileFrames {
     }
   }
 
-  /// What no mutation of a good frame is likely to give.
+  /// Edge cases that mutation is unlikely to produce.
   private static func cruelFrames(_ random: inout SeededGenerator) -> [[UInt8]] {
     var frames = (0..<14).map { DataplaneTestSupport.outer(from: 0, random.bytes($0)) }
     let builder = FrameBuilder(
@@ -164,7 +161,7 @@ package struct HostileFrames {
     group.sourceMAC = stationMAC(0)
     frames.append(group.arpRequest())
     frames.append(DataplaneTestSupport.outer(from: 0, group.arpRequest()))
-    // An envelope within an envelope, and one that we would send.
+    // Nested VXLAN, and an outbound packet.
     frames.append(DataplaneTestSupport.outer(from: 0, DataplaneTestSupport.outer(from: 1, [])))
     frames.append(DataplaneTestSupport.outer(to: 0, frame(from: 0, to: 4), sourcePort: 1))
     return frames

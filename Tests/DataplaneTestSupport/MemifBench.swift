@@ -9,15 +9,12 @@ import Routing
 ///
 /// Station 5 is behind it, and station 1 behind port 1.
 package final class MemifBench {
-  /// The client's port.
   package static let port = PortIndex(5)
 
-  /// The switch.
   package let bridge: MemorySwitch
   private var session: MemifSession
   private var queues: [MemifQueueOwner] = []
 
-  /// A port whose client has said nothing yet.
   package init(frameCount: Int = 1024) throws {
     var options = MemorySwitch.Options()
     (options.frameLengthMax, options.frameCount) = (Frame.lengthMax - 50, frameCount)
@@ -29,8 +26,7 @@ package final class MemifBench {
     bridge.learn(5, at: behind(port: 5))
   }
 
-  /// Hears messages, and serves the client's queues once it is connected; returns why it was
-  /// refused, if it was.
+  /// Processes a handshake and starts the client's queues; returns the rejection reason, if any.
   package func handle(_ messages: [MemifClient.Message]) -> String? {
     do {
       for (bytes, descriptor) in messages {

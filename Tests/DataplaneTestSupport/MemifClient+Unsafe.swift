@@ -4,29 +4,27 @@ import CLinux
 import Glibc
 import Tables
 
-/// A client of memif that shares nothing with the driver, and can misbehave in every way.
+/// A memif client, independent of the driver's code, that can violate the protocol.
 ///
-/// Its one region has the rings, those from it first, and behind them a buffer for each descriptor.
+/// Its single region holds the TX rings, the RX rings, then one buffer per descriptor.
 ///
 /// Safe to use: offsets are checked against the memory, which is mapped while this object lives.
 package final class MemifClient: @unchecked Sendable {
   /// A message of the handshake.
   package typealias Message = (bytes: [UInt8], descriptor: CInt?)
 
-  /// Rings from it, and rings to it.
+  /// The number of client TX and RX rings.
   package let queueCounts: (sending: Int, receiving: Int)
-  /// Descriptors of each ring.
   package let ringSize: Int
-  /// Bytes of each buffer.
   package let bufferLength: Int
-  /// The event counters of all rings.
+  /// One eventfd per ring.
   package let events: [CInt]
   private let memory: MappedMemory
-  /// By ring: the next descriptor that it reads or writes.
+  /// The next descriptor to read or write, per ring.
   private var cursors: [UInt16]
   private var connection: CInt = -1
 
-  /// Makes the memory; the rings to it have no buffers before the first `receive`.
+  /// Allocates the region. RX rings have no buffers until the first `receive`.
   package init(
     sending: Int = 1, receiving: Int = 1, order: Int = 8, bufferLength: Int = 2048
   ) throws {
@@ -48,15 +46,14 @@ package final class MemifClient: @unchecked Sendable {
 
   // MARK: Memory
 
-  /// Bytes of the region.
   package var length: Int { memory.length }
 
-  /// A number as memif has it.
+  /// Encodes `value` as `count` little-endian bytes.
   package static func number(_ value: Int, _ count: Int) -> [UInt8] {
     (0..<count).map { UInt8(truncatingIfNeeded: value >> (8 * $0)) }
   }
 
-  /// Changes any bytes.
+  /// Overwrites bytes in the shared region.
   package func write(_ bytes: [UInt8], at offset: Int) {
     precondition(offset + bytes.count <= memory.length, "bytes of the region")
     unsafe (memory.base + offset).copyMemory(from: bytes, byteCount: bytes.count)
@@ -66,13 +63,11 @@ package final class MemifClient: @unchecked Sendable {
     memory.copy(from: offset, count: count).reversed().reduce(0) { $0 << 8 | Int($1) }
   }
 
-  /// Makes the region's file empty; the client must not touch it afterwards.
+  /// Truncates the region's file; the client must not access the region afterwards.
   package func shrink() { _ = ftruncate(memory.fileDescriptor, 0) }
 
-  /// Where a ring begins.
   package func offset(ofRing ring: Int) -> Int { ring * (128 + 16 * ringSize) }
 
-  /// Where the descriptor for a cursor begins.
   package func offset(ofDescriptor cursor: UInt16, ring: Int) -> Int {
     offset(ofRing: ring) + 128 + 16 * (Int(cursor) % ringSize)
   }
@@ -81,7 +76,6 @@ package final class MemifClient: @unchecked Sendable {
     offset(ofRing: events.count) + (ring * ringSize + Int(cursor) % ringSize) * bufferLength
   }
 
-  /// Moves the head of a ring.
   package func setHead(_ head: UInt16, ring: Int) {
     unsafe cmemif_store_16(memory.base + offset(ofRing: ring) + 6, head)
   }
@@ -92,7 +86,7 @@ package final class MemifClient: @unchecked Sendable {
 
   // MARK: Frames
 
-  /// Hands over a descriptor as it is given.
+  /// Enqueues a raw descriptor without validation.
   package func send(region: Int = 0, length: Int, offset: Int, flags: Int = 0, ring: Int = 0) {
     describe(cursors[ring], ring, [flags, region, length, offset])
     cursors[ring] &+= 1
@@ -123,10 +117,10 @@ package final class MemifClient: @unchecked Sendable {
     return true
   }
 
-  /// Whether the server wants to be woken for what comes by a ring.
+  /// Whether the server has enabled interrupts on a ring.
   package func isAskedForInterrupts(ring: Int = 0) -> Bool { word(4, ring: ring) & 1 == 0 }
 
-  /// Takes what has come by a ring to it, and gives the server all buffers.
+  /// Returns the frames on an RX ring and refills the ring.
   @discardableResult
   package func receive(queue: Int = 0) -> [[UInt8]] {
     let ring = queueCounts.sending + queue
@@ -149,7 +143,7 @@ package final class MemifClient: @unchecked Sendable {
 
   // MARK: The socket
 
-  /// All that a good client says.
+  /// The messages of a valid handshake.
   package var handshake: [Message] {
     func message(_ fields: [UInt8], _ descriptor: CInt? = nil) -> Message {
       (fields + repeatElement(0, count: 128 - fields.count), descriptor)
@@ -174,7 +168,7 @@ package final class MemifClient: @unchecked Sendable {
     return listener
   }
 
-  /// Connects to such a socket and says `messages`; returns why it was refused, if it was.
+  /// Connects and sends `messages` (default: `handshake`); returns the rejection reason, if any.
   package func connect(to listener: CInt, saying messages: [Message]? = nil) -> String? {
     var (name, length) = (sockaddr(), socklen_t(MemoryLayout<sockaddr>.size))
     connection = socket(AF_UNIX, CInt(SOCK_SEQPACKET.rawValue | SOCK_CLOEXEC.rawValue), 0)
@@ -188,7 +182,7 @@ package final class MemifClient: @unchecked Sendable {
     return nil
   }
 
-  /// Waits for a message; returns its sentence if it is a DISCONNECT.
+  /// Waits for a message; returns the reason if it is a DISCONNECT.
   package func handle() -> String? {
     var bytes = [UInt8](repeating: 0, count: 128)
     var waiting = pollfd(fd: connection, events: Int16(POLLIN), revents: 0)
@@ -197,7 +191,7 @@ package final class MemifClient: @unchecked Sendable {
     return bytes[0] == 8 ? String(decoding: bytes[6...].prefix { $0 != 0 }, as: UTF8.self) : nil
   }
 
-  /// Ends the connection without a word, as one that is killed does.
+  /// Closes the connection without a DISCONNECT, like a killed client.
   package func leave() {
     if connection >= 0 { close(connection) }
     connection = -1

@@ -6,24 +6,23 @@ import Inet
 import Routing
 import TestSupport
 
-/// Several switches that are peers of one mesh, and the underlay between them.
+/// A mesh of in-memory switches with a simulated underlay.
 ///
-/// Each switch has stations ports 0, 1, …; peer *p* has the short number `shortIDs[p]`.
+/// Each switch has access ports 0, 1, …; peer *p* has the short ID `shortIDs[p]`.
 package final class MemoryMesh {
   /// By peer.
   package let switches: [MemorySwitch]
-  /// What the switches were told.
   package let routes: MeshRoutes
   /// By peer.
   package private(set) var shortIDs: [UInt16]
   /// Packets that went from one switch to another.
   package private(set) var hopCount = 0
-  /// By peer, then by the number of the other one.
+  /// Endpoint indices by local peer, then by remote peer.
   private var indices: [[Int: EndpointIndex]]
-  /// What left by station ports since the last `take`, by peer.
+  /// Frames sent on access ports during the current `pass`, by peer.
   private var delivered: [[PortIndex: [[UInt8]]]]
 
-  /// Makes the switches and tells each of them the routes.
+  /// Creates the switches and installs their routes.
   package init(count: Int, edges: [(Int, Int)], options: MemorySwitch.Options) throws {
     var options = options
     options.endpointCount = 0
@@ -46,13 +45,13 @@ package final class MemoryMesh {
     return index
   }
 
-  /// A peer takes another short number, and all hear of it.
+  /// Changes a peer's short ID on all switches.
   package func renumber(_ peer: Int, _ shortID: UInt16) {
     shortIDs[peer] = shortID
     for other in switches.indices { emit(other) }
   }
 
-  /// A switch learns the routes and the numbers.
+  /// Installs the routes and short IDs on one switch.
   private func emit(_ peer: Int) {
     let bridge = switches[peer]
     bridge.model.setMesh(shortID: ShortID(shortIDs[peer]), port: MemorySwitch.meshPort)
@@ -73,9 +72,8 @@ package final class MemoryMesh {
 
   // MARK: Frames
 
-  /// A frame arrives at a station port of a peer, and goes wherever it goes.
-  ///
-  /// Returns what left by station ports, by peer.
+  /// Injects a frame at a peer's access port and runs the mesh until idle. Returns the frames sent
+  /// on access ports, by peer.
   package func pass(
     _ bytes: [UInt8], into port: PortIndex, of peer: Int
   ) throws -> [[PortIndex: [[UInt8]]]] {
@@ -91,7 +89,8 @@ package final class MemoryMesh {
     return delivered
   }
 
-  /// All switches breathe, learn, and what they sent arrives; false if nothing was sent.
+  /// Runs one iteration on every switch and delivers underlay packets; returns false if there were
+  /// none.
   private func step() throws -> Bool {
     var packets: [(from: Int, bytes: [UInt8])] = []
     for (peer, bridge) in switches.enumerated() {
@@ -111,14 +110,14 @@ package final class MemoryMesh {
     return !packets.isEmpty
   }
 
-  /// The underlay: finds the receiver by its address, and the connection that the packet is on.
+  /// Delivers an underlay packet to the neighbour that has its destination address.
   private func carry(_ bytes: [UInt8], from peer: Int) throws {
     let destination = routes.neighbours[peer].first {
       bytes[30..<34].elementsEqual(octets(peerAddress($0).bits))
     }
     guard let destination else { throw MemoryMeshError.noConnection(from: peer) }
     hopCount += 1
-    // Every switch sends with the same address; on the wire it is the sender's own.
+    // All switches share one source address, so rewrite it to the sender's.
     var packet = bytes
     packet.replaceSubrange(26..<30, with: octets(peerAddress(peer).bits))
     packet.replaceSubrange(24..<26, with: [0, 0])
@@ -129,12 +128,12 @@ package final class MemoryMesh {
   }
 }
 
-/// What must not happen in a mesh.
+/// A violated mesh invariant.
 package enum MemoryMeshError: Error {
-  /// Frames go in circles.
+  /// A forwarding loop.
   case endless
-  /// A peer's account does not balance.
+  /// A peer's frame accounting does not balance.
   case unbalanced(Int)
-  /// A packet to somebody the sender is not connected with.
+  /// A packet was addressed to a peer that is not a neighbour.
   case noConnection(from: Int)
 }

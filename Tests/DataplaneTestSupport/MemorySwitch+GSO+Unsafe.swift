@@ -4,25 +4,25 @@ import CLinux
 @testable import Dataplane
 package import Forwarding
 
-/// What the kernel says beside a message of a packet socket (`struct virtio_net_hdr`).
+/// Offload metadata of a packet socket message (`struct virtio_net_hdr`).
 package struct OffloadHeader {
-  /// Bit 0: the checksum is unfinished.
+  /// Bit 0: the checksum is partial.
   package var flags: UInt8 = 1
-  /// 0 for a frame, 1 for TCP over IPv4, 4 over IPv6, 5 for UDP.
+  /// GSO type: 0 for none, 1 for TCP over IPv4, 4 for TCP over IPv6, 5 for UDP.
   package var kind: UInt8 = 1
   /// Bytes of data in each segment.
   package var size: UInt16 = 1000
-  /// Where the checksum's bytes begin.
+  /// The offset at which checksumming starts.
   package var start: UInt16 = 34
-  /// Where among them it is.
+  /// The offset of the checksum field from `start`.
   package var offset: UInt16 = 16
 
-  /// That of TCP over IPv4 without options.
+  /// Defaults to TCP over IPv4 without options.
   package init() {}
 }
 
 extension MemorySwitch {
-  /// A message of a packet socket comes to a port, as by the punt path; returns what left, by port.
+  /// Injects a packet socket message as the punt path would; returns the sent frames by port.
   package func pass(
     _ bytes: [UInt8], _ header: OffloadHeader, into port: PortIndex
   ) -> [PortIndex: [[UInt8]]] {

@@ -9,13 +9,13 @@ extension MemorySwitch {
   /// The UDP port at which packets of the mesh arrive.
   package static let meshPort: UInt16 = 6784
 
-  /// The switch's own short number and those of its peers after `joinMesh`.
+  /// Short IDs of the switch (index 0) and its peers after `joinMesh`.
   package static let meshShortIDs: [UInt16] = [0xA0A, 0xB0B, 0xC0C, 0xD0D]
 
-  /// Joins a mesh with peers 1 to 3, and returns where they are.
+  /// Joins a mesh with peers 1 to 3 and returns their endpoint indices.
   ///
-  /// Peers 1 and 2 are neighbours, peer 3 is behind peer 2. Own floods go to peers 1 and 2, those
-  /// of peer 1 on to peer 2, those of peers 2 and 3 on to peer 1.
+  /// Peers 1 and 2 are neighbours; peer 3 is behind peer 2. Local floods go to peers 1 and 2.
+  /// Floods from peer 1 are relayed to peer 2, and from peers 2 and 3 to peer 1.
   package func joinMesh() throws -> [Int: EndpointIndex] {
     var peers: [Int: EndpointIndex] = [:]
     for number in 1...3 { peers[number] = try addPeer(shortID: nil, nextHop: nil) }
@@ -45,7 +45,7 @@ extension MemorySwitch {
     return index
   }
 
-  /// Says anew what `addPeer` says; nothing is published.
+  /// Updates a peer added by `addPeer`, without publishing a snapshot.
   package func setPeer(
     _ index: EndpointIndex, shortID: UInt16?, nextHop: Int?, broadcast: [EndpointIndex] = []
   ) {
@@ -54,7 +54,7 @@ extension MemorySwitch {
       broadcast: broadcast)
   }
 
-  /// The worker knows all that the model knows with its next breath.
+  /// Publishes a snapshot, which the worker reads in its next iteration.
   package func publish() {
     let isComplete = model.commit()
     precondition(isComplete, "a snapshot has room")
@@ -80,15 +80,14 @@ package func peerMAC(_ number: Int) -> MACAddress {
   MACAddress(bits: 0x02_00_00_00_CC_00 + UInt64(number))
 }
 
-/// The location behind a peer.
 package func behind(peer index: EndpointIndex) -> Location { Location(peer: index) }
 
-/// A network identifier by the two short numbers that are in it.
+/// Packs two short IDs into a VNI.
 package func meshNetwork(from source: UInt16, to destination: UInt16) -> UInt32 {
   UInt32(destination) << 12 | UInt32(source)
 }
 
-/// The outer frame that carries `inner` from a neighbour to us, with a network identifier.
+/// Builds the VXLAN packet that a neighbour would send to the switch.
 package func meshOuter(fromPeer peer: Int, _ inner: [UInt8], network: UInt32) -> [UInt8] {
   FrameBuilder(
     sourceMAC: peerMAC(peer), destinationMAC: MemorySwitch.ownMAC,
@@ -96,7 +95,7 @@ package func meshOuter(fromPeer peer: Int, _ inner: [UInt8], network: UInt32) ->
   ).vxlan(network: network, inner: inner, destinationPort: MemorySwitch.meshPort)
 }
 
-/// The outer frame that we shall send to a neighbour, from this UDP port.
+/// Builds the VXLAN packet that the switch is expected to send to a neighbour.
 package func meshOuter(
   toPeer peer: Int, _ inner: [UInt8], network: UInt32, sourcePort: UInt16
 ) -> [UInt8] {

@@ -5,7 +5,7 @@ package import Forwarding
 package import Watching
 
 extension MemorySwitch {
-  /// Orders a trace; the worker has it when this returns.
+  /// Starts a trace, which is active on return.
   package func startTrace(_ filter: TraceFilter = TraceFilter(), count: UInt32) {
     ends.trace.order(filter, count: count)
     command(WorkerCommand(.startTrace))
@@ -18,7 +18,7 @@ extension MemorySwitch {
     return records
   }
 
-  /// Orders flows or a capture; the worker has them when this returns.
+  /// Starts flow monitoring or packet capture, which is active on return.
   package func watch(_ watch: MonitorTargets) {
     ends.watch.post(watch, for: 0)
     command(WorkerCommand(.watch))
@@ -26,7 +26,8 @@ extension MemorySwitch {
 }
 
 extension CaptureBuffers {
-  /// For one worker, and whatever a program takes whose instructions are as `tcpdump -ddd` prints.
+  /// Creates capture buffers for one worker. `program` is a filter in `tcpdump -ddd` form and
+  /// accepts everything by default.
   package static func ofAllFrames(
     _ program: [[UInt64]] = [[6, 0, 0, 1]], isForKernel: Bool = false, ringLength: Int = 1 << 20
   ) throws -> CaptureBuffers {

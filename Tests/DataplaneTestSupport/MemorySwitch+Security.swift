@@ -7,18 +7,14 @@ package import Routing
 package import Sealing
 import Tables
 
-/// How frames travel between the switch and one neighbour.
+/// The encapsulation and encryption used with one neighbour.
 package enum NeighbourWay: Sendable, Equatable {
-  /// As VXLAN in clear.
   case plainVXLAN
   /// As VXLAN in ESP.
   case sealedVXLAN
-  /// By sleeve, in clear.
   case plainSleeve
-  /// By sleeve, sealed.
   case sealedSleeve(CipherSuite)
 
-  /// By which overlay.
   package var overlay: Overlay {
     switch self {
     case .plainVXLAN, .sealedVXLAN: .vxlan
@@ -26,7 +22,7 @@ package enum NeighbourWay: Sendable, Equatable {
     }
   }
 
-  /// How packets are sealed; nil if they are not.
+  /// Nil if unencrypted.
   package var suite: CipherSuite? {
     switch self {
     case .plainVXLAN, .plainSleeve: nil
@@ -36,46 +32,44 @@ package enum NeighbourWay: Sendable, Equatable {
   }
 }
 
-/// How a switch joins a mesh whose neighbours are reached in several ways.
+/// Options for `joinSecurely`.
 package struct SecurityOptions {
-  /// By neighbour, from 1 on; neighbours 1 and 2 are always there.
+  /// Encapsulation by neighbour number; must include neighbours 1 and 2.
   package var ways: [Int: NeighbourWay] = [1: .sealedVXLAN, 2: .sealedVXLAN]
-  /// Whether the switch dialled its neighbours, and not they the switch.
+  /// Whether the switch initiated the connections.
   package var isOutbound = true
-  /// The longest UDP payload of sleeve that the underlay carries in one piece.
+  /// The largest sleeve UDP payload that needs no fragmentation.
   package var datagramLengthMax = 1472
-  /// Whether longer ones may be sent for the underlay to fragment.
+  /// Whether larger datagrams may be sent fragmented.
   package var mayFragment = false
   /// The longest frame that the socket port carries.
   package var socketFrameLengthMax = 3840
 
-  /// Neighbours 1 and 2 by sealed VXLAN.
   package init() {}
 }
 
-/// What `joinSecurely` made, by number from 1.
+/// The endpoints and keys created by `joinSecurely`, by peer number from 1.
 package struct SecureMesh {
-  /// Where the peers' stations are.
   package var peers: [Int: EndpointIndex] = [:]
-  /// Links to neighbours, each by the overlay of its way.
+  /// The link to each neighbour.
   package var links: [Int: EndpointIndex] = [:]
-  /// In the switch's keys: where the ones are for what is sent to neighbours.
+  /// Indices of the switch's encryption keys.
   package var sealing: [Int: UInt16] = [:]
-  /// In the switch's keys: where the ones are for what comes from neighbours.
+  /// Indices of the switch's decryption keys.
   package var opening: [Int: UInt16] = [:]
-  /// What the neighbours seal and open with.
+  /// The neighbours' key table.
   package let others = FrameKeys()
-  /// In the neighbours' keys: where the ones are for what they send to the switch.
+  /// Indices of the neighbours' encryption keys in `others`.
   package var othersSealing: [Int: UInt16] = [:]
-  /// In the neighbours' keys: where the ones are for what comes to them from the switch.
+  /// Indices of the neighbours' decryption keys in `others`.
   package var othersOpening: [Int: UInt16] = [:]
 }
 
 extension MemorySwitch {
-  /// Joins a mesh whose neighbours are reached as `security` says.
+  /// Joins a mesh with per-neighbour encapsulation and encryption.
   ///
-  /// Peers with a way are neighbours, peer 3 is behind peer 2 unless it has one. Own floods go to
-  /// all neighbours, those of a peer to all neighbours but the one that it is behind.
+  /// Peers in `security.ways` are neighbours; peer 3, if absent, is behind peer 2. Local floods go
+  /// to all neighbours, and a peer's floods to all but its next hop.
   package func joinSecurely(
     _ security: SecurityOptions = SecurityOptions()
   ) throws -> SecureMesh {
@@ -110,12 +104,12 @@ extension MemorySwitch {
     return mesh
   }
 
-  /// What a peer is called; peer 0 is the switch itself.
+  /// Returns a peer's name; peer 0 is the switch itself.
   package static func peerName(_ number: Int) -> PeerName {
     PeerName(bits: peerNames[0].bits + UInt64(number))
   }
 
-  /// A peer's short number; peer 0 is the switch itself.
+  /// Returns a peer's short ID; peer 0 is the switch itself.
   package static func peerShortID(_ number: Int) -> UInt16 {
     number < meshShortIDs.count ? meshShortIDs[number] : 0xE00 + UInt16(number)
   }
@@ -138,7 +132,6 @@ extension MemorySwitch {
     mesh.links[neighbour] = link
   }
 
-  /// The way to a neighbour.
   package func path(
     to neighbour: Int, _ security: SecurityOptions, _ mesh: SecureMesh
   ) throws -> EndpointPath {
@@ -158,30 +151,30 @@ extension MemorySwitch {
     return path
   }
 
-  /// The longest frame that fits the underlay in ESP: Ethernet 14, IPv4 20, SPI, number and IV 16
-  /// and tag 16 are around the text, which is UDP and VXLAN 16, the frame and 2 bytes, and a
-  /// multiple of 4.
+  /// The longest inner frame that fits in ESP. The overhead is Ethernet 14, IPv4 20, ESP header and
+  /// IV 16, and tag 16. The plaintext (UDP and VXLAN 16, frame, trailer 2) is padded to a multiple
+  /// of 4.
   package var espFrameLengthMax: Int { (options.frameLengthMax + 50 - 66) / 4 * 4 - 18 }
 
   // MARK: Keys
 
-  /// What a neighbour names the key with that it seals what it sends with: of sealed VXLAN the SPI.
+  /// The key ID (for ESP, the SPI) of packets from a neighbour.
   package static func identifier(
     from neighbour: Int, _ overlay: Overlay, generation: Int = 0
   ) -> UInt32 {
     (overlay == .vxlan ? 0x1000_0000 : 0) + UInt32(neighbour + 8 * generation)
   }
 
-  /// What the switch names the key with that it seals what it sends to a neighbour with.
+  /// The key ID (for ESP, the SPI) of packets to a neighbour.
   package static func identifier(
     to neighbour: Int, _ overlay: Overlay, generation: Int = 0
   ) -> UInt32 {
     (overlay == .vxlan ? 0x2000_0000 : 64) + UInt32(neighbour + 8 * generation)
   }
 
-  /// Makes the keys of both directions, in place of those that `mesh` names, which stay.
+  /// Creates keys for both directions and records them in `mesh`. The old keys stay installed.
   ///
-  /// A later `generation` is another key; up to seven come after the first.
+  /// Each `generation`, from 0 to 7, yields different keys.
   package func exchangeKeys(
     with neighbour: Int, _ security: SecurityOptions, _ mesh: inout SecureMesh,
     generation: Int = 0

@@ -7,53 +7,45 @@ package import Routing
 import Sealing
 import Tables
 
-/// How a switch joins a mesh whose neighbours are reached by sleeve.
+/// Options for `joinSleeve`.
 package struct SleeveOptions {
-  /// Keys of the connections to neighbours 1 and 2, 32 bytes each; without one nothing is sealed.
+  /// 32-byte session keys for neighbours 1 and 2. A link without a key is unencrypted.
   package var keys: [Int: [UInt8]] = [:]
-  /// Whether the switch dialled its neighbours, and not they the switch.
+  /// Whether the switch initiated the connections.
   package var isOutbound = true
-  /// The longest UDP payload that the underlay carries in one piece.
+  /// The largest UDP payload that needs no fragmentation.
   package var datagramLengthMax = 1472
-  /// Whether longer ones may be sent for the underlay to fragment.
+  /// Whether larger datagrams may be sent fragmented.
   package var mayFragment = false
-  /// Neighbours to whom frames go as VXLAN although they have a sleeve.
+  /// Neighbours that are sent VXLAN although they also have a sleeve link.
   package var neighboursByVXLAN: Set<Int> = []
   /// The longest frame that the socket port carries.
   package var socketFrameLengthMax = 3840
 
-  /// Neighbours by sleeve, in the clear.
   package init() {}
 }
 
-/// What `joinSleeve` made, by number from 1.
+/// The endpoints and keys created by `joinSleeve`, by peer number from 1.
 package struct SleeveMesh {
-  /// Where the peers' stations are.
   package var peers: [Int: EndpointIndex] = [:]
-  /// Links to neighbours 1 and 2 by sleeve.
   package var sleeveLinks: [Int: EndpointIndex] = [:]
-  /// Links to neighbours 1 and 2 by VXLAN.
   package var vxlanLinks: [Int: EndpointIndex] = [:]
-  /// Where the keys are for what is sent to neighbours with keys.
+  /// Encryption key indices.
   package var sealing: [Int: UInt16] = [:]
-  /// Where the keys are for what comes from neighbours with keys.
+  /// Decryption key indices.
   package var opening: [Int: UInt16] = [:]
 }
 
 extension MemorySwitch {
-  /// The UDP port at which datagrams of sleeve arrive.
   package static let sleevePort: UInt16 = 6783
-  /// The port that stands for the kernel's UDP sockets, there after `joinSleeve`.
+  /// The port that simulates the kernel's UDP sockets, added by `joinSleeve`.
   package static let sockets = PortIndex(10)
-  /// What the switch itself and its peers are called after `joinSleeve`.
+  /// Names of the switch (index 0) and its peers after `joinSleeve`.
   package static let peerNames: [PeerName] = (0..<4).map {
     PeerName(bits: 0x0A_00_00_00_00_A0 + $0)
   }
 
-  /// Joins the mesh of `joinMesh`, with names and sleeves.
-  ///
-  /// Peers 1 and 2 are neighbours, peer 3 is behind peer 2. Own floods go to peers 1 and 2, those
-  /// of peer 1 on to peer 2, those of peers 2 and 3 on to peer 1.
+  /// Joins a mesh with the topology of `joinMesh`, adding peer names and sleeve links.
   package func joinSleeve(_ sleeve: SleeveOptions = SleeveOptions()) throws -> SleeveMesh {
     model.addPort(MemorySwitch.sockets, receivesFloods: false)
     try start(
@@ -108,7 +100,6 @@ extension MemorySwitch {
     mesh.vxlanLinks[neighbour] = other
   }
 
-  /// The way to a neighbour by sleeve.
   package func sleevePath(
     to neighbour: Int, _ sleeve: SleeveOptions, _ mesh: SleeveMesh
   ) -> EndpointPath {
@@ -123,7 +114,6 @@ extension MemorySwitch {
     return path
   }
 
-  /// The way to a neighbour as VXLAN.
   package func vxlanPath(to neighbour: Int) -> EndpointPath {
     EndpointPath(
       sourceMAC: MemorySwitch.ownMAC, destinationMAC: peerMAC(neighbour),
@@ -133,7 +123,7 @@ extension MemorySwitch {
       innerLengthMax: options.frameLengthMax)
   }
 
-  /// Every report of a neighbour's frame since the last call.
+  /// Returns the control frames received since the last call.
   package func takeControlFrames() -> [ControlFrame] {
     var taken: [ControlFrame] = []
     while let frame = controlFrames.next() { taken.append(frame) }
@@ -141,7 +131,7 @@ extension MemorySwitch {
     return taken
   }
 
-  /// Orders a frame; the worker sends it with its next breath.
+  /// Requests a control frame, which the worker sends in its next iteration.
   package func order(_ order: ControlFrameRequest) {
     precondition(controlRequests.append(order), "the ring of orders has room")
     controlRequests.publish()

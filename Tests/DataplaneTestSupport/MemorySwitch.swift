@@ -9,18 +9,14 @@ package import Tables
 import Telemetry
 import TestSupport
 
-/// A worker with station ports 0, 1, … and one underlay port, all over memory, and the model that
-/// it reads its snapshots from.
+/// A worker and its forwarding model, with in-memory access ports 0, 1, … and one underlay port.
 package final class MemorySwitch {
-  /// How a switch is made.
   package struct Options {
     /// Ports of containers, numbered from 0.
     package var stationPortCount = 3
     /// Endpoints that the switch knows, numbered from 0.
     package var endpointCount = 2
-    /// Chunks of the worker.
     package var frameCount = 1024
-    /// Entries of each ring.
     package var ringCapacity: UInt32 = 256
     /// Chunks wanted on each fill ring.
     package var fillTarget: UInt32 = 128
@@ -28,52 +24,43 @@ package final class MemorySwitch {
     package var frameLengthMax = 1514
     /// Whether the next hops to the endpoints are known.
     package var areEndpointsResolved = true
-    /// The ways to a second worker, which nobody plays; the switch's worker is number 0.
+    /// Handoff rings to a second worker that never runs; the switch's worker has index 0.
     package var handOver: HandoffMemory?
 
-    /// Whether endpoints and peers are at the addresses of IPv6 that stand for theirs.
+    /// Whether the underlay addresses of endpoints and peers are mapped to IPv6.
     package var isOverIPv6 = false
 
-    /// What most tests want.
     package init() {}
 
-    /// What the switch knows for a test's address.
+    /// Returns the underlay address, mapped to IPv6 if `isOverIPv6` is set.
     package func underlay(_ address: IPv4Address) -> UnderlayAddress {
       isOverIPv6 ? UnderlayAddress(standingFor: address) : UnderlayAddress(address)
     }
   }
 
-  /// The port of the outer network.
   package static let underlay = PortIndex(9)
-  /// What outer frames name as their network.
+  /// The VNI used with endpoints.
   package static let network: UInt32 = 7
-  /// The source of what is sent to endpoints.
   package static let ownMAC = MACAddress(bits: 0x02_00_00_00_AA_00)
-  /// The source of what is sent to endpoints.
   package static let ownAddress = IPv4Address(bits: 0xC000_02FE)
 
-  /// What the switch was made of.
   package let options: Options
-  /// What the worker was made of.
   package let ends: WorkerResources
-  /// Does nothing until a test lets it breathe.
+  /// Runs only when a test calls `runIteration`.
   package var worker: Worker
-  /// Where the worker's snapshots come from.
   package var model: ForwardingModel
   /// Ports being served, by number.
   package private(set) var ports: [PortIndex: MemoryPort] = [:]
-  /// Keys of neighbours' sleeves.
   package let keys = FrameKeys()
-  /// The worker's reports of neighbours' frames.
+  /// Control frames received from neighbours.
   package var controlFrames: ConsumerRing<ControlFrame>
   /// Frames that the worker is to send to neighbours.
   package var controlRequests: ProducerRing<ControlFrameRequest>
-  /// What the worker reads.
   package let snapshots: SnapshotMemory
   private var commands: ProducerRing<WorkerCommand>
   private var hints: ConsumerRing<MACLearnEvent>
 
-  /// Starts every port, but lets nothing arrive.
+  /// Creates the switch and starts all ports.
   package init(_ options: Options = Options()) throws {
     self.options = options
     snapshots = try SnapshotMemory(pageCount: 512, entryCountMax: 4096)
@@ -99,7 +86,7 @@ package final class MemorySwitch {
 
   // MARK: Ports
 
-  /// Opens a port and has it served.
+  /// Opens a port and starts its queue on the worker.
   package func start(
     _ port: PortIndex, kind: PortKind, frameLengthMax: Int? = nil, role: VLANRole = .outside
   ) throws {
@@ -116,7 +103,7 @@ package final class MemorySwitch {
     command(WorkerCommand(.startQueue, slot: slot))
   }
 
-  /// Stops a port, loses what its rings hold, and gives the worker the chunks back.
+  /// Stops a port, discards its queued frames and reclaims their chunks.
   package func stop(_ port: PortIndex) throws {
     let removed = ports.removeValue(forKey: port)
     let memory = try present(removed)
@@ -125,13 +112,13 @@ package final class MemorySwitch {
     command(WorkerCommand(.reclaimQueue, slot: memory.slot))
   }
 
-  /// Makes a port bad, or good again.
+  /// Configures fault injection on a port.
   package func setFaults(_ settings: FaultSettings, _ port: PortIndex) {
     ends.ports.setFaults(settings, slot: port.number)
     command(WorkerCommand(.setFaults, slot: port.number))
   }
 
-  /// The worker carries a command out.
+  /// Sends a command and runs one iteration to execute it.
   package func command(_ command: WorkerCommand) {
     precondition(commands.append(command), "the command ring has room")
     commands.publish()
@@ -140,7 +127,7 @@ package final class MemorySwitch {
 
   // MARK: Endpoints and stations
 
-  /// Says which peers are neighbours, by their numbers, and whether their frames come sealed.
+  /// Sets the neighbours, mapping each peer number to whether its frames must be encrypted.
   package func setNeighbours(_ sealed: [Int: Bool]) {
     let all = sealed.map { (options.underlay(peerAddress($0.key)), $0.value) }
     model.setNeighbours(Dictionary(uniqueKeysWithValues: all))
@@ -162,13 +149,13 @@ package final class MemorySwitch {
     model.setEndpoint(index, reached: path)
   }
 
-  /// The station is there, and the worker knows it with its next breath.
+  /// Adds a MAC table entry and publishes it.
   package func learn(_ station: Int, at location: Location) {
     model.learn(MACLearnEvent(mac: stationMAC(station).bits, location: location), nowSeconds: 0)
     _ = model.commit()
   }
 
-  /// Every hint since the last call.
+  /// Returns the MAC learning events since the last call.
   package func takeLearnEvents() -> [MACLearnEvent] {
     var taken: [MACLearnEvent] = []
     while let hint = hints.next() { taken.append(hint) }
@@ -178,9 +165,7 @@ package final class MemorySwitch {
 
   // MARK: Frames
 
-  /// A frame arrives at a port and a breath deals with it.
-  ///
-  /// Returns what left, by port; ports that sent nothing are not in it.
+  /// Injects a frame and runs one iteration. Returns the sent frames by port, omitting idle ports.
   @discardableResult
   package func pass(_ bytes: [UInt8], into port: PortIndex) throws -> [PortIndex: [[UInt8]]] {
     guard try present(ports[port]).arrive(bytes) else { throw MemorySwitchError.portIsFull }
@@ -188,22 +173,22 @@ package final class MemorySwitch {
     return drain()
   }
 
-  /// Everything on TX rings leaves; returns it by port.
+  /// Drains all TX rings and returns the frames by port.
   package func drain() -> [PortIndex: [[UInt8]]] {
     ports.mapValues { $0.takeSent() }.filter { !$0.value.isEmpty }
   }
 
-  /// Everything on TX rings leaves and is forgotten; returns how many frames that were.
+  /// Drains all TX rings and returns the number of frames.
   package func discard() -> Int {
     ports.values.reduce(0) { $0 + $1.transmit() }
   }
 
-  /// The worker's account, between two breaths.
+  /// The worker's frame counters; valid between iterations.
   package var account: FrameAccounting {
     get throws { FrameAccounting(values: try present(ends.counters.values())) }
   }
 
-  /// Chunks that are free, on a ring or kept; all of them unless one leaked.
+  /// The number of free, queued and held chunks. Less than the total indicates a leak.
   package var knownChunkCount: Int {
     let held = Int(ends.counters.value(at: WorkerCounter.held.rawValue))
     return worker.framesFree + held + ports.values.reduce(0) { $0 + $1.chunkCount }
@@ -211,7 +196,6 @@ package final class MemorySwitch {
 }
 
 extension Worker {
-  /// That many breaths.
   package mutating func runIteration(times: Int) {
     for _ in 0..<times { _ = runIteration() }
   }
@@ -232,13 +216,10 @@ package func stationMAC(_ number: Int) -> MACAddress {
   MACAddress(bits: 0x02_00_00_00_00_00 + UInt64(number))
 }
 
-/// The port with this number.
 package func port(_ number: Int) -> PortIndex { PortIndex(UInt16(number)) }
 
-/// The location behind a port.
 package func behind(port number: Int) -> Location { Location(port(number)) }
 
-/// The location behind an endpoint.
 package func behind(endpoint number: Int) -> Location { Location(EndpointIndex(UInt16(number))) }
 
 /// A UDP frame from one test station to another.
@@ -249,13 +230,13 @@ package func frame(from source: Int, to destination: Int, payloadLength: Int = 2
       payload: (0..<payloadLength).map { UInt8(truncatingIfNeeded: $0) })
 }
 
-/// A frame that nobody can cut or answer, from one test station to another.
+/// Builds a non-IP frame, which cannot be fragmented or trigger an ICMP error.
 package func opaqueFrame(from source: Int, to destination: Int, length: Int) -> [UInt8] {
   FrameBuilder(sourceMAC: stationMAC(source), destinationMAC: stationMAC(destination))
     .ethernet(type: 0x88B5, payload: (0..<length - 14).map { UInt8(truncatingIfNeeded: $0) })
 }
 
-/// The outer frame that carries `inner` from a test's endpoint to us.
+/// Builds the VXLAN packet that an endpoint would send to the switch.
 package func outer(
   from endpoint: Int, _ inner: [UInt8], network: UInt32 = MemorySwitch.network
 ) -> [UInt8] {
@@ -265,7 +246,7 @@ package func outer(
   ).vxlan(network: network, inner: inner)
 }
 
-/// The outer frame that we shall send to a test's endpoint, from this UDP port.
+/// Builds the VXLAN packet that the switch is expected to send to an endpoint.
 package func outer(to endpoint: Int, _ inner: [UInt8], sourcePort: UInt16) -> [UInt8] {
   FrameBuilder(
     sourceMAC: MemorySwitch.ownMAC, destinationMAC: hopMAC(endpoint),
@@ -273,7 +254,6 @@ package func outer(to endpoint: Int, _ inner: [UInt8], sourcePort: UInt16) -> [U
   ).vxlan(network: MemorySwitch.network, inner: inner, sourcePort: sourcePort)
 }
 
-/// Why a step of a memory switch could not be taken.
 package enum MemorySwitchError: Error {
   /// A port, an endpoint or a counter is missing.
   case missing

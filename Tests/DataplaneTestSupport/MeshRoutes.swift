@@ -1,16 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Who sends what to whom in a mesh in which all connections are established.
+/// A reference implementation of Weave Net's routing, independent of the product's code.
 ///
-/// Peers are numbers, ordered as their names are. Written from the description of Weave Net's
-/// routes, without the product's code.
+/// Peers are numbered in name order, and all connections are established.
 package struct MeshRoutes {
-  /// Peers.
   package let count: Int
-  /// By peer, in order.
+  /// Each peer's neighbours, sorted.
   package let neighbours: [[Int]]
 
-  /// Takes the connections, each once.
+  /// `edges` lists each undirected connection once.
   package init(count: Int, edges: [(Int, Int)]) {
     self.count = count
     neighbours = (0..<count).map { peer in
@@ -24,7 +22,7 @@ package struct MeshRoutes {
     widen(from: peer, until: nil).firstHops[target]
   }
 
-  /// The neighbours that `peer` passes floods of `source` on to; its own, if it is the source.
+  /// Returns the neighbours to which `peer` sends floods that originate at `source`.
   package func broadcast(at peer: Int, from source: Int) -> [Int] {
     let widening = widen(from: source, until: peer)
     guard widening.isFound else { return [] }
@@ -37,7 +35,7 @@ package struct MeshRoutes {
     var isFound = false
   }
 
-  /// Level after level, each in the order of names.
+  /// Breadth-first search, visiting each level in name order.
   private func widen(from start: Int, until end: Int?) -> Widening {
     var widening = Widening(reached: [start])
     var level = [start]

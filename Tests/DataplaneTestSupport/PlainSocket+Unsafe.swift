@@ -10,20 +10,16 @@ package import Inet
 package final class PlainSocket {
   /// A datagram and where it came from.
   package struct Datagram: Equatable {
-    /// What it carries.
     package var bytes: [UInt8]
-    /// Its sender.
     package var source: SocketAddress
   }
 
-  /// The system refused something.
+  /// A failed system call and its errno.
   package struct Refusal: Error { let call: String, number: CInt }
 
-  /// 127.0.0.1.
   package static var loopback: IPv4Address { IPv4Address(bits: 0x7F00_0001) }
 
   private let descriptor: CInt
-  /// The UDP port it is bound to.
   package let udpPort: UInt16
 
   /// Binds a socket; to a free port if `udpPort` is 0.
@@ -46,7 +42,7 @@ package final class PlainSocket {
 
   deinit { close(descriptor) }
 
-  /// A UDP port that nobody has at this moment.
+  /// Returns a currently unused UDP port.
   package static func freePort() throws -> UInt16 {
     try PlainSocket(address: IPv4Address(bits: 0)).udpPort
   }
@@ -66,10 +62,10 @@ package final class PlainSocket {
       descriptor, level, option, &value, socklen_t(MemoryLayout<CInt>.size)) == 0
   }
 
-  /// Has the kernel join what is received (UDP_GRO): one `receive` gives what was one message.
+  /// Enables UDP_GRO, so one `receive` returns a whole coalesced message.
   package func join() -> Bool { set(17, 104, 1) }
 
-  /// Has the kernel cut what is sent into datagrams of so many bytes (UDP_SEGMENT).
+  /// Enables UDP_SEGMENT with the given segment size.
   package func cut(into length: Int) -> Bool { set(17, 103, CInt(length)) }
 
   /// Sends a datagram to a port on the loopback interface; false if the kernel would not.
@@ -104,13 +100,12 @@ package final class PlainSocket {
     return Datagram(bytes: Array(bytes.prefix(count)), source: source)
   }
 
-  /// The payloads of the next `count` datagrams, or of those that come.
+  /// Returns up to `count` payloads, stopping at the first timeout.
   package func receive(count: Int) -> [[UInt8]] {
     var payloads: [[UInt8]] = []
     while payloads.count < count, let next = receive() { payloads.append(next.bytes) }
     return payloads
   }
 
-  /// Whether nothing is there to be received.
   package var isEmpty: Bool { receive(milliseconds: 0) == nil }
 }

@@ -4,9 +4,9 @@ package import Inet
 import Sealing
 import TestSupport
 
-// Datagrams of sleeve byte by byte, with nothing of the product's code but the box itself.
+// Builds sleeve datagrams independently of the product's code, except for `SecretBox`.
 
-/// A record: whose frame, for whom, and the frame.
+/// Encodes a sleeve record: source peer, destination peer, length and frame.
 package func sleeveRecord(
   from source: PeerName, to destination: PeerName, _ frame: [UInt8]
 ) -> [UInt8] {
@@ -19,14 +19,13 @@ package func sleeveRecord(from source: Int, to destination: Int, _ frame: [UInt8
     from: MemorySwitch.peerNames[source], to: MemorySwitch.peerNames[destination], frame)
 }
 
-/// A datagram that is not sealed.
+/// Builds an unencrypted sleeve datagram.
 package func sleeveDatagram(from sender: PeerName, _ records: [[UInt8]]) -> [UInt8] {
   octets(sender.bits, 6) + records.joined()
 }
 
-/// A sealed datagram.
-///
-/// `isOutbound` says whether its sender dialled the connection.
+/// Builds an encrypted sleeve datagram. `isOutbound` is true if the sender initiated the
+/// connection.
 package func sealedDatagram(
   from sender: PeerName, _ records: [[UInt8]], key: [UInt8], number: UInt64,
   isFragmentable: Bool = false, isOutbound: Bool
@@ -38,7 +37,7 @@ package func sealedDatagram(
   return octets(sender.bits, 6) + sequence + box
 }
 
-/// What is in a sealed datagram: its number as it travels and its records; nil if it does not open.
+/// Decrypts a datagram into its raw sequence field and records; nil if authentication fails.
 package func openedDatagram(
   _ datagram: [UInt8], key: [UInt8], isOutbound: Bool
 ) -> (sequence: UInt64, records: [UInt8])? {
@@ -54,7 +53,7 @@ private func nonce(_ sequence: [UInt8], isOutbound: Bool) -> [UInt8] {
   [isOutbound ? 0x80 : 0] + [UInt8](repeating: 0, count: 15) + sequence
 }
 
-/// Takes records apart; nil if something is left over.
+/// Parses sleeve records; returns nil if one is truncated.
 package func splitRecords(
   _ bytes: [UInt8]
 ) -> [(source: PeerName, destination: PeerName, frame: [UInt8])]? {
@@ -84,7 +83,7 @@ package func sleeveOuter(
     sourcePort: sourcePort, destinationPort: MemorySwitch.sleevePort, payload: payload)
 }
 
-/// The outer frame that we shall send to a neighbour: with don't-fragment, without UDP checksum.
+/// Builds the packet that the switch is expected to send to a neighbour: DF set, no UDP checksum.
 package func sleeveOuter(toPeer peer: Int, _ payload: [UInt8]) -> [UInt8] {
   var builder = FrameBuilder(
     sourceMAC: MemorySwitch.ownMAC, destinationMAC: peerMAC(peer),
@@ -95,15 +94,13 @@ package func sleeveOuter(toPeer peer: Int, _ payload: [UInt8]) -> [UInt8] {
   return builder.ipv4(protocolNumber: 17, payload: header + payload)
 }
 
-/// A frame of `length` bytes between the ends of a sleeve, all of them zero.
 package func zeroFrame(_ length: Int) -> [UInt8] { [UInt8](repeating: 0, count: length) }
 
-/// The heartbeat of a sleeve.
 package func sleeveHeartbeat(_ connectionUID: UInt64) -> [UInt8] {
   zeroFrame(14) + octets(connectionUID, 8)
 }
 
-/// A heartbeat of VXLAN, `length` bytes long, that says it has `announced` bytes.
+/// Builds a VXLAN heartbeat of `length` bytes whose length field is `announced`.
 package func vxlanHeartbeat(
   _ connectionUID: UInt64, length: Int, announced: UInt16? = nil
 ) -> [UInt8] {

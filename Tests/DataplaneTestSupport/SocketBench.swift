@@ -6,28 +6,22 @@ import Glibc
 package import Inet
 import TestSupport
 
-/// A port of UDP sockets as a worker has it, with what a worker does with it one step at a time.
+/// Drives a worker's UDP socket port one step at a time.
 package final class SocketBench {
-  /// What the bench is made of.
   package struct Options {
-    /// The UDP ports that are bound at 127.0.0.1 or `address`; one that is free if empty.
+    /// The UDP ports to bind; if empty, a free port is chosen.
     package var udpPorts: [UInt16] = []
-    /// Where they are bound.
+    /// The bind address.
     package var address = IPv4Address(bits: 0)
-    /// Chunks of the worker.
     package var frameCount = 1024
-    /// Whether the kernel joins and cuts.
+    /// Whether UDP GRO and GSO are enabled.
     package var hasSegmentation = true
 
-    /// A port of any address with one UDP port.
     package init() {}
   }
 
-  /// What the bench is made of.
   package let options: Options
-  /// The port.
   package let port: UDPQueueOwner
-  /// The worker's frames.
   package var memory: FrameMemory
   private let ends: WorkerResources
   private var batch = Batch()
@@ -50,25 +44,23 @@ package final class SocketBench {
 
   deinit { ends.ports.empty(0) }
 
-  /// The first UDP port.
   package var udpPort: UInt16 { options.udpPorts[0] }
 
-  /// Whether every chunk is where it belongs while nothing happens.
+  /// Whether all chunks are free.
   package var isAtRest: Bool {
     memory.freeCount == options.frameCount
   }
 
-  /// Datagrams that were lost on their way in, that the kernel would not send, and that found a
-  /// queue full.
+  /// The port's kernel drop counters.
   package var losses: (receiveDropped: UInt64, transmitInvalid: UInt64, transmitDropped: UInt64) {
     let drops = port.kernelDrops
     return (drops.receiveDropped, drops.transmitInvalid, drops.transmitDropped)
   }
 
-  /// What a worker does at the end of a breath.
+  /// Flushes the TX queues, as at the end of a worker iteration.
   package func flushQueues() -> FlushSummary { ends.ports.flushQueues(memory: &memory) }
 
-  /// Draws a batch and gives its chunks back without a look at it; returns how many frames.
+  /// Receives and discards one batch; returns its frame count.
   package func runIteration() -> Int {
     ends.ports.receive(0, into: &batch, memory: &memory)
     for row in 0..<batch.count { memory.give(batch.frames[row]) }
@@ -76,7 +68,7 @@ package final class SocketBench {
     return batch.count
   }
 
-  /// One breath's frames.
+  /// Receives one batch.
   package func receive() -> [[UInt8]] {
     ends.ports.receive(0, into: &batch, memory: &memory)
     let frames = (0..<batch.count).map { bytes(of: batch.frames[$0]) }
@@ -85,7 +77,7 @@ package final class SocketBench {
     return frames
   }
 
-  /// The next `count` frames; breathes until they are there, or for ten seconds.
+  /// Polls until `count` frames have arrived, for up to ten seconds.
   package func receive(count: Int) -> [[UInt8]] {
     var frames: [[UInt8]] = []
     for _ in 0..<10_000 where frames.count < count {
@@ -103,7 +95,7 @@ package final class SocketBench {
     return bytes
   }
 
-  /// Puts a frame into the queue; false if there is no room or no chunk for it.
+  /// Enqueues a frame; returns false if the queue is full or no chunk is free.
   package func put(_ bytes: [UInt8]) -> Bool {
     guard let frame = memory.allocateFrame(length: bytes.count) else { return false }
     memory.scatter(bytes.span, into: frame, at: 0)
@@ -112,7 +104,7 @@ package final class SocketBench {
     return false
   }
 
-  /// Sends frames, with as many breaths as that takes; returns the number of system calls.
+  /// Sends frames, flushing as needed; returns the number of system calls.
   package func send(_ frames: [[UInt8]]) -> Int {
     var calls = 0
     for frame in frames {
@@ -135,22 +127,17 @@ package final class SocketBench {
 package struct UnderlayFrame {
   /// The sender; 0.0.0.0 leaves the choice to the kernel.
   package var source = IPv4Address(bits: 0)
-  /// The receiver.
   package var destination = PlainSocket.loopback
-  /// The sender's UDP port.
   package var sourcePort: UInt16
-  /// The receiver's UDP port.
   package var destinationPort: UInt16
-  /// Whether routers may fragment it.
   package var mayFragment = false
 
-  /// A frame between two ports of this host.
   package init(from sourcePort: UInt16, to destinationPort: UInt16) {
     self.sourcePort = sourcePort
     self.destinationPort = destinationPort
   }
 
-  /// Its bytes around a payload.
+  /// Serialises the headers and `payload`.
   package func bytes(_ payload: [UInt8]) -> [UInt8] {
     var header: [UInt8] = [0x45, 0] + octets(UInt16(truncatingIfNeeded: payload.count + 28))
     header += [0, 0, mayFragment ? 0 : 0x40, 0, 64, 17, 0, 0]

@@ -7,12 +7,12 @@ import Routing
 import TestSupport
 import Testing
 
-/// No frame is lost without a counter and no chunk without an owner, whatever arrives.
+/// Checks that every drop is counted and no chunk leaks under random input.
 struct AccountingTests {
   /// Frames for each seed; 20,000 in all.
   private static var frameCount: Int { 20_000 / fixedSeeds.count }
 
-  /// What some of the random frames must meet, or the test shows little.
+  /// Drop reasons that the random frames must trigger for adequate coverage.
   private static let commonReasons = DropReason.allCases.filter {
     !(IsolateTests.reasons + FilterBed.reasons + [.nestedTag]).contains($0)
   }.filter {
@@ -34,7 +34,7 @@ struct AccountingTests {
     options.fillTarget = 16
     let bridge = try MemorySwitch(options)
     _ = try bridge.joinSleeve(HostileFrames.sleeveOptions)
-    // Somebody's frames have to be sealed, and some of those that come in his name are not.
+    // Peer 3 requires encryption, but some frames from its address are unencrypted.
     bridge.setNeighbours([1: false, 2: false, 3: true])
     for station in 0..<6 { bridge.learn(station, at: location(station)) }
     var arrived = 0
@@ -76,7 +76,7 @@ struct AccountingTests {
   private func runIteration(_ bridge: MemorySwitch, _ random: SeededGenerator) throws {
     _ = bridge.worker.runIteration()
     let account = try bridge.account
-    // Nothing after the first wrong breath is worth a look.
+    // Stop at the first unbalanced iteration.
     try #require(account.isBalanced, "\(random): \(account)")
     let known = bridge.knownChunkCount
     try #require(known == bridge.options.frameCount, "\(random)")

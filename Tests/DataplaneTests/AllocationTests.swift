@@ -9,9 +9,8 @@ import TestSupport
 import Testing
 import Watching
 
-/// A breath allocates nothing.
-///
-/// Runs where the counter is compiled in: sanitizers bring an allocator of their own.
+/// Checks that worker iterations do not allocate. Skipped under sanitizers, which replace the
+/// allocator.
 @Suite(.enabled(if: cac_is_available(), "a sanitizer replaces the allocator"))
 struct AllocationTests {
   @Test func counterCountsAnAllocation() {
@@ -31,7 +30,7 @@ struct AllocationTests {
     let bridge = try MemorySwitch()
     bridge.learn(2, at: behind(port: 2))
     bridge.learn(3, at: behind(endpoint: 1))
-    // What the runtime makes once, such as a type's description, is made by the first rounds.
+    // Warm up one-time runtime allocations such as type metadata.
     for _ in 0..<3 { _ = try countedBreath(bridge) }
     for _ in 0..<50 { #expect(try countedBreath(bridge) == 0) }
     let account = try bridge.account
@@ -56,7 +55,8 @@ struct AllocationTests {
     #expect(account.isBalanced && account.copied > 0 && account.ends > account.sent)
   }
 
-  /// Allocations of one breath that forwards, floods, encapsulates, opens and drops chains.
+  /// Counts allocations in an iteration that forwards, floods, encapsulates, decapsulates and drops
+  /// multi-buffer frames.
   private func countedLongBreath(_ bridge: MemorySwitch) throws -> UInt64 {
     let station = try #require(bridge.ports[port(0)])
     let underlay = try #require(bridge.ports[MemorySwitch.underlay])
@@ -97,7 +97,7 @@ struct AllocationTests {
     bridge.startTrace(count: 10_000)
     for _ in 0..<3 { _ = try countedBreath(bridge) }
     #expect(bridge.takeTrace().count == 3 * 56)
-    // The ring runs full on the way.
+    // The ring overflows during this loop.
     for _ in 0..<50 { #expect(try countedBreath(bridge) == 0) }
     #expect(bridge.ends.trace.lostCount > 0)
   }
@@ -110,7 +110,7 @@ struct AllocationTests {
     bridge.watch(
       MonitorTargets(flows: try FlowTable(isForKernel: false, seed: 1), capture: capture))
     for _ in 0..<3 { _ = try countedBreath(bridge) }
-    // The ring runs full on the way.
+    // The ring overflows during this loop.
     for _ in 0..<50 { #expect(try countedBreath(bridge) == 0) }
     #expect(capture.lostCount > 0)
   }
@@ -155,8 +155,8 @@ struct AllocationTests {
     #expect(account.isBalanced && account.copied > 0 && account.punted > 0)
   }
 
-  /// Allocations of one breath that takes frames out of datagrams, short and long, reports and
-  /// refuses.
+  /// Counts allocations in an iteration that unpacks sleeve datagrams with data, control and
+  /// invalid frames.
   private func countedBreath(_ bench: UnpackBench) throws -> UInt64 {
     let underlay = try #require(bench.bridge.ports[MemorySwitch.underlay])
     let inner = frame(from: 5, to: 2)
@@ -187,7 +187,8 @@ struct AllocationTests {
     return count
   }
 
-  /// Allocations of one breath that packs frames for three peers, floods and carries orders out.
+  /// Counts allocations in an iteration that packs frames for three peers, floods and sends control
+  /// frames.
   private func countedBreath(_ bench: SleeveBench) throws -> UInt64 {
     let station = try #require(bench.bridge.ports[port(0)])
     for length in [10, 400, 1700, 20] {
@@ -229,7 +230,7 @@ struct AllocationTests {
     #expect(bench.isAtRest && bench.losses == (0, 0, 0))
   }
 
-  /// Allocations of one breath that sends to peers, takes from them, relays, passes on and refuses.
+  /// Counts allocations in an iteration that sends, receives, relays, floods and drops mesh frames.
   private func countedBreath(_ bench: MeshBench) throws -> UInt64 {
     let station = try #require(bench.bridge.ports[port(0)])
     let underlay = try #require(bench.bridge.ports[MemorySwitch.underlay])
@@ -254,7 +255,8 @@ struct AllocationTests {
     return count
   }
 
-  /// Allocations of one breath that forwards, floods, encapsulates, decapsulates and drops.
+  /// Counts allocations in an iteration that forwards, floods, encapsulates, decapsulates and
+  /// drops.
   private func countedBreath(_ bridge: MemorySwitch) throws -> UInt64 {
     let station = try #require(bridge.ports[port(0)])
     let underlay = try #require(bridge.ports[MemorySwitch.underlay])

@@ -5,7 +5,7 @@
 /// A call is a `call` instruction, or a jump into another function, which is how a call at a
 /// function's end is compiled. Jumps through a register are a `switch`'s table.
 struct CallGraph {
-  /// A call that has no place in a breath.
+  /// A call that is forbidden in the worker loop.
   struct Finding: Equatable, CustomStringConvertible {
     let caller: String
     /// The function called, or the instruction if it names none.
@@ -19,13 +19,10 @@ struct CallGraph {
   /// Calls that lead out of the walked modules to something that is not allowed.
   private(set) var findings: [Finding] = []
 
-  /// Walks from `root` through every function of which `isOurs` holds.
+  /// Walks from `root` through every function that satisfies `isOurs`.
   ///
-  /// - Parameters:
-  ///   - root: the function to begin with.
-  ///   - isOurs: whether a function is walked.
-  ///   - allowed: functions outside that may be called.
-  ///   - disassembly: returns a function's instructions, one a line.
+  /// `allowed` lists the permitted external callees. `disassembly` returns a function's
+  /// instructions, one per line.
   init(
     from root: String, isOurs: (String) -> Bool, allowed: Set<String>,
     disassembly: (String) throws -> String
@@ -45,8 +42,8 @@ struct CallGraph {
     }
   }
 
-  /// What the instructions of `function` call, without the function itself; a call through a
-  /// register or memory is the instruction as it stands.
+  /// Returns the callees of `function`, excluding itself. An indirect call is returned as its
+  /// instruction text.
   static func callees(of function: String, in text: String) -> [String] {
     var callees: [String] = []
     for line in text.split(separator: "\n") {

@@ -4,11 +4,11 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/// From here on the calling thread's allocations are counted, from 0.
+/// Resets the calling thread's allocation count and starts counting.
 void cac_begin(void);
 
 /// Stops counting on the calling thread; returns how many allocations it made.
 uint64_t cac_end(void);
 
-/// Whether allocations can be counted; under a sanitizer, which has an allocator of its own, not.
+/// False under a sanitizer, which replaces the allocator.
 bool cac_is_available(void);
