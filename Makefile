@@ -15,7 +15,7 @@ quick: ## linters, house rules and unit tests for what has changed
 	@.ci/run lint tidy changed
 
 test: ## linters and tests; the last line counts them
-	@.ci/run install format bpf build clients compile test bench $(MORE_STEPS)
+	@.ci/run install format bpf build clients $(AFTER_CLIENTS) compile test bench $(AFTER_TESTS)
 
 check: ## all that CI runs: make test, Debian's own kernel, sanitizers, make demo
 	@.ci/run
@@ -30,8 +30,8 @@ bench: build ## measure this machine: .build/bench.html and docs/reference/perfo
 		--markdown docs/reference/performance.md README.md
 
 soak: ## make check with full counts, the fuzzer, all real clients and the package
-	@WEFT_SOAK=1 .ci/run install format bpf build clients compile test \
-		vm sanitize fuzz hostile bench
+	@WEFT_SOAK=1 .ci/run install format bpf build clients vm compile test \
+		sanitize fuzz hostile bench
 
 chaos: build ## five hosts under checked traffic and trouble from a seed, for 30 minutes
 	@Tests/Clients/chaos

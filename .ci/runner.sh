@@ -248,7 +248,8 @@ build_beside() {
   done
   if ((${#later[@]} == 0 || $# == 1)); then return; fi
   set -m
-  WEFT_LATER="${later[*]}" nice -n 19 "$root/.ci/run" --step beside "$scratch" \
+  # Not nice: as root, the package manager's threads reset their nice value.
+  WEFT_LATER="${later[*]}" chrt --idle 0 "$root/.ci/run" --step beside "$scratch" \
     >"$scratch/beside.log" 2>&1 &
   beside=$!
   set +m
@@ -390,7 +391,7 @@ run_everything() {
   run_step install || status=$?
   # In one run with the tests, beside which the sanitizers' builds are made.
   if ((status == 0)); then
-    guarded make --no-print-directory test MORE_STEPS='sanitize vm' || status=$?
+    guarded make --no-print-directory test AFTER_CLIENTS=vm AFTER_TESTS=sanitize || status=$?
   fi
   if [[ -e $totals ]]; then echo "all $(<"$totals")" >"$scratch/counts"; fi
   if ((status == 0)); then guarded make --no-print-directory demo || status=$?; fi
