@@ -85,7 +85,7 @@ final class ClusterHost {
     }
   }
 
-  /// A container whose port and addresses end in a number.
+  /// Attaches a container whose port index, MAC address and IPv4 address derive from `number`.
   func arrive(_ number: UInt16, labels: [String: String]? = nil, pod: String? = nil) {
     let occupant = AttachedContainer(
       mac: MACAddress(bits: UInt64(number)), addresses: [read("10.32.0.\(number)/12")],
@@ -124,10 +124,10 @@ final class ClusterHost {
     }
   }
 
-  /// The last numbers of the replicas of the first frontend.
+  /// The last octet of each replica address of the first frontend.
   var replicas: [UInt32]? { frontends.last?.first?.replicas.map { $0.address.address.bits & 0xFF } }
 
-  /// The names of a port's rules of ingress.
+  /// Returns the names of a port's ingress rules.
   func rules(_ port: UInt16) -> [String] {
     filters.last?[PortIndex(port)]?.ingress.map(\.name) ?? []
   }

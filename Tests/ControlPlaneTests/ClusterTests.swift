@@ -17,7 +17,7 @@ import Testing
 @testable import ControlTypes
 @testable import MeshControl
 
-/// Policies, labels and services among hosts; the bodies are as version 1 stores them.
+/// Tests replication of policies, labels and services. Record bodies use the version 1 format.
 @Suite struct ClusterTests {
   private let policy: String = """
     {"metadata":{"name":"db"},"spec":{"podSelector":{"matchLabels":{"app":"db"}},\
@@ -29,7 +29,7 @@ import Testing
     #"{"name":"web","address":"10.32.8.1/12","ports":["80:81"],"replicas":["app=web"]\#(more)}"#
   }
 
-  /// Containers 2 and 3 on one host, and 4 on the other.
+  /// Returns two synchronised hosts, one with containers 2 and 3 and the other with container 4.
   private func pair(_ more: String = "") throws -> (ClusterHost, ClusterHost) {
     let (a, b) = (try ClusterHost(1), try ClusterHost(2))
     a.arrive(2, labels: ["app": "db"])

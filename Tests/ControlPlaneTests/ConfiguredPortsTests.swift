@@ -18,7 +18,7 @@ import Testing
     return request
   }
 
-  /// The sections after they were carried out, and the record that came of it.
+  /// Simulates attaching a `[[port]]` section. Returns the resulting state and attachment record.
   private func attached(
     _ request: AttachRequest, isIsolated: Bool? = nil
   ) throws -> (ConfiguredPorts, AttachmentRecord) {

@@ -14,7 +14,7 @@ import Testing
 @testable import ControlPlane
 @testable import ControlTypes
 
-/// Which ports are made bad, when, and who hears of it.
+/// Tests which ports fault injection applies to, and how it is logged.
 @Suite struct ControlPlaneFaultTests {
   private let engine = RecordingEngine()
   private let log = RecordingLog()
@@ -64,7 +64,7 @@ import Testing
   }
 }
 
-/// An engine with the host's port and the underlay, which remembers what was asked of it.
+/// A fake engine with a host port and an underlay port that records fault settings.
 private final class RecordingEngine: IdleEngine {
   private struct State {
     var faults: [PortIndex: FaultSettings] = [:]
@@ -95,7 +95,7 @@ private final class RecordingEngine: IdleEngine {
   }
 }
 
-/// Lines of level, message and the values that came with it, in the order of their names.
+/// Records each log event as a line: level, message, and metadata values sorted by key.
 private final class RecordingLog: LogHandler {
   private let written = Mutex<[String]>([])
 

@@ -6,9 +6,9 @@ import Glibc
 import Mesh
 import Testing
 
-/// The timer by which heartbeats are sent.
+/// Tests the timer that schedules heartbeats.
 @Suite struct DeadlineTimerTests {
-  /// Events of which the next always waits already; touched on its queue alone.
+  /// Keeps a dispatch queue permanently busy. Accessed only on that queue.
   private final class Rush: @unchecked Sendable {
     let queue = DispatchQueue(label: "rush")
     var timer: DeadlineTimer?

@@ -11,7 +11,7 @@ import Testing
 @testable import ControlTypes
 @testable import MeshControl
 
-/// The digests of the directory and of names, and what is told where two of them differ.
+/// Tests the gossip digests of cluster state and DNS records, and what is sent on a mismatch.
 @Suite struct DigestOwnerTests {
   private func document(
     _ kind: ReplicatedRecord.Kind, _ number: UInt64, version: Int = 1, body: String = "{}"
@@ -159,7 +159,7 @@ import Testing
     theirs.peersFound([ours.name])
     try ours.add("web.weave.local", IPv4Address(bits: 5), for: "c")
     ours.remove(container: "c", wallClock: begin)
-    // A host that is back has to hear of its removals, or their versions would beat its new names.
+    // A restarted host must receive its own tombstones, or they would supersede its new records.
     #expect(!agree(at: begin))
     for saying in ours.takeGossipPayloads(wallClock: begin) {
       _ = try theirs.handle(saying.payload, on: saying.channel, by: .gossip, wallClock: begin)

@@ -11,7 +11,7 @@ import Testing
 @testable import ClusterControl
 @testable import ControlPlane
 
-/// Removals, versions and the log of what all hosts know.
+/// Tests tombstones, versions and logging of the replicated cluster state.
 @Suite struct DirectoryTests {
   private let policy = #"{"metadata":{"name":"p"},"spec":{"podSelector":{}}}"#
   private let peer = PeerName(bits: 9)

@@ -14,13 +14,13 @@ import Testing
 @testable import ControlTypes
 @testable import HostControl
 
-/// What becomes of endpoints when the file names others.
+/// Tests how a configuration reload changes VTEP endpoints.
 @Suite struct EndpointsTests {
   private typealias Endpoint = Configuration.VTEP
 
   private struct Engine: IdleEngine {}
 
-  /// It reaches everybody through the kernel.
+  /// A fake host that has a kernel route to every address.
   private struct Host: IdleHost {
     func socketRoute(to address: UnderlayAddress) throws(HostNetworkError) -> SocketRoute? {
       SocketRoute(interface: "eth0", sourceAddress: UnderlayAddress(bits: 0xC000_0201), mtu: 1500)
@@ -33,7 +33,7 @@ import Testing
       port: port)
   }
 
-  /// The indices of endpoints by address and network, after a file named `first` and then `second`.
+  /// Returns the endpoint indices after configuring `first` and after reloading with `second`.
   private func indices(
     _ first: [Endpoint], _ second: [Endpoint]
   ) throws -> (

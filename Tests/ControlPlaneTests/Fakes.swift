@@ -15,13 +15,12 @@ import TestSupport
 @testable import ControlPlane
 @testable import ControlTypes
 
-/// A clock that goes as tests like.
+/// A manually advanced clock.
 final class FakeClock: Sendable {
   private let nanoseconds = Mutex<UInt64>(1_000_000_000)
 
   var now: MeshInstant { MeshInstant(nanoseconds: nanoseconds.withLock { $0 }) }
 
-  /// It is that much later.
   func advance(by duration: Duration) {
     let passed = UInt64(duration / .nanoseconds(1))
     nanoseconds.withLock { $0 += passed }
@@ -29,13 +28,12 @@ final class FakeClock: Sendable {
 }
 
 extension ControlPlaneOptions {
-  /// A host with neither underlay nor mesh.
+  /// Options for a host with no underlay and no mesh.
   static var plain: ControlPlaneOptions {
     ControlPlaneOptions(Configuration(), hostName: "h")
   }
 }
 
-/// The forwarding tables of a small host.
 func smallModel() throws -> ForwardingModel {
   try ForwardingModel(
     memory: try SnapshotMemory(pageCount: 512, entryCountMax: 4096), seed: 1,
@@ -43,7 +41,6 @@ func smallModel() throws -> ForwardingModel {
 }
 
 extension Dependencies {
-  /// What parts work with in a test.
   init(
     engine: any ForwardingEngine, host: any HostNetworking = EmptyHost(),
     clock: FakeClock = FakeClock(),
@@ -56,7 +53,6 @@ extension Dependencies {
 }
 
 extension Dispatcher {
-  /// All parts, on a host without a kernel.
   convenience init(
     _ options: ControlPlaneOptions, saved: ControlPlane.SavedState = ControlPlane.SavedState(),
     _ dependencies: Dependencies

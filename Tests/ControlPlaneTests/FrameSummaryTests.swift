@@ -7,7 +7,7 @@ import Testing
 @testable import ClusterControl
 @testable import ControlPlane
 
-/// Frames in a few words, whatever their bytes are.
+/// Tests one-line frame summaries, including those of malformed frames.
 struct FrameSummaryTests {
   private static let builder = FrameBuilder()
 
@@ -120,7 +120,7 @@ struct FrameSummaryTests {
       if bytes.count > 15, random.number(below: 4) > 0 {
         let type = types[random.number(below: types.count)]
         bytes.replaceSubrange(12..<14, with: octets(type))
-        // Versions and header lengths that can be, so that it goes on behind them.
+        // Use a valid IP version and header length so that parsing continues.
         if random.number(below: 2) == 0 { bytes[14] = type == 0x0800 ? 0x45 : 0x60 }
       }
       let text = FrameSummary.text(bytes, length: random.number(below: 4000))

@@ -14,7 +14,7 @@ import Testing
 @testable import ControlTypes
 @testable import MeshControl
 
-/// Addresses of one host that divides the range with nobody.
+/// Tests address allocation on a single host.
 @Suite struct IPAMControllerTests {
   private struct Engine: IdleEngine {}
 
@@ -48,7 +48,7 @@ import Testing
       state: .attached)
   }
 
-  /// Lets the disk write what there is; returns answers to requests.
+  /// Completes all pending writes and returns the responses by request ID.
   private func settle(_ dispatcher: Dispatcher) -> [UInt64: String] {
     var answers: [UInt64: String] = [:]
     var effects = dispatcher.takeEffects()
@@ -212,7 +212,7 @@ import Testing
   }
 
   @Test func savedRowsAreReadForEver() throws {
-    // As version 1 of the store has them; what is released is never changed.
+    // The store's version 1 format is released and must not change.
     let dispatcher = try dispatcher(try options())
     let number = try dispatcher.nextAllocationID()
     try dispatcher.withAddresses { $0.order(number, .defaultSubnet, for: path, at: $1, &$2) }
@@ -223,7 +223,7 @@ import Testing
         rows[key] = String(decoding: row, as: UTF8.self)
       }
     }
-    // Its number is drawn.
+    // The vote contains a random number.
     rows["vote"] = nil
     #expect(rows == Self.storedRows)
     var state = StoredState()

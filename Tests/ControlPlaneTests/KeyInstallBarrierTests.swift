@@ -44,7 +44,7 @@ import Testing
     #expect(state(14) == .waiting && Self.isLate(state(15)))
   }
 
-  /// Otherwise many neighbours that renew keys would have each other wait for ever.
+  /// New keys must not extend the deadline, or many rekeying neighbours could stall each other.
   @Test func furtherKeysAreWaitedForButNotLonger() {
     var wait = KeyInstallBarrier()
     _ = wait.publish(7, now: Self.at(0))

@@ -17,7 +17,7 @@ import Testing
 @testable import ControlPlane
 @testable import ControlTypes
 
-/// What weft-kube sends after the first state.
+/// Tests the incremental updates that weft-kube sends after the initial state.
 @Suite struct KubernetesChangeTests {
   private func policy(
     _ name: String, in namespace: String, from peer: String
@@ -49,8 +49,8 @@ import Testing
     return state
   }
 
-  /// Two nodes go through random changes; a node that starts from the first one's store, and so
-  /// computes everything anew, has to come to the same.
+  /// Applies random changes to two nodes. The first node's incremental result must match a full
+  /// recomputation from its store.
   @Test(arguments: 1...4 as ClosedRange<UInt64>)
   func changesComeToWhatAStartComesTo(seed: UInt64) throws {
     var bits = seed
@@ -153,7 +153,7 @@ import Testing
       try hosts[0].parts.answers(to: PolicyTestRequest(from: from, to: to, port: port))
         .map(\.verdict.admits)
     }
-    // The second node by its address on the overlay, the third, and the second as it is known.
+    // Clients: the overlay addresses of nodes 2 and 3, then the node address of node 2.
     for to in ["x/six", "fd00:96::6"] {
       let all = try ["fd00:77::a20:902", "fd00:77::a20:903", "2001:db8::2"].map {
         try admits($0, to)

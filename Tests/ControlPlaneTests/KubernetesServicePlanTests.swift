@@ -13,7 +13,7 @@ import Testing
 struct KubernetesServicePlanTests {
   private var service: KubernetesService
 
-  /// A load balancer whose one endpoint is on another node.
+  /// Creates a LoadBalancer service whose only endpoint is on another node.
   init() {
     let endpoint = KubernetesService.Endpoint(read("10.32.0.2:81"))
     let port = KubernetesService.Port(
@@ -113,7 +113,7 @@ struct KubernetesServicePlanTests {
       KubernetesServicePlan(service, on: node) { _ in MACAddress(bits: 2) }, PlaceholderAddresses()
     )
     plan.addIPv6(&placeholders) { _ in MACAddress(bits: 2) }
-    // No pod is among the balancer's sources.
+    // The load balancer's source ranges include no pod.
     let frontends = plan.frontends.filter { $0.ipv6 != nil }.map { one in
       ([one.address] + one.replicas.map(\.address)).map {
         "\(one.ipv6?[$0.address] ?? inIPv6($0.address))"

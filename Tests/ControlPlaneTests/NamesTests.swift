@@ -15,7 +15,7 @@ import Testing
 @testable import ControlTypes
 @testable import MeshControl
 
-/// The names of one host's containers.
+/// Tests the DNS records of one host's containers.
 @Suite struct NamesTests {
   private struct Engine: IdleEngine {}
 
@@ -51,7 +51,7 @@ import Testing
     dispatcher.names?.lookUp(text) ?? ["no names"]
   }
 
-  /// What is to be written down since the last call.
+  /// Returns the store changes requested since the last call.
   private func notes(_ dispatcher: Dispatcher) -> [StoreChange] {
     dispatcher.takeEffects().flatMap { effect in
       if case .save(let changes, isAwaited: false) = effect { changes } else { [StoreChange]() }

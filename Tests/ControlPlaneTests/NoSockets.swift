@@ -4,7 +4,7 @@ import Inet
 import Mesh
 import Transport
 
-/// For control planes without a mesh, which never ask.
+/// A transport factory that always throws, for control planes without a mesh.
 func noSockets(
   _ address: UnderlaySocketAddress, _ receive: @escaping @Sendable (MeshInput) -> Void
 ) throws -> any MeshTransport {

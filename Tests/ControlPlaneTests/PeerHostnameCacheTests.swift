@@ -9,7 +9,7 @@ import Testing
 @testable import ControlPlane
 @testable import MeshControl
 
-/// Peers that are named by DNS, and have another address one day.
+/// Tests peers configured by hostname whose addresses change.
 @Suite struct PeerHostnameCacheTests {
   private let start = MeshInstant(nanoseconds: 1_000_000_000)
 
@@ -27,10 +27,10 @@ import Testing
     #expect(names.next() == ["b"])
     let first = names.answered("b", [address(1), address(2)], now: start)
     #expect(first.isNew && first.isRetryWanted && first.dials == [])
-    // Both are dialled at once, with the answer that there is.
+    // The cached result is fresh, so both addresses are dialled immediately.
     #expect(names.hold(dial(1, 1), now: start) == false)
     #expect(names.hold(dial(2, 2), now: start) == false)
-    // No name led there.
+    // Address 3 did not come from a hostname.
     let later = start.advanced(by: .seconds(60))
     #expect(names.hold(dial(3, 3), now: later) == false)
     #expect(names.hold(dial(4, 1), now: later) == true)
@@ -40,7 +40,7 @@ import Testing
     #expect(second.isNew && !second.isRetryWanted)
     #expect(second.dials == [dial(4, 1), dial(5, 2)])
     #expect(second.addresses == [address(2), address(7)])
-    // The order means nothing.
+    // Address order is irrelevant.
     #expect(names.answered("b", [address(7), address(2)], now: later).isNew == false)
   }
 
@@ -103,7 +103,7 @@ import Testing
     let first = try #require(transport.dials.first)
     #expect(first.remote == address(1))
     dispatcher.send(.peers(.mesh(.dialFailed(first.link, reason: "nobody is there"))))
-    // Nobody names the peer again: the next dial, some seconds later, finds out.
+    // The next retry must discover the new address without another connect request.
     for _ in 0..<100 where transport.dials.count == 1 {
       clock.advance(by: .seconds(1))
       dispatcher.pass(.due)

@@ -11,7 +11,7 @@ import Synchronization
 @testable import ControlPlane
 @testable import ControlTypes
 
-/// Opens the underlay's port, or refuses to.
+/// A fake engine that records underlay port requests and can be made to fail them.
 final class PortEngine: IdleEngine {
   private struct State {
     var refusal: EngineFailure?
@@ -27,8 +27,8 @@ final class PortEngine: IdleEngine {
   private let program: UInt32
   private let whenAttached: @Sendable () throws -> Void
 
-  /// - `program`: the number of the program that it says to have attached; 0 is none.
-  /// - `whenAttached`: what the driver does when it gets the program.
+  /// `program` is the XDP program ID to report, or 0 for none. `whenAttached` simulates the NIC
+  /// driver's reaction to the program.
   init(
     refusal: EngineFailure? = nil, program: UInt32 = 0,
     whenAttached: @escaping @Sendable () throws -> Void = {}
@@ -41,9 +41,8 @@ final class PortEngine: IdleEngine {
   var opened: PortRequest? { state.withLock { $0.opened } }
   var tries: Int { state.withLock { $0.tries } }
 
-  /// Where packets are taken from the underlay, if that was said since it was opened.
+  /// The addresses last passed to `setOverlayAddresses`.
   var lastEmitted: [UnderlaySocketAddress]? { state.withLock { $0.lastEmitted } }
-  /// The UDP ports that have sockets.
   var udpPorts: [UInt16] { state.withLock { $0.udpPorts } }
 
   var underlayFrameLengthMax: Int { 3520 }

@@ -14,11 +14,10 @@ import Transport
 @testable import ControlTypes
 @testable import MeshControl
 
-/// A network that nothing comes through; it notes who was dialled.
+/// A fake mesh transport that records dials and delivers nothing.
 final class RecordingTransport: MeshTransport {
   private let dialled = Mutex<[PeerHostnameCache.PendingDial]>([])
 
-  /// The links that were dialled, in order.
   var dials: [PeerHostnameCache.PendingDial] { dialled.withLock { $0 } }
 
   func dial(_ link: SessionIdentifier, _ remote: UnderlaySocketAddress) {
@@ -31,7 +30,7 @@ final class RecordingTransport: MeshTransport {
 }
 
 extension Dispatcher {
-  /// Begins a mesh that was not configured.
+  /// Starts a mesh on a dispatcher that was configured without one.
   func startMesh(
     with transport: RecordingTransport, targets: [String] = []
   ) throws(ControlPlaneError) {
@@ -43,7 +42,7 @@ extension Dispatcher {
     joinMesh(after: StoredTargets(configured: [], wanted: []))
   }
 
-  /// The names that are to be looked up since the last call.
+  /// Returns the hostname lookups requested since the last call.
   func lookUps() -> [String] {
     takeEffects().flatMap { effect in
       if case .lookUp(let names) = effect { names } else { [String]() }

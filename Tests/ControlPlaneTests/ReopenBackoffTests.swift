@@ -6,7 +6,7 @@ import Testing
 @testable import HostControl
 
 @Suite struct ReopenBackoffTests {
-  /// The seconds of each pause, if each try fails the moment it is made.
+  /// Returns the backoff delays in seconds when every attempt fails immediately.
   private func pauses(_ count: Int, of pause: inout ReopenBackoff) -> [UInt64] {
     var (now, lengths): (UInt64, [UInt64]) = (1000, [])
     for _ in 0..<count {
@@ -14,7 +14,7 @@ import Testing
       pause.begin(at: now)
       while !pause.isOver(at: now) {
         now += 1
-        // Looking at the same interface again changes nothing.
+        // An unchanged interface must not reset the backoff.
         pause.record(index: 2, isUp: true)
       }
       lengths.append(now - start)
@@ -47,7 +47,7 @@ import Testing
     #expect(pauses(2, of: &pause) == [1, 2])
   }
 
-  /// What opening changes about an interface can be the reason to close it.
+  /// Opening a port can change the interface in a way that closes the port again.
   @Test func portThatNeverStaysOpenIsOpenedLessAndLessOften() {
     var pause = begun
     var (now, openings): (UInt64, [UInt64]) = (100, [])
@@ -61,7 +61,7 @@ import Testing
     }
     let gaps = zip(openings.dropFirst(), openings).map { $0 - $1 - 1 }
     #expect(gaps == [0, 0, 0, 0, 0, 1, 2, 4, 8, 16, 32, 60, 60])
-    // One that lasted is opened again at once.
+    // A port that was stable is reopened immediately.
     pause.recordOpening(of: 2, at: now)
     pause.recordInterruption(at: now + ReopenBackoff.steadySeconds)
     #expect(pause.isOver(at: now + ReopenBackoff.steadySeconds))

@@ -43,7 +43,8 @@ import Testing
     return all
   }
 
-  /// Half seconds for which it is kept, up to 200, if it says something after each probe.
+  /// Returns how long the neighbour is retained, in half seconds up to 200, if it sends `signal`
+  /// after each probe.
   private static func lifetime(hearing signal: RestartSignal?) -> Int {
     var all = after(connected(), alone)
     for step in 0..<200 {
@@ -58,7 +59,7 @@ import Testing
   }
 
   @Test func onlyAKernelKeepsItForLongerThanTheLease() {
-    // Two daemons that have only lost their session hear each other's probes.
+    // Two daemons that have only lost their session still receive each other's probes.
     #expect([nil, .probe, .beacon, .answer].map(Self.lifetime) == [8, 8, 68, 200])
   }
 

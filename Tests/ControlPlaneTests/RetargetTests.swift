@@ -10,7 +10,7 @@ import Testing
 @testable import ControlTypes
 @testable import MeshControl
 
-/// Whom the mesh dials after the file was read again, and after the host got an address.
+/// Tests which peers are dialled after a reload and after the host gains an address.
 @Suite struct RetargetTests {
   private struct Engine: IdleEngine {}
 

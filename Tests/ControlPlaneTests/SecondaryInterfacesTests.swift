@@ -63,7 +63,8 @@ import Testing
       part.reconcile(attachments)
     }
 
-    /// Container `number` is at that port, and at 172.17.0.number and fe80::number on the bridge.
+    /// Attaches a container at port `number`, with bridge addresses 172.17.0.number and
+    /// fe80::number.
     @discardableResult
     func attach(_ number: UInt8, subnet: Int = 0, isBridged: Bool = true) throws -> Container {
       let link = try hostEnd(of: 9, in: number)
@@ -96,7 +97,7 @@ import Testing
       pass(.detached(try #require(attachment).report, isWanted: true))
     }
 
-    /// Closes container 2 to all but one range of addresses.
+    /// Restricts ingress of container 2 to one address range.
     func allow(_ first: String = "10.40.0.3", _ last: String = "10.40.0.3") {
       let (low, high): (IPv4Address, IPv4Address) = (read(first), read(last))
       let rules = [

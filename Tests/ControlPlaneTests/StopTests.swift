@@ -35,14 +35,14 @@ import Testing
   }
 }
 
-/// A data plane that cannot be taken down.
+/// A fake engine that fails to stop.
 private struct StubbornEngine: IdleEngine {
   func stop(keepsPrograms: Bool) -> [EngineFailure] {
     [EngineFailure("a worker does not answer")]
   }
 }
 
-/// Keeps what is logged as `LEVEL MESSAGE: PROBLEM`.
+/// Records log events as `LEVEL MESSAGE: PROBLEM`.
 private final class Log: LogHandler {
   let lines = Mutex<[String]>([])
   var metadata: Logger.Metadata {

@@ -13,7 +13,7 @@ import Testing
 @testable import HostControl
 
 @Suite struct StoreFailureTests {
-  /// Else they would take the containers of other subnets for machines outside, and hear them.
+  /// Without the range, containers of other subnets would be allowed as external hosts.
   @Test func isolatedContainersKeepTheRangeWhenTheStoreFails() {
     let range: IPv4Prefix = read("10.32.0.0/12")
     var options = ControlPlaneOptions.plain

@@ -9,7 +9,6 @@ import Testing
 @testable import ControlPlane
 @testable import ControlTypes
 
-/// Records told with names.
 struct TraceFormatterTests {
   static let names = TraceLabels(
     ports: [
@@ -19,7 +18,7 @@ struct TraceFormatterTests {
       PortIndex(3): .init(interface: "weft-2b", kind: .container, netns: "pid 42"),
     ],
     endpoints: [
-      // As after a reload that took number 1 away.
+      // Endpoint 1 is absent, as after a reload that removed it.
       EndpointIndex(0): .init(
         address: UnderlayAddress(bits: 0xC000_0202), network: VirtualNetwork(bits: 42), port: 4789),
       EndpointIndex(2): .init(
@@ -32,7 +31,7 @@ struct TraceFormatterTests {
     #expect(named.text(Location(EndpointIndex(1))) == "endpoint number 1")
   }
 
-  /// A frame of a container for a station behind the endpoint, all the way.
+  /// Returns the trace record of a container's frame that was sent to a VXLAN endpoint.
   static func record(_ bytes: [UInt8], port: UInt16 = 2) -> TraceRecord {
     var record = TraceRecord()
     record.port = PortIndex(port)

@@ -8,7 +8,7 @@ import Testing
 
 @testable import ControlPlane
 
-/// Records of several workers become one list, and names become ports.
+/// Tests merging the trace records of several workers, and port lookup by name.
 struct TraceRecordingTests {
   private func record(ticks: UInt64, worker: UInt16) -> TraceRecord {
     var record = TraceFormatterTests.record(FrameBuilder().arpRequest())

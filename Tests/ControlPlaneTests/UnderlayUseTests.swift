@@ -18,7 +18,7 @@ import Testing
 @testable import ControlTypes
 @testable import HostControl
 
-/// What the underlay does with a real interface, and a data plane that opens ports or refuses.
+/// Tests `UnderlayController` with real interfaces and a fake engine.
 @Suite(.enabled(if: geteuid() == 0, "making network namespaces needs root"))
 struct UnderlayUseTests {
   private let failure = EngineFailure("another XDP program is there")
@@ -49,7 +49,7 @@ struct UnderlayUseTests {
     }
   }
 
-  /// Before Linux 6.6 longer frames are held than the fastest way carries.
+  /// Before Linux 6.6, the AF_XDP underlay has a lower frame length limit than the workers.
   @Test func containersGetWhatTheFastestWayCarriesUnlessMoreIsWanted() async throws {
     try await withHost { host in
       try host.ip("link set eth0 mtu 9000")
@@ -128,7 +128,6 @@ struct UnderlayUseTests {
     }
   }
 
-  /// Another host with VXLAN.
   private var endpoint: Configuration.VTEP {
     Configuration.VTEP(
       address: UnderlayAddress(bits: 0xC000_0202), network: VirtualNetwork(bits: 1), port: 4789)
@@ -197,7 +196,7 @@ struct UnderlayUseTests {
     }
   }
 
-  /// As `virtio_net` does: with the program its queues are more, and without it fewer again.
+  /// `virtio_net` has extra queues while an XDP program is attached.
   @Test func queuesThatComeWithTheProgramDoNotInterruptIt() async throws {
     try await withHost { host in
       try host.ip("link del eth0")
@@ -211,18 +210,18 @@ struct UnderlayUseTests {
       for _ in 0..<3 { lab.track() }
       #expect(engine.tries == 1)
       #expect(engine.status(of: .underlay)?.queueCount == 4)
-      // Somebody changed it: then it is opened once more, and no more than that.
+      // An external change reopens the port exactly once.
       try host.setQueues(receive: 4, transmit: 1)
       for _ in 0..<3 { lab.track() }
       #expect(engine.tries == 2)
     }
   }
 
-  /// Each opening resets some cards, and may be what interrupts.
+  /// Opening a port resets some NICs, which can itself close the port.
   @Test(arguments: [UnderlayMode.automatic, .xdp])
   func portThatNeverStaysOpenIsLeftAloneForAWhile(mode: UnderlayMode) async throws {
     try await withHost { host in
-      // It says that it has a program, and the interface has none.
+      // The engine reports an XDP program that the interface does not have.
       let engine = PortEngine(program: 7)
       var lab = try host.underlay(engine, "eth0", mode: mode)
       try lab.begin()
@@ -265,7 +264,7 @@ struct UnderlayUseTests {
       #expect(lab.report.underlay.state == .missing && engine.tries == 0)
       #expect(!lab.isReachable)
 
-      // As udev does it.
+      // Rename the interface as udev does.
       try host.ip("link set early0 name eth0")
       lab.track()
       #expect(lab.report.problems.first?.hasPrefix("eth0 is down") == true)
@@ -340,7 +339,7 @@ struct UnderlayUseTests {
   }
 }
 
-/// Lends a network namespace with a veth `eth0`, a bridge `br0` and a loopback interface.
+/// Runs `body` with a temporary network namespace that has a veth `eth0` and a bridge `br0`.
 private func withHost(_ body: (Host) async throws -> Void) async throws {
   let host = Host(name: "cp-\(String(UInt32.random(in: 0 ... .max), radix: 16))")
   defer { host.lab.delete() }
@@ -370,7 +369,6 @@ private struct Host {
     try ip("addr add 192.0.2.1/26 dev eth0")
   }
 
-  /// What a configuration says.
   func options(
     underlay: String?, mode: UnderlayMode = .automatic, mesh: UInt16? = nil,
     _ change: (inout ControlPlaneOptions) -> Void = { _ in }
@@ -387,7 +385,7 @@ private struct Host {
     return options
   }
 
-  /// The underlay of a lab plane whose host this is.
+  /// Creates an underlay controller in this host's namespace.
   func underlay(
     _ engine: PortEngine, _ name: String?, mode: UnderlayMode = .automatic, mesh: UInt16? = nil,
     _ change: (inout ControlPlaneOptions) -> Void = { _ in }
@@ -402,11 +400,11 @@ private struct Host {
   }
 }
 
-/// The underlay by itself, with all that it has to say.
+/// Drives an `UnderlayController` without the other components.
 private struct UnderlayLab {
   let underlay: UnderlayController
   private let dependencies: Dependencies
-  /// Whether it said that hosts may be reached that were not.
+  /// Whether the controller has told the mesh that peers may have become reachable.
   private(set) var isReachable = false
 
   init(_ options: ControlPlaneOptions, _ dependencies: Dependencies) {
@@ -423,7 +421,7 @@ private struct UnderlayLab {
     pass(&outbox)
   }
 
-  /// A second passes.
+  /// Delivers the one-second tick.
   mutating func track() { pass(.second) }
 
   mutating func reload(_ options: ControlPlaneOptions) { pass(.configured(options)) }

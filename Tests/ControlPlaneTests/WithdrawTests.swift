@@ -10,9 +10,9 @@ import Testing
 @testable import ControlEvents
 @testable import ControlPlane
 
-/// A container's port that goes, while the container still sends.
+/// Tests removing a port while its container is still sending.
 @Suite struct WithdrawTests {
-  /// A worker of it sees stations.
+  /// A fake engine that produces MAC learning events.
   private final class BusyEngine: IdleEngine {
     private let hints = Mutex<[MACLearnEvent]>([])
 

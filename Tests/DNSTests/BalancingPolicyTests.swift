@@ -5,9 +5,9 @@ import Inet
 import TestSupport
 import Testing
 
-/// In which order, and how many, addresses are given.
+/// Tests the order and number of addresses in DNS responses.
 @Suite struct BalancingPolicyTests {
-  /// A name with `count` addresses on this host, and as many on another one.
+  /// Returns a registry in which one name has `count` local and `otherCount` remote addresses.
   private static func registry(
     _ count: Int, _ balancing: BalancingPolicy, there otherCount: Int = 0
   ) throws -> NameRegistry {
@@ -47,7 +47,7 @@ import Testing
       #expect(Set(cut.addresses).count == 30)
       for address in cut.addresses { seen[address, default: 0] += 1 }
     }
-    // Each has the same chance to be among those that fit: 300 times, with five deviations.
+    // Each address should appear 300 times, within five standard deviations.
     #expect(seen.count == 50 && seen.values.allSatisfy { 245...355 ~= $0 }, "\(seen.values)")
     for whole in [try asking.sendQuery("web", size: 1232), try asking.sendQuery("web", over: .tcp)]
     {
@@ -131,7 +131,7 @@ import Testing
       #expect(!onward.isEmpty)
     }
     #expect(two.balancing(of: "web.weave.local") == .weighted)
-    // The latest rule counts, on both hosts.
+    // The latest rule wins on both hosts.
     try two.setBalancing(.roundRobin, of: "web.weave.local", wallClock: noon + 1)
     one.peersForgotten([there])
     for saying in two.takeGossipPayloads(wallClock: noon + 1) {

@@ -33,10 +33,10 @@ import Testing
 
   @Test func namesThatOccurAgainArePointers() throws {
     let bytes = Self.whole.bytes()
-    // The question begins after the header; the first record is the question's name.
+    // The first record's name points to the question, at offset 12.
     #expect(Array(bytes[33..<35]) == [0xC0, 12])
     #expect(bytes.count < 300)
-    // Names in records of newer types are not shortened (RFC 3597).
+    // Names in the data of newer record types are not compressed (RFC 3597).
     #expect(bytes.firstRange(of: [0, 1, 0, 2, 0, 3] + name("web.example.org").wire) != nil)
   }
 
@@ -74,7 +74,7 @@ import Testing
   }
 
   @Test func pointersInCirclesEnd() {
-    // Two names that point at each other: the second leads back, the first onwards.
+    // Two compression pointers that refer to each other.
     let circle = bytes("0001 8180 0002 0000 0000 0000 C012 0001 0001 C00C 0001 0001")
     #expect(throws: DNSError.self) { try DNSMessage(circle) }
   }

@@ -40,7 +40,7 @@ import Testing
     let answer = Self.answer()
     var expected = answer
     expected.identifier = 7
-    // Some servers send more than the message.
+    // Some servers append trailing bytes.
     let bytes = answer.bytes() + [0, 0, 0]
     guard case .answer(let reply, .noError) = try Self.query().evaluate(bytes.span, identifier: 99)
     else {
@@ -75,7 +75,7 @@ import Testing
     for code in [ResponseCode.serverFailure, .refused, .notImplemented, .formatError] {
       let bytes = Self.answer(0, code: code).bytes()
       #expect(query.evaluate(bytes.span, identifier: 99) == .failure(query.failure(code), code))
-      // It may not even repeat the question.
+      // An error response may omit the question.
       var short = Self.answer(0, code: code)
       short.questions = []
       let shortBytes = short.bytes()

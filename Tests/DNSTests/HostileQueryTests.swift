@@ -27,7 +27,7 @@ import Testing
     return QueryFixture(registry.table)
   }
 
-  /// Well-formed messages, to be changed.
+  /// Valid queries to mutate.
   private static let models: [[UInt8]] = {
     let questions = [
       DNSQuestion(name("many.weave.local"), .a), DNSQuestion(name("many"), .any),

@@ -201,7 +201,7 @@ import Testing
     }
     #expect(try Self.emit(other.takeGossipPayloads(wallClock: noon), to: &registry) == 1)
     #expect(registry.count == 3 && registry.refusedCount == 2)
-    // Peers leave room for as many of our own.
+    // Peers' records do not count against the limit on local records.
     for index in 0..<3 {
       try registry.add("own\(index).weave.local", address("10.32.0.1"), for: "c")
     }

@@ -100,7 +100,7 @@ import Testing
     var asking = try Self.asking()
     let answer = try asking.sendQuery("2.0.32.10.in-addr.arpa", .ptr)
     #expect(answer.answers.map(\.data) == [name("Web.Shop.weave.local").wire])
-    // A machine that is no container has one, too.
+    // External addresses have PTR records too.
     #expect(try asking.sendQuery("9.2.0.192.IN-ADDR.ARPA", .ptr).answers.count == 1)
     let unknown = try asking.sendQuery("7.7.32.10.in-addr.arpa", .ptr)
     #expect(unknown.code == .nameError)

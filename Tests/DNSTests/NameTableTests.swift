@@ -5,7 +5,7 @@ import Inet
 import TestSupport
 import Testing
 
-/// Tables against a dictionary that has the same names.
+/// Compares `NameTable` with a dictionary model.
 @Suite struct NameTableTests {
   private typealias Model = [String: Set<IPv4Address>]
 
@@ -21,7 +21,7 @@ import Testing
     #expect(table.count == model.count, "\(generator)")
   }
 
-  /// Names of all lengths come and go; tables that were taken on the way stay as they were.
+  /// Random additions and removals must not affect earlier snapshots of the table.
   @Test(arguments: fixedSeeds + [seedOfRun])
   func everyTableHasTheNamesOfItsTime(seed: UInt64) throws {
     var generator = SeededGenerator(seed: seed)

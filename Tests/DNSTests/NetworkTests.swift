@@ -5,7 +5,7 @@ import Inet
 import TestSupport
 import Testing
 
-/// Names belong to networks.
+/// Tests that name resolution is scoped to the client's networks.
 @Suite struct NetworkTests {
   private let shop = "10.40.0.2"
   private let blog = "10.41.0.2"

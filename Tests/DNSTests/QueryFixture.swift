@@ -6,14 +6,14 @@ import Inet
 import TestSupport
 import Testing
 
-/// Chosen with `WEFT_SEED`, to repeat a failure; otherwise another one each time.
+/// A random seed for this run. Set `WEFT_SEED` to reproduce a failure.
 let seedOfRun: UInt64 =
   ProcessInfo.processInfo.environment["WEFT_SEED"].flatMap { UInt64($0) } ?? .random(in: 0...9999)
 
-/// Seconds since 1970 in most tests.
+/// The Unix time used by most tests.
 let noon: Int64 = 1_700_000_000
 
-/// The host that tests are on.
+/// The local peer's name.
 let here = PeerName(bits: 0x0200_0000_000A)
 let there = PeerName(bits: 0x0200_0000_000B)
 
@@ -21,7 +21,7 @@ func address(_ text: String) -> IPv4Address { IPv4Address(text) ?? IPv4Address(b
 
 func name(_ text: String) -> DomainName { DomainName(text) ?? .root }
 
-/// Bytes as hexadecimal digits; blanks are left out.
+/// Decodes a hexadecimal string, ignoring whitespace.
 func bytes(_ hexadecimal: String) -> [UInt8] {
   let digits = hexadecimal.filter(\.isHexDigit).map { UInt8($0.hexDigitValue ?? 0) }
   return stride(from: 0, to: digits.count - 1, by: 2).map { digits[$0] << 4 | digits[$0 + 1] }
@@ -35,7 +35,6 @@ struct QueryFixture {
 
   init(_ table: NameTable) { self.table = table }
 
-  /// A table with some names and their addresses.
   init(_ names: KeyValuePairs<String, String>, zone: DNSZone = DNSZone()) throws {
     var registry = NameRegistry(name: here, zone: zone, random: SeededGenerator(seed: 1))
     for (index, entry) in names.enumerated() {

@@ -17,7 +17,7 @@ import Testing
   }
 }
 
-/// Hosts with their registries, and the messages between them.
+/// A simulated cluster of DNS registries and their in-flight gossip.
 private struct NamedWorld {
   private struct Message {
     let payload: [UInt8]
@@ -28,7 +28,6 @@ private struct NamedWorld {
     let time: Int64
   }
 
-  /// A name that a container has on its host.
   private struct Name: Hashable {
     let hostname: String
     let container: String
@@ -39,7 +38,7 @@ private struct NamedWorld {
   private var time = noon
   private var hosts: [PeerName: NameRegistry] = [:]
   private var names: [PeerName: Set<Name>] = [:]
-  /// Seconds by which a host's clock is wrong.
+  /// Each host's clock skew in seconds.
   private var skews: [PeerName: Int64] = [:]
   private var messages: [Message] = []
   /// Partitioned hosts.
@@ -67,7 +66,7 @@ private struct NamedWorld {
     return sorted[generator.number(below: sorted.count)]
   }
 
-  // MARK: What happens
+  // MARK: Events
 
   mutating func step() throws {
     time += Int64(generator.number(below: 8))
@@ -125,7 +124,7 @@ private struct NamedWorld {
 
   private mutating func cut() {
     cutOff.insert(pick())
-    // Sometimes it lasts until both sides have forgotten each other.
+    // Some partitions last until each side has removed the other's peers.
     guard generator.number(below: 2) == 0 else { return }
     for host in hosts.keys {
       let others = hosts.keys.filter { cutOff.contains($0) != cutOff.contains(host) }
@@ -167,7 +166,7 @@ private struct NamedWorld {
     }
   }
 
-  /// Delivers any message that is on its way, or loses it; some come again later.
+  /// Picks a random in-flight message and delivers, drops or duplicates it.
   private mutating func deliver() throws {
     guard !messages.isEmpty else { return }
     let index = generator.number(below: messages.count)
@@ -179,7 +178,7 @@ private struct NamedWorld {
 
   private mutating func hand(over message: Message) throws {
     let target = message.target
-    // A connection does not hold a message back for longer.
+    // A real connection would not delay a message this long.
     guard hosts[target] != nil, time - message.time < 400,
       cutOff.contains(target) == cutOff.contains(message.source)
     else { return }
@@ -194,7 +193,7 @@ private struct NamedWorld {
     tellChanges(target)
   }
 
-  // MARK: The end
+  // MARK: Convergence
 
   /// Heals partitions and gossips until convergence.
   mutating func settle() throws {

@@ -21,7 +21,7 @@ import Testing
     #expect(Self.usual.problems.isEmpty)
   }
 
-  /// How people and programs save the file.
+  /// Variations in the encoding and formatting of resolv.conf.
   private static let savings: [(how: String, save: @Sendable (String) -> [UInt8])] = [
     ("Windows", { Array($0.replacing("\n", with: "\r\n").utf8) }),
     ("an old Mac", { Array($0.replacing("\n", with: "\r").utf8) }),

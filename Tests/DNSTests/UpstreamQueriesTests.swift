@@ -9,7 +9,7 @@ import Testing
   private static let one = SocketAddress(address("192.0.2.1"), port: 53)
   private static let two = SocketAddress(address("192.0.2.2"), port: 53)
 
-  /// A forwarder with two servers, and what it has to do.
+  /// Drives `UpstreamQueries` with two servers and records its effects.
   private struct Forwarder {
     var questions = UpstreamQueries<Int, SocketAddress>(
       servers: [one, two], ports: [4001, 4002, 4003], random: SeededGenerator(seed: 1))
@@ -39,7 +39,7 @@ import Testing
       try take(questions.sendQuery(forwarded, for: client, from: source, at: now))
     }
 
-    /// What the server would answer to the query that was sent as number `index`.
+    /// Returns a matching upstream response to query `index`.
     func answer(_ index: Int, code: ResponseCode = .noError) throws -> DNSMessage {
       var message = try DNSMessage(sent[index].bytes)
       message.flags = [.response, .recursionAvailable]
@@ -103,7 +103,7 @@ import Testing
     #expect(forwarder.sent.map(\.server) == [Self.one, Self.two])
     try forwarder.reply(0, at: .milliseconds(1100))
     #expect(forwarder.answers.map(\.server) == [Self.one])
-    // The other one's answer is late, and no harm.
+    // The second server's late response is ignored.
     try forwarder.reply(1, at: .milliseconds(1200))
     #expect(forwarder.answers.count == 1)
   }
@@ -166,7 +166,7 @@ import Testing
     #expect(forwarder.sent.count == 1101)
   }
 
-  /// Servers that answer, lie, fail or say nothing, at random: each client gets one answer in time.
+  /// Upstream servers randomly respond, fail or time out.
   @Test(arguments: fixedSeeds + [seedOfRun])
   func everyClientGetsOneAnswerInTime(seed: UInt64) throws {
     var generator = SeededGenerator(seed: seed)

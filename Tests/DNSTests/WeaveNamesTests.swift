@@ -9,7 +9,7 @@ import Testing
 
 /// Tests compatibility with Weave's `nameserver` gossip channel.
 @Suite struct WeaveNamesTests {
-  /// The definitions of `GossipData`, a list of entries, and an entry.
+  /// The gob type definitions of `GossipData`, `Entries` and `Entry`.
   private static let definitions = bytes(
     """
     33 ff810301010a476f737369704461746101ff82000102010954696d657374616d700104000107456e747269657301
@@ -45,7 +45,7 @@ import Testing
     _ = try registry.handle(
       Self.definitions + Self.live, on: .names, by: .gossip, wallClock: noon)
     #expect(registry.table.addresses(of: name("c1.weave.local")) == [address("10.32.0.1")])
-    // A host without names says so.
+    // A host without records sends an empty list.
     let empty = Self.definitions + bytes("09 ff82 01 fccaa7e200 00")
     #expect(try registry.handle(empty, on: .names, by: .gossip, wallClock: noon).isEmpty)
     _ = try registry.handle(
@@ -77,12 +77,12 @@ import Testing
       let time = try #require(try decoder.next()).structure(at: 0).int("Timestamp")
       _ = try registry.handle(message, on: .names, by: .gossip, wallClock: time)
     }
-    // What weave-v2-plain.report-B.json says.
+    // Expected values are from weave-v2-plain.report-B.json.
     let entries = registry.entries
     #expect(Set(entries.map(\.origin)) == [here, there])
     #expect(entries.contains { !$0.isLive && $0.version == 1 } && entries.contains(where: \.isLive))
     #expect(entries.allSatisfy { $0.hostname.hasSuffix(".weave.local.") })
-    // Said again, it is the same for others.
+    // Re-encoding preserves the entries.
     var other = NameRegistry(name: PeerName(bits: 2), random: SeededGenerator(seed: 2))
     other.peersFound([here, there])
     let time = try #require(entries.map(\.tombstone).max())
@@ -117,7 +117,7 @@ import Testing
     }
   }
 
-  /// A message with entries in any order, as nobody should send it.
+  /// Encodes a gossip message without sorting or deduplicating the entries.
   private static func message(_ entries: [NameEntry]) -> [UInt8] {
     let entry = GobType.structure(
       name: "Entry",
@@ -144,7 +144,7 @@ import Testing
     return encoder.bytes
   }
 
-  /// The keys of a message in its order, as text that is ordered as Weave orders them.
+  /// Returns each entry's key, with the fields in Weave's sort order.
   private static func keys(_ message: [UInt8]) throws -> [[String]] {
     var decoder = GobDecoder(message)
     let value = try #require(try decoder.next()).structure(at: 0)

@@ -68,7 +68,7 @@ struct AccountingTests {
     #expect(try bridge.account.received == arrived, "\(random)")
   }
 
-  /// Two stations behind each of two ports and of one endpoint.
+  /// Places two MAC addresses behind each of port 0, port 1 and endpoint 0.
   private func location(_ station: Int) -> Location {
     station < 4 ? behind(port: station / 2) : behind(endpoint: 0)
   }
@@ -90,7 +90,7 @@ struct AccountingTests {
     }
   }
 
-  /// Closes a port with everything on its rings and opens it again.
+  /// Closes and reopens a random port without draining its rings.
   private func replacePort(_ bridge: MemorySwitch, _ random: inout SeededGenerator) throws {
     let chosen = random.number(below: 4)
     let port = chosen == 3 ? MemorySwitch.underlay : port(chosen)

@@ -1,22 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Which functions a function calls, read from a disassembly as objdump prints it.
+/// A call graph extracted from objdump's disassembly.
 ///
-/// A call is a `call` instruction, or a jump into another function, which is how a call at a
-/// function's end is compiled. Jumps through a register are a `switch`'s table.
+/// Edges are `call` instructions and jumps into other functions (tail calls). Indirect jumps are
+/// assumed to be `switch` tables.
 struct CallGraph {
   /// A call that is forbidden in the worker loop.
   struct Finding: Equatable, CustomStringConvertible {
     let caller: String
-    /// The function called, or the instruction if it names none.
+    /// The called symbol, or the instruction text of an indirect call.
     let callee: String
 
     var description: String { "\(caller) calls \(callee)" }
   }
 
-  /// Functions that were walked, in the order they were found.
+  /// Visited functions, in discovery order.
   private(set) var reached: [String] = []
-  /// Calls that lead out of the walked modules to something that is not allowed.
+  /// Calls to external functions that are not on the allowlist.
   private(set) var findings: [Finding] = []
 
   /// Walks from `root` through every function that satisfies `isOurs`.

@@ -10,7 +10,7 @@ import XDP
 
 @testable import Dataplane
 
-/// Frames in several pieces on their way through a worker.
+/// Tests forwarding of multi-buffer frames.
 struct ChainTests {
   @Test func framesOfEveryLengthAroundAPieceGoFromPortToPort() throws {
     let bridge = try longSwitch()
@@ -53,7 +53,7 @@ struct ChainTests {
 
   @Test func copyForWhichChunksAreShortTakesNone() throws {
     var options = longOptions()
-    // 4 × 40 chunks on fill rings, and 18 of those that came; 20 are left.
+    // The fill rings take 4 × 40 chunks. The remaining 20 suffice for one 18-chunk copy.
     options.fillTarget = 40
     options.frameCount = 180
     let bridge = try MemorySwitch(options)
@@ -125,7 +125,7 @@ struct ChainTests {
     let memory = try #require(bridge.ports[port(0)])
     for _ in 0..<3 { #expect(memory.arrive(longFrame(from: 1, to: 2, length: 50_000))) }
     bridge.worker.runIteration(times: 1)
-    // Two are on the TX ring of one port, and some more on the RX ring of the other.
+    // Frames are pending on one port's TX ring and the other port's RX ring.
     #expect(memory.arrive(longFrame(from: 1, to: 2, length: 50_000)))
     try bridge.stop(port(1))
     try bridge.stop(port(0))
@@ -175,7 +175,7 @@ struct ChainTests {
   }
 }
 
-/// A switch whose ports carry the longest frames.
+/// Returns a switch whose ports accept the maximum frame length.
 func longSwitch() throws -> MemorySwitch { try MemorySwitch(longOptions()) }
 
 private func longOptions() -> MemorySwitch.Options {
@@ -184,7 +184,7 @@ private func longOptions() -> MemorySwitch.Options {
   return options
 }
 
-/// A frame of exactly `length` bytes, each unlike those a piece away from it.
+/// Returns a frame of `length` bytes with a pattern that reveals misordered buffers.
 func longFrame(from source: Int, to destination: Int, length: Int) -> [UInt8] {
   Array(frame(from: source, to: destination).prefix(42))
     + (42..<length).map { UInt8(truncatingIfNeeded: $0 &* 7 &+ $0 / 251) }

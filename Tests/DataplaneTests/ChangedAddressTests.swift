@@ -8,12 +8,11 @@ import Routing
 import TestSupport
 import Testing
 
-/// Heartbeats over VXLAN from addresses that are not known to be their neighbour's, as one with
-/// several addresses may send them.
+/// Tests VXLAN heartbeats from unexpected source addresses, as sent by a multihomed neighbour.
 struct ChangedAddressTests {
   private static let uid: UInt64 = 0x1122_3344_5566_7788
 
-  /// Neighbours 1 and 2 by VXLAN in clear, or neighbour 1 sealed.
+  /// Connects neighbour 1 as `first` specifies, and neighbour 2 over unencrypted VXLAN.
   private func bench(_ first: NeighbourWay = .plainVXLAN) throws -> DecryptBench {
     try DecryptBench([1: first, 2: .plainVXLAN])
   }
@@ -89,7 +88,7 @@ struct ChangedAddressTests {
     let network = DecryptBench.network(from: 1, to: 0)
     #expect(try bench.pass(meshOuter(fromPeer: 7, inner, network: network)).isEmpty)
     #expect(try bench.bridge.account.dropped(.endpointUnknown) == 5)
-    // Neither one that says another length than it has, nor one that is too short to say any.
+    // A heartbeat with a wrong length field, and one too short to have the field.
     try bench.pass(beat(from: 7, of: 1, length: 100, announced: 99))
     try bench.pass(meshOuter(fromPeer: 7, sleeveHeartbeat(Self.uid), network: network))
     #expect(try bench.bridge.account.dropped(.specialMisplaced) == 2)
@@ -114,7 +113,7 @@ struct ChangedAddressTests {
     #expect(account.dropped(.notSealed) == 1 && account.dropped(.specialMisplaced) == 1)
     #expect(account.dropped(.endpointUnknown) == 1)
     #expect(bench.bridge.takeControlFrames().isEmpty)
-    // Nor is one of the neighbour in clear, from the address of the one that is sealed.
+    // The unencrypted neighbour's heartbeat is dropped if sent from the encrypted one's address.
     try bench.pass(beat(from: 1, of: 2))
     #expect(try bench.bridge.account.dropped(.notSealed) == 2)
     #expect(try bench.pass(vxlanHeartbeat(1, length: 100), via: 1, from: 1).isEmpty)
@@ -142,7 +141,7 @@ struct ChangedAddressTests {
     let account = try bench.bridge.account
     #expect(64..<3000 ~= told && account.punted == UInt64(told))
     #expect(account.dropped(.specialMisplaced) == UInt64(3000 - told))
-    // Those from the neighbour's own address are not counted against anything.
+    // Heartbeats from the neighbour's known address are not rate limited.
     _ = try bench.pass(all: (0..<60).map { _ in beat(from: 1, of: 1, length: 24) })
     #expect(bench.bridge.takeControlFrames().count == 60)
     #expect(try bench.isInOrder())

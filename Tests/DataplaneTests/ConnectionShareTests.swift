@@ -7,7 +7,7 @@ import Routing
 import TestSupport
 import Testing
 
-/// Nobody takes all of the conntrack table.
+/// Tests the quotas that keep one client from filling the conntrack table.
 struct ConnectionShareTests {
   private typealias Bed = FilterBed
   private let bed: FilterBed
@@ -21,7 +21,7 @@ struct ConnectionShareTests {
     bed.filter(2, ingress: [FilterRule("all", admits: true)])
   }
 
-  /// Enters established connections as a worker does, for as long as the holder has room.
+  /// Inserts established connections until the quota of `holder` is exhausted.
   private func flood(from station: Int, as holder: ConntrackQuotas.ChargedAccounts) {
     let table = table
     let flags = ConntrackEntry.Flag.passes(.egress) | ConntrackEntry.Flag.passes(.ingress)

@@ -6,7 +6,7 @@ import Inet
 import TestSupport
 import Testing
 
-/// What workers tell the control plane of frames that two ends of an overlay send each other.
+/// Tests how workers report heartbeats and MTU probes to the control plane.
 struct ControlFrameTests {
   private static let uid: UInt64 = 0x1122_3344_5566_7788
 
@@ -115,11 +115,11 @@ struct ControlFrameTests {
   @Test func heartbeatOverVXLANOfAnybodyElseIsMisplaced() throws {
     let bench = try UnpackBench()
     let beat = vxlanHeartbeat(1, length: 100)
-    // Of a peer that is no neighbour.
+    // The source peer is not a neighbour.
     let packet = meshOuter(fromPeer: 1, beat, network: meshNetwork(from: 0xD0D, to: 0xA0A))
     #expect(try bench.bridge.pass(packet, into: MemorySwitch.underlay).isEmpty)
     #expect(try bench.bridge.account.dropped(.specialMisplaced) == 1)
-    // A frame of zeros at another port.
+    // The same frame from a container and from a VTEP.
     try bench.bridge.pass(beat, into: port(0))
     try bench.bridge.pass(outer(from: 0, beat), into: MemorySwitch.underlay)
     #expect(try bench.bridge.account.dropped(.sourceNotStation) == 2)

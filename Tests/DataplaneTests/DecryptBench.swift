@@ -9,8 +9,8 @@ import Sealing
 import TestSupport
 import Testing
 
-/// A switch of a mesh as `joinSecurely` makes it, and what its neighbours send, byte by byte with
-/// nothing of the product's code but the ciphers.
+/// A switch in an encrypted mesh, with builders for its neighbours' packets. The builders share
+/// only the ciphers with the code under test.
 struct DecryptBench {
   let bridge: MemorySwitch
   private(set) var mesh: SecureMesh
@@ -29,13 +29,13 @@ struct DecryptBench {
     bridge.learn(2, at: Location(port(1)))
   }
 
-  /// Where stations behind a peer are.
+  /// Returns the MAC table location of a peer.
   func behind(_ peer: Int) throws -> Location { try Location(peer: #require(mesh.peers[peer])) }
 
   // MARK: Packets
 
-  /// What ESP seals of a frame: UDP, VXLAN, the frame, padding up to a multiple of four, its length
-  /// and the next header.
+  /// Returns the ESP plaintext for a frame: UDP, VXLAN, frame, padding to a multiple of four bytes,
+  /// pad length and next header.
   static func text(
     _ inner: [UInt8], network: UInt32, port: UInt16 = MemorySwitch.meshPort, blocks: Int = 0
   ) -> [UInt8] {
@@ -46,13 +46,13 @@ struct DecryptBench {
     return datagram + (0..<count).map { UInt8($0 + 1) } + [UInt8(count), 17]
   }
 
-  /// The network identifier of what one peer sends to another; peer 0 is the switch itself.
+  /// Returns the VNI that encodes a source and a destination peer. Peer 0 is the local switch.
   static func network(from source: Int, to destination: Int) -> UInt32 {
     meshNetwork(
       from: MemorySwitch.peerShortID(source), to: MemorySwitch.peerShortID(destination))
   }
 
-  /// An ESP packet with this text by the key that a neighbour seals with, or another of his keys.
+  /// Encrypts `text` as an ESP packet, by default with the neighbour's current key.
   func seal(_ text: [UInt8], from neighbour: Int, key: UInt16? = nil) throws -> [UInt8] {
     try sealed(
       [UInt8](repeating: 0, count: 16) + text + [UInt8](repeating: 0, count: 16),
@@ -67,7 +67,7 @@ struct DecryptBench {
     return try seal(DecryptBench.text(inner, network: network), from: neighbour)
   }
 
-  /// A sealed datagram with these records of a neighbour.
+  /// Returns an encrypted sleeve datagram from a neighbour.
   func datagram(
     _ records: [[UInt8]], from neighbour: Int, key: UInt16? = nil, isFragmentable: Bool = false
   ) throws -> [UInt8] {
@@ -78,7 +78,7 @@ struct DecryptBench {
       isFragmentable: isFragmentable)
   }
 
-  /// The outer frame around an ESP packet of a neighbour.
+  /// Adds Ethernet and IPv4 headers to a neighbour's ESP packet.
   static func outer(_ packet: [UInt8], from neighbour: Int, options: [UInt8] = []) -> [UInt8] {
     var builder = FrameBuilder(
       sourceMAC: peerMAC(neighbour), destinationMAC: MemorySwitch.ownMAC,
@@ -89,13 +89,13 @@ struct DecryptBench {
 
   // MARK: Steps
 
-  /// An outer frame arrives; returns what left.
+  /// Injects a frame into the underlay port and returns the transmitted frames.
   @discardableResult
   func pass(_ outer: [UInt8]) throws -> [PortIndex: [[UInt8]]] {
     try bridge.pass(outer, into: MemorySwitch.underlay)
   }
 
-  /// A frame arrives from a neighbour in ESP; returns what left.
+  /// Injects an ESP-encrypted frame from a neighbour and returns the transmitted frames.
   @discardableResult
   func pass(
     _ inner: [UInt8], via neighbour: Int, from source: Int, to destination: Int = 0
@@ -104,7 +104,7 @@ struct DecryptBench {
     return try pass(DecryptBench.outer(packet, from: neighbour))
   }
 
-  /// All of the outer frames arrive and are dealt with in one breath; returns what left.
+  /// Processes underlay frames in one iteration and returns the transmitted frames.
   func pass(all outers: [[UInt8]]) throws -> [PortIndex: [[UInt8]]] {
     let memory = try #require(bridge.ports[MemorySwitch.underlay])
     for bytes in outers { try #require(memory.arrive(bytes)) }
@@ -112,16 +112,14 @@ struct DecryptBench {
     return bridge.drain()
   }
 
-  /// The neighbour seals with another key from now on, and the switch opens what comes with that
-  /// one or the one before.
+  /// Rotates the neighbour's key. The switch still accepts the previous key.
   mutating func rekey(_ neighbour: Int, generation: Int) throws {
     let former = mesh.opening[neighbour]
     try bridge.exchangeKeys(with: neighbour, security, &mesh, generation: generation)
     try setLink(to: neighbour, former: former, generation: generation)
   }
 
-  /// The switch opens what comes from a neighbour with the key of a generation, and perhaps the one
-  /// before.
+  /// Publishes a link that decrypts with the current key and, if given, the `former` key.
   func setLink(to neighbour: Int, former: UInt16?, generation: Int) throws {
     let way = try #require(security.ways[neighbour])
     let generations = former == nil ? [generation] : [generation, generation - 1]
@@ -137,7 +135,7 @@ struct DecryptBench {
     bridge.publish()
   }
 
-  /// Whether the books balance and no chunk is lost, with everything sent.
+  /// Drains the ports and returns whether the frame counters balance and no chunk has leaked.
   func isInOrder() throws -> Bool {
     _ = bridge.drain()
     bridge.worker.runIteration(times: 1)
@@ -147,7 +145,7 @@ struct DecryptBench {
   }
 }
 
-/// A packet sealed where it is.
+/// Returns an encrypted copy of `packet`.
 func sealed(
   _ packet: [UInt8], by keys: FrameKeys, key: UInt16, isFragmentable: Bool = false
 ) throws -> [UInt8] {

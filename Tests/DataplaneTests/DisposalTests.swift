@@ -7,7 +7,7 @@ import Telemetry
 import TestSupport
 import Testing
 
-/// Frames in a row that go the same way are sent together; nobody can tell from what comes out.
+/// Checks that batching consecutive frames for the same port does not change the output.
 struct DisposalTests {
   /// A switch that knows station 2 behind port 1 and station 3 behind port 2.
   private func bridge(ringCapacity: UInt32 = 256) throws -> MemorySwitch {
@@ -20,7 +20,7 @@ struct DisposalTests {
     return bridge
   }
 
-  /// All of the frames arrive at port 0 and are dealt with in one breath.
+  /// Processes `frames` from port 0 in one iteration and returns the transmitted frames.
   private func pass(_ frames: [[UInt8]], _ bridge: MemorySwitch) throws -> [PortIndex: [[UInt8]]] {
     let memory = try #require(bridge.ports[port(0)])
     for bytes in frames { #expect(memory.arrive(bytes)) }
@@ -38,7 +38,7 @@ struct DisposalTests {
     var random = SeededGenerator(seed: seed)
     let bridge = try bridge()
     for _ in 0..<50 {
-      // Runs of both, with some for nobody in between: the sender's own address, and no header.
+      // Runs for both receivers, mixed with self-addressed and truncated frames.
       var frames: [[UInt8]] = []
       var receivers: [Int] = []
       while frames.count < Batch.capacity {

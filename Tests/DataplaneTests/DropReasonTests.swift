@@ -8,9 +8,8 @@ import Routing
 import TestSupport
 import Testing
 
-/// Every reason for which a worker drops frames.
 struct DropReasonTests {
-  // Frames in pieces, what is to be sealed, and ports of memif are in tests of their own.
+  // Multi-buffer, encryption and memif drops are tested separately.
   @Test(
     arguments: DropReason.allCases.filter {
       ![.piecesMissing, .keyMissing, .descriptorInvalid, .linkDown].contains($0)
@@ -27,7 +26,7 @@ struct DropReasonTests {
     #expect(bridge.knownChunkCount == bridge.options.frameCount)
   }
 
-  /// A switch in which `reason` ended the returned number of frames, and nothing else any.
+  /// Returns a switch that has dropped frames only for `reason`, and the expected drop count.
   private func provoked(_ reason: DropReason) throws -> (MemorySwitch, UInt64) {
     switch reason {
     case .frameTooShort, .sourceNotStation, .samePort, .splitHorizon: try refused(reason)
@@ -53,7 +52,7 @@ struct DropReasonTests {
     }
   }
 
-  /// Datagrams of sleeve that do not open, or have something in them that is not taken.
+  /// Triggers a drop while decrypting or unpacking sleeve datagrams.
   private func unpacked(_ reason: DropReason) throws -> (MemorySwitch, UInt64) {
     let bench = try UnpackBench()
     let record = sleeveRecord(from: 2, to: 0, sleeveHeartbeat(1))
@@ -84,7 +83,7 @@ struct DropReasonTests {
     }
   }
 
-  /// Packets that should have been sealed, or are by a key that nobody has.
+  /// Injects packets that lack the required encryption or match no security association.
   private func unsealed(_ reason: DropReason) throws -> (MemorySwitch, UInt64) {
     let bench = try DecryptBench()
     let inner = frame(from: 1, to: 2)
@@ -151,7 +150,7 @@ struct DropReasonTests {
     return (bridge, 1)
   }
 
-  /// Another worker that never takes what it is handed.
+  /// Overflows the handoff ring to a worker that never polls it.
   private func unwanted() throws -> (MemorySwitch, UInt64) {
     var options = MemorySwitch.Options()
     options.handOver = try HandoffMemory(workerCount: 2)
@@ -165,7 +164,7 @@ struct DropReasonTests {
     return (bridge, 5)
   }
 
-  /// Packets of a mesh that come from nobody, or in a circle.
+  /// Injects mesh packets that name an unknown peer or have looped.
   private func strayed(_ reason: DropReason) throws -> (MemorySwitch, UInt64) {
     let bench = try MeshBench()
     let inner = frame(from: 1, to: 2)
@@ -181,7 +180,7 @@ struct DropReasonTests {
     return (bench.bridge, 2)
   }
 
-  /// A port that loses everything.
+  /// Injects frames into a port with 100% simulated loss.
   private func lost() throws -> (MemorySwitch, UInt64) {
     let bridge = try MemorySwitch()
     bridge.setFaults(FaultSettings(seed: 1, loss: FaultSettings.scale), port(0))
@@ -189,7 +188,7 @@ struct DropReasonTests {
     return (bridge, 3)
   }
 
-  /// Rings without room, memory without frames.
+  /// Exhausts a TX ring or the free chunks.
   private func crowded(_ reason: DropReason) throws -> (MemorySwitch, UInt64) {
     var options = MemorySwitch.Options()
     if reason == .noFrameForCopy {

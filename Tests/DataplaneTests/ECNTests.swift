@@ -6,7 +6,7 @@ import Inet
 import TestSupport
 import Testing
 
-/// ECN passes between the inner and the outer header as RFC 6040 says.
+/// Tests ECN propagation between inner and outer headers (RFC 6040).
 struct ECNTests {
   private let bridge: MemorySwitch
 
@@ -24,7 +24,7 @@ struct ECNTests {
     return withTrafficClass(bits, plain)
   }
 
-  /// A switch that has dropped one frame for its mark.
+  /// Returns a switch that has dropped one Not-ECT frame with a CE outer header.
   static func provoked() throws -> MemorySwitch {
     let bridge = try ECNTests().bridge
     let marked = withTrafficClass(3, outer(from: 0, packet(from: 2, to: 1, isIPv6: false, 0)))
@@ -42,7 +42,7 @@ struct ECNTests {
   }
 
   @Test(arguments: [false, true]) func theInnerHeaderGetsWhatFigure4Says(isIPv6: Bool) throws {
-    // By the inner field and then the outer one: Not-ECT, ECT(1), ECT(0), CE.
+    // Indexed by inner, then outer ECN field: Not-ECT, ECT(1), ECT(0), CE.
     let figure: [[UInt8?]] = [[0, 0, 0, nil], [1, 1, 1, 3], [2, 1, 2, 3], [3, 3, 3, 3]]
     for (inner, row) in figure.enumerated() {
       for (outside, wanted) in row.enumerated() {

@@ -7,7 +7,7 @@ import Testing
 
 @testable import Dataplane
 
-/// How many workers an engine starts, and where.
+/// Tests the number of workers and their core assignment.
 struct EngineStartTests {
   private func engine(cores: [Int]) throws -> Engine {
     let memory = try SnapshotMemory(pageCount: 64, entryCountMax: 64)
@@ -24,7 +24,7 @@ struct EngineStartTests {
     #expect(engine.stop().isEmpty)
   }
 
-  /// As when what comes after it at a start fails.
+  /// The engine is released without `stop` when a later startup step fails.
   @Test func engineThatNobodyHoldsEndsItsWorkers() async {
     await #expect(processExitsWith: .success) {
       let memory = try SnapshotMemory(pageCount: 64, entryCountMax: 64)

@@ -8,7 +8,7 @@ import Testing
 
 @testable import Dataplane
 
-/// An injector with frames of its own, and nothing behind it: what it gives out is looked at.
+/// Runs a `FaultInjector` without a worker and collects its output.
 final class FaultBench {
   static var chunkCount: Int { 256 }
 
@@ -30,12 +30,12 @@ final class FaultBench {
     Int(ends.counters.value(at: WorkerCounter.index(of: reason)))
   }
 
-  /// Leaves only so many chunks free.
+  /// Allocates chunks until only `count` are free.
   func takeAllBut(_ count: Int) throws {
     while memory.freeCount > count { takenCount += memory.take() == nil ? 0 : 1 }
   }
 
-  /// One breath with these frames, at most 64; returns what goes on.
+  /// Passes one batch of up to 64 frames through the injector and returns the output.
   func runIteration(_ frames: [[UInt8]]) throws -> [[UInt8]] {
     batch.count = 0
     for bytes in frames {
@@ -54,7 +54,7 @@ final class FaultBench {
     return given
   }
 
-  /// Breaths until nothing is kept; returns what goes on.
+  /// Iterates until the injector has released all delayed frames, and returns them.
   func settle() throws -> [[UInt8]] {
     var given: [[UInt8]] = []
     for _ in 0...FaultInjector.idleIterationsMax where injector.heldCount > 0 {
@@ -64,7 +64,7 @@ final class FaultBench {
     return given
   }
 
-  /// All of `frames`, in batches of random size, until nothing is kept.
+  /// Injects `frames` in batches of random size and returns all output, including delayed frames.
   func pass(
     _ frames: [[UInt8]], _ random: inout SeededGenerator
   ) throws -> [[UInt8]] {
@@ -89,7 +89,7 @@ extension FrameMemory {
     return frame
   }
 
-  /// Reads a frame and makes its chunk free.
+  /// Returns a frame's bytes and frees its chunk.
   fileprivate mutating func takeOut(_ frame: Frame) -> [UInt8] {
     let bytes = copyOut(frame)
     give(frame.address)
@@ -102,7 +102,7 @@ extension FrameMemory {
   }
 }
 
-/// Different frames of 60 bytes that begin with their number.
+/// Returns 60-byte frames that start with a sequence number.
 func numberedFrames(_ count: Int) -> [[UInt8]] {
   (0..<count).map { octets(UInt32($0)) + [UInt8](repeating: UInt8($0 & 0xFF), count: 56) }
 }
@@ -110,8 +110,8 @@ func numberedFrames(_ count: Int) -> [[UInt8]] {
 /// The number that `numberedFrames` wrote into a frame.
 func number(of frame: [UInt8]) -> Int { frame.prefix(4).reduce(0) { $0 << 8 | Int($1) } }
 
-/// Whether `count` of `total` fits a rate in a million: within five standard deviations, which a
-/// fair generator leaves once in two million times.
+/// Returns whether `count` out of `total` is within five standard deviations of `rate`, in parts
+/// per million. A fair generator fails about once in two million runs.
 func isPlausible(_ count: Int, of total: Int, rate: UInt32) -> Bool {
   let share = Double(rate) / 1_000_000
   let expected = Double(total) * share

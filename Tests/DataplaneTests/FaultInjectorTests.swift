@@ -9,7 +9,6 @@ import Testing
 
 private let rates: [UInt32] = [0, 100, 10_000, 100_000, 500_000, 1_000_000]
 
-/// Each kind of fault alone, and what holds for all of them.
 struct FaultInjectorTests {
   private let frames = numberedFrames(1500)
 
@@ -47,11 +46,11 @@ struct FaultInjectorTests {
     var lateCount = 0
     for (place, number) in numbers.enumerated() {
       let overtakers = numbers[..<place].suffix(24).count { $0 > number }
-      // Two frames that are late at once may keep each other's company.
+      // The bound also holds when several frames are delayed together.
       try #require(overtakers <= 8, "\(random)")
       if overtakers > 0 { lateCount += 1 }
     }
-    // Where most are late, being late is hardly being overtaken.
+    // At high rates, many delayed frames are not overtaken.
     guard rate <= 10_000 else { return #expect(lateCount > frames.count / 20, "\(random)") }
     #expect(isPlausible(lateCount, of: frames.count, rate: rate), "\(random): \(lateCount)")
   }

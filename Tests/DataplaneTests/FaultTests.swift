@@ -7,7 +7,7 @@ import Testing
 
 @testable import Dataplane
 
-/// A worker with bad ports: nothing is lost from its books, and nothing is kept for ever.
+/// Checks that fault injection keeps frame counters balanced and releases all delayed frames.
 struct FaultTests {
   private func everything(_ seed: UInt64) -> FaultSettings {
     FaultSettings(

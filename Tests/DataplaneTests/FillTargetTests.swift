@@ -6,8 +6,7 @@ import Testing
 
 @testable import Dataplane
 
-/// How many chunks a worker keeps on fill rings: as many as bursts need, and fewer for each of many
-/// ports.
+/// Tests how fill ring targets adapt to bursts and to the number of ports.
 struct FillTargetTests {
   @Test func ringBeginsWithItsTargetAndDoublesOnlyAfterABurst() throws {
     let bridge = try bridge(frameCount: 4096)
@@ -22,7 +21,7 @@ struct FillTargetTests {
   }
 
   @Test func ringDoesNotGrowWhereChunksAreShort() throws {
-    // 64 of 256 chunks are on four rings; four times 64 are not free.
+    // Four rings hold 64 of the 256 chunks. Growing to 64 would need 4 × 64 free chunks.
     let bridge = try bridge(frameCount: 256)
     try burst(bridge, of: 16)
     #expect(try chunks(bridge) == 32)
@@ -34,8 +33,7 @@ struct FillTargetTests {
     let bridge = try bridge(frameCount: 4096)
     for size in [16, 32, 64] { try burst(bridge, of: size) }
     #expect(try chunks(bridge) == 128)
-    // Three times as many breaths as pass between two looks, in which nothing is used; the first
-    // look sees the bursts.
+    // Run four ageing intervals: the first includes the bursts, the other three are idle.
     bridge.worker.runIteration(times: 4 * (1 << 18))
     #expect(try chunks(bridge) == 128, "the kernel gives no chunk back")
     for _ in 0..<200 { try burst(bridge, of: 1) }
@@ -141,7 +139,7 @@ struct FillTargetTests {
     return bridge
   }
 
-  /// As many frames as find chunks arrive at port 0 before each of that many breaths.
+  /// Saturates port 0 for `breaths` iterations.
   private func flood(_ bridge: MemorySwitch, breaths: Int) throws {
     let memory = try #require(bridge.ports[port(0)])
     let bytes = frame(from: 1, to: 2)
@@ -152,7 +150,7 @@ struct FillTargetTests {
     }
   }
 
-  /// Nothing arrives any more until everything has left.
+  /// Iterates until the backlog of port 0 is empty.
   private func drain(_ bridge: MemorySwitch) throws {
     let memory = try #require(bridge.ports[port(0)])
     repeat {
@@ -162,7 +160,7 @@ struct FillTargetTests {
     bridge.worker.runIteration(times: 3)
   }
 
-  /// That many frames arrive at port 0, between two breaths, and leave.
+  /// Injects `count` frames into port 0 at once and expects all to be forwarded.
   private func burst(_ bridge: MemorySwitch, of count: Int) throws {
     let memory = try #require(bridge.ports[port(0)])
     for _ in 0..<count { #expect(memory.arrive(frame(from: 1, to: 2))) }
@@ -175,12 +173,12 @@ struct FillTargetTests {
     bridge.worker.runIteration(times: 1)
   }
 
-  /// Chunks that port 0 wants on its fill ring.
+  /// Returns the fill ring target of port 0.
   private func target(_ bridge: MemorySwitch) -> UInt32 {
     bridge.ports[port(0)]?.fillTarget ?? 0
   }
 
-  /// Chunks on port 0's rings, all of them on its fill ring after a burst.
+  /// Returns the number of chunks on the rings of port 0. After a burst, all are on the fill ring.
   private func chunks(_ bridge: MemorySwitch) throws -> Int {
     try #require(bridge.ports[port(0)]).chunkCount
   }

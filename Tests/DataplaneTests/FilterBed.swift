@@ -9,13 +9,13 @@ import Testing
 
 @testable import Forwarding
 
-/// A switch at whose port *n* is station *n*, with the address 10.32.0.*n*.
+/// A switch for policy and service tests. Station *n* is at port *n* with address 10.32.0.*n*.
 struct FilterBed {
   typealias End = (station: Int, port: UInt16)
 
   static let reasons: [DropReason] = [.policyRefused, .connectionTableFull, .noReplica]
   static let rest = FilterRule("the rest", admits: false)
-  /// From this number on addresses are those of frontends.
+  /// The lowest station number that denotes a service frontend.
   static let service = 100
 
   let bridge: MemorySwitch
@@ -28,7 +28,7 @@ struct FilterBed {
     for number in 0..<5 { bridge.learn(number, at: behind(port: number)) }
   }
 
-  /// Valid until the next change.
+  /// The current filter tables, valid until the next commit.
   var tables: FilterTables { SnapshotReader(memory: bridge.snapshots, worker: 1).refresh().filter }
 
   static func address(_ station: Int) -> IPv4Address { .init(bits: 0x0A20_0000 + UInt32(station)) }
@@ -39,7 +39,7 @@ struct FilterBed {
     .init(mac: stationMAC(station), addresses: [IPv4Prefix(address(station), clamping: 24)])
   }
 
-  /// With `via` it has the MAC address of that station as its source.
+  /// `via` overrides the station that supplies the source MAC address.
   static func builder(_ from: Int, _ to: Int, via: Int? = nil) -> FrameBuilder {
     func mac(_ one: Int) -> MACAddress {
       one < service ? stationMAC(one) : FilterTables.frontendMAC
@@ -49,14 +49,14 @@ struct FilterBed {
       destination: address(to))
   }
 
-  /// TCP with these flags, or UDP.
+  /// Returns a TCP frame with `flags`, or a UDP frame if `flags` is nil.
   static func frame(_ from: End, _ to: End, _ flags: UInt8? = nil, via: Int? = nil) -> [UInt8] {
     let (builder, payload) = (builder(from.station, to.station, via: via), octets(77, 8))
     return flags.map { builder.tcp(sourcePort: from.port, destinationPort: to.port, flags: $0) }
       ?? builder.udp(sourcePort: from.port, destinationPort: to.port, payload: payload)
   }
 
-  /// "Port unreachable" about a frame, without the checksum of UDP, which nobody reads there.
+  /// Returns an ICMP port unreachable error that quotes `frame`, with any UDP checksum zeroed.
   static func error(_ builder: FrameBuilder, about frame: [UInt8]) -> [UInt8] {
     let quoted = Array(frame[14..<40]) + (frame[23] == 17 ? [0, 0] : frame[40..<42])
     let sum = internetChecksum([3, 3] + quoted)
@@ -74,7 +74,7 @@ struct FilterBed {
     commit()
   }
 
-  /// Has port 80 of two services lead to port 8080 of stations with these weights.
+  /// Configures two services on port 80 with replicas on port 8080. `weights` is keyed by station.
   func serve(
     _ weights: [Int: UInt16], _ choice: Frontend.Algorithm = .roundRobin, affinity: Int = 0,
     clients: [IPv4Prefix] = []
@@ -96,7 +96,7 @@ struct FilterBed {
     #expect(isDone)
   }
 
-  /// What stations get when one sends a frame.
+  /// Sends a frame from its source station and returns the delivered frames by station.
   @discardableResult
   func send(_ frame: [UInt8]) throws -> [Int: [UInt8]] {
     let sent = try bridge.pass(frame, into: port(Int(frame[11])))
@@ -109,19 +109,19 @@ struct FilterBed {
     return try send(frame) == [to.station: frame]
   }
 
-  /// Lets time pass without a frame.
+  /// Ages the conntrack table by `seconds`.
   func wait(_ seconds: Int32) {
     bridge.model.tracker.sweep()
     bridge.model.tracker.sweep(seconds: seconds)
   }
 
-  /// Takes all slots that are free.
+  /// Occupies every free conntrack slot.
   func fillTable() {
     let words = tables.connections.words
     for slot in 0..<ConntrackTable.slotCount { _ = words.replace(0, with: 1, at: slot * 4) }
   }
 
-  /// A switch that has dropped one frame for a reason.
+  /// Returns a switch that has dropped one frame for `reason`.
   static func provoked(_ reason: DropReason) throws -> MemorySwitch {
     let bed = try FilterBed()
     bed.filter(2, ingress: [admit(1, to: 80), rest])

@@ -7,7 +7,7 @@ import XDP
 
 @testable import Dataplane
 
-/// Frames in several chunks: made, written, read, copied, cut and given back.
+/// Tests the `FrameMemory` operations on multi-buffer frames.
 struct FramePiecesTests {
   @Test(arguments: [
     (256, 0, 1), (256, 3839, 1), (256, 3840, 1), (256, 3841, 2), (256, 7680, 2), (256, 7681, 3),
@@ -148,7 +148,7 @@ struct FramePiecesTests {
   }
 }
 
-/// Lengths next to where a frame needs one more piece, and the longest.
+/// Frame lengths around buffer boundaries and at the maximum.
 let lengthsAroundPieces: [Int] =
   [1, 2, 3, 9, 16, 17].flatMap { count in (-2...2).map { 3840 * count + $0 } } + [65_548, 65_549]
 

@@ -8,7 +8,7 @@ import Routing
 import TestSupport
 import Testing
 
-/// Frames are compared with those that a builder makes anew, so with their checksums.
+/// Tests service load balancing and NAT. Whole frames are compared, which covers checksums.
 struct FrontendTests {
   private typealias Bed = FilterBed
   private let bed: FilterBed
@@ -21,7 +21,7 @@ struct FrontendTests {
     bed.serve([2: 1])
   }
 
-  /// All its frames have the frontend's MAC address, until each gets its replica's.
+  /// The batch shares one destination MAC address before translation, but not afterwards.
   @Test func oneConversationWithAFrontendReachesEachReplica() throws {
     bed.serve([2: 1, 3: 1])
     for number in 0..<UInt16(60) {
@@ -180,7 +180,7 @@ struct FrontendTests {
     }
   }
 
-  /// The station that each flow gets; they are 1,000 ports of each of as many clients.
+  /// Returns the replica chosen for each of a million flows: 1,000 clients with 1,000 ports each.
   private func choices(_ weights: [Int: UInt16], _ choice: Frontend.Algorithm) -> [Int] {
     bed.serve(weights, choice)
     let (tables, remote) = (bed.tables, Bed.socket(front))

@@ -5,8 +5,7 @@ import Forwarding
 import TestSupport
 import Testing
 
-/// GSO packets from a packet socket: judged once, counted as their segments, and cut for ports and
-/// paths that take none.
+/// Tests segmentation and per-segment accounting of GSO packets from a packet socket.
 struct GSOTests {
   private let data = (0..<9500).map { UInt8(truncatingIfNeeded: $0 * 7) }
 

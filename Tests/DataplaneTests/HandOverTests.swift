@@ -13,7 +13,7 @@ import Testing
 
 @testable import Dataplane
 
-/// Frames that arrive at one worker and leave through a port that another one serves.
+/// Tests the handoff of frames between workers.
 struct HandOverTests {
   @Test func frameOfSeveralPiecesIsHandedOverWholeOrNotAtAll() throws {
     let pair = try WorkerPair()
@@ -40,7 +40,7 @@ struct HandOverTests {
       #expect(pair.entrance.arrive(bytes))
       _ = pair.first.runIteration()
     }
-    // 17 of 256 places each.
+    // Each frame takes 17 of the 256 slots.
     let account = try pair.account(pair.firstEnds)
     #expect(account.isBalanced && account.handedOver == 15)
     #expect(account.dropped(.handOverRingFull) == 5)
@@ -100,7 +100,7 @@ struct HandOverTests {
     let pair = try WorkerPair()
     #expect(pair.entrance.arrive(frame(from: 1, to: 2)))
     _ = pair.first.runIteration()
-    // The command comes first in the breath that takes the frame.
+    // An iteration processes commands before handed-off frames.
     pair.commandSecond(WorkerCommand(.stopQueue, slot: pair.exit.slot))
     #expect(try pair.account(pair.secondEnds).dropped(.portGone) == 1)
   }
@@ -160,10 +160,9 @@ struct HandOverTests {
   }
 }
 
-/// Two workers with one snapshot: port 0 is the first one's, port 1 the second one's, and station 2
-/// is behind port 1.
+/// Two workers that share a snapshot and serve ports 0 and 1. Station 2 is behind port 1.
 ///
-/// Unchecked because tests keep to one thread for each worker.
+/// `@unchecked Sendable` is safe because tests use each worker from one thread.
 private final class WorkerPair: @unchecked Sendable {
   let firstEnds: WorkerResources
   let secondEnds: WorkerResources
@@ -221,7 +220,7 @@ private final class WorkerPair: @unchecked Sendable {
     _ = second.runIteration()
   }
 
-  /// A breath of the second worker; returns how many frames left its port.
+  /// Runs one iteration of the second worker and returns the number of frames transmitted.
   func breatheSecond() -> Int {
     _ = second.runIteration()
     return exit.transmit()

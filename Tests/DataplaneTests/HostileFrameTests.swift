@@ -8,10 +8,10 @@ import Routing
 import TestSupport
 import Testing
 
-/// Very many hostile frames into both kinds of port: no trap, no frame without a counter, no chunk
-/// without an owner.
+/// Checks that malformed frames on access and underlay ports cause no crash, uncounted drop or
+/// chunk leak.
 ///
-/// `WEFT_HOSTILE_FRAMES` says how many frames; `make soak` asks for ten million.
+/// `WEFT_HOSTILE_FRAMES` sets the frame count; `make soak` uses ten million.
 @Suite struct HostileFrameTests {
   private static let frameCount =
     ProcessInfo.processInfo.environment["WEFT_HOSTILE_FRAMES"].flatMap { Int($0) } ?? 100_000
@@ -27,9 +27,7 @@ import Testing
     let account = try flood.bridge.account
     #expect(account.received == UInt64(flood.arrived), "\(flood)")
     #expect(account.sent == UInt64(flood.left), "\(flood)")
-    // Nobody closes a port or makes one bad here, every endpoint's next hop is known, no key goes
-    // away, and there is one worker only; no frame is longer than a chunk, reports are taken, no
-    // port is of memif, and no router marks congestion.
+    // These reasons need conditions that the random frames do not create.
     let absent: [DropReason] = [
       .portGone, .nextHopUnresolved, .nobodyToFloodTo, .faultInjected, .handOverRingFull,
       .piecesMissing, .controlRingFull, .keyMissing, .descriptorInvalid, .linkDown,
@@ -44,7 +42,7 @@ import Testing
   }
 }
 
-/// A switch and what went in and out of it.
+/// Feeds malformed frames to a switch and counts its input and output.
 private struct HostileFlood: CustomStringConvertible {
   let bridge: MemorySwitch
   private(set) var arrived = 0
@@ -59,7 +57,7 @@ private struct HostileFlood: CustomStringConvertible {
     options.fillTarget = 16
     bridge = try MemorySwitch(options)
     _ = try bridge.joinSleeve(HostileFrames.sleeveOptions)
-    // Peer 3 has to seal what it sends by VXLAN, and there is no key for that.
+    // Peer 3 requires encrypted VXLAN, but no key is installed.
     bridge.setNeighbours([1: false, 2: false, 3: true])
     bridge.publish()
     for station in 0..<6 {
@@ -68,7 +66,7 @@ private struct HostileFlood: CustomStringConvertible {
     frames = HostileFrames(seed: seed)
   }
 
-  /// More heartbeats arrive than the ring of reports has room for.
+  /// Overflows the control frame ring with heartbeats.
   private mutating func fillReports() throws {
     let names = MemorySwitch.peerNames
     let beat = sleeveRecord(from: names[1], to: names[0], sleeveHeartbeat(1))
@@ -80,7 +78,7 @@ private struct HostileFlood: CustomStringConvertible {
     }
   }
 
-  /// A few frames arrive, and a breath deals with them.
+  /// Injects up to eight random frames and runs one iteration.
   mutating func pass() throws {
     for _ in 0...frames.random.number(below: 8) {
       let chosen = frames.random.number(below: 6)
@@ -93,7 +91,7 @@ private struct HostileFlood: CustomStringConvertible {
     if frames.random.number(below: 100) == 0 { _ = bridge.takeControlFrames() }
   }
 
-  /// Everything leaves.
+  /// Overflows the control frame ring, then drains all ports.
   mutating func settle() throws {
     try fillReports()
     for _ in 0..<8 {
@@ -105,7 +103,7 @@ private struct HostileFlood: CustomStringConvertible {
   private func runIteration() throws {
     _ = bridge.worker.runIteration()
     let account = try bridge.account
-    // Nothing after the first wrong breath is worth a look.
+    // Stop at the first unbalanced iteration.
     try #require(account.isBalanced && account.held == 0, "\(self)")
     try #require(bridge.knownChunkCount == bridge.options.frameCount, "\(self)")
     _ = bridge.takeLearnEvents()

@@ -51,7 +51,7 @@ struct IPv6FilterTests {
     #expect(try !passes(Self.frame((1, 53), (2, 999))))
     #expect(try passes(Self.frame((2, 998), (1, 53))) && passes(Self.frame((1, 53), (2, 998))))
     #expect(try !bed.passes((1, 53), (2, 998)))
-    // Nor does IPv4 that names the protocol which keys have for IPv6.
+    // IPv4 must not match by using the protocol number that conntrack keys reserve for IPv6.
     let forged = FilterBed.builder(1, 2).ipv4(
       protocolNumber: 241, payload: octets(53 << 48 | 998 << 32, 8))
     #expect(try !passes(forged))
@@ -69,7 +69,7 @@ struct IPv6FilterTests {
         #expect(try passes(frame) == isAdmitted, "\(headers)")
       }
     }
-    // What goes on to another address, is nested, or has no end is nobody's connection.
+    // Source routes, nested fragment headers and overlong header chains match no connection.
     for headers in [
       [(43, [0, 4, 1, 0, 0, 0, 0])], [atomic, atomic], Array(repeating: Self.options, count: 9),
     ] {
@@ -116,7 +116,7 @@ struct IPv6FilterTests {
   @Test(arguments: [FilterBed.address(FilterBed.service), stranger])
   func aServiceTranslatesBothWaysWithErrorsAndFragments(address: IPv4Address) throws {
     serve(at: address, by: 2)
-    // Its alias stays without a connection.
+    // The service's address alias must not expire while it has no connections.
     for _ in 0..<2 { bed.wait(60) }
     var (asked, seen) = (FilterBed.builder(1, FilterBed.service), FilterBed.builder(2, 1))
     (asked.destination, seen.source) = (address, address)
@@ -130,7 +130,7 @@ struct IPv6FilterTests {
     let answer = FilterBed.builder(2, 1).udp(sourcePort: 8080, destinationPort: 999)
     #expect(
       try bed.send(inIPv6(answer)) == [1: inIPv6(seen.udp(sourcePort: 80, destinationPort: 999))])
-    // Nobody reads the checksum of what is quoted.
+    // The quoted packet's checksum is ignored.
     func error(_ builder: FrameBuilder, _ frame: [UInt8]) -> [UInt8] {
       builder.icmpv6(type: 1, code: 4, [0, 0, 0, 0] + inIPv6(frame)[14..<60] + [0, 0])
     }

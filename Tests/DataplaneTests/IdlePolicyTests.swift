@@ -5,7 +5,6 @@ import Testing
 
 @testable import Dataplane
 
-/// When a worker spins, pauses and sleeps.
 struct IdlePolicyTests {
   @Test(arguments: IdleMode.allCases)
   func workIsFollowedByTheNextBreathAtOnce(mode: IdleMode) {

@@ -8,7 +8,8 @@ import Routing
 import TestSupport
 import Testing
 
-/// Station *n* is behind port *n*: 0 is the host, 1 is in subnet a, 2 in b, 3 in both, 4 is exempt.
+/// Tests subnet isolation and anti-spoofing. Station *n* is behind port *n*: 0 is the host, 1 is in
+/// subnet a, 2 in b, 3 in both, and 4 is exempt.
 struct IsolateTests {
   static let reasons: [DropReason] = [
     .linkLocal, .macSpoofed, .addressSpoofed, .etherTypeRefused, .otherSubnet,
@@ -40,7 +41,7 @@ struct IsolateTests {
       source: IPv4Address(address) ?? IPv4Address(bits: 1))
   }
 
-  /// Such a batch is looked up once, and yet each frame is judged.
+  /// A batch between two MAC addresses is looked up once, but every frame must be checked.
   @Test(arguments: [0, 1, 39]) func lieWithinOneConversationIsDroppedAlone(row: Int) throws {
     let bridge = try Self.bridge()
     let frames = (0..<40).map {
@@ -60,7 +61,7 @@ struct IsolateTests {
     Array(frame[..<12]) + (0..<times).flatMap { _ in [0x81, 0, 0xA0, 0] } + frame[12...]
   }
 
-  /// What station 1 sends, and why it is dropped.
+  /// Frames from station 1 with their expected drop reasons.
   private static let cases: [(String, [UInt8], DropReason?)] = {
     let (own, liar) = (from(1, "10.40.1.1"), from(1, "10.40.1.3"))
     let mac = octets(stationMAC(1).bits, 6)
@@ -96,7 +97,7 @@ struct IsolateTests {
     ]
   }()
 
-  /// A switch that has dropped one frame for a reason.
+  /// Returns a switch that has dropped one frame for `reason`.
   static func provoked(_ reason: DropReason) throws -> MemorySwitch {
     let bridge = try bridge()
     _ = try bridge.pass(try #require(cases.first { $0.2 == reason }).1, into: port(1))

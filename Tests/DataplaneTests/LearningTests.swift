@@ -9,7 +9,7 @@ import Telemetry
 import TestSupport
 import Testing
 
-/// What a worker tells the control plane of senders.
+/// Tests the MAC learning events that workers send to the control plane.
 struct LearningTests {
   @Test func newStationBringsOneHintHoweverManyFramesItSends() throws {
     let bridge = try MemorySwitch()

@@ -6,7 +6,7 @@ import Inet
 import TestSupport
 import Testing
 
-/// Datagrams of sleeve that lie in several chunks.
+/// Tests multi-buffer sleeve datagrams.
 struct LongDatagramTests {
   @Test(arguments: 1...2) func fragmentationTestIsReported(neighbour: Int) throws {
     let bench = try UnpackBench()

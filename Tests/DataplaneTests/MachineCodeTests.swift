@@ -2,19 +2,18 @@
 
 import Testing
 
-/// What the optimised machine code of a breath does: no reference counting, no allocation, no call
-/// through a table, anywhere it can get to.
+/// Checks that optimised code reachable from the worker loop has no reference counting, allocation
+/// or indirect calls.
 struct MachineCodeTests {
-  /// Prefixes of the functions that are walked: the modules a breath may be in, and the C shims.
+  /// Symbol prefixes of the functions to traverse: the worker's modules and the C shims.
   private static let ours = [
-    // Made for one type it is a function of our binary, which the walk goes through as well.
+    // Specialisations of this initialiser are compiled into our binary.
     "$ss11InlineArrayV9repeating",
     "$s9Dataplane", "$s10Forwarding", "$s6Tables", "$s9Telemetry", "$s3XDP", "$s4Wire", "$s4Inet",
     "$s7Sealing", "$s8Watching", "cwatch_", "cintrinsics_", "clinux_", "cxdp_", "cmemif_",
   ]
-  /// What a breath may call besides: moving bytes, system calls, libraries' ciphers, DPDK, and the
-  /// end of a process whose stack was overwritten, which compilers put behind functions with an
-  /// array on the stack.
+  /// Permitted external calls: memory operations, system calls, ciphers, DPDK and the stack
+  /// protector.
   private static let allowed: Set = [
     "memcpy", "memmove", "memset", "sendto", "write", "epoll_ctl", "epoll_wait",
     "recvmsg", "recvmmsg", "sendmmsg", "setsockopt", "read", "preadv2", "poll", "syscall",
@@ -34,11 +33,11 @@ struct MachineCodeTests {
       disassembly: binary.disassembly(of:))
     #expect(graph.reached.count > 3, "walked \(graph.reached)")
     #expect(graph.findings.isEmpty)
-    // The observed way is walked too, and is not mixed into the other.
+    // The monitoring path must be covered too, and must not be inlined into the normal path.
     #expect(graph.reached.contains { $0.contains("forwardObserved") }, "walked \(graph.reached)")
   }
 
-  /// Control: where an array is made, the walker does find an allocation in the same binary.
+  /// Positive control for the check above.
   @Test func walkerFindsTheAllocationOfAFunctionThatMakesAnArray() throws {
     let binary = try ReleaseBinary()
     let values = try binary.function(containing: "9Telemetry12CounterBlockV6values8attempts")

@@ -10,7 +10,7 @@ import Testing
 
 @testable import Dataplane
 
-/// Ports of memif in an engine with threads: clients that come, go and do harm.
+/// Tests memif ports on a running engine, with clients that connect, disconnect and misbehave.
 @Suite(.serialized) struct MemifEngineTests {
   @Test func clientComesAndGoesAndCountersStay() throws {
     let bench = try Bench(portCount: 2)
@@ -66,7 +66,7 @@ import Testing
     }
   }
 
-  /// It changes descriptors while they are read, and in the end takes its memory away.
+  /// The client corrupts descriptors while the worker reads them, then truncates its shared memory.
   @Test func harmfulClientCostsOthersNothing() throws {
     let bench = try Bench(portCount: 3)
     let (sender, receiver, harmful) = (
@@ -89,7 +89,7 @@ import Testing
     #expect(bench.eventually { bench.account.isBalanced })
   }
 
-  /// A pair of sockets for datagrams plays the tap, which needs root; integration tests have one.
+  /// A datagram socket pair replaces the tap, which needs root. Integration tests use a real tap.
   @Test func underlayGivesItsTapAllThatIsNotTheOverlays() throws {
     let bench = try Bench(portCount: 1)
     var ends: [CInt] = [-1, -1]
@@ -179,7 +179,7 @@ private final class Bench {
 
   func dropped(_ reason: DropReason) -> Int { Int(account.dropped(reason)) }
 
-  /// Gives up after a minute.
+  /// Polls a condition for about a minute.
   func eventually(_ holds: () -> Bool) -> Bool {
     for _ in 0..<300_000 {
       if holds() { return true }

@@ -5,7 +5,7 @@ import Forwarding
 import Glibc
 import Testing
 
-/// The rings and the handshake of memif, one breath at a time.
+/// Tests the memif rings and handshake by single-stepping a worker.
 struct MemifTests {
   private func connect(_ client: MemifClient) throws -> MemifBench {
     let bench = try MemifBench()
@@ -14,7 +14,7 @@ struct MemifTests {
     return bench
   }
 
-  /// What leaves by port 1 in a breath.
+  /// Runs one iteration and returns the frames transmitted on port 1.
   private func runIteration(_ bench: MemifBench) -> [[UInt8]] {
     bench.bridge.worker.runIteration(times: 1)
     return bench.bridge.drain()[port(1)] ?? []
@@ -118,11 +118,11 @@ struct MemifTests {
     client.write([1, 0], at: flags)
     try bench.bridge.pass(frame(from: 1, to: 5), into: port(1))
     #expect(!MemifClient.isSignalled(client.events[1]))
-    // It asks too late to be seen, and goes to sleep.
+    // The client enables interrupts after the frame was sent, and then sleeps.
     client.write([0, 0], at: flags)
     _ = runIteration(bench)
     #expect(MemifClient.isSignalled(client.events[1]))
-    // A write to this counter would wait for ever.
+    // Saturate the eventfd and make it blocking, so that a write would hang.
     var count: UInt64 = 0
     #expect(unsafe read(client.events[1], &count, 8) == 8 && count == 1)
     count = .max - 1

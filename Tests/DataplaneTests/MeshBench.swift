@@ -6,13 +6,13 @@ import Inet
 import TestSupport
 import Testing
 
-/// A switch of a mesh and its three peers, as `joinMesh` makes them.
+/// A switch in a mesh with three peers, as configured by `joinMesh`.
 struct MeshBench {
   static let shortIDs = MemorySwitch.meshShortIDs
   static let own = shortIDs[0]
 
   let bridge: MemorySwitch
-  /// By number, from 1.
+  /// Keyed by peer number, starting at 1.
   let peers: [Int: EndpointIndex]
 
   init(_ options: MemorySwitch.Options = MemorySwitch.Options()) throws {
@@ -20,10 +20,10 @@ struct MeshBench {
     peers = try bridge.joinMesh()
   }
 
-  /// Where stations behind a peer are.
+  /// Returns the MAC table location of a peer.
   func behind(_ peer: Int) throws -> Location { try Location(peer: #require(peers[peer])) }
 
-  /// A packet of the mesh arrives from a neighbour; peer 0 is the switch itself.
+  /// Injects a mesh packet from a neighbour. Peer 0 is the local switch.
   @discardableResult
   func pass(
     _ inner: [UInt8], via neighbour: Int, from source: Int, to destination: Int = 0
@@ -33,7 +33,7 @@ struct MeshBench {
       meshOuter(fromPeer: neighbour, inner, network: network), into: MemorySwitch.underlay)
   }
 
-  /// What the switch has to send to a neighbour for `frame`, whatever the outer source port.
+  /// Returns the expected encapsulation of `inner`, using the outer source port of `sent`.
   static func expected(
     _ inner: [UInt8], via neighbour: Int, from source: Int, to destination: Int, like sent: [UInt8]
   ) -> [UInt8] {
@@ -45,7 +45,7 @@ struct MeshBench {
   }
 }
 
-/// Whether `sent` is one packet to a neighbour with the two short numbers.
+/// Returns whether `sent` encapsulates `inner` for the neighbour, with the given peers' short IDs.
 func isPacket(
   _ sent: [UInt8]?, _ inner: [UInt8], via neighbour: Int, from source: Int, to destination: Int
 ) -> Bool {

@@ -8,7 +8,7 @@ import Routing
 import TestSupport
 import Testing
 
-/// Packets of the mesh that nobody well-meaning sends, or that come too early or too late.
+/// Tests forged mesh packets and packets with unknown or stale short IDs.
 struct MeshForgeryTests {
   @Test func packetFromNobodyWeAreConnectedWithIsRefused() throws {
     let bench = try MeshBench()
@@ -16,7 +16,7 @@ struct MeshForgeryTests {
     #expect(try bench.pass(inner, via: 3, from: 3).isEmpty)
     #expect(try bench.pass(inner, via: 77, from: 1, to: 2).isEmpty)
     #expect(try bench.bridge.account.dropped(.endpointUnknown) == 2)
-    // A neighbour in the mesh is no configured endpoint either.
+    // A mesh neighbour is not accepted as a configured VTEP.
     try bench.bridge.pass(
       FrameBuilder(source: peerAddress(1)).vxlan(network: 0, inner: inner),
       into: MemorySwitch.underlay)
@@ -88,7 +88,7 @@ struct MeshForgeryTests {
     bench.bridge.model.removeEndpoint(try #require(bench.peers[1]))
     bench.bridge.publish()
     let sent = try bench.bridge.pass(frame(from: 1, to: 8), into: port(0))
-    // Its station is forgotten; the flood goes to two endpoints and one neighbour.
+    // The peer's MAC entry is removed, so the frame is flooded to two endpoints and one neighbour.
     #expect(sent[MemorySwitch.underlay]?.count == 3)
     #expect(try bench.pass(frame(from: 9, to: 1), via: 1, from: 1).isEmpty)
     #expect(try bench.pass(frame(from: 9, to: 1), via: 2, from: 2, to: 1).isEmpty)
@@ -96,7 +96,7 @@ struct MeshForgeryTests {
     #expect(try bench.pass(frame(from: 9, to: 7), via: 2, from: 3).count == 3)
   }
 
-  /// Random identifiers, half of them with numbers that somebody has, while numbers change.
+  /// Sends random VNIs, half of them built from known short IDs, while the short IDs change.
   @Test(arguments: 1...4 as ClosedRange<UInt64>)
   func everyIdentifierHasAnEndThatIsCounted(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)

@@ -8,11 +8,11 @@ import Routing
 import TestSupport
 import Testing
 
-/// One switch of a mesh: what it sends to peers, what it takes from them, what it passes on.
+/// Tests how one switch sends, receives and relays mesh traffic.
 struct MeshTests {
   private static let ports = [port(0), port(1), port(2)]
 
-  // MARK: Own frames
+  // MARK: Sending
 
   @Test func frameToAStationBehindAPeerNamesBothAndGoesToTheNextHop() throws {
     let bench = try MeshBench()
@@ -37,7 +37,7 @@ struct MeshTests {
     #expect(try bench.bridge.account.copied == 5)
   }
 
-  // MARK: Frames for us
+  // MARK: Receiving
 
   @Test func frameForAKnownStationIsDeliveredAndNotPassedOn() throws {
     let bench = try MeshBench()
@@ -98,7 +98,7 @@ struct MeshTests {
   @Test func frameForAnotherPeerIsRelayedAsItCameAndNotLearned() throws {
     let bench = try MeshBench()
     bench.bridge.learn(2, at: behind(port: 1))
-    // The station is ours, but the frame is not for us. Nor does it matter what it is.
+    // The destination peer decides, even if the inner MAC address is local or invalid.
     for inner in [
       frame(from: 9, to: 2), FrameBuilder().arpRequest(), [UInt8](repeating: 0, count: 14),
     ] {
@@ -164,7 +164,7 @@ struct MeshTests {
     #expect(try bench.bridge.account.dropped(.meshLoop) == 1)
   }
 
-  // MARK: Two kinds
+  // MARK: Peers and configured VTEPs
 
   @Test func configuredEndpointsAndPeersAreNotBridged() throws {
     let bench = try MeshBench()
@@ -177,7 +177,7 @@ struct MeshTests {
     let flood = try bench.bridge.pass(
       outer(from: 1, frame(from: 9, to: 6)), into: MemorySwitch.underlay)
     #expect(Set(flood.keys) == Set(Self.ports))
-    // To the peer, a station behind a configured endpoint is as good as unknown.
+    // For mesh traffic, a MAC address behind a configured VTEP counts as unknown.
     let inner = frame(from: 9, to: 7)
     let sent = try bench.pass(inner, via: 1, from: 1)
     for port in Self.ports { #expect(sent[port] == [inner]) }
@@ -202,7 +202,7 @@ struct MeshTests {
     }
     #expect(
       bench.bridge.takeLearnEvents().map(\.location) == [Location(endpoint), try bench.behind(1)])
-    // And without a mesh there is no second kind.
+    // Without a mesh, traffic to the mesh port is treated as plain VXLAN.
     bench.bridge.model.setMesh(shortID: nil, port: 0)
     bench.bridge.publish()
     try bench.bridge.pass(

@@ -7,13 +7,11 @@ import Inet
 import TestSupport
 import Testing
 
-/// Meshes of many shapes: every station hears every flood once, and a frame for one station goes
-/// there alone.
+/// Checks in several topologies that floods reach every station once and unicast only its target.
 struct MeshTopologyTests {
   enum Shape: CaseIterable {
     case line, ring, star, full, notes
 
-    /// Peers and connections.
     var mesh: (count: Int, edges: [(Int, Int)]) {
       switch self {
       case .line: (6, (0..<5).map { ($0, $0 + 1) })
@@ -25,7 +23,7 @@ struct MeshTopologyTests {
     }
   }
 
-  /// The vectors in the description of Weave Net's routes.
+  /// The expected routes come from the notes on Weave Net's routing.
   @Test func routesOfTheTestsAreThoseOfTheNotes() {
     let mesh = Shape.notes.mesh
     let routes = MeshRoutes(count: mesh.count, edges: mesh.edges)
@@ -55,7 +53,7 @@ struct MeshTopologyTests {
   func everyStationHearsAFloodOnceInARandomMesh(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     let count = 3 + random.number(below: 8)
-    // A tree, so that all are connected, and some more.
+    // A spanning tree plus random edges.
     var edges = (1..<count).map { ($0, random.number(below: $0)) }
     for _ in 0..<random.number(below: 2 * count) {
       let (first, second) = (random.number(below: count), random.number(below: count))
@@ -94,7 +92,6 @@ struct MeshTopologyTests {
     let (count, edges) = Shape.line.mesh
     let mesh = try MemoryMesh(count: count, edges: edges, options: small)
     for peer in 0..<count { try announce(peer, in: mesh) }
-    // The first and one in the middle.
     for peer in [0, 3] { mesh.renumber(peer, UInt16(17 + peer)) }
     let bytes = frame(from: 5, to: 0)
     #expect(try mesh.pass(bytes, into: port(0), of: 5)[0] == [port(0): [bytes]])
@@ -110,7 +107,7 @@ struct MeshTopologyTests {
     return options
   }
 
-  /// The station with the peer's number speaks up behind its port 0.
+  /// Sends an ARP request from the peer's port 0, so that all peers learn its MAC address.
   private func announce(_ peer: Int, in mesh: MemoryMesh) throws {
     let request = FrameBuilder(sourceMAC: stationMAC(peer)).arpRequest()
     _ = try mesh.pass(request, into: port(0), of: peer)
@@ -127,7 +124,7 @@ struct MeshTopologyTests {
         let others: [PortIndex: [[UInt8]]] = [port(0): [request], port(1): [request]]
         #expect(heard[peer] == (peer == source ? own : others), "\(source) to \(peer)")
       }
-      // A tree has an edge less than nodes.
+      // A spanning tree has `count - 1` edges.
       #expect(mesh.hopCount - before == count - 1)
     }
     for bridge in mesh.switches {

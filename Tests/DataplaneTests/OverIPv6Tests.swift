@@ -7,7 +7,7 @@ import Routing
 import TestSupport
 import Testing
 
-/// A switch whose endpoints and peers are at addresses of IPv6 does what one over IPv4 does.
+/// Checks that forwarding over an IPv6 underlay matches forwarding over IPv4.
 @Suite struct OverIPv6Tests {
   private let switches: [MemorySwitch]
 
@@ -24,7 +24,7 @@ import Testing
     }
   }
 
-  /// Returns how many frames left.
+  /// Compares both switches' output for `frame` and returns the number of frames transmitted.
   private func compare(_ frame: [UInt8], into port: PortIndex) throws -> Int {
     var expected = try switches[0].pass(frame, into: port)
     expected[MemorySwitch.underlay] = expected[MemorySwitch.underlay]?.map(overIPv6)

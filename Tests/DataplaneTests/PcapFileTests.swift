@@ -7,7 +7,7 @@ import Testing
 
 @testable import Dataplane
 
-/// Capture files as others write them, as we do, and as nobody should.
+/// Tests reading and writing pcap files, including malformed ones.
 struct PcapFileTests {
   private let directory: PcapFolder
   private let frames = [
@@ -79,7 +79,7 @@ struct PcapFileTests {
     #expect(lines.allSatisfy { $0.hasSuffix("\t1000\t2000\t1") }, "\(lines)")
   }
 
-  // MARK: Hostile files
+  // MARK: Malformed files
 
   @Test func fileThatEndsAnywhereGivesItsWholeRecordsAndSaysWhereItEnds() throws {
     let file = captureFile([frames[0], frames[3]])
@@ -165,7 +165,7 @@ struct PcapFileTests {
     #expect(refused > 50 && read > 50, "\(random): the files were all alike")
   }
 
-  /// A line for each frame: its length, its time, its UDP ports and whether its checksum is right.
+  /// Returns one line per frame: length, timestamp, UDP ports and checksum status.
   private func tshark(_ path: String) throws -> [Substring] {
     let process = Process()
     let output = Pipe()

@@ -6,7 +6,7 @@ import TestSupport
 
 @testable import Dataplane
 
-/// A folder for one test's files, removed with this value.
+/// A temporary directory that is deleted on deinitialisation.
 final class PcapFolder {
   private let directory: URL
 
@@ -19,7 +19,7 @@ final class PcapFolder {
 
   func path(_ name: String) -> String { directory.appending(path: name).path }
 
-  /// A file with these bytes.
+  /// Writes a file and returns its path.
   func file(_ bytes: [UInt8], _ name: String = "in.pcap") throws -> String {
     try Data(bytes).write(to: URL(filePath: path(name)))
     return path(name)
@@ -30,7 +30,7 @@ final class PcapFolder {
   }
 }
 
-/// A capture file put together by hand: most significant byte first, microseconds.
+/// Builds a big-endian pcap file with microsecond timestamps.
 func captureFile(
   magic: [UInt8] = [0xA1, 0xB2, 0xC3, 0xD4], version: [UInt8] = [0, 2, 0, 4],
   linkType: [UInt8] = [0, 0, 0, 1], _ frames: [[UInt8]]
@@ -44,12 +44,11 @@ func captureFile(
   return file
 }
 
-/// A file whose only record says that it has so many bytes.
+/// Returns a pcap file with one record header that declares `length` bytes, and no data.
 func recordClaiming(_ length: UInt32) -> [UInt8] {
   captureFile([]) + octets(0, 8) + octets(length) + octets(length)
 }
 
-/// Every record of a file.
 func records(of path: String) throws(PcapError) -> [PcapRecord] {
   var reader = try PcapReader(path: path)
   var records: [PcapRecord] = []
@@ -57,7 +56,6 @@ func records(of path: String) throws(PcapError) -> [PcapRecord] {
   return records
 }
 
-/// Writes a whole file.
 func write(
   _ records: [PcapRecord], to path: String, _ format: PcapFormat = PcapFormat()
 ) throws(PcapError) {

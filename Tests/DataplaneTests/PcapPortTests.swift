@@ -7,7 +7,7 @@ import Testing
 
 @testable import Dataplane
 
-/// A port that plays a file: how it meets a worker that is not always ready.
+/// Tests the port that replays and records pcap files, including under backpressure.
 struct PcapPortTests {
   private let directory: PcapFolder
 

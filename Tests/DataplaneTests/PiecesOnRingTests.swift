@@ -8,8 +8,8 @@ import XDP
 
 @testable import Dataplane
 
-/// What a queue makes of descriptors that are pieces of frames, also of such as no kernel of today
-/// gives.
+/// Tests how `AFXDPQueue` assembles multi-buffer descriptors, including layouts that current
+/// kernels never produce.
 struct PiecesOnRingTests {
   @Test func unfinishedFrameWaitsOnTheRing() throws {
     let bench = try Bench()
@@ -37,10 +37,10 @@ struct PiecesOnRingTests {
 
   @Test(arguments: [
     [(256, 3000, true), (256, 500, false)],  // the head does not fill its chunk
-    [(300, 3796, true), (256, 500, false)],  // the head begins late
-    [(256, 3840, true), (300, 500, false)],  // a piece begins late
-    [(256, 3840, true), (256, 2000, true), (256, 500, false)],  // a piece is not full
-    [(256, 3840, true), (256, 0, false)],  // the last piece is empty
+    [(300, 3796, true), (256, 500, false)],  // the head has extra headroom
+    [(256, 3840, true), (300, 500, false)],  // a buffer has extra headroom
+    [(256, 3840, true), (256, 2000, true), (256, 500, false)],  // a buffer is not full
+    [(256, 3840, true), (256, 0, false)],  // the last buffer is empty
     [(0, 4096, true), (0, 4096, true), (0, 9, false)],  // no headroom
   ])
   func piecesCutInAnotherWayAreGathered(pieces: [(Int, Int, Bool)]) throws {
@@ -54,7 +54,7 @@ struct PiecesOnRingTests {
 
   @Test func piecesThatMakeNoFrameAreCountedAsOneFrameAndGivenBack() throws {
     let bench = try Bench()
-    // Longer than 18 full pieces.
+    // Longer than 18 full buffers.
     bench.give([(Int, Int, Bool)](repeating: (256, 3840, true), count: 18) + [(256, 9, false)])
     bench.give([(256, 60, false)])
     #expect(bench.receive().map(\.length) == [60])
@@ -87,7 +87,7 @@ struct PiecesOnRingTests {
   }
 }
 
-/// A queue over memory whose RX ring the test writes, chunk after chunk.
+/// An `AFXDPQueue` on in-memory rings, with the test acting as the kernel.
 private final class Bench {
   var memory: FrameMemory
   private var queue: AFXDPQueue
@@ -110,14 +110,15 @@ private final class Bench {
       fillTarget: 0)
   }
 
-  /// The frames that were counted as missing pieces since the last call.
+  /// Returns and resets the `piecesMissing` drop counter.
   func takeBroken() -> Int {
     let index = WorkerCounter.index(of: .piecesMissing)
     defer { ends.counters.set(0, at: index) }
     return Int(ends.counters.value(at: index))
   }
 
-  /// Puts pieces with these starts and lengths on the ring; each byte is the number of its chunk.
+  /// Enqueues RX descriptors as (offset, length, continued). Buffers are filled with their chunk
+  /// index.
   func give(_ pieces: [(Int, Int, Bool)]) {
     for (start, length, isContinued) in pieces {
       guard let chunk = memory.take() else {
@@ -140,7 +141,6 @@ private final class Bench {
     kernel.receive.publish()
   }
 
-  /// A batch's frames.
   func receive() -> [Frame] {
     var batch = Batch()
     let losses = LossCounter(worker: ends.counters, port: ends.portCounters(slot: 0))
@@ -150,7 +150,7 @@ private final class Bench {
     return frames
   }
 
-  /// The frame's bytes are those of its pieces, in their order.
+  /// Checks that the frame's buffers were assembled in order.
   func expectWhole(_ frame: Frame) {
     var bytes = [UInt8](repeating: 0, count: Int(frame.length))
     var span = bytes.mutableSpan
@@ -159,7 +159,7 @@ private final class Bench {
     #expect(Set(bytes).count > 1 || bytes.count <= 4096)
   }
 
-  /// Every chunk is free once the frames are given back, and so many frames were none.
+  /// Frees the received frames and checks that no chunk leaked and `broken` frames were dropped.
   func expectEnd(broken: Int) {
     for frame in received { memory.give(frame) }
     received = []

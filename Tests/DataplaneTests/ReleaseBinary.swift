@@ -2,7 +2,7 @@
 
 import Foundation
 
-/// The optimised daemon, as binutils see it.
+/// Inspects the release build of weftd with nm and objdump.
 struct ReleaseBinary {
   struct Missing: Error, CustomStringConvertible {
     let description: String
@@ -11,7 +11,6 @@ struct ReleaseBinary {
   private let path: String
   private let symbols: [String: Range<UInt64>]
 
-  /// Finds the binary and reads its symbols.
   init() throws {
     let package = URL(filePath: #filePath).deletingLastPathComponent()
       .deletingLastPathComponent().deletingLastPathComponent()
@@ -34,7 +33,6 @@ struct ReleaseBinary {
     return name
   }
 
-  /// The function's instructions as objdump prints them.
   func disassembly(of function: String) throws -> String {
     guard let range = symbols[function] else {
       throw Missing(description: "\(path) has no symbol \(function); is it stripped?")
@@ -47,7 +45,7 @@ struct ReleaseBinary {
       ])
   }
 
-  /// Every sized function, by name.
+  /// Returns the address range of each function symbol that has a size.
   private static func symbols(of path: String) throws -> [String: Range<UInt64>] {
     var symbols: [String: Range<UInt64>] = [:]
     for line in try run("nm", ["--print-size", "--defined-only", path]).split(separator: "\n") {

@@ -7,7 +7,7 @@ import Routing
 import TestSupport
 import Testing
 
-/// Stations 3 and 4 are hosts that pass connections of station 9, which is far away, on to 2.
+/// Tests reply routing. Stations 3 and 4 are gateways between external client 9 and server 2.
 struct ReturnPathTests {
   private typealias Bed = FilterBed
   private let bed: FilterBed
@@ -16,7 +16,7 @@ struct ReturnPathTests {
 
   init() throws { bed = try FilterBed() }
 
-  /// Gives the server a route to the addresses with the same first bits as its own.
+  /// Gives the server a route to its own subnet with prefix length `length`.
   private func route(_ length: UInt8) {
     var paths = ReturnPaths()
     paths.servers[Bed.address(2)] = IPv4Prefix(Bed.address(2), clamping: length)
@@ -46,7 +46,7 @@ struct ReturnPathTests {
       #expect(try bed.send(first) == [2: first])
       #expect(try bed.send(answer) == sent(to: host, answer))
     }
-    // Now it comes by a router that has translated nothing.
+    // The flow now arrives through a router that does no NAT.
     try bed.send(Bed.frame(client, server, flags, via: 1))
     #expect(try bed.send(sent(to: 1, answer)[1] ?? []) == sent(to: 1, answer))
   }

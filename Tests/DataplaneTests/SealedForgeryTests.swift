@@ -9,7 +9,7 @@ import Sealing
 import TestSupport
 import Testing
 
-/// Packets of ESP that nobody well-meaning sends, or that come too early or too late.
+/// Tests forged, corrupted and replayed ESP packets.
 struct SealedForgeryTests {
   private let inner = frame(from: 1, to: 2, payloadLength: 60)
 
@@ -30,7 +30,7 @@ struct SealedForgeryTests {
     }
     let account = try bench.bridge.account
     #expect(account.dropped(.securityUnknown) == 4 * 3)
-    // A number of 0 is too old.
+    // Sequence number 0 counts as a replay.
     #expect(
       account.dropped(.notAuthentic) + account.dropped(.replayed) == UInt64(outer.count - 38) * 3)
     #expect(account.received == account.ends && account.sent == 0)
@@ -38,8 +38,8 @@ struct SealedForgeryTests {
     #expect(try bench.isInOrder())
   }
 
-  /// From another address, with a right checksum: not all that is in an outer header is checked, as
-  /// some of it may change on the way.
+  /// Changes the source address and fixes the IPv4 checksum. Other outer fields may change in
+  /// transit, so corrupting them alone need not cause a drop.
   private func resummed(_ frame: [UInt8]) -> [UInt8] {
     var frame = frame
     frame[29] ^= 0x40
@@ -82,7 +82,7 @@ struct SealedForgeryTests {
     #expect(try bench.pass(DecryptBench.outer(packet, from: 2)).isEmpty)
     #expect(try bench.pass(DecryptBench.outer(packet, from: 77)).isEmpty)
     #expect(try bench.bridge.account.dropped(.endpointUnknown) == 2)
-    // Nor does the key of one open what says that it is of the other.
+    // Substituting the other neighbour's SPI fails authentication.
     var renamed = packet
     renamed.replaceSubrange(0..<4, with: octets(MemorySwitch.identifier(from: 2, .vxlan)))
     #expect(try bench.pass(DecryptBench.outer(renamed, from: 2)).isEmpty)
@@ -135,7 +135,7 @@ struct SealedForgeryTests {
         identifiers: [MemorySwitch.identifier(from: 1, .vxlan)]))
     bench.bridge.publish()
     #expect(try bench.pass(good(bench)) == [port(1): [inner]])
-    // But it is one of a neighbour.
+    // The source address must still belong to a neighbour.
     let packet = try bench.packet(inner, via: 1, from: 1)
     #expect(try bench.pass(DecryptBench.outer(packet, from: 77)).isEmpty)
     #expect(try bench.bridge.account.dropped(.endpointUnknown) == 1)
@@ -160,7 +160,7 @@ struct SealedForgeryTests {
     #expect(try bench.pass(meshOuter(fromPeer: 1, inner, network: relayed)).isEmpty)
     #expect(try bench.bridge.account.dropped(.notSealed) == 3)
     #expect(bench.bridge.takeControlFrames().isEmpty)
-    // Another neighbour may, also with what that one sent him.
+    // An unencrypted neighbour may relay the encrypted neighbour's frames.
     #expect(
       try bench.pass(meshOuter(fromPeer: 2, inner, network: network)) == [port(1): [inner]])
     #expect(try bench.isInOrder())
@@ -230,7 +230,7 @@ struct SealedForgeryTests {
     #expect(try bench.isInOrder())
   }
 
-  /// Packets with up to three bytes changed, cut or longer, with a right checksum.
+  /// Corrupts up to three bytes and truncates or extends packets, keeping outer checksums valid.
   @Test(arguments: 1...4 as ClosedRange<UInt64>)
   func nothingChangedEverLeaves(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)

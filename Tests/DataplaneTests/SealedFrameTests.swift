@@ -10,7 +10,7 @@ import TestSupport
 import Testing
 import Watching
 
-/// Sealed packets that lie in several chunks, that are traced, and what they cost.
+/// Tests decryption of multi-buffer packets, its tracing, and that it does not allocate.
 struct SealedFrameTests {
   private func longBench() throws -> DecryptBench {
     var options = MemorySwitch.Options()
@@ -18,7 +18,7 @@ struct SealedFrameTests {
     return try DecryptBench([1: .sealedVXLAN, 2: .sealedVXLAN], options)
   }
 
-  /// Lengths at which padding and tag, or parts of them, have a chunk of their own.
+  /// Covers lengths at which the ESP padding or tag spills into another chunk.
   @Test func longFramesAreOpenedAndWhatIsBehindThemIsGivenBack() throws {
     let bench = try longBench()
     let lengths = [3700, 9000, 60_000] + Array(stride(from: 3760, to: 3860, by: 1))
@@ -43,7 +43,7 @@ struct SealedFrameTests {
     #expect(try bench.pass(outer).isEmpty)
     let garbage = DecryptBench.outer(try bench.seal(inner, from: 1), from: 1)
     #expect(try bench.pass(garbage).isEmpty)
-    // What is longer than a chunk has no padding.
+    // A multi-buffer frame must not have Ethernet padding.
     #expect(try bench.pass(outer + [UInt8](repeating: 0, count: 5000)).isEmpty)
     let account = try bench.bridge.account
     #expect(account.dropped(.notAuthentic) == 6 && account.dropped(.replayed) == 1)
@@ -110,7 +110,7 @@ struct SealedFrameTests {
     let sent = try benches.map { try $0.pass(all: Self.mixed($0)) }
     #expect(sent[0] == sent[1])
     #expect(try benches[0].bridge.account == benches[1].bridge.account)
-    // The datagram has no record of its own, but the frame in it has one.
+    // Only the frame inside the sleeve datagram gets a trace record.
     #expect(benches[1].bridge.takeTrace().count == 6)
   }
 
@@ -118,7 +118,8 @@ struct SealedFrameTests {
     try DecryptBench([1: .sealedVXLAN, 2: .sealedSleeve(.chacha20poly1305), 4: .plainVXLAN])
   }
 
-  /// Two frames by ESP, one of them damaged, one by sleeve, a relay and what should be sealed.
+  /// Returns a batch of valid, corrupted and relayed ESP, sleeve, and allowed and forbidden plain
+  /// VXLAN.
   private static func mixed(_ bench: DecryptBench) throws -> [[UInt8]] {
     let inner = frame(from: 1, to: 2)
     var damaged = DecryptBench.outer(try bench.packet(inner, via: 1, from: 1), from: 1)
@@ -147,7 +148,7 @@ struct SealedFrameTests {
     #expect(account.isBalanced && account.dropped(.notAuthentic) > 0)
   }
 
-  /// Allocations of one breath that opens what may be opened.
+  /// Counts allocations in an iteration that decrypts the mixed batch.
   private func countedBreath(_ bench: DecryptBench) throws -> UInt64 {
     let memory = try #require(bench.bridge.ports[MemorySwitch.underlay])
     for outer in try Self.mixed(bench) { #expect(memory.arrive(outer)) }

@@ -9,10 +9,9 @@ import Sealing
 import TestSupport
 import Testing
 
-/// What one switch sends in ESP, another one opens.
+/// Checks that one switch decrypts the ESP packets of another.
 struct SealedPairTests {
-  /// The switch that the other one takes for its neighbour 1: it has that one's number, takes the
-  /// other for its own neighbour 1, and opens what the other seals for that.
+  /// Returns a switch with the short ID and receive key of the sender's neighbour 1.
   private func receiver() throws -> DecryptBench {
     let bench = try DecryptBench()
     let identifier = MemorySwitch.identifier(to: 1, .vxlan)
@@ -35,7 +34,7 @@ struct SealedPairTests {
     return bench
   }
 
-  /// Hands over what left the sender for its neighbour 1.
+  /// Delivers the sender's ESP packets and returns the frames that reach the receiver's port 2.
   private func carry(_ sent: [[UInt8]], to receiver: DecryptBench) throws -> [[UInt8]] {
     let outers = sent.map { DecryptBench.outer(Array($0.dropFirst(34)), from: 1) }
     return try receiver.pass(all: outers)[port(2)] ?? []

@@ -10,7 +10,7 @@ import Testing
 
 @testable import Sealing
 
-/// What becomes of packets of ESP and the frames in them.
+/// Tests decryption and forwarding of received ESP packets.
 struct SealedReceptionTests {
   @Test(arguments: 1...2) func frameForUsGoesToItsStation(neighbour: Int) throws {
     let bench = try DecryptBench()
@@ -93,7 +93,7 @@ struct SealedReceptionTests {
     #expect(Array(sent.keys) == [MemorySwitch.underlay])
     #expect(isPacket(sent[MemorySwitch.underlay]?.first, inner, via: 2, from: 1, to: 3))
     #expect(bench.bridge.takeLearnEvents().isEmpty)
-    // Back to where it came from it does not go.
+    // A frame is not relayed back to the neighbour that sent it.
     #expect(try bench.pass(inner, via: 1, from: 3, to: 1).isEmpty)
     #expect(try bench.bridge.account.dropped(.meshLoop) == 1)
     #expect(try bench.isInOrder())
@@ -123,7 +123,7 @@ struct SealedReceptionTests {
           source: UnderlaySocketAddress(peerAddress(2), port: 50_001), frameLength: 1390,
           announcedLength: 1390, connectionUID: 0x1122)
       ])
-    // One that a neighbour only passed on is not his.
+    // A relayed heartbeat is dropped.
     #expect(try bench.pass(vxlanHeartbeat(1, length: 100), via: 1, from: 2).isEmpty)
     #expect(try bench.bridge.account.dropped(.specialMisplaced) == 1)
     #expect(try bench.isInOrder())
@@ -145,7 +145,7 @@ struct SealedReceptionTests {
     #expect(try bench.bridge.account.dropped(.securityUnknown) == 3)
   }
 
-  // MARK: Keys and numbers
+  // MARK: Keys and sequence numbers
 
   @Test func oldAndNewKeyOpenWhatTheySealedUntilTheOldOneIsGone() throws {
     var bench = try DecryptBench()
@@ -176,7 +176,7 @@ struct SealedReceptionTests {
     }
     #expect(try bench.pass(all: outers + outers.prefix(20)).isEmpty)
     #expect(try bench.bridge.account.dropped(.replayed) == 60)
-    // Rounds ahead of all of these, and in the place of the one that comes late.
+    // Jump several replay windows ahead, onto the slot that the late packet will need.
     let first = try #require(
       bench.mesh.others.add(
         try Self.key(from: 1),
@@ -204,7 +204,7 @@ struct SealedReceptionTests {
       DecryptBench.outer(
         try bench.seal(DecryptBench.text($0, network: network), from: 1, key: place), from: 1)
     }
-    // Those of both halves mixed, in one batch and in several.
+    // Interleave sequence numbers from both sides of 2^32, within and across batches.
     #expect(try bench.pass(outers[0]) == [port(1): [inner[0]]])
     let order = (1..<20).flatMap { [$0, 39 - $0] }
     #expect(try bench.pass(all: order.prefix(20).map { outers[$0] }).values.first?.count == 20)
@@ -215,7 +215,7 @@ struct SealedReceptionTests {
     #expect(try bench.isInOrder())
   }
 
-  /// The key that a neighbour of `joinSecurely` seals with in ESP.
+  /// Derives the ESP transmit key that `joinSecurely` gives a neighbour.
   private static func key(from neighbour: Int) throws -> FrameKey {
     let identifier = MemorySwitch.identifier(from: neighbour, .vxlan)
     return FrameKey(

@@ -9,11 +9,11 @@ import Sealing
 import TestSupport
 import Testing
 
-/// GSO packets that are sealed from their buffer, and joined datagrams that are opened in theirs.
+/// Tests encryption of GSO packets and decryption of GRO-coalesced sleeve datagrams.
 struct SealedStreamTests {
   private let data = (0..<30_500).map { UInt8(truncatingIfNeeded: $0 * 7 + $0 / 251) }
 
-  /// A segment of TCP with the bytes `range` of the data, its checksum finished or not.
+  /// Returns a TCP segment that carries `data[range]`, with a complete or partial checksum.
   private func segment(
     _ range: Range<Int>, to station: Int = 2, flags: UInt8 = 0x10, isFinished: Bool
   ) -> [UInt8] {
@@ -33,7 +33,7 @@ struct SealedStreamTests {
     stride(from: 0, to: data.count, by: size).map { $0..<min($0 + size, data.count) }
   }
 
-  /// Without the identification of IPv4 and its checksum, which has to be right.
+  /// Verifies each IPv4 header checksum, then strips the checksum and identification fields.
   private func unnumbered(_ frames: [[UInt8]]?) -> [[UInt8]] {
     (frames ?? []).map { frame in
       #expect(internetChecksum(Array(frame[14..<34])) == 0)
@@ -103,7 +103,7 @@ struct SealedStreamTests {
     }
   }
 
-  /// Datagrams come as one packet, as from GRO.
+  /// Injects the datagrams as one GRO packet.
   private func pass(joined datagrams: [[UInt8]], _ bench: DecryptBench) -> [PortIndex: [[UInt8]]] {
     var header = OffloadHeader()
     (header.kind, header.size, header.offset) = (5, UInt16(datagrams[0].count), 6)
@@ -111,7 +111,7 @@ struct SealedStreamTests {
     return bench.bridge.pass(packet, header, into: MemorySwitch.underlay)
   }
 
-  /// With 300 bytes they are more than are opened at once.
+  /// With 300-byte segments, the datagrams exceed one decryption batch.
   @Test(arguments: CipherSuite.allCases, [1000, 300])
   func checksumsAreFinishedForAPortWithoutGSO(suite: CipherSuite, size: Int) throws {
     let bench = try receiver(suite)
@@ -125,7 +125,7 @@ struct SealedStreamTests {
     #expect(try bench.isInOrder())
   }
 
-  /// That PSH has moved shows that they passed the stages as one.
+  /// PSH moving to the last segment shows that the segments were coalesced.
   @Test func segmentsAreJoinedAcrossPSH() throws {
     let bench = try receiver()
     let joined = try zip(ranges(), [0x10, 0x18, 0x10]).map {
@@ -142,7 +142,7 @@ struct SealedStreamTests {
       joined[place][200] ^= 1
       expected[place] = nil
     }
-    // One whose checksum is wrong and is said to be finished stays wrong.
+    // A bad checksum that is marked as complete must not be repaired.
     var wrong = segment(ranges()[15], isFinished: true)
     wrong[99] ^= 1
     let other = opaqueFrame(from: 1, to: 2, length: 1054)

@@ -9,7 +9,7 @@ import Sealing
 import TestSupport
 import Testing
 
-/// Frames for endpoints that are reached by sealed VXLAN leave in ESP.
+/// Tests sending VXLAN in ESP.
 struct SealedVXLANTests {
   private typealias Delivery = SecureBench.Delivery
 
@@ -39,7 +39,7 @@ struct SealedVXLANTests {
   @Test func frameThatDoesNotFitInESPIsDroppedOrCutLikeAnyOther() throws {
     let bench = try SecureBench()
     let limit = bench.bridge.espFrameLengthMax
-    // Padded to the last byte that the underlay carries.
+    // The longest padded packet that fits the underlay MTU.
     let longest = try bench.pass([opaqueFrame(from: 1, to: 11, length: limit)])
     #expect(longest.map(\.count) == [(1514 + 50 - 66) / 4 * 4 + 66])
     _ = try bench.packet(longest[0], to: 1)
@@ -147,7 +147,7 @@ struct SealedVXLANTests {
 
   @Test func frameThatLeavesItsChunkNoRoomBecomesAChainInItsOrder() throws {
     let bench = try SecureBench { $0.frameLengthMax = 9050 }
-    // A chunk holds 3840 bytes; before the last 21 of them begins what the trailer needs.
+    // A chunk holds 3840 bytes, and the ESP trailer needs up to 21.
     let lengths = (3810...3850).flatMap { [$0, 100] } + [7600, 7700, 200, 9000, 14, 9000]
     let frames = lengths.map { opaqueFrame(from: 1, to: 11, length: $0) }
     var sent: [[UInt8]] = []
@@ -180,7 +180,7 @@ struct SealedVXLANTests {
       $0.frameLengthMax = 9050
       $0.frameCount = 512 + 4
     }
-    // Each needs one chunk more than it had.
+    // Each frame needs an extra chunk for its trailer.
     let frames = (0..<40).map { _ in opaqueFrame(from: 1, to: 11, length: 3835) }
     let sent = try bench.pass(frames)
     #expect(sent.count < 40)
@@ -307,7 +307,7 @@ struct SealedVXLANTests {
     let benches = try (0..<2).map { _ in try SecureBench(ways: SealedVXLANTests.allWays) }
     benches[1].bridge.startTrace(count: 100)
     let sent = try benches.map { try $0.pass(frames) }
-    // Nothing in a key or a number is by chance, so they are the same to the last byte.
+    // Keys and sequence numbers are deterministic, so the ciphertexts are identical.
     #expect(sent[0] == sent[1])
     #expect(try benches[0].bridge.account == (try benches[1].bridge.account))
     #expect(benches[1].bridge.takeTrace().count == 64)

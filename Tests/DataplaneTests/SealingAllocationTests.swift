@@ -7,7 +7,6 @@ import Forwarding
 import Sealing
 import Testing
 
-/// Sealing in batches allocates nothing.
 @Suite(.enabled(if: cac_is_available(), "a sanitizer replaces the allocator"))
 struct SealingAllocationTests {
   @Test func breathThatSealsForNeighboursOfAllKindsAllocatesNothing() throws {
@@ -28,7 +27,8 @@ struct SealingAllocationTests {
     try bench.check()
   }
 
-  /// Allocations of one breath that seals frames in one chunk and in several, floods and orders.
+  /// Counts allocations in an iteration that encrypts unicast, flooded, multi-buffer and control
+  /// frames.
   private func countedBreath(_ bench: SecureBench) throws -> UInt64 {
     let station = try #require(bench.bridge.ports[port(0)])
     for length in [14, 400, 1400, 3835, 9000] {

@@ -9,19 +9,17 @@ import Sealing
 import TestSupport
 import Testing
 
-/// A switch whose neighbours are reached in several ways, with station 10 + *n* behind peer *n*.
+/// A switch with encrypted and unencrypted neighbours. Station 10 + *n* is behind peer *n*.
 ///
-/// What it sends is taken apart with nothing of the product's code but the neighbours' keys.
+/// The output parsers share only the ciphers with the code under test.
 struct SecureBench {
   let bridge: MemorySwitch
   var mesh: SecureMesh
   let security: SecurityOptions
 
-  /// A frame as a neighbour gets it.
+  /// A decapsulated frame with its source and destination peers.
   struct Delivery: Equatable {
-    /// The peer where it entered the mesh.
     let source: Int
-    /// The peer that it is for.
     let destination: Int
     let frame: [UInt8]
   }
@@ -55,8 +53,7 @@ struct SecureBench {
     try self.init(security, change)
   }
 
-  /// All of the frames arrive at a port and are dealt with in one breath; returns what left for the
-  /// underlay.
+  /// Processes `frames` in one iteration and returns the packets sent to the underlay.
   func pass(_ frames: [[UInt8]], into port: PortIndex = port(0)) throws -> [[UInt8]] {
     let memory = try #require(bridge.ports[port])
     for bytes in frames { try #require(memory.arrive(bytes)) }
@@ -64,7 +61,7 @@ struct SecureBench {
     return bridge.drain()[MemorySwitch.underlay] ?? []
   }
 
-  /// Every frame has its end and every chunk is known.
+  /// Checks that the frame counters balance and no chunk has leaked.
   func check() throws {
     _ = bridge.drain()
     bridge.worker.runIteration(times: 2)
@@ -74,9 +71,9 @@ struct SecureBench {
     #expect(bridge.knownChunkCount == bridge.options.frameCount)
   }
 
-  // MARK: What neighbours get
+  // MARK: Parsing output
 
-  /// What neighbours get, by neighbour, in order; numbers of sealed packets must be in a row.
+  /// Decapsulates packets, grouped by neighbour, and checks that sequence numbers are consecutive.
   func deliveries(_ outers: [[UInt8]]) throws -> [Int: [Delivery]] {
     var deliveries: [Int: [Delivery]] = [:]
     var numbers: [Int: UInt64] = [:]
@@ -105,7 +102,7 @@ struct SecureBench {
     return deliveries
   }
 
-  /// Takes a packet of ESP to a neighbour apart.
+  /// Validates and decrypts an ESP packet sent to a neighbour.
   func packet(_ outer: [UInt8], to neighbour: Int) throws -> Packet {
     try #require(outer.count >= 34 + 16 + 16 + 4 + 16)
     #expect(outer[0..<6].elementsEqual(octets(peerMAC(neighbour).bits, 6)))
@@ -150,7 +147,7 @@ struct SecureBench {
       source: peer(network & 0xFFF), destination: peer(network >> 12), frame: frame)
   }
 
-  /// Takes a datagram of sleeve apart.
+  /// Validates and unpacks a sleeve datagram sent to a neighbour.
   func datagram(
     _ outer: [UInt8], to neighbour: Int
   ) throws -> (number: UInt64?, deliveries: [Delivery]) {

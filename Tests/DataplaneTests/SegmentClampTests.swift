@@ -7,7 +7,7 @@ import TestSupport
 import Testing
 import Wire
 
-/// TCP asks for segments that fit the overlay.
+/// Tests TCP MSS clamping.
 struct SegmentClampTests {
   private func makeSwitch() throws -> MemorySwitch {
     let bridge = try MemorySwitch()
@@ -19,7 +19,7 @@ struct SegmentClampTests {
     return bridge
   }
 
-  /// A SYN that asks for segments of 8960 bytes.
+  /// Returns a SYN with an MSS of 8960.
   private func syn(from source: Int, to destination: Int) -> [UInt8] {
     var segment: [UInt8] = [
       0x9C, 0x40, 0, 80, 0, 0, 0, 1, 0, 0, 0, 0, 0x60, 2, 255, 255, 0, 0, 0, 0,

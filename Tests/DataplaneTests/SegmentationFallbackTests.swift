@@ -4,11 +4,11 @@ import Testing
 
 @testable import Dataplane
 
-/// Which datagrams are left to the kernel to be cut, after it did not cut some.
+/// Tests how a UDP socket suspends and retries GSO after failures.
 struct SegmentationFallbackTests {
   private let socket = UDPSocket(descriptor: -1, udpPort: 6783, hasSegmentation: true)
 
-  /// How many of so many datagrams of this length are left to the kernel.
+  /// Returns how many of `count` datagrams would be sent with GSO.
   private func cutCount(of count: Int, _ length: UInt32, by socket: inout UDPSocket) -> Int {
     var cut = 0
     for _ in 0..<count where socket.cuts(length) { cut += 1 }
@@ -31,7 +31,7 @@ struct SegmentationFallbackTests {
     let during = cutCount(of: 4096, 1472, by: &socket)
     let after = cutCount(of: 10, 1472, by: &socket)
     #expect(during == 0 && after == 10)
-    // One more is enough then, unless a message was cut.
+    // A single failure now suspends GSO again, unless a send has succeeded.
     socket.recordGSOFailure()
     let again = cutCount(of: 4096, 1472, by: &socket)
     socket.recordGSOSuccess()

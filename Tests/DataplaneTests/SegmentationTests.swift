@@ -6,7 +6,7 @@ import Testing
 
 @testable import Dataplane
 
-/// A segment that leaves its checksum to a NIC, of any length.
+/// Returns a TCP segment with a partial checksum.
 private func open(
   _ payload: [UInt8], flags: UInt8 = 0x18, builder: FrameBuilder = FrameBuilder()
 ) -> [UInt8] {
@@ -18,7 +18,7 @@ private func open(
   return frame
 }
 
-/// The pieces that the product makes, with their checksums finished.
+/// Segments `frame` in software and completes the checksums.
 private func pieces(_ frame: [UInt8], mtu: Int) -> [[UInt8]]? {
   guard
     let offload = GSOMetadata(unfinished: frame.span, frameLength: frame.count, limit: mtu + 14),

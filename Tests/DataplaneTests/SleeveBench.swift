@@ -14,7 +14,6 @@ struct SleeveBench {
   let mesh: SleeveMesh
   let sleeve: SleeveOptions
 
-  /// A record as a datagram has it.
   struct Record: Equatable {
     let source: PeerName
     let destination: PeerName
@@ -39,7 +38,7 @@ struct SleeveBench {
     bridge.worker.runIteration(times: 2)
   }
 
-  /// All of the frames arrive at a port and are dealt with in one breath; returns what left.
+  /// Processes `frames` in one iteration and returns the transmitted frames.
   func pass(_ frames: [[UInt8]], into port: PortIndex = port(0)) throws -> [PortIndex: [[UInt8]]] {
     let memory = try #require(bridge.ports[port])
     for bytes in frames { try #require(memory.arrive(bytes)) }
@@ -47,7 +46,7 @@ struct SleeveBench {
     return bridge.drain()
   }
 
-  /// Every frame has its end and every chunk is known.
+  /// Checks that the frame counters balance and no chunk has leaked.
   func check() throws {
     bridge.worker.runIteration(times: 2)
     let account = try bridge.account
@@ -56,15 +55,14 @@ struct SleeveBench {
     #expect(bridge.knownChunkCount == bridge.options.frameCount)
   }
 
-  /// The UDP payload of what leaves for a neighbour, whose outer headers are as they must be.
+  /// Verifies the outer headers and returns the UDP payload.
   func payload(_ outer: [UInt8], toPeer peer: Int) -> [UInt8] {
     let payload = Array(outer.dropFirst(42))
     #expect(outer == sleeveOuter(toPeer: peer, payload))
     return payload
   }
 
-  /// The records in what leaves for a neighbour, taken apart with nothing of the product's code but
-  /// the box.
+  /// Unpacks a transmitted sleeve datagram, sharing only the cipher with the code under test.
   func records(_ outer: [UInt8], toPeer peer: Int) throws -> [Record] {
     let payload = payload(outer, toPeer: peer)
     #expect(Array(payload.prefix(6)) == octets(MemorySwitch.peerNames[0].bits, 6))
@@ -78,7 +76,6 @@ struct SleeveBench {
     }
   }
 
-  /// A record from one of the peers to another.
   static func record(_ source: Int, _ destination: Int, _ frame: [UInt8]) -> Record {
     Record(
       source: MemorySwitch.peerNames[source], destination: MemorySwitch.peerNames[destination],

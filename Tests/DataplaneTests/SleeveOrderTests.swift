@@ -8,7 +8,7 @@ import Routing
 import TestSupport
 import Testing
 
-/// What the control plane orders leaves as one frame by itself.
+/// Tests sending the heartbeats and MTU probes that the control plane requests.
 struct SleeveOrderTests {
   private static let key = (0..<32).map { UInt8($0) }
 
@@ -26,7 +26,7 @@ struct SleeveOrderTests {
     return bench.bridge.drain()
   }
 
-  /// The vectors of the protocol notes, between peers that are called as in them.
+  /// Uses the test vectors and peer names from the protocol notes.
   @Test(arguments: [false, true])
   func heartbeatHasTheBytesThatWereRecorded(isEncrypted: Bool) throws {
     let bench = try bench(isEncrypted: isEncrypted)
@@ -122,7 +122,6 @@ struct SleeveOrderTests {
     try bench.check()
   }
 
-  /// In as many chunks as it needs, sealed and plain.
   @Test(arguments: [false, true])
   func fragmentationTestOfFullLengthLeavesWhole(isEncrypted: Bool) throws {
     var sleeve = SleeveOptions()
@@ -200,7 +199,7 @@ struct SleeveOrderTests {
 
   @Test func orderWithoutAFreeChunkIsCounted() throws {
     let bench = try SleeveBench { $0.frameCount = 512 + 4 }
-    // Five rings have 128 each on their fill rings, but for what was not there any more.
+    // The five fill rings, with a target of 128 each, have taken nearly all chunks.
     #expect(bench.bridge.worker.framesFree < 18)
     let sent = execute(
       [ControlFrameRequest(name: MemorySwitch.peerNames[1], overlay: .sleeve, frameLength: 60_001)],

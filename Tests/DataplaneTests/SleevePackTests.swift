@@ -9,7 +9,7 @@ import Sealing
 import TestSupport
 import Testing
 
-/// Frames for endpoints that are reached by sleeve leave as records of datagrams.
+/// Tests packing frames into sleeve datagrams.
 struct SleevePackTests {
   private static let keys: [Int: [UInt8]] = [
     1: (0..<32).map { UInt8($0) }, 2: (0..<32).map { UInt8(200 - $0) },
@@ -35,7 +35,7 @@ struct SleevePackTests {
   @Test func framesOfABatchToOneNextHopShareADatagramInTheirOrder() throws {
     for sleeve in [SleeveOptions(), sealedOptions()] {
       let bench = try SleeveBench(sleeve)
-      // Neighbour 2 gets those of peers 2 and 3; neighbour 1's lie between them.
+      // Frames for peers 2 and 3 share next hop 2, and are interleaved with frames for neighbour 1.
       let receivers = [12, 11, 13, 12, 11, 13]
       let frames = receivers.enumerated().map {
         frame(from: 1, to: $0.element, payloadLength: 30 + $0.offset)
@@ -98,7 +98,7 @@ struct SleevePackTests {
     try bench.check()
   }
 
-  /// Jumbo underlays: the frame is in several chunks, and so is its datagram.
+  /// Multi-buffer datagrams occur on underlays with jumbo frames.
   @Test func frameInSeveralChunksTravelsAloneAndInItsOrder() throws {
     for keys in [[:], SleevePackTests.keys] {
       var sleeve = SleeveOptions()
@@ -169,7 +169,7 @@ struct SleevePackTests {
       bench.bridge.learn(peer, at: behind(peer: index))
     }
     bench.bridge.worker.runIteration(times: 2)
-    // First so that datagrams give way to each other, then so that they need not.
+    // 21 next hops force open datagrams to be flushed early; 16 do not.
     for order in [(0..<64).map { 20 + $0 % 21 }, (0..<64).map { 20 + $0 % 16 }] {
       let frames = order.enumerated().map {
         frame(from: 1, to: $0.element, payloadLength: 20 + $0.offset)

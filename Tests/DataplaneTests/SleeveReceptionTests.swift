@@ -8,7 +8,7 @@ import Routing
 import TestSupport
 import Testing
 
-/// What becomes of datagrams of sleeve and the frames in them.
+/// Tests unpacking and forwarding of received sleeve datagrams.
 struct SleeveReceptionTests {
   @Test(arguments: 1...2) func frameForUsGoesToItsStation(neighbour: Int) throws {
     let bench = try UnpackBench()
@@ -129,7 +129,7 @@ struct SleeveReceptionTests {
     let inner = frame(from: 9, to: 7)
     #expect(try bench.pass([(1, 0, inner)], via: 1)[port(0)] == [inner])
     #expect(bench.bridge.takeLearnEvents().map(\.location) == [try bench.behind(1)])
-    // A flood is for our stations; VXLAN could not say whose it is, as of a frame for another peer.
+    // Without a short ID, VXLAN cannot name the source: floods stay local and relays are dropped.
     let flood = FrameBuilder(sourceMAC: stationMAC(1)).arpRequest()
     let sent = try bench.pass([(1, 0, flood)], via: 1)
     #expect(sent[port(0)] == [flood] && sent[MemorySwitch.underlay] == nil)
@@ -150,7 +150,7 @@ struct SleeveReceptionTests {
     ]
     #expect(try bench.pass(bench.datagram(from: 1, records), via: 1).isEmpty)
     #expect(try bench.bridge.account.dropped(.peerUnknown) == 3)
-    // Peer 3 is no neighbour, and knowing a name that has no sleeve is not enough.
+    // The sender must be a neighbour with a sleeve link, which peer 3 is not.
     for sender in [nobody, names[0], names[3], .unknown] {
       let bytes = sleeveDatagram(from: sender, [sleeveRecord(from: names[1], to: names[0], inner)])
       #expect(try bench.pass(bytes, via: 1).isEmpty)
@@ -275,10 +275,10 @@ struct SleeveReceptionTests {
     #expect(try bench.pass(bytes, via: 2) == [port(1): [inner]])
     for _ in 0..<3 { #expect(try bench.pass(bytes, via: 2).isEmpty) }
     #expect(try bench.bridge.account.dropped(.replayed) == 3)
-    // The other kind has numbers of its own.
+    // Fragmentable datagrams have separate sequence numbers.
     let other = bench.datagram(from: 2, records, number: 5, isFragmentable: true)
     #expect(try bench.pass(other, via: 2) == [port(1): [inner]])
-    // In the clear, on a link that is sealed.
+    // An unencrypted datagram on an encrypted link.
     let plain = sleeveDatagram(from: UnpackBench.names[2], records)
     #expect(try bench.pass(plain, via: 2).isEmpty)
     #expect(

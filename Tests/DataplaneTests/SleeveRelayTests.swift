@@ -7,7 +7,7 @@ import Inet
 import TestSupport
 import Testing
 
-/// Floods and relays leave by sleeve and as VXLAN, each with the names that belong to them.
+/// Checks the source and destination peers of floods and relays across sleeve and VXLAN.
 struct SleeveRelayTests {
   private func mixed() throws -> SleeveBench {
     var sleeve = SleeveOptions()
@@ -30,7 +30,7 @@ struct SleeveRelayTests {
     #expect(byVXLAN.map { Array($0.dropFirst(50)) } == frames)
     let bySleeve = underlay.filter { !isVXLAN($0) }
     try #require(bySleeve.count == 1)
-    // Of a flood the receiver is the neighbour.
+    // A flooded record names the neighbour as its destination.
     #expect(
       try bench.records(bySleeve[0], toPeer: 2) == frames.map { SleeveBench.record(0, 2, $0) })
     let account = try bench.bridge.account
@@ -74,7 +74,7 @@ struct SleeveRelayTests {
       $0.frameCount = 256
       $0.fillTarget = 63
     }
-    // What arrives takes the chunks of the fill ring; what is left is too little for all copies.
+    // The fill rings leave too few free chunks for all flood copies.
     let memory = try #require(bench.bridge.ports[port(0)])
     for _ in 0..<4 {
       for _ in 0..<60 where memory.arrive(frame(from: 1, to: 99, payloadLength: 1300)) {}

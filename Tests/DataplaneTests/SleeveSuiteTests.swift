@@ -9,7 +9,7 @@ import Sealing
 import TestSupport
 import Testing
 
-/// Datagrams of sleeve that are sealed by any suite, opened together.
+/// Tests batch decryption of sleeve datagrams with each cipher suite.
 struct SleeveSuiteTests {
   private let inner = (0..<12).map { frame(from: 1, to: 2, payloadLength: 40 + $0) }
 
@@ -63,7 +63,7 @@ struct SleeveSuiteTests {
       try bench.pass(all: mixed) == [port(1): (0..<6).flatMap { [inner[$0], inner[$0]] }])
     try bench.rekey(2, generation: 2)
     #expect(try bench.pass(all: [old[7], new[7]]) == [port(1): [inner[7]]])
-    // The identifier is authentic, too: one key's packet is not another's.
+    // A packet with an altered key ID fails authentication.
     var renamed = new[8]
     renamed[48] ^= 0x7F & (10 ^ 18)
     #expect(try bench.pass(renamed).isEmpty)

@@ -6,10 +6,10 @@ import Inet
 import TestSupport
 import Testing
 
-/// A port of UDP sockets against plain sockets of the kernel, over the loopback interface.
+/// Tests the UDP socket port against ordinary sockets over loopback.
 @Suite(.serialized)
 struct SocketPortTests {
-  /// Around the lengths at which another piece begins.
+  /// Payload lengths around buffer boundaries.
   private static let lengths = [
     0, 1, 2, 1400, 3797, 3798, 3799, 7637, 7638, 7639, 30_000, 65_506, 65_507,
   ]
@@ -135,7 +135,7 @@ struct SocketPortTests {
     bench.port.close(second)
     #expect(bench.port.udpPorts == [first])
     let taken = try PlainSocket(udpPort: second)
-    // What is still to be sent from it goes from the first one.
+    // Datagrams from the closed UDP port are sent from the first port instead.
     let outer = UnderlayFrame(from: second, to: taken.udpPort)
     _ = bench.send([outer.bytes(payload(5))])
     #expect(taken.receive()?.source.port == first)
@@ -153,7 +153,7 @@ struct SocketPortTests {
       var expected: [[[UInt8]]] = Array(repeating: [], count: plain.count)
       var frames: [[UInt8]] = []
       let common = 1 + random.number(below: 2000)
-      // The longest is one at a time: a socket without privileges has room for few of them.
+      // Only one long datagram per round, because unprivileged sockets have small buffers.
       let longest = random.number(below: 2) * random.number(below: 65_508)
       for place in 0..<(1 + random.number(below: 80)) {
         let target = random.number(below: plain.count)

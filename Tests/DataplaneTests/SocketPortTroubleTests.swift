@@ -7,7 +7,7 @@ import Inet
 import TestSupport
 import Testing
 
-/// A port of UDP sockets with too few chunks, frames that are none, and ports that others have.
+/// Tests the UDP socket port with chunk exhaustion, invalid frames and bind conflicts.
 @Suite(.serialized)
 struct SocketPortTroubleTests {
   @Test func datagramWaitsForChunksAndIsNotLost() throws {
@@ -18,7 +18,7 @@ struct SocketPortTroubleTests {
     let held = (0..<3).compactMap { _ in bench.memory.take() }
     #expect(plain.send([UInt8](repeating: 7, count: 60_000), to: bench.udpPort))
     #expect(plain.send([1], to: bench.udpPort))
-    // 16 pieces, and 16 chunks: the second datagram finds none until those come back.
+    // The first datagram takes all 16 free chunks, so the second must wait.
     let frames = bench.receive(count: 2)
     #expect(frames.map(\.count) == [60_042, 43])
     for chunk in held { bench.memory.give(chunk) }
@@ -99,7 +99,7 @@ struct SocketPortTroubleTests {
     }
     #expect(plain.receive(count: 5).count == 5)
     #expect(bench.losses.transmitInvalid == 0 && bench.isAtRest)
-    // What the host reported is neither in the way of others nor keeps the worker awake.
+    // ICMP errors must not block other traffic or keep the worker awake.
     _ = bench.send((0..<200).map { _ in nobody.bytes([1]) })
     #expect(plain.send([3], to: bench.udpPort))
     #expect(bench.receive(count: 1).map { Array($0.dropFirst(42)) } == [[3]])

@@ -6,7 +6,7 @@ import Testing
 
 @testable import Dataplane
 
-/// Test frames, and what is taken for one that has arrived.
+/// Tests generating and recognising the frames of the AF_XDP self test.
 @Suite struct TestFramesTests {
   private func makeFrames(cookie: UInt64 = 0x0123_4567_89AB_CDEF, length: Int) -> TestFrames {
     TestFrames(
@@ -49,7 +49,7 @@ import Testing
     var frames = makeFrames(length: 200)
     for frame in split(frames.next(64), 200) {
       var damaged = frame
-      // Anywhere but in the number, with another of which it is another frame of the burst.
+      // Skip the sequence number, since changing it could yield another valid frame.
       let place = (Array(0..<22) + Array(30..<200)).randomElement(using: &generator) ?? 0
       damaged[place] ^= UInt8.random(in: 1...255, using: &generator)
       frames.record(damaged)

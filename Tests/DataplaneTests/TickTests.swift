@@ -5,7 +5,7 @@ import Testing
 
 @testable import Dataplane
 
-/// The counters of arm64, whose frequency is the board's choice.
+/// Tests scaling of the arm64 timer counter, whose frequency depends on the board.
 @Suite struct TickTests {
   @Test(arguments: [1_000_000, 24_000_000, 62_500_000, 1_050_000_000, 2_100_000_000] as [UInt32])
   func bucketGainsATokenEveryOneOrTwoMilliseconds(hertz: UInt32) {

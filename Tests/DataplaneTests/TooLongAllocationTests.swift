@@ -7,7 +7,7 @@ import Forwarding
 import TestSupport
 import Testing
 
-/// Cutting, answering and clamping allocate nothing.
+/// Checks that fragmentation, ICMP errors and MSS clamping do not allocate.
 @Suite(.enabled(if: cac_is_available(), "a sanitizer replaces the allocator"))
 struct TooLongAllocationTests {
   @Test func breathOfFramesThatDoNotFitAllocatesNothing() throws {
@@ -20,7 +20,7 @@ struct TooLongAllocationTests {
     #expect(account.isBalanced && account.copied > 0 && account.generated > 0)
   }
 
-  /// Allocations of one breath that cuts, answers, drops and clamps, to a port and an endpoint.
+  /// Counts allocations in an iteration with oversized frames and SYNs for a port and an endpoint.
   private func countedBreath(_ bridge: MemorySwitch) throws -> UInt64 {
     let station = try #require(bridge.ports[port(0)])
     for destination in [2, 3] {

@@ -8,10 +8,10 @@ import TestSupport
 import Testing
 import Wire
 
-/// What does not fit is cut, or its sender is told, and the books show it.
+/// Tests fragmentation, ICMP errors and accounting for frames that exceed the MTU.
 struct TooLongTests {
-  /// Ports 0 and 1 and the way to both endpoints carry 1514 bytes, port 2 carries 600; stations 0
-  /// to 2 are behind the ports, 3 behind endpoint 0.
+  /// Port 2 accepts frames of up to 600 bytes, and the other ports and endpoints 1514. Stations 0
+  /// to 2 are local; station 3 is behind endpoint 0.
   private func makeSwitch(_ options: MemorySwitch.Options = .init()) throws -> MemorySwitch {
     let bridge = try MemorySwitch(options)
     try bridge.stop(port(2))
@@ -22,7 +22,7 @@ struct TooLongTests {
     return bridge
   }
 
-  /// Checks that nothing is lost, and returns the account.
+  /// Checks that the frame counters balance and no chunk has leaked, and returns the counters.
   private func settled(_ bridge: MemorySwitch) throws -> FrameAccounting {
     bridge.worker.runIteration(times: 2)
     let account = try bridge.account
@@ -31,7 +31,7 @@ struct TooLongTests {
     return account
   }
 
-  // MARK: Answers
+  // MARK: ICMP errors
 
   @Test func senderBehindAPortIsToldWhatTheUnderlayCarries() throws {
     let bridge = try makeSwitch()
@@ -201,7 +201,7 @@ struct TooLongTests {
     try expectPieces(pieces, of: sent, limit: 600)
     let identifications = Set(pieces.map { $0[18..<20] })
     #expect(identifications.count == 1 && !identifications.contains([0, 0]))
-    // Four receivers, and a piece more for one of them.
+    // Four receivers, one of which gets two fragments.
     let account = try settled(bridge)
     #expect(account.copied == 4 && account.sent == 5)
   }
@@ -224,7 +224,7 @@ struct TooLongTests {
     let bridge = try makeSwitch(options)
     let sent = long(from: 0, to: 2, dontFragment: false)
     let memory = try #require(bridge.ports[port(0)])
-    // What was sent keeps its chunks until it is drained.
+    // Transmitted frames hold their chunks until the port is drained.
     for _ in 0..<40 where memory.arrive(sent) { _ = bridge.worker.runIteration() }
     let pieces = bridge.drain()[port(2)] ?? []
     let account = try settled(bridge)
@@ -292,7 +292,7 @@ struct TooLongTests {
     #expect(try settled(bridge).sent == 1)
   }
 
-  // MARK: Any frames
+  // MARK: Random frames
 
   @Test(arguments: fixedSeeds)
   func booksBalanceWhateverIsTooLong(seed: UInt64) throws {
@@ -322,7 +322,7 @@ struct TooLongTests {
     #expect(account.copied > 100 && account.generated > 5, "\(random): \(account)")
   }
 
-  /// A long frame, changed here and there, and a port for it.
+  /// Returns a randomly corrupted frame and its ingress port.
   private func hostile(_ random: inout SeededGenerator) -> ([UInt8], PortIndex) {
     let (source, destination) = (random.number(below: 5), random.number(below: 6))
     var bytes =
@@ -346,7 +346,7 @@ struct TooLongTests {
   }
 }
 
-/// A datagram too long for 1514 bytes, from one station to another.
+/// Returns a UDP frame that by default exceeds 1514 bytes.
 private func long(
   from source: Int, to destination: Int, dontFragment: Bool, payloadLength: Int = 2000
 ) -> [UInt8] {
@@ -359,7 +359,7 @@ private func long(
     sourcePort: 1000, destinationPort: 2000, payload: generator.bytes(payloadLength))
 }
 
-/// What the sender of a frame is told; `PacketTooBigTests` says whether that is right.
+/// Returns the expected ICMP error. `PacketTooBigTests` verifies its contents.
 private func answer(to frame: [UInt8], mtu: Int) -> [UInt8] {
   var bytes = [UInt8](repeating: 0, count: 1298)
   var span = bytes.mutableSpan
@@ -367,7 +367,7 @@ private func answer(to frame: [UInt8], mtu: Int) -> [UInt8] {
   return Array(bytes.prefix(length ?? 0))
 }
 
-/// Frames are the pieces of another one, of which none is longer than `limit`.
+/// Checks that `pieces` are the IPv4 fragments of `frame`, each at most `limit` bytes long.
 private func expectPieces(_ pieces: [[UInt8]], of frame: [UInt8], limit: Int) throws {
   #expect(pieces.count > 1 && pieces.allSatisfy { $0.count <= limit })
   var payload: [UInt8] = []

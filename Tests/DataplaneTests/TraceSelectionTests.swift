@@ -7,7 +7,7 @@ import Inet
 import TestSupport
 import Testing
 
-/// Which frames a trace is about, and that nothing else is different while there is one.
+/// Tests trace filters, and that tracing does not affect forwarding.
 struct TraceSelectionTests {
   @Test func nothingIsRecordedWhileNoTraceIsOrdered() throws {
     let bridge = try MemorySwitch()
@@ -92,7 +92,7 @@ struct TraceSelectionTests {
     }
   }
 
-  /// One whose rings run full now and then.
+  /// Returns a switch with rings small enough to overflow occasionally.
   private func tightSwitch() throws -> MemorySwitch {
     var options = MemorySwitch.Options()
     options.frameCount = 80

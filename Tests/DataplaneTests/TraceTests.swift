@@ -7,7 +7,7 @@ import Inet
 import TestSupport
 import Testing
 
-/// What a trace says of frames, stage by stage.
+/// Tests what each pipeline stage writes to a trace record.
 struct TraceTests {
   @Test func frameForAnEndpointIsFollowedToTheUnderlay() throws {
     let bridge = try MemorySwitch()
@@ -159,7 +159,7 @@ struct TraceTests {
 }
 
 extension MemorySwitch {
-  /// What a trace of one frame says of it.
+  /// Injects one frame and returns its trace record.
   func traced(_ bytes: [UInt8], into port: PortIndex) throws -> TraceRecord {
     startTrace(count: 1)
     try pass(bytes, into: port)

@@ -8,8 +8,7 @@ import TestSupport
 import Testing
 import Wire
 
-/// Frames of a kernel's VXLAN device next to us, which leaves checksums to a card that is not
-/// there.
+/// Tests partial checksums, which a kernel VXLAN device sends when no NIC is on the path.
 struct UnfinishedChecksumTests {
   /// Stations 0 and 1 are behind ports, 3 behind endpoint 0.
   private func makeSwitch(frameLengthMax: Int = 1514) throws -> MemorySwitch {
@@ -26,7 +25,7 @@ struct UnfinishedChecksumTests {
     FrameBuilder(sourceMAC: stationMAC(3), destinationMAC: stationMAC(station))
   }
 
-  /// A datagram as its sender would have finished it, and as it leaves the sender.
+  /// Returns a UDP frame with a complete (`whole`) and a partial (`open`) checksum.
   private func datagram(_ length: Int, to station: Int = 0) -> (whole: [UInt8], open: [UInt8]) {
     let whole = builder(to: station).udp(
       sourcePort: 1, destinationPort: 2, payload: [UInt8](repeating: 7, count: length))
@@ -67,7 +66,7 @@ struct UnfinishedChecksumTests {
     }
   }
 
-  /// What Linux would have a card cut into segments comes in one piece.
+  /// Without a NIC on the path, TSO packets arrive unsegmented.
   @Test(arguments: [3_000, 60_000])
   func segmentsOfAConnectionAreCut(length: Int) throws {
     let bridge = try makeSwitch()
@@ -89,7 +88,7 @@ struct UnfinishedChecksumTests {
     #expect(bridge.knownChunkCount == bridge.options.frameCount)
   }
 
-  /// On a busy host the first frame of a batch, or the one that opens a connection, is the sign.
+  /// A partial checksum in a batch's first frame or in a SYN enables the check for all frames.
   @Test func oneIsASignForAllOthers() throws {
     let bridge = try makeSwitch()
     let memory = try #require(bridge.ports[MemorySwitch.underlay])

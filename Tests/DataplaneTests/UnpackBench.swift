@@ -6,8 +6,7 @@ import Inet
 import TestSupport
 import Testing
 
-/// A switch of a mesh whose neighbours have sleeves, as `joinSleeve` makes them: neighbour 1 in the
-/// clear, neighbour 2 sealed.
+/// A switch with sleeve links to neighbour 1 (unencrypted) and neighbour 2 (encrypted).
 struct UnpackBench {
   static let key = [UInt8](0..<32)
   static let names = MemorySwitch.peerNames
@@ -27,10 +26,10 @@ struct UnpackBench {
     mesh = try bridge.joinSleeve(sleeve)
   }
 
-  /// Where stations behind a peer are.
+  /// Returns the MAC table location of a peer.
   func behind(_ peer: Int) throws -> Location { try Location(peer: #require(mesh.peers[peer])) }
 
-  /// A datagram with these records from a neighbour, sealed if that is how he sends them.
+  /// Builds a neighbour's sleeve datagram, encrypted if the link has a key.
   func datagram(
     from neighbour: Int, _ records: [[UInt8]], number: UInt64 = 0, isFragmentable: Bool = false
   ) -> [UInt8] {
@@ -42,13 +41,13 @@ struct UnpackBench {
       isFragmentable: isFragmentable, isOutbound: !sleeve.isOutbound)
   }
 
-  /// A datagram arrives from a neighbour's address, whatever it is.
+  /// Injects a raw UDP payload from a neighbour's address.
   @discardableResult
   func pass(_ datagram: [UInt8], via neighbour: Int) throws -> [PortIndex: [[UInt8]]] {
     try bridge.pass(sleeveOuter(fromPeer: neighbour, datagram), into: MemorySwitch.underlay)
   }
 
-  /// A datagram with these records arrives from a neighbour; peer 0 is the switch itself.
+  /// Injects a neighbour's sleeve datagram with these records. Peer 0 is the local switch.
   @discardableResult
   func pass(
     _ records: [(from: Int, to: Int, frame: [UInt8])], via neighbour: Int, number: UInt64 = 0
@@ -57,7 +56,7 @@ struct UnpackBench {
     return try pass(datagram(from: neighbour, records, number: number), via: neighbour)
   }
 
-  /// What a datagram that the switch sent says; nil if it is none for a neighbour.
+  /// Unpacks a transmitted sleeve datagram. Returns nil if it is invalid or not for `neighbour`.
   func records(
     of sent: [UInt8]?, to neighbour: Int
   ) -> [(source: PeerName, destination: PeerName, frame: [UInt8])]? {
@@ -71,7 +70,7 @@ struct UnpackBench {
       .flatMap { splitRecords($0.records) }
   }
 
-  /// Whether the books balance and no chunk is lost, with everything sent.
+  /// Drains the ports and returns whether the frame counters balance and no chunk has leaked.
   func isInOrder() throws -> Bool {
     _ = bridge.drain()
     bridge.worker.runIteration(times: 1)

@@ -7,7 +7,8 @@ import Inet
 import Routing
 import Testing
 
-/// The overlay has ports 0 to 2; one VLAN 21 and 22 behind uplink 20, another 31 behind 30.
+/// Tests VLAN separation. Ports 0 to 2 are on the overlay, 21 and 22 use uplink 20, and 31 uses
+/// uplink 30.
 struct VLANSwitchTests {
   private static func bridge() throws -> MemorySwitch {
     var options = MemorySwitch.Options()
@@ -32,7 +33,7 @@ struct VLANSwitchTests {
     return bridge
   }
 
-  /// The ports that a frame leaves by; station 0 is everybody.
+  /// Returns the egress ports of a frame. Station 0 means broadcast.
   private func exits(_ bridge: MemorySwitch, at number: Int, to station: Int) throws -> [Int] {
     var bytes = frame(from: number, to: station)
     if station == 0 { bytes.replaceSubrange(0..<6, with: repeatElement(0xFF, count: 6)) }

@@ -9,7 +9,7 @@ import TestSupport
 import Testing
 import Watching
 
-/// What a worker counts of connections, and captures of frames.
+/// Tests flow monitoring and packet capture in a worker.
 struct WatchTests {
   private let bridge: MemorySwitch
   private let table: FlowTable
@@ -62,7 +62,7 @@ struct WatchTests {
     #expect(last[0].client.address.port == 1000 && last[0].server.location == behind(port: 1))
     #expect(last[0].client.frames == 4 && last[0].client.bytes == 4 * 54 + 100)
     #expect(last[0].server.frames == 2 && last[0].isByWorker && !last[0].isByKernel)
-    // Its last words are no new one.
+    // Trailing segments must not create a new flow.
     for flags: UInt8 in [0x10, 0x11, 0x04] { try send(flags) }
     #expect(table.flows.isEmpty)
   }

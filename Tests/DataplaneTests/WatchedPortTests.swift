@@ -8,12 +8,12 @@ import Testing
 
 @testable import Dataplane
 
-/// Ports that the kernel watches while they are silent, and which of them are.
+/// Tests which idle ports a worker moves from busy polling to epoll.
 struct WatchedPortTests {
   @Test func portWithAFrameNowAndThenStaysPolled() throws {
     let bench = try WatchedPorts(count: 10)
     let table = bench.ends.ports
-    // The worker looks by itself every 256 breaths, of which these are not as many.
+    // Stay below 256 iterations, after which the worker would call `settle` itself.
     bench.runIteration(times: 8)
     var now = PortTable.settleTicks
     table.settle(at: now, memory: &bench.worker.io.memory)
@@ -33,8 +33,7 @@ struct WatchedPortTests {
   }
 }
 
-/// A worker with ports whose rings are memory, and for which a pipe stands for the socket that the
-/// kernel watches.
+/// A worker with in-memory ports, each with a pipe in place of its socket descriptor.
 private final class WatchedPorts {
   let ends: WorkerResources
   private let snapshots: SnapshotMemory
@@ -64,7 +63,7 @@ private final class WatchedPorts {
     (0..<ends.ports.polledCount).contains { Int(ends.ports.polledSlot($0)) == slot }
   }
 
-  /// A frame too short for anybody arrives, and the kernel says so.
+  /// Injects a runt frame and makes the port's descriptor readable.
   func arrive(at slot: Int) throws {
     let bytes = [UInt8](repeating: 0, count: 10)
     let hasArrived = ports[slot].memory.arrive(bytes.span)
@@ -72,7 +71,7 @@ private final class WatchedPorts {
     #expect(unsafe write(ports[slot].writeEnd, bytes, 1) == 1)
   }
 
-  /// The kernel has nothing more to tell.
+  /// Drains the port's pipe.
   func clear(_ slot: Int) {
     var byte: UInt8 = 0
     #expect(unsafe read(ports[slot].readEnd, &byte, 1) == 1)

@@ -8,7 +8,7 @@ import Testing
 @testable import Dataplane
 import DataplaneTestSupport
 
-/// Where frames go, and what they look like when they leave.
+/// Tests basic switching, flooding and VXLAN encapsulation.
 struct WorkerTests {
   @Test func unknownUnicastGoesToEverybodyButNotBack() throws {
     let bridge = try MemorySwitch()

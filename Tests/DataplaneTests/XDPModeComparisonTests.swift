@@ -5,7 +5,7 @@ import XDP
 
 @testable import Dataplane
 
-/// Which mode follows from what test frames have shown.
+/// Tests choosing an XDP mode from self-test results.
 @Suite struct XDPModeComparisonTests {
   private let carried = XDPProbeResult(sentCount: 64, arrivedCount: 64)
   private let silent = XDPProbeResult(sentCount: 32, arrivedCount: 0)

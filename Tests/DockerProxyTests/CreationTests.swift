@@ -6,7 +6,7 @@ import Testing
 
 @testable import DockerProxy
 
-/// What a container is given; `Tests/Clients/articles` has a real Docker take it.
+/// Tests rewriting of container create requests. `Tests/Clients/articles` covers a real Docker.
 @Suite struct CreationTests {
   private func request(_ body: String, name: String = "db") throws -> CreateRequest {
     try #require(CreateRequest(target: "/containers/create?name=\(name)", body: Array(body.utf8)))

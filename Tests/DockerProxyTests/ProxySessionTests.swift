@@ -6,7 +6,7 @@ import Testing
 
 @testable import DockerProxy
 
-/// A session between two pairs of sockets, at whose other ends the test plays client and Docker.
+/// Runs a `ProxySession` between two socket pairs, with the test acting as client and as Docker.
 @Suite final class ProxySessionTests {
   private let client: Descriptor
   private let docker: Descriptor
@@ -40,7 +40,7 @@ import Testing
     docker.close()
   }
 
-  /// Sends a text in pieces, and gives what arrives until that is as long, or the end.
+  /// Sends `text` in writes of `piece` bytes, and reads until the expected length or EOF.
   private func carry(
     _ text: String, from one: Descriptor, to other: Descriptor, piece: Int = 1 << 16,
     expecting count: Int? = nil
@@ -61,7 +61,8 @@ import Testing
       && carry(answer, from: docker, to: client, piece: piece) == answer
   }
 
-  /// What a request for a container gets; weftd is not there, so the proxy says so if it sees it.
+  /// Sends a create request and returns the response, or "passed" if the request reached Docker. An
+  /// intercepted request fails because weftd is not running.
   private func answerToCreation(_ body: String = "Content-Length: 2\r\n\r\n{}") throws -> String {
     let request = Self.create + body
     _ = try client.write(Array(request.utf8))
@@ -95,7 +96,7 @@ import Testing
   func streamOfAContainerIsNotLookedAt(answer: String) throws {
     #expect(try passes("POST /containers/a/attach HTTP/1.1\r\n\r\n", answer + "x"))
     #expect(try answerToCreation() == "passed")
-    // Its input ends, and its output goes on.
+    // Output continues after the client half-closes.
     client.endWriting()
     #expect(try carry("", from: client, to: docker, expecting: 1) == "")
     #expect(try carry("more", from: docker, to: client) == "more")

@@ -71,7 +71,7 @@ extension LoadedPrograms {
       try FastPathBench.run { bench in
         let segment = Site.builder(from: 5, to: 0).tcp(sourcePort: 1, destinationPort: 2, flags: 16)
         let packet = outer(from: 0, segment)
-        // One frame may be under way.
+        // One missing frame is tolerated, since it may still be in flight.
         for isLeft in [false, true] {
           bench.sendStreamsByDecapDevice()
           _ = try bench.fate(of: packet, at: .underlay, isQueueLosing: true)

@@ -21,7 +21,7 @@ extension LoadedPrograms {
         _ = bench.fastPath.closePort(port(4), keepsProgram: true)
         #expect(try bench.fate(of: forth, at: port(4)) == .dropped)
         #expect(try bench.fate(of: back, at: port(5)) == .punted(back, from: port(5)))
-        // Or the host would get the container's frames.
+        // The program stays attached so that the container's frames do not reach the host's stack.
         #expect(try TCPrograms.isAttached(to: bench.index(of: port(4))))
       }
     }
@@ -34,7 +34,7 @@ extension LoadedPrograms {
           let run = try ProgramRun(program, request, at: #require(bench.links[port(4)]).own.index)
           return run.action == .redirect ? run.mark : nil
         }
-        // Beyond the share one passes in each tick of the clock.
+        // Above the quota, one frame passes per clock tick.
         let backlogs = PuntBacklogs(bench.programs.backlogs.words)
         #expect(marks.count >= 1024 && backlogs.refusedCount(of: port(4)) == 3000 - marks.count)
         bench.fastPath.renew()
@@ -119,7 +119,7 @@ extension FastPathBench {
     try #require(links[port]).own.index.rawValue
   }
 
-  /// Frames and bytes that were received, and those that were sent.
+  /// Returns RX frames, RX bytes, TX frames and TX bytes.
   fileprivate func counters(of port: PortIndex) throws -> [UInt64] {
     let all = try #require(fastPath.status(of: port)).counters
     return [PortCounter.receivedFrames, .receivedBytes, .sentFrames, .sentBytes].map {

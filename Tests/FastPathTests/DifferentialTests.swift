@@ -16,13 +16,13 @@ import Wire
 @testable import FastPath
 
 extension LoadedPrograms {
-  /// Whatever the kernel carries, a worker would have sent, byte for byte; all else reaches the
-  /// workers or the host unchanged.
+  /// Checks that the kernel fast path's output matches a worker's byte for byte, and that all other
+  /// frames reach the workers or the host unchanged.
   @Suite struct DifferentialTests {
     @Test(arguments: [false, true], [false, true])
     func generatedFramesLeaveTheKernelAsTheyLeaveAWorker(isOverIPv6: Bool, inIPv6: Bool) throws {
       let environment = ProcessInfo.processInfo.environment
-      // A soak tries something else each time.
+      // Soak runs use a random seed.
       let isSoak = environment["WEFT_SOAK"] != nil
       let seed =
         environment["WEFT_SEED"].flatMap { UInt64($0) } ?? (isSoak ? .random(in: 0...999_999) : 6)
@@ -33,7 +33,7 @@ extension LoadedPrograms {
         var traffic = Traffic(seed: seed, isOverIPv6: isOverIPv6, hasPrefix: inIPv6)
         var comparison = try Comparison(bench)
         for round in 0..<roundCount {
-          // Connections outlive the rules that they were admitted by.
+          // Conntrack entries persist across rule changes.
           comparison.track(
             round & 1 == 0 ? IsolationRules() : traffic.isolation(),
             round & 2 == 0 ? [:] : traffic.filters(), round & 4 == 0 ? [] : traffic.frontends())
@@ -68,7 +68,8 @@ extension LoadedPrograms {
           return MonitorTargets(
             flows: try FlowTable(isForKernel: isKernel, seed: 1), capture: capture)
         }
-        // For its first 2 s a table guesses otherwise who is the client, and one is the younger.
+        // Flow tables infer the client differently during their first 2 s, and these two differ in
+        // age.
         Thread.sleep(forTimeInterval: 2.1)
         try bench.fastPath.watch(watches[0])
         bench.worker.watch(watches[1])
@@ -214,7 +215,7 @@ extension LoadedPrograms {
         #expect(try [echo(from: 0, to: 2), echo(from: 2, to: 0, isReply: true)] == [true, true])
         #expect(try [echo(from: 1, to: 0), echo(from: 1, to: 0)] == [false, true])
         #expect(try echo(from: 0, to: 1, isReply: true))
-        // An answer that nobody has asked for opens no way for requests.
+        // An unsolicited echo reply must not allow later requests.
         #expect(try !echo(from: 1, to: 2, isReply: true))
         #expect(try [echo(from: 2, to: 1), echo(from: 0, to: 1)] == [false, false])
       }
@@ -246,9 +247,9 @@ extension LoadedPrograms {
   }
 }
 
-/// Gives each frame to the kernel and then to the worker, and notes where they differ.
+/// Passes each frame to the tc programs and then to the worker, and records differences.
 private struct Comparison {
-  /// What has to be among the carried frames, or the test would say nothing about it.
+  /// Traffic categories that the kernel must forward for adequate coverage.
   enum Kind: CaseIterable {
     case local, toEndpoint, fromEndpoint, toPeer, fromPeer, byDecapDevice
     case isolated, underPolicy, toService, fromService, ipv6, options, syn, fragment
@@ -267,7 +268,7 @@ private struct Comparison {
   init(_ bench: FastPathBench) throws {
     self.bench = bench
     connections = try ConntrackTable.memory(in: bench.fastPath.connectionPlace)
-    // As a container that is not isolated can have it.
+    // A container that is not isolated can claim the frontend MAC address.
     bench.learn(FilterTables.frontendMAC, at: .port(port(7)))
   }
 
@@ -291,7 +292,7 @@ private struct Comparison {
   @discardableResult
   mutating func pass(_ frame: [UInt8], into port: PortIndex) throws -> [[UInt8]] {
     let inner = Self.inner(frame, at: port)
-    // The kernel is told beside a frame that its checksum is unfinished; a worker has to guess.
+    // Skip partial checksums: the kernel has metadata for them, whereas a worker uses a heuristic.
     guard PartialChecksum(inner.span) == nil else { return [] }
     frameCount += 1
     let fate = try bench.fate(of: frame, at: port)
@@ -303,7 +304,7 @@ private struct Comparison {
     var rejectionReason: String?
     switch fate {
     case .carried(var result, let exit):
-      // The encap device, which does not run here, gives some frames their outer headers of IPv6.
+      // Some frames get their outer IPv6 headers from the encap device, which does not run here.
       if let whole = sent[.underlay]?.first, whole[12] == 0x86, result[12] == 0x86,
         ![6, 17].contains(result[20]), Array(whole.dropFirst(70)) == result
       {

@@ -20,42 +20,41 @@ import Wire
 @testable import HostControl
 @testable import FastPath
 
-/// Tests with the tc programs in the kernel; they need root, and fail without it.
+/// Parent suite of the tests that load tc programs. They fail without root.
 @Suite(.serialized) enum LoadedPrograms {}
 
 /// What the tc programs did with a frame.
 enum Fate: Equatable {
-  /// It left by a port.
+  /// Forwarded by the kernel.
   case carried([UInt8], to: PortIndex)
-  /// It went to the workers, as one of a port.
   case punted([UInt8], from: PortIndex)
-  /// It is the host's.
+  /// Passed to the host's stack.
   case passed([UInt8])
-  /// The program has sent copies of it.
+  /// The program sent clones of the frame.
   case copied
   case dropped
 }
 
 /// Both datapaths of one host: the tc programs on veths, and a worker on memory ports.
 ///
-/// The control plane's own `ForwardingController` writes what both go by, and they share the table
-/// of connections, as in weftd.
+/// As in weftd, one `ForwardingController` configures both, and they share the conntrack table.
 final class FastPathBench {
   let programs: TCPrograms
   let fastPath: FastPath
   let worker: MemorySwitch
-  /// Our end of each port's pair, and the other.
+  /// Both ends of each port's veth pair.
   private(set) var links: [PortIndex: (own: Link, far: Link)] = [:]
   /// Whether the last frame went through the decap device.
   private(set) var usedDecapDevice = false
-  /// Marks of punted frames that no worker has sent yet; nil while it sends each at once.
+  /// Marks of punted frames that are still pending. If nil, punted frames count as sent
+  /// immediately.
   var unsentMarks: [UInt32]?
 
   private let engine: StubEngine
   private let sender = RawSender()
   private var tables: ForwardingController
 
-  /// Runs a test on the host of `Site`, where every station is known.
+  /// Runs `test` in a new network namespace with the `Site` topology and all MAC addresses learned.
   static func run(
     isOverIPv6: Bool = false, prefix: ClusterPrefix? = nil, _ test: (FastPathBench) throws -> Void
   ) throws {
@@ -80,7 +79,7 @@ final class FastPathBench {
     (options.stationPortCount, options.endpointCount, options.fillTarget) = (0, 0, 32)
     let worker = try MemorySwitch(options)
     worker.model.tracker.place = fastPath.connectionPlace
-    // The tables take the worker's model, and leave one in its place that nobody reads.
+    // The controller consumes the worker's model, so swap in an unused one.
     let unread = try SnapshotMemory(pageCount: 512, entryCountMax: 4096)
     var model = try ForwardingModel(memory: unread, seed: 1, options: .init())
     swap(&model, &worker.model)
@@ -102,8 +101,8 @@ final class FastPathBench {
     tables = ForwardingController(model, dependencies)
   }
 
-  /// Has segments of TCP from other hosts take the decap device, as they do behind a GSO packet
-  /// that the kernel cannot strip; or no longer.
+  /// Sets whether remote TCP segments use the decap device, as they do after a GSO packet that the
+  /// tc program cannot decapsulate.
   func sendStreamsByDecapDevice(_ isOn: Bool = true) {
     let ends: KernelMap<UInt32, UInt64> = programs.map("queue_ends")
     for place in 0..<UInt32(1024) { ends[place] = isOn ? .max : 0 }
@@ -128,7 +127,6 @@ final class FastPathBench {
     emit(.portOpened(port, receivesFloods: port != .underlay))
   }
 
-  /// What a port was opened with.
   func request(for port: PortIndex) throws -> PortRequest {
     let link = try #require(links[port]).own
     return PortRequest(
@@ -137,7 +135,7 @@ final class FastPathBench {
       frameLengthMax: link.mtu + 14, overlayAddresses: port == .underlay ? Site.addresses : [])
   }
 
-  /// Delivers messages to the tables, and publishes.
+  /// Delivers messages to the `ForwardingController` and publishes a snapshot.
   func send(_ messages: Message...) {
     var outbox = EventOutbox()
     let now = MeshInstant(nanoseconds: 0)
@@ -150,7 +148,7 @@ final class FastPathBench {
 
   func emit(_ event: Event) { send(.event(event)) }
 
-  /// The tables hear of a station as they do from a worker.
+  /// Simulates a worker's MAC learning event.
   func learn(_ mac: MACAddress, at place: Site.Place) {
     let names = tables.names
     let location: Location? =
@@ -168,9 +166,8 @@ final class FastPathBench {
 
   // MARK: Frames
 
-  /// A frame arrives at a port of the kernel.
-  ///
-  /// `isQueueLosing` has the decap device lose it.
+  /// Runs the tc programs on a frame received at `port`. `isQueueLosing` simulates loss in the
+  /// decap device.
   func fate(
     of frame: [UInt8], at port: PortIndex, segmentSize: UInt32 = 0, isQueueLosing: Bool = false
   ) throws -> Fate {
@@ -183,14 +180,14 @@ final class FastPathBench {
         programs.descriptor(of: port == .underlay ? .outer : .station), frame, at: link.own.index,
         segmentSize: segmentSize)
     } catch let refusal as Refusal where refusal.number == EINVAL && frame.count < 54 {
-      // Newer kernels test no frame that ends within its IP header, but a container can send one.
+      // Newer kernels reject test runs with a truncated IP header, but a container can send one.
       try sender.send(frame, from: link.far.index)
       return exit(since: before).map { .carried(frame, to: $0) } ?? .punted(frame, from: port)
     }
     if counts[.underlay]?.queued != before[.underlay]?.queued {
       usedDecapDevice = true
       if isQueueLosing { return .dropped }
-      // In the place of the kernel's VXLAN device, which a test run does not reach.
+      // Emulate the kernel's VXLAN device, which a test run does not reach.
       let isOverIPv6: Bool = frame[12] == 0x86
       let outerClass: UInt8 = isOverIPv6 ? frame[14] << 4 | frame[15] >> 4 : frame[15]
       var inner = Array(frame.dropFirst(isOverIPv6 ? 70 : 50))
@@ -211,17 +208,17 @@ final class FastPathBench {
     }
   }
 
-  /// As a worker does after its breath.
+  /// Marks a punted frame as sent, as a worker does after an iteration.
   func recordSent(_ mark: UInt32) { PuntBacklogs(programs.backlogs.words).recordSent(mark) }
 
-  /// Whether the kernel carries a datagram from one station to another.
+  /// Returns whether the kernel fast path forwards a UDP datagram between two stations.
   func carries(from: Int, to: Int) throws -> Bool {
     let (frame, port) = Site.arrival(of: Site.datagram(from: from, to: to), from: from)
     guard case .carried = try fate(of: frame, at: port) else { return false }
     return true
   }
 
-  /// A test run does not tell where a redirect leads, but the programs count it there.
+  /// Infers the egress port from counters, because a test run does not report the redirect target.
   private func exit(since before: [PortIndex: (sent: UInt64, queued: UInt64)]) -> PortIndex? {
     counts.first { $1.sent != before[$0]?.sent }?.key
   }
@@ -239,7 +236,7 @@ final class FastPathBench {
 
 private struct NoHost: IdleHost {}
 
-/// Stands for the engine's sockets, which no frame reaches here.
+/// A fake engine that only supplies MAC learning events.
 private final class StubEngine: IdleEngine, PuntPathEngine {
   let hints = Mutex<[MACLearnEvent]>([])
 

@@ -6,16 +6,16 @@ import Glibc
 import HostNetwork
 import Laboratory
 
-// System calls of these tests. Sound: no pointer outlives the call that it is made for, and each
-// length is that of its buffer.
+// System call wrappers for these tests. Sound: no pointer outlives its call, and every length
+// matches its buffer.
 
-/// The kernel refused something.
+/// A failed system call and its errno.
 struct Refusal: Error {
   let call: String
   let number: Int32
 }
 
-/// Runs `body` with this thread in a network namespace that ends with it.
+/// Runs `body` with the current thread in a temporary network namespace.
 func inOwnNamespace(_ body: () throws -> Void) throws {
   let home = unsafe open("/proc/thread-self/ns/net", O_RDONLY | O_CLOEXEC)
   guard home >= 0 else { throw Refusal(call: "open", number: errno) }
@@ -28,7 +28,7 @@ func inOwnNamespace(_ body: () throws -> Void) throws {
   try body()
 }
 
-/// What a tc program has made of a frame (`BPF_PROG_TEST_RUN`); a redirect is not carried out.
+/// The result of `BPF_PROG_TEST_RUN` on a tc program. Redirects are not performed.
 struct ProgramRun {
   /// `TC_ACT_…`.
   enum Action: Int32 {
@@ -42,7 +42,7 @@ struct ProgramRun {
   let frame: [UInt8]
   let mark: UInt32
 
-  /// Has the frame arrive at an interface; with a `segmentSize` as a GSO packet.
+  /// Runs `program` on a frame received at `interface`. A nonzero `segmentSize` marks a GSO packet.
   init(
     _ program: Int32, _ input: [UInt8], at interface: InterfaceIndex, segmentSize: UInt32 = 0
   ) throws {
@@ -75,7 +75,7 @@ struct ProgramRun {
   }
 }
 
-/// Sends frames out of interfaces, as they are.
+/// Sends raw frames through an AF_PACKET socket.
 final class RawSender {
   private let descriptor = clinux_open_packet_socket()
 

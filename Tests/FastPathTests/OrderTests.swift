@@ -11,7 +11,7 @@ import Testing
 @testable import FastPath
 
 extension LoadedPrograms {
-  /// A flow changes from a worker to the kernel.
+  /// Checks that a flow is not reordered when it moves from a worker to the kernel.
   @Suite struct OrderTests {
     @Test(arguments: [(0, 1), (0, 5), (5, 0)])
     func flowFollowsItsPuntedFramesUntilTheLastIsSent(from: Int, to: Int) throws {
@@ -19,14 +19,14 @@ extension LoadedPrograms {
         let other = Site.builder(from: from, to: to).udp(sourcePort: 1001, destinationPort: 2000)
         var (frame, port) = Site.arrival(of: other, from: from)
         if port == .underlay { frame[35] ^= 1 }
-        // Frames follow for 100 ms only, and a busy machine may stand still for longer.
+        // Ordering is enforced for only 100 ms, so retry if the machine stalls.
         for _ in 0..<100 {
           let began = ContinuousClock.now
           try puntOne(bench, from: from, to: to)
           var carried = [try bench.carries(from: from, to: to)]
           let otherFate = try bench.fate(of: frame, at: port)
           for _ in 0..<3 {
-            // The first time one is left, then none.
+            // Leave one frame pending in the first round only.
             for mark in bench.unsentMarks?.dropLast(carried.count == 1 ? 1 : 0) ?? [] {
               bench.recordSent(mark)
             }

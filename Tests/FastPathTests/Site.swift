@@ -11,9 +11,8 @@ import TestSupport
 @testable import ControlPlane
 @testable import ControlTypes
 
-/// The host of these tests: four containers, two VXLAN endpoints and three peers of the mesh.
+/// The test topology: four containers, two VXLAN endpoints and three mesh peers.
 enum Site {
-  /// Where a station is.
   enum Place {
     case port(PortIndex)
     case endpoint(Int)
@@ -25,24 +24,24 @@ enum Site {
     let place: Place
 
     var mac: MACAddress { stationMAC(number + 1) }
-    /// Every third one is in a second subnet.
+    /// Every third station is in a second subnet.
     var address: IPv4Address {
       IPv4Address(bits: (number % 3 == 2 ? 0x0A21_0001 : 0x0A20_0001) + UInt32(number))
     }
   }
 
-  /// The containers' ports, each with its longest frame.
+  /// The container ports and their maximum frame lengths.
   static let ports = [(port(4), 1514), (port(5), 1514), (port(6), 1514), (port(7), 1014)]
 
-  /// Stations 0 to 4 are here, the last two at one port.
+  /// Stations 0 to 4 are local, and 3 and 4 share a port.
   ///
-  /// Peer 1 is a neighbour, peer 2 is behind it, and peer 3 a neighbour that has to encrypt.
+  /// Peer 1 is a neighbour, peer 2 is reached through it, and peer 3 is an encrypted neighbour.
   static let stations = [
     Place.port(port(4)), .port(port(5)), .port(port(6)), .port(port(7)), .port(port(7)),
     .endpoint(0), .endpoint(1), .peer(1), .peer(2), .peer(3),
   ].enumerated().map { Station(number: $0, place: $1) }
 
-  /// Where outer packets arrive.
+  /// The local underlay addresses and UDP ports.
   static let addresses = [4789, MemorySwitch.meshPort].flatMap { port in
     [false, true].map { UnderlaySocketAddress(underlay(MemorySwitch.ownAddress, $0), port: port) }
   }
@@ -55,7 +54,7 @@ enum Site {
     ControlPlaneOptions(Configuration(), hostName: "h")
   }
 
-  /// The path to the second one is narrow.
+  /// The second endpoint has a smaller path MTU.
   static var endpoints: [EndpointRoute] { endpoints(isOverIPv6: false) }
 
   static func endpoints(isOverIPv6: Bool) -> [EndpointRoute] {
@@ -84,7 +83,7 @@ enum Site {
       }, flood: [name(1)])
   }
 
-  /// That of a peer; we are 0.
+  /// Peer 0 is the local host.
   static func name(_ peer: Int) -> PeerName { PeerName(bits: 0x0200_0000_DD00 + UInt64(peer)) }
 
   private static func path(
@@ -112,7 +111,8 @@ enum Site {
     builder(from: from, to: to).udp(sourcePort: 1000, destinationPort: 2000)
   }
 
-  /// How and where a frame arrives that is sent from a station's place.
+  /// Returns a station's frame as this host receives it, encapsulated if remote, and its ingress
+  /// port.
   static func arrival(of frame: [UInt8], from station: Int) -> (frame: [UInt8], port: PortIndex) {
     switch stations[station].place {
     case .port(let port): return (frame, port)

@@ -6,9 +6,9 @@ import Routing
 import TestSupport
 import Wire
 
-/// Makes up rules for `Site`, and conversations between its stations with odd frames among them.
+/// Generates random rules and flows for `Site`, including malformed frames.
 struct Traffic {
-  /// One direction of a conversation.
+  /// One direction of a connection.
   private struct Flow {
     var sender: Int
     var builder: FrameBuilder
@@ -18,16 +18,16 @@ struct Traffic {
   }
 
   private static let service = IPv4Address(bits: 0x0A60_0001)
-  /// Their addresses of IPv6 have another prefix than the cluster's.
+  /// Addresses whose IPv6 equivalents lie outside the cluster prefix.
   private static let (outerService, stranger) = (
     IPv4Address(bits: 0xC000_0250), IPv4Address(bits: 0xC633_6407)
   )
 
   private var random: SeededGenerator
-  /// The latest ones.
+  /// The most recent flows.
   private var flows: [Flow] = []
   private let noise: [UInt8]
-  /// Whether the cluster has a prefix, and most frames are IPv6.
+  /// Whether the cluster has an IPv6 prefix, in which case most frames are IPv6.
   private let hasPrefix: Bool
 
   private let isOverIPv6: Bool
@@ -50,7 +50,7 @@ struct Traffic {
     var rules = IsolationRules()
     for station in Site.stations.prefix(4) where station.number == 0 || chance(70) {
       guard case .port(let port) = station.place else { continue }
-      // Some have more addresses than the kernel's lists hold.
+      // Some ports get more addresses than the BPF maps hold.
       let more = (0..<any(of: [0, 0, 1, 9])).map { IPv4Address(bits: 0x0A21_0080 + UInt32($0)) }
       let all = chance(80) ? [station.address] + more : more + [station.address]
       rules.ports[port] = .init(
@@ -110,7 +110,7 @@ struct Traffic {
 
   // MARK: Frames
 
-  /// The next frame, and the port that it arrives at.
+  /// Returns the next frame and its ingress port.
   mutating func next() -> (frame: [UInt8], port: PortIndex) {
     let isNew = flows.isEmpty || chance(8)
     if isNew { remember(newFlow()) }
@@ -130,7 +130,7 @@ struct Traffic {
     return arrival
   }
 
-  /// Has the receiver of a frame answer it from now on, to the ends that it has seen.
+  /// Occasionally adds the reverse flow of a delivered frame, using its addresses after NAT.
   mutating func answer(_ frame: [UInt8]) {
     guard chance(15), frame.count >= 42, frame[12...13] == [8, 0] || hasPrefix,
       let ends = Self.ends(
@@ -149,7 +149,7 @@ struct Traffic {
         ports: (ends.destination.port, ends.source.port), isIPv6: ends.isIPv6))
   }
 
-  /// Those of a frame of either family.
+  /// Returns the flow tuple of an IPv4 or IPv6 frame.
   static func ends(of frame: [UInt8], by shorten: (IPv6Address) -> IPv4Address) -> FlowTuple? {
     guard let packet = IPv6HeaderChain(frame.span, at: 14) else {
       return FlowTuple(frame.span, at: 14)
@@ -184,7 +184,7 @@ struct Traffic {
     var builder = flow.builder
     builder.dontFragment = chance(50)
     let (source, destination) = flow.ports
-    // Short, any, or within two bytes of what some port or path takes.
+    // Frames are short, random, or within two bytes of a port's or path's limit.
     let limit = any(of: [1014, 1200, 1390, 1514]) + random.number(below: 5) - 2
     let headers = (flow.isIPv6 ? 54 : 34) + (flow.transport == 6 ? 20 : 8)
     let length = any(of: [0, random.number(below: 40), random.number(below: 900), limit - headers])

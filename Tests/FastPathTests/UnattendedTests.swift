@@ -17,7 +17,7 @@ import Testing
 @testable import FastPath
 
 extension LoadedPrograms {
-  /// What the programs do while no daemon runs; `Tests/Clients/restarts` has it with real ones.
+  /// Tests the tc programs while no daemon runs. `Tests/Clients/restarts` covers real restarts.
   @Suite struct UnattendedTests {
     @Test func arpIsTheWorkersAsLongAsADaemonRunsAndAfterTheLease() throws {
       try FastPathBench.run { bench throws in
@@ -57,7 +57,7 @@ extension LoadedPrograms {
         bench.emit(.isolation(rules))
         bench.lapse()
         #expect(try bench.fate(of: Self.request(from: 0), at: port(4)) == .copied)
-        // The frame's source, and both addresses of its sender.
+        // Spoof the Ethernet source, the ARP sender MAC address and the ARP sender IP address.
         for place in [11, 27, 31] {
           var frame = Self.request(from: 0)
           frame[place] ^= 0x40
@@ -125,7 +125,7 @@ extension LoadedPrograms {
       try FastPathBench.run { bench throws in
         let frame = Site.builder(from: 5, to: 0).ipv6(
           nextHeader: 17, payload: [0, 1, 0, 2, 0, 8, 0, 0])
-        // As the kernel does after a crash.
+        // The kernel removes these devices when the daemon crashes.
         DecapDevice.removeDevices()
         #expect(
           try bench.fate(of: outer(from: 0, frame), at: .underlay) == .carried(frame, to: port(4)))
@@ -137,7 +137,7 @@ extension LoadedPrograms {
       (0..<count).reversed().map { UInt8(truncatingIfNeeded: number >> UInt64(8 * $0)) }
     }
 
-    /// A station asks everybody for an address.
+    /// Returns a broadcast ARP request from a station.
     private static func request(from number: Int) -> [UInt8] {
       let station = Site.stations[number]
       let mac = bytes(station.mac.bits, 6)
@@ -151,7 +151,7 @@ extension LoadedPrograms {
 }
 
 extension FastPathBench {
-  /// Has the programs take the daemon for dead, until the lease is written again.
+  /// Makes the tc programs treat the daemon as stopped until the lease is renewed.
   fileprivate func lapse(since nanoseconds: UInt64 = 1) {
     programs.lease[0]?.attendance_end = nanoseconds
   }

@@ -4,7 +4,6 @@ import Testing
 
 @testable import Forwarding
 
-/// Drop reasons, counters and the account made of them.
 struct CounterTests {
   @Test func everyDropReasonHasItsOwnSentenceAndIdentifier() {
     let reasons = DropReason.allCases

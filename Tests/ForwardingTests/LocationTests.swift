@@ -6,7 +6,7 @@ import Tables
 import TestSupport
 import Testing
 
-/// Locations, stations and keys as words.
+/// Tests packing of locations, MAC table entries and keys into integers.
 struct LocationTests {
   @Test(arguments: [0, 1, 255, 256, 0x7FFF, 0x8000, 0xFFFF] as [UInt16])
   func portsAndEndpointsSurviveTheWord(number: UInt16) {

@@ -7,12 +7,11 @@ import Tables
 import TestSupport
 import Testing
 
-/// Readers on threads of their own, while one publication follows the other.
+/// Checks that concurrent readers see consistent snapshots under continuous publication.
 ///
-/// With stamps (`WEFT_STAMPS=1`, as under the sanitizers) every page that a reader touches is also
-/// checked; in any build, what is in the snapshots must fit together.
+/// With `WEFT_STAMPS=1`, as in sanitizer builds, every page access is also checked for use after
+/// reclamation.
 struct PublicationLoadTests {
-  /// A hundred thousand with stamps, which are about this, or with `WEFT_SOAK=1`.
   private static let publicationCount =
     PageGenerations.areKept || ProcessInfo.processInfo.environment["WEFT_SOAK"] == "1"
     ? 100_000 : 1000
@@ -23,7 +22,7 @@ struct PublicationLoadTests {
     author.publish()
     let watch = Watch()
     let readers = (0..<3).map { number in
-      // The last one sleeps between breaths.
+      // The last reader goes offline between iterations.
       ReaderThread(memory: memory, worker: number, watch: watch, isSleeper: number == 2)
     }
     let deadline = Date(timeIntervalSinceNow: 3600)
@@ -43,7 +42,7 @@ struct PublicationLoadTests {
   }
 
   #if WEFT_STAMPS
-  /// Control: a reader that says it sleeps while it still reads is caught.
+  /// Positive control for the use-after-reclamation check.
   @Test func readingWhileOfflineIsAViolation() throws {
     let memory = try SnapshotMemory(pageCount: 8192, entryCountMax: 16)
     var author = try SnapshotGenerator(memory: memory)
@@ -62,15 +61,15 @@ struct PublicationLoadTests {
   #endif
 }
 
-/// What the threads tell each other.
+/// State shared by the writer and the reader threads.
 private final class Watch: Sendable {
   private let announced = Atomic<UInt64>(0)
   private let problems = Atomic<Int>(0)
 
-  /// From here on nobody may get an older snapshot.
+  /// Records that `generation` has been published.
   func announce(_ generation: UInt64) { announced.store(generation, ordering: .releasing) }
 
-  /// What every snapshot picked up from now on has reached.
+  /// The minimum generation that a subsequent refresh may return.
   var oldestAllowed: UInt64 { announced.load(ordering: .acquiring) }
 
   func add(_ count: Int) { problems.add(count, ordering: .relaxed) }
@@ -78,7 +77,7 @@ private final class Watch: Sendable {
   var problemCount: Int { problems.load(ordering: .relaxed) }
 }
 
-/// A reader, one breath after the other.
+/// A thread that repeatedly refreshes and validates the snapshot.
 private final class ReaderThread: Sendable {
   private let isStopping = Atomic<Bool>(false)
   private let seenCount = Atomic<Int>(0)
@@ -108,7 +107,7 @@ private final class ReaderThread: Sendable {
     }.start()
   }
 
-  /// Whether it has not had its share of different snapshots yet.
+  /// Whether the reader has seen too few generations for a meaningful test.
   var hasSeenLittle: Bool { seenCount.load(ordering: .relaxed) < 100 }
 
   func end() {

@@ -5,7 +5,7 @@ import Inet
 import Tables
 import Testing
 
-/// One writer, and readers that pick up what it publishes.
+/// Tests when published snapshots become visible and when their pages are reclaimed.
 struct PublicationTests {
   private let mac = MACAddress(bits: 0x0200_0000_000A)
   private let station = MACTableEntry(location: Location(PortIndex(3)), entry: 7)

@@ -5,23 +5,20 @@ import Inet
 import Tables
 import TestSupport
 
-/// Writes snapshots in which everything follows from the generation, so that a reader can tell
-/// whether what it found belongs together.
+/// Writes snapshots whose contents derive from the generation, so readers can check consistency.
 ///
-/// In each publication two stations of a pair move to the same place, two endpoints on different
-/// pages change in the same way, a visitor comes and another goes, and one station says which
-/// generation this is. In every fourth, both flood lists are replaced by others of another length.
+/// Each publication moves a pair of MAC entries together, updates two endpoints on different pages
+/// identically, adds and removes a temporary entry, and stores the generation in one entry. Every
+/// fourth publication also resizes both flood lists.
 struct SnapshotGenerator: ~Copyable {
   private var writer: SnapshotWriter
   private var random = SeededGenerator(seed: 99)
-  /// Snapshots after the empty one.
   private(set) var publishedCount = 0
 
   static let pairCount = 300
   static let endpointCount = 130
   private static let clock = MACAddress(bits: 0x0200_0000_0001)
 
-  /// Writes into `memory`; nothing of the above is there until the first `publish()`.
   init(memory: SnapshotMemory) throws {
     writer = try SnapshotWriter(memory: memory, seed: 1)
     for pair in 0..<SnapshotGenerator.pairCount { move(pair) }
@@ -33,7 +30,7 @@ struct SnapshotGenerator: ~Copyable {
 
   mutating func reclaim() { writer.reclaim() }
 
-  /// Changes everything a little and publishes it; waits while memory is short.
+  /// Publishes the next generation, spinning while no pages are free.
   mutating func publish() {
     let next = writer.generation + 1
     move(random.number(below: SnapshotGenerator.pairCount))
@@ -42,7 +39,7 @@ struct SnapshotGenerator: ~Copyable {
     change(endpoint: endpoint + SnapshotGenerator.endpointCount / 2)
     insist { $0.setStation(SnapshotGenerator.clock, SnapshotGenerator.station(in: next)) }
     insist { $0.setStation(SnapshotGenerator.visitor(next), SnapshotGenerator.station(in: next)) }
-    // The table grows to some thousand visitors, and doubles meanwhile.
+    // Keeping 4,000 temporary entries forces the table to grow.
     if next > 4000 { _ = writer.removeStation(SnapshotGenerator.visitor(next - 4000)) }
     if SnapshotGenerator.floodNumber(next) != SnapshotGenerator.floodNumber(next - 1)
       || publishedCount == 0
@@ -54,7 +51,7 @@ struct SnapshotGenerator: ~Copyable {
     writer.reclaim()
   }
 
-  /// How many things in a snapshot do not fit together.
+  /// Returns the number of inconsistencies in a snapshot.
   static func problemCount(
     in snapshot: ForwardingSnapshot, random: inout SeededGenerator
   ) -> Int {
@@ -79,7 +76,7 @@ struct SnapshotGenerator: ~Copyable {
     return count
   }
 
-  /// Looks pairs up as a stage does: all homes first, then all probes.
+  /// Counts inconsistent pairs, looking them up as the pipeline does: hash all keys, then probe.
   private static func pairProblems(
     in snapshot: ForwardingSnapshot, random: inout SeededGenerator
   ) -> Int {
@@ -109,7 +106,7 @@ struct SnapshotGenerator: ~Copyable {
     insist { $0.setEndpoint(record, at: EndpointIndex(UInt16(endpoint))) }
   }
 
-  /// Tries until readers have given back the pages that it takes.
+  /// Retries a change until readers have released enough pages.
   private mutating func insist(_ change: (inout SnapshotWriter) -> Bool) {
     while !change(&writer) { writer.reclaim() }
   }
@@ -123,7 +120,7 @@ struct SnapshotGenerator: ~Copyable {
     }
   }
 
-  /// What both flood lists are full of; another one with every fourth generation.
+  /// Returns the value that fills both flood lists in a generation.
   private static func floodNumber(_ generation: UInt64) -> UInt16 {
     UInt16(truncatingIfNeeded: generation / 4)
   }

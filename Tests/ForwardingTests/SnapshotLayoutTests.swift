@@ -5,7 +5,6 @@ import Testing
 
 @testable import Forwarding
 
-/// The records' layouts in mapped memory.
 struct SnapshotLayoutTests {
   @Test func rootOffsetsAreTheCompilersOffsets() {
     #expect(MemoryLayout<SnapshotRoot>.offset(of: \.generation) == 0)

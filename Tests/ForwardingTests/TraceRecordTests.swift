@@ -3,7 +3,6 @@
 import Forwarding
 import Testing
 
-/// The record as it lies in a ring.
 struct TraceRecordTests {
   @Test func recordHasTheSizeThatIsDocumented() {
     #expect(MemoryLayout<TraceRecord>.stride == 192)

@@ -5,7 +5,7 @@ import Inet
 import TestSupport
 import Testing
 
-/// The reader of recordings, against what other tools counted in them.
+/// Checks the tests' pcap reader against counts from other tools.
 @Suite struct CaptureSupportTests {
   @Test(arguments: Capture.names)
   func bothStreamsBeginWithTheHeader(name: String) throws {
@@ -49,7 +49,7 @@ import Testing
     #expect(throws: Capture.Failure.self) { try Capture(pcap: header + [0]) }
   }
 
-  /// Segments that come late, twice, or with new bytes after old ones.
+  /// Covers reordered, duplicate and overlapping TCP segments.
   @Test func segmentsArePutInOrder() throws {
     var builder = SegmentBuilder()
     builder.add(flags: 0x02, sequence: .max, "")
@@ -63,7 +63,7 @@ import Testing
   }
 }
 
-/// A recording of segments of one direction.
+/// Builds a pcap file of TCP segments in one direction.
 private struct SegmentBuilder {
   private(set) var pcap = hexadecimal("d4c3b2a1 0200 0400 00000000 00000000 00000400 01000000")
 

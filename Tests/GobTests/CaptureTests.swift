@@ -5,15 +5,15 @@ import Gob
 import TestSupport
 import Testing
 
-/// What two Go programs said to each other.
+/// Decodes traffic captured between two Weave routers.
 @Suite struct CaptureTests {
-  /// The streams of both ends, the one that dialled first.
+  /// Returns the client's and the server's TCP streams.
   static func streams(_ name: String) throws -> [[UInt8]] {
     let session = try #require(try Capture(named: name).sessions.first)
     return [session.clientBytes, session.serverBytes]
   }
 
-  /// Every gob stream of the plain recording of protocol 2, nested payloads included.
+  /// Returns every gob stream in the unencrypted protocol 2 capture, including nested payloads.
   static func gobs() throws -> [[UInt8]] {
     var gobs: [[UInt8]] = []
     for stream in try streams("weave-v2-plain") {
@@ -24,7 +24,7 @@ import Testing
         let envelope = Array(frame.dropFirst())
         gobs.append(envelope)
         guard case .bytes(let payload)? = try values(envelope).last else { continue }
-        // A unicast of the address channel has a byte before its gob.
+        // IPAM unicast messages have one byte before the gob stream.
         let skipped = tag == 5 ? 1 : 0
         gobs.append(Array(payload.dropFirst(skipped)))
       }
@@ -64,7 +64,7 @@ import Testing
     #expect(try structures.contains { try $0.map("Paxos") == [] })
   }
 
-  /// Version 1 has one stream for the connection's life: features, then sequences of bytes.
+  /// Protocol 1 uses one gob stream per connection: the features, then byte slices.
   @Test(arguments: ["weave-v1-plain", "weave-v1-encrypted"])
   func theStreamsOfProtocol1AreReadWhole(name: String) throws {
     for stream in try Self.streams(name) {

@@ -4,7 +4,7 @@ import Gob
 import TestSupport
 import Testing
 
-/// Streams that a Go program wrote, with kinds of values that the mesh does not use.
+/// Decodes streams written by Go, including types that the mesh does not use.
 @Suite struct GobDecoderTests {
   private func structure(_ fields: KeyValuePairs<String, GobValue>) -> GobValue {
     .structure(GobStructure(fields))
@@ -170,7 +170,7 @@ import Testing
   }
 
   @Test func whatIsPassedOverIsNotLookedInto() throws {
-    // A truth value of 2, which nobody writes, between two that are right.
+    // An invalid Boolean between two valid values.
     var decoder = GobDecoder(hexadecimal("03 06 00 05 03 02 00 02 03 06 00 07"))
     #expect(try decoder.next() == .uint(5))
     #expect(try decoder.skip())

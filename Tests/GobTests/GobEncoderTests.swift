@@ -4,7 +4,7 @@ import Gob
 import TestSupport
 import Testing
 
-/// Bytes that a Go program printed for the same values.
+/// Compares the encoder's output with that of Go's encoder.
 @Suite struct GobEncoderTests {
   @Test(arguments: [
     (GobValue.uint(5), GobType.uint, "03 06 00 05"),

@@ -4,10 +4,9 @@ import Gob
 import TestSupport
 import Testing
 
-/// Bytes that come from anybody: they are a value or an error, and never cost more than their
-/// length.
+/// Checks that malformed input causes no crash and that decoded size is bounded by input size.
 @Suite struct GobHostileInputTests {
-  /// Reads a stream to its end or to an error, and checks that what came of it is bounded.
+  /// Decodes until the end or an error, and checks the decoded size.
   private func read(_ bytes: [UInt8], _ comment: String) {
     var decoder = GobDecoder(bytes)
     var size = 0
@@ -20,7 +19,7 @@ import Testing
     #expect(size <= bytes.count, "\(comment)")
   }
 
-  /// Values and bytes of text within a value, repaired text as the three bytes it takes for one.
+  /// Returns a lower bound on the encoded size. UTF-8 repair can expand one byte to three.
   private static func size(_ value: GobValue) -> Int {
     switch value {
     case .bool, .int, .uint, .float, .complex: 1
@@ -77,7 +76,7 @@ import Testing
     case 1: bytes[index] = UInt8(truncatingIfNeeded: generator.next())
     case 2: bytes.remove(at: index)
     case 3: bytes.insert(UInt8(truncatingIfNeeded: generator.next()), at: index)
-    // The longest numbers there are.
+    // An integer of maximum width.
     case 4: bytes.insert(contentsOf: [0xF8] + generator.bytes(8), at: index)
     default:
       let other = others[generator.number(below: others.count)]

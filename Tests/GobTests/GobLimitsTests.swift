@@ -4,7 +4,6 @@ import Gob
 import TestSupport
 import Testing
 
-/// Streams that ask for more than is good for their reader.
 @Suite struct GobLimitsTests {
   private static let list = GobType.sequence(element: .uint)
 
@@ -28,7 +27,7 @@ import Testing
     return encoder.bytes
   }
 
-  /// A message of a list type with the given bytes in place of count and elements.
+  /// Returns a list message whose count and elements are given in hexadecimal.
   private func listMessage(_ text: String) -> [UInt8] {
     let body = hexadecimal(text)
     return hexadecimal("0c ff81 02 01 02 ff82 00 01 06 00 00")
@@ -74,7 +73,7 @@ import Testing
 
   @Test func valuesAreCounted() {
     let bytes = encoded(.sequence([.uint(1), .uint(2)]), Self.list)
-    // The definition has seven: two structures within one another, and their fields.
+    // The values in the type definition count towards the limit too.
     let least = (1...20).first { count in error(bytes) { $0.valueCount = count } == nil }
     #expect(least == 8)
     #expect(error(bytes) { $0.valueCount = 7 } == .tooLarge("more than 7 values"))

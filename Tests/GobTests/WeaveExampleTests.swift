@@ -4,7 +4,7 @@ import Gob
 import TestSupport
 import Testing
 
-/// The structures of Weave's address and name channels, against bytes that its Go types gave.
+/// Compares encodings of Weave's IPAM and DNS gossip with the output of its Go types.
 @Suite struct WeaveExampleTests {
   private static let entry = GobType.structure(
     name: "Entry",

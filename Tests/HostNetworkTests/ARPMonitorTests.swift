@@ -5,7 +5,6 @@ import Inet
 import Testing
 
 extension KernelTests {
-  /// Who has an address, by ARP.
   @Suite struct ARPMonitorTests {
     @Test func whoeverHasAnAddressAnswersAndAnnouncementsAreHeard() throws {
       try withHosts { host, peer in
@@ -39,7 +38,6 @@ extension KernelTests {
   }
 }
 
-/// Frames that say who has an address.
 @Suite struct ARPClaimTests {
   @Test func onlyWholeFramesOfARPWithASenderAreRead() throws {
     let address = try #require(IPv4Address("10.32.0.1"))

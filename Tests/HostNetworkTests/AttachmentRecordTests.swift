@@ -113,7 +113,7 @@ import Testing
     }
   }
 
-  /// What is read must be written the same way.
+  /// Checks that an alias that decodes also re-encodes identically.
   private func check(_ bytes: [UInt8], _ seed: UInt64) {
     let alias = String(decoding: bytes, as: UTF8.self)
     guard let record = try? AttachmentRecord(decoding: alias) else { return }

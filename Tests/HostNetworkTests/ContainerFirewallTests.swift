@@ -18,7 +18,7 @@ import Testing
 
 extension KernelTests {
   @Suite struct ContainerFirewallTests {
-    /// Whether a datagram from port 5000 to `port` is delivered, and its reply.
+    /// Returns whether a UDP round trip from port 5000 to `port` succeeds.
     private func exchange(
       _ client: TestNamespace, _ server: TestNamespace, _ address: String, _ port: Int
     ) throws -> Bool {

@@ -5,7 +5,7 @@ import HostNetwork
 import Inet
 import Testing
 
-/// Attaches from a namespace that plays the host.
+/// Attaches a container, with `host` acting as the host namespace.
 private func attach(
   _ specification: AttachSpecification, on host: TestNamespace
 ) throws -> ContainerInterface {
@@ -132,7 +132,7 @@ extension KernelTests {
           var attached = attached
           try attached.addAddress(second)
           try attached.addAddress(second)
-          // The second is secondary to the first in the kernel's eyes, and must not go with it.
+          // Removing the primary address must not remove the secondary.
           try attached.removeAddress(first)
           return attached
         }
@@ -226,7 +226,7 @@ extension KernelTests {
     @Test func everyFailureUnwinds() throws {
       try withNamespaces { namespaces in
         let (host, path) = (namespaces[0], namespaces[1].path)
-        // The kernel refuses the second of the two when all else is done.
+        // The duplicate address makes the attachment fail at a late step.
         let twice = try specification(path, ["10.32.0.1/12", "10.32.0.1/12"])
         let error = try expectFailure(twice, host, nil)
         #expect(error?.description.hasPrefix("RTM_NEWADDR failed for 10.32.0.1/12") == true)
@@ -261,7 +261,7 @@ extension KernelTests {
       try withNamespaces(3) { namespaces in
         let (host, path) = (namespaces[0], namespaces[1].path)
         let attached = try attach(try specification(path), on: host)
-        // The old one lives on under another name while the path leads to a new one.
+        // Make the path refer to a different namespace.
         try shell("umount \(path)")
         try shell("mount --bind \(namespaces[2].path) \(path)")
         let found = try NetworkNamespace(path: path).identity.inode
@@ -279,7 +279,7 @@ extension KernelTests {
         let attached = try attach(try specification(container.path), on: host)
         let before = try host.receivedCount("vethwe1")
         try host.run { () throws(HostNetworkError) in try attached.announce() }
-        // Two for each of two addresses; the container's IPv6 may add its own.
+        // Two announcements per address, plus any IPv6 traffic from the container.
         #expect(try host.receivedCount("vethwe1") >= before + 4)
       }
     }
@@ -314,7 +314,7 @@ extension KernelTests {
 }
 
 extension TestNamespace {
-  /// Frames an interface has received.
+  /// Returns an interface's RX packet count.
   func receivedCount(_ interface: String) throws -> Int {
     let text = try execute("cat /proc/net/dev")
     let line = try #require(text.split(separator: "\n").first { $0.contains(interface + ":") })

@@ -51,7 +51,7 @@ extension KernelTests {
           var monitor = try ContainerMonitor()
           let before = try monitor.drain()
           var netlink = try NetlinkSocket()
-          // On the host's end, which is of no interest here.
+          // A change on the host end must not be reported.
           try netlink.addAddress(extra, to: attached.hostEndIndex)
           let own = try monitor.drain()
           try NetworkNamespace(path: path).run { () throws(HostNetworkError) in

@@ -55,7 +55,7 @@ extension KernelTests {
       }
     }
 
-    /// Neighbours remember the hardware address over a restart, and ask again only after seconds.
+    /// Neighbours cache the MAC address across a restart, and take seconds to resolve it again.
     @Test func pairThatWasRemovedComesBackWithItsHardwareAddress() throws {
       try withHosts { host, other in
         func restart(_ host: TestNamespace) throws -> MACAddress? {
@@ -65,7 +65,7 @@ extension KernelTests {
         }
         let first = try #require(try restart(host))
         #expect(try restart(host) == first)
-        // Both hosts have one machine-id and one name, as clones do.
+        // Both hosts share a machine-id and hostname, like cloned VMs.
         #expect(try restart(other) != first)
       }
     }

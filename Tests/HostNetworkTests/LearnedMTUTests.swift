@@ -6,9 +6,9 @@ import Inet
 import Testing
 
 extension KernelTests {
-  /// What routers say of a path, and what is configured for it.
+  /// Checks that route lookups use configured MTUs and ignore those learned from ICMP.
   @Suite struct LearnedMTUTests {
-    /// Whom a router reaches by a link of MTU 1000.
+    /// An address behind a router's link with MTU 1000.
     private let far = "10.88.0.2"
 
     @Test func whatAnICMPMessageSaysIsNotBelieved() throws {
@@ -32,7 +32,8 @@ extension KernelTests {
       var socket: Int?
     }
 
-    /// Lends a host whose kernel learned by ICMP how narrow the path to `far` is, and asks there.
+    /// Runs `body` with a host that has learned the path MTU to `far`, and a closure that queries
+    /// MTUs.
     private func withLearnedMTU(
       _ metric: String = "", _ body: (TestNamespace, () throws -> Answers) throws -> Void
     ) throws {
@@ -60,7 +61,7 @@ extension KernelTests {
       }
     }
 
-    /// Has the router say that a packet is too long.
+    /// Triggers an ICMP fragmentation needed error from the router.
     private func learn(_ host: TestNamespace) throws {
       let learned = try eventually {
         _ = try? host.execute("ping -n -c 1 -W 1 -M do -s 1300 \(far)")

@@ -21,7 +21,7 @@ import Testing
       #expect(throws: HostNetworkError.socketInUse(name: path)) {
         try MemifSocket(listeningAt: path)
       }
-      // The listener has not noticed the question.
+      // The liveness check must not leave a pending connection.
       #expect(accept(try #require(first).descriptor, nil, nil) == -1)
       first = nil
       #expect(MemifSocket.hasFile(at: path))

@@ -112,7 +112,7 @@ extension KernelTests {
           var netlink = try NetlinkSocket()
           return try netlink.neighbours()
         }
-        // The kernel adds one of IPv6 whenever it reports its multicast groups.
+        // The kernel adds an IPv6 entry whenever it sends an MLD report.
         #expect(listed.map(\.address).filter { !$0.isIPv6 } == [target])
       }
     }

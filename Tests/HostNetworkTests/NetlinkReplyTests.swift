@@ -5,7 +5,7 @@ import HostNetwork
 import Inet
 import Testing
 
-/// Messages the kernel could send, made with the builder.
+/// Sample kernel messages, built with `NetlinkMessage`.
 private enum Sample: CaseIterable {
   case link, address, route, neighbour, acknowledgement
 
@@ -151,7 +151,7 @@ private enum Sample: CaseIterable {
     for sample in Sample.allCases {
       let bytes = sample.bytes
       for length in 0..<bytes.count {
-        // Cut with the old length in the header, and with a header that admits the cut.
+        // Truncate both with and without correcting the length field.
         digest(Array(bytes.prefix(length)))
         guard length >= 16 else { continue }
         var honest = Array(bytes.prefix(length))
@@ -199,7 +199,7 @@ private enum Sample: CaseIterable {
     #expect(readCount > 1000, "seed \(seed)")
   }
 
-  /// Reads bytes every way there is; the number of messages that made sense.
+  /// Runs every parser on `bytes` and returns the number of successful parses.
   @discardableResult
   private func digest(_ bytes: [UInt8]) -> Int {
     guard let replies = try? NetlinkReply.parse(bytes, call: "test") else { return 0 }

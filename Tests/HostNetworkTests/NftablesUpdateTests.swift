@@ -14,7 +14,7 @@ extension KernelTests {
       IPv4Address(bits: 0x0A20_0000 + UInt32(number))
     }
 
-    /// Rules in which each feature comes and goes with the turn.
+    /// Returns firewall rules whose features vary with `turn`.
     private static func rules(turn: Int, count: Int) -> FirewallRules {
       var rules = FirewallRules()
       rules.exposures = [.init(IPv4Prefix(address(1), clamping: 12), masquerades: true)]
@@ -47,7 +47,7 @@ extension KernelTests {
       }
     }
 
-    /// Its chains and sets, each as nft(8) lists it.
+    /// Returns the chains and sets of the weft table as nft(8) lists them, split into words.
     private func listing(_ host: TestNamespace, _ family: String = "ip") throws -> Set<[String]> {
       let parts = try host.execute("nft list table \(family) weft").components(
         separatedBy: "\n\t}\n")
@@ -59,7 +59,7 @@ extension KernelTests {
         })
     }
 
-    /// Every kind of rule; those for pods differ with `hasServers`.
+    /// Returns rules of every kind. `hasServers` selects the variant of the pod rules.
     private static func everything(hasServers: Bool) -> FirewallRules {
       var rules = rules(turn: 2, count: 14)
       if !hasServers { rules.servers = nil }

@@ -27,7 +27,7 @@ extension KernelTests {
         ] {
           #expect(judged.contains("\(offload): off"), "\(offload) in \(judged)")
         }
-        // Segments that are made before the driver is called cost less than single ones.
+        // Software GSO stays on, because it is cheaper than sending segments individually.
         #expect(judged.contains("\ngeneric-segmentation-offload: on"))
       }
     }

@@ -3,7 +3,6 @@
 import HostNetwork
 import Testing
 
-/// How many files may be open.
 @Suite struct OpenFileLimitTests {
   @Test func limitIsRaisedOnceAndStays() {
     let raised = SystemInfo.raiseOpenFileLimit()

@@ -6,7 +6,7 @@ import Testing
 
 extension KernelTests {
   @Suite struct QueueCounterTests {
-    /// Counts in the namespace, whose interfaces the /sys of this process does not show.
+    /// Counts queues in a namespace whose interfaces are not visible in this process's /sys.
     private func counts(_ name: String, in namespace: TestNamespace) throws -> QueueCounts {
       try namespace.run { () throws(HostNetworkError) in
         var netlink = try NetlinkSocket()
@@ -25,7 +25,7 @@ extension KernelTests {
       }
     }
 
-    /// A tap has 256 queues by netlink, none by ethtool, and one that the kernel uses.
+    /// For a tap, netlink reports 256 queues and ethtool none, but the kernel uses one.
     @Test func driverThatDoesNotTellIsNotNeeded() throws {
       try withNamespaces(1) { namespaces in
         try namespaces[0].execute("ip tuntap add dev t0 mode tap multi_queue")
@@ -33,7 +33,7 @@ extension KernelTests {
       }
     }
 
-    /// Containers have an `eth0` each, and often with the same number.
+    /// Every container has an `eth0`, often with the same ifindex.
     @Test func interfaceOfTheSameNameElsewhereIsNotTakenForIt() throws {
       try withNamespaces(2) { namespaces in
         for (queues, namespace) in zip([4, 2], namespaces) {
@@ -45,7 +45,7 @@ extension KernelTests {
           var netlink = try NetlinkSocket()
           return (counter, try netlink.existingLink(named: "a"))
         }
-        // Whichever thread asks, also one of the other namespace.
+        // The result must not depend on the calling thread's namespace.
         let asked = try namespaces[1].run { () throws(HostNetworkError) in
           try seen.0.counts(of: seen.1)
         }

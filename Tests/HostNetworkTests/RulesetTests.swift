@@ -5,9 +5,9 @@ import Inet
 import Testing
 
 extension KernelTests {
-  /// Rules that the real programs wrote, read from the kernel.
+  /// Tests evaluation of rules installed by the real iptables and nft.
   @Suite struct RulesetTests {
-    /// Of each port of TCP: `o` if it is open, `x` if it is closed, `?` if it may be.
+    /// Returns one character per TCP port: `o` for open, `x` for blocked, `?` for possibly blocked.
     private func states(of ports: [UInt16], in host: TestNamespace) throws -> String {
       let ruleset = try host.run { () throws(HostNetworkError) in try Ruleset.read() }
       return ports.map { port in

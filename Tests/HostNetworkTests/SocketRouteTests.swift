@@ -6,7 +6,7 @@ import Inet
 import Testing
 
 extension KernelTests {
-  /// Routes through interfaces of kinds that every kernel of a test machine can make.
+  /// Tests route lookups through the interface types that every test kernel supports.
   @Suite struct SocketRouteTests {
     private func sendQuery(_ host: TestNamespace, _ addresses: [String]) throws -> [SocketRoute?] {
       let wanted = try addresses.map { try underlay($0) }
@@ -76,7 +76,7 @@ extension KernelTests {
       }
     }
 
-    /// The kind and whether its frames are Ethernet's, as the underlay is chosen by.
+    /// Returns the link kind and whether it is Ethernet, which determine the underlay mode.
     private func kind(of name: String, in host: TestNamespace) throws -> String {
       try host.run { () throws(HostNetworkError) in
         var netlink = try NetlinkSocket()

@@ -14,7 +14,7 @@ import Testing
     #expect(drawn.isStation && drawn.bits >> 40 & 3 == 2, "\(drawn) is locally administered")
   }
 
-  /// Clones differ in their cards, or at least in one of them, or in their name.
+  /// Cloned hosts may differ in only one NIC address or in their hostname.
   @Test func noTwoHostsHaveOneAddress() {
     var drawn: Set<MACAddress> = []
     for number in 0..<1000 {

@@ -6,7 +6,7 @@ import Testing
 
 extension KernelTests {
   @Suite struct TestFrameSenderTests {
-    /// Frames of `length` bytes from `sender`, one after the other.
+    /// Returns `count` concatenated frames of `length` bytes.
     private func frames(_ count: Int, _ length: Int, _ sender: TestFrameSender) -> [UInt8] {
       let octets = [sender.destination, sender.source].flatMap { mac in
         (0..<6).map { UInt8(truncatingIfNeeded: mac.bits >> UInt64(40 - 8 * $0)) }

@@ -6,40 +6,38 @@ import Inet
 import Laboratory
 import Testing
 
-/// Everything that needs root and namespaces; one test at a time, since some of them count what
-/// the whole process holds.
+/// Parent suite of the tests that need root and namespaces. Serialised because some tests count the
+/// process's descriptors and threads.
 @Suite(.serialized) enum KernelTests {}
 
-/// A network namespace that a test made.
+/// A temporary network namespace.
 struct TestNamespace: Sendable {
   let host: LabHost
 
   var name: String { host.name }
   var path: String { host.path }
 
-  /// Runs the module under test as if the namespace were the host.
+  /// Runs `body` inside the namespace.
   func run<Value: Sendable>(
     _ body: @escaping @Sendable () throws(HostNetworkError) -> Value
   ) throws -> Value {
     try NetworkNamespace(path: path).run(body)
   }
 
-  /// Runs `ip` in the namespace.
   @discardableResult
   func ip(_ arguments: String) throws -> String { try host.ip(arguments) }
 
-  /// Runs a program in the namespace.
   @discardableResult
   func execute(_ command: String) throws -> String { try host.execute(command) }
 
-  /// Asks `ip -j`.
+  /// Runs `ip -j -d` and decodes its JSON output.
   func sendQuery<Value: Decodable>(_ arguments: String, as: Value.Type = Value.self) throws -> Value
   {
     let text = try ip("-j -d \(arguments)")
     return try JSONDecoder().decode(Value.self, from: Data(text.utf8))
   }
 
-  /// The links as `ip` sees them, without the loopback.
+  /// Returns the links that `ip` reports, except loopback.
   func judgedLinks() throws -> [JudgedLink] {
     try sendQuery("link show", as: [JudgedLink].self).filter { $0.ifname != "lo" }
   }
@@ -50,7 +48,7 @@ struct TestNamespace: Sendable {
   }
 }
 
-/// A link in the words of `ip -j -d link`.
+/// A link as reported by `ip -j -d link`.
 struct JudgedLink: Decodable {
   struct Information: Decodable {
     let info_kind: String?
@@ -90,12 +88,13 @@ struct JudgedNeighbour: Decodable {
   let state: [String]
 }
 
-/// Lends namespaces with names nobody else has, and removes them whatever happens.
+/// Runs `body` with uniquely named network namespaces, and always deletes them afterwards.
 func withNamespaces(_ count: Int = 2, _ body: ([TestNamespace]) throws -> Void) throws {
   try LabHost.withHosts(count) { try body($0.map(TestNamespace.init)) }
 }
 
-/// Two hosts on one cable: `h0` with 10.77.0.1/24 and `p0` with 10.77.0.2/24.
+/// Runs `body` with two namespaces joined by a veth pair: `h0` (10.77.0.1/24) and `p0`
+/// (10.77.0.2/24).
 func withHosts(_ body: (TestNamespace, TestNamespace) throws -> Void) throws {
   try withNamespaces { namespaces in
     try namespaces[0].host.connect(
@@ -107,7 +106,7 @@ func withHosts(_ body: (TestNamespace, TestNamespace) throws -> Void) throws {
 @discardableResult
 func shell(_ command: String) throws -> String { try Command.shell(command) }
 
-/// Looks again every 10 ms until there is something, for at most five seconds.
+/// Polls every 10 ms until `look` returns a value. Returns nil after about 30 seconds.
 func eventually<Value>(_ look: () throws -> Value?) throws -> Value? {
   for _ in 0..<3000 {
     if let value = try look() { return value }
@@ -124,7 +123,7 @@ func prefix(_ text: String) throws -> IPv4Prefix { try #require(IPv4Prefix(text)
 
 func mac(_ text: String) throws -> MACAddress { try #require(MACAddress(text)) }
 
-/// The generator of Steele, Lea and Flood's SplitMix64: repeatable from its seed.
+/// SplitMix64 (Steele, Lea and Flood), for reproducible tests.
 struct SeededGenerator: RandomNumberGenerator {
   var state: UInt64
 

@@ -8,29 +8,29 @@ import Routing
 import Sealing
 import TestSupport
 
-/// A switch whose neighbours seal, number 1 VXLAN in ESP and number 2 sleeve, and what went in and
-/// out of it.
+/// A switch with two encrypted neighbours: 1 uses VXLAN in ESP, and 2 uses sleeve.
 ///
-/// After each step the books must balance, and no frame may come out that nobody sealed. The first
-/// byte says by which suite neighbour 2 seals (bits 0 and 1) and whether we dialled (bit 2).
+/// After each step the frame counters must balance, and no more packets may have been decrypted
+/// than were encrypted. The first input byte selects neighbour 2's cipher suite (bits 0 and 1) and
+/// whether the connection is outbound (bit 2).
 struct ESPHarness {
-  /// Bytes of a frame that lies in one chunk.
+  /// The longest frame that fits one chunk.
   private static let lengthMax = 3840
 
   private let bridge: MemorySwitch
   private let mesh: SecureMesh
   private let suite: CipherSuite
-  /// What was sealed last, which may come again or changed.
+  /// The last encrypted packet, kept for replay and corruption.
   private var last: [UInt8] = []
   private var arrived: UInt64 = 0
-  /// Packets that were sealed for the switch, each of which opens once.
+  /// Valid packets generated so far. Each may be accepted at most once.
   private var encryptedCount: UInt64 = 0
 
   init(_ input: inout Reading) throws {
     var options = MemorySwitch.Options()
     options.stationPortCount = 2
     options.endpointCount = 0
-    // Some dozen frames are enough to run out of chunks.
+    // A few dozen frames exhaust the chunks.
     options.frameCount = 64
     options.ringCapacity = 32
     options.fillTarget = 6
@@ -45,7 +45,7 @@ struct ESPHarness {
     for number in 0..<2 { bridge.learn(1 + number, at: behind(port: number)) }
   }
 
-  /// Takes a step: a byte that says what happens, and what it needs.
+  /// Executes one opcode byte and its operands.
   mutating func step(_ input: inout Reading) throws {
     let kind = input.byte()
     switch kind & 7 {
@@ -61,7 +61,7 @@ struct ESPHarness {
     try runIteration()
   }
 
-  /// Nothing more comes, and everything leaves.
+  /// Drains the switch and checks the final counters.
   mutating func end() throws {
     for _ in 0..<4 {
       drain()
@@ -72,9 +72,9 @@ struct ESPHarness {
     try hold(account.received == arrived, "\(arrived) arrived: \(account)")
   }
 
-  // MARK: What comes in
+  // MARK: Input
 
-  /// What ESP seals of a frame; the first byte says between whom, and how much padding there is.
+  /// Builds an ESP plaintext. The first input byte selects the peers and the padding length.
   private func text(_ input: inout Reading) -> [UInt8] {
     let kind = input.byte()
     let (source, destination) = (Int(kind) & 3, Int(kind >> 2) & 3)
@@ -97,7 +97,7 @@ struct ESPHarness {
     }
   }
 
-  /// A packet of a neighbour, sealed with his key.
+  /// Encrypts `text` with a neighbour's key.
   private mutating func sealed(_ text: [UInt8], _ neighbour: Int) throws -> [UInt8] {
     let around = [UInt8](repeating: 0, count: 16)
     let name = octets(MemorySwitch.peerName(neighbour).bits, 6)
@@ -119,8 +119,8 @@ struct ESPHarness {
     ).ipv4(protocolNumber: 50, payload: packet)
   }
 
-  /// What was sealed last, with one byte changed or some missing; bit 3 says that its checksum is
-  /// made right.
+  /// Corrupts the last packet. Bit 4 of `kind` also truncates it, and bit 3 fixes the IPv4
+  /// checksum.
   private func changed(_ input: inout Reading, _ kind: UInt8) -> [UInt8] {
     var bytes = last
     guard !bytes.isEmpty else { return [] }
@@ -129,7 +129,7 @@ struct ESPHarness {
     return kind & 8 == 0 ? bytes : withChecksum(bytes)
   }
 
-  /// What should have been sealed, by VXLAN or with bit 3 by sleeve.
+  /// Builds an unencrypted VXLAN packet, or a sleeve datagram if bit 3 of `kind` is set.
   private func clear(_ input: inout Reading, _ kind: UInt8) -> [UInt8] {
     guard kind & 8 == 0 else {
       let name = octets(MemorySwitch.peerName(2).bits, 6)
@@ -151,7 +151,7 @@ struct ESPHarness {
     if bridge.ports[MemorySwitch.underlay]?.arrive(bytes) == true { arrived += 1 }
   }
 
-  // MARK: What must hold
+  // MARK: Invariants
 
   private func runIteration() throws {
     _ = bridge.worker.runIteration()

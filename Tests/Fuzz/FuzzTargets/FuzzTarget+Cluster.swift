@@ -9,7 +9,7 @@ import Routing
 @testable import ClusterControl
 
 extension FuzzTarget {
-  /// A file is refused in printable words, or means the same to weftd, which gets it as JSON.
+  /// Checks that a policy file yields a printable error or survives a JSON round trip.
   static func policy(_ bytes: [UInt8]) throws {
     var view = ClusterView()
     do throws(RequestError) { view.policies = try PolicyFile.read(bytes, name: "file") } catch {
@@ -21,9 +21,9 @@ extension FuzzTarget {
     try track(view)
   }
 
-  /// A message is refused, or can be passed on and leaves the same in whichever order it is heard.
+  /// Checks that accepted cluster state gossip round-trips and merges independently of order.
   static func directory(_ bytes: [UInt8]) throws {
-    // A record of the store is JSON, and may be damaged in ways that no message can be.
+    // Stored records are JSON, and can be corrupt in ways that gossip cannot.
     if let stored = try? JSONCoding.decode(ReplicatedRecord.self, from: Data(bytes)) {
       return try keep([stored])
     }
@@ -50,7 +50,7 @@ extension FuzzTarget {
     try track(view)
   }
 
-  /// Makes filters and frontends as a host with one container does.
+  /// Builds and checks the filters and frontends of a host with one container.
   private static func track(_ heard: ClusterView) throws {
     let db = ContainerRecord(
       mac: MACAddress(bits: 2), addresses: [IPv4Address(bits: 0x0A20_0002)], names: ["db"],

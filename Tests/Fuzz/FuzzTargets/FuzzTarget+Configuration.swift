@@ -18,7 +18,7 @@ extension FuzzTarget {
     }
   }
 
-  /// What was read means the same when it is written in the simplest spelling.
+  /// Checks that a parsed document round-trips through canonical TOML.
   private static func spellAgain(_ root: [String: TOMLNode]) throws {
     let spelling = PlainTOML.spelling(root)
     var parser = TOMLParser(spelling)
@@ -26,7 +26,7 @@ extension FuzzTarget {
       let again = try parser.parse()
       try hold(PlainTOML.spelling(again) == spelling, "read again, it is the same: \(spelling)")
     } catch let error as TOMLSyntaxError {
-      // Sections may be nested deeper than values in one line may.
+      // Table headers may nest deeper than inline tables.
       try hold(error.message.contains("nesting deeper"), "\(error.message): \(spelling)")
     }
   }
@@ -75,7 +75,7 @@ extension FuzzTarget {
 
   private static func check(_ errors: ConfigurationErrors, in text: String) throws {
     let lineCount = text.utf8.count { $0 == UInt8(ascii: "\n") } + 1
-    // The last may say how many were left out.
+    // The last issue may report how many were omitted.
     try hold(1...201 ~= errors.issues.count, "\(errors.issues.count) issues")
     var last = 0
     for issue in errors.issues {
@@ -91,7 +91,7 @@ extension FuzzTarget {
   }
 }
 
-/// TOML with one way to say each thing: inline tables with sorted keys, and escaped text.
+/// Writes canonical TOML: inline tables, sorted keys and fully escaped strings.
 private enum PlainTOML {
   static func spelling(_ root: [String: TOMLNode]) -> String {
     sorted(root).map { "\(text($0)) = \(value($1.content))\n" }.joined()

@@ -6,8 +6,8 @@ import Forwarding
 import TestSupport
 
 extension FuzzTarget {
-  /// A `virtio_net_hdr` of ten bytes, of which the unused two choose the port and how much longer
-  /// the packet is; then the packet.
+  /// The input is a 10-byte `virtio_net_hdr` and a packet. The header's two unused bytes select the
+  /// port and the amount of extra payload.
   static func gso(_ bytes: [UInt8]) throws {
     var input = Reading(bytes)
     var header = OffloadHeader()
@@ -16,7 +16,7 @@ extension FuzzTarget {
     (header.size, header.start, header.offset) = (input.number(), input.number(), input.number())
     var packet = input.bytes(2048) + repeatElement(7, count: added)
     if choice & 4 != 0, packet.count >= 34, packet.count < 65_550 {
-      // Few would find a packet that stays whole by chance.
+      // Random input rarely has a valid IPv4 length and checksum.
       packet[16..<18] = octets(UInt16(packet.count - 14))[...]
       packet[24..<26] = [0, 0]
       packet[24..<26] = octets(internetChecksum(Array(packet[14..<34])))[...]
@@ -35,10 +35,10 @@ extension FuzzTarget {
     try hold(left[port(1)]?.allSatisfy { $0.count <= 1514 } ?? true, "all fits its port")
   }
 
-  /// A client of memif.
+  /// Acts as a misbehaving memif client.
   ///
-  /// The first byte says how many bytes of a good handshake it changes, each by
-  /// three more; then come steps of four bytes, in which it sends, or writes into its rings.
+  /// The first byte gives the number of 3-byte mutations to a valid handshake. Each 4-byte step
+  /// after them sends a frame or overwrites ring memory.
   static func memif(_ bytes: [UInt8]) throws {
     var input = Reading(bytes)
     let client = try MemifClient(sending: 2, order: 4, bufferLength: 512)

@@ -9,7 +9,7 @@ extension FuzzTarget {
     let expected = internetChecksum(bytes)
     let sum = InternetChecksum.sum(bytes.span)
     try hold(~InternetChecksum.fold(sum) == expected, "the sum of RFC 1071's text")
-    // The first word says where to cut, and what to write there.
+    // The first bytes select the split offset and the replacement word.
     guard bytes.count >= 4 else { return }
     let cut = Int(plain(bytes, 0, 2)) % (bytes.count / 2) * 2
     let parts =
@@ -26,7 +26,7 @@ extension FuzzTarget {
   }
 
   static func opening(_ bytes: [UInt8]) throws {
-    // The checksum as it is, and made right, or else little behind it would ever be reached.
+    // Also try with a valid checksum, or the later checks would rarely be reached.
     try open(bytes)
     try open(withChecksum(bytes))
     try openIPv6(bytes)
@@ -51,7 +51,7 @@ extension FuzzTarget {
     try sealAgain(bytes, opened)
   }
 
-  /// The inner frame in an envelope of ours opens to the same.
+  /// Checks that re-encapsulating the inner frame yields the same parse result.
   private static func sealAgain(_ bytes: [UInt8], _ opened: ParsedVXLAN) throws {
     let inner = Array(bytes[opened.innerOffset..<opened.innerOffset + opened.innerLength])
     guard inner.count <= VXLANTemplate.innerLengthMax, let source = opened.source.ipv4,
@@ -83,7 +83,7 @@ extension FuzzTarget {
     try hold(flowHash(changed.span) == hash, "only what names the flow is hashed")
   }
 
-  /// Bytes that differ between frames of one flow.
+  /// Returns the offsets of bytes that must not affect the flow hash.
   private static func irrelevantBytes(_ bytes: [UInt8]) -> [Int] {
     guard bytes.count >= 14 else { return Array(bytes.indices) }
     let type = plain(bytes, 12, 2)
@@ -104,12 +104,12 @@ extension FuzzTarget {
       let header = [1, 2, 3, 4, 5, 7]
       return (header + Array(packet.indices.dropFirst(hasPorts ? 44 : 40))).map { $0 + 14 }
     }
-    // The version decides whether it is a packet at all.
+    // Keep byte 14, whose version field decides whether the frame parses as IP.
     return Array(bytes.indices.dropFirst(15))
   }
 }
 
-/// The frame with a right IPv4 checksum, if it has room for a header.
+/// Fixes the IPv4 header checksum, if the frame is long enough to have a header.
 func withChecksum(_ frame: [UInt8]) -> [UInt8] {
   let length = frame.count > 14 ? Int(frame[14] & 15) * 4 : 0
   guard length >= 20, frame.count >= 14 + length else { return frame }

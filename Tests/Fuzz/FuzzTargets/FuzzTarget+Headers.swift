@@ -5,7 +5,7 @@ import TestSupport
 import Wire
 
 extension FuzzTarget {
-  /// Every view is tried on the same bytes, so that one corpus serves all.
+  /// Runs every header parser on the same input, so that they share a corpus.
   static func headers(_ bytes: [UInt8]) throws {
     try ethernet(bytes)
     try arp(bytes)
@@ -61,7 +61,7 @@ extension FuzzTarget {
   }
 
   private static func ipv4Value(_ fields: IPv4Fields) throws {
-    // An encoded header has no options, so more payload fits than one with options can have.
+    // The encoded header has 20 bytes, which leaves at most 65,515 for the payload.
     guard fields.payloadLength <= 65_515 else { return }
     var encoded = [UInt8](repeating: 0xAA, count: 20 + fields.payloadLength)
     var span = encoded.mutableSpan
@@ -116,7 +116,7 @@ extension FuzzTarget {
     try roundTrip(fields.description, expected, 0..<8) { fields.encode(into: &$0) }
   }
 
-  /// What `encode` writes must be the bytes in `range`, and nothing else may change.
+  /// Checks that `encode` reproduces the bytes in `range` and changes nothing else.
   private static func roundTrip(
     _ value: String, _ bytes: [UInt8], _ range: Range<Int>,
     _ encode: (inout MutableSpan<UInt8>) -> Void
@@ -129,7 +129,7 @@ extension FuzzTarget {
   }
 }
 
-/// `count` bytes as a number, the first the most significant.
+/// Reads a big-endian integer of `count` bytes.
 func plain(_ bytes: [UInt8], _ offset: Int, _ count: Int) -> UInt64 {
   bytes[offset..<offset + count].reduce(0) { $0 << 8 | UInt64($1) }
 }

@@ -64,7 +64,7 @@ extension FuzzTarget {
       }
     }
     guard let found = blockers(bytes), let messages = PlainNetlink.messages(bytes) else { return }
-    // A newer kernel adds an attribute to each message, behind netfilter's header.
+    // Simulate a newer kernel by inserting an unknown attribute after each netfilter header.
     var extended: [UInt8] = []
     for message in messages {
       var payload = message.payload
@@ -83,7 +83,7 @@ extension FuzzTarget {
       let isAbsolute = record.namespacePath.utf8.first == UInt8(ascii: "/")
       try hold(record.mac.isStation && isAbsolute, "\(record)")
     }
-    // The other way round: any path comes back as it was.
+    // Conversely, any path must survive encoding and decoding.
     let original = AttachmentRecord(
       containerInterface: "ethwe", mac: MACAddress(bits: 0x0200_0000_000A), addresses: [],
       namespaceInode: UInt64(bytes.count), namespacePath: "/" + text)
@@ -96,7 +96,7 @@ extension FuzzTarget {
   }
 }
 
-/// The framing of netlink (RFC 3549, section 2.2), little-endian.
+/// A reference parser for little-endian netlink framing (RFC 3549, section 2.2).
 private enum PlainNetlink {
   struct Message: Equatable {
     let type: UInt16
@@ -105,7 +105,7 @@ private enum PlainNetlink {
     let payload: [UInt8]
   }
 
-  /// The messages, or nil if anything is left over.
+  /// Returns nil if the input is not a sequence of complete messages.
   static func messages(_ bytes: [UInt8]) -> [Message]? {
     var messages: [Message] = []
     var rest = bytes
@@ -122,7 +122,7 @@ private enum PlainNetlink {
     return messages
   }
 
-  /// What the attributes hold, or nil if four or more bytes are left over.
+  /// Returns the attribute payloads, or nil if a length is invalid.
   static func attributes(_ bytes: [UInt8]) -> [[UInt8]]? {
     var attributes: [[UInt8]] = []
     var rest = bytes

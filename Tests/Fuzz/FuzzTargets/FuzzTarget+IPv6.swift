@@ -8,11 +8,11 @@ import Routing
 import TestSupport
 
 extension FuzzTarget {
-  /// Whatever the isolated station 1 sends, station 2 of another subnet gets nothing, station 3
-  /// only what its policy admits, and station 4 no lie of neighbour discovery.
+  /// Sends IPv6 packets from isolated station 1. Station 2, in another subnet, must receive
+  /// nothing, station 3 only what its policy allows, and station 4 no spoofed neighbour discovery.
   ///
-  /// A packet is a byte for its receiver and source, one for the first header, its length in one
-  /// byte, and what follows the header of IPv6.
+  /// Each packet is encoded as a byte that selects the addresses, a next header byte, a length byte
+  /// and the IPv6 payload.
   static func ipv6(_ bytes: [UInt8]) throws {
     var input = Reading(bytes)
     let bridge = try guardedSwitch()
@@ -51,7 +51,8 @@ extension FuzzTarget {
     IPv4Address(bits: (station == 2 ? 0x0A20_0100 : 0x0A20_0000) + UInt32(station))
   }
 
-  /// Address 5 is a service of stations 1 and 3.
+  /// Returns a switch with isolation, a policy, and a service at address 5 backed by stations 1 and
+  /// 3.
   private static func guardedSwitch() throws -> MemorySwitch {
     var options = MemorySwitch.Options()
     (options.stationPortCount, options.fillTarget) = (5, 8)
@@ -77,7 +78,7 @@ extension FuzzTarget {
     return bridge
   }
 
-  /// What follows the extension headers, as RFC 8200 puts it; nil of a later fragment.
+  /// Skips extension headers (RFC 8200). Returns nil for a non-initial fragment.
   private static func plainPayload(of frame: [UInt8]) -> (UInt8, ArraySlice<UInt8>)? {
     var (next, rest) = (frame[20], frame.dropFirst(54))
     while [0, 43, 44, 60].contains(next), rest.count >= 8 {

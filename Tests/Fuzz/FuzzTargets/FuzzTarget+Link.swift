@@ -4,13 +4,13 @@ import Mesh
 import Sealing
 
 extension FuzzTarget {
-  // Drawing keys takes longer than all the rest.
+  // Generating a key pair for each input would dominate the run time.
   private static let keyPair = KeyPair(privateKey: [UInt8](repeating: 1, count: 32))
   private static let password = Password(Array("fuzz".utf8))
   private static let features = FeatureMap(["Name": "02:00:00:00:00:0a"])
 
-  /// The first byte says whether there is a password and who dialled, the second how the rest is
-  /// cut into pieces.
+  /// Fuzzes `SessionCodec`. The first byte selects password use and direction, the second the read
+  /// size.
   static func link(_ bytes: [UInt8]) throws {
     var reading = Reading(bytes)
     let kind = reading.byte()
@@ -24,7 +24,7 @@ extension FuzzTarget {
     let whole = try handle(
       stream, pieceLength: max(1, stream.count), SessionCodec(options, features: features))
     try hold(pieces.error == whole.error, "pieces change nothing: \(String(describing: whole))")
-    // What came before an error is told only if it came in an earlier piece.
+    // An error discards the other events of the same read.
     if whole.error == nil { try hold(pieces.events == whole.events, "pieces change nothing") }
     if options.password == nil { try compare(whole, PlainLink(stream, options)) }
   }
@@ -53,7 +53,7 @@ extension FuzzTarget {
     return heard
   }
 
-  /// What a session does that was refused, or that goes on.
+  /// Checks that errors are permanent and that sending works only after the handshake.
   private static func check(_ link: inout SessionCodec, _ heard: Heard) throws {
     if let error = heard.error {
       try hold(link.bufferedCount == 0, "a refused session keeps nothing")
@@ -81,18 +81,18 @@ extension FuzzTarget {
   }
 }
 
-/// A session without a password, read all at once from the wire's description.
+/// A non-incremental reference parser for unencrypted mesh sessions.
 private struct PlainLink {
   private(set) var isRefused = false
   private(set) var frameCount = 0
-  /// Messages, with a heartbeat in the place of the features.
+  /// Parsed messages, with a heartbeat as placeholder for the features frame.
   private(set) var events: [SessionCodec.Event] = []
 
   init(_ stream: [UInt8], _ options: SessionCodec.Options) {
     let wanted: [ClosedRange<UInt8>] =
       Array("weave".utf8).map { $0...$0 } + [0...2, 2...255, 0...0]
     for (byte, range) in zip(stream, wanted) where !range.contains(byte) { isRefused = true }
-    // Both ends of the range of versions are looked at together.
+    // The version range is validated only when both its bytes have arrived.
     if stream.count == 6 { isRefused = !stream.starts(with: Array("weave".utf8)) }
     if !isRefused, stream.count >= wanted.count {
       takeFrames(Array(stream.dropFirst(wanted.count)), options)

@@ -5,8 +5,8 @@ import Inet
 import Mesh
 
 extension FuzzTarget {
-  /// A stream is values and perhaps an error; neither costs more than its length, and narrower
-  /// limits refuse but never change them.
+  /// Checks that decoded size is bounded by input size, and that tighter limits never change a
+  /// value.
   static func gob(_ bytes: [UInt8]) throws {
     let (values, error) = decode(bytes, GobLimits())
     let size = values.reduce(0) { $0 + plainSize($1) }
@@ -38,12 +38,12 @@ extension FuzzTarget {
     }
   }
 
-  /// Equality of what is written, as floats that are no numbers do not equal themselves.
+  /// Falls back to comparing descriptions, because NaN does not equal itself.
   private static func same(_ left: [GobValue], _ right: [GobValue]) -> Bool {
     left == right || "\(left)" == "\(right)"
   }
 
-  /// Values and bytes within a value; a byte of text can be repaired to three.
+  /// Returns a lower bound on the encoded size. UTF-8 repair can expand one byte to three.
   private static func plainSize(_ value: GobValue) -> Int {
     switch value {
     case .bool, .int, .uint, .float, .complex: 1
@@ -57,7 +57,7 @@ extension FuzzTarget {
     }
   }
 
-  /// What a peer says is refused or understood, and then it can be said again.
+  /// Checks that every mesh message that decodes also round-trips.
   static func topology(_ bytes: [UInt8]) throws {
     try features(bytes)
     for isUnicast in [false, true] {

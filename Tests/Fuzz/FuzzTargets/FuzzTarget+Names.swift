@@ -14,7 +14,7 @@ extension FuzzTarget {
     return registry.table
   }()
 
-  /// A query gets silence, an answer that can be read, or travels on with its question.
+  /// Checks that a DNS query is ignored, answered validly, or forwarded with its question intact.
   static func query(_ bytes: [UInt8]) throws {
     for transport in DNSTransport.allCases {
       var (responder, memory) = (DNSResponder(seed: 1), [UInt8](repeating: 0, count: 4096))
@@ -34,7 +34,7 @@ extension FuzzTarget {
     }
   }
 
-  /// Whatever a server says, its client hears nothing, or what it can read about its own question.
+  /// Checks that an upstream response is ignored or yields a valid reply to the client's question.
   static func answer(_ bytes: [UInt8]) throws {
     let question = DNSQuestion(DomainName("www.example.org") ?? .root, .a)
     let asked = DNSMessage(identifier: 7, flags: .recursionDesired, questions: [question]).bytes()

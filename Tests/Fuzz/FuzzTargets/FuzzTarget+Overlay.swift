@@ -6,7 +6,7 @@ import Sealing
 import TestSupport
 
 extension FuzzTarget {
-  /// The bytes are a script of what the overlays of a connection are told.
+  /// Interprets the input as a sequence of events for an `OverlaySelector`.
   static func overlay(_ bytes: [UInt8]) throws {
     var input = Reading(bytes)
     var script = try OverlayScript(choices: input.byte())
@@ -14,7 +14,7 @@ extension FuzzTarget {
   }
 }
 
-/// One end of a connection with everything that may happen to it.
+/// Drives one connection's `OverlaySelector` and checks its effects.
 private struct OverlayScript {
   private static let own = PeerName(bits: 0x0200_0000_000A)
   private static let remote = PeerName(bits: 0x0200_0000_000B)
@@ -25,8 +25,7 @@ private struct OverlayScript {
   private var chosen: OverlayKind?
   private var isFailed = false
 
-  /// Bit 0: we dialled; bit 1: with a key; bit 2: the other end is one of ours; bit 3: it speaks
-  /// sleeve only; bit 4: both have short numbers.
+  /// Bits of `choices`: 0 outbound, 1 encrypted, 2 fast heartbeats, 3 sleeve only, 4 short IDs.
   init(choices: UInt8) throws {
     var options = OverlaySelector.Options(
       own: OverlayScript.own, remote: OverlayScript.remote, connectionUID: OverlayScript.uid,
@@ -52,7 +51,7 @@ private struct OverlayScript {
     case 4: try check(overlay.tooLong(pathMTU: Int(input.number()), now: now))
     case 5:
       try check(overlay.underlayChanged(Int(input.number()), now: now))
-      // The longest that a configuration may say.
+      // The largest configurable MTU.
       overlay.overlayChanged(min(Int(input.number()), 65_485))
     default:
       now = now.advanced(by: .milliseconds(Int(input.number())))
@@ -61,7 +60,7 @@ private struct OverlayScript {
     }
   }
 
-  /// What the worker reports; a byte says from where and what, two how long.
+  /// Builds a received control frame from a byte for source and kind, and a two-byte length.
   private func special(_ input: inout Reading, _ kind: UInt8) -> OverlayControlFrame {
     let choices = input.byte()
     let length = Int(input.number())

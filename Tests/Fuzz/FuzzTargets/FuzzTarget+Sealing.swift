@@ -3,17 +3,17 @@
 import Sealing
 
 extension FuzzTarget {
-  /// The bytes are a packet that nobody sealed, and say what happens to packets on their way.
+  /// Uses the input first as a forged packet, then as a script for tampering with valid packets.
   static func sealing(_ bytes: [UInt8]) throws {
     var play = try CryptoHarness()
     try forged(bytes, &play)
     var input = Reading(bytes)
-    // More batches show nothing that another input could not show sooner.
+    // Longer scripts add no coverage.
     for _ in 0..<12 where !input.isAtEnd { try play.pass(&input) }
     try play.end()
   }
 
-  /// Keys of all kinds open nothing that was not sealed with them.
+  /// Checks that every kind of key rejects a forged packet.
   private static func forged(_ bytes: [UInt8], _ play: inout CryptoHarness) throws {
     for kind in CryptoHarness.kinds.indices {
       let outcome = play.open(bytes, kind)
@@ -24,9 +24,8 @@ extension FuzzTarget {
   }
 }
 
-/// Two ends that seal and open with keys of all kinds, and somebody between them.
+/// Encrypts and decrypts with every cipher suite, corrupting and replaying packets in between.
 struct CryptoHarness {
-  /// Suites with the layouts that they are used in.
   static let kinds: [(suite: CipherSuite, layout: FrameKey.Layout)] = [
     (.secretbox, .sleeve), (.aes256gcm, .sleeve), (.chacha20poly1305, .sleeve),
     (.aes256gcm, .esp), (.chacha20poly1305, .esp),
@@ -35,12 +34,11 @@ struct CryptoHarness {
   private let keys = FrameKeys()
   private var sealing: [UInt16] = []
   private var opening: [UInt16] = []
-  /// What was sealed, and whether it was opened.
   private var sent: [(kind: Int, packet: [UInt8], text: [UInt8], wasOpened: Bool)] = []
   private var openedCounts = [UInt64](repeating: 0, count: kinds.count)
   private var replayedCounts = [UInt64](repeating: 0, count: kinds.count)
 
-  /// Both ends' keys of each kind; to make them takes longer than to use them.
+  /// Transmit and receive keys for each kind, cached because derivation is slow.
   private static let pairs: [[FrameKey]] = {
     guard let session = SessionKey(bytes: [UInt8](repeating: 0x51, count: 32)) else { return [] }
     return kinds.enumerated().map { index, kind in
@@ -65,13 +63,13 @@ struct CryptoHarness {
 
   static func overhead(of kind: Int) -> Int { kinds[kind].layout == .esp ? 32 : 30 }
 
-  /// Where the text of a packet is.
+  /// Returns the payload without header and tag.
   private static func text(of packet: [UInt8], _ kind: Int) -> [UInt8] {
     kinds[kind].layout == .esp
       ? Array(packet[16..<packet.count - 16]) : Array(packet[30...])
   }
 
-  /// What comes of a single packet.
+  /// Decrypts a single packet.
   mutating func open(_ packet: [UInt8], _ kind: Int) -> CryptoBatch.Outcome {
     var memory = packet
     var batch = CryptoBatch()
@@ -82,9 +80,9 @@ struct CryptoHarness {
     return batch.outcome(of: 0)
   }
 
-  // MARK: Passes
+  // MARK: Batches
 
-  /// Seals some packets together, changes some of all that were sealed, and opens these.
+  /// Encrypts a batch, then decrypts a selection of all packets so far, some of them corrupted.
   mutating func pass(_ input: inout Reading) throws {
     try seal(&input)
     var arrivals: [(row: Int, packet: [UInt8], isChanged: Bool)] = []
@@ -92,7 +90,7 @@ struct CryptoHarness {
       let row = Int(input.number()) % sent.count
       var packet = sent[row].packet
       change(&packet, &input)
-      // The name is not authenticated by secretbox.
+      // Secretbox does not authenticate the sender's name.
       let free = sent[row].kind == 0 ? 6 : 0
       arrivals.append((row, packet, packet.dropFirst(free) != sent[row].packet.dropFirst(free)))
     }
@@ -169,7 +167,7 @@ struct CryptoHarness {
     }
   }
 
-  /// What is counted is what came of the packets.
+  /// Checks the keys' counters against the observed outcomes.
   func end() throws {
     for kind in CryptoHarness.kinds.indices {
       let encryptedCount = sent.count { $0.kind == kind }

@@ -5,16 +5,15 @@ import TestSupport
 import Wire
 
 extension FuzzTarget {
-  /// The bytes are an outer frame, are what was sealed in one, and say what happens to a worker
-  /// with neighbours who seal.
+  /// Uses the input as an outer frame, as a decrypted ESP packet, and as a script for `ESPHarness`.
   static func esp(_ bytes: [UInt8]) throws {
     try packet(bytes)
-    // With a right checksum, or else little behind it would ever be reached.
+    // Also try with a valid checksum, or the later checks would rarely be reached.
     try packet(withChecksum(bytes))
     try text(bytes)
     var input = Reading(bytes)
     var play = try ESPHarness(&input)
-    // More steps show nothing that another input could not show sooner.
+    // Longer scripts add no coverage.
     for _ in 0..<60 where !input.isAtEnd { try play.step(&input) }
     try play.end()
   }
@@ -44,7 +43,7 @@ extension FuzzTarget {
   }
 }
 
-/// ESP as RFC 4303 puts it, to compare `parseESP` and what opens its text with.
+/// A reference ESP parser (RFC 4303) to compare with `parseESP` and `ParsedVXLAN`.
 enum PlainSecurity: Equatable {
   case other, tooShort
   case opened(source: UInt64, destination: UInt64, identifier: UInt64, packet: Range<Int>)
@@ -63,7 +62,6 @@ enum PlainSecurity: Equatable {
       identifier: UInt64(opened.identifier), packet: opened.offset..<opened.offset + opened.length)
   }
 
-  /// What is in an outer frame.
   init(frame: [UInt8]) {
     self = .other
     guard frame.count >= 34, plain(frame, 12, 2) == 0x0800, frame[14] / 16 == 4 else { return }
@@ -72,17 +70,17 @@ enum PlainSecurity: Equatable {
     guard header >= 20, total >= header, 14 + total <= frame.count else { return }
     var sum = 0
     for word in 0..<header / 2 { sum += Int(plain(frame, 14 + 2 * word, 2)) }
-    // More fragments, or an offset; the reserved bit and don't-fragment say nothing.
+    // Reject MF or a fragment offset; ignore the reserved and DF bits.
     guard sum % 0xFFFF == 0, plain(frame, 20, 2) % 0x4000 == 0, frame[23] == 50 else { return }
     self = .tooShort
-    // SPI, number, IV and tag.
+    // SPI, sequence number, IV and tag.
     guard total - header >= 4 + 4 + 8 + 16 else { return }
     self = .opened(
       source: plain(frame, 26, 4), destination: plain(frame, 30, 4),
       identifier: plain(frame, 14 + header, 4), packet: 14 + header..<14 + total)
   }
 
-  /// The frame in an ESP packet whose text is in the clear.
+  /// Locates the inner frame of a decrypted ESP packet.
   static func inner(
     _ packet: [UInt8]
   ) -> (inner: Range<Int>, port: UInt64, network: UInt64)? {

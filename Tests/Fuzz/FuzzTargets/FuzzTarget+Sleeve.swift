@@ -5,13 +5,12 @@ import TestSupport
 import Wire
 
 extension FuzzTarget {
-  /// The bytes are the records of a datagram, and say what happens to a worker with neighbours by
-  /// sleeve.
+  /// Uses the input as sleeve records, and as a script for `SleeveHarness`.
   static func sleeve(_ bytes: [UInt8]) throws {
     try records(bytes)
     var input = Reading(bytes)
     var play = try SleeveHarness(&input)
-    // More steps show nothing that another input could not show sooner.
+    // Longer scripts add no coverage.
     for _ in 0..<60 where !input.isAtEnd { try play.step(&input) }
     try play.end()
   }

@@ -8,21 +8,21 @@ import Routing
 import TestSupport
 
 extension FuzzTarget {
-  /// After each step of the input the books must balance.
+  /// Runs a worker and checks that its frame counters balance after each step.
   ///
-  /// A step is a byte that says what happens, and for a frame its length in two bytes and itself.
+  /// A step is an opcode byte, followed for a frame by a two-byte length and the data.
   static func worker(_ bytes: [UInt8]) throws {
     for isOverIPv6 in [false, true] {
       var input = Reading(bytes)
       var play = try WorkerPlay(isOverIPv6: isOverIPv6)
-      // More steps show nothing that another input could not show sooner.
+      // Longer scripts add no coverage.
       for _ in 0..<100 where !input.isAtEnd { try play.step(&input) }
       try play.end()
     }
   }
 }
 
-/// A switch, and what went in and out of it.
+/// Drives a switch from fuzzer input and checks its output and counters.
 private struct WorkerPlay {
   private let bridge: MemorySwitch
   private var arrived: UInt64 = 0
@@ -33,7 +33,7 @@ private struct WorkerPlay {
   init(isOverIPv6: Bool) throws {
     var options = MemorySwitch.Options()
     options.isOverIPv6 = isOverIPv6
-    // Some dozen frames are enough to run out of chunks.
+    // A few dozen frames exhaust the chunks.
     options.stationPortCount = 2
     options.frameCount = 32
     options.ringCapacity = 16
@@ -63,8 +63,8 @@ private struct WorkerPlay {
     try runIteration()
   }
 
-  /// Bits 0 to 2 choose the port; bit 3 asks for a right checksum, bit 4 for an envelope, which
-  /// is one of the mesh if the first three bits are 4.
+  /// Injects a frame. Bits 0 to 2 of `kind` select the port, bit 3 fixes the checksum, and bit 4
+  /// adds VXLAN headers, which are those of the mesh if the low three bits equal 4.
   private mutating func arrive(_ input: inout Reading, _ kind: UInt8) throws {
     let chosen = kind & 7 < 2 ? port(Int(kind & 7)) : MemorySwitch.underlay
     var frame = input.bytes(Int(input.number()) % 2048)
@@ -86,7 +86,7 @@ private struct WorkerPlay {
     }
   }
 
-  /// The first two bytes say which short numbers are in the identifier; the others are the frame.
+  /// Encapsulates a mesh frame. The first two bytes select the short IDs in the VNI.
   private func meshEnvelope(from peer: Int, _ bytes: [UInt8]) -> [UInt8] {
     let numbers = MemorySwitch.meshShortIDs + [0, 0xFFF]
     let named = bytes.prefix(2).map { numbers[Int($0) % numbers.count] } + [0, 0]
@@ -98,12 +98,12 @@ private struct WorkerPlay {
     PlainOpening(ipv6: frame) ?? PlainOpening(frame: frame)
   }
 
-  /// What stands for a test's address in a `PlainOpening`.
+  /// Returns the address as `PlainOpening` represents it.
   private func number(_ address: IPv4Address) -> UInt64 {
     UInt64(bridge.options.underlay(address).digest)
   }
 
-  /// Only this frame is on its way, so what leaves must be made of it.
+  /// Injects a frame into an idle switch and checks that all output derives from that frame.
   private mutating func arriveAlone(_ frame: [UInt8], _ memory: MemoryPort) throws {
     guard memory.arrive(frame) else { return }
     arrived += 1
@@ -112,7 +112,7 @@ private struct WorkerPlay {
     if memory.kind == .underlay, case .opened(_, _, _, _, let range) = open(frame) {
       inner = Array(frame[range])
     }
-    // What is too long is cut, or its sender is told so.
+    // An oversized frame is fragmented or answered with an ICMP error.
     let mayBeCut = inner.count > bridge.options.frameLengthMax
     for (port, sent) in bridge.drain() {
       left += UInt64(sent.count)
@@ -127,8 +127,7 @@ private struct WorkerPlay {
     }
   }
 
-  /// What is made of a frame that is too long: shorter than it was, and to the underlay VXLAN from
-  /// our address.
+  /// Checks that output for an oversized frame fits the MTU and, on the underlay, is valid VXLAN.
   private func checkCut(_ outgoing: [UInt8], _ port: PortIndex) throws {
     let limit = bridge.options.frameLengthMax
     guard port == MemorySwitch.underlay else {
@@ -176,7 +175,7 @@ private struct WorkerPlay {
     try hold((sender == numbers[0]) == (from == .station), "in the name of whose frame it is")
   }
 
-  /// Bits 3 and 4 choose the port; five bytes say how bad, zeros that it is good again.
+  /// Configures fault injection. Bits 3 and 4 select the port, and five input bytes give the rates.
   private mutating func makeBad(_ input: inout Reading, _ kind: UInt8) {
     wasPortBad = true
     let rates = (0..<5).map { _ in UInt32(input.byte()) * 3000 }
@@ -188,7 +187,7 @@ private struct WorkerPlay {
       chosen < 2 ? port(chosen) : MemorySwitch.underlay)
   }
 
-  /// Bit 3 begins a trace, or ends it.
+  /// Starts a trace if bit 3 is set, and otherwise stops it.
   private func trace(_ kind: UInt8) {
     if kind & 8 != 0 {
       bridge.startTrace(count: 5)
@@ -215,14 +214,14 @@ private struct WorkerPlay {
   }
 
   mutating func end() throws {
-    // A frame that is kept goes on after 256 breaths without another.
+    // A delayed frame is released after 256 idle iterations.
     for _ in 0..<(wasPortBad ? 300 : 4) {
       left += UInt64(bridge.discard())
       try runIteration()
     }
     let account = try bridge.account
     try hold(account.held == 0, "nothing is held at rest: \(account)")
-    // What was on the rings of a port that was closed is lost.
+    // Closing a port discards the frames on its rings.
     guard !wasPortClosed else { return }
     try hold(account.received == arrived, "\(arrived) arrived: \(account)")
     try hold(account.sent == left, "\(left) left: \(account)")

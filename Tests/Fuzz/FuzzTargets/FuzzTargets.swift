@@ -1,74 +1,62 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// What the fuzzer feeds with bytes, and what must hold whatever they are.
+// Fuzz targets and the invariants that they check.
 //
-// Each target is a function of some bytes that returns if all is well, throws a `Violation` if a
-// promise was broken, and traps if the code under test does. The fuzzer (`../Fuzzer`) looks for
-// bytes that make it throw or trap; `../FuzzTests` replays what it kept in `../Corpora`.
+// Each target takes arbitrary bytes and throws a `Violation` if an invariant fails. `../Fuzzer`
+// searches for inputs that throw or trap, and `../FuzzTests` replays the inputs saved in
+// `../Corpora`.
 //
-// - `FuzzTarget`: the list of targets; the functions behind them are in its extensions.
-// - `PlainOpening`: VXLAN as the RFCs put it, to compare `parseVXLAN` with.
-// - `PlainLink`: a session of the mesh in clear, to compare `SessionCodec` with.
-// - `PlainSleeve`: sleeve's records as they are defined, to compare `SleeveRecords` with.
-// - `PlainSecurity`: ESP as it is defined, to compare `parseESP` and `ParsedVXLAN` with.
-// - `ESPHarness`: a switch whose neighbours seal.
-// - `CryptoHarness`: two ends that seal and open, and somebody between them.
-// - `SleeveHarness`: a switch whose neighbours are reached by sleeve.
-// - `PlainNetlink`: netlink's framing, to compare `NetlinkReply` with.
-// - `Reading`: takes numbers off the front of an input.
+// `FuzzTarget` lists the targets, and its extensions implement them. Types named `Plain…` are
+// simple reference implementations for differential testing. Types named `…Harness` interpret the
+// input as a script for stateful code.
 
-/// Something that bytes can be fed to.
+/// An entry point for the fuzzer. The raw value names its corpus directory.
 package enum FuzzTarget: String, CaseIterable, Sendable {
-  /// The views, writers and values of all headers.
+  /// Packet header parsers and writers.
   case headers
-  /// The Internet checksum, whole, in parts and updated.
+  /// The Internet checksum, including partial sums and incremental updates.
   case checksum
-  /// The complete check of an outer frame.
+  /// VXLAN decapsulation.
   case opening
-  /// The hash that spreads flows.
+  /// The flow hash.
   case flow
-  /// The views of sleeve's datagrams, and a worker that gets and sends them.
+  /// Sleeve parsing, and a worker with sleeve links.
   case sleeve
-  /// The check of an ESP packet and of its text, and a worker whose neighbours seal.
+  /// ESP parsing, and a worker with encrypted links.
   case esp
-  /// The keys with which packets between peers are sealed and opened.
+  /// Packet encryption and replay protection.
   case sealing
-  /// The overlays of a connection, told what the bytes say.
+  /// A connection's overlay selection state machine.
   case overlay
-  /// A worker with ports of both kinds, and the books it keeps.
+  /// Forwarding and frame accounting in a worker.
   case worker
   /// Extension headers, fragments and neighbour discovery against isolation and a policy.
   case ipv6
-  /// What a packet socket receives: GSO packets, and frames without their checksum.
+  /// GSO packets and partial checksums from a packet socket.
   case gso
-  /// The messages and the rings of a client of memif.
+  /// The memif handshake and rings.
   case memif
-  /// The TOML reader.
   case toml
-  /// A whole configuration file.
   case configuration
-  /// Messages from the kernel.
   case netlink
   /// Dumps of other programs' nftables rules.
   case nftables
   /// The record of an attachment in an interface's alias.
   case attachment
-  /// A session of the mesh.
+  /// Mesh session handshake and framing.
   case link
-  /// Any stream of Go's encoding.
   case gob
-  /// What peers tell each other: features, envelopes and topology.
+  /// Mesh handshake features, gossip envelopes and topology updates.
   case topology
-  /// A file of policies in YAML or JSON, and the filters that come of it.
+  /// Policy files in YAML or JSON, and their compiled filters.
   case policy
-  /// What hosts tell each other of policies, services and containers, and what comes of it.
+  /// Gossip of the replicated cluster state: policies, services and containers.
   case directory
-  /// A container's query for a name.
+  /// DNS queries from containers.
   case query
-  /// What another name server answers.
+  /// DNS responses from upstream servers.
   case answer
 
-  /// Tries the bytes.
   package func run(_ bytes: [UInt8]) throws {
     switch self {
     case .headers: try FuzzTarget.headers(bytes)
@@ -99,18 +87,17 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
   }
 }
 
-/// A promise that was not kept.
+/// A failed invariant.
 package struct Violation: Error, CustomStringConvertible {
-  /// What should have been.
   package let description: String
 }
 
-/// Throws unless the promise was kept.
+/// Throws a `Violation` unless the condition holds.
 func hold(_ isKept: Bool, _ promise: @autoclosure () -> String) throws {
   guard isKept else { throw Violation(description: promise()) }
 }
 
-/// Takes numbers and bytes off the front of an input; what is missing in the end is zero.
+/// A cursor over fuzzer input. Integers read past the end are zero.
 struct Reading {
   private var rest: ArraySlice<UInt8>
 
@@ -124,7 +111,7 @@ struct Reading {
 
   mutating func number() -> UInt16 { UInt16(byte()) << 8 | UInt16(byte()) }
 
-  /// So many bytes, or fewer if there are no more.
+  /// Consumes up to `count` bytes.
   mutating func bytes(_ count: Int) -> [UInt8] {
     defer { rest = rest.dropFirst(count) }
     return Array(rest.prefix(count))

@@ -3,7 +3,7 @@
 import Inet
 import Wire
 
-/// What is in an outer frame, found step by step as RFC 791, RFC 768 and RFC 7348 tell it.
+/// A reference VXLAN parser that follows RFC 791, RFC 768 and RFC 7348.
 enum PlainOpening: Equatable {
   case rejected(VXLANRejection)
   case opened(source: UInt64, destination: UInt64, port: UInt64, network: UInt64, inner: Range<Int>)
@@ -26,7 +26,8 @@ enum PlainOpening: Equatable {
     self = PlainOpening.open(frame)
   }
 
-  /// By RFC 8200; nil unless it is a whole packet of IPv6 from an address of IPv6.
+  /// Parses VXLAN over IPv6 (RFC 8200). Returns nil unless the frame is a complete IPv6 packet
+  /// whose source is not IPv4-mapped.
   init?(ipv6 frame: [UInt8]) {
     guard frame.count >= 54, plain(frame, 12, 2) == 0x86DD, frame[14] / 16 == 6,
       plain(frame, 22, 8) != 0 || plain(frame, 30, 4) != 0xFFFF,
@@ -57,7 +58,7 @@ enum PlainOpening: Equatable {
     for word in 0..<2 * words { sum += Int(plain(frame, 14 + 2 * word, 2)) }
     guard sum % 0xFFFF == 0 else { return .rejected(.badHeaderChecksum) }
     let fragment = plain(frame, 20, 2)
-    // More fragments, or an offset; the reserved bit and don't-fragment say nothing.
+    // Reject MF or a fragment offset; ignore the reserved and DF bits.
     guard fragment % 0x4000 == 0 else { return .rejected(.fragment) }
     guard frame[23] == 17 else { return .rejected(.notUDP) }
     return open(

@@ -3,16 +3,15 @@
 import Inet
 import Wire
 
-/// Sleeve's records as their definition puts them, to compare `SleeveRecords` with.
+/// A reference sleeve parser to compare with `SleeveRecords`.
 enum PlainSleeve {
-  /// A record and its frame.
   struct Record: Equatable {
     let source: UInt64
     let destination: UInt64
     let frame: [UInt8]
   }
 
-  /// The whole records at the start, and whether nothing is left behind them.
+  /// Returns the complete records, and whether they cover the entire input.
   static func records(_ bytes: [UInt8]) -> (records: [Record], isWhole: Bool) {
     var records: [Record] = []
     var rest = bytes[...]
@@ -28,7 +27,7 @@ enum PlainSleeve {
     return (records, rest.isEmpty)
   }
 
-  /// The same, found by the product.
+  /// Parses with `SleeveRecords`, the implementation under test.
   static func found(_ bytes: [UInt8]) -> (records: [Record], isWhole: Bool) {
     var cursor = SleeveRecords(bytes.span)
     var records: [Record] = []
@@ -41,7 +40,7 @@ enum PlainSleeve {
     return (records, !cursor.isMalformed)
   }
 
-  /// What two sleeves say to each other in place of a frame.
+  /// Classifies a control frame. Returns nil for a data frame.
   static func special(_ frame: [UInt8]) -> SleeveControlFrame? {
     guard frame.count >= 14, frame.prefix(14).allSatisfy({ $0 == 0 }) else { return nil }
     switch frame.count {

@@ -7,20 +7,19 @@ import Inet
 import Routing
 import TestSupport
 
-/// A switch whose neighbours are reached by sleeve, number 1 in the clear and number 2 with a key,
-/// and what went in and out of it.
+/// A switch with sleeve links to neighbour 1 (unencrypted) and neighbour 2 (encrypted).
 ///
-/// After each step the books must balance, and every datagram that leaves must be whole. The first
-/// byte says whether we dialled (bit 0), whether the underlay may fragment (bit 1) and whether
-/// neighbour 1 is reached by VXLAN although it sends by sleeve (bit 2).
+/// After each step the frame counters must balance, and transmitted datagrams must be well formed.
+/// The first input byte selects an outbound connection (bit 0), underlay fragmentation (bit 1) and
+/// VXLAN for sending to neighbour 1 (bit 2).
 struct SleeveHarness {
   private static let key = [UInt8](0..<32)
-  /// Bytes of a frame that lies in one chunk.
+  /// The longest frame that fits one chunk.
   private static let lengthMax = 3840
 
   private let bridge: MemorySwitch
   private let isOutbound: Bool
-  /// The next number of neighbour 2's datagrams.
+  /// Neighbour 2's next sequence number.
   private var next: UInt64 = 0
   private var sentNumbers: Set<UInt64> = []
   private var arrived: UInt64 = 0
@@ -29,7 +28,7 @@ struct SleeveHarness {
   init(_ input: inout Reading) throws {
     var options = MemorySwitch.Options()
     options.stationPortCount = 2
-    // Some dozen frames are enough to run out of chunks.
+    // A few dozen frames exhaust the chunks.
     options.frameCount = 64
     options.ringCapacity = 32
     options.fillTarget = 6
@@ -46,7 +45,7 @@ struct SleeveHarness {
     for (number, peer) in mesh.peers { bridge.learn(4 + number, at: behind(peer: peer)) }
   }
 
-  /// Takes a step: a byte that says what happens, and what it needs.
+  /// Executes one opcode byte and its operands.
   mutating func step(_ input: inout Reading) throws {
     let kind = input.byte()
     switch kind & 7 {
@@ -66,7 +65,7 @@ struct SleeveHarness {
     try runIteration()
   }
 
-  /// Nothing more comes, and everything leaves.
+  /// Drains the switch and checks the final counters.
   mutating func end() throws {
     for _ in 0..<4 {
       try drain()
@@ -78,7 +77,7 @@ struct SleeveHarness {
     try hold(account.sent == left, "\(left) left: \(account)")
   }
 
-  // MARK: What comes in
+  // MARK: Input
 
   private func name(_ peer: Int) -> [UInt8] { octets(MemorySwitch.peerNames[peer].bits, 6) }
 
@@ -86,7 +85,7 @@ struct SleeveHarness {
     input.bytes(Int(input.number()) % 3000)
   }
 
-  /// A record whose first byte says between whom, and what the frame is: whole, short or special.
+  /// Builds a record. The first input byte selects the peers and a raw, control or valid frame.
   private func record(_ input: inout Reading) -> [UInt8] {
     let kind = input.byte()
     let names = MemorySwitch.peerNames
@@ -102,8 +101,8 @@ struct SleeveHarness {
     }
   }
 
-  /// A datagram of neighbour 2, with its next number unless bit 5 asks for one that was used, bit 6
-  /// for one far ahead; bit 7 says that the underlay may fragment it.
+  /// Encrypts a datagram from neighbour 2. Bit 5 of `kind` selects an old sequence number, bit 6
+  /// skips far ahead, and bit 7 marks the datagram as fragmentable.
   private mutating func sealed(_ records: [UInt8], _ kind: UInt8) -> [UInt8] {
     if kind & 0x60 == 0x40 { next += 100_000 }
     let number = kind & 0x20 != 0 ? next / 2 : next
@@ -114,7 +113,7 @@ struct SleeveHarness {
     return sleeveOuter(fromPeer: 2, payload)
   }
 
-  /// A frame arrives from the outer network; bit 3 says whether by way of the kernel's sockets.
+  /// Injects an outer frame into the underlay port, or into the socket port if bit 3 is set.
   private mutating func arrive(_ bytes: [UInt8], _ kind: UInt8) {
     let port = kind & 8 == 0 ? MemorySwitch.underlay : MemorySwitch.sockets
     guard bytes.count <= SleeveHarness.lengthMax else { return }
@@ -125,7 +124,8 @@ struct SleeveHarness {
     if bridge.ports[port(number)]?.arrive(bytes) == true { arrived += 1 }
   }
 
-  /// Bits 3 to 6 say to whom, by what and of which kind; two bytes how long.
+  /// Requests a control frame. Bits 3 to 6 select peer, overlay and type; two input bytes give the
+  /// length.
   private func order(_ input: inout Reading, _ kind: UInt8) {
     let isHeartbeat = kind & 32 != 0
     bridge.order(
@@ -137,7 +137,7 @@ struct SleeveHarness {
         isFragmentable: kind & 64 != 0))
   }
 
-  /// Takes what the worker reports, and with bit 3 what it sent.
+  /// Consumes learning events and control frames, and drains the ports if bit 3 is set.
   private mutating func hand(over kind: UInt8) throws {
     for hint in bridge.takeLearnEvents() { bridge.model.learn(hint, nowSeconds: 0) }
     _ = bridge.model.commit()
@@ -155,7 +155,7 @@ struct SleeveHarness {
     try hold(bridge.knownChunkCount == bridge.options.frameCount, "no chunk is lost")
   }
 
-  // MARK: What goes out
+  // MARK: Output
 
   private mutating func drain() throws {
     for (port, sent) in bridge.drain() {
@@ -167,7 +167,7 @@ struct SleeveHarness {
     }
   }
 
-  /// A datagram of ours is for a neighbour, sealed if it has a key, and its records are whole.
+  /// Checks a transmitted datagram's destination, encryption and records.
   private mutating func check(_ frame: [UInt8]) throws {
     let payload = Array(frame[42...])
     try hold(plain(frame, 38, 2) == UInt64(8 + payload.count), "as long as its header says")

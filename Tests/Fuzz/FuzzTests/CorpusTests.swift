@@ -5,7 +5,7 @@ import FuzzTargets
 import TestSupport
 import Testing
 
-/// Replays what the fuzzer and people found worth keeping.
+/// Replays the saved fuzzing corpora.
 @Suite struct CorpusTests {
   private static let corpora = URL(filePath: #filePath)
     .deletingLastPathComponent().deletingLastPathComponent().appending(path: "Corpora")
@@ -21,7 +21,7 @@ import Testing
     }
   }
 
-  /// What the fuzzer does, without its guidance and without a build of its own.
+  /// Unguided mutation fuzzing, which needs no instrumented build.
   @Test(arguments: FuzzTarget.allCases)
   func changedInputsAreHandled(target: FuzzTarget) throws {
     let directory = Self.corpora.appending(path: target.rawValue)
