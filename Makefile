@@ -3,10 +3,10 @@
 # The usual targets; what they do is in .ci/run, so that CI and people run the same.
 
 .PHONY: help build quick test check demo bench soak chaos install uninstall deb rpm tarball image
-.PHONY: manifests plugin clean
+.PHONY: manifests plugin clean soak-parts
 
 help: ## list the targets
-	@sed -nE 's/^([a-z]+):.*## (.*)/  make \1\t\2/p' Makefile
+	@sed -nE 's/^([a-z-]+):.*## (.*)/  make \1\t\2/p' Makefile
 
 build: ## install what is missing, build the programs
 	@.ci/run install build
@@ -30,8 +30,10 @@ bench: build ## measure this machine: .build/bench.html and docs/reference/perfo
 		--markdown docs/reference/performance.md README.md
 
 soak: ## make check with full counts, the fuzzer, all real clients and the package
-	@WEFT_SOAK=1 .ci/run install format bpf build clients vm compile test \
-		sanitize fuzz hostile bench
+	@.ci/run soak $(PARTS)
+
+soak-parts: ## list the parts that make soak PARTS="..." takes, and which have passed
+	@.ci/run soak list
 
 chaos: build ## five hosts under checked traffic and trouble from a seed, for 30 minutes
 	@Tests/Clients/chaos

@@ -134,17 +134,23 @@ files() {
 
 # Runs the linters on the files that standard input names, with a NUL after each.
 lint() {
-  local file line swift=() c=() shell=()
+  local file line swift=() c=() python=() shell=()
   while IFS= read -r -d '' file; do
     case $file in
       Tests/Fuzz/Corpora/*) ;;
       *.swift) swift+=("$file") ;;
       *.[ch]) c+=("$file") ;;
-      *) if read -r line <"$file" && [[ $line == '#!'*sh ]]; then shell+=("$file"); fi ;;
+      *.py) python+=("$file") ;;
+      *)
+        read -r line <"$file" || continue
+        if [[ $line == '#!'*sh ]]; then shell+=("$file"); fi
+        if [[ $line == '#!'*python3* ]]; then python+=("$file"); fi
+        ;;
     esac
   done
   if ((${#swift[@]} > 0)); then swift format lint --strict --parallel "${swift[@]}"; fi
   if ((${#c[@]} > 0)); then clang-format --dry-run -Werror "${c[@]}"; fi
+  if ((${#python[@]} > 0)); then flake8 "${python[@]}"; fi
   if ((${#shell[@]} > 0)); then
     printf '%s\0' "${shell[@]}" |
       xargs -0 -n 8 -P "$(nproc)" shellcheck --external-sources --check-sourced
@@ -338,22 +344,26 @@ interrupted() {
 help() {
   echo "steps:"
   sed -nE '/^# [a-z]+: /{ N; s/^# ([a-z]+): (.*)\nstep_.*/  \1\t\2/p; }' "$root/.ci/run"
+  echo "clients:SCRIPT and vm:PART run one part of these steps"
   echo "without a step: everything"
 }
 
 run_steps() {
   local step has_tests=
   for step in "$@"; do
-    if ! declare -F "step_$step" >/dev/null; then
+    if ! declare -F "step_${step%%:*}" >/dev/null ||
+      [[ $step == *:* && ! $step =~ ^(clients|vm):. ]]; then
       echo ".ci/run: there is no step \"$step\"" >&2
       help >&2
       return 2
     fi
-    if [[ $step =~ ^(tidy|changed|test|clients|sanitize|hostile|bench)$ ]]; then has_tests=yes; fi
+    case ${step%%:*} in
+      tidy | changed | test | clients | sanitize | hostile | bench) has_tests=yes ;;
+    esac
   done
   local status=0
   for step in "$@"; do
-    if [[ $step == clients && " $* " == *" build clients "* ]]; then
+    if [[ $step == clients* && " $* " == *" build $step "* ]]; then
       build_beside "$@"
       if [[ " $* " == *" clients "*"vm "* ]]; then has_passed vm || start_machine; fi
     fi
@@ -408,7 +418,7 @@ main() {
   if [[ ${1-} == --step ]]; then
     scratch=$3
     trap 'exit 130' INT TERM
-    "step_$2"
+    if [[ $2 == *:* ]]; then "step_${2%%:*}" "${2#*:}"; else "step_$2"; fi
     exit
   fi
   if [[ ${1-} == --fuzz ]]; then
@@ -424,6 +434,7 @@ main() {
   case ${1-} in
     '') run_everything ;;
     help) help ;;
+    soak) soak "${@:2}" ;;
     *) run_steps "$@" ;;
   esac
 }
