@@ -12,12 +12,16 @@
 #include <intel-ipsec-mb.h>
 #include <pthread.h>
 
+#include "gcm_vaes.h"
+
 enum { tag_length = 16 };
 
 /// The libIPSec_MB function table, initialised once and never freed. NULL if the CPU lacks required
 /// features such as AES-NI, or if the library version is rejected.
 static IMB_MGR* library;
 static uint32_t refused_version;
+/// Whether AES-256-GCM comes from `gcm_vaes.c` instead of the library.
+static bool uses_vaes;
 
 /// Whether `version` is in `CCIPHERS_KNOWN_RELEASES`, at any patch level.
 ///
@@ -56,7 +60,8 @@ static void prepare(void) {
   IMB_MGR* manager = alloc_mb_mgr(0);
   if (manager == NULL)
     return;
-  init_mb_mgr_auto(manager, NULL);
+  IMB_ARCH architecture = IMB_ARCH_NONE;
+  init_mb_mgr_auto(manager, &architecture);
   if (imb_get_errno(manager) != 0 || manager->gcm256_enc == NULL ||
       manager->chacha20_poly1305_init == NULL) {
     free_mb_mgr(manager);
@@ -68,6 +73,9 @@ static void prepare(void) {
     return;
   }
   library = manager;
+  // The library's 512-bit code is wider, but release 1.3 writes a global variable in every call.
+  uses_vaes = cciphers_vaes_is_supported() &&
+              (architecture != IMB_ARCH_AVX512 || version < IMB_VERSION(1, 4, 0));
 }
 
 static void load(void) {
@@ -99,12 +107,19 @@ static inline bool is_same_tag(const uint8_t* tag, const uint8_t* other) {
 }
 
 void cciphers_aes256gcm_expand(const uint8_t* key, void* expanded) {
-  IMB_AES256_GCM_PRE(library, key, expanded);
+  if (uses_vaes)
+    cciphers_vaes_expand(key, expanded);
+  else
+    IMB_AES256_GCM_PRE(library, key, expanded);
 }
 
 void cciphers_aes256gcm_seal(const void* expanded, const uint8_t* nonce, const uint8_t* associated,
                              uint64_t associated_length, const uint8_t* source, uint8_t* text,
                              uint64_t length, uint8_t* tag) {
+  if (uses_vaes) {
+    cciphers_vaes_seal(expanded, nonce, associated, associated_length, source, text, length, tag);
+    return;
+  }
   struct gcm_context_data context;
   IMB_AES256_GCM_ENC(library, expanded, &context, text, source, length, nonce, associated,
                      associated_length, tag, tag_length);
@@ -114,6 +129,8 @@ void cciphers_aes256gcm_seal(const void* expanded, const uint8_t* nonce, const u
 bool cciphers_aes256gcm_open(const void* expanded, const uint8_t* nonce, const uint8_t* associated,
                              uint64_t associated_length, uint8_t* text, uint64_t length,
                              const uint8_t* tag) {
+  if (uses_vaes)
+    return cciphers_vaes_open(expanded, nonce, associated, associated_length, text, length, tag);
   struct gcm_context_data context;
   uint8_t expected[tag_length];
   IMB_AES256_GCM_DEC(library, expanded, &context, text, text, length, nonce, associated,

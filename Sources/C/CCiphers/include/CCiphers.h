@@ -3,11 +3,12 @@
 // AES-256-GCM and ChaCha20-Poly1305 from Intel's vectorised libIPSec_MB. If the CPU lacks AES or
 // the library version is unknown, AES-256-GCM is unavailable and ChaCha20-Poly1305 falls back to
 // libsodium. On arm64 both use libsodium, which has AES there only from 1.0.19.
+// On most CPUs with VAES, AES-256-GCM comes from `gcm_vaes.c`.
 //
 // Operations work in place. Nonces are 12 bytes and tags 16. Initialise libsodium and call
 // `cciphers_has_aes` first; the AES functions require it to have returned true. All functions are
 // thread-safe: threads share only the write-once function table and the library's error code, which
-// AES-256-GCM calls set to zero and which is not read after initialisation.
+// its AES-256-GCM calls set to zero and which is not read after initialisation.
 
 #pragma once
 
