@@ -77,7 +77,7 @@ private final class Numbers: @unchecked Sendable {
     inThreads { _ in
       guard let slot = ends.keys.slot(at: ends.opening) else { return }
       for number in 0..<UInt64(Self.count)
-      where slot.accept(number, isFragmentable: false) { accepted.add() }
+      where slot.accept(number, of: PacketSequence(lane: 0)) { accepted.add() }
     }
     #expect(accepted.value == Self.count)
   }

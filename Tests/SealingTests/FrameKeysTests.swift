@@ -96,7 +96,7 @@ import Testing
   @Test(arguments: PacketKind.sleeve)
   func numbersMayJumpAheadByAnyDistance(kind: PacketKind) throws {
     let ends = try PacketEnds(kind)
-    for number in [5, 20_000, 1 << 32, 1 << 54, kind.numberLimit - 1] as [UInt64] {
+    for number in [5, 20_000, 1 << 32, 1 << 49, kind.numberLimit - 1] as [UInt64] {
       let datagram = try ends.seal([1], number: number)
       #expect(ends.open(datagram).outcome == .done)
       #expect(ends.keys.counts(of: ends.opening).newestNumber == number)

@@ -32,7 +32,7 @@ enum PacketKind: CaseIterable, Sendable {
   /// The exclusive upper bound of sequence numbers.
   var numberLimit: UInt64 {
     switch self {
-    case .aesSleeve, .chachaSleeve: (1 << 56) - (1 << 32)
+    case .aesSleeve, .chachaSleeve: (1 << 50) - (1 << 32)
     case .secretbox, .aesESP, .chachaESP: (1 << 62) - (1 << 14)
     }
   }

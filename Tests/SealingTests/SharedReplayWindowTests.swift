@@ -25,10 +25,10 @@ import Testing
   }
 
   @Test func kindsHaveWindowsOfTheirOwn() {
-    #expect(slot.accept(7) && slot.accept(7, isFragmentable: true))
-    #expect(!slot.accept(7) && !slot.accept(7, isFragmentable: true))
-    #expect(slot.accept(1 << 40) && slot.accept(8, isFragmentable: true))
-    #expect(!slot.accept((1 << 40) & 16_383) && slot.accept(0, isFragmentable: true))
+    #expect(slot.accept(7) && slot.accept(7, of: .fragmentable))
+    #expect(!slot.accept(7) && !slot.accept(7, of: .fragmentable))
+    #expect(slot.accept(1 << 40) && slot.accept(8, of: .fragmentable))
+    #expect(!slot.accept((1 << 40) & 16_383) && slot.accept(0, of: .fragmentable))
   }
 
   @Test func numbersWithinReachAreAcceptedAfterTheNewest() {
@@ -90,5 +90,5 @@ import Testing
 }
 
 extension KeySlot {
-  fileprivate func accept(_ number: UInt64) -> Bool { accept(number, isFragmentable: false) }
+  fileprivate func accept(_ number: UInt64) -> Bool { accept(number, of: PacketSequence(lane: 0)) }
 }

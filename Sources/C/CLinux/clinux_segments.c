@@ -36,12 +36,45 @@ static int set_filter(int descriptor, uint32_t mark, bool is_inverse) {
   return setsockopt(descriptor, SOL_SOCKET, SO_ATTACH_FILTER, &filter, sizeof filter);
 }
 
-static int join(int descriptor, int* group) {
-  int wanted = *group < 0 ? (PACKET_FANOUT_HASH | PACKET_FANOUT_FLAG_UNIQUEID) << 16
-                          : PACKET_FANOUT_HASH << 16 | (*group & 0xffff);
+/// Selects the socket of an underlay packet by adding its UDP source port and TTL to a hash of its
+/// source address. The sum spreads a peer's lanes evenly, whichever field marks them.
+///
+/// Punted underlay packets are unfragmented UDP or ESP without options or extension headers. In
+/// ESP, the port's place holds the half of the SPI that a rekey does not change.
+static int set_underlay_fanout(int descriptor) {
+#define HASH_WORD(offset)                                                                          \
+  BPF_STMT(BPF_LD | BPF_W | BPF_ABS, SKF_NET_OFF + offset),                                        \
+      BPF_STMT(BPF_ALU | BPF_MUL | BPF_K, 0x9e3779b1), BPF_STMT(BPF_ALU | BPF_RSH | BPF_K, 16)
+#define ADD_FIELD(size, offset)                                                                    \
+  BPF_STMT(BPF_MISC | BPF_TAX, 0), BPF_STMT(BPF_LD | size | BPF_ABS, SKF_NET_OFF + offset),        \
+      BPF_STMT(BPF_ALU | BPF_ADD | BPF_X, 0)
+  struct sock_filter code[] = {
+      BPF_STMT(BPF_LD | BPF_W | BPF_ABS, SKF_AD_OFF + SKF_AD_PROTOCOL),
+      BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, ETH_P_IPV6, 10, 0),
+      HASH_WORD(12),
+      ADD_FIELD(BPF_H, 20),
+      ADD_FIELD(BPF_B, 8),
+      BPF_STMT(BPF_RET | BPF_A, 0),
+      HASH_WORD(20),
+      ADD_FIELD(BPF_H, 40),
+      ADD_FIELD(BPF_B, 7),
+      BPF_STMT(BPF_RET | BPF_A, 0),
+  };
+#undef HASH_WORD
+#undef ADD_FIELD
+  struct sock_fprog program = {sizeof code / sizeof *code, code};
+  return setsockopt(descriptor, SOL_PACKET, PACKET_FANOUT_DATA, &program, sizeof program);
+}
+
+static int join(int descriptor, int* group, bool is_underlay) {
+  int kind = is_underlay ? PACKET_FANOUT_CBPF : PACKET_FANOUT_HASH;
+  bool is_first = *group < 0;
+  int wanted =
+      is_first ? (kind | PACKET_FANOUT_FLAG_UNIQUEID) << 16 : kind << 16 | (*group & 0xffff);
   socklen_t length = sizeof *group;
   return set(descriptor, SOL_PACKET, PACKET_FANOUT, wanted) ||
-         getsockopt(descriptor, SOL_PACKET, PACKET_FANOUT, group, &length);
+         getsockopt(descriptor, SOL_PACKET, PACKET_FANOUT, group, &length) ||
+         (is_underlay && is_first && set_underlay_fanout(descriptor));
 }
 
 /// Opens a packet socket that receives nothing until it is bound.
@@ -50,13 +83,13 @@ static int open_unbound(void) {
 }
 
 /// Configures and binds the socket, and joins the fanout group if given.
-static int begin(int descriptor, int interface_index, int* group) {
+static int begin(int descriptor, int interface_index, int* group, bool is_underlay) {
   struct sockaddr_ll place = {AF_PACKET, htons(ETH_P_ALL), interface_index};
   return set(descriptor, SOL_PACKET, PACKET_VNET_HDR, 1) ||
          set(descriptor, SOL_SOCKET, SO_RCVBUFFORCE, WAITING_LENGTH) ||
          set(descriptor, SOL_SOCKET, SO_SNDBUFFORCE, WAITING_LENGTH) ||
          bind(descriptor, (struct sockaddr*)&place, sizeof place) ||
-         (group && join(descriptor, group));
+         (group && join(descriptor, group, is_underlay));
 }
 
 static int give_up(int descriptor) {
@@ -71,7 +104,7 @@ int clinux_open_segments(int interface_index, uint32_t mark, bool is_inverse, in
     return -errno;
   bool is_failed = set(descriptor, SOL_SOCKET, SO_RCVMARK, 1) ||
                    set_filter(descriptor, mark, is_inverse) ||
-                   begin(descriptor, interface_index, group) ||
+                   begin(descriptor, interface_index, group, !is_inverse) ||
                    (is_inverse && set(descriptor, SOL_SOCKET, SO_RCVBUFFORCE, PUNTED_LENGTH));
   return is_failed ? give_up(descriptor) : descriptor;
 }
@@ -102,7 +135,8 @@ int clinux_open_vlan(int interface_index, uint16_t number, int* group) {
     return -errno;
   // Fanout groups ignore this option, so the filter repeats the check at a higher cost.
   bool is_failed = set(descriptor, SOL_PACKET, PACKET_IGNORE_OUTGOING, 1) ||
-                   set_vlan_filter(descriptor, number) || begin(descriptor, interface_index, group);
+                   set_vlan_filter(descriptor, number) ||
+                   begin(descriptor, interface_index, group, false);
   return is_failed ? give_up(descriptor) : descriptor;
 }
 

@@ -30,11 +30,13 @@ public struct MeshForwarding: Sendable, Equatable {
       public var mayFragment: Bool
       /// The link's keys, or nil if it is unencrypted.
       public var security: LinkKeySet?
+      /// Nil if the link has a single sequence of packet numbers.
+      public var lanes: LinkLanes?
 
       public init(
         remote: UnderlaySocketAddress?, localPort: UInt16, isWorking: Bool, frameLengthMax: Int,
         datagramLengthMax: Int, mayFragment: Bool, probeLengthMax: Int? = nil,
-        security: LinkKeySet? = nil
+        security: LinkKeySet? = nil, lanes: LinkLanes? = nil
       ) {
         self.remote = remote
         self.localPort = localPort
@@ -44,6 +46,7 @@ public struct MeshForwarding: Sendable, Equatable {
         self.datagramLengthMax = datagramLengthMax
         self.mayFragment = mayFragment
         self.security = security
+        self.lanes = lanes
       }
     }
 
@@ -125,6 +128,13 @@ public struct MeshForwarding: Sendable, Equatable {
     self.peers = peers
     self.broadcast = broadcast
   }
+}
+
+/// What the sender on an encrypted sleeve link needs to spread flows over lanes.
+public struct LinkLanes: Sendable, Equatable {
+  public var remoteWorkerCount: Int
+  /// Whether probes have shown that datagrams from the lanes' source ports reach the peer.
+  public var arePortsOpen: Bool
 }
 
 /// The current frame keys of one link.

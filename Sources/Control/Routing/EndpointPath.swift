@@ -42,6 +42,7 @@ public struct EndpointPath: Sendable, Equatable {
     public var mayFragment: Bool
     /// Whether the next hop is the destination and accepts encrypted frames with partial checksums.
     public var finishesChecksums: Bool = false
+    public var lanes: LanePlan = .single
 
     public init(
       sourcePort: UInt16, datagramLengthMax: Int, fragmentPort: PortIndex,
@@ -102,6 +103,7 @@ public struct EndpointPath: Sendable, Equatable {
     record.datagramLengthMax = UInt32(clamping: sleeve.datagramLengthMax)
     record.fragmentPort = sleeve.fragmentPort
     record.mayFragment = sleeve.mayFragment
+    if sealing != nil { record.lanes = sleeve.lanes }
     record.finishesChecksums = sleeve.finishesChecksums && sealing != nil
     return record
   }

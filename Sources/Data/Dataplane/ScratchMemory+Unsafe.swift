@@ -56,10 +56,11 @@ struct ScratchMemory: ~Copyable {
 
   /// Encrypts `range` in place. Returns false if the key is unavailable.
   mutating func seal(
-    _ range: Range<Int>, _ key: UInt16, of keys: FrameKeys, isFragmentable: Bool = false
+    _ range: Range<Int>, _ key: UInt16, of keys: FrameKeys, isFragmentable: Bool = false,
+    lane: UInt8 = 0
   ) -> Bool {
     var bytes = mutableBytes(range)
-    return keys.seal(&bytes, key: key, isFragmentable: isFragmentable) == .done
+    return keys.seal(&bytes, key: key, isFragmentable: isFragmentable, lane: lane) == .done
   }
 
   /// Decrypts a packet through this buffer. On success both the frame and the buffer hold the

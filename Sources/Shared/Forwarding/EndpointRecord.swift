@@ -45,7 +45,8 @@ public struct EndpointRecord: BitwiseCopyable, Sendable {
   /// Whether the peer is the next hop and accepts encrypted frames with partial checksums.
   public var finishesChecksums: Bool = false
   private var reserved0: UInt8 = 0
-  private var reserved1: UInt16 = 0
+  /// How encrypted sleeve datagrams to the next hop are spread over lanes.
+  public var lanes: LanePlan = .single
   /// The outer addresses, if the template is IPv6.
   public var ipv6 = IPv6AddressPair(source: .unspecified, destination: .unspecified)
 

@@ -86,11 +86,17 @@ public struct ControlFrameRequest: BitwiseCopyable, Sendable, Equatable {
   public let isHeartbeat: Bool
   /// Whether the underlay may fragment it.
   public let isFragmentable: Bool
-  private let reserved: UInt8
+  /// The probed lane, or a value that is not a lane.
+  private let laneNumber: UInt8
+
+  /// The lane whose source port the frame is sent from; nil for the mesh port.
+  public var probedLane: Lane? {
+    laneNumber < Lane.count ? Lane(Int(laneNumber), marking: .sourcePort) : nil
+  }
 
   public init(
     name: PeerName, overlay: Overlay, frameLength: Int, connectionUID: UInt64? = nil,
-    isFragmentable: Bool = false
+    isFragmentable: Bool = false, lane: UInt8? = nil
   ) {
     self.name = name.bits
     self.connectionUID = connectionUID ?? 0
@@ -98,7 +104,7 @@ public struct ControlFrameRequest: BitwiseCopyable, Sendable, Equatable {
     self.overlay = overlay
     isHeartbeat = connectionUID != nil
     self.isFragmentable = isFragmentable
-    reserved = 0
+    laneNumber = lane.map { $0 % UInt8(Lane.count) } ?? .max
   }
 }
 

@@ -32,6 +32,8 @@ public struct CryptoBatch: ~Copyable {
     public var formerKey: UInt16 = FrameKeys.none
     /// For sleeve encryption: whether the underlay may fragment the packet.
     public var isFragmentable = false
+    /// For sleeve encryption: the lane, which must be 0 unless the receiver supports lanes.
+    public var lane: UInt8 = 0
 
     @inlinable
     public init(offset: UInt32, length: UInt32, key: UInt16) {
@@ -77,11 +79,11 @@ extension FrameKeys {
   /// Encrypts one packet in place.
   @_lifetime(packet: copy packet)
   public func seal(
-    _ packet: inout MutableSpan<UInt8>, key: UInt16, isFragmentable: Bool = false
+    _ packet: inout MutableSpan<UInt8>, key: UInt16, isFragmentable: Bool = false, lane: UInt8 = 0
   ) -> CryptoBatch.Outcome {
     var description = CryptoBatch.Packet(
       offset: 0, length: UInt32(truncatingIfNeeded: packet.count), key: key)
-    description.isFragmentable = isFragmentable
+    (description.isFragmentable, description.lane) = (isFragmentable, lane)
     var batch = CryptoBatch()
     batch.append(description)
     seal(&batch, in: &packet)

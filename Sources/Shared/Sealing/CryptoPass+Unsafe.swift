@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Encrypts or decrypts one batch, grouping its packets by key.
+/// Encrypts or decrypts one batch, grouping its packets by key and sequence.
 ///
 /// Why this is sound: the caller keeps the memory and scratch valid during the call. `PacketCipher`
 /// receives only packets that are in bounds and long enough for their key's layout.
@@ -44,8 +44,9 @@ struct CryptoPass {
       } else if unsafe !isWithin(packet) || Int(packet.length) < attributes.overhead {
         batch.record(.malformed, of: row)
       } else {
-        let isFragmentable = packet.isFragmentable && !attributes.isESP
-        rows.append(row, mark: UInt32(packet.key) << 1 | (isFragmentable ? 1 : 0))
+        let sequence: PacketSequence = attributes.sequence(
+          lane: packet.lane, isFragmentable: packet.isFragmentable)
+        rows.append(row, mark: UInt32(packet.key) << 8 | UInt32(sequence.index))
       }
     }
     while let group = rows.takeGroup() { unsafe seal(group, &batch) }
@@ -53,13 +54,13 @@ struct CryptoPass {
 
   private func seal(_ group: PacketGrouper.Group, _ batch: inout CryptoBatch) {
     var group = group
-    let slot = unsafe table.slot(at: UInt16(truncatingIfNeeded: group.mark >> 1))
+    let slot = unsafe table.slot(at: UInt16(truncatingIfNeeded: group.mark >> 8))
     let attributes = slot.attributes
-    let isFragmentable = group.mark & 1 != 0
-    let cipher = unsafe PacketCipher(slot, attributes, scratch)
+    let sequence = PacketSequence(index: UInt8(truncatingIfNeeded: group.mark))
+    let cipher = unsafe PacketCipher(slot, attributes, sequence, scratch)
     // Treat a key that was removed in the meantime as exhausted.
     let limit = attributes.seals ? attributes.numberLimit : 0
-    var number = slot.takeNumbers(group.count, isFragmentable: isFragmentable, limit: limit)
+    var number = slot.takeNumbers(group.count, of: sequence, limit: limit)
     var encryptedCount: UInt64 = 0
     while let row = group.next() {
       guard number < limit else {
@@ -67,14 +68,12 @@ struct CryptoPass {
         continue
       }
       let packet = batch.packets[row]
-      unsafe cipher.seal(
-        address(of: packet), count: Int(packet.length), number: number,
-        isFragmentable: isFragmentable)
+      unsafe cipher.seal(address(of: packet), count: Int(packet.length), number: number)
       batch.record(.done, of: row)
       number &+= 1
       encryptedCount &+= 1
     }
-    slot.recordEncrypted(encryptedCount)
+    slot.recordEncrypted(encryptedCount, of: sequence)
   }
 
   // MARK: Decryption
@@ -91,22 +90,22 @@ struct CryptoPass {
         batch.record(.malformed, of: row)
         continue
       }
-      let place = unsafe place(of: packet)
-      guard place != FrameKeys.none else {
+      guard let (place, key) = unsafe key(of: packet) else {
         batch.record(unsafe isTooShort(packet) ? .malformed : .keyMissing, of: row)
         continue
       }
-      rows.append(row, mark: UInt32(place))
+      rows.append(row, mark: UInt32(place) << 8 | UInt32(unsafe sequence(of: packet, key).index))
     }
     while let group = rows.takeGroup() { unsafe open(group, &batch) }
   }
 
   private func open(_ group: PacketGrouper.Group, _ batch: inout CryptoBatch) {
     var group = group
-    let slot = unsafe table.slot(at: UInt16(truncatingIfNeeded: group.mark))
+    let slot = unsafe table.slot(at: UInt16(truncatingIfNeeded: group.mark >> 8))
     let attributes = slot.attributes
-    let cipher = unsafe PacketCipher(slot, attributes, scratch)
-    var tally = DecryptionCounts(newest: slot.newest)
+    let sequence = PacketSequence(index: UInt8(truncatingIfNeeded: group.mark))
+    let cipher = unsafe PacketCipher(slot, attributes, sequence, scratch)
+    var tally = DecryptionCounts(newest: slot.newest(of: sequence))
     while let row = group.next() {
       // The key may have been removed in the meantime.
       guard attributes.opens else {
@@ -119,24 +118,37 @@ struct CryptoPass {
       batch.record(outcome, of: row)
       tally.record(outcome)
     }
-    if attributes.opens { slot.record(tally) }
+    if attributes.opens { slot.record(tally, of: sequence) }
   }
 
   // MARK: Key selection
 
-  /// Selects the current or previous key by the packet's key identifier, or returns
-  /// `FrameKeys.none`.
+  /// Selects the current or previous key by the packet's key identifier.
   ///
   /// Secretbox packets have no identifier, so a secretbox key is the fallback.
   @inline(__always)
-  private func place(of packet: CryptoBatch.Packet) -> UInt16 {
+  private func key(of packet: CryptoBatch.Packet) -> (place: UInt16, KeyAttributes)? {
     let current = unsafe table.attributes(at: packet.key)
-    if unsafe isNamed(current, by: packet) { return packet.key }
+    if unsafe isNamed(current, by: packet) { return (packet.key, current) }
     let former = unsafe table.attributes(at: packet.formerKey)
-    if unsafe isNamed(former, by: packet) { return packet.formerKey }
-    if unsafe isPossible(current, for: packet), current.isSecretbox { return packet.key }
-    if unsafe isPossible(former, for: packet), former.isSecretbox { return packet.formerKey }
-    return FrameKeys.none
+    if unsafe isNamed(former, by: packet) { return (packet.formerKey, former) }
+    if unsafe isPossible(current, for: packet), current.isSecretbox { return (packet.key, current) }
+    if unsafe isPossible(former, for: packet), former.isSecretbox {
+      return (packet.formerKey, former)
+    }
+    return nil
+  }
+
+  /// Reads the sequence of a packet that is long enough for `key`. The field is part of the nonce,
+  /// so a packet that was moved to another sequence fails authentication.
+  @inline(__always)
+  private func sequence(of packet: CryptoBatch.Packet, _ key: KeyAttributes) -> PacketSequence {
+    let bits = unsafe UInt64(
+      bigEndian: address(of: packet).loadUnaligned(
+        fromByteOffset: PacketLayout.numberOffset, as: UInt64.self))
+    return key.sequence(
+      lane: UInt8(truncatingIfNeeded: bits >> PacketLayout.laneShift),
+      isFragmentable: bits & PacketLayout.unfragmentableBit == 0)
   }
 
   /// Returns whether `key` is a receive key and the packet is long enough for its layout.

@@ -8,9 +8,13 @@
 public struct DatagramEncryptor: ~Copyable {
   fileprivate let slot: KeySlot
   fileprivate let attributes: KeyAttributes
+  fileprivate let sequence: PacketSequence
   fileprivate var number: UInt64
   /// The exclusive end of the reserved range.
   fileprivate let end: UInt64
+
+  /// The number of datagrams that can still be encrypted.
+  public var remainingCount: Int { Int(truncatingIfNeeded: end &- number) }
 
   /// Encrypts `text` into a datagram that already holds the sender's name.
   ///
@@ -23,13 +27,14 @@ public struct DatagramEncryptor: ~Copyable {
       return false
     }
     let (slot, attributes, number): (KeySlot, KeyAttributes, UInt64) = (slot, attributes, number)
+    let sequence: PacketSequence = sequence
     self.number &+= 1
     unsafe text.withUnsafeBytes { source in
       unsafe datagram.withUnsafeMutableBytes { packet in
         let (from, into) =
           unsafe (source.baseAddress.unsafelyUnwrapped, packet.baseAddress.unsafelyUnwrapped)
         unsafe PacketScratch.withScratch { scratch in
-          unsafe PacketCipher(slot, attributes, scratch)
+          unsafe PacketCipher(slot, attributes, sequence, scratch)
             .seal(from: from, into: into, count: count, number: number)
         }
       }
@@ -41,14 +46,16 @@ public struct DatagramEncryptor: ~Copyable {
 extension FrameKeys {
   /// Reserves sequence numbers for up to `count` DF datagrams. Returns nil unless `key` is a sleeve
   /// transmit key.
-  public func sealer(for count: Int, key: UInt16) -> DatagramEncryptor? {
+  public func sealer(for count: Int, key: UInt16, lane: UInt8) -> DatagramEncryptor? {
     guard let slot = slot(at: key), count > 0 else { return nil }
     let attributes: KeyAttributes = slot.attributes
     guard attributes.seals, !attributes.isESP else { return nil }
+    let sequence: PacketSequence = attributes.sequence(lane: lane, isFragmentable: false)
     let limit: UInt64 = attributes.numberLimit
-    let first: UInt64 = min(slot.takeNumbers(count, isFragmentable: false, limit: limit), limit)
+    let first: UInt64 = min(slot.takeNumbers(count, of: sequence, limit: limit), limit)
     let end: UInt64 = min(first &+ UInt64(count), limit)
-    slot.recordEncrypted(end &- first)
-    return DatagramEncryptor(slot: slot, attributes: attributes, number: first, end: end)
+    slot.recordEncrypted(end &- first, of: sequence)
+    return DatagramEncryptor(
+      slot: slot, attributes: attributes, sequence: sequence, number: first, end: end)
   }
 }

@@ -49,7 +49,7 @@ public final class FrameKeys: @unchecked Sendable {
       table = nil
       return
     }
-    unsafe madvise(memory.base, KeyTable.recordsLength, MADV_DONTDUMP)
+    unsafe madvise(memory.base, KeyTable.length, MADV_DONTDUMP)
     table = unsafe KeyTable(at: memory.base)
   }
 
@@ -101,7 +101,8 @@ public final class FrameKeys: @unchecked Sendable {
   /// Encrypts the batch's pending packets in place and writes their sequence numbers and tags, plus
   /// SPI and IV for ESP.
   ///
-  /// Packets with the same key are numbered in batch order. Packets that fail are left unmodified.
+  /// Packets with the same key and lane are numbered in batch order. Packets that fail are left
+  /// unmodified.
   @_lifetime(memory: copy memory)
   public func seal(_ batch: inout CryptoBatch, in memory: inout MutableSpan<UInt8>) {
     guard let table else { return refuse(&batch) }

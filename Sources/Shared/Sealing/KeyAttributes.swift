@@ -62,10 +62,40 @@ struct KeyAttributes: BitwiseCopyable, Equatable {
   @inline(__always)
   var overhead: Int { isESP ? PacketLayout.espOverhead : PacketLayout.sleeveOverhead }
 
+  /// Returns the sequence that numbers a packet. Only DF sleeve datagrams with a key identifier
+  /// have lanes.
+  @inline(__always)
+  func sequence(lane: UInt8, isFragmentable: Bool) -> PacketSequence {
+    guard !isESP else { return PacketSequence(lane: 0) }
+    return isFragmentable ? .fragmentable : PacketSequence(lane: isSecretbox ? 0 : lane)
+  }
+
   /// The exclusive upper bound on sequence numbers.
   @inline(__always)
   var numberLimit: UInt64 {
     isESP || isSecretbox ? SharedReplayWindow.numberLimit : PacketLayout.countLimit
+  }
+}
+
+/// Identifies one of a key's sequences of packet numbers, each with a counter and a replay window.
+struct PacketSequence: BitwiseCopyable, Equatable {
+  /// The lane of DF packets, or `PacketLayout.laneCount` for fragmentable datagrams.
+  let index: UInt8
+
+  static var count: Int { PacketLayout.laneCount + 1 }
+  static var fragmentable: PacketSequence { PacketSequence(index: .max) }
+
+  @inline(__always)
+  init(index: UInt8) { self.index = min(index, UInt8(PacketLayout.laneCount)) }
+
+  @inline(__always)
+  init(lane: UInt8) { index = lane & UInt8(PacketLayout.laneCount - 1) }
+
+  /// The bits of the sleeve sequence field that make the nonces of different sequences distinct.
+  @inline(__always)
+  var fieldBits: UInt64 {
+    self == .fragmentable
+      ? 0 : PacketLayout.unfragmentableBit | UInt64(index) << PacketLayout.laneShift
   }
 }
 
@@ -84,11 +114,14 @@ enum PacketLayout {
   /// The position of the key identifier in the sleeve sequence field. Unused by secretbox.
   static let identifierShift: UInt64 = 56
   static let identifierMask: UInt64 = 0x7F
+  /// The position of the lane in the sleeve sequence field. Unused by secretbox.
+  static let laneShift: UInt64 = 50
+  static let laneCount: Int = 64
   /// The counter bits of the sleeve sequence field. Unused by secretbox.
-  static let countMask: UInt64 = 1 << 56 - 1
+  static let countMask: UInt64 = 1 << 50 - 1
   /// The counter's exclusive limit, with enough margin that concurrent reservations cannot
   /// overflow.
-  static let countLimit: UInt64 = 1 << 56 - 1 << 32
+  static let countLimit: UInt64 = 1 << 50 - 1 << 32
 
   /// The offset of the low 32 bits of the ESP sequence number.
   static let lowHalfOffset = 4
@@ -135,7 +168,7 @@ public struct KeyCounts: Sendable, Equatable {
   public var notAuthentic: UInt64 = 0
   /// Packets that were duplicates or older than the replay window.
   public var replayed: UInt64 = 0
-  /// The highest sequence number issued or accepted.
+  /// The highest sequence number issued or accepted, summed over the lanes.
   public var newestNumber: UInt64 = 0
 
   public init() {}

@@ -6,7 +6,7 @@ internal import CSodium
 internal import Glibc
 internal import Tables
 
-/// The memory of `FrameKeys`: all key records, followed by all replay windows.
+/// The memory of `FrameKeys`: all key records, all long replay windows, and the lanes' windows.
 ///
 /// Why this is sound: the creator provides `length` bytes that stay mapped while the table is used.
 /// Slots are created only for indices below `FrameKeys.capacity`.
@@ -14,7 +14,8 @@ internal import Tables
 struct KeyTable: BitwiseCopyable {
   /// A multiple of the page size.
   static var recordsLength: Int { FrameKeys.capacity * KeySlot.recordLength }
-  static var length: Int { recordsLength + FrameKeys.capacity * KeySlot.windowsLength }
+  static var length: Int { lanesOffset + FrameKeys.capacity * KeySlot.laneWindowsLength }
+  private static var lanesOffset: Int { recordsLength + FrameKeys.capacity * KeySlot.windowsLength }
 
   private let base: UnsafeMutableRawPointer
 
@@ -26,7 +27,9 @@ struct KeyTable: BitwiseCopyable {
   func slot(at place: UInt16) -> KeySlot {
     precondition(place < FrameKeys.capacity, "there is no such place")
     let windows = unsafe base + KeyTable.recordsLength + Int(place) * KeySlot.windowsLength
-    return unsafe KeySlot(record: base + Int(place) * KeySlot.recordLength, windows: windows)
+    return unsafe KeySlot(
+      record: base + Int(place) * KeySlot.recordLength, windows: windows,
+      laneWindows: base + KeyTable.lanesOffset + Int(place) * KeySlot.laneWindowsLength)
   }
 
   /// Returns `.none` for an unused or out-of-range index.
@@ -39,17 +42,19 @@ struct KeyTable: BitwiseCopyable {
 /// One entry of a `KeyTable`: a record with the key and its counters, and its replay windows.
 ///
 /// The record holds the direction's subkey for secretbox and the expanded key for AES-256-GCM. An
-/// unused slot is all zero. The counters have their own cache line.
+/// unused slot is all zero. The counters of each `PacketSequence` have their own cache line.
 ///
-/// Why this is sound: `KeyTable` creates only in-range slots, each with `recordLength` and
-/// `windowsLength` bytes. All offsets stay within these and are naturally aligned. A library whose
-/// expanded key exceeds `CCIPHERS_KEY_ROOM` is rejected.
+/// Why this is sound: `KeyTable` creates only in-range slots, each with `recordLength`,
+/// `windowsLength` and `laneWindowsLength` bytes. All offsets stay within these and are naturally
+/// aligned. A library whose expanded key exceeds `CCIPHERS_KEY_ROOM` is rejected.
 @safe
 struct KeySlot: BitwiseCopyable {
   /// A multiple of the cache line size.
-  static var recordLength: Int { wordsOffset + 64 }
-  /// One window each for DF and fragmentable datagrams. ESP uses only the first.
+  static var recordLength: Int { wordsOffset + PacketSequence.count * 64 }
+  /// One window each for lane 0 and fragmentable datagrams. ESP uses only the first.
   static let windowsLength = 2 * SharedReplayWindow.length
+  /// The windows of the other lanes, in whole pages that are committed on first use.
+  static var laneWindowsLength: Int { PacketLayout.laneCount * SharedReplayWindow.shortLength }
 
   private static let saltOffset = 8
   private static let keyOffset = 64
@@ -58,17 +63,22 @@ struct KeySlot: BitwiseCopyable {
 
   /// The words that workers write.
   private enum CounterField: Int {
-    case unfragmentable, fragmentable, sealed, opened, notAuthentic, replayed, newest
+    case nextNumber, sealed, opened, notAuthentic, replayed, newest
   }
 
   private let record: UnsafeMutableRawPointer
   private let windows: UnsafeMutableRawPointer
+  private let laneWindows: UnsafeMutableRawPointer
 
   @unsafe
   @inline(__always)
-  init(record: UnsafeMutableRawPointer, windows: UnsafeMutableRawPointer) {
+  init(
+    record: UnsafeMutableRawPointer, windows: UnsafeMutableRawPointer,
+    laneWindows: UnsafeMutableRawPointer
+  ) {
     unsafe self.record = record
     unsafe self.windows = windows
+    unsafe self.laneWindows = laneWindows
   }
 
   // MARK: Key
@@ -108,7 +118,7 @@ struct KeySlot: BitwiseCopyable {
   /// Stores a key and publishes the slot.
   func fill(_ key: FrameKey, _ firstNumbers: FrameKeys.InitialSequenceNumbers) {
     // Where the limit on locked memory forbids it, the key may be swapped out.
-    unsafe mlock(record, KeySlot.recordLength)
+    unsafe mlock(record, KeySlot.wordsOffset)
     unsafe key.secret.withBytes { bytes in
       let place = unsafe record + KeySlot.keyOffset
       if key.suite == .aes256gcm {
@@ -120,8 +130,9 @@ struct KeySlot: BitwiseCopyable {
     unsafe key.salt.withBytes { bytes in
       unsafe (record + KeySlot.saltOffset).copyMemory(from: bytes, byteCount: 4)
     }
-    unsafe cintrinsics_store_relaxed_64(word(.unfragmentable), firstNumbers.unfragmentable)
-    unsafe cintrinsics_store_relaxed_64(word(.fragmentable), firstNumbers.fragmentable)
+    unsafe cintrinsics_store_relaxed_64(
+      word(.nextNumber, PacketSequence(lane: 0)), firstNumbers.unfragmentable)
+    unsafe cintrinsics_store_relaxed_64(word(.nextNumber, .fragmentable), firstNumbers.fragmentable)
     publish(KeyAttributes(key))
   }
 
@@ -132,13 +143,17 @@ struct KeySlot: BitwiseCopyable {
     cintrinsics_fence_full()
     unsafe sodium_memzero(record, KeySlot.recordLength)
     guard hasWindows else { return }
+    let areWholePages: Bool = KeySlot.windowsAreWholePages(of: MappedMemory.kernelPageLength)
+    unsafe KeySlot.zero(windows, KeySlot.windowsLength, isWholePages: areWholePages)
+    unsafe KeySlot.zero(
+      laneWindows, KeySlot.laneWindowsLength,
+      isWholePages: KeySlot.laneWindowsLength % MappedMemory.kernelPageLength == 0)
+  }
+
+  private static func zero(_ memory: UnsafeMutableRawPointer, _ length: Int, isWholePages: Bool) {
     // MADV_REMOVE frees the pages, which then read as zero.
-    if KeySlot.windowsAreWholePages(of: MappedMemory.kernelPageLength),
-      unsafe madvise(windows, KeySlot.windowsLength, MADV_REMOVE) == 0
-    {
-      return
-    }
-    unsafe windows.initializeMemory(as: UInt8.self, repeating: 0, count: KeySlot.windowsLength)
+    if isWholePages, unsafe madvise(memory, length, MADV_REMOVE) == 0 { return }
+    unsafe memory.initializeMemory(as: UInt8.self, repeating: 0, count: length)
   }
 
   /// Returns whether each key's replay windows occupy whole pages.
@@ -154,8 +169,8 @@ struct KeySlot: BitwiseCopyable {
   /// Reserves consecutive sequence numbers and returns the first. Numbers from `limit` on must not
   /// be used.
   @inline(__always)
-  func takeNumbers(_ count: Int, isFragmentable: Bool, limit: UInt64) -> UInt64 {
-    let counter = unsafe word(isFragmentable ? .fragmentable : .unfragmentable)
+  func takeNumbers(_ count: Int, of sequence: PacketSequence, limit: UInt64) -> UInt64 {
+    let counter = unsafe word(.nextNumber, sequence)
     // Do not advance an exhausted counter, so that it never wraps.
     guard unsafe cintrinsics_load_relaxed_64(counter) < limit else { return limit }
     return unsafe cintrinsics_fetch_add_relaxed_64(counter, UInt64(count))
@@ -163,27 +178,33 @@ struct KeySlot: BitwiseCopyable {
 
   /// Records a sequence number in the replay window. Returns false for a replay.
   @inline(__always)
-  func accept(_ number: UInt64, isFragmentable: Bool) -> Bool {
-    let offset = isFragmentable ? SharedReplayWindow.length : 0
-    return unsafe SharedReplayWindow(at: windows + offset).accept(number)
+  func accept(_ number: UInt64, of sequence: PacketSequence) -> Bool {
+    guard sequence.index == 0 || sequence == .fragmentable else {
+      let offset: Int = Int(sequence.index) &* SharedReplayWindow.shortLength
+      return unsafe SharedReplayWindow(at: laneWindows + offset, isShort: true).accept(number)
+    }
+    let offset: Int = sequence == .fragmentable ? SharedReplayWindow.length : 0
+    return unsafe SharedReplayWindow(at: windows + offset, isShort: false).accept(number)
   }
 
   /// The highest accepted sequence number.
   @inline(__always)
-  var newest: UInt64 { unsafe cintrinsics_load_relaxed_64(word(.newest)) }
+  func newest(of sequence: PacketSequence) -> UInt64 { value(.newest, sequence) }
 
   // MARK: Counts
 
   @inline(__always)
-  func recordEncrypted(_ count: UInt64) { add(count, to: .sealed) }
+  func recordEncrypted(_ count: UInt64, of sequence: PacketSequence) {
+    add(count, to: .sealed, sequence)
+  }
 
   /// Adds decryption results to the counters and raises `newest`.
   @inline(__always)
-  func record(_ tally: DecryptionCounts) {
-    add(tally.opened, to: .opened)
-    add(tally.notAuthentic, to: .notAuthentic)
-    add(tally.replayed, to: .replayed)
-    let word = unsafe word(.newest)
+  func record(_ tally: DecryptionCounts, of sequence: PacketSequence) {
+    add(tally.opened, to: .opened, sequence)
+    add(tally.notAuthentic, to: .notAuthentic, sequence)
+    add(tally.replayed, to: .replayed, sequence)
+    let word = unsafe word(.newest, sequence)
     var current = unsafe cintrinsics_load_relaxed_64(word)
     while current < tally.newest {
       let found = unsafe cintrinsics_compare_exchange_relaxed_64(word, current, tally.newest)
@@ -193,9 +214,9 @@ struct KeySlot: BitwiseCopyable {
   }
 
   @inline(__always)
-  private func add(_ count: UInt64, to word: CounterField) {
+  private func add(_ count: UInt64, to word: CounterField, _ sequence: PacketSequence) {
     guard count > 0 else { return }
-    unsafe cintrinsics_add_relaxed_64(self.word(word), count)
+    unsafe cintrinsics_add_relaxed_64(self.word(word, sequence), count)
   }
 
   /// All zero for an unused slot.
@@ -203,23 +224,31 @@ struct KeySlot: BitwiseCopyable {
     let attributes = attributes
     var counts = KeyCounts()
     guard attributes.isInUse else { return counts }
-    counts.sealed = value(.sealed)
-    counts.opened = value(.opened)
-    counts.notAuthentic = value(.notAuthentic)
-    counts.replayed = value(.replayed)
-    let next = min(max(value(.unfragmentable), value(.fragmentable)), attributes.numberLimit)
-    counts.newestNumber = attributes.seals ? max(next, 1) - 1 : value(.newest)
+    for index in 0..<PacketSequence.count {
+      let sequence = PacketSequence(index: UInt8(index))
+      counts.sealed &+= value(.sealed, sequence)
+      counts.opened &+= value(.opened, sequence)
+      counts.notAuthentic &+= value(.notAuthentic, sequence)
+      counts.replayed &+= value(.replayed, sequence)
+      let next: UInt64 = min(value(.nextNumber, sequence), attributes.numberLimit)
+      let newest: UInt64 = attributes.seals ? max(next, 1) - 1 : value(.newest, sequence)
+      counts.newestNumber =
+        sequence == .fragmentable ? max(counts.newestNumber, newest) : counts.newestNumber &+ newest
+    }
     return counts
   }
 
-  private func value(_ word: CounterField) -> UInt64 {
-    unsafe cintrinsics_load_relaxed_64(self.word(word))
+  @inline(__always)
+  private func value(_ word: CounterField, _ sequence: PacketSequence) -> UInt64 {
+    unsafe cintrinsics_load_relaxed_64(self.word(word, sequence))
   }
 
   @unsafe
   @inline(__always)
-  private func word(_ word: CounterField) -> UnsafeMutablePointer<UInt64> {
-    let offset = KeySlot.wordsOffset + word.rawValue * 8
+  private func word(
+    _ word: CounterField, _ sequence: PacketSequence
+  ) -> UnsafeMutablePointer<UInt64> {
+    let offset: Int = KeySlot.wordsOffset &+ Int(sequence.index) &* 64 &+ word.rawValue &* 8
     return unsafe (record + offset).assumingMemoryBound(to: UInt64.self)
   }
 }

@@ -2,7 +2,7 @@
 
 internal import CCiphers
 
-/// Encrypts or decrypts packets in place with one key.
+/// Encrypts or decrypts the packets of one key and sequence in place.
 ///
 /// For AES-256-GCM and ChaCha20-Poly1305, the nonce is the key's salt plus the sleeve sequence
 /// field or the ESP IV. The associated data is the sender's name, or the SPI and sequence number.
@@ -14,12 +14,17 @@ internal import CCiphers
 struct PacketCipher {
   private let slot: KeySlot
   private let attributes: KeyAttributes
+  private let sequence: PacketSequence
   private let scratch: PacketScratch
 
   @inline(__always)
-  init(_ slot: KeySlot, _ attributes: KeyAttributes, _ scratch: PacketScratch) {
+  init(
+    _ slot: KeySlot, _ attributes: KeyAttributes, _ sequence: PacketSequence,
+    _ scratch: PacketScratch
+  ) {
     unsafe self.slot = slot
     unsafe self.attributes = attributes
+    unsafe self.sequence = sequence
     unsafe self.scratch = scratch
     unsafe scratch.nonce.storeBytes(of: slot.salt, as: UInt32.self)
   }
@@ -28,11 +33,11 @@ struct PacketCipher {
 
   /// Writes the header fields, encrypts the payload and writes the tag.
   @inline(__always)
-  func seal(_ packet: UnsafeMutableRawPointer, count: Int, number: UInt64, isFragmentable: Bool) {
+  func seal(_ packet: UnsafeMutableRawPointer, count: Int, number: UInt64) {
     if unsafe attributes.isESP {
       unsafe sealESP(packet, count: count, number: number)
     } else {
-      unsafe sealSleeve(packet, count: count, number: number, isFragmentable: isFragmentable)
+      unsafe sealSleeve(packet, count: count, number: number)
     }
   }
 
@@ -44,25 +49,24 @@ struct PacketCipher {
     guard unsafe attributes.suite == .aes256gcm else {
       unsafe (packet + PacketLayout.sleeveOverhead)
         .copyMemory(from: source, byteCount: count &- PacketLayout.sleeveOverhead)
-      return unsafe sealSleeve(packet, count: count, number: number, isFragmentable: false)
+      return unsafe sealSleeve(packet, count: count, number: number)
     }
-    let bits: UInt64 = unsafe write(number, isFragmentable: false, into: packet)
+    let bits: UInt64 = unsafe write(number, into: packet)
     let parts: AEADInputs = unsafe sleeveParts(packet, count: count, bits)
     unsafe cciphers_aes256gcm_seal(
       slot.key, parts.nonce, parts.associated, parts.associatedLength,
       source.assumingMemoryBound(to: UInt8.self), parts.text, parts.length, parts.tag)
   }
 
-  /// Writes and returns the sleeve sequence field: counter, key identifier and DF bit.
+  /// Writes and returns the sleeve sequence field: counter, lane, key identifier and DF bit.
   @inline(__always)
   private func write(
-    _ number: UInt64, isFragmentable: Bool, into packet: UnsafeMutableRawPointer
+    _ number: UInt64, into packet: UnsafeMutableRawPointer
   ) -> UInt64 {
     // The identifier of secretbox is 0.
     let identifier = unsafe UInt64(attributes.identifier)
     let bits =
-      number | identifier << PacketLayout.identifierShift
-      | (isFragmentable ? 0 : PacketLayout.unfragmentableBit)
+      unsafe number | identifier << PacketLayout.identifierShift | sequence.fieldBits
     unsafe packet.storeBytes(
       of: bits.bigEndian, toByteOffset: PacketLayout.numberOffset, as: UInt64.self)
     return bits
@@ -70,9 +74,9 @@ struct PacketCipher {
 
   @inline(__always)
   private func sealSleeve(
-    _ packet: UnsafeMutableRawPointer, count: Int, number: UInt64, isFragmentable: Bool
+    _ packet: UnsafeMutableRawPointer, count: Int, number: UInt64
   ) {
-    let bits = unsafe write(number, isFragmentable: isFragmentable, into: packet)
+    let bits = unsafe write(number, into: packet)
     if unsafe attributes.isSecretbox {
       unsafe SecretBoxPacket(packet, count: count, key: slot.key, scratch).seal()
     } else {
@@ -119,18 +123,17 @@ struct PacketCipher {
     let bits = unsafe UInt64(
       bigEndian: packet.loadUnaligned(
         fromByteOffset: PacketLayout.numberOffset, as: UInt64.self))
-    let isFragmentable = bits & PacketLayout.unfragmentableBit == 0
     if unsafe attributes.isSecretbox {
       let box = unsafe SecretBoxPacket(packet, count: count, key: slot.key, scratch)
       let number = bits & ~PacketLayout.unfragmentableBit
       guard unsafe box.isAuthentic() else { return .notAuthentic }
-      guard unsafe accept(number, isFragmentable, &newest) else { return .replayed }
+      guard unsafe accept(number, &newest) else { return .replayed }
       unsafe box.decrypt()
       return .done
     }
     guard unsafe open(sleeveParts(packet, count: count, bits)) else { return .notAuthentic }
     let number = bits & PacketLayout.countMask
-    return unsafe accept(number, isFragmentable, &newest) ? .done : .replayed
+    return unsafe accept(number, &newest) ? .done : .replayed
   }
 
   @inline(__always)
@@ -143,7 +146,7 @@ struct PacketCipher {
     let number = ExtendedSequenceNumber.full(low: low, newest: newest)
     guard unsafe open(espParts(packet, count: count, number)) else { return .notAuthentic }
     // Sequence numbers start at 1 (RFC 4303, 2.2).
-    return unsafe number > 0 && accept(number, false, &newest) ? .done : .replayed
+    return unsafe number > 0 && accept(number, &newest) ? .done : .replayed
   }
 
   @inline(__always)
@@ -159,8 +162,8 @@ struct PacketCipher {
   }
 
   @inline(__always)
-  private func accept(_ number: UInt64, _ isFragmentable: Bool, _ newest: inout UInt64) -> Bool {
-    guard unsafe slot.accept(number, isFragmentable: isFragmentable) else { return false }
+  private func accept(_ number: UInt64, _ newest: inout UInt64) -> Bool {
+    guard unsafe slot.accept(number, of: sequence) else { return false }
     newest = max(newest, number)
     return true
   }

@@ -11,34 +11,35 @@ internal import CIntrinsics
 ///
 /// Any jump ahead is accepted and changes only one word. A number at most 16,368 behind the newest
 /// is never too old. Weave tracks 2^20 numbers in 256 KiB per connection, but packets that late are
-/// useless to TCP.
+/// useless to TCP. A lane other than 0 has one sender and one path, and a window of 4,096 numbers.
 ///
-/// Why this is sound: the creator provides `length` zeroed, word-aligned bytes. Indices are below
-/// `wordCount`, and all accesses are atomic.
+/// Why this is sound: the creator provides `length` or `shortLength` zeroed, word-aligned bytes.
+/// Indices are masked to that length, and all accesses are atomic.
 @safe
 struct SharedReplayWindow: BitwiseCopyable {
   /// The size in bytes.
-  static let length = wordCount * 8
+  static let length = 8 << 10
+  static let shortLength: Int = 8 << 8
   /// The first sequence number whose round would overflow a word. Senders stop there too.
   static let numberLimit: UInt64 = (1 << 48 - 1) << 14
 
-  private static let wordCount = 1024
-
   private let words: UnsafeMutablePointer<UInt64>
+  /// The base-2 logarithm of the number of words.
+  private let order: UInt64
 
   @unsafe
   @inline(__always)
-  init(at memory: UnsafeMutableRawPointer) {
+  init(at memory: UnsafeMutableRawPointer, isShort: Bool) {
+    order = isShort ? 8 : 10
     unsafe words = memory.assumingMemoryBound(to: UInt64.self)
   }
 
   /// Records a sequence number. Returns true to exactly one caller if it is new and not too old.
   @inline(__always)
   func accept(_ number: UInt64) -> Bool {
-    guard number < SharedReplayWindow.numberLimit else { return false }
-    let index = Int(truncatingIfNeeded: number >> 4) & (SharedReplayWindow.wordCount - 1)
-    let word = unsafe words + index
-    let round = (number >> 14) + 1
+    let round: UInt64 = (number >> 4) &>> order &+ 1
+    guard round < 1 << 48 else { return false }
+    let word = unsafe words + Int(truncatingIfNeeded: (number >> 4) & (1 &<< order &- 1))
     let bit: UInt64 = 1 << (number & 15)
     var current = unsafe cintrinsics_load_relaxed_64(word)
     while true {

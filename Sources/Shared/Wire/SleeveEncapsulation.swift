@@ -14,6 +14,18 @@ extension VXLANTemplate {
     UInt16(truncatingIfNeeded: word4 >> 32).byteSwapped
   }
 
+  /// Adds `hops` to the TTL or hop limit in outer headers written from this template. The sum must
+  /// be below 256.
+  @_lifetime(header: copy header)
+  public func raiseTimeToLive(in header: inout MutableSpan<UInt8>, by hops: UInt8) {
+    // Byte 7 of IPv6 (RFC 8200, section 3) and byte 8 of IPv4 (RFC 791, section 3.1).
+    header[OuterHeaderLayout.ipv4 &+ (isIPv6 ? 7 : 8)] &+= hops
+    guard !isIPv6 else { return }
+    let field: Int = OuterHeaderLayout.ipv4 &+ IPv4Layout.headerChecksum
+    let sum: UInt64 = UInt64(~header.span.loadUInt16(at: field)) &+ UInt64(hops) << 8
+    header.store(~InternetChecksum.fold(sum), at: field)
+  }
+
   /// Writes the outer headers of a sleeve datagram. The UDP checksum is 0, as in Weave Net.
   ///
   /// - `header`: exactly 42 bytes.

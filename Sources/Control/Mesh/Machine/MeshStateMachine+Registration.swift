@@ -87,6 +87,7 @@ extension MeshStateMachine {
     overlayOptions.isQuiet =
       overlayOptions.hasFastHeartbeats && options.hasDigests
       && features.extensions.contains(FeatureFlag.quiet)
+    if options.workerCount != nil { overlayOptions.remoteWorkerCount = features.workerCount }
     overlayOptions.hasShortIDs = features.shortID != nil
     let overlay: OverlaySelector
     do throws(OverlayError) {

@@ -88,6 +88,9 @@ extension MeshStateMachine {
       extensions: options.hasFastHeartbeats
         ? [FeatureFlag.lively, FeatureFlag.ecn, FeatureFlag.ipv6] : [])
     if options.hasSegments { features.extensions += [FeatureFlag.segments, FeatureFlag.checksums] }
+    if let count = options.workerCount {
+      features.extensions.append("\(FeatureFlag.lanes)\(count)")
+    }
     if options.outlivesDaemon { features.extensions.append(FeatureFlag.restart) }
     if options.hasFastHeartbeats, options.hasDigests {
       features.extensions.append(FeatureFlag.quiet)

@@ -57,6 +57,8 @@ public struct MeshStateMachine: Sendable {
     public var hasDigests: Bool = true
     /// Whether to advertise that our ports accept GSO packets.
     public var hasSegments: Bool = false
+    /// The number of workers to advertise; nil disables lanes.
+    public var workerCount: Int?
     /// Whether to advertise that the kernel fast path keeps forwarding while the daemon is down.
     public var outlivesDaemon: Bool = false
     /// The IPv6 prefix of container addresses, which all peers must share; nil without IPv6.

@@ -57,6 +57,12 @@ public struct HandshakeFeatures: Sendable, Equatable {
     digests = reader.words(.digests) ?? []
   }
 
+  /// The number of the peer's workers; nil if the peer does not support lanes.
+  var workerCount: Int? {
+    let flag: String? = extensions.first { $0.hasPrefix(FeatureFlag.lanes) }
+    return flag.flatMap { UInt16($0.dropFirst(FeatureFlag.lanes.count)) }.map { Int($0) }
+  }
+
   public var map: FeatureMap {
     var entries: [FeatureKey: String] = [
       .flavour: FeatureReader.flavour,
@@ -89,6 +95,8 @@ enum FeatureFlag {
   static let prefix: String = "prefix="
   /// The sender's ports accept GSO packets.
   static let segments: String = "segments"
+  /// The sender keeps a replay window for each lane. Followed by the number of its workers.
+  static let lanes: String = "lanes="
   /// The sender propagates ECN marks to the inner packet (RFC 6040).
   static let ecn: String = "ecn"
   /// The sender accepts encrypted sleeve records with a partial checksum.

@@ -53,6 +53,8 @@ public struct OverlayProbe: Sendable, Equatable {
   public var connectionUID: UInt64?
   /// Whether the underlay may fragment it.
   public var isFragmentable: Bool
+  /// The lane whose source port is probed, modulo the number of lanes; nil for the mesh port.
+  public var lane: UInt8?
 
   public init(
     overlay: OverlayKind, peer: PeerName, frameLength: Int, connectionUID: UInt64? = nil,
@@ -101,4 +103,8 @@ enum OverlaySubTag {
   static let sleeveSecurity: UInt8 = 0x81
   /// Weft, both overlays: the sender has switched to the given key ID.
   static let keyConfirmed: UInt8 = 0x82
+  /// Weft, sleeve: probes from the lanes' source ports arrive.
+  static let lanePortsOpen: UInt8 = 0xA0
+  /// Weft, sleeve: probes from the lanes' source ports have stopped arriving.
+  static let lanePortsBlocked: UInt8 = 0xA1
 }

@@ -29,6 +29,8 @@ extension OverlaySelector {
     public var isQuiet: Bool = false
     /// Whether both peers have short IDs, which VXLAN requires.
     public var hasShortIDs = true
+    /// The number of the peer's workers; nil unless both ends support lanes.
+    public var remoteWorkerCount: Int?
 
     public init(
       own: PeerName, remote: PeerName, connectionUID: UInt64, isOutbound: Bool,

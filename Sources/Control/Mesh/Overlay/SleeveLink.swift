@@ -14,6 +14,7 @@ struct SleeveLink: Sendable {
   private let options: OverlaySelector.Options
   private var search: PathMTUSearch
   private var fragmentation = FragmentationTest()
+  private var lanePorts = LanePortMonitor()
   private var exchange: FrameKeyRotation?
   /// The secretbox keys, which use the session key without a key exchange.
   private var sharedSecurity: LinkKeySet?
@@ -80,7 +81,13 @@ struct SleeveLink: Sendable {
       frameLengthMax: mtu + EthernetHeader.length,
       datagramLengthMax: max(
         0, search.datagramLengthMax - options.remoteAddress.address.extraHeaderLength),
-      mayFragment: mayFragment, security: security)
+      mayFragment: mayFragment, security: security, lanes: lanes)
+  }
+
+  /// Secretbox has no room for a lane in its sequence field.
+  private var lanes: LinkLanes? {
+    guard exchange != nil, let count = options.remoteWorkerCount else { return nil }
+    return LinkLanes(remoteWorkerCount: count, arePortsOpen: lanePorts.arePortsOpen)
   }
 
   var nextDeadline: MeshInstant? {
@@ -100,6 +107,8 @@ struct SleeveLink: Sendable {
 
   mutating func receive(_ special: OverlayControlFrame, now: MeshInstant) -> [OverlayEffect] {
     switch special.content {
+    case .heartbeat(~options.connectionUID, _) where lanes != nil:
+      return lanePorts.receiveProbe() ? [.control([index, OverlaySubTag.lanePortsOpen])] : []
     case .heartbeat(let connectionUID, _):
       guard connectionUID == options.connectionUID,
         special.source.address.family == options.remoteAddress.address.family
@@ -137,6 +146,10 @@ struct SleeveLink: Sendable {
     case OverlaySubTag.sleeveSecurity: return takeOffer(payload.dropFirst(), now: now)
     case OverlaySubTag.keyConfirmed:
       return exchange?.receiveConfirmation(payload.dropFirst(), now: now).map(send)
+    case OverlaySubTag.lanePortsOpen, OverlaySubTag.lanePortsBlocked:
+      guard lanes != nil else { return nil }
+      lanePorts.arePortsOpen = payload.first == OverlaySubTag.lanePortsOpen
+      return []
     case OverlaySubTag.retracted where options.hasFastHeartbeats:
       heartbeatMonitor.retract(now: now)
       rest()
@@ -205,6 +218,9 @@ struct SleeveLink: Sendable {
     } else if remote != address {
       if changes.take(now: now) { remote = address } else { counts.unfollowedAddresses += 1 }
     }
+    if lanePorts.receiveHeartbeat() {
+      effects.append(.control([index, OverlaySubTag.lanePortsBlocked]))
+    }
     let isWorking = heartbeatMonitor.isWorking
     if heartbeatMonitor.handle(now: now) {
       effects.append(.control([index, OverlaySubTag.sleeveAcknowledged]))
@@ -216,7 +232,18 @@ struct SleeveLink: Sendable {
   private mutating func heartbeat(now: MeshInstant) -> [OverlayEffect] {
     guard remote != nil, exchange?.canSend != false else { return [] }
     heartbeatMonitor.beat(now: now, isAligned: probeIntervals.isLargeMesh)
-    return [probe(SleeveControlFrame.heartbeatLength, connectionUID: options.connectionUID)]
+    return laneProbe()
+      + [probe(SleeveControlFrame.heartbeatLength, connectionUID: options.connectionUID)]
+  }
+
+  /// A heartbeat with the inverted connection UID, whose source port the peer does not follow.
+  private mutating func laneProbe() -> [OverlayEffect] {
+    guard let lanes, lanes.remoteWorkerCount > 1 else { return [] }
+    var probe = OverlayProbe(
+      overlay: .sleeve, peer: options.remote, frameLength: SleeveControlFrame.heartbeatLength,
+      connectionUID: ~options.connectionUID)
+    probe.lane = lanePorts.takeLane()
+    return [.probe(probe)]
   }
 
   // MARK: Probes

@@ -76,6 +76,7 @@ package final class MeshController: Component {
     var wanted: MeshStateMachine.Options = options.machineOptions(
       name: name, uid: uid, facts: facts, channels: channels, hasSegments: table != nil)
     (wanted.outlivesDaemon, wanted.prefix) = (leaseSeconds != nil, dependencies.prefix)
+    wanted.workerCount = dependencies.engine.workerCount
     wanted.shortID = inherited.first?.network.source
     machine = MeshStateMachine(wanted, random: random)
   }
@@ -352,7 +353,7 @@ package final class MeshController: Component {
     let orders = probes.map {
       ControlFrameRequest(
         name: $0.peer, overlay: Overlay($0.overlay), frameLength: $0.frameLength,
-        connectionUID: $0.connectionUID, isFragmentable: $0.isFragmentable)
+        connectionUID: $0.connectionUID, isFragmentable: $0.isFragmentable, lane: $0.lane)
     }
     // Loss is tolerable, because probes are repeated.
     if !dependencies.engine.order(orders) {
@@ -406,7 +407,8 @@ package final class MeshController: Component {
   private var paths: NeighbourPaths {
     NeighbourPaths(
       ways: ways, places: keys.numbers, sleevePort: options.port,
-      sendsUDPGSO: dependencies.engine.kernelTable?.sendsUDPGSO == true, copiesDSCP: copiesDSCP)
+      sendsUDPGSO: dependencies.engine.kernelTable?.sendsUDPGSO == true, copiesDSCP: copiesDSCP,
+      workerCount: dependencies.engine.workerCount)
   }
 
   /// Additional VXLAN receive ports, each one above the mesh port of a dialled peer.

@@ -20,6 +20,7 @@ struct NeighbourPaths {
   let sendsUDPGSO: Bool
   /// Whether the inner DSCP is copied to the outer header, which sleeve does not support.
   let copiesDSCP: Bool
+  let workerCount: Int
 
   /// Returns the path to a neighbour over an overlay, or nil if it is unusable. `isForProbes`
   /// selects the length limit for control frames.
@@ -54,7 +55,17 @@ struct NeighbourPaths {
     path?.sleeve = EndpointPath.Sleeve(
       sourcePort: sleevePort, datagramLengthMax: min(link.datagramLengthMax, payloadMax),
       fragmentPort: .sockets, mayFragment: link.mayFragment)
+    path?.sleeve?.lanes = lanes(of: link)
     return path
+  }
+
+  func lanes(of link: MeshForwarding.Neighbour.Link) -> LanePlan {
+    guard let lanes = link.lanes else { return .single }
+    // A UDP socket has one source port and one TTL.
+    guard case .direct? = link.remote.flatMap({ ways[$0.address] }) else { return .perWorker }
+    return LanePlan(
+      workerCount: workerCount, remoteWorkerCount: lanes.remoteWorkerCount,
+      arePortsOpen: lanes.arePortsOpen)
   }
 
   /// Returns the overlay for data frames to a neighbour.
@@ -72,9 +83,12 @@ struct NeighbourPaths {
     return .sleeve
   }
 
-  /// Whether sleeve uses AES-GCM like ESP, and so wins through UDP GSO.
+  /// Whether sleeve uses AES-GCM like ESP, and so wins through UDP GSO or by reaching several
+  /// of the neighbour's workers.
   func isFasterBySleeve(_ neighbour: MeshForwarding.Neighbour) -> Bool {
-    guard sendsUDPGSO, !copiesDSCP, let sleeve = neighbour.sleeve else { return false }
+    guard !copiesDSCP, let sleeve = neighbour.sleeve,
+      sendsUDPGSO || lanes(of: sleeve).marking == .sourcePort
+    else { return false }
     // Sleeve's frame limit is lower until its MTU discovery completes.
     return sleeve.security?.sealing?.suite == .aes256gcm
       && sleeve.frameLengthMax >= neighbour.fastdp?.frameLengthMax ?? 0

@@ -29,14 +29,16 @@ extension EncryptStage {
       endpoint < snapshot.endpoints.count
     else { return false }
     let record: EndpointRecord = snapshot.endpoints[endpoint]
-    let hop = SleeveHop(record, isFragmentable: false)
+    let hop: SleeveHop = hop(for: packet, record, in: io.memory)
     guard record.isResolved, record.overlay == .sleeve,
       offload.frameLengthMax <= min(record.frameLengthMax, hop.frameLengthMax)
     else { return false }
     let records = SleeveSegmenter(
       packet: packet, offload: offload, borrowed: borrowed, source: source,
       destination: record.finishesChecksums ? nil : PeerName(bits: record.name))
-    guard var sealer = keys.sealer(for: offload.segmentCount, key: hop.sealing) else {
+    guard
+      var sealer = keys.sealer(for: offload.segmentCount, key: hop.sealing, lane: hop.lane.number)
+    else {
       return false
     }
     let buffer: BorrowedBuffer = borrowed.buffer
@@ -58,7 +60,7 @@ extension EncryptStage {
       return io.counters.add(1, dropped: .noFrameForCopy)
     }
     var header = io.memory.mutableBytes(at: frame.address, length: hop.outerLength)
-    hop.write(into: &header, payloadLength: length, sourcePort: snapshot.sleevePort)
+    hop.write(into: &header, payloadLength: length, meshPort: snapshot.sleevePort)
     let isEncrypted: Bool
     if frame.isChained {
       isEncrypted = io.scratch.seal(record, by: &sealer, from: snapshot.name)

@@ -12,13 +12,17 @@ internal import Wire
 /// call. Chains are encrypted in scratch memory.
 struct EncryptStage: ~Copyable {
   let keys: FrameKeys
+  private let worker: Int
   private var sealing = CryptoBatch()
   /// The queued packets; only `frames` and `verdicts` are used.
   private var packets = Batch()
   /// One bit for each queued packet that needs a UDP checksum over IPv6 after encryption.
   private var checksumRows: UInt64 = 0
 
-  init(keys: FrameKeys) { self.keys = keys }
+  init(worker: Int, keys: FrameKeys) {
+    self.worker = worker
+    self.keys = keys
+  }
 
   @inline(__always)
   var queuedCount: Int { packets.count }
@@ -27,12 +31,12 @@ struct EncryptStage: ~Copyable {
   @inline(__always)
   private mutating func append(
     _ packet: Frame, sealedFrom outerLength: Int, key: UInt16, isFragmentable: Bool = false,
-    port: PortIndex
+    lane: UInt8 = 0, port: PortIndex
   ) {
     let outer = UInt32(truncatingIfNeeded: outerLength)
     var sealed = CryptoBatch.Packet(
       offset: packet.address &+ outer, length: packet.length &- outer, key: key)
-    sealed.isFragmentable = isFragmentable
+    (sealed.isFragmentable, sealed.lane) = (isFragmentable, lane)
     sealing.append(sealed)
     let row = packets.count
     packets.frames[row] = packet
@@ -74,6 +78,18 @@ struct EncryptStage: ~Copyable {
 
   // MARK: Sleeve
 
+  /// Returns the next hop for a DF datagram, with the lane of the frame's flow.
+  @inline(__always)
+  mutating func hop(
+    for frame: Frame, _ record: EndpointRecord, in memory: borrowing FrameMemory
+  ) -> SleeveHop {
+    var hop = SleeveHop(record, isFragmentable: false)
+    let hash: UInt16 =
+      record.lanes.lanesPerWorker > 1 ? EncapsulateStage.sourcePort(of: frame, in: memory) : 0
+    hop.lane = record.lanes.lane(worker: worker, flowHash: hash)
+    return hop
+  }
+
   /// Queues the datagram `frame`, whose UDP payload is `payload`.
   @inline(__always)
   mutating func enqueue(
@@ -84,7 +100,7 @@ struct EncryptStage: ~Copyable {
     if io.needsChecksum(hop) { checksumRows |= 1 &<< UInt64(packets.count) }
     append(
       frame, sealedFrom: hop.outerLength, key: hop.sealing, isFragmentable: hop.isFragmentable,
-      port: hop.port)
+      lane: hop.lane.number, port: hop.port)
   }
 
   /// Flushes the queue, then encrypts a multi-buffer datagram in scratch memory and sends it.
@@ -96,7 +112,8 @@ struct EncryptStage: ~Copyable {
     let range = 0..<Int(payload.length)
     io.memory.gather(payload, into: &io.scratch, at: 0)
     guard
-      io.scratch.seal(range, hop.sealing, of: keys, isFragmentable: hop.isFragmentable)
+      io.scratch.seal(
+        range, hop.sealing, of: keys, isFragmentable: hop.isFragmentable, lane: hop.lane.number)
     else { return io.drop(frame, .keyMissing) }
     io.memory.write(io.scratch, length: range.count, into: payload)
     io.send(frame, by: hop)

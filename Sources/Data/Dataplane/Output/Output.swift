@@ -56,7 +56,7 @@ struct OutputStage: ~Copyable {
   var answers = TokenBucket()
 
   init(worker: Int, keys: FrameKeys) {
-    encrypt = EncryptStage(keys: keys)
+    encrypt = EncryptStage(worker: worker, keys: keys)
     packer = SleevePacker(worker: worker)
   }
 

@@ -26,6 +26,7 @@ struct SleeveHop: BitwiseCopyable {
   let port: PortIndex
   /// Whether the underlay may fragment the datagrams.
   let isFragmentable: Bool
+  var lane: Lane = .first
 
   /// An unresolved placeholder.
   init() {
@@ -61,9 +62,10 @@ struct SleeveHop: BitwiseCopyable {
   @inline(__always)
   @_lifetime(header: copy header)
   func write(
-    into header: inout MutableSpan<UInt8>, payloadLength: Int, sourcePort: UInt16,
+    into header: inout MutableSpan<UInt8>, payloadLength: Int, meshPort: UInt16,
     identification: UInt16? = nil
   ) {
+    let sourcePort: UInt16 = lane.sourcePort(meshPort: meshPort)
     if template.isIPv6 {
       ipv6.writeSleeve(
         template, into: &header, payloadLength: payloadLength, sourcePort: sourcePort,
@@ -73,6 +75,7 @@ struct SleeveHop: BitwiseCopyable {
         into: &header, payloadLength: payloadLength, sourcePort: sourcePort,
         identification: identification)
     }
+    if lane.extraHops > 0 { template.raiseTimeToLive(in: &header, by: lane.extraHops) }
   }
 
   /// The longest frame that fits a maximum-size datagram.
@@ -88,7 +91,7 @@ struct SleeveHop: BitwiseCopyable {
   }
 }
 
-/// Packs frames into sleeve datagrams, with one open datagram for each next hop.
+/// Packs frames into sleeve datagrams, with one open datagram for each next hop and lane.
 ///
 /// A batch's frames for one next hop share a datagram while they fit, and keep their order. The
 /// first frame stays in place, with the headers in its headroom. Later frames are copied after it,
@@ -122,7 +125,9 @@ struct SleevePacker: ~Copyable {
   private mutating func place(of hop: SleeveHop) -> Int? {
     let key: UInt64 = hop.key
     for place in 0..<min(placeCount, SleevePacker.capacity)
-    where keys[place] == key && datagrams[place].payload.length > 0 {
+    where keys[place] == key && datagrams[place].hop.lane.number == hop.lane.number
+      && datagrams[place].payload.length > 0
+    {
       if !hop.template.isIPv6 || datagrams[place].hop.ipv6 == hop.ipv6 { return place }
     }
     return nil
@@ -153,7 +158,7 @@ struct SleevePacker: ~Copyable {
     _ encrypt: inout EncryptStage,
     _ io: inout StageResources, snapshot: ForwardingSnapshot
   ) {
-    let hop = SleeveHop(record, isFragmentable: false)
+    let hop: SleeveHop = encrypt.hop(for: frame, record, in: io.memory)
     guard frame.length <= min(record.frameLengthMax, hop.frameLengthMax) else {
       return io.drop(frame, .tooLongForUnderlay)
     }
@@ -258,7 +263,7 @@ struct SleevePacker: ~Copyable {
     frame.length &+= UInt32(truncatingIfNeeded: hop.outerLength)
     var header = io.memory.mutableBytes(at: frame.address, length: hop.outerLength)
     hop.write(
-      into: &header, payloadLength: Int(payload.length), sourcePort: snapshot.sleevePort,
+      into: &header, payloadLength: Int(payload.length), meshPort: snapshot.sleevePort,
       identification: identification)
     guard hop.sealing != EndpointRecord.noKey else { return io.send(frame, by: hop) }
     encrypt.enqueue(payload, outer: frame, hop, &io)

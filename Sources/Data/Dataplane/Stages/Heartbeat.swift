@@ -58,6 +58,7 @@ struct HeartbeatStage: ~Copyable {
     guard let link = snapshot.link(to: name, by: order.overlay) else { return }
     guard let record = snapshot.record(of: Location(link)) else { return }
     guard record.isResolved && record.overlay == order.overlay else { return }
+    if order.probedLane != nil, record.lanes.marking == .unmarked { return }
     io.counters.add(1, .generated)
     guard let frame = make(order, &io) else {
       io.counters.add(1, dropped: .noFrameForCopy)
@@ -66,7 +67,8 @@ struct HeartbeatStage: ~Copyable {
     guard order.overlay == .sleeve else {
       return output.send(frame, to: link, from: .own(snapshot), &io, snapshot: snapshot)
     }
-    let hop = SleeveHop(record, isFragmentable: order.isFragmentable)
+    var hop = SleeveHop(record, isFragmentable: order.isFragmentable)
+    hop.lane = order.probedLane ?? .first
     guard frame.length <= hop.frameLengthMax else { return io.drop(frame, .tooLongForPort) }
     output.sendAlone(
       frame, to: PeerName(bits: record.name), by: hop, from: .own(snapshot), &io, snapshot: snapshot
