@@ -11,11 +11,18 @@ package enum JSONCoding {
     return try encoder.encode(value)
   }
 
-  /// Returns indented JSON without a trailing newline.
+  /// Like `compact`, for files that users may print: terminal controls are escaped too.
+  package static func printable(_ value: some Encodable) throws -> Data {
+    let json: Data = try compact(value)
+    guard json.contains(where: { $0 >= 0x7F }) else { return json }
+    return Data(TerminalSanitiser.line(String(decoding: json, as: UTF8.self)).utf8)
+  }
+
+  /// Returns indented JSON with terminal controls escaped, and without a trailing newline.
   package static func pretty(_ value: some Encodable) throws -> String {
     let encoder = JSONEncoder()
     encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
-    return String(decoding: try encoder.encode(value), as: UTF8.self)
+    return TerminalSanitiser.lines(String(decoding: try encoder.encode(value), as: UTF8.self))
   }
 
   package static func decode<Value: Decodable>(_ type: Value.Type, from data: Data) throws -> Value

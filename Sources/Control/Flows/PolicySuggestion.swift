@@ -209,7 +209,7 @@ package struct PolicySuggestion {
     let isPlain: Bool =
       text.first?.isLetter == true && !words.contains(text.lowercased())
       && text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_./".contains($0)) }
-    guard !isPlain, let json = try? JSONCoding.compact(text) else { return text }
+    guard !isPlain, let json = try? JSONCoding.printable(text) else { return text }
     return String(decoding: json, as: UTF8.self)
   }
 }

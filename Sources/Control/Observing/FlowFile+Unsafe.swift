@@ -37,7 +37,7 @@ package struct FlowFile: Equatable, Sendable {
       Self.queue.async {
         let offset: UInt64 = clock.offset
         var lines: [Data] = records.compactMap {
-          try? JSONCoding.compact($0.report(offset: offset))
+          try? JSONCoding.printable($0.report(offset: offset))
         }
         let loss = LostRecords(time: FlowRecord.text(ofTime: clock.wall()), lost: lost)
         if lost > 0, let line = try? JSONCoding.compact(loss) { lines.insert(line, at: 0) }

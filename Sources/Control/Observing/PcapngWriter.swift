@@ -22,7 +22,7 @@ struct PcapngWriter {
     block(0x0A0D_0D0A) { writer in
       // Byte-order magic, version 1.0 and an unspecified section length.
       for word: UInt32 in [0x1A2B_3C4D, 1, .max, .max] { writer.put(word) }
-      writer.option(1, Array("captured on \(host)".utf8))
+      writer.option(1, Array(TerminalSanitiser.line("captured on \(host)").utf8))
       writer.option(4, Array("weftd \(Version.text)".utf8))
     }
     _ = number(of: first)
@@ -41,8 +41,8 @@ struct PcapngWriter {
       // LINKTYPE_ETHERNET.
       writer.put(1)
       writer.put(writer.snapLength)
-      writer.option(2, Array(interface.name.utf8))
-      writer.option(3, Array(interface.description.utf8))
+      writer.option(2, Array(TerminalSanitiser.line(interface.name).utf8))
+      writer.option(3, Array(TerminalSanitiser.line(interface.description).utf8))
       writer.option(9, [9])
     }
     let number = UInt32(numbers.count)
@@ -62,7 +62,7 @@ struct PcapngWriter {
       writer.put(UInt32(clamping: length))
       writer.put(padded: frame)
       writer.option(2, [isOutbound ? 2 : 1, 0, 0, 0])
-      if let comment { writer.option(1, Array(comment.utf8)) }
+      if let comment { writer.option(1, Array(TerminalSanitiser.line(comment).utf8)) }
     }
   }
 

@@ -36,7 +36,7 @@ struct AttachmentCache {
   func write(_ cacheEntry: Entry, for attachmentID: CNIAttachmentID) throws(PluginError) {
     do {
       try FileManager.default.createDirectory(at: directory, withIntermediateDirectories: true)
-      try JSONCoding.compact(cacheEntry).write(to: file(attachmentID), options: .atomic)
+      try JSONCoding.printable(cacheEntry).write(to: file(attachmentID), options: .atomic)
     } catch {
       throw PluginError(.system, "cannot write to \(directory.path) (is it full?): \(error)")
     }

@@ -35,7 +35,7 @@ struct DaemonConfigFile {
     set("mesh", "connection_limit", number: limit)
     let trusted = try settings.list(
       "WEFT_TRUSTED_SUBNETS", of: "networks like 192.0.2.0/24", Settings.network)
-    set("mesh", "trusted_subnets", list: trusted.map(Self.quoted))
+    set("mesh", "trusted_subnets", list: trusted.map(TOMLString.quoted))
     let metrics = try settings.value("WEFT_METRICS_ADDRESS", "an address like 0.0.0.0:6782") {
       SocketAddress($0) == nil ? nil : $0
     }
@@ -54,7 +54,7 @@ struct DaemonConfigFile {
     set("mesh", "name", text: peer.name.description)
     set("mesh", "nickname", text: peer.nickname)
     let targets = NodePeerMapping.targets(of: own.name, among: nodes, and: otherPeers)
-    set("mesh", "peers", list: targets.map(Self.quoted))
+    set("mesh", "peers", list: targets.map(TOMLString.quoted))
     let count = nodes.values.count(where: \.canRunWeft) + otherPeers.count
     set("ipam", "host_count", number: min(max(count, 1), 4096))
     set("underlay", "interface", text: interface)
@@ -66,7 +66,7 @@ struct DaemonConfigFile {
     guard exists("\(directory)/password") else { return false }
     set("mesh", "password_file", text: "\(directory)/password")
     let accepted = ["\(directory)/accepted"].filter(exists)
-    set("mesh", "accepted_password_files", list: accepted.map(Self.quoted))
+    set("mesh", "accepted_password_files", list: accepted.map(TOMLString.quoted))
     return true
   }
 
@@ -80,7 +80,7 @@ struct DaemonConfigFile {
   }
 
   private mutating func set(_ section: String, _ key: String, text: String?) {
-    if let text { keepFirst(section, key, Self.quoted(text)) }
+    if let text { keepFirst(section, key, TOMLString.quoted(text)) }
   }
 
   private mutating func set(_ section: String, _ key: String, number: Int?) {
@@ -93,16 +93,5 @@ struct DaemonConfigFile {
 
   private mutating func keepFirst(_ section: String, _ key: String, _ value: String) {
     if sections[section]?[key] == nil { sections[section, default: [:]][key] = value }
-  }
-
-  private static func quoted(_ text: String) -> String {
-    let parts = text.unicodeScalars.map { scalar -> String in
-      switch scalar.value {
-      case 0x22, 0x5C: "\\\(scalar)"
-      case ..<0x20, 0x7F: "\\u\(String(0x10000 + scalar.value, radix: 16).dropFirst())"
-      default: String(scalar)
-      }
-    }
-    return "\"\(parts.joined())\""
   }
 }

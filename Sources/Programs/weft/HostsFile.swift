@@ -25,7 +25,9 @@ enum HostsFile {
       words.append(name)
     }
     let own =
-      words.isEmpty ? [] : addresses.map { "\($0.address)\t\(words.joined(separator: " "))" }
+      words.isEmpty
+      ? []
+      : addresses.map { "\($0.address)\t\(TerminalSanitiser.line(words.joined(separator: " ")))" }
     let usual = ["127.0.0.1\tlocalhost", "::1\tlocalhost ip6-localhost ip6-loopback"]
     return (own + more + usual).map { $0 + "\n" }.joined()
   }

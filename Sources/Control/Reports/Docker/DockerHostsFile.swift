@@ -18,8 +18,8 @@ package struct DockerHostsFile: Equatable, Sendable {
 
   package init(path: String, hostname: String?, domain: String?) {
     self.path = path
-    self.hostname = [hostname, domain].compactMap(\.self).filter { !$0.isEmpty }
-      .joined(separator: ".")
+    self.hostname = TerminalSanitiser.line(
+      [hostname, domain].compactMap(\.self).filter { !$0.isEmpty }.joined(separator: "."))
   }
 
   /// Returns `old` with the hostname mapped to `addresses` and the `more` lines added. Loopback

@@ -16,20 +16,11 @@ struct GeneratedConfigFile: Equatable {
     }
 
     static func text(_ section: String, _ key: String, _ value: String?) -> Entry? {
-      plain(section, key, value.map(quoted))
+      plain(section, key, value.map(TOMLString.quoted))
     }
 
     static func list(_ section: String, _ key: String, _ values: [String]?) -> Entry? {
-      plain(section, key, values.map { "[\($0.map(quoted).joined(separator: ", "))]" })
-    }
-
-    private static func quoted(_ text: String) -> String {
-      let parts = text.unicodeScalars.map { scalar -> String in
-        let isPlain = scalar.value >= 32 && !"\"\\\u{7F}".unicodeScalars.contains(scalar)
-        return isPlain
-          ? String(scalar) : "\\u\(String(0x10000 + scalar.value, radix: 16).dropFirst())"
-      }
-      return "\"\(parts.joined())\""
+      plain(section, key, values.map { "[\($0.map(TOMLString.quoted).joined(separator: ", "))]" })
     }
   }
 

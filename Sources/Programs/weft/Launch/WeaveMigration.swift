@@ -102,7 +102,7 @@ struct WeaveMigration {
     .map { ($0, try FileIO.read($0)) }
     try FileIO.makeDirectory(Self.directory, mode: 0o700)
     try FileIO.replace(
-      Self.journalPath, by: Array(try JSONCoding.compact(migrationState)), mode: 0o600)
+      Self.journalPath, by: Array(try JSONCoding.printable(migrationState)), mode: 0o600)
     do {
       try Self.errand(.take).run([Self.journalPath])
       try start()
