@@ -13,7 +13,7 @@ struct UnderlayRoute {
   /// Usually link-local for IPv6.
   let gateway: UnderlayAddress?
   let hasForeignGateway: Bool
-  let preferredSource: UnderlayAddress?
+  var preferredSource: UnderlayAddress?
   var mtu: Int?
 }
 
@@ -54,6 +54,15 @@ extension NetlinkSocket {
     if route.mtu != nil {
       route.mtu = try requestRoute(toIPv6: address, flags: UInt32(RTM_F_FIB_MATCH))?.mtu
     }
+    // Remote VTEPs and firewalls know the host by its stable address (RFC 8981, section 3.1).
+    if let source = route.preferredSource, let interface = route.outInterface {
+      let own: [IPv6InterfaceAddress] = try routableIPv6Addresses(of: interface)
+      if let chosen = own.first(where: { $0.prefix.address == source }), !chosen.isStable,
+        let stable = own.first(where: { $0.isStable && chosen.prefix.contains($0.prefix.address) })
+      {
+        route.preferredSource = stable.prefix.address
+      }
+    }
     return route
   }
 
@@ -75,25 +84,33 @@ extension NetlinkSocket {
     return found
   }
 
-  /// Returns the addresses of one interface or all: IPv4 first, then IPv6 except link-local.
+  /// Returns the addresses of one interface or all, in the order in which peers should use them:
+  /// IPv4, stable IPv6, other IPv6, and auxiliary IPv4. IPv6 link-local addresses are omitted.
   package mutating func underlayAddresses(
     of interface: InterfaceIndex? = nil
   ) throws(HostNetworkError) -> [(interface: InterfaceIndex, prefix: UnderlayPrefix)] {
+    let ipv4 = try addresses(of: interface).map { ($0.interface, UnderlayPrefix($0.prefix)) }
+    let ipv6: [IPv6InterfaceAddress] = try routableIPv6Addresses(of: interface)
+    var all: [(InterfaceIndex, UnderlayPrefix)] = ipv4.filter { !$1.address.isAuxiliary }
+    all += ipv6.sorted { $0.isStable && !$1.isStable }.map { ($0.interface, $0.prefix) }
+    all += ipv4.filter { $1.address.isAuxiliary }
+    return all
+  }
+
+  private mutating func routableIPv6Addresses(
+    of interface: InterfaceIndex?
+  ) throws(HostNetworkError) -> [IPv6InterfaceAddress] {
     var header = ifaddrmsg()
     header.ifa_family = UInt8(AF_INET6)
     header.ifa_index = UInt32(bitPattern: interface?.rawValue ?? 0)
-    let ipv4: [InterfaceAddress] = try addresses(of: interface)
     // A kernel without IPv6 returns IPv4 addresses or an error.
-    let ipv6: [IPv6InterfaceAddress]
     do {
-      ipv6 = try dump(NetlinkMessage(type: RTM_GETADDR, header: header), call: "RTM_GETADDR") {
+      return try dump(NetlinkMessage(type: RTM_GETADDR, header: header), call: "RTM_GETADDR") {
         (reply) throws(HostNetworkError) in try IPv6InterfaceAddress(reply)
-      }
+      }.filter { interface ?? $0.interface == $0.interface && !$0.isDuplicate }
     } catch .system(let error) where [EOPNOTSUPP, EAFNOSUPPORT].contains(error.errno) {
-      ipv6 = []
+      return []
     }
-    return ipv4.map { ($0.interface, UnderlayPrefix($0.prefix)) }
-      + ipv6.filter { interface ?? $0.interface == $0.interface }.map { ($0.interface, $0.prefix) }
   }
 
   /// Adds an IPv4 or IPv6 address. DAD is skipped, so it is usable immediately.
@@ -128,6 +145,10 @@ extension NetlinkSocket {
 private struct IPv6InterfaceAddress {
   let interface: InterfaceIndex
   let prefix: UnderlayPrefix
+  /// Whether the address is neither temporary, deprecated nor tentative.
+  let isStable: Bool
+  /// Whether duplicate address detection has failed.
+  let isDuplicate: Bool
 
   /// Parses an `RTM_NEWADDR` or `RTM_DELADDR` message. Returns nil for other kinds of address.
   init?(_ reply: NetlinkReply) throws(HostNetworkError) {
@@ -140,6 +161,9 @@ private struct IPv6InterfaceAddress {
     else { return nil }
     interface = InterfaceIndex(rawValue: Int32(bitPattern: header.ifa_index))
     prefix = UnderlayPrefix(address, clamping: header.ifa_prefixlen)
+    let flags = Int32(header.ifa_flags)
+    isStable = flags & (IFA_F_TEMPORARY | IFA_F_DEPRECATED | IFA_F_TENTATIVE) == 0
+    isDuplicate = flags & IFA_F_DADFAILED != 0
   }
 }
 

@@ -50,6 +50,13 @@ public struct UnderlayAddress: Hashable, Sendable, BitwiseCopyable {
   /// zone.
   public var isUnicast: Bool { ipv4?.isUnicast ?? mapped.isUnicast }
 
+  /// Whether this is an IPv4 address that hosts also have on IPv6-only networks: loopback,
+  /// link-local (RFC 3927), or that of a 464XLAT or DS-Lite translator (RFC 7335).
+  public var isAuxiliary: Bool {
+    guard let bits = ipv4?.bits else { return false }
+    return bits >> 24 == 127 || bits >> 16 == 0xA9FE || bits & ~7 == 0xC000_0000
+  }
+
   /// 127.0.0.0/8 or `::1`.
   public var isLoopback: Bool { ipv4.map { $0.bits >> 24 == 127 } ?? (mapped == .loopback) }
 

@@ -21,7 +21,9 @@ struct UnderlayInterface {
   private(set) var link: Link?
   private var addresses = Addresses() {
     didSet {
-      let families: Set<AddressFamily> = Set(addresses.prefixes.map(\.address.family))
+      let routable: [UnderlayAddress] = ownAddresses.filter { !$0.isAuxiliary }
+      let usesAll: Bool = routable.isEmpty || settings.namesAuxiliaryAddress
+      let families: Set<AddressFamily> = Set((usesAll ? ownAddresses : routable).map(\.family))
       mtu.onlyFamily = families.count == 1 ? families.first : nil
     }
   }
@@ -43,6 +45,8 @@ struct UnderlayInterface {
     var prefixes: [UnderlayPrefix] = []
     /// Whether the interface has had no address since startup, as during boot.
     var areAwaited = false
+    /// Whether the container MTU was derived before the interface had a routable address.
+    var lackedRoutable = false
     /// Whether the interface was up with a carrier and an address at the last check.
     var wereUsable = false
     /// The error from passing the addresses to the BPF program, if any.
@@ -78,6 +82,7 @@ struct UnderlayInterface {
       throw .host(error)
     }
     addresses.areAwaited = settings.interface != nil && addresses.prefixes.isEmpty
+    addresses.lackedRoutable = lacksRoutableAddress
     addresses.wereUsable = isUsable(found)
     mtu.settle(over: found, settings, dependencies.engine)
     return found
@@ -308,12 +313,16 @@ struct UnderlayInterface {
     let wasUsable = addresses.wereUsable
     addresses.wereUsable = isUsable(found)
     if addresses.wereUsable, !wasUsable { outbox.send(.peers(.reachable)) }
-    guard addresses.areAwaited, let found, !addresses.prefixes.isEmpty else { return }
-    addresses.areAwaited = false
+    guard let found, !addresses.prefixes.isEmpty,
+      addresses.areAwaited || addresses.lackedRoutable && !lacksRoutableAddress
+    else { return }
+    (addresses.areAwaited, addresses.lackedRoutable) = (false, lacksRoutableAddress)
     mtu.settle(over: found, settings, dependencies.engine)
     dependencies.logger.notice(
       "underlay has its address", metadata: ["interface": "\(found.name)", "mtu": "\(found.mtu)"])
   }
+
+  private var lacksRoutableAddress: Bool { ownAddresses.allSatisfy(\.isAuxiliary) }
 
   private func isUsable(_ found: Link?) -> Bool {
     found.map { $0.isUp && $0.hasCarrier && !addresses.prefixes.isEmpty } == true && !lacksLink

@@ -19,6 +19,8 @@ struct UnderlaySettings {
   private(set) var overlayMTU: Int?
   /// Whether the listen address, a peer or a VTEP is configured with an IPv6 address.
   private(set) var namesIPv6: Bool
+  /// Whether one of those is an auxiliary address, which makes the underlay's own count as IPv4.
+  let namesAuxiliaryAddress: Bool
   let vxlanPort: UInt16
   private let meshPort: UInt16?
   private let listenAddress: UnderlayAddress
@@ -35,6 +37,7 @@ struct UnderlaySettings {
     listenAddress = options.mesh?.bindAddress ?? UnderlayAddress.any
     overlayMTU = options.config.overlay.mtu
     namesIPv6 = options.namesIPv6
+    namesAuxiliaryAddress = options.namedAddresses.contains(where: \.isAuxiliary)
     endpointPorts = Set(options.config.vteps.map(\.port))
   }
 
@@ -86,12 +89,12 @@ struct UnderlaySettings {
 }
 
 extension ControlPlaneOptions {
-  fileprivate var namesIPv6: Bool {
+  fileprivate var namesIPv6: Bool { namedAddresses.contains { $0.isIPv6 && !$0.isAny } }
+
+  fileprivate var namedAddresses: [UnderlayAddress] {
     let peers: [UnderlayAddress] = (mesh?.targets ?? []).compactMap {
       PeerTarget($0).flatMap { UnderlayAddress($0.host) }
     }
-    return (peers + config.vteps.map(\.address) + [mesh?.bindAddress ?? .any]).contains {
-      $0.isIPv6 && !$0.isAny
-    }
+    return peers + config.vteps.map(\.address) + [mesh?.bindAddress ?? .any]
   }
 }

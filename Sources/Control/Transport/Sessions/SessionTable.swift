@@ -86,6 +86,12 @@ final class SessionTable {
     for (option, value) in SessionOptions.sockets(options) {
       bootstrap = bootstrap.channelOption(option, value: value)
     }
+    if remote.address.isIPv6 {
+      // IPV6_ADDR_PREFERENCES, IPV6_PREFER_SRC_PUBLIC: a temporary address would expire under the
+      // session, and peers' firewalls do not know it.
+      let preferences = ChannelOptions.Types.SocketOption(level: .ipv6, name: .init(rawValue: 72))
+      bootstrap = bootstrap.channelOption(preferences, value: 2)
+    }
     if !options.listen.address.isAny {
       bootstrap = bootstrap.bind(
         to: try Inet.UnderlaySocketAddress(options.listen.address, port: 0).nio())

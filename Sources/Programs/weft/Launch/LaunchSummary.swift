@@ -66,9 +66,12 @@ struct LaunchSummary {
       let value = file.texts(of: key).joined(separator: ",")
       words.append(flag + (value.isEmpty ? "''" : value))
     }
-    let own =
-      file.texts(of: "mesh.listen") + status.underlay.addresses.map { "\($0.address)" }
-      + (status.underlay.ipv6Addresses ?? []).map { "\($0.address)" }
+    let addresses: [UnderlayAddress] =
+      status.underlay.addresses.map { UnderlayAddress($0.address) }
+      + (status.underlay.ipv6Addresses ?? []).map(\.address)
+    let own: [String] =
+      file.texts(of: "mesh.listen")
+      + addresses.sorted { !$0.isAuxiliary && $1.isAuxiliary }.map(\.description)
     words.append(own.first { $0 != "0.0.0.0" && $0 != "::" } ?? status.hostName)
     return words.joined(separator: " ")
   }

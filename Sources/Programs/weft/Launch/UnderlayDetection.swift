@@ -15,9 +15,12 @@ enum UnderlayDetection {
       let source = SocketQueries.source(towards: host)
       if let found = own.first(where: { $0.address == source }) { return found.interface }
     }
-    if let name = ofDefaultRoute() ?? ofDefaultRouteOfIPv6() { return name }
+    // On an IPv6-only network, the IPv4 default route may lead to a translator.
+    let defaults: [String] = [ofDefaultRoute(), ofDefaultRouteOfIPv6()].compactMap(\.self)
+    let routable: [String] = own.filter { !$0.address.isAuxiliary }.map(\.interface)
+    if let name = defaults.first(where: routable.contains) ?? defaults.first { return name }
     let outer = own.filter { one in !inner.contains { one.interface.hasPrefix($0) } }
-    let ipv4 = outer.filter { !$0.address.isIPv6 }
+    let ipv4 = outer.filter { !$0.address.isIPv6 && !$0.address.isAuxiliary }
     let names = Set((ipv4.isEmpty ? outer : ipv4).map(\.interface))
     if names.count == 1 { return names.first }
     if isQuiet { return nil }
