@@ -42,7 +42,9 @@ package struct HostDiagnostics {
     let cores: [Int] =
       configuration.workers.cores ?? Daemon.defaultCores(of: machine.cores, queueCount: queues)
     let facts = HostFacts(configuration, workerCount: cores.count, wallClock: time(nil))
-    found += facts.findings
+    // The defaults that replace an unparsable file say nothing about its interface.
+    let isParsed: Bool = (try? Configuration.load(path: path)) != nil
+    found += facts.findings.filter { isParsed || $0.check != .interface }
     found += DPDKHostCheck(configuration, on: machine, isServed: DaemonLock.isTaken).findings
     if configuration.workers.idle == .spin || !configuration.dpdkDevices.isEmpty {
       let isOnXDP: Bool = underlay.mode == .xdp || configuration.datapath == .engine

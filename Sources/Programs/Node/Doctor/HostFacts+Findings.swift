@@ -62,7 +62,13 @@ extension HostFacts {
     if let interface, !usesSockets || configuration.underlay.mode == .socket {
       return HostCheckResult(.interface, .ok, "\(interface.name), driver \(interface.driver)")
     }
-    let reason: String = interface.map { "\($0.name) is a \($0.kind ?? "")" } ?? "there is none"
+    if interface == nil, let name = configuration.underlay.interface {
+      return HostCheckResult(
+        .interface, .note, "this host has no interface \(name)",
+        advice: "correct underlay.interface; `ip link` lists the interfaces")
+    }
+    let reason: String =
+      interface.map { "\($0.name) is a \($0.kind ?? "")" } ?? "underlay.interface is not set"
     return HostCheckResult(
       .interface, .note, "\(reason), so kernel sockets are used",
       advice: "set underlay.interface to a NIC, which is faster for small frames")

@@ -14,7 +14,9 @@ enum RangeOverlapWarning {
 
   /// Prints the warning if it applies, and returns whether it did.
   static func warn(of allocation: AllocationReport?) -> Bool {
-    guard let allocation, allocation.phase == .off else { return false }
+    guard let allocation, allocation.phase == .off,
+      allocation.problems.contains(where: { $0.firstRange(of: "overlaps with existing") != nil })
+    else { return false }
     let taken: [IPv4Prefix] = routes()
     let free: IPv4Prefix? = others.first { range in
       !taken.contains { $0.contains(range.network) || range.contains($0.network) }
