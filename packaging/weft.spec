@@ -74,8 +74,10 @@ if [ "$1" = 0 ]; then
     { [ ! -d /run/systemd/system ] || [ -S /run/weft/weft.sock ]; }; then
     /usr/bin/weft stop >/dev/null || :
   fi
-  # The kernel would go on carrying frames for a weftd that was killed.
-  /usr/sbin/weftd --errand end lease >/dev/null || :
+  # weft0, the firewall rules, and the fast path of a weftd that was killed.
+  if [ "$(stat -Lc %%d:%%i /proc/1/root 2>&1)" = "$(stat -Lc %%d:%%i /)" ]; then
+    /usr/sbin/weftd --errand end installation >/dev/null || :
+  fi
 fi
 
 %postun

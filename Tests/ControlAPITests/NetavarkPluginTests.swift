@@ -105,7 +105,8 @@ import Testing
     #expect(outcomes.map(\.code) == [0, 0], "\(outcomes)")
     let requests = await service.requests
     try #require(requests.count == 2)
-    #expect(requests[0].ports?.map(\.description) == ["53:5353/tcp", "53:5353/udp"])
+    #expect(
+      requests[0].ports?.map(\.description) == ["53:5353/tcp", "53:5353/udp", "[::1]:80:80/tcp"])
     #expect(requests[0].labels == ["a": "1", "b": "2"])
     #expect(requests[0].isolated == false && requests[0].gateway != nil)
     #expect(requests[1].isolated == true && requests[1].gateway == nil && requests[1].ports == nil)

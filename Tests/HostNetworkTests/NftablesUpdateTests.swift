@@ -116,8 +116,16 @@ extension KernelTests {
         }
         // This fails if the client has lost its affinity.
         try upgraded.execute("nft delete \(client)")
-        #expect(try listing(fresh, family).symmetricDifference(released) == [])
-        #expect(try listing(upgraded, family).symmetricDifference(released) == [])
+        // Frontends on loopback were added later.
+        let hasHostPort = rules.hostFrontends.contains {
+          $0.key.address == nil && $0.targets != [:]
+        }
+        let added =
+          hasHostPort ? ["loopback_frontends", "loopback_replies", "loopback_requests"] : []
+        for host in [fresh, upgraded] {
+          let differing = try listing(host, family).symmetricDifference(released)
+          #expect(differing.map { $0.dropFirst().first ?? "" }.sorted() == added, "\(differing)")
+        }
       }
     }
 

@@ -148,7 +148,7 @@ extension RealHosts {
         try followAdvice(host)
         try expect("in 192.0.2.3", outside, "\(inner.address) 4422")
         try weft(host, "hide")
-        #expect(try !host.namespace.run("nft list tables").contains("weft"))
+        #expect(try !host.namespace.run("nft list tables").contains("ip weft"))
         #expect(try host.namespace.run("iptables-nft -S") == others)
       }
     }

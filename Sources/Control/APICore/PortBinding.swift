@@ -13,6 +13,8 @@ package struct PortBinding: StrictRequest, Hashable {
 
   /// The address to publish on; nil means all host addresses, including loopback.
   package var hostAddress: IPv4Address?
+  /// Publishes on this IPv6 address instead; `::` means all IPv6 addresses.
+  package var hostIPv6: IPv6Address?
   /// The first host port of the range.
   package var hostPort: UInt16
   /// The first container port of the range.
@@ -31,10 +33,11 @@ package struct PortBinding: StrictRequest, Hashable {
     "up to \(countMax) like {\"host_port\": 8080, \"port\": 80}, with \(portCountMax) ports in all"
 
   package init(
-    hostAddress: IPv4Address? = nil, hostPort: UInt16, port: UInt16, count: UInt16 = 1,
-    transport: Transport = .tcp
+    hostAddress: IPv4Address? = nil, hostIPv6: IPv6Address? = nil, hostPort: UInt16, port: UInt16,
+    count: UInt16 = 1, transport: Transport = .tcp
   ) {
     self.hostAddress = hostAddress
+    self.hostIPv6 = hostIPv6
     self.hostPort = hostPort
     self.port = port
     self.count = count
@@ -43,6 +46,7 @@ package struct PortBinding: StrictRequest, Hashable {
 
   package static let fields: [(name: String, accepted: String)] = [
     (name: "host_address", accepted: "an address of this host like 127.0.0.1, none for all"),
+    (name: "host_ipv6", accepted: "an IPv6 address of this host, or :: for all"),
     (name: "host_port", accepted: "a port from 1 to 65535"),
     (name: "port", accepted: "a port from 1 to 65535"),
     (name: "count", accepted: "a number of ports, of which the last is 65535 at most"),
@@ -52,6 +56,7 @@ package struct PortBinding: StrictRequest, Hashable {
   private enum CodingKeys: String, CodingKey {
     case port, count, transport
     case hostAddress = "host_address"
+    case hostIPv6 = "host_ipv6"
     case hostPort = "host_port"
   }
 
@@ -59,6 +64,7 @@ package struct PortBinding: StrictRequest, Hashable {
     try Self.rejectUnknownFields(decoder)
     let values = try decoder.container(keyedBy: CodingKeys.self)
     hostAddress = try values.decodeIfPresent(IPv4Address.self, forKey: .hostAddress)
+    hostIPv6 = try values.decodeIfPresent(IPv6Address.self, forKey: .hostIPv6)
     port = try values.decodeNumber(UInt16.self, forKey: .port, of: Self.self) ?? 0
     hostPort = try values.decodeNumber(UInt16.self, forKey: .hostPort, of: Self.self) ?? port
     count = try values.decodeNumber(UInt16.self, forKey: .count, of: Self.self) ?? 1
@@ -68,8 +74,14 @@ package struct PortBinding: StrictRequest, Hashable {
   package var hostPorts: Range<Int> { Int(hostPort)..<Int(hostPort) + Int(count) }
 
   /// Whether both bindings claim the same host address, port and protocol.
+  ///
+  /// An IPv6 binding may share its port with one for all addresses, as in `-p 80:80 -p [::]:80:80`.
   package func overlaps(_ other: PortBinding) -> Bool {
-    transport == other.transport && hostPorts.overlaps(other.hostPorts)
+    guard transport == other.transport, hostPorts.overlaps(other.hostPorts) else { return false }
+    if let own = hostIPv6, let theirs = other.hostIPv6 {
+      return own == theirs || own == .unspecified || theirs == .unspecified
+    }
+    return hostIPv6 == other.hostIPv6
       && (hostAddress == nil || other.hostAddress == nil || hostAddress == other.hostAddress)
   }
 
@@ -96,17 +108,23 @@ package struct PortBinding: StrictRequest, Hashable {
     if let hostAddress, !hostAddress.isUnicast, !isOnLoopback {
       return "has an invalid host address"
     }
+    if let hostIPv6, hostAddress != nil || hostIPv6.isMulticast {
+      return "has an invalid host address"
+    }
     return earlier.first(where: overlaps).map { "overlaps \($0)" }
   }
 
-  /// Whether the host address is in 127.0.0.0/8.
-  package var isOnLoopback: Bool { hostAddress.map { $0.bits >> 24 == 127 } ?? false }
+  /// Whether the host address is in 127.0.0.0/8, or is `::1`.
+  package var isOnLoopback: Bool {
+    hostAddress.map { $0.bits >> 24 == 127 } ?? (hostIPv6 == .loopback)
+  }
 }
 
 extension PortBinding: CustomStringConvertible {
   /// The syntax of `podman run -p`, like `127.0.0.1:8080-8081:80-81/tcp`.
   package var description: String {
     let ranges = [hostPort, port].map { count > 1 ? "\($0)-\(Int($0) + Int(count) - 1)" : "\($0)" }
-    return "\(hostAddress.map { "\($0):" } ?? "")\(ranges[0]):\(ranges[1])/\(transport.rawValue)"
+    let address: String = hostAddress.map { "\($0):" } ?? hostIPv6.map { "[\($0)]:" } ?? ""
+    return "\(address)\(ranges[0]):\(ranges[1])/\(transport.rawValue)"
   }
 }

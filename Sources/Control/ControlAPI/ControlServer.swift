@@ -4,6 +4,7 @@ import ControlClient
 package import Logging
 import NIOCore
 import NIOHTTP1
+import Reports
 
 /// Serves the HTTP API on a Unix socket.
 ///
@@ -30,6 +31,21 @@ package struct ControlServer: Sendable {
     self.socket = SocketFile(path: socketPath)
     self.logger = logger
     self.onRunning = onRunning
+  }
+
+  /// Creates a server that answers GET requests, and all others with status 503 and `refusal`.
+  package init(
+    _ service: some ControlService, refusingChanges refusal: String, socketPath: String,
+    logger: Logger
+  ) {
+    let routes = ControlRoutes(service)
+    route = { request in
+      guard request.method != .GET else { return routes.handler(for: request) }
+      return RequestHandler { _ in try .json(ErrorReport(error: refusal), status: 503) }
+    }
+    self.socket = SocketFile(path: socketPath)
+    self.logger = logger
+    onRunning = {}
   }
 
   /// Creates a server for a different JSON API, such as Docker's plugin protocol.

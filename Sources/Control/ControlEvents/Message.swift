@@ -129,6 +129,8 @@ package indirect enum ReplicatorRequest {
 package indirect enum FirewallRequest {
   /// The host address that serves DNS to containers on Docker bridges, if any.
   case bridgesResolver(IPv4Address?)
+  /// Additional UDP ports used by peers.
+  case meshPorts([UInt16])
   /// Replaces the service frontends implemented in nftables.
   case hostFrontends([ServiceFrontend])
   /// The backends that can reply through this host without source NAT. Nil masquerades all clients.

@@ -38,6 +38,8 @@ package actor ControlPlane {
   /// Whether the daemon is handing over and only keeps its mesh sessions alive.
   private var isRetired: Bool = false
   var isTracing = false
+  /// Whether the host has left its cluster; see `reset(isForced:)`.
+  package internal(set) var isReset: Bool = false
   /// Requests waiting for an address allocation.
   var waiting: AllocationWaiters = [:]
   var ports = ConfiguredPorts()
@@ -97,6 +99,7 @@ package actor ControlPlane {
   package func start(
     beside predecessor: (any DrainingDaemon)? = nil
   ) async throws(ControlPlaneError) {
+    if let firewall = dispatcher.firewall { packetFilter?.protect(firewall.hostRules) }
     do throws(ControlPlaneError) {
       try dispatcher.start(after: beginning.targets, beside: predecessor, random: beginning.random)
       {
@@ -109,6 +112,7 @@ package actor ControlPlane {
       await abandon()
       throw error
     }
+    recoverHostAddresses()
     dispatcher.names?.awaitNeighbours()
     watch()
     if predecessor == nil { answerNames() }
@@ -122,6 +126,15 @@ package actor ControlPlane {
     settle()
   }
 
+  /// Keeps the addresses of an exposed host whose store has lost them, so that they are not
+  /// allocated again.
+  private func recoverHostAddresses() {
+    guard dispatcher.addresses?.addresses(of: AddressOwnerReport.host).isEmpty == true,
+      dispatcher.hostPort.wasReused, packetFilter?.hasTable == true
+    else { return }
+    dispatcher.send(.hostPort(.exposed(dispatcher.hostPort.prefixes)))
+  }
+
   /// Starts the DNS server. Failure is not fatal.
   private func answerNames(at inherited: DNSSockets? = nil) {
     guard let options = dispatcher.options.names, let table = dispatcher.names?.table else {
@@ -129,6 +142,9 @@ package actor ControlPlane {
     }
     var server = NameServer.Options(resolverFile: options.config.resolverFile)
     server.port = options.config.port
+    if packetFilter != nil {
+      server.redirects = [DNSStatusReport.resolverAddress: HostRules.resolverBackend]
+    }
     server.inheritedSockets = inherited?.ofHost ?? []
     do throws(NameServerError) {
       dispatcher.names?.begin(
@@ -143,7 +159,9 @@ package actor ControlPlane {
   /// Shuts down in reverse order. Attachments are kept if so configured or if a new daemon is
   /// waiting.
   package func stop(forSuccessor isWaiting: Bool = false) async {
-    let keepsAttachments = dispatcher.options.config.attachments.onStop == .keep || isWaiting
+    let keepsAttachments: Bool =
+      (dispatcher.options.config.attachments.onStop == .keep || isWaiting)
+      && !(isReset && dispatcher.containers.isEmpty)
     await end(
       keepsAttachments: keepsAttachments,
       keepsHostPair: keepsAttachments

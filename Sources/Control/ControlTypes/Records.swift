@@ -41,6 +41,8 @@ package enum StoreRecordKind: String, Sendable {
   case clusterService = "kubernetes service"
   /// The running time by which tombstones age (`Tombstones.clock`).
   case clock
+  /// `true` after `weft reset`: the store describes a cluster that the host has left.
+  case reset
   /// The host's peer name and the data that ties it to this machine.
   case identity
 }

@@ -209,6 +209,19 @@ extension NetlinkSocket {
   /// The lookup errors for a missing, unreachable, prohibit or blackhole route.
   static var refusals: [Int32] { [ENETUNREACH, EHOSTUNREACH, EACCES, EINVAL] }
 
+  /// Adds or removes a route through `lo`. Unlike a local route, it gives the host no address.
+  mutating func setLoopbackRoute(
+    to address: IPv4Address, from source: IPv4Address, exists: Bool
+  ) throws(HostNetworkError) {
+    var message: NetlinkMessage = routeMessage(
+      exists ? RTM_NEWROUTE : RTM_DELROUTE, flags: exists ? NLM_F_CREATE | NLM_F_EXCL : 0,
+      IPv4Prefix(address, clamping: 32), InterfaceIndex(rawValue: 1), nil)
+    message.append(Int(RTA_PREFSRC.rawValue), source)
+    do {
+      try request(message, call: exists ? "RTM_NEWROUTE" : "RTM_DELROUTE", subject: "\(address)")
+    } catch .system(let error) where error.errno == EEXIST || error.errno == ESRCH {}
+  }
+
   private func routeMessage(
     _ type: Int, flags: Int32, _ destination: IPv4Prefix, _ interface: InterfaceIndex,
     _ gateway: IPv4Address?

@@ -173,8 +173,8 @@ final class EventLoopState {
   }
 
   func listen(at addresses: Set<IPv4Address>) {
-    forwarder.own = addresses
-    listeners.set(addresses)
+    forwarder.own = addresses.union(listeners.redirects.keys)
+    listeners.set(addresses.union(listeners.redirects.values.map(\.address)))
   }
 
   func close() {

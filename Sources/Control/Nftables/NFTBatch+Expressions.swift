@@ -38,6 +38,12 @@ extension NFTBatch {
         "dynset", [3: 1, 4: Self.first], [.text(1, set), .bytes(6, milliseconds.networkBytes())])
     case .setSource(let value): rewrite(.source, to: value)
     case .setDestination(let value): rewrite(.destination, to: value)
+    case .setPort(let field, let port, let isUDP):
+      load(.value(.port(port)), as: field, into: Self.first)
+      let (offset, checksum): (UInt32, UInt32) = (field == .sourcePort ? 0 : 2, isUDP ? 6 : 16)
+      emit(
+        "payload",
+        [2: Header.transport.rawValue, 3: offset, 4: 2, 5: Self.first, 6: 1, 7: checksum])
     case .setDSCP(let codepoint):
       // The checksum is updated in 16-bit words.
       let shift: UInt16 = isIPv6() ? 6 : 2

@@ -41,6 +41,8 @@ package enum NFTStatement: Equatable, Sendable {
   /// Rewrites an address and the checksums, without conntrack.
   case setSource(NFTValue)
   case setDestination(NFTValue)
+  /// Rewrites `.sourcePort` or `.destinationPort` of UDP or TCP, without conntrack.
+  case setPort(NFTField, UInt16, isUDP: Bool)
   case setDSCP(UInt8)
   case snat(NFTOperand)
   case dnat(NFTOperand, port: NFTOperand? = nil)

@@ -127,7 +127,7 @@ final class ServerOutages: Sendable {
 
   /// Sets or clears a server's error. Returns whether it changed.
   @discardableResult
-  fileprivate func record(_ problem: String?, of key: String) -> Bool {
+  func record(_ problem: String?, of key: String) -> Bool {
     reasons.withLock { reasons in
       defer { reasons[key] = problem }
       return reasons[key] != problem

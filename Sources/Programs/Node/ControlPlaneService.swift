@@ -46,6 +46,7 @@ struct ControlPlaneService: DockerService {
     if let fastPathBlocker { report.fastPath = FastPathReport(reason: fastPathBlocker) }
     report.problems += outages.problems + (await hostProblems?.current() ?? [])
     report.problems += limitLog.problems + (await recorder.problems)
+    if await control.isReset { report.problems.append(ControlPlane.resetNotice) }
     report.docker = docker != nil
     if let docker { report.problems += await docker.watch.problems(settings: docker.settings) }
     return report
@@ -111,7 +112,7 @@ struct ControlPlaneService: DockerService {
 
   func leave(isForced: Bool) async throws(ServiceError) -> PeerReference? {
     do throws(ControlPlaneError) {
-      let heir: PeerReference? = try await control.leaveRing(isForced: isForced)
+      let heir: PeerReference? = try await control.reset(isForced: isForced)
       try await control.keep(record: MachineIdentity.removal)
       return heir
     } catch {

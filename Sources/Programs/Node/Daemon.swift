@@ -78,10 +78,16 @@ package struct Daemon: Sendable {
   }
 
   /// Removes the kernel fast path left by a killed weftd. Does nothing while a daemon is running.
-  package static func endLease() {
+  ///
+  /// `isUninstalling` also removes weft0 and the firewall rules.
+  package static func endLease(isUninstalling: Bool) {
     let claim = DaemonLockHolder(after: nil, at: "")
     do { try claim.take(canOverlap: false) } catch { return }
-    FastPath.removeLeftovers(underlay: nil)
+    if isUninstalling {
+      HostReset.removeKernelState()
+    } else {
+      FastPath.removeLeftovers(underlay: nil)
+    }
     claim.release()
   }
 
@@ -145,6 +151,11 @@ package struct Daemon: Sendable {
     }
     guard let successor = watch?.end() else {
       await control.stop()
+      if await control.isReset {
+        HostReset.removeKernelState()
+        // The next start retries and reports a failure.
+        if configuration.hasMesh { try? HostReset.openStore(at: configuration.storePath).0.close() }
+      }
       return .done
     }
     logger.notice("handing over")
@@ -152,7 +163,10 @@ package struct Daemon: Sendable {
       isRolling ? await ReplacedDaemonStandby(logger: logger) : nil
     do {
       try await successor.track(
-        control, canOverlap: canOverlap && found.fastPathBlocker == nil, release: claim.release)
+        control, canOverlap: canOverlap && found.fastPathBlocker == nil,
+        interim: InterimAPI(
+          service: side.service, socket: configuration.api.socket, logger: logger),
+        release: claim.release)
     } catch {
       guard isRolling else { throw error }
     }
@@ -301,7 +315,7 @@ package struct Daemon: Sendable {
     guard options.mesh != nil else { return (nil, ControlPlane.SavedState()) }
     let path = configuration.storePath
     do throws(StoreError) {
-      let (writer, stored) = try StoreWriter.open(path: path)
+      let (writer, stored) = try HostReset.openStore(at: path)
       let contents = try ControlPlane.SavedState(stored, from: path)
       records.networks = try stored.records(.dockerNetwork, from: path)
       records.containers = try stored.records(.dockerContainer, from: path)

@@ -49,7 +49,7 @@ final class HandoverListener: Sendable {
 
 /// The new weftd, as seen by the daemon it replaces.
 struct ReplacementDaemon: Sendable {
-  /// The timeout for each handover step, during which the API is unavailable.
+  /// The timeout for each handover step, during which the API accepts no changes.
   private static let stepSecondsMax: Int32 = 30
 
   fileprivate let connection: MessageSocket
@@ -62,7 +62,7 @@ struct ReplacementDaemon: Sendable {
   /// Throws if the new daemon exits before it forwards traffic. The kernel fast path then keeps
   /// running, as after a crash.
   func track(
-    _ control: ControlPlane, canOverlap: Bool, release: () -> Void
+    _ control: ControlPlane, canOverlap: Bool, interim: InterimAPI, release: () -> Void
   ) async throws(DaemonError) {
     defer { connection.shutDown() }
     guard canOverlap, allowsOverlap else {
@@ -72,11 +72,11 @@ struct ReplacementDaemon: Sendable {
     await control.retire()
     release()
     connection.sendRetired(with: await control.peerLocations)
-    let hasSwitched: Bool = await receiveMessage() == .switched
+    let hasSwitched: Bool = await receiveMessage(interim) == .switched
     if hasSwitched {
       await control.endSessions()
       connection.sendMessage(.closed)
-      if await receiveMessage() == .names, let sockets = await control.yieldNameSockets() {
+      if await receiveMessage(interim) == .names, let sockets = await control.yieldNameSockets() {
         connection.send(sockets)
         for descriptor in sockets.descriptors { close(descriptor) }
       }
@@ -91,10 +91,13 @@ struct ReplacementDaemon: Sendable {
   }
 
   /// Waits for the next message. Kills a hung daemon, whose lock would block any other weftd.
-  private func receiveMessage() async -> HandoverMessage? {
+  private func receiveMessage(_ interim: InterimAPI) async -> HandoverMessage? {
     let end: ContinuousClock.Instant = .now + .seconds(Self.stepSecondsMax - 1)
-    let word: HandoverMessage? = await blocking {
-      connection.receiveMessage(seconds: Self.stepSecondsMax)
+    let problem: String =
+      "an upgrade is waiting for the new weftd, process \(connection.peer ?? 0), which is killed "
+      + "after \(Self.stepSecondsMax) s without progress; see its log, and retry changes later"
+    let word: HandoverMessage? = await interim.serve(explaining: problem) {
+      await blocking { connection.receiveMessage(seconds: Self.stepSecondsMax) }
     }
     // A daemon that exited closes the connection before the timeout.
     if word == nil, ContinuousClock.now > end, let process = connection.peer, process > 0 {

@@ -6,12 +6,15 @@ import Reports
 struct ResetCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "reset",
-    abstract: "Hand over this host's address ranges before it leaves the cluster.",
+    abstract: "Leave the cluster: hand over this host's address ranges and forget the rest.",
     usage: "weft reset [--force] [--socket <path>] [--json]",
     discussion: """
-      Prints the peer that received the ranges; this host then stops allocating addresses. If \
-      containers are attached or no peer is reachable, --force is required. It detaches the \
+      Prints the peer that received the ranges, and disconnects. If containers are attached, no \
+      peer is reachable or the host allocates no addresses, --force is required. It detaches the \
       containers, because their addresses may be reallocated.
+
+      Run 'weft stop' next. That removes Weft's interfaces and rules, and renames the store, with \
+      the cluster's policies and services, to STORE.reset-N.
 
       EXAMPLES
         weft reset

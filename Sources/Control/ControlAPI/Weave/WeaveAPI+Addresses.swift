@@ -48,7 +48,7 @@ extension WeaveAPI {
       try await api.service.prime()
     },
     .custom(API.leave) { api, isForced, wantsJSON in
-      _ = try await api.allocation()
+      if !isForced { _ = try await api.allocation() }
       let report = LeaveReport(heir: try await api.service.leave(isForced: isForced))
       return wantsJSON ? try .json(report) : .noContent
     },

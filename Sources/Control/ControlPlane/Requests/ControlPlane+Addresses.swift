@@ -268,7 +268,7 @@ extension ControlPlane {
   ///
   /// Returns that peer, or nil if there is none, after waiting up to 5 s for the transfer to
   /// propagate. `isForced` detaches all containers first.
-  package func leaveRing(isForced: Bool) async throws(ControlPlaneError) -> PeerReference? {
+  func leaveRing(isForced: Bool) async throws(ControlPlaneError) -> PeerReference? {
     let heir = try change { () throws(ControlPlaneError) in
       if isForced { try dispatcher.releaseAllAddresses() }
       return try dispatcher.leaveRing()

@@ -19,6 +19,7 @@ extension ControlPlane {
   /// Adds to or replaces the peers to dial. Each target is in `PeerTarget` syntax.
   package func connect(_ targets: [String], isReplacing: Bool) throws(ControlPlaneError) {
     if isStopping { throw .stopping }
+    if isReset { throw .alreadyAttached(Self.resetNotice) }
     guard let peers = dispatcher.peers else { throw .noMesh }
     dispatcher.run {
       peers.connect(targets, isReplacing: isReplacing, at: dependencies.clock(), &$0)

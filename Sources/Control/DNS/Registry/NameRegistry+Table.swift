@@ -136,6 +136,7 @@ extension NameRegistry {
 
   /// Returns the PTR target: the address's first name within the zone, in its original case.
   private func name(of address: IPv4Address) -> DomainName? {
+    if let hostname = overrideOfAddress[address] { return DomainName(hostname) }
     for hostname in namesOfAddress[address, default: []] {
       let entry = entriesOfName[hostname]?.first { $0.isLive && $0.address == address }
       if let entry, let name = DomainName(entry.hostname), name.isWithin(table.zone.domain) {

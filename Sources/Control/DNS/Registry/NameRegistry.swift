@@ -49,6 +49,8 @@ public struct NameRegistry: Sendable {
   var namesOfContainer: [String: Set<String>] = [:]
   /// Local records that take precedence over gossiped entries, keyed by lower-case name.
   var overrides: [String: IPv4Address] = [:]
+  /// The reverse of `overrides`.
+  var overrideOfAddress: [IPv4Address: String] = [:]
   /// The number of descendants of each domain name.
   var countBelow: [DomainName: Int] = [:]
   /// The keys of changed local entries that have not been broadcast yet.
@@ -177,9 +179,14 @@ public struct NameRegistry: Sendable {
   /// to the zone.
   public mutating func setOverrides(_ names: [String: IPv4Address]) {
     let domain = table.zone.domain
-    changedNames.formUnion(overrides.keys)
+    let former: [String: IPv4Address] = overrides
     overrides = Dictionary(names.map { ("\($0).\(domain)".lowerCasedName, $1) }) { $1 }
-    changedNames.formUnion(overrides.keys)
+    overrideOfAddress = Dictionary(overrides.map { ($1, $0) }) { min($0, $1) }
+    for (hostname, address) in [former, overrides].joined()
+    where former[hostname] != overrides[hostname] {
+      changedNames.insert(hostname)
+      changedAddresses.insert(address)
+    }
     refreshTable()
   }
 

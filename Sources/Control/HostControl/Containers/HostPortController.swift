@@ -273,8 +273,10 @@ extension HostPortController {
   package var mac: MACAddress? { pair?.host.mac }
 
   /// All IPv4 addresses of weft0, read from the kernel.
-  package var addresses: [IPv4Address] {
+  package var addresses: [IPv4Address] { prefixes.map(\.address) }
+
+  package var prefixes: [IPv4Prefix] {
     guard let index = pair?.host.index else { return [] }
-    return (try? dependencies.host.addresses(of: index).map(\.address)) ?? []
+    return (try? dependencies.host.addresses(of: index)) ?? []
   }
 }

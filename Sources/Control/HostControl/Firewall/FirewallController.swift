@@ -4,7 +4,7 @@ internal import Config
 package import ControlEvents
 package import ControlTypes
 package import Forwarding
-internal import HostNetwork
+package import HostNetwork
 package import Inet
 internal import Logging
 package import Mesh
@@ -41,6 +41,9 @@ package final class FirewallController: Component {
   private let nameServer: FirewallRules.DNSListener?
   private let keepsSource: Bool
   private let prefix: ClusterPrefix?
+  private var configuredHostRules: HostRules
+  /// Additional UDP ports used by peers.
+  private var meshPorts: [UInt16] = []
   private var wanted: SavedFirewall
   private var published: PublishedPorts
   private var exposed: [IPv4Prefix] = []
@@ -70,6 +73,8 @@ package final class FirewallController: Component {
     logger = dependencies.logger
     wanted = saved
     published = PublishedPorts(saved: saved.published)
+    configuredHostRules = HostRules(options)
+    lastEmitted?.host = configuredHostRules
   }
 
   /// Keeps the old daemon's rules until the first sync, by which time the host's addresses and
@@ -87,7 +92,16 @@ package final class FirewallController: Component {
     case .occupant(let port, let occupant):
       guard published.record(occupant, at: port, &outbox) else { return }
     // This event follows the restoration of existing attachments.
-    case .configured: return published.forgetAbsent(&outbox)
+    case .configured(let options):
+      published.forgetAbsent(&outbox)
+      configuredHostRules = HostRules(options)
+    // A runtime's new bridge needs its rules before the first container uses it.
+    case .hostChanged(let events) where lastEmitted != nil && hasRules:
+      for case .linkChanged(let link) in events where link.kind == "bridge" {
+        if openCount < 2 { reconcile(&outbox) }
+        break
+      }
+      return
     case .second:
       requestTargets(&outbox)
       secondsToCheck -= 1
@@ -115,6 +129,7 @@ package final class FirewallController: Component {
       pods.wanted = addresses
       guard openCount == 0 else { return }
     case .namesKnown(let known): targets = known
+    case .meshPorts(let ports): meshPorts = ports
     }
     if let lastEmitted, lastEmitted != rules { reconcile(&outbox) }
   }
@@ -150,8 +165,16 @@ package final class FirewallController: Component {
     }
   }
 
+  /// The rules that apply whether or not the host is exposed.
+  package var hostRules: HostRules {
+    var rules: HostRules = configuredHostRules
+    if !rules.guardedUDPPorts.isEmpty { rules.guardedUDPPorts.formUnion(meshPorts) }
+    return rules
+  }
+
   private var rules: FirewallRules {
     var rules = FirewallRules()
+    rules.host = hostRules
     guard !exposed.isEmpty || bridgesResolver != nil else { return rules }
     (rules.nameServer, rules.bridgesResolver) = (nameServer, bridgesResolver)
     guard !exposed.isEmpty else { return rules }
@@ -228,6 +251,23 @@ package final class FirewallController: Component {
   }
 }
 
+extension HostRules {
+  fileprivate init(_ options: ControlPlaneOptions) {
+    self.init()
+    underlay = options.config.underlay.interface
+    resolver = options.names.map {
+      SocketAddress(DNSStatusReport.resolverAddress, port: $0.config.port)
+    }
+    if let mesh = options.mesh, mesh.password == nil { guardedTCPPorts = [mesh.port] }
+    // VTEPs and trusted subnets are authenticated only by source address, even with a password.
+    if !guardedTCPPorts.isEmpty || !options.config.vteps.isEmpty
+      || options.mesh?.trustedSubnets.isEmpty == false
+    {
+      guardedUDPPorts = Set(UnderlaySettings(options).udpPorts(besides: []))
+    }
+  }
+}
+
 // MARK: - Reports
 
 extension FirewallController {
@@ -276,7 +316,7 @@ extension FirewallController {
         + "subnet; run `weft expose net:SUBNET`"
     }
     return [failure].compactMap(\.self) + findings.blockers + unreached
-      + (lastEmitted == nil ? [] : published.problems(from: exposed))
+      + (lastEmitted == nil ? [] : published.problems(from: exposed, hasIPv6: prefix != nil))
   }
 }
 

@@ -18,7 +18,9 @@ package struct PublishedPorts {
   package struct Record: Codable, Equatable {
     /// The container's network namespace path.
     package let netns: String
-    let bindings: [PortBinding]
+    private let bindings: [PortBinding]
+    /// Stored separately, because older versions reject a binding with an unknown field.
+    fileprivate let ipv6Bindings: [PortBinding]?
     /// Whether the container's default route is through this host, so that source NAT is
     /// unnecessary.
     let keepsSource: Bool
@@ -27,9 +29,13 @@ package struct PublishedPorts {
 
     package init(netns: String, bindings: [PortBinding], keepsSource: Bool) {
       self.netns = netns
-      self.bindings = bindings
+      let ipv6: [PortBinding] = bindings.filter { $0.hostIPv6 != nil }
+      self.bindings = bindings.filter { $0.hostIPv6 == nil }
+      ipv6Bindings = ipv6.isEmpty ? nil : ipv6
       self.keepsSource = keepsSource
     }
+
+    var allBindings: [PortBinding] { bindings + (ipv6Bindings ?? []) }
   }
 
   /// The limit per host. Each binding is a rule that new connections must traverse.
@@ -76,11 +82,11 @@ package struct PublishedPorts {
   /// Throws if a container outside `netns` publishes one of these ports, or the limit is exceeded.
   func check(_ bindings: [PortBinding], for netns: String?) throws(ControlPlaneError) {
     for record in records.values where record.netns != netns {
-      for taken in record.bindings where bindings.contains(where: taken.overlaps) {
+      for taken in record.allBindings where bindings.contains(where: taken.overlaps) {
         throw .serviceInTheWay("\(record.netns) has published \(taken); give another port")
       }
     }
-    let count: Int = records.values.reduce(bindings.count) { $0 + $1.bindings.count }
+    let count: Int = records.values.reduce(bindings.count) { $0 + $1.allBindings.count }
     guard netns == nil || count <= Self.countMax else {
       throw .serviceInTheWay("this host supports at most \(Self.countMax) published port ranges")
     }
@@ -99,18 +105,24 @@ package struct PublishedPorts {
     served.flatMap { record, address -> [PublishedPort] in
       let near: [IPv4Prefix] = exposed.filter { $0.contains(address) }
       guard let host = near.max(by: { $0.length < $1.length })?.address else { return [] }
-      return record.bindings.map {
+      return record.allBindings.map {
         PublishedPort($0, to: address, from: host, keepsSource: record.keepsSource)
       }
     }
   }
 
-  /// Returns a status message for each container in a subnet where the host has no address.
-  func problems(from exposed: [IPv4Prefix]) -> [String] {
-    served.filter { one in !exposed.contains { $0.contains(one.address) } }.map {
-      "ports are published for \($0.address), and this host has no address in its subnet; run"
-        + " `weft expose net:SUBNET`"
+  /// Returns a status message for each container with ports that cannot be served.
+  func problems(from exposed: [IPv4Prefix], hasIPv6: Bool) -> [String] {
+    let unserved: [String] = served.compactMap { record, address in
+      guard !hasIPv6, let binding = record.ipv6Bindings?.first else { return nil }
+      return "\(binding) is not published for \(address), because containers have no IPv6; set "
+        + "ipam.ipv6_prefix on all hosts"
     }
+    return unserved
+      + served.filter { one in !exposed.contains { $0.contains(one.address) } }.map {
+        "ports are published for \($0.address), and this host has no address in its subnet; run"
+          + " `weft expose net:SUBNET`"
+      }
   }
 }
 

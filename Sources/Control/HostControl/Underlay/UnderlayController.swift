@@ -103,6 +103,7 @@ package final class UnderlayController: Component {
       interface.setEncryptedPackets(identifiers)
       outbox.send(.peers(.encryptedPacketsKnown(interface.areAssociationsInstalled)))
     case .meshPorts(let ports):
+      if ports != meshPorts { outbox.send(.firewall(.meshPorts(ports))) }
       meshPorts = ports
       syncPorts(&outbox)
       syncIPsec(isRead: false, &outbox)

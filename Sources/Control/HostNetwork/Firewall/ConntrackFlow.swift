@@ -149,9 +149,7 @@ struct StaleFlows {
 
   private func entrance(of flow: ConntrackFlow, _ translations: Translations) -> ServiceFrontend? {
     if let exact = translations.hostFrontends[flow.asked] { return exact }
-    guard local.contains(flow.asked.address), flow.asked.address.bits >> 24 != 127 else {
-      return nil
-    }
+    guard local.contains(flow.asked.address) else { return nil }
     return translations.hostFrontends[SocketAddress(IPv4Address(bits: 0), port: flow.asked.port)]
   }
 

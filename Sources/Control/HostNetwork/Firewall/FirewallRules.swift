@@ -82,6 +82,7 @@ package struct FirewallRules: Equatable, Sendable {
   package var bridgesResolver: IPv4Address?
   /// The overlay's IPv6 prefix, or nil without IPv6.
   package var prefix: ClusterPrefix?
+  package var host = HostRules()
   var dockerBridges: [String] = []
 
   package init() {}
@@ -193,6 +194,29 @@ extension FirewallRules {
       NFTChain("to_servers", rules: toServers),
     ]
     return all.filter { if case .nat = $0.kind { true } else { !$0.rules.isEmpty } }
+      + loopbackFrontendChains
+  }
+
+  /// Serves node ports and the published ports of services at 127.0.0.1, as `PublishedPort` does.
+  private var loopbackFrontendChains: [NFTChain] {
+    let served = hostFrontends.filter { $0.key.address == nil && !$0.targets.isEmpty }
+    guard let host = exposures.first?.prefix.address, !served.isEmpty else { return [] }
+    let port: [NFTField] = [.transport, .destinationPort]
+    let request = NFTRule(
+      .match(.source, .localhost), .match(.destination, .localhost),
+      .matchTuples(port, Set(served.map(\.key.values))), .setSource(.address(host)))
+    let dispatch = NFTRule(
+      .match(.source, .address(host)), .match(.destination, .localhost),
+      .verdictMap(port, "entrance_ports"))
+    // A backend in a host's network does not reply through weft0.
+    let reply = NFTRule(
+      .match(.source, .localhost), .match(.destination, .address(host)), .match(.direction, .reply),
+      .wasDNATed, .setDestination(.localhost))
+    return [
+      NFTChain("loopback_requests", .filter(.output, priority: -299), rules: [request]),
+      NFTChain("loopback_frontends", .nat(.output, priority: -100), rules: [dispatch]),
+      NFTChain("loopback_replies", .filter(.input, priority: 201), rules: [reply]),
+    ]
   }
 
   /// The total number of rules and set elements.

@@ -33,12 +33,13 @@ struct IPv6RuleTranslator {
 extension FirewallRules {
   /// Returns the rules for one address family.
   ///
-  /// Imports, ports bound to a host address, non-container replicas and the DNS server are
+  /// Imports, ports bound to an IPv4 address, non-container replicas and the DNS server are
   /// IPv4-only.
   func share(ofIPv6 isIPv6: Bool) -> FirewallRules {
     var rules: FirewallRules = self
     guard isIPv6 else {
       rules.hostFrontends.removeAll { $0.ipv6 != nil }
+      rules.publications.removeAll { $0.binding.hostIPv6 != nil }
       return rules
     }
     guard prefix != nil else { return FirewallRules() }
@@ -47,7 +48,10 @@ extension FirewallRules {
     }
     (rules.nameServer, rules.bridgesResolver) = (nil, nil)
     rules.redirections.removeAll { $0.isForOverlay || !$0.targets.allSatisfy(isNear) }
-    rules.publications.removeAll { $0.binding.hostAddress != nil }
+    // A binding to an IPv6 address takes precedence over one for all addresses.
+    rules.publications =
+      publications.filter { $0.binding.hostIPv6 != nil }
+      + publications.filter { $0.binding.hostIPv6 == nil && $0.binding.hostAddress == nil }
     rules.hostFrontends.removeAll { $0.isOfKubernetes && $0.ipv6 == nil }
     for (place, one) in rules.hostFrontends.enumerated() where one.ipv6 == nil {
       rules.hostFrontends[place].targets = one.targets.filter { isNear($0.key.address) }

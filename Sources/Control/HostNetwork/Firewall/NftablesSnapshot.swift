@@ -14,11 +14,14 @@ struct NftablesSnapshot {
   /// A hash of the table's contents, comparable only within this process.
   private(set) var digest: Int = 0
 
-  /// Reads the table from the kernel. The snapshot is empty if it does not exist.
   init(isIPv6: Bool = false) throws(HostNetworkError) {
+    try self.init(of: FirewallRules.table(isIPv6: isIPv6))
+  }
+
+  /// Reads the table from the kernel. The snapshot is empty if it does not exist.
+  init(of table: NFTTable) throws(HostNetworkError) {
     var netlink = try NetlinkSocket(family: .netfilter)
     var hasher = Hasher()
-    let table: NFTTable = FirewallRules.table(isIPv6: isIPv6)
     func query(_ kind: NftablesQuery.Kind, set: String? = nil) -> NftablesQuery {
       NftablesQuery(kind: kind, table: table, set: set)
     }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Dispatch
+internal import Nftables
 internal import Synchronization
 
 /// The control plane's interface to the host firewall.
@@ -8,6 +9,12 @@ package protocol PacketFilter: Sendable {
   /// Asynchronously syncs the firewall with `rules`. Completions run on another thread, in call
   /// order.
   func enforce(_ rules: FirewallRules, then: @escaping @Sendable (FirewallSyncResult) -> Void)
+
+  /// Installs the host's table synchronously, before the guarded ports are opened.
+  func protect(_ rules: HostRules)
+
+  /// Whether the table of an exposed host is installed, for example by a previous daemon.
+  var hasTable: Bool { get }
 
   /// Whether a host process has bound the port.
   func isTaken(port: UInt16, isUDP: Bool) -> Bool
@@ -32,13 +39,53 @@ package final class KernelPacketFilter: PacketFilter {
   private let queue = DispatchQueue(label: "weft.firewall")
   private let keepers: Mutex<(ipv4: RuleReconciler, ipv6: RuleReconciler)> = Mutex(
     (RuleReconciler(isIPv6: false), RuleReconciler(isIPv6: true)))
+  private let host: Mutex<HostRuleReconciler> = Mutex(HostRuleReconciler())
+  /// Whether the last sync requested only `HostRules`.
+  private let wasIdle: Atomic<Bool> = Atomic(false)
 
   package init() {}
+
+  /// Removes all of Weft's rules. Forwarding stays enabled only if other software may rely on it.
+  package static func removeAll() {
+    let filter = KernelPacketFilter()
+    _ = filter.sync(FirewallRules())
+    for one in IPForwarding.both where one.isEnabledByWeft { try? one.removeMark() }
+    filter.protect(HostRules())
+    guard var netlink = try? NetlinkSocket(family: .netfilter) else { return }
+    for family in [NFTFamily.inet, .bridge] {
+      try? netlink.commit(NFTCommand.removeTable, to: NFTTable(family, "weft_secondary"))
+    }
+  }
+
+  package func protect(_ rules: HostRules) {
+    // The first sync reports a failure.
+    _ = host.withLock { $0.enforce(rules, forwarding: nil) }
+  }
+
+  package var hasTable: Bool {
+    guard var netlink = try? NetlinkSocket(family: .netfilter) else { return false }
+    let query = NftablesQuery(kind: .table, table: FirewallRules.table(isIPv6: false))
+    return (try? netlink.dump(query) { $0.table })?.isEmpty == false
+  }
 
   package func enforce(
     _ rules: FirewallRules, then: @escaping @Sendable (FirewallSyncResult) -> Void
   ) {
-    queue.async { then(self.keepers.withLock { Self.enforce(rules, &$0) }) }
+    queue.async { then(self.sync(rules)) }
+  }
+
+  private func sync(_ rules: FirewallRules) -> FirewallSyncResult {
+    var findings = FirewallSyncResult()
+    let isIdle: Bool = rules.isEmpty && rules.bridgesResolver == nil
+    if !wasIdle.exchange(isIdle, ordering: .relaxed) || !isIdle {
+      findings = keepers.withLock { Self.enforce(rules, &$0) }
+    }
+    let families: [NFTFamily] = rules.isEmpty ? [] : rules.prefix == nil ? [.ip] : [.ip, .ip6]
+    let forwarded: [NFTFamily]? = findings.failure == nil ? families : nil
+    if let problem = host.withLock({ $0.enforce(rules.host, forwarding: forwarded) }) {
+      findings.blockers.append(problem)
+    }
+    return findings
   }
 
   private static func enforce(

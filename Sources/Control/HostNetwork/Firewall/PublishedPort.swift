@@ -61,8 +61,8 @@ extension PublishedPort {
 
   /// Rewrites a loopback client's source to the host address. Nil if not published on loopback.
   var fromLoopback: NFTRule? {
-    guard binding.hostAddress == nil || binding.isOnLoopback else { return nil }
-    let place: NFTValue = binding.hostAddress.map(NFTValue.address) ?? .loopback
+    guard hostAddress == nil || binding.isOnLoopback else { return nil }
+    let place: NFTValue = hostAddress ?? .loopback
     return NFTRule(
       .match(.source, .localhost), .match(.destination, place), transport,
       .match(.destinationPort, range), .setSource(.address(host)))
@@ -77,6 +77,12 @@ extension PublishedPort {
   var entered: NFTRule {
     NFTRule(
       .wasDNATed, .match(.destination, .address(target)), transport, .match(.originalPort, range))
+  }
+
+  /// Nil for all addresses of the table's family.
+  private var hostAddress: NFTValue? {
+    binding.hostAddress.map(NFTValue.address)
+      ?? binding.hostIPv6.flatMap { $0 == .unspecified ? nil : .address6($0) }
   }
 
   private var transport: NFTStatement {
@@ -97,7 +103,7 @@ extension PublishedPort {
 
   private func translation(if condition: NFTStatement) -> NFTRule {
     NFTRule(
-      condition, binding.hostAddress.map { .match(.destination, .address($0)) }, transport,
+      condition, hostAddress.map { .match(.destination, $0) }, transport,
       .match(.destinationPort, range), .match(.destinationType, .local),
       .dnat(.value(.address(target)), port: targetPort))
   }

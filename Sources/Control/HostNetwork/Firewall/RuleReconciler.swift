@@ -61,7 +61,6 @@ struct RuleReconciler {
       }
       // Read a large table back only once it has stopped changing.
       if written?.digest == nil, count == 0 || Self.isSmall(rules), !verify() { generation = nil }
-      if !rules.isEmpty { try isIPv6 ? Self.forwardIPv6(links) : Self.forward() }
       if !isFollowed {
         findings.blockers = [deleteStaleFlows(to: rules, &netlink)].compactMap(\.self)
       }
@@ -180,26 +179,5 @@ struct RuleReconciler {
     seen = generation.map { ($0, ruleset) }
     ruleset.tables += Ruleset.Table.legacy()
     return others.blockers(in: ruleset)
-  }
-
-  /// Enables IPv4 forwarding. It is never disabled again, as other software may rely on it.
-  private static func forward() throws(HostNetworkError) {
-    let setting = Sysctl("net/ipv4/ip_forward")
-    if try setting.value() == "0" { try setting.set("1") }
-  }
-
-  /// Enables IPv6 forwarding.
-  ///
-  /// That drops learned routers and ignores router advertisements unless `accept_ra` is 2, so
-  /// interfaces that accept them now are set to 2 first.
-  private static func forwardIPv6(_ links: [Link]) throws(HostNetworkError) {
-    let setting = Sysctl("net/ipv6/conf/all/forwarding")
-    guard try setting.value() == "0" else { return }
-    for link in links where !link.isLoopback && !link.name.hasPrefix(FirewallRules.interface) {
-      let accepts = Sysctl("net/ipv6/conf/\(link.name)/accept_ra")
-      let forwards = Sysctl("net/ipv6/conf/\(link.name)/forwarding")
-      if try accepts.value() == "1", try forwards.value() == "0" { try accepts.set("2") }
-    }
-    try setting.set("1")
   }
 }

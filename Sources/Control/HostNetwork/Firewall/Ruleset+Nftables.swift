@@ -46,9 +46,8 @@ extension Ruleset {
     for object in try dump(NftablesQuery(kind: .table)) {
       let id: NFTTable = object.table
       let isDormant: Bool = object.attributes.number(2) & 1 != 0
-      guard !isDormant, id.family != .bridge, id.name != "weft" || id.family == .inet else {
-        continue
-      }
+      let isOwn: Bool = id == HostRules.table || id.name == "weft" && id.family != .inet
+      guard !isDormant, id.family != .bridge, !isOwn else { continue }
       var table = Table(family: id.family.name, name: id.name)
       table.bases = chains[id, default: []].compactMap(BaseChain.init(chain:))
       guard !table.bases.isEmpty else { continue }

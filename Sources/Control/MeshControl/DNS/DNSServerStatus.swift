@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import DNS
+internal import HostNetwork
 internal import Inet
 internal import Logging
 internal import NameServer
@@ -21,7 +22,9 @@ struct DNSServerStatus {
   /// Discards the state of listening addresses that are not in `wanted`.
   mutating func expect(_ wanted: Set<IPv4Address>) {
     addresses.removeAll { !wanted.contains($0) }
-    listenFailure = listenFailure.filter { wanted.contains($0.key) }
+    listenFailure = listenFailure.filter {
+      wanted.contains($0.key) || $0.key == HostRules.resolverBackend.address
+    }
   }
 
   mutating func recordFailure(_ problem: String) { start = problem }
@@ -30,6 +33,7 @@ struct DNSServerStatus {
     switch note {
     case .listening(let local):
       listenFailure[local.address] = nil
+      guard local != HostRules.resolverBackend else { return }
       if !addresses.contains(local.address) { addresses.append(local.address) }
       addresses.sort { $0.bits < $1.bits }
     case .listenFailure(let local, _): listenFailure[local.address] = note.description

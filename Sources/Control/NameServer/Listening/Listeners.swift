@@ -56,6 +56,8 @@ final class Listeners {
     return places.values.flatMap(\.datagrams) + inherited.values.joined()
   }
 
+  var redirects: [IPv4Address: Inet.SocketAddress] { options.redirects }
+
   /// Replaces the set of listening addresses.
   func set(_ addresses: Set<IPv4Address>) {
     for (address, place) in places where !addresses.contains(address) {
@@ -86,7 +88,9 @@ final class Listeners {
   /// Opens whichever UDP and TCP sockets are missing for an address.
   private func open(_ address: IPv4Address) {
     guard var place = places[address] else { return }
-    let local = Inet.SocketAddress(address, port: options.port)
+    let local: Inet.SocketAddress =
+      options.redirects.values.first { $0.address == address }
+      ?? Inet.SocketAddress(address, port: options.port)
     if place.datagrams.isEmpty {
       do throws(SystemFailure) {
         let found: [DatagramSocket] = inherited.removeValue(forKey: local) ?? []

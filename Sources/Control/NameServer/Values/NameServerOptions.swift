@@ -1,11 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
+public import Inet
+
 extension NameServer {
   /// The DNS server's ports, limits and timeouts.
   public struct Options: Sendable, Equatable {
     /// The path of the `resolv.conf` that lists upstream servers. Changes apply immediately.
     public var resolverFile: String
     public var port: UInt16 = 53
+    /// Listening sockets with a port of their own, keyed by the address that the firewall redirects
+    /// to them. Like `listen(at:)` addresses, the keys are never used as upstream servers.
+    public var redirects: [IPv4Address: Inet.SocketAddress] = [:]
     /// UDP descriptors handed over by the old daemon. The server takes ownership.
     public var inheritedSockets: [Int32] = []
     /// The port of upstream servers, which `resolv.conf` cannot specify.

@@ -183,7 +183,7 @@ struct NetavarkEndpoint {
 }
 
 extension PortBinding {
-  /// Converts a Podman port mapping to one binding per protocol. IPv6 host addresses are skipped.
+  /// Converts a Podman port mapping to one binding per protocol.
   fileprivate static func all(of mapping: JSONValue) throws(RequestError) -> [PortBinding] {
     func number(_ key: String) throws(RequestError) -> UInt16 {
       if mapping[key] == .null { return 0 }
@@ -192,8 +192,8 @@ extension PortBinding {
       }
       return number
     }
-    guard mapping["host_ip"].string?.contains(":") != true else { return [] }
-    let address: IPv4Address? = try mapping["host_ip"].read("host_ip", like: "an address")
+    let host: UnderlayAddress? = try mapping["host_ip"].read("host_ip", like: "an address")
+    let address: IPv4Address? = host?.ipv4
     let (hostPort, port) = (try number("host_port"), try number("container_port"))
     let count: UInt16 = max(1, try number("range"))
     let words: [Substring] = (mapping["protocol"].string ?? "").split(separator: ",")
@@ -203,7 +203,8 @@ extension PortBinding {
           "unknown protocol '\(word.prefix(16))'", accepted: "tcp, udp or sctp")
       }
       return PortBinding(
-        hostAddress: address?.bits == 0 ? nil : address, hostPort: hostPort, port: port,
+        hostAddress: address?.bits == 0 ? nil : address,
+        hostIPv6: address == nil ? host?.mapped : nil, hostPort: hostPort, port: port,
         count: count, transport: transport)
     }
   }

@@ -1,0 +1,125 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Inet
+internal import Nftables
+
+/// The desired state of the table `inet weft_host`, which also exists on hosts that are not exposed.
+///
+/// Only the transit rules use conntrack, so the table does not enable it on such hosts.
+package struct HostRules: Equatable, Sendable {
+  /// The ports that accept unauthenticated peers or tunnel packets, and are therefore closed to
+  /// local containers.
+  package var guardedTCPPorts: Set<UInt16> = []
+  package var guardedUDPPorts: Set<UInt16> = []
+  /// Never treated as a container bridge.
+  package var underlay: String?
+  /// The address at which the host's own processes reach the DNS server, or nil without DNS.
+  package var resolver: SocketAddress?
+
+  /// Receives the host's queries to `resolver`. A socket on port 53 would prevent other servers
+  /// from binding the wildcard address.
+  package static let resolverBackend = SocketAddress(IPv4Address(bits: 0x7F00_5735), port: 553)
+
+  static let table = NFTTable(.inet, "weft_host")
+
+  package init() {}
+
+  var guardsPorts: Bool { !guardedTCPPorts.isEmpty || !guardedUDPPorts.isEmpty }
+
+  /// Returns the table's chains. `restricted` are the families whose forwarding Weft has enabled.
+  func chains(_ bridges: HostBridges, restricting restricted: [NFTFamily]) -> [NFTChain] {
+    (guardChains(bridges) + resolverChains + [Self.transitChain(bridges, restricted)])
+      .filter { !$0.rules.isEmpty }
+  }
+
+  private func guardChains(_ bridges: HostBridges) -> [NFTChain] {
+    let inner: [NFTValue] = ([FirewallRules.interface] + bridges.ofContainers).map(NFTValue.name)
+    let ports: [(NFTValue, Set<UInt16>)] = [(.tcp, guardedTCPPorts), (.udp, guardedUDPPorts)]
+    let matches: [NFTRule] = ports.filter { !$1.isEmpty }.map { transport, numbers in
+      NFTRule(
+        .match(.transport, transport),
+        .matchAny(.destinationPort, numbers.sorted().map(NFTValue.port)),
+        .matchAny(.inputInterface, inner))
+    }
+    return [
+      NFTChain("mesh_input", .filter(.input, priority: -10), rules: matches.map { $0.then(.drop) }),
+      // After source NAT, other hosts could not tell a container from this host. A NAT chain sees
+      // only the first packet of a connection, so replies to these ports pass.
+      NFTChain(
+        "mesh_egress", .nat(.postrouting, priority: -150),
+        rules: matches.map { $0.then(.matchAny(.outputInterface, inner, negated: true), .drop) }),
+    ]
+  }
+
+  /// Redirects the host's queries before conntrack, and restores the replies after conntrack.
+  private var resolverChains: [NFTChain] {
+    guard let resolver else { return [] }
+    let backend: SocketAddress = Self.resolverBackend
+    let queries: [NFTRule] = [true, false].map { isUDP in
+      NFTRule(
+        .ipVersion(.ip), .match(.destination, .address(resolver.address)),
+        .match(.source, .localhost), .match(.transport, isUDP ? .udp : .tcp),
+        .match(.destinationPort, .port(resolver.port)), .setDestination(.address(backend.address)),
+        .setPort(.destinationPort, backend.port, isUDP: isUDP))
+    }
+    let replies: [NFTRule] = [true, false].map { isUDP in
+      NFTRule(
+        .ipVersion(.ip), .match(.source, .address(backend.address)),
+        .match(.transport, isUDP ? .udp : .tcp), .match(.sourcePort, .port(backend.port)),
+        .setSource(.address(resolver.address)), .setPort(.sourcePort, resolver.port, isUDP: isUDP))
+    }
+    return [
+      NFTChain("dns_queries", .filter(.output, priority: -300), rules: queries),
+      NFTChain("dns_replies", .filter(.input, priority: 200), rules: replies),
+    ]
+  }
+
+  /// Forwards only the traffic of containers, virtual machines and port forwards. Their runtimes
+  /// would have enabled forwarding themselves, had Weft not done so first.
+  private static func transitChain(_ bridges: HostBridges, _ families: [NFTFamily]) -> NFTChain {
+    // The prefixes also match bridges that are created while weftd is down.
+    let prefixes: [String] = HostBridges.guestPrefixes + ["br-", "veth"]
+    let named = bridges.ofGuests.filter { !prefixes.contains(where: $0.hasPrefix) }
+    let inner: [String] = [FirewallRules.interface] + prefixes.map { $0 + "*" } + named
+    var rules: [NFTRule] = inner.flatMap { name in
+      let except = bridges.others.filter { name.last == "*" && $0.hasPrefix(name.dropLast()) }
+      return [NFTField.inputInterface, .outputInterface].map {
+        NFTRule(
+          .match($0, .name(name)),
+          except.isEmpty ? nil : .matchAny($0, except.map(NFTValue.name), negated: true), .accept)
+      }
+    }
+    // With br_netfilter, bridged frames traverse this hook too.
+    rules += bridges.others.map {
+      NFTRule(.match(.inputInterface, .name($0)), .match(.outputInterface, .name($0)), .accept)
+    }
+    rules += [NFTRule(.wasDNATed, .accept)] + families.map { NFTRule(.ipVersion($0), .drop) }
+    return NFTChain("transit", .filter(.forward, priority: 0), rules: families.isEmpty ? [] : rules)
+  }
+}
+
+/// The names of the host's bridges, by purpose.
+struct HostBridges {
+  /// The bridges of container runtimes: those with a default name, or with only `veth…` ports.
+  private(set) var ofContainers: [String] = []
+  /// `ofContainers`, and the bridges of virtual machines and system containers, which may be peers.
+  private(set) var ofGuests: [String] = []
+  private(set) var others: [String] = []
+
+  static let guestPrefixes: [String] = containerPrefixes + machinePrefixes
+  private static let containerPrefixes: [String] = ["docker", "podman", "cni", "nerdctl", "weave"]
+  private static let machinePrefixes: [String] = ["virbr", "lxcbr", "lxdbr", "incusbr"]
+
+  init(_ links: [Link], underlay: String?) {
+    let ofDocker: [String] = FirewallRules.dockerBridges(among: links)
+    for bridge in links where bridge.kind == "bridge" {
+      let (name, ports) = (bridge.name, links.filter { $0.masterIndex == bridge.index })
+      let isOfMachines: Bool = Self.machinePrefixes.contains(where: name.hasPrefix)
+      let isOfGuests: Bool =
+        ofDocker.contains(name) || Self.guestPrefixes.contains(where: name.hasPrefix)
+        || !ports.isEmpty && ports.allSatisfy { $0.name.hasPrefix("veth") }
+      if isOfGuests { ofGuests.append(name) } else { others.append(name) }
+      if isOfGuests, !isOfMachines, !bridge.isNamed(underlay) { ofContainers.append(name) }
+    }
+  }
+}

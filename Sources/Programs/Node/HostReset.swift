@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import ControlPlane
+internal import FastPath
+internal import FoundationEssentials
+internal import HostNetwork
+internal import Store
+
+/// Completes `weft reset` and uninstallation: sets the store aside and removes kernel state.
+enum HostReset {
+  /// The records that describe the local Docker engine rather than the cluster.
+  private static let localKinds: [StoreRecordKind] = [.dockerNetwork, .dockerContainer]
+
+  /// Opens the store. One that is marked as reset is first renamed and replaced by a new store.
+  static func openStore(at path: String) throws(StoreError) -> (StoreWriter, StoredState) {
+    let (writer, stored) = try StoreWriter.open(path: path)
+    guard stored.records.keys.contains(where: { $0.kind == StoreRecordKind.reset.rawValue }) else {
+      return (writer, stored)
+    }
+    writer.close()
+    let file: String = URL(filePath: path).resolvingSymlinksInPath().path
+    do { try setAside(file, with: ["-wal"]) } catch {
+      throw .unreachable(path, "it belongs to a former cluster and cannot be renamed")
+    }
+    let local = stored.records.filter { localKinds.map(\.rawValue).contains($0.key.kind) }
+    try StoreFile(path: file).write(local.map { .record($0, json: $1) })
+    return try StoreWriter.open(path: path)
+  }
+
+  /// Renames a file to `PATH.reset-N`, with the first unused N, along with the files that have one
+  /// of `suffixes` appended. Missing files are skipped.
+  static func setAside(_ path: String, with suffixes: [String] = []) throws {
+    let files: FileManager = .default
+    var number: Int = 1
+    while files.fileExists(atPath: "\(path).reset-\(number)") { number += 1 }
+    for suffix in [""] + suffixes where files.fileExists(atPath: path + suffix) {
+      try files.moveItem(atPath: path + suffix, toPath: "\(path).reset-\(number)\(suffix)")
+    }
+  }
+
+  /// Removes what a stopped or killed weftd has left, except for the interfaces of containers. The
+  /// caller must hold the daemon lock.
+  static func removeKernelState() {
+    FastPath.removeLeftovers(underlay: nil)
+    _ = try? HostVethPair.remove()
+    KernelPacketFilter.removeAll()
+  }
+}
