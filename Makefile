@@ -35,7 +35,8 @@ soak: ## make check with full counts, the fuzzer, all real clients and the packa
 soak-parts: ## list the parts that make soak PARTS="..." takes, and which have passed
 	@.ci/run soak list
 
-chaos: build ## five hosts under checked traffic and trouble from a seed, for 30 minutes
+chaos: build ## random combinations of features, then injected faults, for 30 minutes each
+	@Tests/Clients/combinations
 	@Tests/Clients/chaos
 
 install: ## build and install below PREFIX (/usr/local), or into DESTDIR

@@ -1,0 +1,245 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Who may reach whom, according to the manual. Performs no I/O and never asks Weft."""
+
+from dataclasses import dataclass, field
+from ipaddress import ip_address, ip_network
+from itertools import permutations, product
+from typing import NamedTuple
+
+ADDRESS_RANGE = "10.32.0.0/16"
+SUBNETS = ["10.32.20.0/24", "10.32.200.0/24"]
+IPV6_PREFIX = "fd00:77::/64"
+PORTS = [(80, "tcp"), (81, "tcp"), (80, "udp")]
+SERVICE_PORT, REPLICA_PORT = 8080, 80
+
+
+def dual_stack(address):
+    """Returns an overlay address and its IPv6 counterpart, by family."""
+    return {4: address, 6: str(ip_network(IPV6_PREFIX)[int(ip_address(address))])}
+
+
+@dataclass
+class Endpoint:
+    """A container, a host in one subnet, or the external machine. Only containers have an `app`."""
+
+    name: str
+    host: str = None
+    subnet: str = None
+    addresses: dict = field(default_factory=dict)
+    app: str = None
+    way: str = None
+    is_isolated: bool = True
+    is_listening: bool = True
+    # The host's bridge that the secondary interface is on, and the addresses of that interface.
+    bridge: str = None
+    bridge_addresses: dict = field(default_factory=dict)
+    # The families with a default route.
+    routed_families: tuple = ()
+    # The host's port that `docker run -p` forwards to the first of `PORTS`.
+    docker_port: int = None
+
+
+class Selector(NamedTuple):
+    kind: str
+    value: str = None
+    excluded: str = None
+
+    def matches(self, endpoint, family):
+        if self.kind == "block":
+            address = endpoint.addresses[family]
+            return ip_address(address) in ip_network(self.value) and address != self.excluded
+        return endpoint.app is not None and {
+            "all": True,
+            "app": endpoint.app == self.value,
+            "other apps": endpoint.app != self.value,
+            "name": endpoint.name == self.value,
+        }[self.kind]
+
+    def __repr__(self):
+        return " ".join(filter(None, [*self[:2], self.excluded and f"except {self.excluded}"]))
+
+
+class Rule(NamedTuple):
+    """An empty list matches everything."""
+
+    peers: list
+    ports: list
+
+    def admits(self, peer, family, port):
+        return (not self.ports or port in self.ports) and (
+            not self.peers or any(selector.matches(peer, family) for selector in self.peers))
+
+
+class Policy(NamedTuple):
+    direction: str
+    subject: Selector
+    rules: list
+
+
+@dataclass
+class Service:
+    name: str
+    subnet: str
+    app: str
+    balance: str
+    is_checked: bool
+    published_port: int
+    mode: str
+    addresses: dict = field(default_factory=dict)
+
+
+class Probe(NamedTuple):
+    """A connection to try."""
+
+    path: str
+    client: str
+    target: str
+    address: str
+    port: int
+    protocol: str
+
+    def __str__(self):
+        return (f"{self.path}: {self.client} to {self.target}"
+                f" at {self.address} {self.port}/{self.protocol}")
+
+
+class Expectation(NamedTuple):
+    # The only servers at which the connection may arrive.
+    servers: frozenset
+    must_succeed: bool
+    # The verdicts of `weft policy test` and `weft why`; None where the command does not apply.
+    policy_test: bool = None
+    why: bool = None
+    # The client's address for these commands, and the hosts on which to run them.
+    source: str = None
+    hosts: tuple = ()
+
+
+class Model:
+    def __init__(self, hosts, families, keeps_source):
+        self.families = families
+        self.keeps_source = keeps_source
+        self.underlay = {host: {4: f"192.0.2.{number}", 6: f"2001:db8::{number}"}
+                         for number, host in enumerate(hosts, 1)}
+        self.outside = Endpoint("outside", addresses={4: "192.0.2.254", 6: "2001:db8::254"})
+        self.containers, self.policies, self.services = {}, {}, {}
+        # The hosts' overlay addresses, by host and subnet.
+        self.gateways = {}
+        # The host whose daemon is down, and whether its kernel is still on the network.
+        self.failed_host, self.failed_host_is_connected = None, False
+
+    def running_hosts(self):
+        return [host for host in self.underlay if host != self.failed_host]
+
+    def end_admits(self, direction, endpoint, peer, family, port):
+        policies = [policy for policy in self.policies.values()
+                    if policy.direction == direction and policy.subject.matches(endpoint, family)]
+        return not policies or any(
+            rule.admits(peer, family, port) for policy in policies for rule in policy.rules)
+
+    def admits(self, client, server, family, port):
+        if client is server or client.name == server.host:
+            return True
+        return (self.end_admits("egress", client, server, family, port)
+                and self.end_admits("ingress", server, client, family, port))
+
+    def expectations(self):
+        """Returns the expectation for every connection between the ends on running hosts."""
+        ends = [end for end in [*self.containers.values(), *self.gateways.values()]
+                if end.host != self.failed_host]
+        result = {}
+        for family, port in product(self.families, PORTS):
+            for client, server in permutations(ends, 2):
+                result.update(self.overlay(client, server, family, port))
+                result.update(self.secondary(client, server, family, port))
+            for client in ends:
+                result.update(self.external(client, family, port))
+            if port == PORTS[0]:
+                for client, server in permutations([self.outside, *ends], 2):
+                    result.update(self.docker_port(client, server, family, port))
+            if port[0] == REPLICA_PORT:
+                for service in self.services.values():
+                    result.update(self.virtual_ip(ends, service, family, port))
+                    result.update(self.published(service, family, port))
+        return result
+
+    def direct(self, client, server, family, port, has_path):
+        admits = self.admits(client, server, family, port)
+        works = has_path and admits and server.is_listening
+        return Expectation(
+            frozenset([server.name] if works else []), works, admits,
+            works if server.is_listening else None, client.addresses[family],
+            (client.host, server.host or client.host))
+
+    def overlay(self, client, server, family, port):
+        same_subnet = client.subnet == server.subnet
+        if (client.app and server.app) or (same_subnet and (client.app or server.app)):
+            yield (Probe("overlay", client.name, server.name, server.addresses[family], *port),
+                   self.direct(client, server, family, port, same_subnet))
+
+    def secondary(self, client, server, family, port):
+        if client.host != server.host or family not in server.bridge_addresses:
+            return
+        if client.app and family not in client.bridge_addresses:
+            return
+        is_foreign = client.app and client.subnet != server.subnet
+        direct = self.direct(client, server, family, port, not (is_foreign and server.is_isolated))
+        # Docker decides what passes between its bridges, and on its gateway bridge.
+        has_path = not client.app or client.bridge == server.bridge != "docker_gwbridge"
+        gets_reply = not (is_foreign and client.is_isolated)
+        yield (Probe("secondary", client.name, server.name, server.bridge_addresses[family], *port),
+               Expectation(direct.servers, direct.must_succeed and has_path and gets_reply))
+
+    def docker_port(self, client, server, family, port):
+        is_neighbour = client.host == server.host and client.docker_port and family == 4
+        if server.docker_port and (client is self.outside or is_neighbour):
+            works = server.is_listening and self.end_admits("ingress", server, client, family, port)
+            # Docker's version and settings decide whether its own containers and IPv6 get through.
+            must_succeed = works and client is self.outside and family == 4
+            yield (Probe("docker -p", client.name, server.name, self.underlay[server.host][family],
+                         server.docker_port, port[1]),
+                   Expectation(frozenset([server.name] if works else []), must_succeed))
+
+    def external(self, client, family, port):
+        if client.app:
+            has_route = family in client.routed_families
+            yield (Probe("external", client.name, "outside", self.outside.addresses[family], *port),
+                   self.direct(client, self.outside, family, port, has_route))
+
+    def replicas(self, service):
+        return [one for one in self.containers.values()
+                if (one.app, one.subnet) == (service.app, service.subnet)]
+
+    def balanced(self, client, service, replicas, family, port):
+        """A connection must succeed if every replica that may be chosen admits and answers it."""
+        lost = [one for one in replicas if one.host == self.failed_host]
+        usable = [one for one in replicas
+                  if one not in lost and (one.is_listening or not service.is_checked)]
+        working = [one for one in usable
+                   if one.is_listening and self.admits(client, one, family, port)]
+        must_succeed = bool(usable) and working == usable
+        if lost and self.failed_host_is_connected:
+            # Their kernel keeps forwarding with the last policies.
+            return Expectation(frozenset(one.name for one in working + lost), must_succeed)
+        admits = all(self.admits(client, one, family, port) for one in usable) if usable else None
+        return Expectation(
+            frozenset(one.name for one in working), must_succeed, admits,
+            must_succeed if all(one.is_listening for one in usable) else None,
+            client.addresses[family], (client.host,))
+
+    def virtual_ip(self, clients, service, family, port):
+        target = (service.name, service.addresses[family], SERVICE_PORT, port[1])
+        for client in clients:
+            if client.subnet == service.subnet:
+                yield (Probe("service", client.name, *target),
+                       self.balanced(client, service, self.replicas(service), family, port))
+
+    def published(self, service, family, port):
+        for host in self.running_hosts() if service.published_port else []:
+            client = self.outside if self.keeps_source else self.gateways[host, service.subnet]
+            replicas = [one for one in self.replicas(service)
+                        if service.mode == "ingress" or one.host == host]
+            expected = self.balanced(client, service, replicas, family, port)
+            yield (Probe("published", "outside", service.name, self.underlay[host][family],
+                         service.published_port, port[1]),
+                   Expectation(expected.servers, expected.must_succeed))

@@ -1,0 +1,260 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Draws a cluster and its changes from a seed, and applies them to the hosts and to the model.
+
+Each cluster uses only some ways of attaching, so that containers of one kind meet often.
+"""
+
+import itertools
+import random
+import time
+from typing import NamedTuple
+
+from host import DOCKER_WAYS, NAMESPACE_WAYS, PATIENCE, Failure, wait_for
+from model import (
+    ADDRESS_RANGE, IPV6_PREFIX, PORTS, SUBNETS, Endpoint, Model, Policy, Rule, Selector, Service)
+from judge import Judge
+
+APPS = ["web", "web", "db"]
+BLOCKS = [*SUBNETS, "192.0.2.254/32", "0.0.0.0/0", IPV6_PREFIX, "2001:db8::254/128", "::/0"]
+CONTAINER_COUNT = 6
+# The default subnet, and the subnets of containers. Consecutive seeds take these in turn.
+LAYOUTS = [(ADDRESS_RANGE, SUBNETS), (SUBNETS[0], SUBNETS), (ADDRESS_RANGE, 2 * [ADDRESS_RANGE])]
+
+
+class Features(NamedTuple):
+    encryption: str
+    underlay_family: int
+    families: list
+    keeps_source: bool
+    ways: list
+    starts_on_release: bool
+
+
+class Scenario:
+    def __init__(self, seed, hosts, outside, traffic):
+        self.hosts, self.outside, self.traffic = hosts, outside, traffic
+        self.random = random.Random(seed)
+        self.pick = self.random.choice
+        self.features = Features(
+            encryption=self.pick(["none", "none", "password", "trusted subnet", "keys", "keys"]),
+            underlay_family=self.pick([4, 4, 6]),
+            families=self.pick([[4], [4, 6]]),
+            keeps_source=self.chance(0.7),
+            ways=self.random.sample(NAMESPACE_WAYS + DOCKER_WAYS, self.pick([1, 2, 3])),
+            starts_on_release=self.chance(0.4))
+        self.default_subnet, subnets = LAYOUTS[seed % len(LAYOUTS)]
+        self.exposed_subnets = [self.default_subnet, subnets[1]]
+        # Most containers share a subnet, so that policies decide most connections.
+        self.subnets = subnets + 3 * [self.pick(subnets)]
+        self.model = Model(hosts, self.features.families, self.features.keeps_source)
+        self.judge = Judge(self.model, hosts, traffic, seed)
+        self.numbers = itertools.count(1)
+        self.start_time = time.monotonic()
+
+    def log(self, text):
+        print(f"{time.monotonic() - self.start_time:5.0f} s: {text}")
+
+    def chance(self, probability):
+        return self.random.random() < probability
+
+    def any_host(self):
+        return self.hosts[self.pick(self.model.running_hosts())]
+
+    def any_container(self):
+        return self.pick(list(self.model.containers.values()))
+
+    def run(self, programs, released_programs):
+        """`released_programs` is the directory of an earlier release, or None."""
+        self.log(f"{self.features}, default subnet {self.default_subnet}")
+        upgrades = (released_programs and self.features.starts_on_release
+                    and self.features.encryption != "keys")
+        for host in self.hosts.values():
+            host.programs = released_programs if upgrades else programs
+        self.launch()
+        self.expose()
+        for _ in range(CONTAINER_COUNT):
+            self.add_container()
+        self.change_service()
+        if self.chance(0.5):
+            self.change_policy()
+        if upgrades:
+            self.upgrade_from_release(programs)
+        self.judge.check()
+        steps = 4 * [self.change_policy] + 2 * [self.change_service, self.restart] + [
+            self.replace_container, self.reuse_address, self.change_container, self.toggle_server,
+            self.expose, self.outage]
+        self.random.shuffle(steps)
+        for step in steps:
+            self.take(step)
+        if self.judge.wrong_verdicts:
+            raise Failure(f"wrong verdicts, shown above: {sorted(self.judge.wrong_verdicts)}")
+
+    def take(self, step):
+        step()
+        self.judge.check(after_restart=step == self.restart)
+        self.judge.counts["changes"] += 1
+
+    # --- Hosts -----------------------------------------------------------------------------------
+
+    def launch(self):
+        features = self.features
+        first, *others = self.hosts.values()
+        address = self.model.underlay[first.name][features.underlay_family]
+        local = "--keep-source" if features.keeps_source else "--no-keep-source"
+        shared = f"--ipalloc-range {ADDRESS_RANGE} --ipalloc-default-subnet {self.default_subnet}"
+        if 6 in features.families:
+            shared += f" --ipv6-prefix {IPV6_PREFIX}"
+        if features.encryption == "keys":
+            first.launch(f"weft init {local} {shared}")
+            for host in others:
+                token = first.run(f"weft invite --address {address}")
+                host.launch(f"weft join --timeout {PATIENCE} {local}", token)
+        else:
+            if features.encryption != "none":
+                shared += " --password 7f3a9c1e5b8d2f604a7c9e1b3d5f8a20"
+            if features.encryption == "trusted subnet":
+                # Hosts b and c.
+                shared += " --trusted-subnets 192.0.2.2/31,2001:db8::2/127"
+            for host in self.hosts.values():
+                host.launch(f"weft launch {local} {shared} {address}")
+        for host in self.hosts.values():
+            wait_for(f"host {host.name} is connected to all others",
+                     lambda: host.connection_count() == len(others))
+
+    def upgrade_from_release(self, programs):
+        """The release may differ from the model, but its allowed connections must survive."""
+        self.judge.keep_connections(self.judge.expectations())
+        for host in self.hosts.values():
+            self.log(f"upgrade {host.name} from the release")
+            host.upgrade(programs, lambda: None)
+
+    def expose(self):
+        host, subnet = self.any_host(), self.pick(self.exposed_subnets)
+        self.log(f"expose {host.name} in {subnet}")
+        host.run(f"weft expose net:{subnet}")
+
+    def restart(self):
+        host, how = self.any_host(), self.pick(["handover", "handover", "KILL", "TERM"])
+        self.log(f"restart weftd on {host.name} by {how}")
+        if how == "handover":
+            host.upgrade(host.programs, self.judge.check_denied_connections)
+        else:
+            host.kill(how)
+            self.judge.check_denied_connections()
+            host.launch()
+
+    def outage(self):
+        host, is_connected = self.hosts[self.any_container().host], self.chance(0.4)
+        self.log(f"host {host.name} loses its daemon{'' if is_connected else ' and its link'}")
+        if not is_connected:
+            self.outside.run(f"ip link set to-{host.name} nomaster")
+        host.kill("KILL")
+        self.model.failed_host, self.model.failed_host_is_connected = host.name, is_connected
+        for container in self.model.containers.values():
+            if container.host == host.name:
+                self.judge.forget(container.name)
+        self.judge.check()
+        self.take(self.restart)
+        self.take(self.change_policy)
+        self.log(f"host {host.name} returns")
+        self.outside.run(f"ip link set to-{host.name} master eth0")
+        host.launch()
+        self.model.failed_host = None
+
+    # --- Containers ------------------------------------------------------------------------------
+
+    def add_container(self, predecessor=None):
+        way = "namespace" if predecessor else self.pick(self.features.ways)
+        container = Endpoint(
+            f"c{next(self.numbers)}", self.any_host().name,
+            predecessor.subnet if predecessor else self.pick(self.subnets),
+            app=self.pick(APPS), way=way, is_isolated=way in DOCKER_WAYS or self.chance(0.8))
+        address = predecessor and predecessor.addresses[4]
+        self.traffic.add(container.name, self.hosts[container.host].attach(container, address))
+        self.model.containers[container.name] = container
+        self.log(f"attach {container.name} on {container.host} by {way}: {container.addresses[4]},"
+                 f" app={container.app}{'' if container.is_isolated else ', not isolated'}")
+
+    def remove_container(self):
+        container = self.model.containers.pop(self.any_container().name)
+        self.log(f"remove {container.name}")
+        self.judge.forget(container.name)
+        self.traffic.remove(container.name)
+        self.hosts[container.host].remove(container)
+        return container
+
+    def replace_container(self):
+        self.remove_container()
+        self.add_container()
+
+    def reuse_address(self):
+        self.add_container(self.remove_container())
+
+    def change_container(self):
+        """Relabels a container, or restarts one of Docker, whose labels are fixed."""
+        container = self.any_container()
+        name, host = container.name, self.hosts[container.host]
+        if container.way in DOCKER_WAYS:
+            self.judge.forget(name)
+            self.traffic.remove(name)
+            host.run(f"docker restart -t 0 {name}")
+            self.traffic.add(name, host.inspect(container))
+            container.is_listening = True
+            self.log(f"restart {name}: {container.addresses[4]}")
+        else:
+            container.app = self.pick([app for app in APPS if app != container.app])
+            self.log(f"label {name} app={container.app}")
+            host.run(f"weft label /run/netns/{name} app={container.app}")
+
+    def toggle_server(self):
+        container = self.any_container()
+        container.is_listening = not container.is_listening
+        self.log(f"{'start' if container.is_listening else 'stop'} the server in {container.name}")
+        self.judge.forget(container.name)
+        self.traffic.set_listening(container.name, container.is_listening)
+
+    # --- Policies and services -------------------------------------------------------------------
+
+    def any_selector(self):
+        return self.pick([
+            Selector("all"), Selector("app", self.pick(APPS)),
+            Selector("other apps", self.pick(APPS)), Selector("name", self.any_container().name)])
+
+    def any_peer(self):
+        container = self.any_container()
+        return self.pick(2 * [self.any_selector(), Selector("block", self.pick(BLOCKS))]
+                         + [Selector("block", container.subnet, container.addresses[4])])
+
+    def change_policy(self):
+        host, name = self.any_host(), self.pick(["p1", "p2", "p3"])
+        if name in self.model.policies:
+            wait_for(f"host {host.name} lists {name}", lambda: name in host.run("weft policy ls"))
+            if self.chance(0.6):
+                self.log(f"remove policy {name} on {host.name}")
+                del self.model.policies[name]
+                host.run(f"weft policy rm {name}")
+                return
+        rules = [Rule([self.any_peer() for _ in range(self.pick([0, 1, 1, 2]))],
+                      self.random.sample(PORTS, self.pick([0, 1, 2])))
+                 for _ in range(self.pick([0, 1, 1, 2, 2]))]
+        policy = Policy(self.pick(["ingress", "ingress", "egress"]), self.any_selector(), rules)
+        self.log(f"apply {name} on {host.name}: {policy}")
+        self.model.policies[name] = policy
+        host.apply_policy(name, policy)
+
+    def change_service(self):
+        host = self.any_host()
+        if len(self.model.services) == 2:
+            name = self.model.services.pop(self.pick(list(self.model.services))).name
+            self.log(f"remove service {name} on {host.name}")
+            host.run(f"weft service rm {name}")
+            return
+        number, replica = next(self.numbers), self.any_container()
+        service = Service(
+            f"s{number}", replica.subnet, replica.app,
+            balance=self.pick(["round-robin", "round-robin", "random", "maglev", "affinity"]),
+            is_checked=self.chance(0.5), published_port=8000 + number if self.chance(0.7) else None,
+            mode=self.pick(["ingress", "ingress", "host"]))
+        host.create_service(service)
+        self.model.services[service.name] = service
+        self.log(f"create on {host.name}: {service}")
