@@ -33,6 +33,8 @@ struct SimulatedContainer {
   /// Nil while detached.
   var host: Int?
   var labels: [String: String] = [:]
+  /// Nil for the default: isolated if the address was allocated.
+  var isIsolated: Bool?
 
   var mac: MACAddress { MACAddress(bits: 0x0200_0C00_0000 + UInt64(number)) }
 
@@ -72,6 +74,7 @@ extension HostWorld {
         netns: SimulatedHost.path(of: container), addresses: [.address(address)],
         mac: containers[container].mac)
       request.labels = containers[container].labels
+      request.isolated = containers[container].isIsolated
       let report = try daemon.dispatcher.attach(
         request.validated(), allocated: isAllocated ? [address] : [], isRetry: false)
       try daemon.dispatcher.giveNames(["c\(container)"], to: report)
@@ -163,7 +166,7 @@ extension HostWorld {
     if let container, bytes.count >= 42, bytes[12] == 8, bytes[13] == 6 {
       return answer(bytes, by: container)
     }
-    guard bytes.count >= 50, bytes[12] == 8, bytes[13] == 0 else { return }
+    guard bytes.count >= 50, [[8, 0], [0x86, 0xDD]].contains(bytes[12..<14]) else { return }
     if let witness {
       if let container { witness(container, bytes) }
       return

@@ -76,7 +76,7 @@ final class HostWorld {
   var wire = Wire()
   var sessions = SimulatedSessions()
   var ledger = FrameLedger()
-  /// If set, receives IPv4 frames delivered to containers instead of `ledger`.
+  /// If set, receives IP frames delivered to containers instead of `ledger`.
   var witness: ((_ container: Int, _ bytes: [UInt8]) -> Void)?
   /// Scenario changes so far.
   var changeCount = 0
@@ -164,7 +164,8 @@ final class HostWorld {
       let dependencies = Dependencies(
         host: machine.network, engine: engine, logger: Logger(label: "played") { _ in handler },
         clock: { [clock] in clock.now },
-        wallClock: { [clock, number = machine.number] in clock.timeOfDay(on: number) })
+        wallClock: { [clock, number = machine.number] in clock.timeOfDay(on: number) },
+        prefix: machine.options.ipv6Prefix)
       var options = machine.options
       let saved = try machine.disk.open(for: &options)
       let daemon = Daemon(
