@@ -72,6 +72,7 @@ struct Journal {
     case .heard(let message):
       "\(message.way) of \(message.payload.count) B on \(message.channel) from \(message.source)"
     case .stateWanted(let channel, let audience): "state of \(channel) wanted by \(audience)"
+    case .authentication(let outcome): "\(outcome)"
     case .digestWanted(let channel): "digest of \(channel) wanted"
     case .note(let note): "note \(note.text) \(note.details.sorted { $0.key < $1.key })"
     }
@@ -132,7 +133,7 @@ struct Journal {
     case .keysAwaited: mix(8 << 32)
     case .peersFound(let names), .peersForgotten(let names): for name in names { mix(name.bits) }
     case .heard(let message): mix(message.payload)
-    case .stateWanted, .digestWanted: mix(9 << 32)
+    case .stateWanted, .digestWanted, .authentication: mix(9 << 32)
     case .note(let note): mix(Array(note.text.utf8))
     }
   }

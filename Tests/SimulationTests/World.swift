@@ -258,7 +258,7 @@ final class World {
       noteEstablished(of: number)
       directories[number] = nil
     case .keysAwaited: give(.keysRead(except: []), to: number)
-    case .peersFound, .peersForgotten, .heard, .stateWanted, .digestWanted:
+    case .peersFound, .peersForgotten, .heard, .stateWanted, .digestWanted, .authentication:
       if hosts[number].names != nil { return hearOfNames(effect, number) }
       if let answer = hosts[number].tally.take(effect) { give(answer, to: number) }
     case .note(let note):

@@ -84,6 +84,8 @@ package indirect enum Event {
 
   /// A gossip message was received.
   case heard(GossipMessage)
+  /// A peer proved its key, or one end refused the other.
+  case authentication(AuthenticationOutcome)
   /// Asks a gossip channel's owner to send the state that the recipients lack.
   case stateWanted(GossipChannel, by: GossipRecipients)
   /// Asks a gossip channel's owner for its digest. It must reply with `MeshRequest.digest`.

@@ -13,4 +13,5 @@
 // - Topology/: `Topology` and `Routes`.
 // - Overlay/: `OverlaySelector`, `FastdpLink`, `SleeveLink`, `HeartbeatMonitor`, `PathMTUSearch`.
 // - Keys/: frame keys (`EncryptionParameters`, `FrameKeyRotation`, `KeyOffer`).
+// - Identity/: authentication by host keys (`MeshIdentity`, `PeerHandshake`).
 // - Passwords/: password rotation (`PasswordRing`, `Reauthentication`).

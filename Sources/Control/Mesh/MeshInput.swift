@@ -36,6 +36,10 @@ public enum MeshInput: Sendable {
   case keysRead(except: Set<PeerName>)
   /// The configured passwords changed.
   case passwords(PasswordRing)
+  /// Stops accepting passwords, and closes the sessions that rely on one. Needs an identity.
+  case passwordsDropped
+  /// This host's key, credential or judge changed. All sessions are judged again.
+  case identity(MeshIdentity?)
   /// Backpressure on a session's send queue started or ended.
   case congested(SessionIdentifier, Bool)
   /// Sends a payload on behalf of a channel's owner.
@@ -97,6 +101,7 @@ public enum MeshEffect: Sendable, Equatable {
   case stateWanted(GossipChannel, by: GossipRecipients)
   /// The channel's owner must always reply with `MeshInput.digest`.
   case digestWanted(GossipChannel)
+  case authentication(AuthenticationOutcome)
   case note(MeshLogMessage)
 }
 

@@ -18,8 +18,13 @@ package protocol MeshTransport: Sendable {
   func stop()
   /// Closes the listener synchronously, leaving sessions open.
   func stopListening()
+  /// Raises the accept rate while the mesh limits handshakes by source, so that a flood does not
+  /// fill the listen backlog.
+  func setThrottledByMesh(_ isThrottled: Bool)
 }
 
 extension MeshTransport {
   package func stopListening() {}
+
+  package func setThrottledByMesh(_ isThrottled: Bool) {}
 }

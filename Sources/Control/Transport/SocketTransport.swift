@@ -73,6 +73,10 @@ package final class SocketTransport: MeshTransport {
     perform { $0.close(session) }
   }
 
+  package func setThrottledByMesh(_ isThrottled: Bool) {
+    perform { $0.isThrottledByMesh = isThrottled }
+  }
+
   package func stopListening() {
     if isRunning.withLock({ $0 }) { try? listener.close().wait() }
   }

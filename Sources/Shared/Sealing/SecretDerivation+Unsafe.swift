@@ -55,7 +55,7 @@ extension SecretBytes {
   }
 
   /// HMAC-SHA256 of these bytes followed by `tail`.
-  private func authenticated(by key: SecretBytes, before tail: [UInt8]) -> SecretBytes {
+  func authenticated(by key: SecretBytes, before tail: [UInt8]) -> SecretBytes {
     unsafe key.withBytes { bytes in
       unsafe hmac(bytes, key.count) { state in
         unsafe withBytes { text in

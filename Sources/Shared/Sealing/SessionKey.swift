@@ -42,7 +42,7 @@ public final class SessionKey: Sendable, Equatable {
     return SessionKey(secret.authenticator(of: message, followedBy: password.secret))
   }
 
-  private init(_ secret: SecretBytes) { self.secret = secret }
+  init(_ secret: SecretBytes) { self.secret = secret }
 
   /// Compares in constant time.
   public static func == (left: SessionKey, right: SessionKey) -> Bool {

@@ -45,6 +45,8 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
   case attachment
   /// Mesh session handshake and framing.
   case link
+  /// The Noise handshake of protocol version 3.
+  case handshake
   case gob
   /// Mesh handshake features, gossip envelopes and topology updates.
   case topology
@@ -77,6 +79,7 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
     case .nftables: try FuzzTarget.nftables(bytes)
     case .attachment: try FuzzTarget.attachment(bytes)
     case .link: try FuzzTarget.link(bytes)
+    case .handshake: try FuzzTarget.handshake(bytes)
     case .gob: try FuzzTarget.gob(bytes)
     case .topology: try FuzzTarget.topology(bytes)
     case .policy: try FuzzTarget.policy(bytes)

@@ -18,6 +18,7 @@ struct MachineNetwork {
     /// The other end of each open session.
     var sessions: [SessionIdentifier: (host: UInt8, link: SessionIdentifier)] = [:]
     var notes: [MeshLogMessage] = []
+    var outcomes: [AuthenticationOutcome] = []
     var forgotten: [PeerName] = []
     /// Forwarding states and when the data plane applies each, oldest first.
     var readings: [(at: MeshInstant, forwarding: MeshForwarding)] = []
@@ -263,6 +264,7 @@ struct MachineNetwork {
       emit(number, .keysRead(except: []), after: keyDelay)
     case .peersForgotten(let names): hosts[number]?.forgotten += names
     case .peersFound, .heard, .stateWanted, .digestWanted: break
+    case .authentication(let outcome): hosts[number]?.outcomes.append(outcome)
     case .note(let note): hosts[number]?.notes.append(note)
     }
   }

@@ -34,10 +34,14 @@ import Testing
     #expect(Self.refusal(Array(text.utf8)) == .notWeave)
   }
 
-  @Test(arguments: [(1, 1), (0, 0), (3, 3), (3, 255), (3, 1), (255, 0)] as [(UInt8, UInt8)])
+  @Test(arguments: [(1, 1), (0, 0), (4, 4), (3, 255), (3, 1), (255, 0)] as [(UInt8, UInt8)])
   func otherVersionsAreRefused(minimum: UInt8, maximum: UInt8) {
     let header = Array("weave".utf8) + [minimum, maximum]
     #expect(Self.refusal(header) == .version(minimum: minimum, maximum: maximum))
+  }
+
+  @Test func peerThatRequiresKeysIsRefused() {
+    #expect(Self.refusal(Array("weave".utf8) + [3, 3]) == .keyMismatch(isOurs: false))
   }
 
   @Test(arguments: [(2, 2), (1, 2), (0, 255), (2, 3)] as [(UInt8, UInt8)])
@@ -150,10 +154,11 @@ import Testing
       .notWeave, .version(minimum: 1, maximum: 1), .passwordMismatch(isOurs: true),
       .passwordMismatch(isOurs: false), .weakPublicKey, .notAuthentic(isFirst: true),
       .notAuthentic(isFirst: false), .tooLong(length: 5), .features("x"), .notReady,
+      .keyMismatch(isOurs: true), .keyMismatch(isOurs: false), .refused,
     ]
     #expect(Set(errors.map(\.description)).count == errors.count)
     for error in errors {
-      let advice = ["check", "give", "use ", "need", "wait"]
+      let advice = ["; run ", "check", "give", "use ", "need", "wait"]
       #expect(advice.contains { error.description.contains($0) }, "\(error)")
     }
     #expect(

@@ -23,6 +23,8 @@ extension MeshStateMachine {
     } catch {
       throw GossipError(channel: nil, problem: error.description)
     }
+    // A neighbour that has not heard of the removal still relays the removed host.
+    guard !isRemoved(envelope.source) else { return }
     if let destination = envelope.destination, destination != options.name {
       return relay(payload, to: destination, from: neighbour)
     }

@@ -107,6 +107,15 @@ struct DialScheduler: Sendable {
     for (address, one) in candidates where one.peer == peer { retryNow(address, now: now) }
   }
 
+  /// Resets the backoff of every address.
+  mutating func retryAll(now: MeshInstant) {
+    for (address, one) in candidates where one.phase != .waiting(until: nil) {
+      retryNow(address, now: now)
+      // Redialling a connected peer could replace its working session.
+      candidates[address]?.peer = one.peer
+    }
+  }
+
   private mutating func retryNow(_ address: UnderlaySocketAddress, now: MeshInstant) {
     guard case .waiting? = candidates[address]?.phase else { return }
     candidates[address]?.phase = .waiting(until: now)

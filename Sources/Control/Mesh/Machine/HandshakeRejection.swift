@@ -6,6 +6,7 @@ enum HandshakeRejection: String, CaseIterable, Sendable {
   case notWeave = "not_weave"
   case version
   case password
+  case credential
   case notAuthentic = "not_authentic"
   case tooLong = "too_long"
   case features
@@ -28,6 +29,7 @@ enum HandshakeRejection: String, CaseIterable, Sendable {
       case .version: .version
       case .passwordMismatch: .password
       case .notAuthentic, .weakPublicKey: .notAuthentic
+      case .keyMismatch, .refused: .credential
       case .tooLong: .tooLong
       case .features, .notReady: .features
       }

@@ -13,6 +13,7 @@ struct MeshConnection: Sendable {
     var overlay: OverlaySelector
     /// Password rotation state; nil if unsupported on this connection.
     var reauthentication: Reauthentication?
+    var upgrade = SessionUpgrade()
     /// Whether an overlay has been confirmed to work.
     var isEstablished = false
     /// Rate-limits log messages about overlay changes.
@@ -57,6 +58,8 @@ struct MeshConnection: Sendable {
   let passwords: PasswordRing?
   let beganAt: MeshInstant
   var codec: SessionCodec
+  /// What the peer proved by Noise; nil for a password or open session.
+  var credential: PeerCredential?
   /// Nil until the handshake completes.
   var peering: PeerState?
   /// Set while the handshake is on hold for a duplicate peer name check.
@@ -102,7 +105,8 @@ struct MeshConnection: Sendable {
 
   var nextDeadline: MeshInstant {
     guard let peering else { return nameConflict?.until ?? silenceDeadline }
-    let own: MeshInstant = min(silenceDeadline, peering.heartbeatAt)
+    let own: MeshInstant = min(
+      silenceDeadline, peering.heartbeatAt, peering.upgrade.deadline ?? silenceDeadline)
     return peering.overlay.nextDeadline.earlier(peering.reauthentication?.nextDeadline).earlier(own)
       ?? own
   }
@@ -118,7 +122,8 @@ struct MeshConnection: Sendable {
   mutating func establish() {
     guard let due = peering?.heartbeatAt else { return }
     peering?.isEstablished = true
-    peering?.heartbeatAt = max(due, beganAt.advanced(by: MeshTiming.heartbeat))
+    let earliest: MeshInstant = beganAt.advanced(by: MeshTiming.heartbeat)
+    peering?.heartbeatAt = max(due, earliest)
   }
 
   /// Whether the peer's heartbeats are late: overlay heartbeats once established, TCP heartbeats
@@ -151,18 +156,17 @@ struct PendingHandshakes: Sendable {
 
   private(set) var waiting: [(session: SessionIdentifier, host: UnderlayAddress)] = []
 
-  /// Adds a session and returns the session to evict, if any.
+  /// Adds a session and returns the session to evict, if any. Suspects are evicted first.
   mutating func insert(
-    _ session: SessionIdentifier, from address: UnderlayAddress
+    _ session: SessionIdentifier, from address: UnderlayAddress,
+    isSuspect: (UnderlayAddress) -> Bool
   ) -> SessionIdentifier? {
-    // Treat an IPv6 /64 as one host.
-    let host: UnderlayAddress =
-      address.isIPv6 ? UnderlayAddress(IPv6Address(high: address.mapped.high, low: 0)) : address
+    let host: UnderlayAddress = address.handshakeSource
     var leaving: Int?
     if waiting.count(where: { $0.host == host }) >= Self.countMaxPerHost {
       leaving = waiting.firstIndex { $0.host == host }
     } else if waiting.count >= Self.countMax {
-      leaving = 0
+      leaving = waiting.firstIndex { isSuspect($0.host) } ?? 0
     }
     let session = (session: session, host: host)
     defer { waiting.append(session) }

@@ -85,8 +85,11 @@ public struct MeshReport: Sendable, Equatable {
   /// A message for each current problem, including the remedy.
   public var problems: [String] = []
   public var counts = Counts()
-  /// Whether a password is set.
+  /// Whether every peer needs a password or a key.
   public var isEncrypted = false
+  public var hasIdentity: Bool = false
+  public var acceptsPassword: Bool = false
+  public var protection: [PeerName: PeerProtection] = [:]
   /// Whether peers learned from the topology are dialled.
   public var hasDiscovery = true
   /// The mesh's TCP and UDP port.
@@ -99,7 +102,8 @@ public struct MeshReport: Sendable, Equatable {
   public static func == (left: MeshReport, right: MeshReport) -> Bool {
     left.peers == right.peers && left.connections == right.connections
       && left.targets == right.targets && left.problems == right.problems
-      && left.counts == right.counts
+      && left.counts == right.counts && left.protection == right.protection
+      && left.hasIdentity == right.hasIdentity && left.acceptsPassword == right.acceptsPassword
       && left.unicastRoutes.elementsEqual(right.unicastRoutes, by: ==)
       && left.broadcastRoutes.elementsEqual(right.broadcastRoutes, by: ==)
       && left.isEncrypted == right.isEncrypted && left.hasDiscovery == right.hasDiscovery

@@ -6,7 +6,9 @@ import Sealing
 extension MeshConnection {
   /// Whether the peer uses a password that we accept but cannot decrypt our primary one.
   var hasOtherPassword: Bool {
-    guard let shown = codec.peerPassword, peering?.reauthentication == nil else { return false }
+    guard credential == nil, let shown = codec.peerPassword, peering?.reauthentication == nil else {
+      return false
+    }
     return shown != passwords?.primary
   }
 
@@ -36,7 +38,9 @@ extension MeshStateMachine {
   /// Reauthenticates a connection with the current password. Without peer support, closes it if its
   /// password is no longer accepted.
   mutating func syncPasswords(_ session: SessionIdentifier) {
-    guard let connection = connections[session], let passwords = options.passwords else { return }
+    guard let connection = connections[session], connection.credential == nil,
+      let passwords = options.passwords
+    else { return }
     if connection.peering?.reauthentication != nil {
       let now = now
       withReauthentication(of: session) { $0.setRing(passwords, now: now) }
@@ -55,9 +59,14 @@ extension MeshStateMachine {
     }
   }
 
-  /// Dispatches an overlay control message to reauthentication or to an overlay.
+  /// Dispatches an overlay control message to an upgrade, to reauthentication or to an overlay.
   mutating func receiveControl(_ payload: [UInt8], on session: SessionIdentifier) {
     let now = now
+    switch payload.dropFirst().first {
+    case SessionUpgrade.subTag: return receiveUpgrade(payload.dropFirst(2), on: session)
+    case SessionUpgrade.refusalSubTag: return receiveRefusal(payload.dropFirst(2), on: session)
+    default: break
+    }
     guard payload.count >= 2, Reauthentication.prove...Reauthentication.unknown ~= payload[1],
       connections[session]?.peering?.reauthentication != nil
     else { return withOverlay(of: session) { $0.receiveControl(payload, now: now) } }

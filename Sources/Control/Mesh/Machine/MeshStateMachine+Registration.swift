@@ -10,6 +10,7 @@ extension MeshStateMachine {
     guard let connection = connections[session], connection.peering == nil else { return }
     do throws(RegistrationError) {
       let features = try check(map, connection)
+      handshakeThrottle.recordSuccess(of: connection.remote.address)
       if let target = connection.dialed { dialScheduler.answered(target, peer: features.name) }
       isPlanNeeded = true
       if !awaitNameConflict(features, on: session) { admit(features, on: session) }
@@ -22,9 +23,15 @@ extension MeshStateMachine {
   mutating func admit(_ features: HandshakeFeatures, on session: SessionIdentifier) {
     guard let connection = connections[session], connection.peering == nil else { return }
     do throws(RegistrationError) {
+      // The judge may have changed while the session was on hold.
+      if let problem: String = objection(to: features, connection) {
+        throw RegistrationError(.credential, problem)
+      }
       let peering = try prepare(features, connection)
       try makeRoom(for: peering)
+      if let peer = connection.credential { ownerEffects.append(.authentication(.accepted(peer))) }
       add(peering, connection, session)
+      offerUpgrade(on: session)
     } catch {
       end(session, SessionCloseReason(refusal: error.refusal, problem: error.problem))
     }
@@ -48,6 +55,9 @@ extension MeshStateMachine {
     let features: HandshakeFeatures
     do throws(FeatureError) { features = try HandshakeFeatures(map) } catch {
       throw RegistrationError(.features, error.description)
+    }
+    if let problem: String = objection(to: features, connection) {
+      throw RegistrationError(.credential, problem)
     }
     if features.name == options.name {
       throw features.uid == options.uid

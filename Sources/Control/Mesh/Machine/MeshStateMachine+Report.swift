@@ -24,7 +24,9 @@ extension MeshStateMachine {
     report.targets = dialScheduler.targets.map(\.text)
     report.counts = countsSoFar
     report.problems = problems(now: now)
-    report.isEncrypted = options.passwords != nil
+    report.isEncrypted = requiresEncryption
+    (report.hasIdentity, report.acceptsPassword) = (hasIdentity, options.passwords != nil)
+    report.protection = protection
     report.hasDiscovery = options.hasDiscovery
     report.port = options.port
     report.trustedSubnets = options.trustedSubnets

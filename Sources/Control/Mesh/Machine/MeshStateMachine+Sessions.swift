@@ -12,7 +12,13 @@ extension MeshStateMachine {
     _ session: SessionIdentifier, remote: UnderlaySocketAddress, local: UnderlaySocketAddress
   ) {
     guard connections[session] == nil else { return }
-    if let oldest = pendingHandshakes.insert(session, from: remote.address) {
+    guard !hasIdentity || handshakeThrottle.admit(remote.address, now: now) else {
+      counts.refusals[HandshakeRejection.crowded.rawValue, default: 0] += 1
+      return effects.append(.close(session))
+    }
+    if let oldest = pendingHandshakes.insert(
+      session, from: remote.address, isSuspect: handshakeThrottle.isSuspect)
+    {
       let problem = "too many pending handshakes"
       end(oldest, SessionCloseReason(refusal: .crowded, problem: problem))
     }
@@ -32,7 +38,7 @@ extension MeshStateMachine {
       return "link-local addresses are not supported: connect to another address"
     }
     let isWanted: Bool =
-      options.acceptsIPv6 || options.passwords != nil || options.onlyFamily == .ipv6
+      options.acceptsIPv6 || requiresEncryption || options.onlyFamily == .ipv6
       || options.prefix != nil
     return isWanted ? nil : "without a password this host takes no IPv6: set mesh.listen = \"::\""
   }
@@ -67,7 +73,7 @@ extension MeshStateMachine {
       problem = "the peer closed the connection during the handshake (\(reason)): see its log"
       if connection.hasGreeted, options.passwords != nil {
         problem += "; is the password the same at both ends?"
-      } else if connection.hasGreeted, !connection.hasHeader {
+      } else if connection.hasGreeted, !connection.hasHeader, !hasIdentity {
         problem += "; does the peer have a password? This host has none"
       }
     }
@@ -97,14 +103,16 @@ extension MeshStateMachine {
     }
     if let prefix = options.prefix { features.extensions.append("\(FeatureFlag.prefix)\(prefix)") }
     features.digests = digestedChannels.map(\.name).sorted()
-    if options.passwords != nil {
+    if options.passwords != nil || hasIdentity {
+      features.highestVersion =
+        hasIdentity ? SessionStream.noiseVersion : SessionStream.weaveVersion
       features.suites = options.suites.isEmpty ? nil : options.suites.map(\.name)
       features.canReauthenticate = true
     }
-    let codec = SessionCodec(
-      SessionCodec.Options(
-        isOutbound: dialed != nil, passwords: options.passwords, keyPair: KeyPair(random: &random)),
-      features: features.map)
+    var codecOptions = SessionCodec.Options(
+      isOutbound: dialed != nil, passwords: options.passwords, keyPair: KeyPair(random: &random))
+    (codecOptions.identity, codecOptions.name) = (options.identity, options.name)
+    let codec = SessionCodec(codecOptions, features: features.map)
     var connection = MeshConnection(
       remote: remote, local: local, dialed: dialed, connectionID: connectionID,
       isTrusting: isTrusting, codec: codec, passwords: options.passwords, now: now)
@@ -119,6 +127,11 @@ extension MeshStateMachine {
     do throws(SessionError) {
       guard let progress = try connections[session]?.codec.receive(bytes) else { return }
       if !progress.reply.isEmpty { effects.append(.send(session, progress.reply)) }
+      switch progress.outcome {
+      case nil: break
+      case .accepted(let peer)?: connections[session]?.credential = peer
+      case let refusal?: return endRefused(session, refusal)
+      }
       limitPartialMessages(grownBy: session)
       for event in progress.events {
         // An event may have ended the session.

@@ -50,6 +50,10 @@ extension MeshStateMachine {
     guard let connection = connections[session] else { return }
     guard connection.silenceDeadline > now else { return endSilent(session) }
     guard let peering = connection.peering else { return }
+    guard !peering.upgrade.deadline.isDue(now) else {
+      let problem: String = Self.keyRequired(of: peering.features.name)
+      return end(session, SessionCloseReason(refusal: .credential, problem: problem))
+    }
     if peering.heartbeatAt <= now {
       let quiet: Duration =
         peering.isEstablished ? probeIntervals.sessionHeartbeat : MeshTiming.heartbeatPending

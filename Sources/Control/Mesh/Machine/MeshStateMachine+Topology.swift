@@ -68,6 +68,7 @@ extension MeshStateMachine {
     let usable = Set(neighbours.filter(\.isEstablished).map(\.name))
     var peers: [MeshForwarding.Peer] = []
     for (name, peer) in topology.peers.sorted(by: { $0.key < $1.key }) where name != options.name {
+      guard !isRemoved(name) else { continue }
       let hop = routes.established.unicast[name].flatMap { usable.contains($0) ? $0 : nil }
       let shortID = peer.shortID.flatMap { topology.owner(of: $0) == name ? $0 : nil }
       // An unreachable peer sends no floods to relay.

@@ -17,7 +17,9 @@ public struct MeshStateMachine: Sendable {
     public var nickname: String
     /// The mesh's TCP and UDP port.
     public var port: UInt16 = 6783
-    /// The shared mesh passwords; nil disables encryption.
+    /// Enables authentication by host keys.
+    public var identity: MeshIdentity?
+    /// The shared mesh passwords. Without these or an identity, nothing is encrypted.
     public var passwords: PasswordRing?
     /// The primary password. Setting it removes all others.
     public var password: Password? {
@@ -124,6 +126,8 @@ public struct MeshStateMachine: Sendable {
   /// The registered session of each neighbour.
   var sessionOfPeer: [PeerName: SessionIdentifier] = [:]
   var pendingHandshakes = PendingHandshakes()
+  /// Used only with an identity. Otherwise the transport limits the accept rate.
+  var handshakeThrottle = HandshakeThrottle()
   /// The sessions on hold for a duplicate peer name check.
   var contests: [SessionIdentifier] = []
   var nameConflicts = PeerNameConflicts()
@@ -199,6 +203,8 @@ public struct MeshStateMachine: Sendable {
     case .keyUsed(let peer, let overlay): keyUsed(peer, overlay)
     case .keysRead(let peers): keysRead(except: peers)
     case .passwords(let passwords): passwordsChanged(passwords)
+    case .passwordsDropped: passwordsDropped()
+    case .identity(let identity): identityChanged(identity)
     case .congested(let session, let isCongested): congestionChanged(session, isCongested)
     case .sendGossip(let channel, let payload, let audience):
       if options.channels.contains(channel) { emit(channel, [payload], to: audience) }

@@ -16,6 +16,7 @@ enum FeatureKey: String {
   case suites = "WeftSuites"
   case keys = "WeftKeys"
   case digests = "WeftDigests"
+  case highestVersion = "WeftVersion"
 }
 
 /// Parses and validates the values of a `FeatureMap`.

@@ -17,13 +17,15 @@ public struct HandshakeFeatures: Sendable, Equatable {
   public var overlays: [String]?
   /// The `FeatureFlag`s of a Weft peer.
   public var extensions: [String]
-  /// The supported `CipherSuite` names in order of preference; nil for Weave Net or without a
-  /// password.
+  /// The supported `CipherSuite` names in order of preference; nil for Weave Net or without
+  /// encryption.
   public var suites: [String]?
   /// Whether the peer can change passwords without reconnecting.
   public var canReauthenticate = false
   /// The gossip channels on which the peer supports digests.
   public var digests: [String] = []
+  /// The highest version in the sender's header; nil if the sender cannot upgrade a session.
+  public var highestVersion: UInt8?
 
   public init(
     name: PeerName, nickname: String, uid: UInt64, connectionID: UInt64, shortID: ShortID?,
@@ -55,6 +57,7 @@ public struct HandshakeFeatures: Sendable, Equatable {
     suites = try reader.suites()
     canReauthenticate = map.entries[FeatureKey.keys.rawValue] == FeatureReader.keys
     digests = reader.words(.digests) ?? []
+    highestVersion = map.entries[FeatureKey.highestVersion.rawValue].flatMap { UInt8($0) }
   }
 
   /// The number of the peer's workers; nil if the peer does not support lanes.
@@ -75,6 +78,7 @@ public struct HandshakeFeatures: Sendable, Equatable {
     entries[.shortID] = shortID.map { String($0.number) }
     entries[.overlays] = overlays?.joined(separator: " ")
     entries[.suites] = suites?.joined(separator: " ")
+    entries[.highestVersion] = highestVersion.map { String($0) }
     if canReauthenticate { entries[.keys] = FeatureReader.keys }
     if !digests.isEmpty { entries[.digests] = digests.joined(separator: " ") }
     if !extensions.isEmpty { entries[.extensions] = extensions.joined(separator: " ") }

@@ -1,18 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 
+public import Inet
 public import Sealing
 
 /// Encodes and decodes one end of a mesh TCP session.
 ///
-/// Only protocol version 2 is supported: header, key exchange if there is a password, features,
-/// then tagged messages. Never encrypt with two copies of a codec, as that reuses nonces and
-/// exposes the plaintext.
+/// A session consists of the header, a key exchange, features, then tagged messages. Version 2 has
+/// a key exchange only with a password, and version 3 uses Noise. Never encrypt with two copies of
+/// a codec, as that reuses nonces and exposes the plaintext.
 public struct SessionCodec: Sendable {
   public struct Options: Sendable {
     public var isOutbound: Bool
     /// The shared mesh passwords; nil disables encryption.
     public var passwords: PasswordRing?
-    /// The ephemeral key pair; used only with a password.
+    /// Enables version 3.
+    public var identity: MeshIdentity?
+    /// The name that `identity` certifies.
+    public var name: PeerName = .unknown
+    /// The ephemeral key pair; used only with a password or an identity.
     public var keyPair: KeyPair
     /// The maximum message size on the wire. Weave Net's limit is 10 MiB.
     public var messageLengthMax = 10 * 1024 * 1024
@@ -41,6 +46,9 @@ public struct SessionCodec: Sendable {
     /// Handshake bytes to send before any later message.
     public var reply: [UInt8] = []
     public var events: [Event] = []
+    /// The result of a version 3 handshake, which precedes `events`. After a refusal, send `reply`
+    /// and close the session.
+    public var outcome: AuthenticationOutcome?
   }
 
   /// A decoded message from the peer.
@@ -54,9 +62,9 @@ public struct SessionCodec: Sendable {
 
   private var stream: SessionStream
 
-  /// The session key, derived from the initiator's primary password.
+  /// The session key, derived from the Noise handshake or the initiator's primary password.
   ///
-  /// Nil without a password and before the key exchange. A responder with several passwords knows
+  /// Nil without encryption and before the key exchange. A responder with several passwords knows
   /// it only after decrypting the peer's features.
   public var sessionKey: SessionKey? { stream.sessionKey }
 
@@ -71,6 +79,12 @@ public struct SessionCodec: Sendable {
 
   /// The number of buffered bytes of a partial message.
   public var bufferedCount: Int { stream.bufferedCount }
+
+  /// Whether our header includes version 3.
+  var offersNoise: Bool { stream.identity != nil }
+
+  /// Replaces the judge of a handshake in progress.
+  mutating func setJudge(_ judge: any PeerJudge) { stream.identity?.judge = judge }
 
   /// Creates a session that announces `features`. Send the result of `start` first.
   public init(_ options: Options, features: FeatureMap) {
@@ -89,7 +103,7 @@ public struct SessionCodec: Sendable {
     let taken = try stream.receive(bytes) { body throws(SessionError) in
       features = try SessionCodec.features(body)
     }
-    var progress = DecodeResult(reply: taken.reply)
+    var progress = DecodeResult(reply: taken.reply, outcome: taken.outcome)
     progress.events.reserveCapacity(taken.bodies.count)
     if let features { progress.events.append(.features(features)) }
     for body in taken.bodies.dropFirst(taken.hasFeatures ? 1 : 0) {

@@ -8,6 +8,10 @@ public enum SessionError: Error, Equatable, Sendable, CustomStringConvertible {
   case version(minimum: UInt8, maximum: UInt8)
   /// One end has a password and the other has none.
   case passwordMismatch(isOurs: Bool)
+  /// One end accepts only hosts with keys, and the other end has no key.
+  case keyMismatch(isOurs: Bool)
+  /// A judge refused one of the two ends.
+  case refused
   /// The peer's public key is a low-order point.
   case weakPublicKey
   /// Decryption failed: the password differs or the stream was tampered with.
@@ -24,12 +28,20 @@ public enum SessionError: Error, Equatable, Sendable, CustomStringConvertible {
       "the remote host does not speak the Weave protocol; check that the address and TCP port "
         + "belong to Weft or Weave Net"
     case .version(let minimum, let maximum):
-      "the peer supports protocol versions \(minimum) to \(maximum), this host only version 2; use "
+      "the peer supports protocol versions \(minimum) to \(maximum), this host 2 and 3; use "
         + "Weave Net 1.1 or newer there, without a version limit"
     case .passwordMismatch(isOurs: true):
       "this host has a password and the peer has none; use the same password on both, or none"
     case .passwordMismatch(isOurs: false):
       "the peer has a password and this host has none; use the same password on both, or none"
+    case .keyMismatch(isOurs: true):
+      "this host accepts only invited hosts, and the peer has no key; run `weft invite`, and then "
+        + "`weft join` on the peer"
+    case .keyMismatch(isOurs: false):
+      "the peer accepts only invited hosts; run `weft invite` in its cluster, and then `weft join` "
+        + "on this host"
+    case .refused:
+      "one host did not accept the other host's certificate; check `weft hosts` on both"
     case .weakPublicKey:
       "the peer sent an invalid (low-order) public key; check what is listening at its address"
     case .notAuthentic(isFirst: true):

@@ -46,7 +46,7 @@ package final class MeshController: Component {
   /// kernel fast path.
   package init(
     _ options: Configuration.Mesh, name: PeerName, vxlanPort: UInt16, copiesDSCP: Bool,
-    facts: UnderlayProperties, leaseSeconds: Int? = nil,
+    facts: UnderlayProperties, leaseSeconds: Int? = nil, identity: MeshIdentity? = nil,
     channels: Set<GossipChannel>, transport: any MeshTransport,
     random: any RandomNumberGenerator & Sendable,
     _ dependencies: Dependencies
@@ -62,23 +62,25 @@ package final class MeshController: Component {
     var random = random
     let uid = UInt64.random(in: 1 ... .max, using: &random)
     let table: (any FastPathTable)? = dependencies.engine.kernelTable
-    // If a password is now set, inherit unencrypted tunnels only within trusted subnets.
+    var wanted: MeshStateMachine.Options = options.machineOptions(
+      name: name, uid: uid, facts: facts, channels: channels, hasSegments: table != nil)
+    wanted.identity = identity
+    // If encryption is now required, inherit unencrypted tunnels only within trusted subnets.
     let inherited: [InheritedFastPathState.Neighbour] = (table?.inheritance?.neighbours ?? [])
       .filter {
         one in
-        options.password == nil
+        !wanted.requiresEncryption
           || options.trustedSubnets.contains { $0.contains(one.remote.address) }
       }
     restarting = RestartingNeighbours(
       inheriting: inherited, peers: table?.inheritance?.peers ?? [],
       timeout: .seconds(leaseSeconds ?? ControlPlaneOptions.defaultLeaseSeconds),
       at: dependencies.clock())
-    var wanted: MeshStateMachine.Options = options.machineOptions(
-      name: name, uid: uid, facts: facts, channels: channels, hasSegments: table != nil)
     (wanted.outlivesDaemon, wanted.prefix) = (leaseSeconds != nil, dependencies.prefix)
     wanted.workerCount = dependencies.engine.workerCount
     wanted.shortID = inherited.first?.network.source
     machine = MeshStateMachine(wanted, random: random)
+    transport.setThrottledByMesh(identity != nil)
   }
 
   /// Adds the old daemon's neighbours to the forwarding tables. Call before dialling.
@@ -167,6 +169,10 @@ package final class MeshController: Component {
 
   package func handle(_ request: MeshRequest, at now: MeshInstant, _ outbox: inout EventOutbox) {
     switch request {
+    case .mesh(.identity(let identity)):
+      take(.identity(identity), at: now, &outbox)
+      transport.setThrottledByMesh(identity != nil)
+      if !restarting.neighbours.isEmpty { syncForwarding(&outbox) }
     case .mesh(let input): take(input, at: now, &outbox)
     case .nameAnswered(let name, let addresses):
       let outcome = targets.answered(name, addresses, at: now)
@@ -235,6 +241,7 @@ package final class MeshController: Component {
       connect(wanted.targets, isReplacing: true, at: now, &outbox)
     }
     machine.setRekeyInterval(.seconds(wanted.rekeySeconds))
+    if wanted.password == nil { take(.passwordsDropped, at: now, &outbox) }
     guard let ring = wanted.passwords, ring != before.passwords else { return }
     dependencies.logger.info(
       "passwords", metadata: ["accepted_besides": "\(wanted.acceptedPasswords.count)"])
@@ -286,6 +293,7 @@ package final class MeshController: Component {
         absent.subtract(peers)
         outbox.emit(.peersFound(peers))
       case .peersForgotten(let peers): emitForgotten(peers, &outbox)
+      case .authentication(let outcome): outbox.emit(.authentication(outcome))
       case .note(let note): log(note)
       }
     }
@@ -369,6 +377,7 @@ package final class MeshController: Component {
   /// Propagates `forwarding` to the keys, the underlay and the forwarding tables.
   private func syncForwarding(_ outbox: inout EventOutbox) {
     restarting.track(machine.forwarding, at: dependencies.clock())
+    if machine.hasIdentity { restarting.dropPaths(where: isForbidden) }
     let neighbours = forwarding.neighbours
     // A peer that has reconnected is about to be reported as found.
     let ended: [PeerName] = absent.filter { name in !neighbours.contains { $0.name == name } }
@@ -384,6 +393,15 @@ package final class MeshController: Component {
     }
     emit(Set(encryptedPackets), as: \.encryptedPackets, &outbox) { .encryptedPackets($0) }
     emitMeshState(&outbox)
+  }
+
+  /// Whether an unencrypted path to a disconnected neighbour must not be retained.
+  private func isForbidden(_ neighbour: MeshForwarding.Neighbour) -> Bool {
+    guard !machine.isRemoved(neighbour.name), let remote = neighbour.fastdp?.remote else {
+      return true
+    }
+    return machine.requiresEncryption
+      && !options.trustedSubnets.contains { $0.contains(remote.address) }
   }
 
   /// Sends an underlay request if `value` differs from the last one sent.
@@ -439,6 +457,8 @@ package final class MeshController: Component {
 extension MeshController {
   /// The peers to dial, as the user wrote them.
   var wantedTargets: [String] { targets.texts }
+
+  package var protection: [PeerName: PeerProtection] { machine.protection }
 
   /// Whether there are no neighbours.
   package var isAlone: Bool { machine.forwarding.neighbours.isEmpty }

@@ -202,6 +202,10 @@ struct RestartingNeighbours {
     return all
   }
 
+  mutating func dropPaths(where isForbidden: (MeshForwarding.Neighbour) -> Bool) {
+    kept = kept.filter { !isForbidden($0.value.path.neighbour) }
+  }
+
   mutating func expectUpgrade(of neighbour: MeshForwarding.Neighbour) {
     upgrading[neighbour.name] = neighbour.connectionUID
   }

@@ -16,6 +16,8 @@ final class AcceptRateLimiter: ChannelInboundHandler {
   private let table: SessionTable
   private let logger: Logger
   private var bucket: TokenBucket
+  /// Replaces `bucket` while the mesh limits handshakes by source.
+  private var fastBucket = TokenBucket(countMax: 256, pause: .microseconds(200))
   private var wait = Duration.zero
   private var isFailing = false
   private var pause: Scheduled<Void>?
@@ -30,8 +32,8 @@ final class AcceptRateLimiter: ChannelInboundHandler {
   func channelRead(context: ChannelHandlerContext, data: NIOAny) {
     isFailing = false
     let now = MeshInstant(nanoseconds: NIODeadline.now().uptimeNanoseconds)
-    _ = bucket.take(now: now)
-    wait = bucket.wait(now: now)
+    _ = table.isThrottledByMesh ? fastBucket.take(now: now) : bucket.take(now: now)
+    wait = (table.isThrottledByMesh ? fastBucket : bucket).wait(now: now)
     if table.mayAccept {
       context.fireChannelRead(data)
     } else {

@@ -11,6 +11,8 @@ internal import Synchronization
 final class SessionTable {
   let options: TransportOptions
   let counter: TransportCounter
+  /// See `MeshTransport.setThrottledByMesh`.
+  var isThrottledByMesh: Bool = false
   private let loop: any EventLoop
   private let closing: ClosingSessions
   private let deliver: @Sendable (MeshInput) -> Void

@@ -1,0 +1,117 @@
+// SPDX-License-Identifier: Apache-2.0
+
+public import Inet
+public import Sealing
+
+/// This host's key and credential, and the judge of other hosts' keys and credentials.
+public struct MeshIdentity: Sendable {
+  public static let credentialLengthMax: Int = 8192
+
+  /// The static X25519 key of Noise handshakes.
+  public var key: KeyPair
+  /// Opaque to the mesh. Any host that connects can read the credential, so it holds no secret.
+  public var credential: [UInt8]
+  public var judge: any PeerJudge
+  /// Whether a host without a password still accepts peers that have no key, unauthenticated and
+  /// unencrypted, while an open cluster migrates to keys.
+  public var acceptsOpenPeers: Bool = false
+
+  public init(key: KeyPair, credential: [UInt8], judge: any PeerJudge) {
+    self.key = key
+    self.credential = credential
+    self.judge = judge
+  }
+}
+
+/// Decides which hosts are members. After a change, send `MeshInput.identity` with a new judge.
+public protocol PeerJudge: Sendable {
+  /// Returns nil to accept the peer. Must check that the credential covers the name and the key.
+  func refusal(of peer: PeerCredential, on occasion: JudgingOccasion) -> PeerRefusal?
+
+  /// Called for every gossip message and route, so the lookup must be cheap.
+  func standing(of name: PeerName) -> PeerStanding
+}
+
+/// What a peer presented in a Noise handshake.
+public struct PeerCredential: Sendable, Hashable {
+  public var name: PeerName
+  /// The static X25519 public key. The peer has proved that it holds the private key.
+  public var key: [UInt8]
+  public var credential: [UInt8]
+
+  public init(name: PeerName, key: [UInt8], credential: [UInt8]) {
+    self.name = name
+    self.key = key
+    self.credential = credential
+  }
+}
+
+public enum JudgingOccasion: Sendable, Equatable {
+  /// A handshake with a neighbour, or with a distant peer through relays.
+  case handshake
+  /// The judge changed, and the peer was accepted earlier with the same credential.
+  case review
+}
+
+/// What is known about a peer name without a handshake.
+public enum PeerStanding: Sendable, Equatable {
+  case unknown
+  /// The name has a certificate, and is never admitted without its key.
+  case certified
+  /// The name's sessions, gossip and frames are refused, even through relays.
+  case removed
+}
+
+/// Why a judge refuses a peer. The refused peer receives both fields.
+public struct PeerRefusal: Sendable, Hashable {
+  /// Defined by the judge.
+  public var code: UInt8
+  /// A sentence that reads correctly on both hosts, of at most 300 characters.
+  public var reason: String
+
+  public init(code: UInt8, reason: String) {
+    self.code = code
+    self.reason = reason
+  }
+}
+
+/// The result of a Noise handshake or of a review.
+public enum AuthenticationOutcome: Sendable, Equatable {
+  /// Both judges accepted. Reported before any gossip of a new session.
+  case accepted(PeerCredential)
+  /// Our judge refused the peer. `dialed` is nil unless this host opened the connection.
+  case refused(PeerCredential, PeerRefusal, dialed: UnderlaySocketAddress?)
+  /// A neighbour that our judge accepts has refused this host.
+  case refusedBy(PeerCredential, PeerRefusal)
+}
+
+/// How this host authenticates a peer and protects unicast frames to that peer.
+public struct PeerProtection: Sendable, Equatable {
+  public enum Authentication: String, Sendable {
+    /// An open session, or a distant peer without an end-to-end session.
+    case unauthenticated
+    case password
+    case key
+  }
+
+  public enum Frames: String, Sendable {
+    /// Unencrypted on the first hop: an open mesh or a trusted subnet.
+    case clear
+    /// Encrypted on a direct link.
+    case encrypted
+    /// Encrypted on the first hop, and readable by relays.
+    case hopByHop = "hop_by_hop"
+    /// Relayed, and readable only by the peer.
+    case endToEnd = "end_to_end"
+    /// Not sent: there is no route, or the end-to-end handshake has not completed.
+    case blocked
+  }
+
+  public var authentication: Authentication
+  public var frames: Frames
+
+  public init(authentication: Authentication, frames: Frames) {
+    self.authentication = authentication
+    self.frames = frames
+  }
+}

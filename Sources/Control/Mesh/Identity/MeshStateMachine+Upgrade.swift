@@ -1,0 +1,147 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Inet
+import Sealing
+
+/// The state of a Noise handshake inside a running password session.
+struct SessionUpgrade: Sendable {
+  /// The first data byte of an upgrade message.
+  enum Step: UInt8 {
+    /// The accepting end has a new identity or judge, and asks the dialling end to begin.
+    case request
+    /// The first Noise message.
+    case begin
+    /// Any later handshake message.
+    case proceed
+    /// The accepting end has no identity.
+    case decline
+  }
+
+  static let subTag: UInt8 = 0x86
+  /// The sub-tag of a `PeerRefusal` after a review.
+  static let refusalSubTag: UInt8 = 0x87
+  /// How long a peer with a certificate may continue without proving its key.
+  static let grace: Duration = .seconds(10)
+
+  var handshake: PeerHandshake?
+  /// Whether to begin again if the current handshake fails, because an identity has changed.
+  var isRetryWanted: Bool = false
+  /// The dialling end's choice for the generation of the new session key.
+  var generation: UInt8 = 0
+  /// When the session is closed unless it has been upgraded.
+  var deadline: MeshInstant?
+}
+
+// Authenticates a password session with host keys, without interrupting traffic.
+//
+// The prologue binds the handshake to the session key. Success therefore proves that no third party
+// holds that key, even one that knows the password, and session messages keep their encryption.
+extension MeshStateMachine {
+  /// Begins or requests an upgrade if this host has an identity and the peer supports upgrades.
+  mutating func offerUpgrade(on session: SessionIdentifier) {
+    guard hasIdentity, let connection: MeshConnection = upgradable(session) else { return }
+    guard connection.isOutbound else { return send(.request, [[]], on: session) }
+    let isBusy: Bool = connection.peering?.upgrade.handshake != nil
+    connections[session]?.peering?.upgrade.isRetryWanted = isBusy
+    guard !isBusy else { return }
+    // Far from any generation that a concurrent password change can reach.
+    let generation: UInt8 = (connection.peering?.reauthentication?.generation ?? 0) &+ 128
+    var handshake: PeerHandshake? = makeHandshake(in: connection, attachment: [generation])
+    send(.begin, handshake?.start() ?? [], on: session)
+    connections[session]?.peering?.upgrade.handshake = handshake
+    connections[session]?.peering?.upgrade.generation = generation
+  }
+
+  mutating func receiveUpgrade(_ data: ArraySlice<UInt8>, on session: SessionIdentifier) {
+    guard let step = data.first.flatMap(SessionUpgrade.Step.init) else {
+      return counts.overlays.badControls += 1
+    }
+    guard let connection: MeshConnection = upgradable(session) else { return }
+    switch (step, connection.isOutbound) {
+    case (.request, true): offerUpgrade(on: session)
+    case (.decline, true): abandonUpgrade(on: session)
+    case (.begin, false):
+      let handshake: PeerHandshake? = makeHandshake(in: connection, attachment: [])
+      connections[session]?.peering?.upgrade.handshake = handshake
+      proceed(with: Array(data.dropFirst()), on: session)
+    case (.proceed, _): proceed(with: Array(data.dropFirst()), on: session)
+    default: counts.overlays.badControls += 1
+    }
+  }
+
+  private func upgradable(_ session: SessionIdentifier) -> MeshConnection? {
+    guard let connection: MeshConnection = connections[session], connection.credential == nil,
+      connection.codec.sessionKey != nil, connection.peering?.features.highestVersion != nil
+    else { return nil }
+    return connection
+  }
+
+  private mutating func makeHandshake(
+    in connection: MeshConnection, attachment: [UInt8]
+  ) -> PeerHandshake? {
+    guard let identity = options.identity, let key = connection.codec.sessionKey else { return nil }
+    let label = Array("weft upgrade".utf8)
+    return PeerHandshake(
+      identity, name: options.name, isInitiator: connection.isOutbound,
+      ephemeralKey: KeyPair(random: &random), prologue: label + key.authenticator(of: label),
+      attachment: attachment)
+  }
+
+  private mutating func proceed(with message: [UInt8], on session: SessionIdentifier) {
+    guard let judge = options.identity?.judge,
+      var handshake: PeerHandshake = connections[session]?.peering?.upgrade.handshake
+    else {
+      if connections[session]?.isOutbound == false { send(.decline, [[]], on: session) }
+      return abandonUpgrade(on: session)
+    }
+    guard let progress = try? handshake.receive(message, judge: judge) else {
+      let problem: String = SessionError.notAuthentic(isFirst: false).description
+      return end(session, SessionCloseReason(refusal: .notAuthentic, problem: problem))
+    }
+    connections[session]?.peering?.upgrade.handshake = handshake
+    send(.proceed, progress.replies, on: session)
+    switch progress.result {
+    case nil: return
+    case .accepted(let peer, let keys, let attachment):
+      return finishUpgrade(on: session, peer, keys.exportedKey, generation: attachment.first)
+    case .refused(let peer, let refusal):
+      let dialed: UnderlaySocketAddress? = connections[session]?.dialed
+      ownerEffects.append(.authentication(.refused(peer, refusal, dialed: dialed)))
+    case .refusedBy(let peer, let refusal):
+      ownerEffects.append(.authentication(.refusedBy(peer, refusal)))
+    }
+    abandonUpgrade(on: session)
+  }
+
+  private mutating func abandonUpgrade(on session: SessionIdentifier) {
+    connections[session]?.peering?.upgrade.handshake = nil
+    if connections[session]?.peering?.upgrade.isRetryWanted == true { offerUpgrade(on: session) }
+  }
+
+  private mutating func finishUpgrade(
+    on session: SessionIdentifier, _ peer: PeerCredential, _ key: SessionKey, generation: UInt8?
+  ) {
+    connections[session]?.credential = peer
+    guard let connection = connections[session], let peering = connection.peering else { return }
+    if let problem: String = objection(to: peering.features, connection) {
+      return end(session, SessionCloseReason(refusal: .credential, problem: problem))
+    }
+    connections[session]?.peering?.upgrade = SessionUpgrade()
+    connections[session]?.peering?.reauthentication = nil
+    let now: MeshInstant = now
+    withOverlay(of: session) {
+      $0.rebase(key, generation: generation ?? peering.upgrade.generation, now: now)
+    }
+    isForwardingStale = true
+    ownerEffects.append(.authentication(.accepted(peer)))
+    record(.peers, .info, "connection authenticated by key", ["peer": peer.name.description])
+  }
+
+  private mutating func send(
+    _ step: SessionUpgrade.Step, _ messages: [[UInt8]], on session: SessionIdentifier
+  ) {
+    for message in messages {
+      send(.overlayControl, [0, SessionUpgrade.subTag, step.rawValue] + message, on: session)
+    }
+  }
+}

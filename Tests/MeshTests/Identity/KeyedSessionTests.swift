@@ -1,0 +1,181 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Inet
+@testable import Mesh
+import Sealing
+import TestSupport
+import Testing
+
+/// Sessions between hosts with keys, and the migration to keys.
+@Suite struct KeyedSessionTests {
+  private static let byKey = PeerProtection(authentication: .key, frames: .encrypted)
+  private static let byPassword = PeerProtection(authentication: .password, frames: .encrypted)
+
+  /// Starts hosts 1, 2, … with these identities, each of which dials host 1.
+  private func network(
+    _ identities: [MeshIdentity?], password: String? = nil, seed: UInt64 = 1
+  ) -> MachineNetwork {
+    var network = MachineNetwork(seed: seed)
+    for (number, identity) in zip(UInt8(1)..., identities) {
+      network.add(number, password: password) { $0.identity = identity }
+      if number > 1 { network.connect(number, to: 1) }
+    }
+    network.run(for: .seconds(8))
+    return network
+  }
+
+  @Test func removedHostLosesItsSessionsAndLearnsWhy() {
+    var network = network([1, 2, 3].map(ListJudge().identity))
+    #expect(network.isFullMesh([1, 2, 3]))
+    #expect(network.protection(of: 3, at: 1) == Self.byKey)
+    network.give(.identity(ListJudge(removed: [3]).identity(1)), to: 1)
+    // Host 2 has not heard of the removal, and would relay.
+    for _ in 0..<20 {
+      #expect(network.read(1)?.neighbours.map(\.name) == [MachineNetwork.name(2)])
+      #expect(network.read(1)?.peers.map(\.name) == [MachineNetwork.name(2)])
+      network.run(for: .seconds(1))
+    }
+    #expect(Set(network.refusals(of: 3)) == [ListJudge.removal])
+  }
+
+  @Test(arguments: [UInt8(1), 2])
+  func refusalReachesEitherEnd(refused: UInt8) {
+    let network = network([1, 2].map(ListJudge(removed: [refused]).identity))
+    #expect(network.refusals(of: refused).first == ListJudge.removal)
+    #expect(network.refusals(of: 3 - refused).isEmpty)
+    #expect(network.report(2).connections.first?.problem.hasSuffix("was removed") == true)
+    #expect(network.report(1).counts.gossipSent + network.report(2).counts.gossipSent == 0)
+  }
+
+  @Test func hostWithoutAKeyIsToldToJoin() {
+    let network = network([ListJudge().identity(1), nil])
+    #expect(network.established(1).isEmpty)
+    #expect(network.report(2).connections.first?.problem.contains("weft join") == true)
+  }
+
+  @Test(arguments: UInt64(1)...3)
+  func passwordClusterMigratesWithoutLoss(seed: UInt64) {
+    let all: [UInt8] = [1, 2, 3, 4]
+    var network = network(all.map { _ in nil }, password: "old", seed: seed)
+    network.keyDelay = .milliseconds(20)
+    var (traffic, random) = (SealedTraffic(seed: seed), SeededGenerator(seed: seed))
+    let terminations = all.map { network.report($0).counts.terminations }
+    let key = network.read(1)?.link(to: 2, .sleeve)?.security?.sealing
+    var judge = ListJudge()
+    for number in all.shuffled(using: &random) {
+      #expect(network.protection(of: number, at: number % 4 + 1) == Self.byPassword)
+      judge.certified.append(number)
+      for member in judge.certified { network.give(.identity(judge.identity(member)), to: member) }
+      traffic.run(&network, for: .milliseconds(500), among: all)
+    }
+    for number in all { network.give(.passwordsDropped, to: number) }
+    traffic.run(&network, for: .seconds(15), among: all, every: .milliseconds(250))
+    #expect(all.map { network.report($0).counts.terminations } == terminations)
+    #expect(all.allSatisfy { network.protection(of: $0, at: $0 % 4 + 1) == Self.byKey })
+    #expect(network.read(1)?.link(to: 2, .sleeve)?.security?.sealing != key)
+  }
+
+  @Test func passwordPeerStaysUntilThePasswordIsDropped() {
+    var network = network([ListJudge().identity(1), nil], password: "old")
+    network.run(for: .seconds(30))
+    #expect(network.protection(of: 2, at: 1) == Self.byPassword)
+    network.give(.passwordsDropped, to: 2)
+    #expect(network.report(2).isEncrypted)
+    network.give(.passwordsDropped, to: 1)
+    network.run(for: .seconds(10))
+    #expect(network.established(1).isEmpty)
+  }
+
+  @Test func refusedUpgradeKeepsThePasswordSession() {
+    var network = network([ListJudge().identity(1), nil], password: "old")
+    var identity = ListJudge().identity(2)
+    identity.credential = []
+    network.give(.identity(identity), to: 2)
+    network.run(for: .seconds(15))
+    #expect(network.refusals(of: 2).map(\.code) == [1])
+    #expect(network.protection(of: 2, at: 1) == Self.byPassword)
+    network.give(.identity(ListJudge().identity(2)), to: 2)
+    network.run(for: .seconds(1))
+    #expect(network.protection(of: 2, at: 1) == Self.byKey)
+    #expect(network.report(1).counts.terminations == 0)
+  }
+
+  @Test func certifiedNameIsNotAdmittedByPassword() {
+    var network = network([ListJudge().identity(1), nil], password: "old")
+    network.give(.identity(ListJudge(certified: [2]).identity(1)), to: 1)
+    network.run(for: .seconds(30))
+    #expect(network.established(1).isEmpty && network.report(1).counts.terminations == 1)
+    #expect(network.report(1).counts.refusals["credential", default: 0] > 0)
+  }
+
+  @Test func openClusterMigratesHostByHost() {
+    var network = network([nil, nil, nil])
+    for number: UInt8 in [1, 2] {
+      var identity = ListJudge().identity(number)
+      identity.acceptsOpenPeers = true
+      network.give(.identity(identity), to: number)
+      network.run(for: .seconds(8))
+      #expect(network.isFullMesh([1, 2, 3]))
+    }
+    #expect(network.protection(of: 2, at: 1) == Self.byKey)
+    #expect(network.protection(of: 3, at: 1)?.frames == .clear)
+    network.give(.identity(ListJudge().identity(1)), to: 1)
+    network.run(for: .seconds(8))
+    #expect(network.established(1) == [MachineNetwork.name(2)])
+  }
+
+  @Test func loweredVersionIsDetected() {
+    var bench = MachineBench(password: "old") { $0.identity = ListJudge().identity(1) }
+    let (released, lowered) = (bench.join(2), bench.join(3) { $0.highestVersion = 3 })
+    #expect(!bench.closed.contains(released) && bench.closed.contains(lowered))
+    #expect(bench.refusals == ["credential": 1])
+  }
+
+  @Test(arguments: [UInt8(2), 3])
+  func peerMustUseItsCertifiedName(claimed: UInt8) throws {
+    var options = MeshStateMachine.Options(name: MachineNetwork.name(1), uid: 1, nickname: "")
+    options.identity = ListJudge().identity(1)
+    var random = SeededGenerator(seed: 1)
+    var peer = SessionCodec.Options(
+      isOutbound: true, password: nil, keyPair: .init(random: &random))
+    (peer.identity, peer.name) = (ListJudge().identity(2), MachineNetwork.name(2))
+    let features = HandshakeFeatures(
+      name: MachineNetwork.name(claimed), nickname: "", uid: 2, connectionID: 2, shortID: nil,
+      isTrusting: false, overlays: ["sleeve"], extensions: [])
+    var codec = SessionCodec(peer, features: features.map)
+    var machine = MeshStateMachine(options, random: random)
+    let session = SessionIdentifier(1 << 63)
+    var inputs: [MeshInput] = [
+      .accepted(session, remote: MachineNetwork.address(2), local: MachineNetwork.address(1)),
+      .received(session, codec.start()),
+    ]
+    while !inputs.isEmpty {
+      for case .send(_, let bytes) in machine.handle(inputs.removeFirst(), now: machine.now) {
+        inputs.append(.received(session, try codec.receive(bytes).reply))
+      }
+    }
+    #expect(machine.forwarding.neighbours.count == (claimed == 2 ? 1 : 0))
+  }
+
+  @Test func floodDoesNotEvictASlowNewcomer() {
+    var bench = MachineBench { $0.identity = ListJudge().identity(1) }
+    var newcomer = SessionIdentifier(0)
+    for count in 0..<6000 {
+      _ = bench.accept(from: UInt8(3 + count % 250))
+      if count == 1000 { newcomer = bench.accept(from: 2) }
+      bench.wait(.milliseconds(1))
+    }
+    #expect(!bench.closed.contains(newcomer))
+    #expect(bench.machine.connections.count == PendingHandshakes.countMax)
+    // Two attempts for each source, the shared burst, and 20 a second.
+    #expect(bench.sent.count <= 501 + 64 + 120)
+  }
+
+  @Test func throttleRemembersABoundedNumberOfSources() {
+    var throttle = HandshakeThrottle()
+    let admitted = (0..<UInt32(40_000)).count {
+      throttle.admit(UnderlayAddress(bits: 0x0A00_0000 + $0), now: MeshInstant(nanoseconds: 1))
+    }
+    #expect(admitted == 1024 && throttle.sourceCount <= 2 * HandshakeThrottle.sourceCountMax)
+  }
+}
