@@ -26,7 +26,7 @@ import Testing
     let usual: [Substring] = ["host_count = 2", #"interface = "eth0""#, #"peers = ["192.0.2.2"]"#]
     #expect(try lines(["WEFT_MTU": ""]).isSuperset(of: usual))
     let chosen = try lines(["WEFT_HOST_COUNT": "5", "WEFT_INTERFACE": "a\"\n"])
-    #expect(chosen.isSuperset(of: ["host_count = 5", #"interface = "a\"\u000a""#]))
+    #expect(chosen.isSuperset(of: ["host_count = 5", #"interface = "a\u0022\u000a""#]))
   }
 
   @Test(arguments: [
