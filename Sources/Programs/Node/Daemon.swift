@@ -78,16 +78,10 @@ package struct Daemon: Sendable {
   }
 
   /// Removes the kernel fast path left by a killed weftd. Does nothing while a daemon is running.
-  ///
-  /// `isUninstalling` also removes weft0 and the firewall rules.
-  package static func endLease(isUninstalling: Bool) {
+  package static func endLease() {
     let claim = DaemonLockHolder(after: nil, at: "")
     do { try claim.take(canOverlap: false) } catch { return }
-    if isUninstalling {
-      HostReset.removeKernelState()
-    } else {
-      FastPath.removeLeftovers(underlay: nil)
-    }
+    FastPath.removeLeftovers(underlay: nil)
     claim.release()
   }
 
@@ -152,7 +146,7 @@ package struct Daemon: Sendable {
     guard let successor = watch?.end() else {
       await control.stop()
       if await control.isReset {
-        HostReset.removeKernelState()
+        HostReset.removeKernelState(underlay: configuration.underlay.interface)
         // The next start retries and reports a failure.
         if configuration.hasMesh { try? HostReset.openStore(at: configuration.storePath).0.close() }
       }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Config
 internal import ControlPlane
 internal import FastPath
 internal import FoundationEssentials
@@ -7,7 +8,7 @@ internal import HostNetwork
 internal import Store
 
 /// Completes `weft reset` and uninstallation: sets the store aside and removes kernel state.
-enum HostReset {
+package enum HostReset {
   /// The records that describe the local Docker engine rather than the cluster.
   private static let localKinds: [StoreRecordKind] = [.dockerNetwork, .dockerContainer]
 
@@ -38,10 +39,15 @@ enum HostReset {
     }
   }
 
-  /// Removes what a stopped or killed weftd has left, except for the interfaces of containers. The
-  /// caller must hold the daemon lock.
-  static func removeKernelState() {
-    FastPath.removeLeftovers(underlay: nil)
+  /// Removes the kernel state of the configuration at `path`, unless a daemon is running.
+  package static func uninstall(configuredAt path: String) {
+    guard !DaemonLock.isTaken else { return }
+    removeKernelState(underlay: (try? Configuration.load(path: path))?.underlay.interface)
+  }
+
+  /// Removes what a stopped or killed weftd has left, except for the interfaces of containers.
+  static func removeKernelState(underlay: String?) {
+    FastPath.uninstall(underlay: underlay)
     _ = try? HostVethPair.remove()
     KernelPacketFilter.removeAll()
   }

@@ -80,7 +80,7 @@ struct Weftd: ParsableCommand {
     help: "For a DaemonSet: replace any running weftd and, once replaced, stand by until SIGTERM.")
   var rolling: Bool = false
 
-  /// A task delegated by `weft`: `doctor FILE`, `end lease`, `end installation` or a Weave Net
+  /// A task delegated by `weft`: `doctor FILE`, `end lease`, `uninstall FILE` or a Weave Net
   /// migration step.
   @Option(parsing: .remaining, help: .private)
   var errand: [String] = []
@@ -131,8 +131,12 @@ struct Weftd: ParsableCommand {
 
   private func runErrand() throws(DaemonError) -> String {
     do {
-      if errand == ["end", "lease"] || errand == ["end", "installation"] {
-        Daemon.endLease(isUninstalling: errand[1] == "installation")
+      if errand[0] == "uninstall" {
+        HostReset.uninstall(configuredAt: errand[1])
+        return ""
+      }
+      if errand == ["end", "lease"] {
+        Daemon.endLease()
         return ""
       }
       if errand[0] == "doctor" { return try HostDiagnostics.report(of: errand[1]) }

@@ -89,8 +89,8 @@ package final class FirewallSchema: SectionSchema {
   package let isEnabled: Setting<Bool> = Setting(
     "enabled", .flag, default: true,
     help: """
-      Maintains an nftables table with which an exposed host forwards container traffic. \
-      Masquerading and services need this table.
+      Maintains the nftables tables that forward container traffic and close the mesh ports to \
+      containers. Masquerading and services need them.
       """)
 
   package let keepsSource: Setting<Bool> = Setting(
