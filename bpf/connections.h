@@ -27,8 +27,8 @@ enum {
   STAMP = (1 << 19) - 1,
 };
 
-/// Must match `ConntrackEntry.Mark.reset`.
-enum { RESET = 32 };
+/// Must match `ConntrackEntry.Mark`.
+enum { ANSWERED = 6, RESET = 32 };
 
 /// Bits of `flow.flags` above the TCP flags.
 enum {
@@ -74,11 +74,15 @@ after(volatile struct cprograms_connection* entry, __u64 word) {
   return entry;
 }
 
+static __always_inline int has_return_path(__u64 tag) {
+  return (tag & (TRANSLATED | HAIRPIN | OPENED_HERE)) == TRANSLATED;
+}
+
 /// Returns a connection's slot or -1, like `ConntrackTable.locate`. `tag` holds the ports, protocol
-/// and direction.
+/// and direction. If `sender` is not 0, ignores return paths through other MAC addresses.
 ///
 /// This function and `track` are global so that the verifier checks each only once.
-__attribute__((noinline)) int locate(__u64 addresses, __u64 tag, __u64 seed) {
+__attribute__((noinline)) int locate(__u64 addresses, __u64 tag, __u64 seed, __u64 sender) {
   __u64 hash = (addresses ^ seed) * 0x9e3779b97f4a7c15;
   hash = (hash ^ hash >> 32 ^ tag >> 24) * 0xd6e8feb86659fd93;
   hash = (hash ^ hash >> 32) * 0x9e3779b97f4a7c15;
@@ -90,7 +94,8 @@ __attribute__((noinline)) int locate(__u64 addresses, __u64 tag, __u64 seed) {
     if (!entry)
       break;
     __u64 found = entry->tag;
-    if ((found & (~0xffffffull | tag)) == tag && after(entry, found)->addresses == addresses)
+    if ((found & (~0xffffffull | tag)) == tag && after(entry, found)->addresses == addresses &&
+        (!sender || !has_return_path(found) || after(entry, found)->marks >> 16 == sender))
       return slot;
     if (!step)
       reach = entry->marks >> 8 & 31;
@@ -108,7 +113,7 @@ __attribute__((noinline)) int shorten(struct __sk_buff* buffer, __u32 place) {
   if (has_prefix(&terms->prefix, high, low) && (__u32)low < ALIAS_BASE)
     return low;
   __u64 tag = (high * terms->seed) >> 32 << 32 | (__u32)ALIAS << 24 | EGRESS;
-  int slot = locate(low, tag, terms->seed);
+  int slot = locate(low, tag, terms->seed, 0);
   volatile struct cprograms_connection* entry = find(&connections_1, slot);
   return entry && entry->translation == high ? ALIAS_BASE | slot : ~0;
 }
@@ -164,7 +169,8 @@ static __always_inline struct flow flow_of(struct __sk_buff* buffer, __u32 start
 
 /// Looks up a frame's connection at a port and updates its state marks. Returns PASSES,
 /// IS_FOR_WORKERS or the slot of a NAT entry.
-__attribute__((noinline)) int track(__u64 addresses, __u64 tag, __u32 flags, __u32 port) {
+__attribute__((noinline)) int track(__u64 addresses, __u64 tag, __u32 flags, __u32 port,
+                                    __u64 sender) {
   struct cprograms_tracking* terms = find(&tracking, 0);
   __u32* has_rules = find(&filtered, port);
   if (!terms || !has_rules)
@@ -175,8 +181,15 @@ __attribute__((noinline)) int track(__u64 addresses, __u64 tag, __u32 flags, __u
     return PASSES;
   if (flags & (UNREAD | IPV6))
     return flags & JUDGED ? PASSES : IS_FOR_WORKERS;
-  int slot = locate(addresses, tag, terms->seed);
+  int slot = locate(addresses, tag, terms->seed, 0);
   struct cprograms_connection* entry = find(&connections_1, slot);
+  if (entry && tag & INGRESS && has_return_path(entry->tag) && entry->marks >> 16 != sender) {
+    // The client may use the same source port through several gateways.
+    slot = locate(addresses, tag, terms->seed, sender);
+    entry = find(&connections_1, slot);
+    if (!entry)
+      return IS_FOR_WORKERS;
+  }
   if ((flags & (ASKS_RETURN | JUDGED)) == ASKS_RETURN && tag & INGRESS &&
       !(entry && entry->tag & TRANSLATED))
     return IS_FOR_WORKERS;
@@ -184,12 +197,16 @@ __attribute__((noinline)) int track(__u64 addresses, __u64 tag, __u32 flags, __u
     __u64 target = addresses << 32 | (tag >> 16 & 0xffff0000) | (tag >> 16 & 0xff00) | 1;
     if (tag & EGRESS &&
         (terms->target_count > CPROGRAMS_TARGET_COUNT || bpf_map_lookup_elem(&targets, &target) ||
-         locate(addresses, tag ^ (EGRESS | INGRESS), terms->seed) >= 0))
+         locate(addresses, tag ^ (EGRESS | INGRESS), terms->seed, 0) >= 0))
       return IS_FOR_WORKERS;
     return needs_entry ? IS_FOR_WORKERS : PASSES;
   }
   __u64 found = entry->tag, stamp = (terms->version + port * 324027) & STAMP;
   if (!(flags & JUDGED) && ((found & (STAMP | HAIRPIN)) != stamp || (flags & 0x12) == 2))
+    return IS_FOR_WORKERS;
+  // A first TCP reply without SYN or RST needs `Conntrack.repairReturnPath`.
+  if (tag & EGRESS && has_return_path(found) && !(entry->marks & ANSWERED) && !(flags & 6) &&
+      (flags >> 24 == IPPROTO_TCP || flags >> 24 == TCP_IPV6))
     return IS_FOR_WORKERS;
   // `translate` supports only TCP and UDP.
   if ((flags >> 24 == IPPROTO_ICMP || flags >> 24 == ICMP_IPV6) && found & TRANSLATED)
@@ -219,7 +236,7 @@ static __always_inline int passes(struct flow* flow, struct segments* frames, __
     return 1;
   struct flow key = direction == EGRESS ? *flow : reversed(*flow);
   __u64 tag = (__u64)key.ports << 32 | (key.flags & 0xff000000) | direction;
-  int slot = track(key.addresses, tag, key.flags, port);
+  int slot = track(key.addresses, tag, key.flags, port, frames->source);
   volatile struct cprograms_connection* entry = find(&connections_1, slot);
   if (!entry)
     return slot == PASSES;
@@ -228,9 +245,6 @@ static __always_inline int passes(struct flow* flow, struct segments* frames, __
   // The slot may have been reused meanwhile.
   entry = after(entry, other | receiver);
   if (entry->addresses != key.addresses || (entry->tag ^ tag) >> 24)
-    return 0;
-  // The client's frames now come from a different MAC address than replies are sent to.
-  if (direction == INGRESS && !(entry->tag & OPENED_HERE) && receiver != frames->source)
     return 0;
   key =
       (struct flow){key.addresses >> 32 << 32 | (__u32)other, other >> 32, key.flags | TRANSLATED};

@@ -64,6 +64,11 @@ static __always_inline int has_to_follow(struct __sk_buff* buffer, __u32 from, _
   return has_punted(from, now) && would_overtake(flow_at(from, outer_source_port(buffer)), now);
 }
 
+/// Whether a frame is IP and not a SYN, whose flow waits for the reply.
+static __always_inline int can_be_overtaken(const struct segments* frames) {
+  return frames->bytes && !frames->is_syn;
+}
+
 /// Sends a frame to another host in VXLAN (RFC 7348), as `EncapsulateStage` does.
 static __always_inline int encapsulate(struct __sk_buff* buffer, const struct segments* frames,
                                        const struct flow* flow, __u32 from, __u32 location,
@@ -167,12 +172,18 @@ int weft_station(struct __sk_buff* buffer) {
   if (cost < FLOOD_COST &&
       (load(buffer, 0, receiver, ETH_ALEN) || entered_location(station_at(receiver)) == ~0u))
     cost = FLOOD_COST;
-  __s64 position = book(*number, cost);
-  if (position < 0)
+  __u32 hash = outer_source_port(buffer), flow = flow_at(*number, hash);
+  int waits = verdict == FOLLOWS && frames.protocol != IPPROTO_TCP;
+  if (waits && keep_waiting(flow, now))
     return miss(buffer, *number);
-  // A SYN cannot be overtaken, because its flow waits for the reply.
-  if (frames.protocol && !frames.is_syn)
-    note_punted(flow_at(*number, outer_source_port(buffer)), position, verdict == FOLLOWS, now);
+  __s64 position = book(buffer, *number, hash, cost);
+  if (position < 0) {
+    if (waits)
+      begin_draining(flow, now);
+    return miss(buffer, *number);
+  }
+  if (can_be_overtaken(&frames))
+    note_punted(flow, block_for(hash), position, verdict == FOLLOWS, now);
   return punt(buffer, *number, position);
 }
 
@@ -326,10 +337,17 @@ __attribute__((noinline)) int judge_outer(struct __sk_buff* buffer) {
     return source ? source->location : TC_ACT_UNSPEC;
   }
   struct cprograms_backlog* backlog = find(&backlogs, underlay);
-  if (!backlog || !frames.protocol || frames.is_syn)
+  if (!backlog || !can_be_overtaken(&frames))
     return punt(buffer, underlay, 0);
+  __u32 flow = outer_flow(&outer, underlay);
+  if (verdict == FOLLOWS && frames.protocol != IPPROTO_TCP) {
+    if (keep_waiting(flow, now))
+      return miss(buffer, underlay);
+    if (length_of(backlog) >= UNDERLAY_BACKLOG_MAX)
+      begin_draining(flow, now);
+  }
   __u32 position = advance(backlog, 1);
-  note_punted(outer_flow(&outer, underlay), position, verdict == FOLLOWS, now);
+  note_punted(flow, 0, position, verdict == FOLLOWS, now);
   return punt(buffer, underlay, position);
 }
 
@@ -451,7 +469,7 @@ int weft_datagram(struct __sk_buff* buffer) {
                     : NOT_CARRIED;
   if (verdict != NOT_CARRIED)
     return verdict;
-  __s64 position = book(terms->sockets, buffer->len / 1024 + 1);
+  __s64 position = book(buffer, terms->sockets, outer_source_port(buffer), buffer->len / 1024 + 1);
   return position < 0 ? miss(buffer, terms->sockets) : punt(buffer, terms->sockets, position);
 }
 

@@ -6,6 +6,7 @@
 #pragma once
 
 #include "segments.h"
+#include "tables.h"
 
 // Must match `FlowHashConstants`.
 #define KEY_FRAME 0x6a09e667f3bcc909
@@ -34,6 +35,17 @@ union flow_head {
   __u64 quads[7];
 };
 
+enum { FRAGMENT_SLOT_COUNT = 1024 };
+
+/// The ports of recent first fragments, as in `FragmentPorts`.
+MAP(fragment_ports, BPF_MAP_TYPE_ARRAY, 0, FRAGMENT_SLOT_COUNT, __u32, __u64);
+
+/// The last step of `FlowHashInput.hash`. `rest` holds the ports and part of the source MAC.
+static __always_inline __u32 finish_hash(__u64 stations, __u64 addresses, __u64 rest) {
+  __u64 mixed = mix(stations ^ rest * KEY_TRANSPORT ^ KEY_FRAME, addresses ^ KEY_ADDRESSES);
+  return mixed ^ mixed >> 32;
+}
+
 /// Returns the outer source port for an unencapsulated frame, in host byte order. It matches the
 /// workers' for SHAPE_KNOWN frames. Global so that it is verified once.
 __attribute__((noinline)) int outer_source_port(struct __sk_buff* buffer) {
@@ -46,7 +58,8 @@ __attribute__((noinline)) int outer_source_port(struct __sk_buff* buffer) {
   __u64 addresses = head.quads[4];
   __u32 protocol = bpf_ntohs(words[11]) & 0xff;
   __u32 payload = ETH_HLEN + (bpf_ntohs(words[7]) >> 8 & 15) * 4;
-  int is_fragment = words[10] & bpf_htons(FRAGMENT_BITS);
+  // The more-fragments flag and the offset, in the layout of IPv4.
+  __u32 fragment = bpf_ntohs(words[10]) & FRAGMENT_BITS, identification = bpf_ntohs(words[9]);
   if (type == ETH_P_IPV6) {
     if (load(buffer, 0, head.ipv6.words, sizeof head.ipv6.words))
       return 0xc000;
@@ -56,14 +69,31 @@ __attribute__((noinline)) int outer_source_port(struct __sk_buff* buffer) {
             bpf_be64_to_cpu(head.quads[6]) ^ KEY_MORE_ADDRESSES);
     protocol = bpf_ntohs(head.ipv6.words[10]) >> 8;
     payload = sizeof head.ipv6.words;
-    is_fragment = 0;
+    fragment = 0;
+    if (protocol == IPPROTO_FRAGMENT && !bpf_skb_load_bytes(buffer, payload, head.quads, 8)) {
+      __u64 header = bpf_be64_to_cpu(head.quads[0]);
+      protocol = header >> 56;
+      fragment = 0x2000 | (header >> 35 & 0x1fff);
+      identification = header;
+      payload += 8;
+    }
+  } else if (type != ETH_P_IP) {
+    addresses = protocol = fragment = 0;
   }
-  __u16 ports[2] = {};
-  if (!is_fragment && (protocol == IPPROTO_TCP || protocol == IPPROTO_UDP) &&
-      load(buffer, payload, ports, sizeof ports))
-    return 0xc000;
-  __u64 rest = (ports[0] | (__u64)ports[1] << 16 | source << 32) * KEY_TRANSPORT;
-  __u64 mixed =
-      mix(stations ^ rest ^ KEY_FRAME, addresses ^ (type << 8 | protocol) << 13 ^ KEY_ADDRESSES);
-  return 0xc000 | (__u32)(mixed ^ mixed >> 32) >> 18;
+  addresses ^= (type << 8 | protocol) << 13;
+  __u64 rest = source << 32;
+  __u16* ports = head.ipv4.words;
+  if (!(fragment & 0x1fff) && (protocol == IPPROTO_TCP || protocol == IPPROTO_UDP) &&
+      !load(buffer, payload, ports, 4))
+    rest |= ports[0] | (__u64)ports[1] << 16;
+  if (fragment) {
+    __u64 key = finish_hash(stations, addresses, rest >> 32 << 32) ^ identification;
+    volatile __u64* slot = find(&fragment_ports, key % FRAGMENT_SLOT_COUNT);
+    __u64 entry = slot ? *slot : 0;
+    if (slot && !(fragment & 0x1fff))
+      *slot = key << 32 | (__u32)rest;
+    else if (entry >> 32 == key)
+      rest |= (__u32)entry;
+  }
+  return 0xc000 | finish_hash(stations, addresses, rest) >> 18;
 }

@@ -2,15 +2,20 @@
 //
 // Prevents reordering when a flow moves from a worker to the fast path, much as RFS does: after one
 // punt, the flow stays punted until a worker has sent its last queued frame.
+//
+// A flow that saturates its worker never gets there by itself. Once its queue overflows, its frames
+// are dropped until the queue has drained. TCP would take that for severe congestion and restores
+// the order itself, so TCP moves after a fixed time.
 #pragma once
 
 #include "punt.h"
 
 enum {
   FLOW_COUNT = 8192,
-  /// The limit on punting a flow only for ordering. Otherwise a busy flow would never return to the
-  /// fast path.
+  /// How long a flow waits for a worker that makes no progress, and TCP for any worker.
   ORDER_NANOSECONDS = 100000000,
+  /// The number of queued packets at which the underlay's socket is about to overflow.
+  UNDERLAY_BACKLOG_MAX = 6144,
 };
 
 /// The most recently punted frame of a flow.
@@ -20,6 +25,12 @@ struct punted {
   __u32 mark;
   /// When this entry expires, in CLOCK_MONOTONIC nanoseconds.
   __u64 end;
+  /// Until this time, frames that would overtake are dropped instead of punted.
+  __u64 drain_end;
+  /// The block in `backlogs` of the flow's worker.
+  __u32 block;
+  /// The worker's read position when `end` was set.
+  __u32 drawn;
 };
 
 /// Indexed by flow hash. On a collision, the newer flow wins.
@@ -33,9 +44,9 @@ static __always_inline struct punted* last_of(__u32 flow) {
 }
 
 /// Whether a worker has sent the frame with this mark (see `PuntBacklogs.recordSent`).
-static __always_inline int is_sent(__u32 mark) {
+static __always_inline int is_sent(__u32 block, __u32 mark) {
   __u32 slot = ((mark >> POSITION_SHIFT) + (mark & 0xfff) * 613) % CPROGRAMS_SENT_MARK_COUNT;
-  volatile __u64* words = find(&backlogs, CPROGRAMS_PORT_COUNT + slot / BACKLOG_WORDS);
+  volatile __u64* words = find(&backlogs, block + CPROGRAMS_PORT_COUNT + slot / BACKLOG_WORDS);
   return !words || words[slot % BACKLOG_WORDS] == mark;
 }
 
@@ -50,21 +61,50 @@ static __always_inline int would_overtake(__u32 flow, __u64 now) {
   struct punted* last = last_of(flow);
   if (!last || last->flow != flow || now >= last->end)
     return 0;
-  if (!is_sent(last->mark))
+  if (!is_sent(last->block, last->mark))
     return 1;
   last->end = 0;
   return 0;
 }
 
-/// Records a punted frame. `is_follower` means that it was punted only to preserve order.
-static __always_inline void note_punted(__u32 flow, __u32 position, int is_follower, __u64 now) {
+/// Extends the wait of a flow that would overtake, provided that its worker makes progress. Returns
+/// whether the frame must be dropped because the flow is draining. Global so that it is verified
+/// once.
+__attribute__((noinline)) int keep_waiting(__u32 flow, __u64 now) {
+  struct punted* last = last_of(flow);
+  if (!last)
+    return 0;
+  struct cprograms_backlog* port = find(&backlogs, flow >> 16);
+  struct cprograms_backlog* backlog = find(&backlogs, last->block + (flow >> 16));
+  if (port && backlog && last->drawn != backlog->drawn) {
+    last->drawn = backlog->drawn;
+    last->end = port->order_end = now + ORDER_NANOSECONDS;
+  }
+  return now < last->drain_end;
+}
+
+/// Stops punting a flow's frames, so that its queued frames are sent and the flow can move.
+static __always_inline void begin_draining(__u32 flow, __u64 now) {
+  struct punted* last = last_of(flow);
+  if (last)
+    last->drain_end = now + ORDER_NANOSECONDS;
+}
+
+/// Records a punted frame. `is_follower` means that it was punted only to preserve order. Global so
+/// that it is verified once.
+__attribute__((noinline)) int note_punted(__u32 flow, __u32 block, __u32 position, int is_follower,
+                                          __u64 now) {
   __u32 port = flow >> 16;
   struct cprograms_backlog* backlog = find(&backlogs, port);
   struct punted* last = last_of(flow);
   if (!backlog || !last)
-    return;
+    return 0;
   last->flow = flow;
+  last->block = block;
   last->mark = position | (port + 1);
-  if (!is_follower)
+  if (!is_follower) {
     last->end = backlog->order_end = now + ORDER_NANOSECONDS;
+    last->drain_end = 0;
+  }
+  return 0;
 }

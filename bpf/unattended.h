@@ -111,6 +111,26 @@ static __always_inline int answer_for_frontend(struct __sk_buff* buffer, struct 
   return !bpf_skb_store_bytes(buffer, 0, arp, sizeof *arp, 0);
 }
 
+/// Rewrites the sender of a port's ARP request, like `IsolateStage.selectARPSender`. Global so that
+/// it is verified once.
+__attribute__((noinline)) int select_arp_sender(struct __sk_buff* buffer, __u32 port, __u32 sender,
+                                                __u32 target) {
+  struct cprograms_guard* guard = find(&guards, port);
+  if (!guard || !matches(&guard->addresses, sender, ~0ull))
+    return 0;
+  struct cprograms_pattern best = {};
+  for (__u32 index = 0; index < CPROGRAMS_PATTERN_COUNT && index < guard->addresses.count;
+       index++) {
+    struct cprograms_pattern subnet = guard->addresses.at[index];
+    if (!((target ^ subnet.value) & subnet.mask) && subnet.mask > best.mask)
+      best = subnet;
+  }
+  __be32 address = bpf_htonl(best.value);
+  if ((sender ^ best.value) & best.mask)
+    bpf_skb_store_bytes(buffer, __builtin_offsetof(struct arp, sender_address), &address, 4, 0);
+  return 0;
+}
+
 /// Validates an ARP frame from location `origin` on port `from`, and learns its sender.
 ///
 /// This function and `spread_arp` are global so that each is verified once, and separate to stay
@@ -135,6 +155,8 @@ __attribute__((noinline)) int judge_arp(struct __sk_buff* buffer, __u32 origin, 
   // Bridges never forward these reserved addresses (IEEE 802.1Q, table 8-1).
   if (station_at(arp.destination) >> 4 == 0x0180c200000 || !learn(source, origin, lapse))
     return ARP_REFUSED;
+  if (!start && arp.operation == bpf_htons(1))
+    select_arp_sender(buffer, from, sender, address_at(arp.target_address));
   if (start || !answer_for_frontend(buffer, &arp))
     return ARP_PASSES;
   bpf_clone_redirect(buffer, entrance, 0);

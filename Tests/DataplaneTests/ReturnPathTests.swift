@@ -17,10 +17,10 @@ struct ReturnPathTests {
   init() throws { bed = try FilterBed() }
 
   /// Gives the server a route to its own subnet with prefix length `length`.
-  private func route(_ length: UInt8) {
+  private func route(_ length: UInt8, gateways: [Int] = [3, 4]) {
     var paths = ReturnPaths()
     paths.servers[Bed.address(2)] = IPv4Prefix(Bed.address(2), clamping: length)
-    for host in [3, 4] {
+    for host in gateways {
       paths.gateways[stationMAC(host)] = [read("10.40.0.1"), Bed.address(host)]
     }
     bed.bridge.model.tracker.setReturnPaths(paths)
@@ -39,9 +39,10 @@ struct ReturnPathTests {
   }
 
   @Test(arguments: [nil, 2] as [UInt8?]) func answersGoBackByTheGateway(flags: UInt8?) throws {
-    route(0)
     let answer = Bed.frame(server, client, flags.map { $0 | 0x10 })
     for host in [3, 4] {
+      // The second gateway replaces the first.
+      route(0, gateways: [host])
       let first = marked(Bed.frame(client, server, flags, via: host))
       #expect(try bed.send(first) == [2: first])
       #expect(try bed.send(answer) == sent(to: host, answer))
@@ -49,6 +50,72 @@ struct ReturnPathTests {
     // The flow now arrives through a router that does no NAT.
     try bed.send(Bed.frame(client, server, flags, via: 1))
     #expect(try bed.send(sent(to: 1, answer)[1] ?? []) == sent(to: 1, answer))
+  }
+
+  /// Sends a client's first frame, and returns the source that the server sees.
+  private func source(of first: [UInt8]) throws -> Bed.End {
+    let arrived = try #require(bed.send(first)[2])
+    return (Int(arrived[29]), UInt16(arrived[34]) << 8 | UInt16(arrived[35]))
+  }
+
+  private func expectConnection(from seen: Bed.End, via host: Int, _ flags: UInt8? = 0x10) throws {
+    let request = Bed.frame(client, server, flags, via: host)
+    #expect(try bed.send(request) == [2: Bed.frame(seen, server, flags, via: host)])
+    let reply = Bed.frame(server, seen, flags)
+    #expect(try bed.send(reply) == sent(to: host, Bed.frame(server, client, flags)))
+  }
+
+  @Test(arguments: [nil, 2] as [UInt8?], [(0, true), (0, false), (29, true)] as [(UInt8, Bool)])
+  func oneSourcePortWorksThroughTwoGateways(flags: UInt8?, way: (UInt8, isMarked: Bool)) throws {
+    route(way.0)
+    let first = try source(of: marked(Bed.frame(client, server, flags, via: 3)))
+    let frame = Bed.frame(client, server, flags, via: 4)
+    let second = try source(of: way.isMarked ? marked(frame) : frame)
+    #expect(try first != second && source(of: frame) == second)
+    for _ in 0..<2 {
+      try expectConnection(from: first, via: 3, flags.map { _ in 0x10 })
+      try expectConnection(from: second, via: 4, flags.map { _ in 0x10 })
+      bed.wait(100)
+    }
+    guard flags != nil else { return }
+    try bed.send(Bed.frame(client, server, 4, via: 4))
+    bed.wait(1000)
+    bed.wait(1)
+    #expect(bed.bridge.model.tracker.entryCount == 2)
+    try expectConnection(from: first, via: 3)
+  }
+
+  @Test func untrackedConnectionSurvivesASYNThroughAnotherGateway() throws {
+    route(0)
+    try bed.send(Bed.frame(client, server, 2, via: 3))
+    let syn = marked(Bed.frame(client, server, 2, via: 4))
+    try bed.send(syn)
+    // The server sends a challenge ACK by its default route (RFC 5961, section 4).
+    let challenge = sent(to: 3, Bed.frame(server, client, 0x10))
+    #expect(try bed.send(challenge[3] ?? []) == challenge)
+    try expectConnection(from: source(of: syn), via: 4)
+    try expectConnection(from: client, via: 3)
+  }
+
+  @Test func connectionFollowsAGatewayToItsNewMACAddress() throws {
+    route(0)
+    try bed.send(marked(Bed.frame(client, server, 2, via: 3)))
+    try expectConnection(from: client, via: 3)
+    route(0, gateways: [4])
+    try expectConnection(from: client, via: 4)
+  }
+
+  @Test func connectionFollowsAReplicaToItsNewMACAddress() throws {
+    for (station, flags) in [(2, 2), (3, 0x10 as UInt8)] {
+      let replica = Frontend.Replica(Bed.socket(server), mac: stationMAC(station))
+      bed.bridge.model.setFrontends([
+        Frontend(
+          Bed.socket((Bed.service, 80)), isUDP: false, choice: .roundRobin, replicas: [replica])
+      ])
+      bed.filter(1)
+      let expected = sent(to: station, Bed.frame((1, 999), server, flags))
+      #expect(try bed.send(Bed.frame((1, 999), (Bed.service, 80), flags)) == expected)
+    }
   }
 
   @Test func flowThatCameDirectlyGetsAReturnPathLater() throws {

@@ -175,8 +175,8 @@ extension LoadedPrograms {
           paths.gateways[Site.stations[host].mac] = [Site.stations[host].address]
         }
         bench.send(.tables(.returnPaths(paths)))
-        // The second host takes the flow over from the first.
-        for host in [1, 5] {
+        // The client uses one source port through both hosts.
+        for host in [1, 5, 1, 5] {
           var builder = Site.builder(from: host, to: 0)
           builder.source = IPv4Address(bits: 0xC633_6407)
           let later = builder.udp(sourcePort: 1000, destinationPort: 53)
@@ -197,7 +197,30 @@ extension LoadedPrograms {
           #expect(Array(sent[..<6]) == octets(Site.stations[host].mac.bits, 6))
         }
         #expect(comparison.differences.count == 0, "\(comparison.firstDifferences)")
-        #expect(comparison.carriedCount == 4)
+        #expect(comparison.carriedCount == 10)
+      }
+    }
+
+    @Test(arguments: [false, true]) func fragmentsHaveTheSourcePortOfTheirFlow(isIPv6: Bool) throws
+    {
+      try FastPathBench.run { bench in
+        var comparison = try Comparison(bench)
+        var all: Set<[UInt8]> = []
+        for source in 1000..<1008 as Range<UInt16> {
+          let frames = Site.fragmentedFlow(from: 0, to: 5, sourcePort: source, isIPv6: isIPv6)
+          var ports: Set<[UInt8]> = []
+          for frame in frames {
+            try comparison.pass(frame, into: port(4))
+            guard case .carried(let packet, _) = try bench.fate(of: frame, at: port(4)) else {
+              continue
+            }
+            ports.insert(Array(packet[34..<36]))
+          }
+          #expect(ports.count == 1)
+          all.formUnion(ports)
+        }
+        #expect(all.count == 8 && comparison.carriedCount == 24)
+        #expect(comparison.differences.count == 0, "\(comparison.firstDifferences)")
       }
     }
 

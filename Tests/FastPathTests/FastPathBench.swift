@@ -56,10 +56,11 @@ final class FastPathBench {
 
   /// Runs `test` in a new network namespace with the `Site` topology and all MAC addresses learned.
   static func run(
-    isOverIPv6: Bool = false, prefix: ClusterPrefix? = nil, _ test: (FastPathBench) throws -> Void
+    isOverIPv6: Bool = false, prefix: ClusterPrefix? = nil, workerCount: Int = 1,
+    _ test: (FastPathBench) throws -> Void
   ) throws {
     try inOwnNamespace {
-      let bench = try make(prefix)
+      let bench = try make(prefix, workerCount: workerCount)
       try bench.plug(.underlay, frameLengthMax: isOverIPv6 ? 1584 : 1564)
       for (port, length) in Site.ports { try bench.plug(port, frameLengthMax: length) }
       bench.send(
@@ -72,9 +73,10 @@ final class FastPathBench {
     }
   }
 
-  private static func make(_ prefix: ClusterPrefix?) throws -> FastPathBench {
+  private static func make(_ prefix: ClusterPrefix?, workerCount: Int) throws -> FastPathBench {
     let engine = StubEngine()
-    let fastPath = try FastPath(TCPrograms(), beside: engine, isUnderlayOnXDP: false)
+    let fastPath = try FastPath(
+      TCPrograms(workerCount: workerCount), beside: engine, isUnderlayOnXDP: false)
     var options = MemorySwitch.Options()
     (options.stationPortCount, options.endpointCount, options.fillTarget) = (0, 0, 32)
     let worker = try MemorySwitch(options)
@@ -110,7 +112,7 @@ final class FastPathBench {
 
   // MARK: Tables
 
-  private func plug(_ port: PortIndex, frameLengthMax: Int) throws {
+  func plug(_ port: PortIndex, frameLengthMax: Int) throws {
     var netlink = try NetlinkSocket()
     var options = VethOptions(name: "own\(port.number)", peerName: "far\(port.number)")
     options.mtu = frameLengthMax - 14
@@ -209,7 +211,11 @@ final class FastPathBench {
   }
 
   /// Marks a punted frame as sent, as a worker does after an iteration.
-  func recordSent(_ mark: UInt32) { PuntBacklogs(programs.backlogs.words).recordSent(mark) }
+  func recordSent(_ mark: UInt32) {
+    let backlogs = PuntBacklogs(programs.backlogs.words)
+    backlogs.recordConsumed(mark)
+    backlogs.recordSent(mark)
+  }
 
   /// Returns whether the kernel fast path forwards a UDP datagram between two stations.
   func carries(from: Int, to: Int) throws -> Bool {

@@ -3,6 +3,7 @@
 import DataplaneTestSupport
 import Forwarding
 import Foundation
+import HostNetwork
 import TestSupport
 import Testing
 
@@ -46,6 +47,58 @@ extension LoadedPrograms {
         try puntOne(bench, from: 0, to: 1)
         Thread.sleep(forTimeInterval: 0.12)
         #expect(try bench.carries(from: 0, to: 1))
+      }
+    }
+
+    @Test(arguments: [(0, 1), (0, 5), (5, 0)], [false, true])
+    func datagramWaitsForTheLastFragmentBeforeIt(ends: (Int, Int), isIPv6: Bool) throws {
+      try FastPathBench.run { bench in
+        let frames = Site.fragmentedFlow(from: ends.0, to: ends.1, sourcePort: 9, isIPv6: isIPv6)
+          .map { Site.arrival(of: $0, from: ends.0) }
+        for _ in 0..<100 {
+          let began = ContinuousClock.now
+          bench.unsentMarks = []
+          bench.fastPath.setCarrying(false)
+          for (frame, port) in frames.dropFirst() { _ = try bench.fate(of: frame, at: port) }
+          bench.fastPath.setCarrying(true)
+          bench.recordSent(try #require(bench.unsentMarks?.first))
+          let fate = try bench.fate(of: frames[0].0, at: frames[0].1)
+          guard ContinuousClock.now - began < .milliseconds(80) else { continue }
+          #expect(fate == .punted(frames[0].0, from: frames[0].1))
+          return
+        }
+        Issue.record("no try took less than 80 ms")
+      }
+    }
+
+    @Test(arguments: [(0, 1), (5, 0)])
+    func flowThatSaturatesItsWorkerMovesOnlyAfterItsQueueHasDrained(from: Int, to: Int) throws {
+      try FastPathBench.run { bench in
+        let (frame, port) = Site.arrival(of: Site.datagram(from: from, to: to), from: from)
+        let program = bench.programs.descriptor(of: port == .underlay ? .outer : .station)
+        let interface = try #require(bench.links[port]).own.index
+        for _ in 0..<20 {
+          var (last, longestPause) = (ContinuousClock.now, Duration.zero)
+          try puntOne(bench, from: from, to: to)
+          var (queue, overtakingCount, dropCount) = ((bench.unsentMarks ?? [])[...], 0, 0)
+          // The worker sends one frame for every four that arrive, for at least 150 ms.
+          for step in 0..<20_000 where dropCount < 100 {
+            if step < 150 { Thread.sleep(forTimeInterval: 0.001) }
+            let run = try ProgramRun(program, frame, at: interface)
+            if run.mark != 0 { queue.append(run.mark) }
+            if run.action == .drop { dropCount += 1 } else if run.mark == 0 { overtakingCount += 1 }
+            guard step % 4 == 3, let mark = queue.popFirst() else { continue }
+            bench.recordSent(mark)
+            (longestPause, last) = (max(longestPause, .now - last), .now)
+          }
+          for mark in queue { bench.recordSent(mark) }
+          // A worker that makes no progress for 100 ms counts as stopped.
+          guard overtakingCount == 0 || longestPause < .milliseconds(40) else { continue }
+          #expect(overtakingCount == 0 && dropCount == 100)
+          #expect(try bench.carries(from: from, to: to))
+          return
+        }
+        Issue.record("the machine stalled in every try")
       }
     }
 

@@ -50,6 +50,19 @@ enum Site {
     isOverIPv6 ? UnderlayAddress(standingFor: address) : UnderlayAddress(address)
   }
 
+  /// Returns a whole UDP datagram, then the two fragments of another datagram of the same flow.
+  static func fragmentedFlow(from: Int, to: Int, sourcePort: UInt16, isIPv6: Bool) -> [[UInt8]] {
+    let (builder, payload) = (builder(from: from, to: to), [UInt8](repeating: 7, count: 56))
+    let whole = builder.udp(sourcePort: sourcePort, destinationPort: 2000, payload: payload)
+    let fragments = builder.fragments(
+      size: 32, sourcePort: sourcePort, destinationPort: 2000, payload: payload)
+    guard isIPv6 else { return [whole] + fragments }
+    return [builder.ipv6(nextHeader: 17, payload: Array(whole[34...]))]
+      + zip([1, 32] as [UInt8], fragments).map {
+        builder.ipv6(nextHeader: 44, payload: [17, 0, 0, $0, 1, 2, 3, 4] + $1[34...])
+      }
+  }
+
   static var options: ControlPlaneOptions {
     ControlPlaneOptions(Configuration(), hostName: "h")
   }

@@ -24,6 +24,8 @@ struct Traffic {
   )
 
   private var random: SeededGenerator
+  /// Differs between packets, as a fragment's flow hash depends on fragments with the same number.
+  private var identification: UInt16 = 0
   /// The most recent flows.
   private var flows: [Flow] = []
   private let noise: [UInt8]
@@ -118,7 +120,12 @@ struct Traffic {
     if chance(5) { flow.builder.options = [UInt8](repeating: 1, count: any(of: [4, 8, 40])) }
     if chance(2) { flow.builder.source = any(of: Site.stations).address }
     if chance(2) { flow.sender = any(of: Site.stations).number }
+    identification &+= 40_503
     var frame = frame(of: flow, isFirst: isNew)
+    if !flow.isIPv6 {
+      frame.replaceSubrange(18..<20, with: octets(identification))
+      mendChecksum(&frame, length: 20 + flow.builder.options.count)
+    }
     if chance(25) { frame = withTrafficClass(any(of: [1, 2, 2, 3, 0xB8, 0xBA]), frame) }
     while chance(20) { damage(&frame) }
     var arrival = Site.arrival(of: frame, from: flow.sender)
@@ -213,7 +220,7 @@ struct Traffic {
     if hasPrefix {
       if chance(3) { return builder.neighbour(any(of: [135, 136]), of: builder.destination) }
       let header: (UInt8, [UInt8]) = (
-        any(of: [0, 43, 44, 60]), [0, 0, any(of: [0, 1, 8]), 0, 0, 0, 0]
+        any(of: [0, 43, 44, 60]), [0, 0, any(of: [0, 1, 8]), 0, 0] + octets(identification)
       )
       frame = inIPv6(frame, behind: chance(5) ? [header] : [])
       return chance(3) ? builder.fromLinkLocal(frame) : frame
@@ -248,8 +255,8 @@ struct Traffic {
     if chance(70), !isOverIPv6 { mendChecksum(&frame) }
   }
 
-  private func mendChecksum(_ frame: inout [UInt8]) {
+  private func mendChecksum(_ frame: inout [UInt8], length: Int = 20) {
     frame.replaceSubrange(24..<26, with: [0, 0])
-    frame.replaceSubrange(24..<26, with: octets(internetChecksum(Array(frame[14..<34]))))
+    frame.replaceSubrange(24..<26, with: octets(internetChecksum(Array(frame[14..<14 + length]))))
   }
 }

@@ -69,6 +69,24 @@ extension LoadedPrograms {
       }
     }
 
+    @Test func hostAsksFromItsAddressInTheInnermostSubnet() throws {
+      try FastPathBench.run { bench throws in
+        var rules = IsolationRules()
+        rules.gateway = port(4)
+        rules.gatewayAddresses = ["10.32.0.1/12", "10.33.0.9/24"].compactMap { IPv4Prefix($0) }
+        bench.emit(.isolation(rules))
+        bench.lapse()
+        for (target, sender) in [(1, [10, 32, 0, 1]), (2, [10, 33, 0, 9] as [UInt8])] {
+          var request = Site.builder(from: 0, to: target).arpRequest()
+          request[..<6] = octets(Site.stations[target].mac.bits, 6)[...]
+          let run = try ProgramRun(
+            bench.programs.descriptor(of: .station), request,
+            at: #require(bench.links[port(4)]).own.index)
+          #expect(Array(run.frame[28..<32]) == sender)
+        }
+      }
+    }
+
     @Test func neighbourDiscoveryIsSwitchedAndGuardedAsARPIs() throws {
       try FastPathBench.run(prefix: testPrefix) { bench throws in
         var rules = IsolationRules()

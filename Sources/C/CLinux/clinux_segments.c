@@ -16,7 +16,7 @@
 
 /// The socket buffer size in bytes, per direction. The kernel doubles it.
 enum { WAITING_LENGTH = 8 << 20 };
-/// The receive buffer size for punts from all access ports: eight port quotas (`bpf/punt.h`).
+/// The receive buffer size for punts from all access ports. See `POOL` in `bpf/punt.h`.
 enum { PUNTED_LENGTH = 32 << 20 };
 
 static int set(int descriptor, int level, int option, int value) {
@@ -66,15 +66,26 @@ static int set_underlay_fanout(int descriptor) {
   return setsockopt(descriptor, SOL_PACKET, PACKET_FANOUT_DATA, &program, sizeof program);
 }
 
-static int join(int descriptor, int* group, bool is_underlay) {
-  int kind = is_underlay ? PACKET_FANOUT_CBPF : PACKET_FANOUT_HASH;
+/// Selects the socket of an access port's frame by the skb hash, which the tc programs set.
+static int set_access_fanout(int descriptor) {
+  struct sock_filter code[] = {
+      BPF_STMT(BPF_LD | BPF_W | BPF_ABS, SKF_AD_OFF + SKF_AD_RXHASH),
+      BPF_STMT(BPF_RET | BPF_A, 0),
+  };
+  struct sock_fprog program = {sizeof code / sizeof *code, code};
+  return setsockopt(descriptor, SOL_PACKET, PACKET_FANOUT_DATA, &program, sizeof program);
+}
+
+/// Joins a fanout group. Without `set_fanout`, the kernel's flow hash selects the socket.
+static int join(int descriptor, int* group, int (*set_fanout)(int)) {
+  int kind = set_fanout ? PACKET_FANOUT_CBPF : PACKET_FANOUT_HASH;
   bool is_first = *group < 0;
   int wanted =
       is_first ? (kind | PACKET_FANOUT_FLAG_UNIQUEID) << 16 : kind << 16 | (*group & 0xffff);
   socklen_t length = sizeof *group;
   return set(descriptor, SOL_PACKET, PACKET_FANOUT, wanted) ||
          getsockopt(descriptor, SOL_PACKET, PACKET_FANOUT, group, &length) ||
-         (is_underlay && is_first && set_underlay_fanout(descriptor));
+         (set_fanout && is_first && set_fanout(descriptor));
 }
 
 /// Opens a packet socket that receives nothing until it is bound.
@@ -83,13 +94,13 @@ static int open_unbound(void) {
 }
 
 /// Configures and binds the socket, and joins the fanout group if given.
-static int begin(int descriptor, int interface_index, int* group, bool is_underlay) {
+static int begin(int descriptor, int interface_index, int* group, int (*set_fanout)(int)) {
   struct sockaddr_ll place = {AF_PACKET, htons(ETH_P_ALL), interface_index};
   return set(descriptor, SOL_PACKET, PACKET_VNET_HDR, 1) ||
          set(descriptor, SOL_SOCKET, SO_RCVBUFFORCE, WAITING_LENGTH) ||
          set(descriptor, SOL_SOCKET, SO_SNDBUFFORCE, WAITING_LENGTH) ||
          bind(descriptor, (struct sockaddr*)&place, sizeof place) ||
-         (group && join(descriptor, group, is_underlay));
+         (group && join(descriptor, group, set_fanout));
 }
 
 static int give_up(int descriptor) {
@@ -104,7 +115,8 @@ int clinux_open_segments(int interface_index, uint32_t mark, bool is_inverse, in
     return -errno;
   bool is_failed = set(descriptor, SOL_SOCKET, SO_RCVMARK, 1) ||
                    set_filter(descriptor, mark, is_inverse) ||
-                   begin(descriptor, interface_index, group, !is_inverse) ||
+                   begin(descriptor, interface_index, group,
+                         is_inverse ? set_access_fanout : set_underlay_fanout) ||
                    (is_inverse && set(descriptor, SOL_SOCKET, SO_RCVBUFFORCE, PUNTED_LENGTH));
   return is_failed ? give_up(descriptor) : descriptor;
 }
@@ -136,7 +148,7 @@ int clinux_open_vlan(int interface_index, uint16_t number, int* group) {
   // Fanout groups ignore this option, so the filter repeats the check at a higher cost.
   bool is_failed = set(descriptor, SOL_PACKET, PACKET_IGNORE_OUTGOING, 1) ||
                    set_vlan_filter(descriptor, number) ||
-                   begin(descriptor, interface_index, group, false);
+                   begin(descriptor, interface_index, group, NULL);
   return is_failed ? give_up(descriptor) : descriptor;
 }
 

@@ -45,6 +45,10 @@ extension FastPath: FastPathTable {
       programs.guards[UInt32(port.number)] = cprograms_guard(
         station: identity?.mac.bits ?? 0, addresses: patterns(identity?.addresses ?? []))
     }
+    if let gateway: PortIndex = rules.gateway ?? before.gateway, rules.ports[gateway] == nil {
+      programs.guards[UInt32(gateway.number)] = cprograms_guard(
+        station: 0, addresses: patterns(rules.gatewayAddresses))
+    }
   }
 
   package var connectionPlace: WordMemory.Backing { .kernel(programs.connections.descriptor) }

@@ -58,7 +58,7 @@ package final class TCPrograms: @unchecked Sendable {
   }
 
   /// Loads the programs into the kernel.
-  package init() throws(HostNetworkError) {
+  package init(workerCount: Int) throws(HostNetworkError) {
     if let lack = Self.lack {
       throw .system(
         SystemError(call: "setsockopt", errno: ENOPROTOOPT, subject: "the fast path", detail: lack))
@@ -67,6 +67,9 @@ package final class TCPrograms: @unchecked Sendable {
     let file = unsafe cprograms_fastpath()
     let opened = unsafe bpf_object__open_mem(file.bytes, Int(file.size), nil)
     unsafe ctraffic_inherit(opened, "connections_1")
+    if let map = unsafe opened.flatMap({ unsafe bpf_object__find_map_by_name($0, "backlogs") }) {
+      unsafe bpf_map__set_max_entries(map, bpf_map__max_entries(map) * UInt32(workerCount))
+    }
     let result = unsafe opened.map { unsafe bpf_object__load($0) } ?? -errno
     guard let loaded = unsafe opened, result == 0 else {
       unsafe bpf_object__close(opened)
@@ -74,7 +77,7 @@ package final class TCPrograms: @unchecked Sendable {
     }
     do {
       let map: Int32 = unsafe bpf_object__find_map_fd_by_name(loaded, "backlogs")
-      backlogs = try PuntBacklogs.memory(in: .kernel(map))
+      backlogs = try PuntBacklogs.memory(in: .kernel(map), workerCount: workerCount)
     } catch {
       unsafe bpf_object__close(opened)
       throw .system(SystemError(call: error.call, errno: error.number, subject: "a BPF map"))

@@ -28,6 +28,8 @@ public struct IsolationRules: Equatable, Sendable {
   public var etherTypes: [UInt16]?
   /// The port whose frames may reach all isolated ports.
   public var gateway: PortIndex?
+  /// The gateway's addresses if its subnets are nested, for selecting the sender of ARP requests.
+  public var gatewayAddresses: [IPv4Prefix] = []
 
   public init() {}
 }
@@ -39,7 +41,9 @@ final class CompiledIsolationRules {
   private(set) var terms = IsolationParameters()
 
   init(_ rules: IsolationRules) {
-    guard let last = rules.ports.keys.map(\.number).max() else { return }
+    guard !rules.ports.isEmpty || !rules.gatewayAddresses.isEmpty else { return }
+    let last: UInt16 = rules.ports.keys.map(\.number).max() ?? 0
+    terms.gatewayAddresses = list(rules.gatewayAddresses.map(Self.pattern))
     terms.subnets = list(rules.subnets.map(Self.pattern))
     terms.ipv6Prefixes = list(rules.ipv6Prefixes.map { BitPattern(value: $0.bits, mask: $0.mask) })
     terms.prefix = rules.prefix

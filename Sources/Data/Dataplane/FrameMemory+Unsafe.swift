@@ -30,6 +30,7 @@ public struct FrameMemory: ~Copyable {
   private let owner: UnsafeMutablePointer<UInt16>
   /// For each chunk, the next chunk of its frame. Undefined for a frame's last chunk.
   private let successors: UnsafeMutablePointer<UInt32>
+  private let fragmentPorts: UnsafeMutablePointer<FragmentPorts>
   public private(set) var freeCount: Int
 
   public init(memory: MappedMemory) {
@@ -40,6 +41,8 @@ public struct FrameMemory: ~Copyable {
     unsafe free = .allocate(capacity: chunkCount)
     unsafe owner = .allocate(capacity: chunkCount)
     unsafe successors = .allocate(capacity: chunkCount)
+    unsafe fragmentPorts = .allocate(capacity: 1)
+    unsafe fragmentPorts.initialize(to: FragmentPorts())
     unsafe successors.initialize(repeating: 0, count: chunkCount)
     unsafe owner.initialize(repeating: FrameMemory.nobody, count: chunkCount)
     for chunk in 0..<chunkCount {
@@ -52,6 +55,13 @@ public struct FrameMemory: ~Copyable {
     unsafe free.deallocate()
     unsafe owner.deallocate()
     unsafe successors.deallocate()
+    unsafe fragmentPorts.deallocate()
+  }
+
+  /// Returns the flow hash of any frame, including fragments.
+  @inline(never)
+  func flowHash(of frame: Frame) -> UInt32 {
+    unsafe fragmentPorts.pointee.flowHash(bytes(of: frame))
   }
 
   /// Faults in the first 1,024 chunks. All chunks must still be free.

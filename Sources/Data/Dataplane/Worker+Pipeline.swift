@@ -94,7 +94,7 @@ extension Worker {
       return observer.observe(.switchedOnVLAN, in: &self, snapshot)
     }
     if snapshot.hasIsolatedPorts, !isFromUnderlay {
-      IsolateStage.admit(&batch, memory: io.memory, snapshot: snapshot)
+      IsolateStage.admit(&batch, memory: &io.memory, snapshot: snapshot)
     }
     observer.observe(.parsed, in: &self, snapshot)
     if batch.isOneConversation {

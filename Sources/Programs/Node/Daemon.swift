@@ -227,7 +227,9 @@ package struct Daemon: Sendable {
   private func datapath(
     _ engine: Engine, _ found: inout StartupResults, _ claim: DaemonLockHolder
   ) throws(DaemonError) -> any ForwardingEngine {
-    let programs = configuration.datapath == .engine ? nil : Result { try TCPrograms() }
+    let programs =
+      configuration.datapath == .engine
+      ? nil : Result { try TCPrograms(workerCount: engine.workerCount) }
     if case .failure(let error) = programs, claim.isAwaited, InheritedMaps() != nil {
       throw DaemonError(
         .unavailable,

@@ -59,6 +59,8 @@ public struct IsolationParameters: BitwiseCopyable, Sendable, Equatable {
   /// The host's port, which may reach every port because it is the gateway and DNS server of all
   /// subnets.
   public var gateway = Location(bits: .max)
+  /// The host's addresses with their netmasks, if its subnets are nested.
+  public var gatewayAddresses = PatternList()
 
   public init() {}
 }

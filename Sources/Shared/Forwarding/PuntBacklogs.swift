@@ -8,31 +8,43 @@ public import Tables
 /// punts, stores it in the upper 20 bits of each skb mark, and drops while the workers lag by more
 /// than the port's quota (`bpf/punt.h`). Positions are cumulative, so lost frames need no repair.
 ///
-/// Each port has 16 words, matching `cprograms_backlog`. After them come the marks of sent frames,
-/// which let a flow move to the kernel fast path without reordering (`bpf/order.h`).
+/// Each worker has its own block of words. Each port has 16, matching `cprograms_backlog`. After
+/// them come the marks of sent frames, which let a flow move to the kernel fast path without
+/// reordering (`bpf/order.h`), and a `cprograms_punt_queue`. The underlay uses the first block.
 public struct PuntBacklogs: BitwiseCopyable, Sendable {
   private static var portCount: Int { 2048 }
   private static var stride: Int { 16 }
   private static var sentMarkCount: Int { 8192 }
+  private static var blockLength: Int { (portCount + 1) * stride + sentMarkCount }
 
   private let words: SharedWords
+  private let start: Int
 
-  public init(_ words: SharedWords) { self.words = words }
+  public init(_ words: SharedWords, worker: Int = 0) {
+    (self.words, start) = (words, worker * Self.blockLength)
+  }
 
-  public static func memory(in place: WordMemory.Backing) throws(MemoryError) -> WordMemory {
-    try WordMemory(count: portCount * stride + sentMarkCount, in: place)
+  /// Maps the blocks, and tells the tc programs their number.
+  public static func memory(
+    in place: WordMemory.Backing, workerCount: Int
+  ) throws(MemoryError) -> WordMemory {
+    let memory = try WordMemory(count: blockLength * workerCount, in: place)
+    memory.words[blockLength - stride] = UInt64(workerCount)
+    return memory
   }
 
   /// Records that a worker has read the frame with this mark.
   public func recordConsumed(_ mark: UInt32) {
     let port = Int(PortIndex(mark: mark).number)
-    if port < Self.portCount { words[port &* Self.stride &+ 8] = UInt64(mark >> 12) }
+    // Encrypted underlay packets carry no position.
+    guard port < Self.portCount, mark >> 12 != 0 else { return }
+    words[start &+ port &* Self.stride &+ 8] = UInt64(mark >> 12)
   }
 
   /// Records that a worker has sent or dropped the frame with this mark.
   public func recordSent(_ mark: UInt32) {
     let slot: Int = (Int(mark >> 12) &+ Int(mark & 0xFFF) &* 613) & (Self.sentMarkCount &- 1)
-    words[Self.portCount &* Self.stride &+ slot] = UInt64(mark)
+    words[start &+ Self.portCount &* Self.stride &+ slot] = UInt64(mark)
   }
 
   /// Returns the packets dropped because the port exceeded its punt quota.

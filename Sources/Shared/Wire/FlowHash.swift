@@ -25,23 +25,12 @@ enum FlowHashConstants {
 /// Returns a hash of an inner frame's flow, or 0 if it has no Ethernet header.
 ///
 /// Covers the MAC addresses, the EtherType, the IP addresses and protocol, and the ports of
-/// unfragmented TCP and UDP. Even first fragments omit the ports, so that all fragments take one
-/// path.
+/// unfragmented TCP and UDP. `FragmentPorts` adds the ports for fragments.
 ///
 /// The hash is for ECMP and is not collision-resistant, since collisions affect only the sender's
 /// own flows.
 public func flowHash(_ innerFrame: Span<UInt8>) -> UInt32 {
-  guard let ethernet = EthernetHeader(innerFrame) else { return 0 }
-  var flow = FlowHashInput(
-    stations: innerFrame.loadUInt64(at: 0).byteSwapped,
-    source: innerFrame.loadUInt32(at: 8).byteSwapped, etherType: ethernet.etherType)
-  let packet = innerFrame.extracting(droppingFirst: EthernetLayout.length)
-  switch ethernet.etherType {
-  case .ipv4: flow.addIPv4(packet)
-  case .ipv6: flow.addIPv6(packet)
-  default: break
-  }
-  return flow.hash
+  FlowHashInput(innerFrame)?.hash ?? 0
 }
 
 /// Fast path of `flowHash` for unfragmented TCP or UDP over IPv4 without options. Returns nil for
@@ -92,6 +81,20 @@ struct FlowHashInput {
     self.ports = ports
   }
 
+  @inline(__always)
+  init?(_ frame: Span<UInt8>) {
+    guard let ethernet = EthernetHeader(frame) else { return nil }
+    self.init(
+      stations: frame.loadUInt64(at: 0).byteSwapped, source: frame.loadUInt32(at: 8).byteSwapped,
+      etherType: ethernet.etherType)
+    let packet = frame.extracting(droppingFirst: EthernetLayout.length)
+    switch ethernet.etherType {
+    case .ipv4: addIPv4(packet)
+    case .ipv6: addIPv6(packet)
+    default: break
+    }
+  }
+
   @inlinable var hash: UInt32 {
     @inline(__always) get {
       let kind = UInt64(etherType.rawValue) << 8 | UInt64(protocolNumber)
@@ -128,7 +131,7 @@ struct FlowHashInput {
     addPorts(packet.extracting(droppingFirst: FlowLayout.ipv6Length))
   }
 
-  private mutating func addPorts(_ payload: Span<UInt8>) {
+  mutating func addPorts(_ payload: Span<UInt8>) {
     guard hasPorts(protocolNumber), payload.count >= FlowLayout.portsLength else { return }
     ports = payload.loadUInt32(at: 0).byteSwapped
   }

@@ -128,6 +128,21 @@ import Testing
     #expect(pair.ends.map { $0.sleeveLink?.datagramLengthMax } == [1392, 1472])
   }
 
+  @Test(arguments: [false, true]) func vxlanFollowsAReportThatProbesConfirm(isTrue: Bool) throws {
+    var pair = try OverlayPair(hasFastHeartbeats: true)
+    pair.confirmBoth()
+    pair.run(until: .seconds(1))
+    (pair.pathMTU, pair.hasRouters) = (isTrue ? 1400 : 1500, true)
+    pair.at(0) { $0.tooLong(pathMTU: 1400, now: $1) }
+    #expect(pair.ends[0].fastdpLink?.frameLengthMax == 1390)
+    // Well before TCP's first retransmission after 200 ms.
+    pair.run(until: .milliseconds(1060))
+    #expect(pair.ends[0].fastdpLink?.frameLengthMax == (isTrue ? 1364 : 1390))
+    pair.pathMTU = 1500
+    pair.run(until: .seconds(20))
+    #expect(pair.ends[0].fastdpLink?.frameLengthMax == 1390 && pair.ends[0].chosen == .fastdp)
+  }
+
   @Test func whoeverClaimsToBeARouterChangesNothing() throws {
     var pair = try pair(underlayMTU: 1500, isEncrypted: false)
     pair.confirmBoth()

@@ -43,6 +43,12 @@ import Wire
     }
   }
 
+  @Test func reportAboutESPHasNoPort() {
+    let peer = UnderlaySocketAddress(RouterMessage().destination.address, port: 0)
+    let expected = PacketTooBigReport(destination: peer, pathMTU: 1300)
+    #expect(changed { ($0.quotedProtocol, $0.udpLength) = (50, 0) } == expected)
+  }
+
   @Test func eitherPortOfTheDatagramMayBeOurs() {
     let other = UnderlaySocketAddress(UnderlayAddress(bits: 0x0A4D_0102), port: 9999)
     #expect(changed { $0.destination = other } == nil)
@@ -137,7 +143,7 @@ import Wire
       #expect(found.destination.address.isUnicast, "\(seed)")
       let header = 20 + 8 + Int(packet[28] & 15) * 4
       let ports = [header, header + 2].map { UInt16(packet[$0]) << 8 | UInt16(packet[$0 + 1]) }
-      #expect(!Self.ports.isDisjoint(with: ports), "\(seed)")
+      #expect(packet[37] == 50 || !Self.ports.isDisjoint(with: ports), "\(seed)")
     }
   }
 

@@ -229,8 +229,8 @@ struct cprograms_counts {
 struct cprograms_backlog {
   /// The total size punted by the port.
   __u64 punted;
-  /// A cached copy of `drawn`.
-  __u64 known;
+  /// `punted` as of the last successful quota check.
+  __u64 checked;
   /// When a frame was last let through over the quota, in CLOCK_MONOTONIC nanoseconds.
   __u64 probe_time;
   /// Frames and GSO packets dropped for exceeding the quota.
@@ -240,10 +240,22 @@ struct cprograms_backlog {
   /// The ARP flood rate limit while no daemon runs: the count, and the second it applies to.
   __u64 flood_count;
   __u64 flood_second;
-  __u64 unused;
+  /// The port's part of `cprograms_punt_queue.charged`.
+  __u64 charged;
   /// `punted` as of the last frame that a worker received. Only workers write this cache line.
   __u64 drawn;
   __u64 rest[7];
+};
+
+/// The state of one worker's punt queue: the last value of that worker's block in `backlogs`.
+struct cprograms_punt_queue {
+  /// The number of workers. Set only in the first block.
+  __u64 worker_count;
+  __u64 padding[7];
+  /// The sum of the ports' backlogs as of their last quota checks, in KiB.
+  __s64 charged;
+  /// When the backlogs of all ports were last recounted, in CLOCK_MONOTONIC nanoseconds.
+  __u64 recount_time;
 };
 
 /// The number of words after the port entries of `backlogs` that hold the marks of frames sent by

@@ -20,6 +20,7 @@ package final class IsolationController: Component {
   private let range: IPv4Prefix?
   private let prefix: ClusterPrefix?
   private var occupants: [PortIndex: AttachedContainer] = [:]
+  private var hostAddresses: [IPv4Prefix] = []
   private var lastEmitted = IsolationRules()
   /// Whether a `Message.isolationDue` is queued. Startup restores hundreds of containers at once.
   private var isDue: Bool = false
@@ -34,6 +35,7 @@ package final class IsolationController: Component {
     case .occupant(let port, let occupant) where occupants[port] != occupant:
       occupants[port] = occupant
     case .configured(let wanted): options = wanted.config.isolation
+    case .hostAddresses(let addresses) where addresses != hostAddresses: hostAddresses = addresses
     default: return
     }
     if !isDue { outbox.send(.isolationDue) }
@@ -59,6 +61,10 @@ package final class IsolationController: Component {
     rules.ipv6Prefixes = options.ipv6Prefixes
     rules.etherTypes = options.otherEtherTypes == .pass ? nil : options.etherTypes
     rules.gateway = .host
+    let isNested: Bool = hostAddresses.contains { outer in
+      hostAddresses.contains { $0.length > outer.length && outer.contains($0.address) }
+    }
+    if isNested { rules.gatewayAddresses = hostAddresses }
     return rules
   }
 

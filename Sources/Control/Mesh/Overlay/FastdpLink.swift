@@ -14,10 +14,17 @@ struct FastdpLink: Sendable {
   /// The size of a short heartbeat: Ethernet header, connection UID and length field.
   static let heartbeatLengthMin = 24
 
+  /// How long an ICMP report applies. Each full-size heartbeat that does not fit renews it.
+  private static let reportLifetime: Duration = HeartbeatMonitor.pauseSlow + .seconds(2)
+
   private let options: OverlaySelector.Options
   private var underlayMTU: Int
   private var overlayMTU: Int
   private var announcedLength: Int?
+  /// The latest ICMP path MTU report, which may be forged.
+  private var report: (pathMTU: Int, expiry: MeshInstant)?
+  /// The path MTU according to both `report` and sleeve's probes, if below the underlay's MTU.
+  private var pathMTU: Int?
   private var exchange: FrameKeyRotation?
   private var isConfirmed = false
   private var lengths = HeartbeatLengths()
@@ -60,12 +67,14 @@ struct FastdpLink: Sendable {
 
   /// The largest inner frame that needs no fragmentation.
   var frameLengthMax: Int {
-    max(0, min(ownLengthMax, announcedLength ?? .max))
+    max(0, min(ownLengthMax, announcedLength ?? .max, pathMTU.map(lengthMax) ?? .max))
   }
 
   /// The frame size limit imposed by the local underlay MTU alone.
-  private var ownLengthMax: Int {
-    let mtu: Int = underlayMTU - remote.address.extraHeaderLength
+  private var ownLengthMax: Int { lengthMax(within: underlayMTU) }
+
+  private func lengthMax(within packetLength: Int) -> Int {
+    let mtu: Int = packetLength - remote.address.extraHeaderLength
     guard exchange != nil else { return mtu - Self.overhead }
     // Outer IPv4, SPI, sequence number, IV and ICV; then UDP, VXLAN and ESP trailer, padded to 4.
     return ((mtu - 52) & ~3) - 18
@@ -147,11 +156,25 @@ struct FastdpLink: Sendable {
   mutating func advance(now: MeshInstant) -> [OverlayEffect] {
     guard refusal == nil else { return [] }
     var effects: [OverlayEffect] = []
+    if (report?.expiry).isDue(now) { report = nil }
     if heartbeatMonitor.expire(now: now), options.hasFastHeartbeats {
       effects.append(.control([index, OverlaySubTag.retracted]))
     }
     if heartbeatMonitor.beatAt.isDue(now) { effects += heartbeat(now: now) }
     return effects + send(exchange?.advance(now: now))
+  }
+
+  /// Records an ICMP path MTU report, which takes effect through `confirmReport`.
+  mutating func tooLong(pathMTU: Int, now: MeshInstant) {
+    guard pathMTU >= PathMTUSearch.pathMTUMin else { return }
+    report = (pathMTU, now.advanced(by: Self.reportLifetime))
+  }
+
+  /// Limits frames to a reported path MTU as far as sleeve's probes agree. Traffic then continues
+  /// until the full-size heartbeats time out and sleeve takes over.
+  mutating func confirmReport(probedMTU: Int) {
+    pathMTU = probedMTU < underlayMTU ? report.map { max($0.pathMTU, probedMTU) } : nil
+    if let pathMTU, lengthMax(within: pathMTU) < overlayMTU + 14 { lengths.doubt() }
   }
 
   mutating func underlayChanged(_ mtu: Int) {

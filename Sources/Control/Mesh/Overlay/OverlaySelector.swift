@@ -143,7 +143,10 @@ public struct OverlaySelector: Sendable {
 
   /// Handles an ICMP path MTU report.
   public mutating func tooLong(pathMTU: Int, now: MeshInstant) -> [OverlayEffect] {
-    isOver ? [] : sleeve?.tooLong(pathMTU: pathMTU, now: now) ?? []
+    guard !isOver else { return [] }
+    fastdp?.tooLong(pathMTU: pathMTU, now: now)
+    defer { sharePathMTU() }
+    return sleeve?.tooLong(pathMTU: pathMTU, now: now) ?? []
   }
 
   /// Applies a new underlay MTU.
@@ -185,8 +188,13 @@ public struct OverlaySelector: Sendable {
 }
 
 extension OverlaySelector {
+  private mutating func sharePathMTU() {
+    if let probed: Int = sleeve?.pathMTU { fastdp?.confirmReport(probedMTU: probed) }
+  }
+
   /// Chooses the best overlay that works.
   private mutating func choose() -> [OverlayEffect] {
+    sharePathMTU()
     let isFastdpWorking = fastdp?.isWorking == true
     let isSleeveWorking = sleeve?.heartbeatMonitor.isWorking == true
     guard let best: OverlayKind = isFastdpWorking ? .fastdp : isSleeveWorking ? .sleeve : nil else {

@@ -15,6 +15,9 @@ struct PathMTUSearch: Sendable {
   static let tryCountMax = 8
   /// The number of lost probes (310 ms) after which an ICMP report overrides a verified MTU.
   static let doubtCountMax = 5
+  /// The number of probes of a reported size that confirm the report sooner, by arriving while the
+  /// larger probes before them do not.
+  static let confirmationCountMax: Int = 2
   /// The first retry delay, doubled for each further probe.
   static let initialDelay = Duration.milliseconds(10)
   /// The interval between full searches.
@@ -53,6 +56,8 @@ struct PathMTUSearch: Sendable {
   private var checkCount = 0
   /// An ICMP-reported size under verification, and the verified MTU that it contradicts.
   private var claim: (length: Int, doubted: Int)?
+  /// The number of acknowledged probes of the claimed size.
+  private var confirmationCount: Int = 0
 
   init(underlayMTU: Int, overhead: Int) {
     self.overhead = overhead
@@ -62,6 +67,11 @@ struct PathMTUSearch: Sendable {
 
   /// The largest unfragmented UDP payload, assuming an IPv4 underlay.
   var datagramLengthMax: Int { max(0, mtu + overhead - 28) }
+
+  /// A reported size that is not confirmed yet. Probe it after each retry of the current MTU.
+  var unconfirmedClaim: Int? {
+    claim.flatMap { $0.doubted == candidate && $0.length < mtu ? $0.length : nil }
+  }
 
   private var floor: Int { min(limit, max(0, Self.pathMTUMin - overhead)) }
 
@@ -123,7 +133,7 @@ struct PathMTUSearch: Sendable {
 
   private mutating func doubt(because length: Int, now: MeshInstant) -> Int? {
     let doubted = mtu
-    claim = (length, doubted)
+    (claim, confirmationCount) = ((length, doubted), 0)
     narrow(to: length, from: doubted)
     likely = [doubted, length, length + 1]
     return testNext(now: now)
@@ -141,6 +151,10 @@ struct PathMTUSearch: Sendable {
     guard let candidate else {
       if length == mtu, isProven, nextSearch != nil { awaitCheck(now: now) }
       return nil
+    }
+    if length == unconfirmedClaim {
+      confirmationCount += 1
+      if confirmationCount >= Self.confirmationCountMax { mtu = length }
     }
     guard length == candidate else { return nil }
     highestGood = candidate

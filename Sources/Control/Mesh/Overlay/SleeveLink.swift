@@ -73,6 +73,8 @@ struct SleeveLink: Sendable {
 
   /// The largest inner IP packet that fits in one datagram.
   var mtu: Int { search.mtu }
+  /// The largest outer IP packet that reaches the peer.
+  var pathMTU: Int { search.mtu + search.overhead }
 
   /// The link state for the data plane.
   var link: MeshForwarding.Neighbour.Link {
@@ -180,7 +182,10 @@ struct SleeveLink: Sendable {
     if fragmentation.advance(now: now) { effects.append(fragmentationTest) }
     effects += testFragments(now: now)
     effects += send(exchange?.advance(now: now))
-    return effects + lengthTest(search.advance(now: now, isAnswering: fragmentation.isPassed))
+    guard let length: Int = search.advance(now: now, isAnswering: fragmentation.isPassed) else {
+      return effects
+    }
+    return effects + lengthTest(length) + lengthTest(search.unconfirmedClaim)
   }
 
   // MARK: Keys

@@ -5,7 +5,7 @@ internal import Wire
 
 /// A validated ICMP report that one of our datagrams exceeded the path MTU.
 package struct PacketTooBigReport: Hashable, Sendable {
-  /// The destination of the oversized datagram.
+  /// The destination of the oversized datagram. The port is 0 for ESP.
   package let destination: UnderlaySocketAddress
   /// The reported next-hop MTU, including the IP header.
   package let pathMTU: Int
@@ -21,9 +21,9 @@ extension PacketTooBigReport {
   static let pathMTUMin = 576
 
   /// Parses an ICMP "fragmentation needed" packet (RFC 792; RFC 1191, section 4). Returns nil
-  /// unless it concerns a datagram from or to one of `ports`.
+  /// unless it concerns ESP, or a datagram from or to one of `ports`.
   ///
-  /// To reject most blind spoofing, the quoted packet must be an unfragmented UDP datagram with DF
+  /// To reject most blind spoofing, the quoted packet must be an unfragmented packet with DF
   /// set, sent by this host and larger than the reported MTU. A forgery that passes affects only
   /// the sizes probed next. The quoted header checksum is ignored, as some routers do not update it
   /// after decrementing the TTL.
@@ -45,7 +45,7 @@ extension PacketTooBigReport {
     guard
       let quoted = QuotedDatagram(
         message.extracting(droppingFirst: ICMPLayout.quote), sender: outer.destination),
-      ports.contains(quoted.sourcePort) || ports.contains(quoted.destination.port),
+      quoted.sourcePort.map(ports.contains) ?? true || ports.contains(quoted.destination.port),
       pathMTU >= Self.pathMTUMin, pathMTU < quoted.totalLength
     else { return nil }
     self.init(destination: quoted.destination, pathMTU: pathMTU)
@@ -56,18 +56,21 @@ extension PacketTooBigReport {
   private init?(tooBig message: Span<UInt8>, ports: Set<UInt16>) {
     let (quote, datagram): (Int, Int) = (ICMPLayout.quote, ICMPLayout.quote + 40)
     guard message.count >= datagram + UDPHeader.headerLength, message[quote] >> 4 == 6,
-      message[quote + 6] == IPProtocol.udp
+      [IPProtocol.udp, IPProtocol.esp].contains(message[quote + 6])
     else { return nil }
     let (pathMTU, length): (Int, UInt16) = (
       Int(message.loadUInt32(at: 4)), message.loadUInt16(at: quote + 4)
     )
     let address = IPv6Address(
       high: message.loadUInt64(at: quote + 24), low: message.loadUInt64(at: quote + 32))
-    let port: UInt16 = message.loadUInt16(at: datagram + 2)
-    guard message.loadUInt16(at: datagram + 4) == length, address.isUnicast, port > 0,
-      ports.contains(port) || ports.contains(message.loadUInt16(at: datagram)),
-      pathMTU >= 1280, pathMTU < 40 + Int(length)
-    else { return nil }
+    guard address.isUnicast, pathMTU >= 1280, pathMTU < 40 + Int(length) else { return nil }
+    var port: UInt16 = 0
+    if message[quote + 6] == IPProtocol.udp {
+      port = message.loadUInt16(at: datagram + 2)
+      guard message.loadUInt16(at: datagram + 4) == length, port > 0,
+        ports.contains(port) || ports.contains(message.loadUInt16(at: datagram))
+      else { return nil }
+    }
     self.init(
       destination: UnderlaySocketAddress(UnderlayAddress(address), port: port), pathMTU: pathMTU)
   }
@@ -76,10 +79,11 @@ extension PacketTooBigReport {
 /// The IPv4 and UDP headers quoted in an ICMP error.
 private struct QuotedDatagram {
   let totalLength: Int
-  let sourcePort: UInt16
+  /// Nil for ESP.
+  let sourcePort: UInt16?
   let destination: UnderlaySocketAddress
 
-  /// Returns nil unless the quote is of an unfragmented UDP datagram from `sender`.
+  /// Returns nil unless the quote is of an unfragmented UDP or ESP packet from `sender`.
   init?(_ quote: Span<UInt8>, sender: IPv4Address) {
     guard quote.count >= QuotedHeaderLayout.lengthMin else { return nil }
     let headerLength = Int(quote[0] & 0xF) * 4
@@ -88,16 +92,22 @@ private struct QuotedDatagram {
       // DF is set and the packet is not a fragment.
       quote.loadUInt16(at: QuotedHeaderLayout.flagsAndOffset) & QuotedHeaderLayout.pieceMask
         == QuotedHeaderLayout.dontFragment,
-      quote[QuotedHeaderLayout.protocolNumber] == IPProtocol.udp,
+      [IPProtocol.udp, IPProtocol.esp].contains(quote[QuotedHeaderLayout.protocolNumber]),
       quote.loadIPv4Address(at: QuotedHeaderLayout.source) == sender
     else { return nil }
     let totalLength = Int(quote.loadUInt16(at: QuotedHeaderLayout.totalLength))
     let datagram = quote.extracting(droppingFirst: headerLength)
     let address = quote.loadIPv4Address(at: QuotedHeaderLayout.destination)
-    let port = datagram.loadUInt16(at: 2)
-    guard Int(datagram.loadUInt16(at: 4)) == totalLength - headerLength, address.isUnicast, port > 0
-    else { return nil }
+    guard address.isUnicast else { return nil }
     self.totalLength = totalLength
+    guard quote[QuotedHeaderLayout.protocolNumber] == IPProtocol.udp else {
+      (sourcePort, destination) = (nil, UnderlaySocketAddress(address, port: 0))
+      return
+    }
+    let port = datagram.loadUInt16(at: 2)
+    guard Int(datagram.loadUInt16(at: 4)) == totalLength - headerLength, port > 0 else {
+      return nil
+    }
     sourcePort = datagram.loadUInt16(at: 0)
     destination = UnderlaySocketAddress(address, port: port)
   }

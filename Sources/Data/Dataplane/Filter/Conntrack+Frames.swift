@@ -44,6 +44,9 @@ extension Conntrack {
 
     let isNoEcho = ends.isICMP && key.ports >> 32 == 0
     guard !receiver.isMulticast, !isNoEcho || receiver == FilterTables.frontendMAC else {
+      if !ends.isIPv6, isExempt(GroupMessage(ipv4: memory.bytes(of: frame), at: ends.start)) {
+        return nil
+      }
       let verdict = evaluateStateless(key)
       if verdict == nil, ends.hasMore, tables.isFiltered(port) { expectFragments(ends, as: nil) }
       return verdict
@@ -62,6 +65,12 @@ extension Conntrack {
       if ends.hasMore { expectFragments(ends, as: connection) }
       return translate(frame, ends, by: connection, &memory)
     }
+  }
+
+  /// Returns whether a message bypasses policies. Like ARP, answering membership queries only keeps
+  /// a container reachable.
+  func isExempt(_ message: GroupMessage?) -> Bool {
+    message == (direction == .ingress ? .query : .report)
   }
 
   /// Evaluates the policy statelessly, for a packet without a connection.
@@ -115,7 +124,8 @@ extension Conntrack {
       let quoted = self.ends(in: memory.bytes(of: frame), at: ends.payload &+ 8, isQuoted: true),
       quoted.source.address == ends.destination.address,
       let about = connections.find(
-        key(from: quoted.destination, to: quoted.source, quoted.transport), direction),
+        key(from: quoted.destination, to: quoted.source, quoted.transport), direction,
+        from: memory.bytes(of: frame).loadMACAddress(at: 6)),
       admits(about)
     else { return nil }
     guard about.has(Flag.translated) else { return about }

@@ -17,6 +17,7 @@ extension Conntrack {
     if let message = NDPMessage(packet, in: memory.bytes(of: frame)) {
       return direction == .egress ? answer(message, in: packet, frame, prefix, &memory) : nil
     }
+    if isExempt(GroupMessage(packet, in: memory.bytes(of: frame))) { return nil }
     guard var ends = ends(of: packet, in: memory.bytes(of: frame), at: start, prefix) else {
       return evaluateStateless(nil)
     }

@@ -36,6 +36,8 @@ struct Conntrack: BitwiseCopyable {
   /// The number of source ports that NAT tries before giving up.
   private static var portTryCount: UInt64 { 16 }
 
+  private static var synOrReset: UInt8 { 2 | 4 }
+
   var connections: ConntrackTable { tables.connections }
 
   func key(
@@ -61,12 +63,16 @@ struct Conntrack: BitwiseCopyable {
   func decide(_ ends: FlowTuple, _ hop: MACPair) -> Decision {
     let key = key(from: ends.source, to: ends.destination, ends.transport)
     let isRunning = ends.isTCP && !ends.isOpening
-    guard let known = connections.find(key, direction) else {
+    guard var known = connections.find(key, direction, from: hop.sender) else {
       // A mid-stream packet may predate the frontend at its address, and is then not load-balanced.
       return open(key, hop, isBalanced: !isRunning || hop.receiver == FilterTables.frontendMAC)
     }
     if direction == .ingress, !isRunning, hasMoved(known, to: hop) {
-      return open(key, hop, insteadOf: known)
+      guard isSecondGateway(hop.sender, for: known) else { return open(key, hop, insteadOf: known) }
+      return open(key, MACPair(sender: hop.sender, receiver: hop.receiver, asksReturn: true))
+    }
+    if known.hasReturnPath, isRunning, ends.tcpFlags & Self.synOrReset == 0 {
+      known = repairReturnPath(of: known, hop)
     }
     let stamp = tables.stamp(of: port)
     if known.flags & Flag.stamp == stamp, !ends.isOpening { return .admitted(known) }
@@ -81,11 +87,28 @@ struct Conntrack: BitwiseCopyable {
       return open(key, hop, insteadOf: known)
     }
     connections.stamp(known, rule == 0 ? stamp : stamp &- 1)
-    if rule == 0 { return .admitted(known) }
+    if rule == 0 { return .admitted(followReplica(of: known, hop)) }
     // Keep the entry, or the other end's next packet would look like a new connection. Non-TCP
     // entries are left to expire, since no SYN marks a new connection.
     if isRunning { connections.mark(known.slot, Mark.seen) }
     return refuse(real, opening, by: rule)
+  }
+
+  /// Updates a translated outbound connection whose remote address has a new MAC address. The new
+  /// owner of the address then continues or resets the connection.
+  private func followReplica(of known: ConntrackEntry, _ hop: MACPair) -> ConntrackEntry {
+    guard direction == .egress, known.has(Flag.translated), known.has(Flag.openedHere) else {
+      return known
+    }
+    let (frontend, remote): (Int, SocketAddress) = (
+      tables.target(of: known.key), known.translation.remote
+    )
+    let current: MACAddress? =
+      frontend > 1
+      ? tables.station(of: remote, behind: frontend)
+      : remote == known.key.remote ? hop.receiver : nil
+    guard let current, current != known.receiver else { return known }
+    return connections.redirect(known, to: current)
   }
 
   /// Returns whether the current policy still allows an existing connection.
@@ -212,6 +235,33 @@ struct Conntrack: BitwiseCopyable {
       && tables.visibleClient(of: known.key, through: hop.sender) != nil
   }
 
+  /// Returns whether a new connection from `sender` must coexist with `known`, because the client
+  /// uses one source port towards two hosts.
+  private func isSecondGateway(_ sender: MACAddress, for known: ConntrackEntry) -> Bool {
+    guard known.hasReturnPath, known.key.hasTranslatablePorts, tables.isGateway(sender),
+      tables.isGateway(known.receiver), let partner: ConntrackEntry = connections.partner(of: known)
+    else { return false }
+    let marks: UInt64 = known.marks | partner.marks
+    return marks & Mark.reset == 0 && marks & Mark.closed != Mark.closed
+  }
+
+  /// Moves a return path to the gateway of a mid-stream TCP segment, in two cases:
+  ///
+  /// - The recorded gateway no longer exists, for example because its MAC address changed.
+  /// - The entry has seen only a SYN, so the segment belongs to an older connection that needed no
+  ///   return path. The retransmitted SYN then gets a separate entry.
+  @inline(never)
+  private func repairReturnPath(of known: ConntrackEntry, _ hop: MACPair) -> ConntrackEntry {
+    let gateway: MACAddress = direction == .ingress ? hop.sender : hop.receiver
+    guard gateway != known.receiver, direction == .ingress || known.marks & Mark.answered == 0,
+      tables.isGateway(gateway), let partner: ConntrackEntry = connections.partner(of: known)
+    else { return known }
+    let isReplaced: Bool = direction == .ingress && !tables.isGateway(known.receiver)
+    let isOlder: Bool =
+      (known.marks | partner.marks) & Mark.answered == 0 && known.key == known.translation
+    return isReplaced || isOlder ? connections.redirect(known, to: gateway) : known
+  }
+
   /// Inserts a connection whose replies return through `gateway` and whose server sees `client` as
   /// the source. Returns the ingress entry, or nil if there is no space.
   private func enter(
@@ -220,11 +270,12 @@ struct Conntrack: BitwiseCopyable {
     guard let holder = holder(of: key) else { return nil }
     let flags = tables.stamp(of: port) | Flag.passes(.egress) | Flag.translated
     let isKept = client == key.remote.address
-    for turn in 0..<(isKept ? 1 : Self.portTryCount) {
+    for turn in 0..<(key.hasTranslatablePorts ? Self.portTryCount : 1) {
       // Stay below the gateway's ephemeral port range.
       let other = 1024 &+ UInt16(key.hash(seed: turn) >> 49) % (32_768 - 1024)
       let seen = ConnectionKey(
-        local: key.local, remote: isKept ? key.remote : SocketAddress(client, port: other),
+        local: key.local,
+        remote: isKept && turn == 0 ? key.remote : SocketAddress(client, port: other),
         transport: key.transport)
       let answers = ConntrackEntry(seen, as: key, flags: flags, receiver: gateway)
       guard connections.rival(of: answers) == nil else { continue }

@@ -97,7 +97,7 @@ public enum EncapsulateStage {
       return hash
     }
     if memory.mayBeSYN(frame) { clamp(frame, for: endpoint, memory: &memory, snapshot: snapshot) }
-    return flowHash(memory.bytes(of: frame))
+    return memory.flowHash(of: frame)
   }
 
   /// Clamps the TCP MSS to the endpoint's path MTU.
@@ -142,7 +142,7 @@ public enum EncapsulateStage {
     if frame.length >= HeaderWords.length, let hash = flowHash(memory.leadingWords(of: frame)) {
       return hash
     }
-    return flowHash(memory.bytes(of: frame))
+    return memory.flowHash(of: frame)
   }
 }
 

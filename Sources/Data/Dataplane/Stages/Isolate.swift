@@ -12,20 +12,55 @@ public enum IsolateStage {
   /// Drops frames that an access port may not send. Runs before the learn stage.
   @inline(never)
   public static func admit(
-    _ batch: inout Batch, memory: borrowing FrameMemory, snapshot: ForwardingSnapshot
+    _ batch: inout Batch, memory: inout FrameMemory, snapshot: ForwardingSnapshot
   ) {
-    guard let own = snapshot.guard(of: Location(bits: batch.origins[0]).port) else { return }
+    let origin = Location(bits: batch.origins[0])
+    guard let own = snapshot.guard(of: origin.port) else {
+      guard origin == snapshot.isolationParameters.gateway else { return }
+      let addresses: PatternList = snapshot.isolationParameters.gatewayAddresses
+      for row in batch.rows where batch.verdicts[row].isByAddress {
+        selectARPSender(of: batch.frames[row], among: addresses, &memory, snapshot)
+      }
+      return
+    }
     let address = own.address.byteSwapped
     for row in batch.rows where batch.verdicts[row].isByAddress {
       let frame = batch.frames[row]
       if batch.sourceKeys[row] != own.station {
         batch.verdicts[row] = .drop(.macSpoofed)
-      } else if !isIPv4(frame, memory, from: address, mask: .max),
-        let reason = rejectionReason(to: memory.bytes(of: frame), own, snapshot)
-      {
-        batch.verdicts[row] = .drop(reason)
+      } else if !isIPv4(frame, memory, from: address, mask: .max) {
+        if let reason = rejectionReason(to: memory.bytes(of: frame), own, snapshot) {
+          batch.verdicts[row] = .drop(reason)
+        } else {
+          selectARPSender(of: frame, among: own.addresses, &memory, snapshot)
+        }
       }
     }
+  }
+
+  /// Makes an ARP request come from the port's address in the target's most specific subnet.
+  ///
+  /// With nested subnets, Linux uses the interface's first address whose subnet contains the
+  /// target. An isolated target in the inner subnet would not receive that request.
+  @inline(never)
+  private static func selectARPSender(
+    of frame: Frame, among addresses: PatternList, _ memory: inout FrameMemory,
+    _ snapshot: ForwardingSnapshot
+  ) {
+    guard frame.length >= 42 else { return }
+    var bytes = memory.mutableBytes(at: frame.address, length: 42)
+    guard bytes.span.loadUInt16(at: 12) == arp,
+      bytes.span.loadUInt64(at: 14) == 0x0001_0800_0604_0001
+    else { return }
+    let sender: UInt32 = bytes.span.loadUInt32(at: 28)
+    let target = UInt64(bytes.span.loadUInt32(at: 38))
+    var best = BitPattern(value: 0, mask: 0)
+    for place in addresses.places(of: snapshot.patterns.count) {
+      let subnet: BitPattern = snapshot.patterns[place]
+      if subnet.matches(target), subnet.mask > best.mask { best = subnet }
+    }
+    guard !best.matches(UInt64(sender)), snapshot.has(sender, addresses) else { return }
+    bytes.store(IPv4Address(bits: UInt32(truncatingIfNeeded: best.value)), at: 28)
   }
 
   /// Drops frames that their egress port may not receive. Runs after the lookup stage.
@@ -67,6 +102,7 @@ public enum IsolateStage {
     let place = start &+ (type == ipv4 ? 12 : 14)
     guard type == ipv4 || type == arp, place &+ 4 <= bytes.count else { return true }
     return snapshot.isNear(bytes.loadUInt32(at: place), to: own)
+      || type == ipv4 && GroupMessage(ipv4: bytes, at: start) == .query
   }
 
   private static var ipv4: UInt16 { 0x0800 }
@@ -157,7 +193,7 @@ extension ForwardingSnapshot {
 }
 
 // An address in the cluster prefix is checked as its embedded IPv4 address. Link-local addresses
-// belong to no subnet and may be used only for neighbour discovery.
+// belong to no subnet and may be used only for neighbour discovery and MLD.
 extension IsolateStage {
   /// Returns nil if the container may send this IPv6 packet.
   static func rejectionReason(
@@ -203,8 +239,9 @@ extension IsolateStage {
     let source = IPv6Address(high: bytes.loadUInt64(at: 8), low: bytes.loadUInt64(at: 16))
     if let short = prefix.embedded(in: source) { return snapshot.isNear(short.bits, to: own) }
     if source.isUnicast { return true }
-    guard let packet = IPv6HeaderChain(bytes, at: 0),
-      let message = NDPMessage(packet, in: bytes), message.isSolicitation,
+    guard let packet = IPv6HeaderChain(bytes, at: 0) else { return false }
+    if GroupMessage(packet, in: bytes) == .query { return true }
+    guard let message = NDPMessage(packet, in: bytes), message.isSolicitation,
       let sought: IPv4Address = prefix.embedded(in: message.target)
     else { return false }
     return snapshot.has(sought.bits, own.addresses)

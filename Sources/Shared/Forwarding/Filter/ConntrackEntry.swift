@@ -48,6 +48,8 @@ public struct ConnectionKey: BitwiseCopyable, Sendable, Equatable {
     transport == IPv6Transport.other
       ? UInt8(truncatingIfNeeded: local.port) : IPv6Transport.number(of: transport)
   }
+  /// Whether NAT can change the ports, which is the case for TCP and UDP.
+  public var hasTranslatablePorts: Bool { protocolNumber == 6 || protocolNumber == 17 }
   /// The key with local and remote swapped.
   public var reversed: Self { Self(local: remote, remote: local, transport: transport) }
 
@@ -117,7 +119,7 @@ public struct ConntrackEntry: BitwiseCopyable, Sendable {
   /// See `Flag`.
   public let flags: UInt64
   /// The destination MAC of translated egress frames: a replica or a return path gateway.
-  public let receiver: MACAddress
+  public internal(set) var receiver: MACAddress
   /// See `Mark`.
   public internal(set) var marks: UInt64 = 0
   /// The entry's index in the table.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Inet
+public import Inet
 public import Tables
 
 /// A lock-free connection table shared by all workers and the BPF programs.
@@ -134,9 +134,47 @@ public struct ConntrackTable: BitwiseCopyable, Sendable {
     return found
   }
 
+  /// Looks up the entry for a frame from `sender`.
+  ///
+  /// One client address and port can reach a server through several gateways, so ingress entries
+  /// with return paths may share a key. Returns another gateway's entry if `sender` has none.
+  @inline(__always)
+  public func find(
+    _ key: ConnectionKey, _ direction: FlowDirection, from sender: MACAddress
+  ) -> ConntrackEntry? {
+    guard let found: ConntrackEntry = find(key, direction) else { return nil }
+    guard direction == .ingress, found.hasReturnPath, found.receiver != sender else { return found }
+    return returnPath(of: key, through: sender) ?? found
+  }
+
+  /// Returns the ingress entry of `key` whose replies return through `gateway`.
+  @inline(never)
+  private func returnPath(of key: ConnectionKey, through gateway: MACAddress) -> ConntrackEntry? {
+    let hash: UInt64 = key.hash(seed: seed)
+    for step in 0...reach(hash) {
+      guard let entry: ConntrackEntry = connection(in: Self.start(hash, step: step) >> 2),
+        entry.key == key, entry.has(ConntrackEntry.Flag.passes(.ingress)), entry.receiver == gateway
+      else { continue }
+      return entry
+    }
+    return nil
+  }
+
+  /// Changes the destination MAC address of a translated connection. Returns the updated entry.
+  public func redirect(_ entry: ConntrackEntry, to receiver: MACAddress) -> ConntrackEntry {
+    if let other: ConntrackEntry = partner(of: entry) {
+      change(other.slot, keeping: 0xFFFF, adding: receiver.bits << 16)
+    }
+    change(entry.slot, keeping: 0xFFFF, adding: receiver.bits << 16)
+    var updated: ConntrackEntry = entry
+    updated.receiver = receiver
+    return updated
+  }
+
   /// Returns an existing entry with the same key and direction.
   public func rival(of one: ConntrackEntry) -> ConntrackEntry? {
-    find(one.key, one.has(ConntrackEntry.Flag.passes(.egress)) ? .egress : .ingress)
+    let isEgress: Bool = one.has(ConntrackEntry.Flag.passes(.egress))
+    return find(one.key, isEgress ? .egress : .ingress, from: one.receiver)
   }
 
   /// Returns the entry for the opposite direction, which is the same entry without NAT.

@@ -341,6 +341,9 @@ public struct FilterTables: BitwiseCopyable, Sendable {
   /// The target key for a host that forwards external connections.
   public static func key(ofGateway mac: MACAddress) -> UInt64 { mac.bits << 16 | 2 }
 
+  /// Returns whether a MAC address belongs to a host that forwards external connections.
+  public func isGateway(_ mac: MACAddress) -> Bool { place(of: Self.key(ofGateway: mac)) != 0 }
+
   /// Returns the source address that a server sees for a connection through a gateway: the client's
   /// if the server has a route to it, otherwise the gateway's. Nil if no return path applies.
   public func visibleClient(of key: ConnectionKey, through gateway: MACAddress) -> IPv4Address? {
@@ -349,8 +352,7 @@ public struct FilterTables: BitwiseCopyable, Sendable {
     let (network, mask) = pair(server)
     if Int(key.remote.address.bits) & mask == network { return key.remote.address }
     let list = place(of: Self.key(ofGateway: gateway))
-    // Source NAT needs ports, so only TCP and UDP qualify.
-    guard list != 0, key.protocolNumber == 6 || key.protocolNumber == 17 else { return nil }
+    guard list != 0, key.hasTranslatablePorts else { return nil }
     for index in 0..<pair(list).1 {
       let address = pair(list &+ 1 &+ index).1
       if address & mask == network { return IPv4Address(bits: UInt32(truncatingIfNeeded: address)) }

@@ -34,7 +34,7 @@ extension Engine {
     open.droppedBefore = open.droppedBefore.indices.map(open.droppedCount)
     var results: [CInt] = []
     if isFirst {
-      open.sockets = opened.map { PacketSockets($0, backlogs: backlogs) }
+      open.sockets = opened.enumerated().map { PacketSockets($1, backlogs: backlogs, worker: $0) }
     } else {
       results = zip(open.sockets.flatMap(\.descriptors), opened.joined()).map {
         clinux_replace_socket($0, $1)

@@ -22,7 +22,7 @@ final class PacketSockets: @unchecked Sendable {
   private let backlogs: WordMemory?
 
   /// Takes ownership of the sockets. Punt sockets also need the memory of the `PuntBacklogs`.
-  init(_ descriptors: [CInt], backlogs: WordMemory? = nil) {
+  init(_ descriptors: [CInt], backlogs: WordMemory? = nil, worker: Int = 0) {
     self.descriptors = descriptors
     self.backlogs = backlogs
     unsafe inboxes = .allocate(capacity: descriptors.count)
@@ -31,7 +31,7 @@ final class PacketSockets: @unchecked Sendable {
       unsafe (inboxes + lane).initialize(
         to: PacketReceiver(
           descriptor: descriptors[lane], isUnderlay: isUnderlay,
-          backlogs: backlogs.map { PuntBacklogs($0.words) }))
+          backlogs: backlogs.map { PuntBacklogs($0.words, worker: isUnderlay ? 0 : worker) }))
     }
     unsafe outbox = .allocate(capacity: 1)
     unsafe outbox.initialize(to: PacketTransmitter())
