@@ -52,6 +52,7 @@ package struct MeshTableState {
     package var outlivesDaemon: Bool = false
     /// Whether the peer is absent but expected to rejoin shortly.
     package var isAwaited: Bool = false
+    package var endToEnd = EndToEndState()
 
     package init(
       name: PeerName, shortID: ShortID? = nil, path: EndpointPath? = nil, broadcast: [PeerName],

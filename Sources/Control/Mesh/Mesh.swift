@@ -14,4 +14,5 @@
 // - Overlay/: `OverlaySelector`, `FastdpLink`, `SleeveLink`, `HeartbeatMonitor`, `PathMTUSearch`.
 // - Keys/: frame keys (`EncryptionParameters`, `FrameKeyRotation`, `KeyOffer`).
 // - Identity/: authentication by host keys (`MeshIdentity`, `PeerHandshake`).
+// - Relayed/: end-to-end keys for peers behind relays (`RelayedPeer`, `RelayedSession`).
 // - Passwords/: password rotation (`PasswordRing`, `Reauthentication`).

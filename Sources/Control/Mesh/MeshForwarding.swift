@@ -111,6 +111,20 @@ public struct MeshForwarding: Sendable, Equatable {
     }
   }
 
+  /// The protection of relayed unicast frames to and from one peer.
+  public struct EndToEnd: Sendable, Equatable {
+    /// Whether relayed frames are encrypted in both directions or dropped. If false, frames are
+    /// encrypted as soon as there is a transmit key.
+    public var isRequired: Bool
+    public var sealing: FrameKey?
+    /// Up to two receive keys, newest first.
+    public var openings: [FrameKey]
+    /// The frame size limit of the peer's first hop.
+    public var remoteFrameLengthMax: Int?
+  }
+
+  /// Empty without host keys.
+  public var endToEnd: [PeerName: EndToEnd] = [:]
   /// This host's short ID; nil during a collision, which disables VXLAN.
   public var shortID: ShortID?
   /// The directly connected peers, sorted by name.

@@ -32,7 +32,7 @@ public enum MeshInput: Sendable {
   /// A link's receive key is close to its usage limit.
   case keyUsed(PeerName, OverlayKind)
   /// Answers `MeshEffect.keysAwaited`: the data plane has installed all keys except those of the
-  /// listed neighbours, which did not fit.
+  /// listed peers, which did not fit.
   case keysRead(except: Set<PeerName>)
   /// The configured passwords changed.
   case passwords(PasswordRing)

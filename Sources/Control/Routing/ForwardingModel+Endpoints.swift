@@ -24,6 +24,7 @@ extension ForwardingModel {
     var link: Overlay?
     /// The receive state of a neighbour link.
     var reception = LinkReceiveState()
+    var endToEnd = EndToEndState()
     var isPeer: Bool { source == nil && link == nil }
     /// The snapshot lookup key; nil for a configured VTEP.
     var key: UInt64? {
@@ -111,6 +112,7 @@ extension ForwardingModel {
     precondition(exists(endpoint), "an endpoint that addEndpoint returned")
     endpoints[index].removal = .pending
     endpoints[index].reached = nil
+    endpoints[index].endToEnd = EndToEndState()
     // Keep an unresolved record for MAC entries that are still in the snapshot.
     updateRecord(of: endpoint)
     if let source = endpoints[index].source {
@@ -199,6 +201,7 @@ extension ForwardingModel {
       record.previousReceiveKey = endpoint.reception.previousReceiveKey ?? EndpointRecord.noKey
       record.isReceiving = endpoint.reception.isReceiving
     }
+    if endpoint.isPeer { record.apply(endpoint.endToEnd) }
     record.name = endpoint.name.bits
     record.shortID = endpoint.shortID?.number ?? PeerEntry.nobody
     return record

@@ -159,6 +159,13 @@ extension ForwardingModel {
     reservePages()
   }
 
+  public mutating func setEndToEnd(_ state: EndToEndState, of peer: EndpointIndex) {
+    precondition(exists(peer) && isPeer(peer), "a peer that addPeer returned")
+    guard endpoints[Int(peer.number)].endToEnd != state else { return }
+    endpoints[Int(peer.number)].endToEnd = state
+    mesh.recordPeer(peer)
+  }
+
   /// Removes a peer from all flood lists before its index can be reused.
   mutating func unlist(_ peer: EndpointIndex) {
     mesh.flood.remove(peer)
@@ -258,6 +265,7 @@ extension ForwardingModel {
     writer.setMesh(
       port: mesh.port, shortID: mesh.shortID, sleevePort: mesh.sleevePort, name: mesh.name,
       otherPorts: mesh.otherPorts)
+    writer.setEndToEndRules(endpoints.reduce([]) { $0.union($1.endToEnd.effectiveRules) })
     mesh.pendingPeers = []
     mesh.writtenRelayCount = table.relays.count
     mesh.isPending = false

@@ -78,6 +78,8 @@ public struct Batch: ~Copyable {
   /// The outer source of frames from mesh peers. The UDP port is set only for sleeve datagrams and
   /// heartbeats.
   var senders = OuterSources()
+  /// A bitmap of the rows for this host that came through a relay, until `EndToEndStage` has run.
+  var indirectRows: UInt64 = 0
   /// A bitmap of the rows whose outer ECN mark has not been propagated yet.
   var markedRows: UInt64 = 0
   /// The outer traffic class of the `markedRows`.

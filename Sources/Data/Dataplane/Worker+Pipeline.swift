@@ -70,6 +70,10 @@ extension Worker {
       DecapStage.process(&batch, memory: io.memory, snapshot: snapshot)
       if batch.encryptedCount > 0 { decrypt.process(&batch, &io, snapshot: snapshot) }
       if batch.markedRows != 0 { DecapStage.passMarks(&batch, memory: &io.memory) }
+      if !snapshot.endToEndRules.isEmpty {
+        EndToEndStage.markIndirectRows(of: &batch, snapshot: snapshot)
+        if batch.indirectRows != 0 { output.endToEnd.decrypt(&batch, &io, snapshot: snapshot) }
+      }
     }
     decide(
       io.ports.vlanRole(of: slot), isFromUnderlay: isFromUnderlay, observer, snapshot: snapshot)
@@ -128,6 +132,9 @@ extension Worker {
     // The segments of a GSO packet get their checksums and outer headers as they leave.
     if !batch.isGSO {
       if isFromUnderlay { finish.process(&batch, &io, iterationNumber: iterationNumber) }
+      if !isFromUnderlay, snapshot.endToEndRules.contains(.encrypts) {
+        output.endToEnd.encrypt(&batch, &io, snapshot: snapshot)
+      }
       EncapsulateStage.process(&batch, memory: &io.memory, snapshot: snapshot)
       if batch.relayCount > 0 { RelayStage.process(&batch, memory: &io.memory, snapshot: snapshot) }
     }
@@ -222,6 +229,7 @@ extension Worker {
   @inline(never)
   private mutating func forwardUnpacked(_ slot: UInt16, snapshot: ForwardingSnapshot) {
     guard batch.count > 0 else { return }
+    if batch.indirectRows != 0 { output.endToEnd.decrypt(&batch, &io, snapshot: snapshot) }
     if isObserved {
       ActiveObserver.observe(.received(slot: slot), in: &self, snapshot)
       decide(.outside, isFromUnderlay: true, ActiveObserver.self, snapshot: snapshot)

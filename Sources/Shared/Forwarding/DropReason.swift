@@ -35,7 +35,8 @@ public enum DropReason: UInt8, CaseIterable, Sendable, BitwiseCopyable {
   case notAuthentic
   /// An encrypted packet is a duplicate or is older than the replay window.
   case replayed
-  /// Unencrypted VXLAN arrived from a neighbour that must encrypt.
+  /// Unencrypted VXLAN arrived from a neighbour that must encrypt, or a relayed unicast frame
+  /// lacks end-to-end encryption.
   case notSealed
   /// An ESP packet has an unknown SPI or a malformed payload.
   case securityUnknown

@@ -24,23 +24,24 @@ public struct EndpointRecord: BitwiseCopyable, Sendable {
 
   /// The peer's `PeerName.bits`, or 0 for a static VTEP.
   public var name: UInt64 = 0
-  /// The longest inner frame that needs no underlay fragmentation, for any overlay.
-  public var frameLengthMax: UInt32 = 0
-  /// The longest sleeve UDP payload that needs no fragmentation.
-  public var datagramLengthMax: UInt32 = 0
+  @usableFromInline var storedFrameLengthMax: UInt16 = 0
+  @usableFromInline var storedDatagramLengthMax: UInt16 = 0
+  /// For peers: the longest frame that fits the path after end-to-end encryption.
+  public var endToEndLengthMax: UInt16 = 0
+  /// For peers: the index of the end-to-end transmit key.
+  public var endToEndKey: UInt16 = EndpointRecord.noKey
   /// The `FrameKeys` index of the transmit key, or `noKey` if unencrypted.
   public var sealing: UInt16 = EndpointRecord.noKey
   /// The UDP socket port used for fragmentable datagrams.
   public var fragmentPort = PortIndex(0)
   /// The peer's short ID, or `PeerEntry.nobody`.
   public var shortID: UInt16 = PeerEntry.nobody
-  /// Whether a probe has shown that fragmented datagrams reach the next hop.
-  public var mayFragment = false
-  /// For links: whether packets are accepted, even while the link is unresolved.
-  public var isReceiving = false
-  /// For links: the index of the receive key, or `noKey` if unencrypted.
+  /// Bit 0 is `mayFragment`, and bit 1 is `isReceiving`.
+  @usableFromInline var flags: UInt8 = 0
+  public var endToEnd = EndToEndRules(rawValue: 0)
+  /// The index of a link's receive key or of a peer's end-to-end receive key, or `noKey`.
   public var opening: UInt16 = EndpointRecord.noKey
-  /// For links: the index of the previous receive key, while its packets may still be in flight.
+  /// The index of the previous receive key, while its packets may still be in flight.
   public var previousReceiveKey: UInt16 = EndpointRecord.noKey
   /// Whether the peer is the next hop and accepts encrypted frames with partial checksums.
   public var finishesChecksums: Bool = false
@@ -49,6 +50,34 @@ public struct EndpointRecord: BitwiseCopyable, Sendable {
   public var lanes: LanePlan = .single
   /// The outer addresses, if the template is IPv6.
   public var ipv6 = IPv6AddressPair(source: .unspecified, destination: .unspecified)
+
+  /// The longest inner frame that needs no underlay fragmentation, for any overlay.
+  @inlinable
+  public var frameLengthMax: UInt32 {
+    get { UInt32(storedFrameLengthMax) }
+    set { storedFrameLengthMax = UInt16(clamping: newValue) }
+  }
+
+  /// The longest sleeve UDP payload that needs no fragmentation.
+  @inlinable
+  public var datagramLengthMax: UInt32 {
+    get { UInt32(storedDatagramLengthMax) }
+    set { storedDatagramLengthMax = UInt16(clamping: newValue) }
+  }
+
+  /// Whether a probe has shown that fragmented datagrams reach the next hop.
+  @inlinable
+  public var mayFragment: Bool {
+    get { flags & 1 != 0 }
+    set { flags = newValue ? flags | 1 : flags & ~1 }
+  }
+
+  /// For links: whether packets are accepted, even while the link is unresolved.
+  @inlinable
+  public var isReceiving: Bool {
+    get { flags & 2 != 0 }
+    set { flags = newValue ? flags | 2 : flags & ~2 }
+  }
 
   /// The outer destination address.
   @inlinable

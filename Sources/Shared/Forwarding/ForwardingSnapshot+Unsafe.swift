@@ -28,7 +28,9 @@ public struct SnapshotRoot: BitwiseCopyable, Sendable {
   public var shortID: UInt16
   /// The local sleeve UDP port, or 0 without a mesh.
   public var sleevePort: UInt16
-  private var reserved: UInt16
+  /// The union of all peers' rules.
+  public var endToEndRules: EndToEndRules
+  private var reserved: UInt8
   /// This host's `PeerName.bits`.
   public var name: UInt64
   /// Up to four additional mesh VXLAN ports, packed as 16 bits each.
@@ -166,6 +168,10 @@ public struct ForwardingSnapshot: BitwiseCopyable {
     }
     return false
   }
+
+  /// The union of all peers' rules; empty in a mesh without host keys.
+  @inlinable
+  public var endToEndRules: EndToEndRules { unsafe root.pointee.endToEndRules }
 
   /// This host's peer name.
   @inlinable

@@ -33,6 +33,7 @@ public struct SnapshotWriter: ~Copyable {
     var sleevePort: UInt16 = 0
     var name: UInt64 = 0
     var otherPorts: UInt64 = 0
+    var endToEndRules: EndToEndRules = []
   }
 
   /// Isolation and filter state, boxed to keep the writer small.
@@ -192,6 +193,9 @@ public struct SnapshotWriter: ~Copyable {
     mesh.shortID = shortID?.number ?? PeerEntry.nobody
   }
 
+  /// Sets the union of all peers' rules.
+  public mutating func setEndToEndRules(_ rules: EndToEndRules) { mesh.endToEndRules = rules }
+
   // MARK: Publication
 
   /// Atomically publishes all pending changes.
@@ -237,6 +241,7 @@ public struct SnapshotWriter: ~Copyable {
     unsafe root.pointee.meshPort = mesh.port
     unsafe root.pointee.shortID = mesh.shortID
     unsafe root.pointee.sleevePort = mesh.sleevePort
+    unsafe root.pointee.endToEndRules = mesh.endToEndRules
     unsafe root.pointee.name = mesh.name
     unsafe root.pointee.otherMeshPorts = mesh.otherPorts
     // A new page is zeroed, which means no isolation.

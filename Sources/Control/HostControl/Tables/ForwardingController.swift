@@ -281,6 +281,7 @@ package final class ForwardingController: Component {
     }
     for peer in meshState.peers {
       guard let index = peers[peer.name] else { continue }
+      model.setEndToEnd(peer.endToEnd, of: index)
       model.setPeer(
         index, shortID: peer.shortID, path: peer.path,
         broadcast: peer.broadcast.compactMap { peers[$0] })

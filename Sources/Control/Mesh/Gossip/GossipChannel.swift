@@ -40,6 +40,8 @@ public struct GossipChannel: Hashable, Comparable, Sendable, CustomStringConvert
   static let topology = GossipChannel("topology")
   /// The built-in channel for resolving duplicate peer names.
   static let nameConflicts = GossipChannel("weft-namesakes")
+  /// The built-in channel for end-to-end sessions through relays.
+  static let relayed = GossipChannel("weft-relayed")
 }
 
 /// The destination of a gossip message.

@@ -33,6 +33,7 @@ extension MeshStateMachine {
       source: way == .gossip ? neighbour : envelope.source, neighbour: neighbour)
     switch message.channel {
     case .topology: try handleTopology(message)
+    case .relayed: handleRelayed(message)
     case .nameConflicts: handleNameConflict(message)
     case _ where options.channels.contains(message.channel): ownerEffects.append(.heard(message))
     default: passOn(message)

@@ -36,6 +36,7 @@ extension MeshStateMachine {
       review(session)
       offerUpgrade(on: session)
     }
+    reviewRelayedPeers(hasNewKey: hasNewKey)
     if hasNewKey || identity?.credential != former?.credential {
       dialScheduler.retryAll(now: now)
       isPlanNeeded = true
@@ -48,7 +49,7 @@ extension MeshStateMachine {
     guard hasIdentity, options.passwords != nil else { return }
     options.passwords = nil
     for session in sessions(where: { $0.peering != nil }) { review(session) }
-    isForwardingStale = true
+    relayed.deadline = now
   }
 
   // MARK: Judging
@@ -138,6 +139,13 @@ extension MeshStateMachine {
       if let hop: PeerName = peer.nextHop {
         protection.frames =
           !encrypted.contains(hop) ? .clear : hop == peer.name ? .encrypted : .hopByHop
+      }
+      if peer.nextHop != nil, peer.nextHop != peer.name, let keys = forwarding.endToEnd[peer.name] {
+        if keys.sealing != nil {
+          protection = PeerProtection(authentication: .key, frames: .endToEnd)
+        } else if keys.isRequired {
+          protection.frames = .blocked
+        }
       }
       all[peer.name] = protection
     }

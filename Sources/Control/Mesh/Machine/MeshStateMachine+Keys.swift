@@ -97,6 +97,7 @@ extension MeshStateMachine {
   /// Sends the held key messages once the data plane has installed the keys. `except` lists peers
   /// whose keys did not fit.
   mutating func keysRead(except: Set<PeerName>) {
+    relayedKeysInstalled(except: except)
     let held = heldKeyControls
     heldKeyControls = []
     for (session, payload) in held {

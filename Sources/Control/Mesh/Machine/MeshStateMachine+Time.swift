@@ -7,6 +7,7 @@ extension MeshStateMachine {
   public var nextDeadline: MeshInstant? {
     gossipAt.earlier(topologyChannel.nextDeadline).earlier(routes.dueAt).earlier(dialAt)
       .earlier(responseDeadline).earlier(connectionsDeadline).earlier(longGossip.dueAt)
+      .earlier(relayed.deadline)
   }
 
   var probeIntervals: ProbeIntervals { ProbeIntervals(neighbourCount: sessionOfPeer.count) }

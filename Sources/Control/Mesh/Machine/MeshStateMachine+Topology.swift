@@ -79,8 +79,9 @@ extension MeshStateMachine {
     }
     let own = routes.established.broadcast(from: options.name).filter { usable.contains($0) }
     let shortID = topology.own.shortID.flatMap { topology.owner(of: $0) == options.name ? $0 : nil }
-    let renewed = MeshForwarding(
+    var renewed = MeshForwarding(
       shortID: shortID, neighbours: neighbours, peers: peers, broadcast: own)
+    renewed.endToEnd = forwarding.endToEnd
     guard renewed != forwarding else { return }
     forwarding = renewed
     effects.append(.forwardingChanged)

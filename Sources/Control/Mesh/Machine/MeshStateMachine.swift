@@ -130,6 +130,7 @@ public struct MeshStateMachine: Sendable {
   var handshakeThrottle = HandshakeThrottle()
   /// The sessions on hold for a duplicate peer name check.
   var contests: [SessionIdentifier] = []
+  var relayed = RelayedPeers()
   var nameConflicts = PeerNameConflicts()
   var silentLinks = LateHeartbeatReports()
   var counts = MeshReport.Counts()
@@ -156,7 +157,7 @@ public struct MeshStateMachine: Sendable {
       shortID: shortID, connections: [])
     self.options = options
     // The built-in channels cannot have an external owner.
-    self.options.channels.subtract([.topology, .nameConflicts])
+    self.options.channels.subtract([.topology, .nameConflicts, .relayed])
     for channel in self.options.channels.intersection(options.digestedChannels) {
       exchanges[channel] = DigestExchange(channel)
     }
@@ -236,6 +237,9 @@ public struct MeshStateMachine: Sendable {
     if routes.dueAt.isDue(now) { calculateRoutes() }
     if isPlanNeeded { dialDueCandidates() }
     if isForwardingStale { renewForwarding() } else if !staleLinks.isEmpty { renewLinks() }
+    if relayed.deadline.isDue(now) || (hasIdentity && effects.contains(.forwardingChanged)) {
+      maintainRelayedPeers()
+    }
     describeWanted()
     queryOwners()
   }

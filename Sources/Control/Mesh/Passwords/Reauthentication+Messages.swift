@@ -93,7 +93,7 @@ extension Reauthentication {
   }
 
   /// Compares in constant time.
-  private static func isSame(_ left: [UInt8], _ right: ArraySlice<UInt8>) -> Bool {
+  static func isSame(_ left: [UInt8], _ right: ArraySlice<UInt8>) -> Bool {
     guard left.count == right.count else { return false }
     return zip(left, right).reduce(0) { $0 | ($1.0 ^ $1.1) } == 0
   }

@@ -13,7 +13,8 @@ internal import Sealing
 struct LinkKeys {
   /// A key's link and its slot in the data plane.
   private struct InstalledKey {
-    let link: MeshTableState.Link.Name
+    /// Nil for an end-to-end key.
+    let link: MeshTableState.Link.Name?
     let number: UInt16
   }
 
@@ -44,8 +45,10 @@ struct LinkKeys {
   /// Whether anything is waiting to learn which snapshots workers still read.
   var areReadersWanted: Bool { wait != nil || !retired.isEmpty }
 
-  /// Installs the neighbours' current keys and retires all others.
-  mutating func track(_ neighbours: [MeshForwarding.Neighbour]) {
+  /// Installs the current keys, those of neighbours first, and retires all others.
+  mutating func track(
+    _ neighbours: [MeshForwarding.Neighbour], endToEnd: [PeerName: MeshForwarding.EndToEnd] = [:]
+  ) {
     var wanted: [FrameKey: MeshTableState.Link.Name] = [:]
     for neighbour in neighbours {
       for overlay in neighbour.overlays {
@@ -55,19 +58,17 @@ struct LinkKeys {
         }
       }
     }
-    for (key, place) in places where wanted[key] == nil {
+    var relayed: [FrameKey: PeerName] = [:]
+    for (peer, keys) in endToEnd {
+      for key in keys.openings + [keys.sealing].compactMap(\.self) { relayed[key] = peer }
+    }
+    for (key, place) in places where wanted[key] == nil && relayed[key] == nil {
       places[key] = nil
       retired.append((place, nil))
     }
     var refused: PeerName?
-    for (key, link) in wanted where places[key] == nil {
-      if let number = dependencies.engine.addKey(key) {
-        places[key] = InstalledKey(link: link, number: number)
-        wait?.begin()
-      } else {
-        refused = link.peer
-      }
-    }
+    for (key, link) in wanted where !install(key, of: link) { refused = link.peer }
+    for (key, peer) in relayed where !install(key, of: nil) { refused = peer }
     if let refused, !areMissing {
       dependencies.logger.error(
         "cannot send frames to peer",
@@ -81,6 +82,15 @@ struct LinkKeys {
         }
       })
     pastCounts = pastCounts.filter { links.contains($0.key) }
+  }
+
+  /// Returns false if the data plane has no free slot for the key.
+  private mutating func install(_ key: FrameKey, of link: MeshTableState.Link.Name?) -> Bool {
+    guard places[key] == nil else { return true }
+    guard let number: UInt16 = dependencies.engine.addKey(key) else { return false }
+    places[key] = InstalledKey(link: link, number: number)
+    wait?.begin()
+    return true
   }
 
   // MARK: Key announcement
@@ -124,8 +134,9 @@ struct LinkKeys {
       retired[index].generation = published
     }
     for (place, generation) in retired where generation.map({ $0 <= oldest }) ?? false {
-      pastCounts[place.link, default: KeyCounts()].add(
-        dependencies.engine.counts(ofKey: place.number))
+      if let link = place.link {
+        pastCounts[link, default: KeyCounts()].add(dependencies.engine.counts(ofKey: place.number))
+      }
       dependencies.engine.removeKey(place.number)
     }
     retired.removeAll { entry in entry.generation.map { $0 <= oldest } ?? false }

@@ -185,7 +185,7 @@ package final class MeshController: Component {
     case .encryptedPacketsKnown(let areKnown): keys.recordIdentifiers(areTold: areKnown)
     case .readers(let published, let oldest):
       if keys.readers(published: published, oldest: oldest, at: now) {
-        take(.keysRead(except: neighboursWithoutKeys), at: now, &outbox)
+        take(.keysRead(except: peersWithoutKeys), at: now, &outbox)
       }
     case .probes(let probes): send(probes)
     case .sendGossip(let channel, let payload, let audience):
@@ -383,7 +383,7 @@ package final class MeshController: Component {
     let ended: [PeerName] = absent.filter { name in !neighbours.contains { $0.name == name } }
       .sorted()
     emitForgotten(ended, &outbox)
-    keys.track(neighbours)
+    keys.track(neighbours, endToEnd: machine.forwarding.endToEnd)
     emit(neighbours.addresses, as: \.hosts, &outbox) { .reach($0, for: .neighbour) }
     emit(otherPorts, as: \.ports, &outbox) { .meshPorts($0) }
     let encryptedPackets = neighbours.flatMap { neighbour in
@@ -419,6 +419,7 @@ package final class MeshController: Component {
     var meshState: MeshTableState = paths.meshState(
       of: forwarding, name: name, otherPorts: lastEmitted.ports)
     meshState.keepStations(behind: restarting.awaitedPeers)
+    if machine.hasIdentity { paths.addEndToEnd(to: &meshState) { machine.endToEnd(with: $0) } }
     outbox.send(.tables(.meshState(meshState)))
   }
 
@@ -438,8 +439,8 @@ package final class MeshController: Component {
     return Array(ports.subtracting(others).sorted().prefix(4))
   }
 
-  /// Neighbours whose newest keys did not fit in the data plane.
-  private var neighboursWithoutKeys: Set<PeerName> {
+  /// Peers whose newest keys did not fit in the data plane.
+  private var peersWithoutKeys: Set<PeerName> {
     guard keys.areMissing else { return [] }
     let known = keys.numbers
     let missing = machine.forwarding.neighbours.filter { neighbour in
@@ -448,7 +449,8 @@ package final class MeshController: Component {
         return openings.contains { known[$0] == nil }
       }
     }
-    return Set(missing.map(\.name))
+    let relayed = machine.forwarding.endToEnd.filter { $1.openings.contains { known[$0] == nil } }
+    return Set(missing.map(\.name)).union(relayed.keys)
   }
 }
 

@@ -131,6 +131,19 @@ struct NeighbourPaths {
       links: links, peers: peers, flood: reachable(forwarding.broadcast))
   }
 
+  /// Adds each peer's end-to-end rules and key slots to a complete mesh state.
+  func addEndToEnd(to state: inout MeshTableState, _ keys: (PeerName) -> MeshForwarding.EndToEnd) {
+    for (index, peer) in state.peers.enumerated() {
+      let keys: MeshForwarding.EndToEnd = keys(peer.name)
+      var rules: EndToEndRules = keys.isRequired ? .verifies : []
+      if !peer.isNeighbour, keys.isRequired || keys.sealing != nil { rules.insert(.encrypts) }
+      state.peers[index].endToEnd = EndToEndState(
+        rules: rules, sealing: keys.sealing.flatMap { places[$0] },
+        openings: keys.openings.compactMap { places[$0] },
+        remoteFrameLengthMax: keys.remoteFrameLengthMax ?? .max)
+    }
+  }
+
   /// Returns a link's receive keys and SPIs.
   private func reception(
     from neighbour: MeshForwarding.Neighbour, by overlay: OverlayKind

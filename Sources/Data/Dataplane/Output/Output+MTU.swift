@@ -44,7 +44,13 @@ extension OutputStage {
     if let record = snapshot.record(of: receiver), Self.isForFragments(long, packet.kind, record) {
       guard record.isResolved else { return io.drop(frame, .nextHopUnresolved) }
       let hop = SleeveHop(record, isFragmentable: true)
-      guard frame.length <= hop.frameLengthMax else { return io.drop(frame, .tooLongForUnderlay) }
+      let isEndToEnd: Bool = long.way.isEndToEnd(record)
+      var frame: Frame = frame
+      guard Int(frame.length) &+ (isEndToEnd ? EndToEndState.overhead : 0) <= hop.frameLengthMax
+      else { return io.drop(frame, .tooLongForUnderlay) }
+      if isEndToEnd, !endToEnd.encrypt(&frame, for: record, &io) {
+        return io.drop(frame, .keyMissing)
+      }
       let (peer, entry): (PeerName, IngressPeer) = (
         PeerName(bits: record.name), Self.entry(of: long.way, snapshot)
       )
@@ -59,6 +65,11 @@ extension OutputStage {
   private struct ForwardingPath {
     let receiver: Location
     let entry: EndpointIndex?
+
+    /// Whether the frame travels in an envelope, given the receiver's record.
+    func isEndToEnd(_ record: EndpointRecord) -> Bool {
+      entry == nil && record.endToEnd.contains(.encrypts)
+    }
   }
 
   private struct OversizedFrame {
@@ -85,6 +96,8 @@ extension OutputStage {
     guard record.overlay == .sleeve, record.mayFragment else { return false }
     switch kind {
     case .fragmentable:
+      // A relay cannot fragment the packet inside an envelope.
+      guard !long.way.isEndToEnd(record) else { return false }
       return long.frame.length <= Self.fragmentableLengthMax &- Int(record.template.extraLength)
     case .other: return true
     case .ipv6:
@@ -203,6 +216,9 @@ extension OutputStage {
     _ frame: Frame, _ way: ForwardingPath, _ io: inout StageResources, snapshot: ForwardingSnapshot
   ) {
     guard way.receiver.isEndpoint else { return io.send(frame, to: way.receiver.port) }
+    if let record = snapshot.record(of: way.receiver), way.isEndToEnd(record) {
+      return sendEndToEnd(frame, to: way.receiver.endpoint, &io, snapshot: snapshot)
+    }
     let entry = Self.entry(of: way, snapshot)
     guard
       way.entry == nil || entry.shortID != nil
@@ -216,7 +232,7 @@ extension OutputStage {
     to location: Location, _ io: inout StageResources, _ snapshot: ForwardingSnapshot
   ) -> Int {
     guard !location.isEndpoint else {
-      return Int(snapshot.record(of: location)?.frameLengthMax ?? 0)
+      return Int(snapshot.record(of: location)?.ownFrameLengthMax ?? 0)
     }
     let slot = io.ports.slot(for: location.port)
     return slot < PortTable.capacity ? Int(io.ports.frameLengthMax(of: slot)) : UMEM.frameLengthMax

@@ -52,12 +52,14 @@ extension ForwardingSnapshot {
 struct OutputStage: ~Copyable {
   private var encrypt: EncryptStage
   private var packer: SleevePacker
+  var endToEnd: EndToEndStage
   /// Limits the rate of ICMP errors about frames that are too long.
   var answers = TokenBucket()
 
   init(worker: Int, keys: FrameKeys) {
     encrypt = EncryptStage(worker: worker, keys: keys)
     packer = SleevePacker(worker: worker)
+    endToEnd = EndToEndStage(worker: worker, keys: keys)
   }
 
   /// The number of packets awaiting `flush`.
@@ -84,7 +86,7 @@ struct OutputStage: ~Copyable {
       io.counters.add(offload.segmentCount, dropped: reason)
     } else {
       let source: PeerName = Ingress(0, of: &batch).entry(snapshot).name
-      guard verdict.isForEndpoint,
+      guard verdict.isForEndpoint, !snapshot.has(.encrypts, for: receiver),
         encrypt.sealSegments(
           of: packet, offload, to: receiver.endpoint, from: source, &io, snapshot: snapshot)
       else { return false }
@@ -164,7 +166,8 @@ struct OutputStage: ~Copyable {
     let isPeer: Bool = record.name != PeerName.unknown.bits || record.shortID != PeerEntry.nobody
     handleOversized(
       frame, ingress, isFlood: false, to: isPeer ? Location(peer: endpoint) : Location(endpoint),
-      limit: Int(record.frameLengthMax), &io, snapshot: snapshot)
+      limit: Int(ingress.origin.isPeer ? record.frameLengthMax : record.ownFrameLengthMax), &io,
+      snapshot: snapshot)
   }
 
   /// Encapsulates and sends a frame that the worker created, or drops it if it is too long.
@@ -252,6 +255,9 @@ struct OutputStage: ~Copyable {
     }
     if origin.isPeer { return passOn(frame, ingress, waiting: waiting, &io, snapshot: snapshot) }
     if !origin.isEndpoint {
+      if snapshot.endToEndRules.contains(.encrypts), io.memory.isUnicast(frame) {
+        floodEndToEnd(frame, ingress, &io, snapshot: snapshot)
+      }
       let floodEndpoints = snapshot.floodEndpoints
       for index in 0..<floodEndpoints.count {
         if let receiver = waiting {
@@ -298,11 +304,15 @@ struct OutputStage: ~Copyable {
       let peer = snapshot.peer(ingress.network.source)
     {
       let relays = snapshot.relays
+      // A sender with a key has sent its own copy of a unicast frame to each peer with a key.
+      let isReplicated: Bool = record.endToEnd.contains(.verifies) && io.memory.isUnicast(frame)
       for place in peer.relayPlaces(of: relays.count) {
+        let next = Location(peer: EndpointIndex(relays[place]))
+        if isReplicated, snapshot.has(.verifies, for: next) { continue }
         if let receiver = waiting {
           sendCopy(of: frame, to: receiver, ingress, &io, snapshot: snapshot)
         }
-        waiting = Location(peer: EndpointIndex(relays[place]))
+        waiting = next
       }
     }
     guard let receiver = waiting else { return io.drop(frame, .nobodyToFloodTo) }
@@ -320,7 +330,7 @@ struct OutputStage: ~Copyable {
 
   /// Copies a frame and counts the copy. If no chunk is free, also counts a drop and returns nil.
   @inline(__always)
-  private mutating func countedCopy(of frame: Frame, _ io: inout StageResources) -> Frame? {
+  mutating func countedCopy(of frame: Frame, _ io: inout StageResources) -> Frame? {
     io.counters.add(1, .copied)
     if let copy = io.memory.copy(frame) { return copy }
     io.counters.add(1, dropped: .noFrameForCopy)

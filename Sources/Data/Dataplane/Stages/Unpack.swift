@@ -220,6 +220,8 @@ struct SleeveRecordVerdict {
   var origin = Location(bits: 0)
   /// The source and destination short IDs. Invalid if the source has none.
   var network = VirtualNetwork(bits: 0)
+  /// Whether the frame is for this host and came through a relay.
+  var isIndirect: Bool = false
 
   /// `link` is the link on which the datagram arrived.
   @inline(__always)
@@ -244,6 +246,7 @@ struct SleeveRecordVerdict {
       network = VirtualNetwork(
         from: source, to: ShortID(truncating: UInt32(snapshot.shortID)))
       verdict = .undecided
+      isIndirect = fields.source.bits != link.name
       return
     }
     // A frame addressed to its own source peer is looping.
@@ -300,6 +303,7 @@ extension Batch {
   mutating func append(_ frame: Frame, _ fate: SleeveRecordVerdict) {
     (verdicts[count], origins[count]) = (fate.verdict, fate.origin.bits)
     networks[count] = fate.network
+    if fate.isIndirect { indirectRows |= 1 &<< UInt64(truncatingIfNeeded: count) }
     if fate.verdict.relayed != nil { relayCount &+= 1 }
     append(frame)
   }

@@ -1,0 +1,213 @@
+// SPDX-License-Identifier: Apache-2.0
+
+public import Inet
+import Sealing
+
+/// The state of end-to-end encryption with all peers.
+struct RelayedPeers: Sendable {
+  var peers: [PeerName: RelayedPeer] = [:]
+  /// The peers last seen without a certificate, during a migration to keys.
+  var keyless: Set<PeerName> = []
+  /// Until when each newly certified peer may still exchange frames hop by hop.
+  var graceEnds: [PeerName: MeshInstant] = [:]
+  /// When to call `maintainRelayedPeers`.
+  var deadline: MeshInstant?
+}
+
+// Noise sessions with peers that are reached through relays (docs/internals/host-keys.md).
+extension MeshStateMachine {
+  private var acceptsKeylessPeers: Bool { options.passwords != nil || !requiresEncryption }
+
+  /// Returns `forwarding.endToEnd` for any name, including a peer that has left the topology.
+  public func endToEnd(with name: PeerName) -> MeshForwarding.EndToEnd {
+    forwarding.endToEnd[name]
+      ?? MeshForwarding.EndToEnd(
+        isRequired: !acceptsKeylessPeers || standing(of: name) != .unknown, openings: [])
+  }
+
+  // MARK: Maintenance
+
+  /// Begins and expires sessions to match the routes, and updates `forwarding.endToEnd`.
+  mutating func maintainRelayedPeers() {
+    let former: RelayedPeers = relayed
+    relayed = RelayedPeers()
+    let limits: [PeerName: Int] = forwarding.neighbours.reduce(into: [:]) { limits, one in
+      limits[one.name] = (one.chosen == .fastdp ? one.fastdp : one.sleeve)?.frameLengthMax
+    }
+    var all: [PeerName: MeshForwarding.EndToEnd] = [:]
+    for route in hasIdentity ? forwarding.peers : [] {
+      let name: PeerName = route.name
+      let isRelayed: Bool = route.nextHop != nil && route.nextHop != name
+      let hasKey: Bool = standing(of: name) == .certified || former.peers[name]?.current != nil
+      if let peer: RelayedPeer = former.peers[name] ?? (isRelayed && hasKey ? RelayedPeer() : nil) {
+        let limit = UInt16(clamping: route.nextHop.flatMap { limits[$0] } ?? .max)
+        maintain(peer, name, isWanted: isRelayed && hasKey, frameLengthMax: limit)
+      }
+      let isRequired: Bool = requiresEndToEnd(name, hasKey: hasKey, former)
+      let peer: RelayedPeer? = relayed.peers[name]
+      all[name] = MeshForwarding.EndToEnd(
+        isRequired: isRequired,
+        sealing: peer?.current?.sealing, openings: peer?.openings ?? [],
+        remoteFrameLengthMax: peer?.current?.remoteFrameLengthMax.map(Int.init))
+    }
+    guard all != forwarding.endToEnd else { return }
+    forwarding.endToEnd = all
+    if !effects.contains(.forwardingChanged) { effects.append(.forwardingChanged) }
+  }
+
+  /// Returns false while a migration allows hop-by-hop frames, and tracks the peer's grace period.
+  private mutating func requiresEndToEnd(
+    _ name: PeerName, hasKey: Bool, _ former: RelayedPeers
+  ) -> Bool {
+    guard acceptsKeylessPeers else { return true }
+    guard hasKey else {
+      relayed.keyless.insert(name)
+      return false
+    }
+    let end: MeshInstant? =
+      former.keyless.contains(name)
+      ? now.advanced(by: SessionUpgrade.grace) : former.graceEnds[name]
+    guard let end, now < end else { return true }
+    relayed.graceEnds[name] = end
+    relayed.deadline = relayed.deadline.earlier(end)
+    return false
+  }
+
+  private mutating func maintain(
+    _ peer: RelayedPeer, _ name: PeerName, isWanted: Bool, frameLengthMax: UInt16
+  ) {
+    var peer: RelayedPeer = peer
+    peer.expiresAt = isWanted ? nil : peer.expiresAt ?? now.advanced(by: RelayedPeer.overlap)
+    guard !peer.expiresAt.isDue(now) else { return }
+    let statuses: [RelayedMessage] = peer.advance(frameLengthMax: frameLengthMax, now: now)
+    emit(.relayed, statuses.map(\.payload), to: .peer(name))
+    if isWanted, peer.handshakeAt <= now {
+      beginAttempt(random.next(), with: &peer, name, isInitiator: true)
+      peer.extendTimeout(backsOff: true, now: now)
+    }
+    relayed.peers[name] = peer
+    relayed.deadline = relayed.deadline.earlier(peer.deadline).earlier(
+      isWanted ? peer.handshakeAt : nil)
+  }
+
+  /// Drops the sessions that the new identity's judge refuses, or all if this host's key changed.
+  mutating func reviewRelayedPeers(hasNewKey: Bool) {
+    relayed.deadline = now
+    guard let judge = options.identity?.judge, !hasNewKey else {
+      (relayed.peers, relayed.keyless) = ([:], Set(forwarding.peers.map(\.name)))
+      return
+    }
+    let now: MeshInstant = now
+    for (name, peer) in relayed.peers {
+      if peer.credentials.contains(where: { judge.refusal(of: $0, on: .review) != nil }) {
+        relayed.peers[name] = nil
+      }
+      relayed.peers[name]?.resetBackoff(now: now)
+    }
+  }
+
+  mutating func relayedKeysInstalled(except missing: Set<PeerName>) {
+    for name in relayed.peers.keys where !missing.contains(name) {
+      relayed.peers[name]?.markKeysInstalled()
+      relayed.deadline = now
+    }
+  }
+
+  // MARK: Handshakes
+
+  mutating func handleRelayed(_ gossip: GossipMessage) {
+    let name: PeerName = gossip.source
+    guard gossip.way == .unicast, let message = RelayedMessage(gossip.payload) else {
+      return counts.unknownMessages += 1
+    }
+    guard hasIdentity, name != options.name, topology.peers[name] != nil else { return }
+    // Only peers in `forwarding` are maintained, and `forwarding` may lag behind the topology.
+    if relayed.peers[name] == nil { isForwardingStale = true }
+    var peer: RelayedPeer = relayed.peers[name] ?? RelayedPeer()
+    switch message.kind {
+    case .begin: respond(to: message, from: &peer, name)
+    case .proceed: proceed(with: message, from: &peer, name)
+    case .status:
+      let lifetime: Duration = max(options.rekeyInterval, MeshTiming.rekeyIntervalMin)
+      // The lower name normally rekeys first.
+      peer.receiveStatus(
+        message, lifetime: options.name < name ? lifetime : lifetime * 9 / 8, now: now)
+    }
+    (relayed.peers[name], relayed.deadline) = (peer, now)
+  }
+
+  private mutating func beginAttempt(
+    _ identifier: UInt64, with peer: inout RelayedPeer, _ name: PeerName, isInitiator: Bool
+  ) {
+    guard let identity: MeshIdentity = options.identity else { return }
+    let names: [PeerName] = isInitiator ? [options.name, name] : [name, options.name]
+    let attachment: [UInt8] = RelayedSession.attachment(
+      keyIdentifier: peer.takeKeyIdentifier(), suites: options.suites)
+    var handshake = PeerHandshake(
+      identity, name: options.name, isInitiator: isInitiator,
+      ephemeralKey: KeyPair(random: &random),
+      prologue: Array("weft relayed".utf8) + names.flatMap(\.octets) + identifier.bigEndianBytes,
+      attachment: attachment)
+    let opening: [[UInt8]] = handshake.start()
+    peer.attempt = RelayedPeer.Attempt(
+      identifier: identifier, isInitiator: isInitiator, attachment: attachment,
+      handshake: handshake, opening: opening)
+    send(.begin, identifier, opening, to: name)
+  }
+
+  private mutating func respond(
+    to message: RelayedMessage, from peer: inout RelayedPeer, _ name: PeerName
+  ) {
+    guard peer.attempt?.identifier != message.identifier, peer.responses.take(now: now) else {
+      return
+    }
+    // If both ends begin, the lower name wins. The peer may have missed our first message.
+    if let own = peer.attempt, !own.opening.isEmpty, options.name < name {
+      return send(.begin, own.identifier, own.opening, to: name)
+    }
+    beginAttempt(message.identifier, with: &peer, name, isInitiator: false)
+    proceed(with: message, from: &peer, name)
+  }
+
+  private mutating func proceed(
+    with message: RelayedMessage, from peer: inout RelayedPeer, _ name: PeerName
+  ) {
+    guard peer.attempt?.identifier == message.identifier, var attempt = peer.attempt.take(),
+      let judge = options.identity?.judge,
+      let progress = try? attempt.handshake.receive(message.data, judge: judge)
+    else { return }
+    send(.proceed, attempt.identifier, progress.replies, to: name)
+    peer.extendTimeout(backsOff: false, now: now)
+    switch progress.result {
+    case nil:
+      attempt.opening = []
+      peer.attempt = attempt
+    case .accepted(let credential, let keys, let attachment):
+      // A relay is a member too, and could answer with its own certificate.
+      guard credential.name == name,
+        let session = RelayedSession(
+          identifier: attempt.identifier, own: options.name, peer: credential,
+          key: keys.exportedKey, isInitiator: attempt.isInitiator,
+          attachments: (attempt.attachment, attachment), now: now)
+      else { return recordFailure(with: name, "invalid answer from \(credential.name)") }
+      peer.add(session)
+      areKeysAwaited = true
+      ownerEffects.append(.authentication(.accepted(credential)))
+    case .refused(_, let refusal), .refusedBy(_, let refusal):
+      recordFailure(with: name, refusal.reason)
+    }
+  }
+
+  private mutating func recordFailure(with name: PeerName, _ problem: String) {
+    record(
+      .peers, .warning, "end-to-end handshake failed",
+      ["peer": name.description, "problem": problem])
+  }
+
+  private mutating func send(
+    _ kind: RelayedMessage.Kind, _ identifier: UInt64, _ messages: [[UInt8]], to name: PeerName
+  ) {
+    let all = messages.map { RelayedMessage(kind: kind, identifier: identifier, data: $0) }
+    emit(.relayed, all.map(\.payload), to: .peer(name))
+  }
+}

@@ -1,0 +1,127 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Inet
+import Sealing
+
+/// A gossip unicast between the two ends of a relayed session: kind 1, handshake ID 8, data.
+struct RelayedMessage: Sendable {
+  enum Kind: UInt8, Sendable {
+    /// The first Noise message.
+    case begin = 1
+    /// Any later handshake message.
+    case proceed
+    case status
+  }
+
+  let kind: Kind
+  let identifier: UInt64
+  let data: [UInt8]
+
+  var payload: [UInt8] { [kind.rawValue] + identifier.bigEndianBytes + data }
+}
+
+extension RelayedMessage {
+  init?(_ payload: [UInt8]) {
+    guard payload.count >= 9, let kind = Kind(rawValue: payload[0]) else { return nil }
+    self.init(
+      kind: kind, identifier: UInt64(bigEndianBytes: payload[1..<9]), data: Array(payload[9...]))
+  }
+}
+
+/// The handshakes and sessions with one peer that is reached through relays.
+///
+/// Either end begins a handshake if it has no session, and rekeys by another handshake. A session
+/// replaces its predecessor only after the peer's status, so no frame is lost, and no
+/// unauthenticated message affects a working session.
+struct RelayedPeer: Sendable {
+  struct Attempt: Sendable {
+    let identifier: UInt64
+    let isInitiator: Bool
+    let attachment: [UInt8]
+    var handshake: PeerHandshake
+    /// Our first message, until the peer has replied.
+    var opening: [[UInt8]] = []
+  }
+
+  private static let timeouts: ClosedRange<Duration> = .milliseconds(500) ... .seconds(8)
+  /// How long receive keys outlast their use, for frames in flight and routes that still differ.
+  static let overlap: Duration = .seconds(10)
+
+  var attempt: Attempt?
+  /// Limits the handshakes that the peer, or a relay in its name, can begin.
+  var responses = TokenBucket(countMax: 8, pause: .milliseconds(250))
+  /// When to discard this value, because the peer is no longer reached through a relay.
+  var expiresAt: MeshInstant?
+  /// The session that frames are encrypted with.
+  private(set) var current: RelayedSession?
+  /// When to begin the next handshake, abandoning any other.
+  private(set) var handshakeAt = MeshInstant(nanoseconds: 0)
+
+  /// A session that awaits the peer's first status.
+  private var next: RelayedSession?
+  private var previous: (key: FrameKey, until: MeshInstant)?
+  private var timeout: Duration = timeouts.lowerBound
+  private var keyIdentifier: UInt8 = 0
+
+  /// At most two receive keys, newest first.
+  var openings: [FrameKey] { [next?.opening, current?.opening, previous?.key].compactMap(\.self) }
+
+  var credentials: [PeerCredential] { [next?.peer, current?.peer].compactMap(\.self) }
+
+  /// When to call `advance` next. Does not include `handshakeAt`.
+  var deadline: MeshInstant? {
+    expiresAt.earlier(previous?.until).earlier(next?.repeatAt).earlier(current?.repeatAt)
+  }
+
+  /// Returns an ID that none of the receive keys has.
+  mutating func takeKeyIdentifier() -> UInt8 {
+    let used: [UInt32] = openings.map(\.identifier)
+    repeat { keyIdentifier = keyIdentifier % 127 + 1 } while used.contains(UInt32(keyIdentifier))
+    return keyIdentifier
+  }
+
+  /// Gives the handshake in progress more time. `backsOff` doubles later timeouts.
+  mutating func extendTimeout(backsOff: Bool, now: MeshInstant) {
+    handshakeAt = max(handshakeAt, now.advanced(by: timeout))
+    if backsOff { timeout = min(timeout * 2, Self.timeouts.upperBound) }
+  }
+
+  /// Shortens the backoff after a change that may let a refused handshake succeed.
+  mutating func resetBackoff(now: MeshInstant) {
+    timeout = Self.timeouts.lowerBound
+    if current == nil { handshakeAt = min(handshakeAt, now.advanced(by: timeout)) }
+  }
+
+  mutating func add(_ session: RelayedSession) { (next, previous) = (session, nil) }
+
+  mutating func markKeysInstalled() {
+    next?.isInstalled = true
+    current?.isInstalled = true
+  }
+
+  mutating func receiveStatus(_ message: RelayedMessage, lifetime: Duration, now: MeshInstant) {
+    if current?.identifier == message.identifier { _ = current?.receiveStatus(message.data) }
+    guard next?.identifier == message.identifier, next?.receiveStatus(message.data) == true else {
+      return
+    }
+    previous = current.map { ($0.opening, now.advanced(by: Self.overlap)) }
+    current = next.take()
+    (handshakeAt, timeout) = (now.advanced(by: lifetime), Self.timeouts.lowerBound)
+  }
+
+  /// Expires old keys and returns the status messages to send.
+  mutating func advance(frameLengthMax: UInt16, now: MeshInstant) -> [RelayedMessage] {
+    if (previous?.until).isDue(now) { previous = nil }
+    if (next?.createdAt.advanced(by: Self.overlap)).isDue(now) {
+      // The peer may have switched to the unconfirmed session, so both ends need a new one.
+      (next, handshakeAt) = (nil, now)
+    }
+    func status(of session: inout RelayedSession?) -> [RelayedMessage] {
+      guard let identifier: UInt64 = session?.identifier,
+        let data: [UInt8] = session?.takeStatus(frameLengthMax: frameLengthMax, now: now)
+      else { return [] }
+      return [RelayedMessage(kind: .status, identifier: identifier, data: data)]
+    }
+    return status(of: &current) + status(of: &next)
+  }
+}

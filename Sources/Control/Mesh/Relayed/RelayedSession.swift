@@ -1,0 +1,97 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Inet
+import Sealing
+
+/// The frame keys from one handshake with a distant peer, and the exchange of status messages.
+///
+/// A status says that the sender's data plane has the receive key, and gives the frame size limit
+/// of the sender's first hop. Gossip may lose a status, so each is repeated until acknowledged.
+struct RelayedSession: Sendable {
+  private static let repeatInterval: Duration = .milliseconds(500)
+  /// Version 4, acknowledged version 4, reply wanted 1, frame length 2.
+  private static let statusLength: Int = 11
+
+  /// The initiator's random ID of the handshake.
+  let identifier: UInt64
+  let peer: PeerCredential
+  let sealing: FrameKey
+  let opening: FrameKey
+  let createdAt: MeshInstant
+  /// Whether the data plane has `opening`.
+  var isInstalled: Bool = false
+  /// Nil until the peer's first status.
+  private(set) var remoteFrameLengthMax: UInt16?
+  /// When to repeat an unacknowledged status.
+  private(set) var repeatAt: MeshInstant?
+
+  private let own: PeerName
+  private let key: SessionKey
+  private var frameLengthMax: UInt16?
+  private var version: UInt32 = 0
+  private var remoteVersion: UInt32 = 0
+  private var isReplyWanted: Bool = false
+
+  /// What each end attaches to its verdict: the ID of its receive key, and its cipher suites.
+  static func attachment(keyIdentifier: UInt8, suites: [CipherSuite]) -> [UInt8] {
+    [keyIdentifier] + suites.map(\.rawValue)
+  }
+
+  /// Returns nil if an attachment is invalid.
+  init?(
+    identifier: UInt64, own: PeerName, peer: PeerCredential, key: SessionKey, isInitiator: Bool,
+    attachments: (ours: [UInt8], theirs: [UInt8]), now: MeshInstant
+  ) {
+    guard let ownID = attachments.ours.first, let remoteID = attachments.theirs.first,
+      remoteID < 128
+    else { return nil }
+    let (ours, theirs) = (attachments.ours.dropFirst(), attachments.theirs.dropFirst())
+    let common: [UInt8] = isInitiator ? ours.filter(theirs.contains) : theirs.filter(ours.contains)
+    let suite: CipherSuite =
+      common.compactMap(CipherSuite.init(rawValue:)).first { $0 != .secretbox } ?? .chacha20poly1305
+    func frameKey(_ keyID: UInt8, receiver: PeerName) -> FrameKey {
+      FrameKey(
+        suite, layout: .sleeve, isEncrypting: receiver != own, identifier: UInt32(keyID), from: key,
+        nonce: identifier.bigEndianBytes, info: Array("weft relayed".utf8) + receiver.octets)
+    }
+    sealing = frameKey(remoteID, receiver: peer.name)
+    opening = frameKey(ownID, receiver: own)
+    self.identifier = identifier
+    self.own = own
+    self.peer = peer
+    self.key = key
+    createdAt = now
+  }
+
+  /// Returns a status to send, if the limit has changed or a repetition or reply is due.
+  mutating func takeStatus(frameLengthMax limit: UInt16, now: MeshInstant) -> [UInt8]? {
+    guard isInstalled else { return nil }
+    if limit != frameLengthMax { (frameLengthMax, version, repeatAt) = (limit, version &+ 1, now) }
+    guard repeatAt.isDue(now) || isReplyWanted else { return nil }
+    isReplyWanted = false
+    if repeatAt != nil { repeatAt = now.advanced(by: Self.repeatInterval) }
+    var status: [UInt8] = version.bigEndianBytes + remoteVersion.bigEndianBytes
+    status += [repeatAt == nil ? 0 : 1] + limit.bigEndianBytes
+    return status + authenticator(of: status, from: own)
+  }
+
+  /// Returns false if the message is not an authentic status. A replay changes nothing.
+  mutating func receiveStatus(_ message: [UInt8]) -> Bool {
+    let status = Array(message.prefix(Self.statusLength))
+    let expected: [UInt8] = authenticator(of: status, from: peer.name)
+    guard Reauthentication.isSame(expected, message.dropFirst(Self.statusLength)) else {
+      return false
+    }
+    let announced = UInt32(bigEndianBytes: status[0..<4])
+    if announced > remoteVersion {
+      (remoteVersion, remoteFrameLengthMax) = (announced, UInt16(bigEndianBytes: status[9...]))
+    }
+    if UInt32(bigEndianBytes: status[4..<8]) == version { repeatAt = nil }
+    if status[8] != 0 { isReplyWanted = true }
+    return true
+  }
+
+  private func authenticator(of status: [UInt8], from sender: PeerName) -> [UInt8] {
+    key.authenticator(of: Array("weft status".utf8) + sender.octets + status)
+  }
+}
