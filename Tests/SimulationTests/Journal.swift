@@ -54,7 +54,8 @@ struct Journal {
     case .refuse(let message, let problem): "refuse what \(message.neighbour) said: \(problem)"
     case .deadline, .datagramTooLong, .forget, .redirect, .peerIsBack, .underlayMTU, .overlayMTU,
       .keyUsed,
-      .keysRead, .passwords, .congested, .silentLinksWanted, .onlyFamily:
+      .keysRead, .passwords, .passwordsDropped, .identity, .congested, .silentLinksWanted,
+      .onlyFamily:
       "\(input)"
     }
   }
@@ -112,7 +113,8 @@ struct Journal {
     case .sendGossip(_, let payload, _): mix(payload)
     case .deadline, .datagramTooLong, .connect, .forget, .redirect, .peerIsBack, .underlayMTU,
       .overlayMTU, .onlyFamily,
-      .keyUsed, .keysRead, .passwords, .congested, .refuse, .digest, .silentLinksWanted:
+      .keyUsed, .keysRead, .passwords, .passwordsDropped, .identity, .congested, .refuse, .digest,
+      .silentLinksWanted:
       mix(5 << 32)
     }
   }
