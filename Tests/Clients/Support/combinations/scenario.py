@@ -142,6 +142,9 @@ class Scenario:
             host.kill(how)
             self.judge.check_denied_connections()
             host.launch()
+        if how == "TERM" and all(one.host != host.name for one in self.model.containers.values()):
+            # A clean stop leaves nothing on such a host, not even the conntrack table.
+            self.judge.forget_balanced_by(host.name)
 
     def outage(self):
         host, is_connected = self.hosts[self.any_container().host], self.chance(0.4)
