@@ -232,6 +232,7 @@ let lowerLayers: [Target] = [
   module("IPAM", ["Gob", "Inet"], settings: quick),
   module("DNS", ["Gob", "Inet"], settings: quick),
   module("Nftables", ["Inet"], settings: quick),
+  module("Membership", ["Inet", "Sealing"], settings: quick),
   module("Mesh", ["Gob", "Inet", "Sealing", "Wire"], settings: quick),
   module(
     "XDP", ["CIntrinsics", "CLinux", "CPrograms", "CXDP", "Forwarding", "Inet", "Tables"],
@@ -270,7 +271,8 @@ let upperLayers: [Target] = [
   module(
     "ControlTypes",
     [
-      "Config", "DNS", "Forwarding", "HostNetwork", "IPAM", "Inet", "Mesh", "Reports", "Routing",
+      "Config", "DNS", "Forwarding", "HostNetwork", "IPAM", "Inet", "Membership", "Mesh", "Reports",
+      "Routing",
       "Sealing", "Store", "Watching",
     ]),
   module(
@@ -289,6 +291,7 @@ let upperLayers: [Target] = [
     "MeshControl",
     [
       "Config", "ControlEvents", "ControlTypes", "DNS", "Forwarding", "HostNetwork", "IPAM", "Inet",
+      "Membership",
       "Mesh", "NameServer", "Reports", "Routing", "Sealing", "Store", "Transport", "Wire", logging,
     ]),
   module(
@@ -301,7 +304,8 @@ let upperLayers: [Target] = [
     "ControlPlane",
     [
       "ClusterControl", "Config", "ControlEvents", "ControlTypes", "DNS", "Forwarding",
-      "HostControl", "HostNetwork", "IPAM", "Inet", "Mesh", "MeshControl", "NameServer", "Policy",
+      "HostControl", "HostNetwork", "IPAM", "Inet", "Membership", "Mesh", "MeshControl",
+      "NameServer", "Policy",
       "Reports", "Routing", "Store", "Transport", "Watching", "Wire", logging,
     ]),
 
@@ -334,6 +338,7 @@ let upperLayers: [Target] = [
     [
       "CLinux", "Config", "ControlAPI", "ControlPlane", "DNS", "Dataplane", "DockerPlugin",
       "FastPath", "Flows", "Forwarding", "HostNetwork", "Observing", "Policy", "IPAM", "Inet",
+      "Membership",
       "Mesh", "Reports", "Routing", "Sealing", "Store", "TOML", "Telemetry", "Transport", "Tuning",
       "XDP", logging,
     ]),
@@ -353,7 +358,8 @@ let upperLayers: [Target] = [
   program(
     "weft",
     [
-      "ControlClient", "DockerProxy", "Flows", "Inet", "Policy", "ReportText", "Reports", arguments,
+      "CLinux", "ControlClient", "DockerProxy", "Flows", "Inet", "Policy", "ReportText", "Reports",
+      arguments,
     ]),
   program("weft-cni", ["ControlClient", "Inet", "Reports"], linking: standalone),
   program("weft-kube", ["CCurl", "ControlClient", "Inet", "Policy", "Reports"]),
@@ -398,6 +404,7 @@ let lowerTests: [Target] = [
   tests(
     "MeshTests",
     ["CaptureSupport", "Gob", "Inet", "Mesh", "MeshTestSupport", "Sealing", "Wire"]),
+  tests("MembershipTests", ["Inet", "Membership", "Sealing"]),
   tests("ForwardingTests", ["Forwarding", "Inet", "Tables"]),
   tests(
     "XDPTests",
@@ -502,7 +509,8 @@ let fuzzTargets = Target.target(
   name: "FuzzTargets",
   dependencies: [
     "CLinux", "ClusterControl", "Config", "ControlTypes", "DNS", "Dataplane",
-    "DataplaneTestSupport", "Forwarding", "Gob", "HostNetwork", "Inet", "Mesh", "Policy", "Reports",
+    "DataplaneTestSupport", "Forwarding", "Gob", "HostNetwork", "Inet", "Membership", "Mesh",
+    "Policy", "Reports",
     "Routing", "Sealing", "TOML", "TestSupport", "Wire",
   ],
   path: "Tests/Fuzz/FuzzTargets", swiftSettings: common)

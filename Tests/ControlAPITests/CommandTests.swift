@@ -281,7 +281,8 @@ import Testing
       ["expose", "--help"], ["dns-add", "--help"], ["dns-remove", "--help"], ["dns-args", "-h"],
       ["dns-lookup", "-h"], ["dns-balance", "-h"], ["hide", "-h"], ["prime", "-h"],
       ["rmpeer", "-h"], ["reset", "-h"], ["env", "-h"], ["service", "-h"], ["top", "-h"],
-      ["launch", "-h"], ["stop", "-h"],
+      ["launch", "-h"], ["stop", "-h"], ["init", "-h"], ["invite", "-h"], ["join", "-h"],
+      ["hosts", "-h"], ["remove", "-h"], ["root", "-h"], ["require-keys", "-h"],
     ] {
       let outcome = try await Self.run(arguments)
       #expect(outcome.code == 0)

@@ -25,7 +25,7 @@ enum LayerRules {
         ]
       ),
       (1, .shared, ["Forwarding", "Wire", "Tables", "Inet", "Telemetry", "Sealing", "Watching"]),
-      (2, .control, ["Mesh", "Gob", "IPAM", "DNS", "Nftables"]),
+      (2, .control, ["Mesh", "Membership", "Gob", "IPAM", "DNS", "Nftables"]),
       (2, .data, ["XDP"]),
       (3, .control, ["Routing"]),
       (3, .data, ["Dataplane"]),

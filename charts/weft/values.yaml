@@ -16,8 +16,12 @@ settings: {}
 # For a dual-stack cluster: a network like fd00:1::/96 for the pods' addresses of IPv6, or auto.
 ipv6Prefix: ""
 
-# The Secret with the keys `password` and `accepted`; without it nothing is encrypted.
+# The Secret with a `token` from `weft invite --bootstrap`, or with `password` and `accepted`.
+# Without the Secret, nothing is encrypted.
 passwordSecret: weft
+
+# Whether nodes use keys even if the Secret has no token. A new node then waits for a token.
+useKeys: false
 
 # Whether policies judge the true source of what comes in by a node port.
 keepSource: true

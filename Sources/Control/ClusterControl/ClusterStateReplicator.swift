@@ -5,7 +5,7 @@ package import ControlEvents
 package import ControlTypes
 internal import DNS
 package import Forwarding
-internal import Inet
+package import Inet
 internal import Logging
 package import Mesh
 internal import Policy
@@ -434,6 +434,12 @@ extension ClusterStateReplicator {
 
   package func containerIdentity(at port: PortIndex) -> ContainerIdentity {
     localContainers.containerIdentity(at: port)
+  }
+
+  /// The policies and services, like `policy default/web`, by the host that last wrote them.
+  package var recordsByWriter: [PeerName: [String]] {
+    let records = documents.all.values.filter { $0.kind != .host && !$0.isRemoval }
+    return Dictionary(grouping: records, by: \.writer).mapValues { $0.map(\.key).sorted() }
   }
 
   package var problems: [String] {

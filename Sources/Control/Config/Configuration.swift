@@ -103,13 +103,14 @@ extension Configuration {
   ///
   /// With `machine`, also validates against the host and loads the mesh passwords from their files
   /// or `environment`. If `waits` is true, a missing interface or address is not an error, because
-  /// it may appear later.
+  /// it may appear later. `clusterSettings` validates the host's keys, and returns TOML values by
+  /// dotted key, which replace the defaults.
   package static func load(
     path: String, against machine: MachineFacts? = nil, environment: [String: String] = [:],
-    waits: Bool = false
+    waits: Bool = false, clusterSettings: (Mesh) throws -> [String: String] = { _ in [:] }
   ) throws(ConfigurationErrors) -> Configuration {
     var (configuration, issues) = try read(
-      text: try TOMLFile.text(path), file: path, against: machine)
+      text: try TOMLFile.text(path), file: path, against: machine, clusterSettings)
     if machine != nil {
       configuration.mesh.ifPresent?.readPasswords(from: environment, into: &issues)
     }
@@ -130,13 +131,37 @@ extension Configuration {
   }
 
   private static func read(
-    text: String, file: String, against machine: MachineFacts?
+    text: String, file: String, against machine: MachineFacts?,
+    _ clusterSettings: (Mesh) throws -> [String: String] = { _ in [:] }
   ) throws(ConfigurationErrors) -> (Configuration, ConfigurationIssues) {
     let root = try TOMLFile.members(of: text, file: file)
     var reader = ConfigurationReader(file: file, root: root)
-    let configuration = reader.read()
+    var configuration = reader.read()
+    if let mesh = configuration.mesh.ifPresent, mesh.keysPath != nil {
+      let key: KeyPath<MeshSchema, Setting<String?>> =
+        mesh.tokenFile == nil ? \.keysDirectory : \.tokenFile
+      do {
+        let merged = try adding(clusterSettings(mesh), to: root, line: mesh.line(of: key) ?? 1)
+        reader = ConfigurationReader(file: file, root: merged)
+        configuration = reader.read()
+      } catch {
+        reader.issues.add(mesh, key, "\(error)", accepted: "")
+      }
+    }
     if let machine { configuration.check(against: machine, into: &reader.issues) }
     return (configuration, reader.issues)
+  }
+
+  /// Adds the keys that the file does not set. Errors in their values are reported at `line`.
+  private static func adding(
+    _ defaults: [String: String], to root: [String: TOMLNode], line: Int
+  ) throws(ConfigurationErrors) -> [String: TOMLNode] {
+    var root: [String: TOMLNode] = root
+    for (key, value) in defaults {
+      let text: String = String(repeating: "\n", count: line - 1) + "\(key) = \(value)"
+      root.merge(try TOMLFile.members(of: text, file: "the token")) { $0.adding($1) }
+    }
+    return root
   }
 }
 

@@ -78,7 +78,7 @@ extension ControlPlaneError: ServiceErrorConvertible {
     switch self {
     case .request(let request): ServiceError(request)
     case .notAttached: ServiceError(.notFound, description)
-    case .noMesh: ServiceError(.notFound, description)
+    case .noMesh, .noMembership: ServiceError(.notFound, description)
     case .tracing, .serviceInTheWay: ServiceError(.conflict, description)
     case .alreadyAttached, .addressTaken: ServiceError(.conflict, description)
     case .host(.interfaceExists), .host(.addressExists): ServiceError(.conflict, description)

@@ -116,6 +116,7 @@ package actor ControlPlane {
     dispatcher.names?.awaitNeighbours()
     watch()
     if predecessor == nil { answerNames() }
+    if dispatcher.options.enrolment != nil { Task { await obtainFirstShare() } }
     settle()
     ports.adopt(dispatcher.options.config.ports, host: dispatcher.options.identity)
     await syncPorts(mayWait: false)
@@ -245,6 +246,8 @@ package actor ControlPlane {
   /// Applies the settings that can change at run time (see `Dispatcher.reload`).
   package func reload(_ wanted: ControlPlaneOptions) async {
     guard !isStopping else { return }
+    var wanted: ControlPlaneOptions = wanted
+    if let enrolment = dispatcher.options.enrolment { wanted.adopt(enrolment) }
     dispatcher.reload(wanted)
     settle()
     ports.adopt(wanted.config.ports, host: dispatcher.options.identity)
@@ -307,6 +310,7 @@ package actor ControlPlane {
     dispatcher.measureLoads()
     pass(.second)
     reconcilePorts()
+    learnMemberAddresses()
     retryStore()
   }
 

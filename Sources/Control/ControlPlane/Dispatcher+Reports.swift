@@ -24,6 +24,7 @@ extension Dispatcher {
     var problems: [String] =
       underlayProblems + [hostPort.report, hostPort.ipv6Problem].compactMap(\.self)
     problems += addressProblems
+    problems += members?.problems ?? []
     problems += peers?.problems(at: now) ?? []
     problems += allocationReport()?.problems ?? []
     problems += names?.report.problems ?? []
@@ -38,7 +39,7 @@ extension Dispatcher {
       },
       ports: portReports(), endpoints: endpoints.reports(underlay: interfaceName(of: .underlay)),
       macs: tables.macCountReport(), budget: MemoryBudgetReport(dependencies.engine.budget()),
-      mesh: meshReport().map { MeshSummaryReport($0) }, allocation: allocationReport(),
+      mesh: meshSummary(), allocation: allocationReport(),
       names: names?.report,
       losses: ResourceLossReport(
         attachments: lossCounts.attachments, addresses: lossCounts.addresses,
@@ -78,6 +79,13 @@ extension Dispatcher {
 
   func macReports() -> [MACReport] {
     tables.macReports(at: dependencies.clock()) { interfaceName(of: $0) }
+  }
+
+  private func meshSummary() -> MeshSummaryReport? {
+    guard let mesh = meshReport() else { return nil }
+    var summary = MeshSummaryReport(mesh)
+    summary.membership = members?.report(in: mesh)
+    return summary
   }
 
   func meshReport() -> MeshReport? {

@@ -37,6 +37,8 @@ final class Dispatcher {
   let endpoints: VTEPController
   /// Nil without a mesh in the configuration.
   private(set) var peers: MeshController?
+  /// Nil without keys or a password.
+  var members: MembershipController?
   /// Nil if IPAM is disabled.
   private(set) var addresses: IPAMController?
   /// Nil if DNS is disabled.
@@ -72,7 +74,7 @@ final class Dispatcher {
       self.names = DNSController(
         names, name: name,
         // A host with a saved IPAM ring expects inbound connections even if it has no targets.
-        hasNeighbours: !mesh.targets.isEmpty || !saved.targets.wanted.isEmpty
+        hasNeighbours: options.expectsPeers || !saved.targets.wanted.isEmpty
           || !saved.addresses.rows.isEmpty,
         defaultSubnet: options.allocation?.settings.defaultSubnet, saved: saved.names,
         random: random, dependencies)
@@ -98,6 +100,7 @@ final class Dispatcher {
     isolation.handle(event, at: now, &outbox)
     endpoints.handle(event, at: now, &outbox)
     peers?.handle(event, at: now, &outbox)
+    members?.handle(event, at: now, &outbox)
     addresses?.handle(event, at: now, &outbox)
     names?.handle(event, at: now, &outbox)
     cluster.handle(event, at: now, &outbox)
@@ -135,6 +138,7 @@ final class Dispatcher {
     Set(
       UnderlayController.channels + HostPortController.channels + AttachmentController.channels
         + VTEPController.channels
+        + (members == nil ? [] : MembershipController.channels)
         + (addresses == nil ? [] : IPAMController.channels)
         + (names == nil ? [] : DNSController.channels)
         + ClusterStateReplicator.channels + ForwardingController.channels)
@@ -229,17 +233,20 @@ final class Dispatcher {
       throw .mesh("\(error)")
     }
     let isCarried: Bool = options.isKernelCarrying && dependencies.engine.kernelTable != nil
+    if mesh.isEncrypted {
+      members = MembershipController(options, name: name, random: random, dependencies)
+    }
     peers = MeshController(
       mesh, name: name, vxlanPort: options.config.underlay.vxlanPort,
       copiesDSCP: options.config.underlay.copiesDSCP,
       facts: underlay.facts,
       leaseSeconds: isCarried ? options.config.attachments.leaseSeconds : nil,
-      channels: channels, transport: transport,
+      identity: members?.identity, channels: channels, transport: transport,
       random: random, dependencies)
     dependencies.logger.info(
       "mesh",
       metadata: [
-        "name": "\(name)", "port": "\(mesh.port)", "encrypted": "\(mesh.password != nil)",
+        "name": "\(name)", "port": "\(mesh.port)", "encrypted": "\(mesh.isEncrypted)",
       ])
     run { peers?.inherit(&$0) }
   }
@@ -247,6 +254,7 @@ final class Dispatcher {
   /// Dials the configured and saved peer targets.
   func joinMesh(after targets: StoredTargets) {
     run { peers?.begin(after: targets, at: dependencies.clock(), &$0) }
+    run { members?.begin(&$0) }
   }
 
   /// Applies the reloadable settings: VTEPs, peers, passwords, key lifetime, the MTU of new
@@ -278,7 +286,7 @@ final class Dispatcher {
 
   func leaveMesh() {
     peers?.end()
-    peers = nil
+    (peers, members) = (nil, nil)
   }
 
   /// Stops what `retire` left running, without modifying the host.

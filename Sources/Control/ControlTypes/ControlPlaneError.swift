@@ -43,6 +43,8 @@ package enum ControlPlaneError: Error, Equatable, CustomStringConvertible {
   /// Another trace is running.
   case tracing
   case noMesh
+  /// The host has no keys.
+  case noMembership
   case stopping
 
   package var description: String {
@@ -57,6 +59,8 @@ package enum ControlPlaneError: Error, Equatable, CustomStringConvertible {
     case .addressAwaited(let reason):
       "no address yet: \(reason); see `weft status ipam`"
     case .name(let error): error.description
+    case .noMembership:
+      "this host has no key: create a cluster with `weft init`, or join one with `weft join`"
     case .noNames:
       "DNS names are disabled; they need a [mesh] section and a domain under [dns] in weftd's "
         + "configuration"

@@ -4,6 +4,7 @@ package import Config
 package import DNS
 package import IPAM
 package import Inet
+package import Membership
 
 /// The configuration, and the values that are derived from it for this host.
 package struct ControlPlaneOptions: Sendable {
@@ -15,6 +16,8 @@ package struct ControlPlaneOptions: Sendable {
   package var names: DNSOptions?
   /// Whether the control plane was given a packet filter to program.
   package var hasFirewall: Bool = false
+  /// The host's membership at start-up; nil without keys.
+  package var enrolment: Enrolment?
 
   package static let defaultLeaseSeconds: Int = Configuration().attachments.leaseSeconds
 

@@ -17,8 +17,17 @@ extension ConnectionReport {
     let ways = PeerRouteLookup(mesh)
     let connected = Set(mesh.connections.compactMap(\.peer))
     let others = mesh.peers.dropFirst().filter { !connected.contains($0.name) }
-    return mesh.connections.map { ConnectionReport($0, ways, security) }
+    let reports: [ConnectionReport] =
+      mesh.connections.map { ConnectionReport($0, ways, security) }
       + others.map { ConnectionReport($0.name, ways) }
+    guard mesh.isEncrypted || mesh.hasIdentity else { return reports }
+    return reports.map { report in
+      var report: ConnectionReport = report
+      let protection: PeerProtection? = report.peer.flatMap { mesh.protection[$0.name] }
+      report.authentication = protection?.authentication.rawValue
+      report.protection = protection?.frames.rawValue
+      return report
+    }
   }
 
   private init(
@@ -115,6 +124,11 @@ extension MeshSummaryReport {
       peers: mesh.peers.count,
       connections: mesh.connections.reduce(into: [:]) { $0[$1.state.rawValue, default: 0] += 1 },
       terminations: mesh.counts.terminations, refusals: mesh.counts.refusals)
+    guard mesh.isEncrypted || mesh.hasIdentity else { return }
+    let clear: [PeerReference] = mesh.peers.filter { mesh.protection[$0.name]?.frames == .clear }
+      .map { PeerReference(name: $0.name, nickname: $0.nickname) }
+    clearPeers = clear.isEmpty ? nil : clear
+    trustedSubnets = mesh.trustedSubnets.isEmpty ? nil : mesh.trustedSubnets.map(\.description)
   }
 }
 

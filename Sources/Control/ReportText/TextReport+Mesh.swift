@@ -31,9 +31,13 @@ extension TextReport {
     return lines(table.lines())
   }
 
-  /// Returns the cipher suite or, if no data path is up yet, whether it will be encrypted.
+  /// Returns the protection of a relayed path, the cipher suite of a direct one or, until that is
+  /// up, whether it will be encrypted.
   private static func encryption(_ connection: ConnectionReport) -> String {
-    connection.security?.suite ?? connection.encrypted.map { $0 ? "yes" : "no" } ?? "-"
+    if connection.via != nil, let protection = connection.protection {
+      return protection == "clear" ? "no" : protection.replacing("_", with: "-")
+    }
+    return connection.security?.suite ?? connection.encrypted.map { $0 ? "yes" : "no" } ?? "-"
   }
 
   /// Formats the authentication and replay failure counts; nil if both are zero.
@@ -66,13 +70,13 @@ extension TextReport {
       (
         "Mesh",
         "\(label(mesh.peer)), TCP and UDP port \(mesh.port), "
-          + (mesh.encrypted ? "encrypted" : "not encrypted")
+          + encryption(of: mesh)
       ),
       (
         "Peers",
         "\(mesh.peers), connections: " + (counts.isEmpty ? "none" : counts.joined(separator: ", "))
-      ), ("", ""),
-    ]
+      ),
+    ] + membership(mesh) + [("", "")]
   }
 }
 

@@ -46,7 +46,7 @@ struct StoreLocation {
   }
 
   /// Creates a directory and its parents, syncing each.
-  private static func makeDirectories(_ directory: String) throws(SystemFailure) {
+  static func makeDirectories(_ directory: String) throws(SystemFailure) {
     var missing: [String] = []
     var current = directory
     while true {
@@ -66,7 +66,7 @@ struct StoreLocation {
   }
 
   /// Splits a path at its last slash.
-  private static func split(_ path: String) -> (directory: String, name: String) {
+  static func split(_ path: String) -> (directory: String, name: String) {
     guard let slash = path.lastIndex(of: "/") else { return (".", path) }
     let directory = path[..<slash]
     return (directory.isEmpty ? "/" : String(directory), String(path[path.index(after: slash)...]))

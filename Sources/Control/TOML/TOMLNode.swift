@@ -31,6 +31,12 @@ package struct TOMLNode: Equatable, Sendable {
     }
   }
 
+  /// Returns this table with the members of `other` that it lacks.
+  package func adding(_ other: TOMLNode) -> TOMLNode {
+    guard case .table(let own) = content, case .table(let more) = other.content else { return self }
+    return TOMLNode(line: line, content: .table(own.merging(more) { first, _ in first }))
+  }
+
   package var isTable: Bool {
     if case .table = content { true } else { false }
   }

@@ -5,6 +5,7 @@ internal import ControlPlane
 internal import FoundationEssentials
 package import HostNetwork
 internal import Inet
+internal import Membership
 internal import TOML
 internal import Tuning
 
@@ -39,7 +40,8 @@ package struct ConfigurationFile: Sendable {
     facts.udpReceivers.removeAll { isServed || hasLeftovers || ports.contains($0.port) }
     do {
       return try Configuration.load(
-        path: path, against: facts, environment: ProcessInfo.processInfo.environment, waits: waits)
+        path: path, against: facts, environment: ProcessInfo.processInfo.environment, waits: waits
+      ) { try KeyDirectory($0)?.check(configuredName: $0.name).values ?? [:] }
     } catch {
       throw DaemonError(.configuration, "\(error)")
     }

@@ -11,7 +11,7 @@ import Reports
 
 // The handlers of Weft's own API requests. `$0` is the service and `$1` the validated input.
 extension ControlPlaneService {
-  static let routes: [APIRoute<Self>] = hostRoutes + clusterRoutes + flowRoutes
+  static let routes: [APIRoute<Self>] = hostRoutes + membershipRoutes + clusterRoutes + flowRoutes
 
   private static let hostRoutes: [APIRoute<Self>] = [
     .on(API.listAttachments) { service, _ in await service.attachments() },
@@ -44,6 +44,13 @@ extension ControlPlaneService {
     .on(API.addService) { try await $0.control.add($1) },
     .on(API.bindService) { try await $0.control.bind($1.name, to: $1.target) },
     .on(API.removeService) { try await $0.control.removeService($1) },
+  ]
+
+  private static let membershipRoutes: [APIRoute<Self>] = [
+    .on(API.listHosts) { service, _ in try await service.control.hostReports() },
+    .on(API.listInvitations) { service, _ in try await service.control.invitationReports() },
+    .on(API.roster) { service, _ in try await service.control.rosterReport() },
+    .on(API.publishRecords) { try await $0.control.publish(records: Array($1.records)) },
   ]
 
   private static let clusterRoutes: [APIRoute<Self>] = [

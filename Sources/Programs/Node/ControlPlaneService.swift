@@ -114,6 +114,9 @@ struct ControlPlaneService: DockerService {
     do throws(ControlPlaneError) {
       let heir: PeerReference? = try await control.reset(isForced: isForced)
       try await control.keep(record: MachineIdentity.removal)
+      for path in await control.releaseKeyFiles() {
+        do { try HostReset.setAside(path) } catch { throw .notSaved("cannot rename \(path)") }
+      }
       return heir
     } catch {
       throw error.serviceError

@@ -277,12 +277,14 @@ package struct Daemon: Sendable {
         engine.kernelTable?.connectionPlace ?? .file(configuration.api.socket + ".connections-1")
       var options = controlOptions(configuration)
       let kept = openStore(for: &options, &found.records)
+      var random = SystemRandomNumberGenerator()
+      try options.enrol(random: &random)
       started = try ControlPlane(
         options: options, host: try KernelHost(ipv6: options.ipv6Prefix), engine: engine,
         model: model,
         store: kept.writer, saved: kept.contents,
         packetFilter: configuration.firewall.isEnabled ? KernelPacketFilter() : nil, logger: logger,
-        random: SystemRandomNumberGenerator(),
+        random: random,
         openTransport: Daemon.transport(
           logger, connectionCountMax: configuration.mesh.connectionCountMax)
       ) {

@@ -74,11 +74,15 @@ enum Command {
     file.place(
       own, among: nodes, of: cluster, interface: own.address.flatMap(SystemCalls.interface))
     let secrets = settings.secretDirectory
-    let isEncrypted = file.takePasswords(in: secrets) { FileManager.default.fileExists(atPath: $0) }
+    let usesKeys: Bool =
+      try settings.word("WEFT_USE_KEYS", of: ["true", "false"]) == "true"
+      || FileManager.default.fileExists(atPath: "\(secrets)/token")
+    if usesKeys { file.takeToken(at: "\(secrets)/token") }
+    let hasPassword = file.takePasswords(in: secrets) { FileManager.default.fileExists(atPath: $0) }
     try SystemCalls.replace(settings.daemonFile, with: Data(file.text.utf8), mode: 0o644)
     Log.info(
       "wrote \(settings.daemonFile): peer \(cluster.peer(of: name).name), \(nodes.count) nodes,"
-        + (isEncrypted ? " encrypted" : " not encrypted"))
+        + (usesKeys || hasPassword ? " encrypted" : " not encrypted"))
   }
 
   private static func track(_ settings: Settings) throws(KubeError) {

@@ -70,6 +70,14 @@ struct DaemonConfigFile {
     return true
   }
 
+  /// References the Secret's token, from which weftd makes the node's key and certificate.
+  mutating func takeToken(at path: String) {
+    set("mesh", "token_file", text: path)
+    set("mesh", "keys_directory", text: "/var/lib/weft/keys")
+    // Pods use the whole range, whichever default subnet the token has.
+    if let range = sections["ipam"]?["range"] { keepFirst("ipam", "default_subnet", range) }
+  }
+
   var text: String {
     var text = "# Written by weft-kube at each start of the pod.\n"
     for (section, values) in sections.sorted(by: { $0.key < $1.key }) {

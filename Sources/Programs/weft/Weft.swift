@@ -7,8 +7,8 @@ import Reports
 //
 // `Weft` lists the commands, which share `ConnectionOptions`, `NamespaceOptions` and `NameOptions`.
 // `ErrorReporter` maps API errors to messages and exit codes. `Docker/` has the proxy and OCI
-// runtime wrapper, `Launch/` starts weftd, `Netavark/` is the Podman plugin, and `Observing/` has
-// flows and captures.
+// runtime wrapper, `Launch/` starts weftd, `Membership/` invites and removes hosts, `Netavark/` is
+// the Podman plugin, and `Observing/` has flows and captures.
 //
 // Start-up time matters, so `TidyTests` restricts this target's dependencies.
 
@@ -21,7 +21,10 @@ struct Weft: ParsableCommand {
       Commands talk to the local weftd over its unix socket, so most require root.
 
       EXAMPLES
-        weft launch host-a
+        weft init
+        weft invite
+        weft join
+        weft hosts
         ip netns add c1
         weft attach --netns c1
         weft ps
@@ -52,6 +55,8 @@ struct Weft: ParsableCommand {
       """,
     version: "weft \(Version.text)",
     subcommands: [
+      InitCommand.self, InviteCommand.self, JoinCommand.self, HostsCommand.self,
+      RemoveCommand.self, RootCommand.self, RequireKeysCommand.self,
       LaunchCommand.self, StopCommand.self, DoctorCommand.self,
       AttachCommand.self, DetachCommand.self, PsCommand.self, ExposeCommand.self, HideCommand.self,
       ConnectCommand.self, ForgetCommand.self,

@@ -139,6 +139,9 @@ struct Weftd: ParsableCommand {
         Daemon.endLease()
         return ""
       }
+      if errand[0] == "keys" { return try KeyTaskRunner.run(readLine() ?? "") }
+      if errand[0] == "security" { return try MeshSecurityCheck.report(of: errand[1]) }
+      if errand[0] == "store" { return "\(StoreProbe.hasAddresses(at: errand[1]))" }
       if errand[0] == "doctor" { return try HostDiagnostics.report(of: errand[1]) }
       return try WeaveHostMigration.run(errand[0], at: errand[1], file: errand.dropFirst(2).first)
     } catch {

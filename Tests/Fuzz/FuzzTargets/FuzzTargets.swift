@@ -58,6 +58,10 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
   case query
   /// DNS responses from upstream servers.
   case answer
+  /// Invitation tokens and key files.
+  case token
+  /// Handshake credentials and membership gossip.
+  case certificate
 
   package func run(_ bytes: [UInt8]) throws {
     switch self {
@@ -86,6 +90,8 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
     case .directory: try FuzzTarget.directory(bytes)
     case .query: try FuzzTarget.query(bytes)
     case .answer: try FuzzTarget.answer(bytes)
+    case .token: try FuzzTarget.token(bytes)
+    case .certificate: try FuzzTarget.certificate(bytes)
     }
   }
 }

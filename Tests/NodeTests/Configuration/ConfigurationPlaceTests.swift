@@ -59,8 +59,8 @@ import Testing
 
   @Test func changedFilesChangeEveryPlace() {
     let names = Set(places.map(\.name))
-    // The port and DPDK tests cover the remaining keys.
-    #expect(Set(changedFiles.map(\.0) + memifKeys + dpdkKeys + ["port"]) == names)
+    // The port, DPDK and mesh security tests cover the remaining keys.
+    #expect(Set(changedFiles.map(\.0) + memifKeys + dpdkKeys + membershipKeys + ["port"]) == names)
   }
 
   @Test func aMeshThatComesOrGoesWaitsWithAllItsKeys() throws {

@@ -158,6 +158,9 @@ let wrongValuesByKey: [String: [WrongValue]] = [
     .init("\"chacha20-poly1305\"", "did you mean \"chacha20poly1305\"?"),
     .init("\"none\"", "\"none\" is not an accepted value"),
   ],
+  "mesh.keys_directory": text + [.init("\"keys\"", "\"keys\" is not an absolute path")],
+  "mesh.token_file": text + [.init("\"token\"", "\"token\" is not an absolute path")],
+  "mesh.accept_open_peers": [.init("\"no\"", "\"no\" is text, not a boolean")],
   "mesh.rekey_seconds": numbers(1...86_400, unit: "s"),
   "mesh.discovery": [
     .init("\"true\"", "\"true\" is text, not a boolean; write it without quotes"),
@@ -386,3 +389,6 @@ private func numbers(_ range: ClosedRange<Int>, unit: String) -> [WrongValue] {
     .init("\"\(unit)\"", "\"\(unit)\" is text, not a number"),
   ]
 }
+
+/// The keys that `completeFile` lacks because they change what a reload can do.
+let membershipKeys = ["mesh.keys_directory", "mesh.token_file", "mesh.accept_open_peers"]

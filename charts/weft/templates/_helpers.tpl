@@ -8,6 +8,9 @@ imagePullPolicy: {{ .Values.image.pullPolicy }}
 {{/* The variables that follow from the values. */}}
 {{- define "weft.settings" -}}
 {{- $all := dict "WEFT_KEEP_SOURCE" .Values.keepSource }}
+{{- if .Values.useKeys }}
+{{- $_ := set $all "WEFT_USE_KEYS" true }}
+{{- end }}
 {{- if .Values.ipv6Prefix }}
 {{- $_ := set $all "WEFT_IPV6_PREFIX" .Values.ipv6Prefix }}
 {{- end }}

@@ -10,7 +10,7 @@ package final class OverlaySchema: SectionSchema {
 
   package let mtu: Setting<Int?> = Setting(
     "mtu", .integer(576...65535, unit: "bytes"),
-    unset: "the underlay's MTU (or 1500) minus 50, with a password minus 86", reload: .always,
+    unset: "the underlay's MTU (or 1500) minus 50, with encryption minus 86", reload: .always,
     help: """
       The MTU of newly attached container interfaces. VXLAN adds 50 bytes; a packet that then \
       exceeds the underlay's MTU is fragmented, or rejected if it must not be fragmented.

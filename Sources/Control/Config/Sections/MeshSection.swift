@@ -84,6 +84,39 @@ package final class MeshSchema: SectionSchema {
       host. Read together with `password_file`.
       """)
 
+  package let keysDirectory: Setting<String?> = Setting(
+    "keys_directory",
+    .text("the absolute path of a directory") {
+      parsePath($0.hasSuffix("/") ? String($0.dropLast()) : $0)
+    },
+    unset: "\(KeyFiles.defaultDirectory) with `token_file`, otherwise no keys",
+    reload: .unless(changesKeys),
+    help: """
+      The directory with this host's key and the cluster's membership records; set by `weft init` \
+      and `weft join`. With keys, traffic is encrypted and only members can connect. A reload adds \
+      keys only to a host that has a password.
+      """)
+
+  package let tokenFile: Setting<String?> = Setting(
+    "token_file",
+    .text("the absolute path of a file that only its owner may read") {
+      // Other errors quote the value.
+      $0.hasPrefix("weft-token-") ? .bad("is a token, not the path of a file") : parsePath($0)
+    },
+    unset: "no token", reload: .unless(changesKeys),
+    help: """
+      The file with a token from `weft invite`, with which this host joins a cluster. The token \
+      supplies peers, and defaults for the settings that all hosts share. Once the host has \
+      joined, the file is ignored and may be deleted.
+      """)
+
+  package let acceptsOpenPeers: Setting<Bool> = Setting(
+    "accept_open_peers", .flag, default: false, reload: .always,
+    help: """
+      Makes a host with keys and no password also accept any host without a key, unencrypted, \
+      while an open cluster migrates.
+      """)
+
   package let cipher: Setting<CipherSuite?> = Setting(
     "cipher",
     .choice(
@@ -126,7 +159,15 @@ package final class MeshSchema: SectionSchema {
 }
 
 private func togglesEncryption(_ running: Configuration, _ file: Configuration) -> Bool {
-  (running.mesh.password == nil) != (file.mesh.password == nil)
+  let keepsKeys: Bool = running.mesh.keysPath != nil && file.mesh.keysPath != nil
+  if keepsKeys, file.mesh.password == nil, !file.mesh.acceptsOpenPeers { return false }
+  return (running.mesh.password == nil) != (file.mesh.password == nil)
+}
+
+private func changesKeys(_ running: Configuration, _ file: Configuration) -> Bool {
+  guard running.mesh.keysPath != file.mesh.keysPath else { return false }
+  let keepsPassword: Bool = running.mesh.password != nil && file.mesh.password != nil
+  return !keepsPassword || running.mesh.keysPath != nil && file.mesh.keysPath != nil
 }
 
 extension Configuration {
@@ -149,7 +190,18 @@ extension Configuration.Mesh {
   /// `peers` in the text form that the API and the store use.
   package var targets: [String] { self.peers.map(\.description) }
 
-  /// The loaded password; nil if the mesh is not encrypted.
+  /// The directory of this host's keys; nil if the host uses none.
+  package var keysPath: String? {
+    self.keysDirectory ?? self.tokenFile.map { _ in KeyFiles.defaultDirectory }
+  }
+
+  /// Whether frames to some peers may be encrypted.
+  package var isEncrypted: Bool { password != nil || keysPath != nil }
+
+  /// Whether only members can connect.
+  package var requiresKeys: Bool { keysPath != nil && password == nil && !self.acceptsOpenPeers }
+
+  /// The loaded password.
   package var password: Password? {
     get { storage.secrets[schema.passwordFile.name]?.first }
     set { storage.secrets[schema.passwordFile.name] = newValue.map { [$0] } }

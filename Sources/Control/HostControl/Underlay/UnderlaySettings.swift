@@ -31,7 +31,7 @@ struct UnderlaySettings {
     interface = options.config.underlay.interface
     mode = options.config.underlay.mode
     tapped = UserspaceUnderlay(options.config.underlay)
-    isEncrypted = options.mesh?.password != nil
+    isEncrypted = options.mesh?.isEncrypted == true
     vxlanPort = options.config.underlay.vxlanPort
     meshPort = options.mesh?.port
     listenAddress = options.mesh?.bindAddress ?? UnderlayAddress.any

@@ -73,6 +73,11 @@ package struct ConnectionReport: Codable, Sendable, Equatable {
   package var retrySeconds: UInt64?
   /// True if heartbeats are overdue (TCP heartbeats for a pending connection); otherwise nil.
   package var silent: Bool?
+  /// How the peer is authenticated: `key`, `password` or `unauthenticated`. Nil in an open mesh.
+  package var authentication: String?
+  /// How unicast frames to the peer travel: `encrypted`, `end_to_end` or `hop_by_hop` through
+  /// relays, `clear` or `blocked`. Nil in an open mesh.
+  package var protection: String?
 
   package init(
     direction: Direction? = nil, address: String? = nil, state: State, peer: PeerReference? = nil,
@@ -98,7 +103,7 @@ package struct ConnectionReport: Codable, Sendable, Equatable {
 
   private enum CodingKeys: String, CodingKey {
     case direction, address, state, peer, overlay, underlay, encrypted, security, mtu, via, problem
-    case silent
+    case silent, authentication, protection
     case overlayReason = "overlay_reason"
     case underlayReason = "underlay_reason"
     case retrySeconds = "retry_seconds"

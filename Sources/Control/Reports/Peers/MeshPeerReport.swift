@@ -56,7 +56,7 @@ package struct MeshSummaryReport: Codable, Sendable, Equatable {
   package var peer: PeerReference
   /// The TCP and UDP listen port.
   package var port: UInt16
-  /// Whether a password is set.
+  /// Whether peers need a key or a password.
   package var encrypted: Bool
   /// Whether peers learned through gossip are dialled.
   package var discovery: Bool
@@ -68,6 +68,12 @@ package struct MeshSummaryReport: Codable, Sendable, Equatable {
   package var terminations: UInt64
   /// Failed handshakes, by reason.
   package var refusals: [String: UInt64]
+  /// The networks in which an encrypted mesh sends frames in clear; nil if there are none.
+  package var trustedSubnets: [String]?
+  /// The peers to which a host with keys or a password sends frames in clear; nil if none.
+  package var clearPeers: [PeerReference]?
+  /// Nil without keys.
+  package var membership: MembershipReport?
 
   package init(
     peer: PeerReference, port: UInt16, encrypted: Bool, discovery: Bool, peers: Int,
@@ -81,5 +87,11 @@ package struct MeshSummaryReport: Codable, Sendable, Equatable {
     self.connections = connections
     self.terminations = terminations
     self.refusals = refusals
+  }
+
+  private enum CodingKeys: String, CodingKey {
+    case peer, port, encrypted, discovery, peers, connections, terminations, refusals, membership
+    case trustedSubnets = "trusted_subnets"
+    case clearPeers = "clear_peers"
   }
 }

@@ -82,6 +82,8 @@ package struct HostDiagnostics {
         add(.configuration, .problem, blocker)
       }
       if found.isEmpty { add(.configuration, .ok, path) }
+      found += MeshSecurityCheck.findings(
+        configuration, addresses: machine.underlayAddresses.flatMap(\.value))
       return configuration
     } catch {
       for line in error.description.split(separator: "\n") {

@@ -18,7 +18,7 @@ extension HostFacts {
   }
 
   private var ciphers: [HostCheckResult] {
-    guard let cipherProblem, configuration.mesh.password != nil else { return [] }
+    guard let cipherProblem, configuration.mesh.isEncrypted else { return [] }
     return [
       HostCheckResult(
         .configuration, .problem,
@@ -99,7 +99,7 @@ extension HostFacts {
   }
 
   private var paths: [HostCheckResult] {
-    let overhead: Int = (configuration.mesh.password == nil ? 50 : 84) + (usesIPv6 ? 20 : 0)
+    let overhead: Int = (configuration.mesh.isEncrypted ? 84 : 50) + (usesIPv6 ? 20 : 0)
     let needed: Int = configuration.overlay.mtu.map { $0 + overhead } ?? interface?.mtu ?? 1500
     var ways: [(name: String, mtu: Int)] = interface.map { [($0.name, $0.mtu)] } ?? []
     var found: [HostCheckResult] = []

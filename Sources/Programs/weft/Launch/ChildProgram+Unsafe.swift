@@ -3,7 +3,7 @@
 import FoundationEssentials
 import Glibc
 
-/// Runs an external program without passing on open descriptors or the mesh password.
+/// Runs an external program without passing on open descriptors, passwords or tokens.
 ///
 /// Sound: the string copies and `posix_spawn` structures live until the call returns and are freed
 /// once. Our own arguments are overwritten only within their lengths.
@@ -38,11 +38,24 @@ struct ChildProgram {
   }
 
   /// Runs the program to completion, capturing standard output and standard error together.
-  func run(_ arguments: [String]) throws -> (isSuccess: Bool, output: String) {
+  ///
+  /// The program must read all of `input` before it writes much output.
+  func run(_ arguments: [String], input: [UInt8]? = nil) throws -> (isSuccess: Bool, output: String)
+  {
+    // Unlike a pipe, a socket can be written without the risk of SIGPIPE.
+    var feed: [Int32] = [-1, -1]
+    if input != nil, unsafe socketpair(AF_UNIX, Int32(SOCK_STREAM.rawValue), 0, &feed) != 0 {
+      throw FileIO.failure("start", path)
+    }
     var ends: [Int32] = [-1, -1]
     guard unsafe pipe(&ends) == 0 else { throw FileIO.failure("start", path) }
     defer { close(ends[0]) }
-    let id = try spawn(arguments, closing: ends[1], flags: 0)
+    let id = try spawn(arguments, closing: ends[1], flags: 0, input: feed[0])
+    if let input {
+      close(feed[0])
+      _ = unsafe send(feed[1], input, input.count, Int32(MSG_NOSIGNAL))
+      close(feed[1])
+    }
     let output = try FileIO.rest(of: ends[0], named: "the output of \(path)")
     var status: Int32 = -1
     unsafe waitpid(id, &status, 0)
@@ -60,7 +73,9 @@ struct ChildProgram {
     return try spawn(arguments, closing: file, flags: Self.ownSession)
   }
 
-  private func spawn(_ arguments: [String], closing output: Int32, flags: Int32) throws -> pid_t {
+  private func spawn(
+    _ arguments: [String], closing output: Int32, flags: Int32, input: Int32 = -1
+  ) throws -> pid_t {
     defer { close(output) }
     // Flush so that our output appears before the child's.
     fflush(nil)
@@ -74,13 +89,16 @@ struct ChildProgram {
     unsafe posix_spawn_file_actions_adddup2(&actions, output, STDOUT_FILENO)
     unsafe posix_spawn_file_actions_adddup2(&actions, output, STDERR_FILENO)
     unsafe posix_spawn_file_actions_addopen(&actions, STDIN_FILENO, "/dev/null", O_RDONLY, 0)
+    if input >= 0 { unsafe posix_spawn_file_actions_adddup2(&actions, input, STDIN_FILENO) }
     var attributes = posix_spawnattr_t()
     unsafe posix_spawnattr_init(&attributes)
     defer { unsafe posix_spawnattr_destroy(&attributes) }
     unsafe posix_spawnattr_setflags(&attributes, Int16(flags))
 
     let environment = ProcessInfo.processInfo.environment
-      .filter { !["WEFT_PASSWORD", "WEAVE_PASSWORD", "NOTIFY_SOCKET"].contains($0.key) }
+      .filter {
+        !["WEFT_PASSWORD", "WEAVE_PASSWORD", "WEFT_TOKEN", "NOTIFY_SOCKET"].contains($0.key)
+      }
     let words = unsafe Self.copies(of: [path] + arguments)
     let variables = unsafe Self.copies(of: environment.map { "\($0.key)=\($0.value)" })
     let all = unsafe words + variables

@@ -115,6 +115,15 @@ struct DaemonService {
     return true
   }
 
+  /// Asks the daemon to reload its configuration, and does not wait for the result.
+  func reload() throws {
+    guard let id = SocketQueries.listener(at: client.socketPath), id > 0,
+      FileIO.text("/proc/\(id)/comm") == "weftd\n", kill(id, SIGHUP) == 0
+    else {
+      throw LaunchFailure("cannot signal weftd from here: send it SIGHUP", code: .unavailable)
+    }
+  }
+
   /// Enables or disables the unit. Does nothing without systemd.
   func setStartAtBoot(_ isWanted: Bool) throws {
     try order(isWanted ? "enable" : "disable")

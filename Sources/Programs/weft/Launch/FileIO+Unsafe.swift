@@ -54,6 +54,27 @@ enum FileIO {
     guard fsync(file) == 0, unsafe rename(part, path) == 0 else { throw failure("write", path) }
   }
 
+  /// Renames a file, replacing any file at `target`.
+  static func move(_ path: String, to target: String) throws {
+    guard unsafe rename(path, target) == 0 else { throw failure("rename", path) }
+  }
+
+  /// Returns the first of `path.~1~`, `path.~2~` and so on that does not exist.
+  static func unusedName(after path: String) -> String {
+    var number: Int = 1
+    while unsafe access("\(path).~\(number)~", F_OK) == 0 { number += 1 }
+    return "\(path).~\(number)~"
+  }
+
+  /// Renames a file to an unused name, and returns that name; nil if the file does not exist.
+  @discardableResult
+  static func setAside(_ path: String) throws -> String? {
+    guard unsafe access(path, F_OK) == 0 else { return nil }
+    let target: String = unusedName(after: path)
+    try move(path, to: target)
+    return target
+  }
+
   /// Creates a directory if it does not exist.
   static func makeDirectory(_ path: String, mode: mode_t) throws {
     guard unsafe mkdir(path, mode) == 0 || errno == EEXIST else { throw failure("make", path) }

@@ -26,13 +26,13 @@ struct GeneratedConfigFile: Equatable {
 
   static let directory: String = "/etc/weft"
   static let path: String = "\(directory)/weft.toml"
-  private static let heading: String = "# Written by 'weft launch'."
+  static let heading: String = "# Written by 'weft launch'."
   /// `packaging/install` writes the same line.
   private static let mark: String = "# Checksum, by which 'weft launch' knows an edited file: "
 
   let text: String
 
-  private init(text: String) { self.text = text }
+  init(text: String) { self.text = text }
 
   /// Generates a file with the entries, a `[mesh]` section and `on_stop = "keep"`.
   init(_ entries: [Entry]) {
@@ -93,7 +93,7 @@ struct GeneratedConfigFile: Equatable {
   }
 
   /// Strips the comment and unquoted whitespace from a line.
-  private static func bare(_ line: Substring) -> String {
+  static func bare(_ line: Substring) -> String {
     var bare = ""
     var quote: Character?
     for character in line {
@@ -109,7 +109,7 @@ struct GeneratedConfigFile: Equatable {
   }
 
   /// Appends the checksum line. The algorithm is that of cksum(1), so that scripts can generate it.
-  private static func marked(_ body: String) -> String {
+  static func marked(_ body: String) -> String {
     let length = sequence(first: body.utf8.count) { $0 >> 8 }.prefix { $0 > 0 }
     var sum: UInt32 = 0
     for byte in Array(body.utf8) + length.map({ UInt8(truncatingIfNeeded: $0) }) {

@@ -20,9 +20,12 @@ struct LaunchCommand: ParsableCommand {
       Writes and validates the configuration, starts weftd and waits until it responds. With \
       systemd, enables and starts weft.service. Accepts the flags of 'weave launch'.
 
+      The mesh is open, or protected by a shared password. For a new cluster, prefer 'weft init', \
+      which gives each host a key.
+
       Without peers or settings, the existing configuration is used. With any, the file is \
-      regenerated and only the password is kept. Replacing a file that you have edited requires \
-      --force.
+      regenerated and only the password and the keys are kept. Replacing a file that you have \
+      edited requires --force.
 
       The first launch migrates a Weave Net installation stopped with 'weave stop': its flags, \
       password, peer name, addresses and running containers. 'weft stop --to-weave' rolls back.
@@ -162,14 +165,20 @@ struct LaunchCommand: ParsableCommand {
     return try WeaveMigration(dataPath: weaveData, options: &options)
   }
 
-  /// Returns the peer and password entries, which may be carried over from the old file.
+  /// Returns the peer, password and key entries, which may be carried over from the old file.
   private func mesh(
     _ peers: [PeerTarget], isEncrypted: Bool, old: GeneratedConfigFile?
   ) -> [GeneratedConfigFile.Entry] {
     let peers = (resume ? old?.peers ?? [] : []) + peers
     // Omitting the password flag must not disable encryption.
     let kept = options.noPassword ? nil : old?.texts(of: "mesh.password_file").first
+    // Nor must it open a member's mesh. After a reset, the host is no member.
+    let keys: String = old?.texts(of: "mesh.keys_directory").first ?? KeyFiles.defaultDirectory
+    let isMember: Bool = FileManager.default.fileExists(atPath: "\(keys)/\(KeyFiles.membership)")
+    let acceptsOpenPeers: String? = old?.texts(of: "mesh.accept_open_peers").first
     return [
+      .text("mesh", "keys_directory", isMember && old?.usesKeys == true ? keys : nil),
+      .plain("mesh", "accept_open_peers", isMember ? acceptsOpenPeers : nil),
       .list("mesh", "peers", peers.isEmpty ? nil : peers.map(\.description)),
       .text("mesh", "password_file", isEncrypted ? StagedConfiguration.passwordPath : kept),
     ].compactMap { $0 }

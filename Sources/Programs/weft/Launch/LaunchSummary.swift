@@ -4,6 +4,7 @@ import ControlClient
 import DockerProxy
 import FoundationEssentials
 import Inet
+import ReportText
 import Reports
 
 /// Prints the daemon's state and the next steps after a launch.
@@ -24,11 +25,13 @@ struct LaunchSummary {
   func show() throws {
     let status: StatusReport
     do { status = try service.client.call(API.status) } catch { throw ErrorReporter.exit(error) }
+    let encryption: String = status.mesh.map(TextReport.encryption(of:)) ?? "not encrypted"
     let way = status.underlay.interface.map { "on \($0)" } ?? "through the kernel's sockets"
     print(
-      "Weft \(status.version) is running \(way), \(isEncrypted ? "encrypted" : "not encrypted").")
+      "Weft \(status.version) is running \(way), \(encryption).")
     print("Log: \(service.logLocation)")
     for problem in status.problems { print("Problem: \(TextTable.printable(problem))") }
+    showSecurity(of: status.mesh)
     if file.socketPath != LaunchOptions.variable("WEFT_SOCKET") ?? ControlClient.defaultSocketPath {
       print("For other commands, set WEFT_SOCKET=\(file.socketPath).")
     }
@@ -37,9 +40,22 @@ struct LaunchSummary {
       print("To put 'docker run' containers on the overlay: eval $(weft env)")
     }
     guard status.mesh != nil, !RangeOverlapWarning.warn(of: status.allocation) else { return }
-    if !file.peers.isEmpty { showConnections() }
+    let membership: MembershipReport? = status.mesh?.membership
+    if !file.peers.isEmpty || membership.map({ $0.members != 1 }) == true { showConnections() }
+    guard membership == nil else { return }
     print("\nTo join from the next host\(isEncrypted ? ", with the same password in FILE" : ""):")
     print("    \(joining(status))")
+  }
+
+  /// The status omits the warnings, because the metrics port serves the status to any client.
+  private func showSecurity(of mesh: MeshSummaryReport?) {
+    guard mesh?.membership == nil else {
+      if let step = mesh?.membership?.migration { print("To do: \(TextTable.printable(step)).") }
+      return
+    }
+    let findings: [HostCheckResult]? = try? DaemonSubtask(name: "security", failure: "")
+      .answer(about: GeneratedConfigFile.path)
+    for finding in findings ?? [] { print("Warning: \(finding.sentence).") }
   }
 
   /// Waits up to 3 s for a connection, so that a wrong password or address is reported immediately.
@@ -66,13 +82,17 @@ struct LaunchSummary {
       let value = file.texts(of: key).joined(separator: ",")
       words.append(flag + (value.isEmpty ? "''" : value))
     }
+    return (words + [Self.ownAddress(status, file: file)]).joined(separator: " ")
+  }
+
+  /// The address or, failing that, the name by which other hosts probably reach this host.
+  static func ownAddress(_ status: StatusReport, file: GeneratedConfigFile) -> String {
     let addresses: [UnderlayAddress] =
       status.underlay.addresses.map { UnderlayAddress($0.address) }
       + (status.underlay.ipv6Addresses ?? []).map(\.address)
     let own: [String] =
       file.texts(of: "mesh.listen")
       + addresses.sorted { !$0.isAuxiliary && $1.isAuxiliary }.map(\.description)
-    words.append(own.first { $0 != "0.0.0.0" && $0 != "::" } ?? status.hostName)
-    return words.joined(separator: " ")
+    return own.first { $0 != "0.0.0.0" && $0 != "::" } ?? status.hostName
   }
 }

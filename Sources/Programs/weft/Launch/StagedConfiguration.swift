@@ -10,6 +10,8 @@ struct StagedConfiguration {
   /// Nil if there is no password or it is unchanged.
   let password: [UInt8]?
   let old: GeneratedConfigFile?
+  /// Whether to omit the list of changes.
+  var isQuiet: Bool = false
 
   /// Whether the file or password differs from the installed one.
   var changesSomething: Bool {
@@ -23,6 +25,7 @@ struct StagedConfiguration {
     if old?.isEdited == true { try Self.keepCopy() }
     if let password { try FileIO.replace(Self.passwordPath, by: password, mode: 0o600) }
     try FileIO.replace(GeneratedConfigFile.path, by: Array(file.text.utf8), mode: 0o644)
+    guard !isQuiet else { return }
     print("Wrote \(GeneratedConfigFile.path).")
     let keys = file.values.map(\.key)
     for (key, value) in old?.values ?? [] where !keys.contains(key) {
@@ -35,9 +38,7 @@ struct StagedConfiguration {
 
   /// Backs up the installed file and prints the backup's path.
   static func keepCopy() throws {
-    var number = 1
-    var copy: String { "\(GeneratedConfigFile.path).~\(number)~" }
-    while FileManager.default.fileExists(atPath: copy) { number += 1 }
+    let copy: String = FileIO.unusedName(after: GeneratedConfigFile.path)
     try FileIO.replace(copy, by: try FileIO.read(GeneratedConfigFile.path) ?? [], mode: 0o600)
     print("Your configuration was backed up to \(copy).")
   }

@@ -1,0 +1,109 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Config
+package import Inet
+package import Membership
+internal import Reports
+internal import Store
+
+/// The files in `mesh.keys_directory`. They are outside the store, so that membership and removals
+/// survive the loss of the store.
+package struct KeyDirectory: Sendable {
+  private let keyFile: PrivateFile
+  private let stateFile: PrivateFile
+  /// Written by `weft join`, and deleted once the certificate is signed.
+  private let joinToken: PrivateFile
+  private let configuredToken: PrivateFile?
+
+  /// Returns nil if the host does not use keys.
+  package init?(_ mesh: Configuration.Mesh?) {
+    guard let mesh, let path = mesh.keysPath else { return nil }
+    keyFile = PrivateFile("\(path)/\(KeyFiles.hostKey)")
+    stateFile = PrivateFile("\(path)/\(KeyFiles.membership)")
+    joinToken = PrivateFile("\(path)/\(KeyFiles.token)")
+    configuredToken = mesh.tokenFile.map(PrivateFile.init)
+  }
+
+  package var paths: [String] { [stateFile.path, keyFile.path] }
+
+  private enum Contents {
+    case enrolment(Enrolment)
+    case token(Token)
+  }
+
+  /// Validates the files without changing them, and returns the cluster's settings.
+  package func check(configuredName: PeerName?) throws(MembershipError) -> ClusterSettings {
+    switch try read() {
+    case .token(let token): return token.settings
+    case .enrolment(let enrolment):
+      guard configuredName ?? enrolment.host.name == enrolment.host.name else {
+        throw MembershipError(
+          "mesh.name differs from the certificate in \(stateFile.path), which is for "
+            + "\(enrolment.host.title): restore the name or, on a cloned machine, run "
+            + "'weft join --force' with a new token")
+      }
+      return enrolment.settings
+    }
+  }
+
+  /// Loads the enrolment, or creates keys and a certificate from the token.
+  package func open(
+    name: PeerName, nickname: String, random: inout some RandomNumberGenerator
+  ) throws(MembershipError) -> Enrolment {
+    let enrolment: Enrolment
+    switch try read() {
+    case .enrolment(let stored): enrolment = stored
+    case .token(let token):
+      let file: [UInt8] = try parse(keyFile) { $0 } ?? HostKeys.generate(random: &random)
+      let keys = try HostKeys(file: file)
+      try write(file, to: keyFile)
+      enrolment = Enrolment(token: token, name: name, nickname: nickname, keys: keys)
+      try save(enrolment)
+    }
+    joinToken.remove()
+    return enrolment
+  }
+
+  package func save(_ enrolment: Enrolment) throws(MembershipError) {
+    try write(enrolment.file, to: stateFile)
+  }
+
+  /// A host that has joined ignores tokens, so a new shared token does not readmit a removed host.
+  private func read() throws(MembershipError) -> Contents {
+    let stored: Enrolment? = try storedEnrolment()
+    if let stored, stored.hasJoined { return .enrolment(stored) }
+    for file in [joinToken, configuredToken].compactMap(\.self) {
+      guard let token = try parse(file, Token.init(text:)) else { continue }
+      guard stored?.isFrom(token) == true else { return .token(token) }
+      break
+    }
+    if let stored { return .enrolment(stored) }
+    throw MembershipError(
+      "\((configuredToken ?? stateFile).path) does not exist, and this host has not joined a "
+        + "cluster: run 'weft init' or 'weft join', or put a token into mesh.token_file")
+  }
+
+  private func storedEnrolment() throws(MembershipError) -> Enrolment? {
+    let advice: String = "; restore the directory, or run 'weft join --force' with a new token"
+    let keys: HostKeys? = try parse(keyFile, advice: advice, HostKeys.init(file:))
+    return try parse(stateFile, advice: advice) { bytes throws(MembershipError) in
+      guard let keys else { throw MembershipError("\(keyFile.path) is missing") }
+      return try Enrolment(file: bytes, keys: keys)
+    }
+  }
+
+  private func parse<Value>(
+    _ file: PrivateFile, advice: String = "", _ decode: ([UInt8]) throws(MembershipError) -> Value
+  ) throws(MembershipError) -> Value? {
+    let bytes: [UInt8]?
+    do { bytes = try file.read() } catch { throw MembershipError(error.description) }
+    guard let bytes else { return nil }
+    do { return try decode(bytes) } catch {
+      throw MembershipError("\(file.path): \(error)\(advice)")
+    }
+  }
+
+  private func write(_ bytes: [UInt8], to file: PrivateFile) throws(MembershipError) {
+    do { try file.write(bytes) } catch { throw MembershipError(error.description) }
+  }
+}

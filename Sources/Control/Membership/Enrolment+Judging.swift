@@ -1,0 +1,127 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Inet
+
+/// Why a host is not accepted. The reason reads correctly on both hosts.
+package struct Refusal: Error, Equatable, Sendable {
+  /// The raw values are sent to peers.
+  package enum Cause: UInt8, Sendable {
+    case invalid = 1
+    case otherCluster, removed, expired, used, withdrawn, closed, nameTaken, rootReplaced
+    /// The judging host cannot admit the peer, but another member may.
+    case cannotAdmit
+  }
+
+  package let cause: Cause
+  package let reason: String
+
+  package init(_ cause: Cause, _ reason: String) {
+    self.cause = cause
+    self.reason = reason
+  }
+}
+
+extension Enrolment {
+  package enum Verdict: Sendable {
+    case member
+    /// The host may join. Pass the certificate and its ticket to `admit`.
+    case newcomer([SignedRecord])
+  }
+
+  /// Judges a peer that has proved possession of `key`. Only newcomers depend on `now`.
+  ///
+  /// `isReview` is true for a running session, after the roster has changed.
+  package func judge(
+    name: PeerName, key: PublicKey, credential: [UInt8], now: Int, isReview: Bool = false
+  ) throws(Refusal) -> Verdict {
+    func isPeer(_ host: HostIdentity) -> Bool { host.name == name && host.handshakeKey == key }
+    if roster.members(named: name).contains(where: isPeer) { return .member }
+    if let removed = roster.removed.first(where: isPeer) {
+      throw Refusal(.removed, "\(removed.title) was removed from the cluster")
+    }
+    let records: [SignedRecord] = try parse(credential)
+    // The token vouches for its contacts, whose chains may be too long for a credential.
+    if contacts.contains(where: { $0.name == name && name != .unknown && $0.accepts(key) }),
+      !hasJoined
+    {
+      return .member
+    }
+    var trial: Roster = roster
+    let added: [SignedRecord] = trial.merge(records)
+    guard let certificate = records.first(where: { $0.subject.map(isPeer) == true }),
+      let peer = certificate.subject, trial.contains(certificate)
+    else {
+      throw roster.successions.isEmpty
+        ? Refusal(.invalid, "\(name) has no valid certificate for its name and key")
+        : Refusal(.rootReplaced, "\(name) was invited under a root key that has been replaced")
+    }
+    if trial.isMember(peer) {
+      // No member has checked the terms of a founding certificate that is new to the cluster.
+      for record in added where isMember && !isReview {
+        guard trial.ticket(record.signer)?.terms.isFounding == true else { continue }
+        try Self.checkTerms(of: record, in: trial, now: now)
+      }
+      return .member
+    }
+    try Self.checkTerms(of: certificate, in: trial, now: now)
+    guard trial.isMember(host) else {
+      throw Refusal(.cannotAdmit, "neither \(host.title) nor \(peer.title) is a member yet")
+    }
+    guard !isReview || !roster.contains(certificate) else {
+      throw Refusal(.cannotAdmit, "the host that admitted \(peer.title) was removed")
+    }
+    return .newcomer(trial.withTicket(certificate))
+  }
+
+  /// Countersigns a newcomer's certificate, and returns the records that are new to the roster.
+  package mutating func admit(_ records: [SignedRecord]) -> [SignedRecord] {
+    let admissions: [SignedRecord] = records.filter { $0.subject != nil }.map {
+      SignedRecord(.admission($0.id), by: keys.signing)
+    }
+    return roster.merge(records + admissions)
+  }
+
+  private func parse(_ credential: [UInt8]) throws(Refusal) -> [SignedRecord] {
+    guard let bundle = try? RecordBundle(bytes: credential) else {
+      throw Refusal(.invalid, "the certificate is malformed")
+    }
+    guard bundle.cluster == roster.cluster else {
+      throw Refusal(
+        .otherCluster,
+        "\(host.title) has a token or certificate of another cluster "
+          + "(\(fingerprint(of: roster.cluster)), not \(fingerprint(of: bundle.cluster)))")
+    }
+    return bundle.records
+  }
+
+  private static func checkTerms(
+    of certificate: SignedRecord, in roster: Roster, now: Int
+  ) throws(Refusal) {
+    guard let peer = certificate.subject, let ticket = roster.ticket(certificate.signer),
+      !roster.removed.contains(peer)
+    else { throw Refusal(.removed, "the certificate has been revoked") }
+    let invitation: String = "the invitation of \(peer.title)"
+    switch roster.state(of: ticket, for: peer, now: now) {
+    case .open: break
+    case .closed:
+      throw Refusal(.closed, "\(invitation) was closed when a host that had used it was removed")
+    case .withdrawn: throw Refusal(.withdrawn, "\(invitation) was withdrawn")
+    case .used:
+      let user: String = roster.users(of: ticket).first { $0 != peer }?.title ?? ""
+      throw Refusal(.used, "\(invitation) was already used by \(user)")
+    case .expired:
+      let seconds: Int = now - (ticket.terms.expiry ?? now)
+      let (unit, length): (String, Int) =
+        [("days", 86_400), ("hours", 3600), ("minutes", 60)].first { seconds >= 2 * $0.1 }
+        ?? ("s", 1)
+      throw Refusal(
+        .expired, "\(invitation) expired \(seconds / length) \(unit) ago by the member's clock")
+    }
+    if let other = roster.members(named: peer.name).first(where: { $0 != peer }) {
+      throw Refusal(
+        .nameTaken,
+        "the peer name \(peer.name) belongs to member \(other.nickname): run 'weft remove "
+          + "\(other.id)' if that host was reinstalled, or join with another --name")
+    }
+  }
+}

@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Inet
+internal import Sealing
+
+/// One host's persistent membership state.
+package struct Enrolment: Sendable {
+  private static let magic = Array("weft membership 1\n".utf8)
+
+  package let keys: HostKeys
+  package let host: HostIdentity
+  /// The certificate that the host signed with its token. The roster has it only after admission.
+  let application: SignedRecord
+  package let settings: ClusterSettings
+  package var roster: Roster
+  /// The token's contacts, and later the last known addresses of neighbours.
+  package var contacts: [Contact]
+
+  /// Signs the host's certificate. The result does not contain the token's secret.
+  package init(token: Token, name: PeerName, nickname: String, keys: HostKeys) {
+    self.keys = keys
+    host = HostIdentity(name: name, nickname: nickname, keys: keys)
+    application = SignedRecord(.certificate(host), by: token.key)
+    (settings, roster, contacts) = (token.settings, token.roster, token.contacts)
+    if token.ticket.terms.isFounding { roster.merge([application]) }
+  }
+
+  package init(file: [UInt8], keys: HostKeys) throws(MembershipError) {
+    let content: [UInt8] = file.dropLast(32)
+    guard content.starts(with: Self.magic), SHA256.digest(of: content) == file.suffix(32) else {
+      throw MembershipError("the file is damaged or from a newer version of Weft")
+    }
+    var reader = ByteReader(Array(content.dropFirst(Self.magic.count)))
+    application = try SignedRecord(&reader)
+    guard let host = application.subject, host.handshakeKey == keys.handshake.publicKey else {
+      throw MembershipError("the certificate is for another host key")
+    }
+    (self.keys, self.host) = (keys, host)
+    settings = try ClusterSettings(&reader)
+    contacts = try reader.list(Contact.init)
+    roster = Roster(try RecordBundle(&reader))
+    try reader.finish()
+  }
+
+  /// Everything but the keys, followed by a SHA-256 checksum.
+  package var file: [UInt8] {
+    let content = [UInt8](fields: [
+      Self.magic, application.bytes, settings.bytes, .init(list: contacts.map(\.bytes)),
+      roster.bundle.bytes,
+    ])
+    return content + SHA256.digest(of: content)
+  }
+
+  package var isMember: Bool { roster.isMember(host) }
+
+  /// Whether the host has created the cluster, or a member has ever accepted the host.
+  package var hasJoined: Bool {
+    let hosts: Set<HostIdentity> = roster.hosts
+    return hosts.contains(host) && (hosts.count > 1 || roster.rootHolder == host)
+  }
+
+  package func isFrom(_ token: Token) -> Bool { application.signer == token.ticket.key }
+
+  /// Returns the records to present in handshakes.
+  ///
+  /// A chain that is too long loses the links nearest to the root, which most hosts already know.
+  package func credential(lengthMax: Int) -> [UInt8] {
+    let own: [SignedRecord] = isMember ? roster.chain(of: host) : roster.withTicket(application)
+    var room: Int = lengthMax - RecordBundle(cluster: roster.cluster, records: []).bytes.count
+    let records: ArraySlice<SignedRecord> = (roster.successions.suffix(16) + own).prefix {
+      room -= $0.bytes.count
+      return room >= 0
+    }
+    return RecordBundle(cluster: roster.cluster, records: Array(records)).bytes
+  }
+
+  /// Whether the token named a member with this handshake key, or named no member.
+  package func isPinned(_ key: PublicKey) -> Bool {
+    contacts.isEmpty || contacts.contains { $0.accepts(key) }
+  }
+}

@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Inet
+package import Sealing
+
+/// What a certificate says about a host.
+package struct HostIdentity: Hashable, Sendable {
+  package let name: PeerName
+  /// The nickname at the time of joining.
+  package let nickname: String
+  package let handshakeKey: PublicKey
+  let signingKey: PublicKey
+
+  package init(name: PeerName, nickname: String, keys: HostKeys) {
+    self.name = name
+    self.nickname = nickname.asLabel
+    handshakeKey = keys.handshake.publicKey
+    signingKey = keys.signing.publicKey
+  }
+
+  init(_ reader: inout ByteReader) throws(MembershipError) {
+    name = PeerName(bits: UInt64(try reader.number(width: 6)))
+    nickname = try reader.text(lengthMax: String.labelLengthMax)
+    handshakeKey = try reader.key()
+    signingKey = try reader.key()
+  }
+
+  var bytes: [UInt8] {
+    [UInt8](fields: [name.octets, .init(text: nickname), handshakeKey, signingKey])
+  }
+
+  package var id: String { fingerprint(of: bytes) }
+  package var title: String { "\(nickname) (\(name))" }
+}
+
+/// A host's private keys.
+package struct HostKeys: Sendable {
+  package let handshake: KeyPair
+  let signing: SigningKey
+
+  /// Returns the contents of a new key file.
+  package static func generate(random: inout some RandomNumberGenerator) -> [UInt8] {
+    Array((Armour.hostKey.encode(random.seed() + random.seed()) + "\n").utf8)
+  }
+
+  package init(file: [UInt8]) throws(MembershipError) {
+    var reader = ByteReader(try Armour.hostKey.decode(file))
+    handshake = KeyPair(privateKey: try reader.key())
+    signing = SigningKey(seed: try reader.key())
+    try reader.finish()
+  }
+}

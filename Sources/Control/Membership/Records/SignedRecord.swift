@@ -1,0 +1,126 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Sealing
+
+/// One decision about membership. The root signs every kind that names no other signer.
+enum Statement: Sendable {
+  /// Replaces the root. `holder` is the member that stores the new root key, if any.
+  case succession(root: PublicKey, holder: HostIdentity?)
+  case ticket(Ticket)
+  /// Signed by a ticket or by the root.
+  case certificate(HostIdentity)
+  /// A member's countersignature of the certificate with this ID.
+  case admission(SignedRecord.ID)
+  /// Stops further admissions with a ticket.
+  case withdrawal(ticket: PublicKey)
+  /// Ends a membership, and voids every certificate that the tickets have signed.
+  case removal(HostIdentity, tickets: [PublicKey])
+
+  /// The tag on the wire, and the label that separates the signatures of different kinds.
+  ///
+  /// A record depends only on records with lower tags, or on earlier successions.
+  var kind: (tag: UInt8, label: String) {
+    switch self {
+    case .succession: (1, "succession")
+    case .ticket: (2, "ticket")
+    case .certificate: (3, "certificate")
+    case .admission: (4, "admission")
+    case .withdrawal: (5, "withdrawal")
+    case .removal: (6, "removal")
+    }
+  }
+
+  fileprivate var body: [UInt8] {
+    switch self {
+    case .succession(let root, let holder): root + (holder.map { [1] + $0.bytes } ?? [0])
+    case .ticket(let ticket): ticket.bytes
+    case .certificate(let host): host.bytes
+    case .admission(let bytes), .withdrawal(let bytes): bytes
+    case .removal(let host, let tickets): host.bytes + [UInt8](list: tickets)
+    }
+  }
+
+  fileprivate init(_ reader: inout ByteReader) throws(MembershipError) {
+    switch try reader.number(width: 1) {
+    case 1:
+      self = .succession(
+        root: try reader.key(), holder: try reader.flag() ? try HostIdentity(&reader) : nil)
+    case 2: self = .ticket(try Ticket(&reader))
+    case 3: self = .certificate(try HostIdentity(&reader))
+    case 4: self = .admission(try reader.key())
+    case 5: self = .withdrawal(ticket: try reader.key())
+    case 6:
+      self = .removal(
+        try HostIdentity(&reader),
+        tickets: try reader.list { reader throws(MembershipError) in try reader.key() })
+    default: throw .malformed
+    }
+  }
+
+  fileprivate func message(by signer: PublicKey) -> [UInt8] {
+    [UInt8](fields: [Array("weft membership 1 \(kind.label)\0".utf8), signer, body])
+  }
+}
+
+/// A statement with its signer's key and signature. Parsing does not verify the signature.
+package struct SignedRecord: Sendable {
+  /// The SHA-256 digest of the record without its signature, so signing twice adds no record.
+  typealias ID = [UInt8]
+
+  let statement: Statement
+  let signer: PublicKey
+  let id: ID
+  let bytes: [UInt8]
+
+  init(_ statement: Statement, by key: SigningKey) {
+    let signature: [UInt8] = key.signature(of: statement.message(by: key.publicKey))
+    self.init(statement, signer: key.publicKey, signature: signature)
+  }
+
+  init(_ reader: inout ByteReader) throws(MembershipError) {
+    self.init(
+      try Statement(&reader), signer: try reader.key(),
+      signature: try reader.bytes(SigningKey.signatureLength))
+  }
+
+  private init(_ statement: Statement, signer: PublicKey, signature: [UInt8]) {
+    let content = [UInt8](fields: [[statement.kind.tag], statement.body, signer])
+    self.statement = statement
+    self.signer = signer
+    id = SHA256.digest(of: content)
+    bytes = content + signature
+  }
+
+  var hasValidSignature: Bool {
+    SigningKey.isValid(
+      bytes.suffix(SigningKey.signatureLength), of: statement.message(by: signer), by: signer)
+  }
+
+  /// The host that the record certifies; nil for other kinds.
+  var subject: HostIdentity? { if case .certificate(let host) = statement { host } else { nil } }
+}
+
+/// Records of one cluster: the format of credentials, gossip, the API and the stored roster.
+package struct RecordBundle: Sendable {
+  /// The cluster's first root key, which identifies the cluster for ever.
+  package let cluster: PublicKey
+  package let records: [SignedRecord]
+
+  package init(cluster: PublicKey, records: [SignedRecord]) {
+    self.cluster = cluster
+    self.records = records
+  }
+
+  package init(bytes: [UInt8]) throws(MembershipError) {
+    var reader = ByteReader(bytes)
+    try self.init(&reader)
+    try reader.finish()
+  }
+
+  init(_ reader: inout ByteReader) throws(MembershipError) {
+    cluster = try reader.key()
+    records = try reader.list(SignedRecord.init)
+  }
+
+  package var bytes: [UInt8] { cluster + [UInt8](list: records.map(\.bytes)) }
+}

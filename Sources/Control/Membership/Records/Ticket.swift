@@ -1,0 +1,50 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// The public part of an invitation: a key that may sign certificates.
+package struct Ticket: Hashable, Sendable {
+  package struct Terms: Hashable, Sendable {
+    /// Unix time in seconds; nil if the ticket never expires.
+    package var expiry: Int?
+    package var isReusable: Bool
+    /// Whether the ticket's certificates need no countersignature, as a cluster's first hosts have
+    /// no member to ask.
+    package var isFounding: Bool
+    package let note: String
+
+    package init(
+      expiry: Int? = nil, isReusable: Bool = false, isFounding: Bool = false, note: String = ""
+    ) {
+      self.expiry = expiry.map { min(max($0, 1), 1 << 40 - 1) }
+      self.isReusable = isReusable
+      self.isFounding = isFounding
+      self.note = note.asLabel
+    }
+  }
+
+  package enum State: String, Sendable {
+    case open, used, expired, withdrawn
+    /// A host that joined with the ticket was removed.
+    case closed
+  }
+
+  package let key: PublicKey
+  package let terms: Terms
+
+  package var id: String { fingerprint(of: key) }
+}
+
+extension Ticket {
+  init(_ reader: inout ByteReader) throws(MembershipError) {
+    key = try reader.key()
+    let expiry: Int = try reader.number(width: 5)
+    terms = Terms(
+      expiry: expiry == 0 ? nil : expiry, isReusable: try reader.flag(),
+      isFounding: try reader.flag(), note: try reader.text(lengthMax: String.labelLengthMax))
+  }
+
+  var bytes: [UInt8] {
+    let flags: [UInt8] = [terms.isReusable ? 1 : 0, terms.isFounding ? 1 : 0]
+    return [UInt8](
+      fields: [key, .init(number: terms.expiry ?? 0, width: 5), flags, .init(text: terms.note)])
+  }
+}

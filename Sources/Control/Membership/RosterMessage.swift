@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// A payload on the membership gossip channel.
+package enum RosterMessage: Sendable {
+  /// New records or a whole roster.
+  case records(RecordBundle)
+  /// Asks every host for a `summary`.
+  case poll
+  /// Unauthenticated, and used only for display and to repair a stale roster.
+  case summary(digest: [UInt8], requiresKeys: Bool)
+
+  package init(bytes: [UInt8]) throws(MembershipError) {
+    var reader = ByteReader(bytes)
+    switch try reader.number(width: 1) {
+    case 1: self = .records(try RecordBundle(&reader))
+    case 2: self = .poll
+    case 3: self = .summary(digest: try reader.bytes(32), requiresKeys: try reader.flag())
+    default: throw .malformed
+    }
+    try reader.finish()
+  }
+
+  package var bytes: [UInt8] {
+    switch self {
+    case .records(let bundle): [1] + bundle.bytes
+    case .poll: [2]
+    case .summary(let digest, let requiresKeys):
+      [UInt8](fields: [[3], digest, [requiresKeys ? 1 : 0]])
+    }
+  }
+}

@@ -1,0 +1,110 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Inet
+internal import Membership
+internal import Mesh
+internal import Reports
+
+extension Enrolment {
+  func report(refusal: PeerRefusal?) -> MembershipReport {
+    MembershipReport(
+      cluster: fingerprint(of: roster.cluster), state: state(refusal: refusal),
+      members: roster.members.count, refusal: refusal?.reason)
+  }
+
+  private func state(refusal: PeerRefusal?) -> MembershipReport.State {
+    if roster.removed.contains(host) || refusal?.code == Refusal.Cause.removed.rawValue {
+      return .removed
+    }
+    return isMember && (hasJoined || refusal == nil) ? .member : .joining
+  }
+
+  /// Describes the next step of a migration to keys.
+  func migrationStep(in mesh: MeshReport) -> String {
+    let names: [String] = mesh.peers.filter { roster.members(named: $0.name).isEmpty }
+      .map(\.nickname).sorted()
+    let state: String =
+      mesh.acceptsPassword ? "the password is still accepted" : "any host can still connect"
+    guard !names.isEmpty else {
+      return "\(state), and every reachable host has a key: run 'weft require-keys' on each host"
+    }
+    let more: String = names.count > 8 ? " and \(names.count - 8) more" : ""
+    return "\(state): run 'weft join' on \(names.prefix(8).joined(separator: ", "))\(more)"
+  }
+
+  func problems(refusal: PeerRefusal?) -> [String] {
+    let remedy: String = "run 'weft join --force' with a new token from 'weft invite'"
+    if state(refusal: refusal) == .removed {
+      return ["this host was removed from the cluster: to return, \(remedy)"]
+    }
+    if let refusal { return ["the cluster refuses this host: \(refusal.reason); \(remedy)"] }
+    guard isMember else {
+      return ["no member has admitted this host yet: see 'weft status connections'"]
+    }
+    return roster.problems
+  }
+
+  func hostReports(in mesh: MeshReport) -> [HostReport] {
+    let nicknames = Dictionary(mesh.peers.map { ($0.name, $0.nickname) }) { first, _ in first }
+    let addresses = Dictionary(contacts.map { ($0.name, $0.address) }) { first, _ in first }
+    let holder: HostIdentity? = roster.rootHolder
+    var reports: [HostReport] = roster.hosts.map { one in
+      let state: HostReport.State =
+        roster.isMember(one) ? .member : roster.removed.contains(one) ? .removed : .void
+      var report = HostReport(id: one.id, name: one.name, nickname: one.nickname, state: state)
+      (report.isLocal, report.holdsRoot) = (one == host, one == holder)
+      return report
+    }
+    let certified = Set(reports.map(\.name))
+    for (name, nickname) in nicknames where !certified.contains(name) {
+      var report = HostReport(id: nil, name: name, nickname: nickname, state: .withoutKey)
+      report.isLocal = name == host.name
+      reports.append(report)
+    }
+    for (index, report) in reports.enumerated() where [.member, .withoutKey].contains(report.state)
+    {
+      reports[index].isReachable = nicknames[report.name] != nil
+      reports[index].address = addresses[report.name]
+      reports[index].protection = mesh.protection[report.name]?.frames.rawValue
+    }
+    return reports.sorted { ($0.nickname, $0.id ?? "") < ($1.nickname, $1.id ?? "") }
+  }
+}
+
+extension Roster {
+  fileprivate var problems: [String] {
+    func list(_ hosts: [HostIdentity]) -> String {
+      hosts.map { "\($0.nickname) (ID \($0.id))" }.sorted().joined(separator: " and ")
+    }
+    var problems: [String] = []
+    for ticket in tickets where !ticket.terms.isReusable {
+      let users: [HostIdentity] = users(of: ticket).filter(isMember)
+      guard users.count > 1 else { continue }
+      problems.append(
+        "invitation \(ticket.id) is for one host, but \(list(users)) have used it: run "
+          + "'weft remove ID' for the host that you did not invite")
+    }
+    for name in Set(members.map(\.name)) where members(named: name).count > 1 {
+      problems.append(
+        "\(list(members(named: name))) have the same peer name \(name): run 'weft remove ID' for "
+          + "one of these hosts")
+    }
+    if hasSeenFork {
+      problems.append(
+        "a replaced root key has signed a second replacement: run 'weft join --force' on the hosts "
+          + "that 'weft hosts' shows as not in sync")
+    }
+    if isFull { problems.append("no more hosts can join: run 'weft root replace' to make room") }
+    return problems.sorted()
+  }
+
+  /// Omits the ticket with which `weft init` certified the first host.
+  func invitationReports(now: Int) -> [InvitationReport] {
+    tickets.filter { !$0.terms.isFounding || $0.terms.isReusable }.map { ticket in
+      InvitationReport(
+        id: ticket.id, state: state(of: ticket, now: now).rawValue, expires: ticket.terms.expiry,
+        reusable: ticket.terms.isReusable, note: ticket.terms.note,
+        hosts: users(of: ticket).map(\.nickname).sorted())
+    }.sorted { ($0.expires ?? .max, $0.id) < ($1.expires ?? .max, $1.id) }
+  }
+}

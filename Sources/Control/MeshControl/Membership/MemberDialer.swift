@@ -1,0 +1,56 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Inet
+internal import Membership
+internal import Mesh
+
+/// Dials unreachable members at their last known addresses, so that a cluster reconnects without
+/// configured peers and without any particular host.
+struct MemberDialer {
+  /// Discovery finds the other members.
+  private static let targetCountMax: Int = 32
+
+  /// The peers in the topology.
+  var reachable: Set<PeerName> = []
+  var needsAddresses: Bool = false
+  private var targets: [MeshTarget] = []
+  /// Advances with each repetition, so that a large cluster's members all get a turn.
+  private var offset: Int = 0
+
+  /// Returns the changes to the mesh's targets. `isRepeating` also resets their backoff.
+  mutating func inputs(for contacts: [Contact], isRepeating: Bool) -> [MeshInput] {
+    let all: [MeshTarget] = contacts.compactMap { contact in
+      guard !reachable.contains(contact.name), let address = contact.socketAddress else {
+        return nil
+      }
+      // The suffix keeps the target apart from a configured target with the same address.
+      return MeshTarget(text: "\(address) (member)", addresses: [address], hasPort: true)
+    }
+    if isRepeating { offset += Self.targetCountMax }
+    let wanted: [MeshTarget] = all.indices.prefix(Self.targetCountMax).map {
+      all[($0 + offset) % all.count]
+    }
+    let dropped: [MeshTarget] = targets.filter { !wanted.contains($0) }
+    let added: [MeshTarget] = wanted.filter { isRepeating || !targets.contains($0) }
+    targets = wanted
+    return (dropped.isEmpty ? [] : [.forget(dropped)])
+      + (added.isEmpty ? [] : [.connect(added, isReplacing: false)])
+  }
+
+  /// Returns the contacts with the current addresses of the neighbours that are members.
+  static func contacts(of enrolment: Enrolment, in mesh: MeshReport) -> [Contact] {
+    var contacts: [Contact] = enrolment.contacts
+    for connection in mesh.peers.first?.connections ?? [] {
+      guard let host = enrolment.roster.members(named: connection.peer).first,
+        var address = UnderlaySocketAddress(connection.address)
+      else { continue }
+      let index: Int? = contacts.firstIndex { $0.name == host.name && $0.socketAddress != nil }
+      if !connection.isOutbound {
+        address.port = index.flatMap { contacts[$0].socketAddress?.port } ?? mesh.port
+      }
+      let contact = Contact(host, address: "\(address)")
+      if let index { contacts[index] = contact } else { contacts.append(contact) }
+    }
+    return contacts
+  }
+}

@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import FoundationEssentials
+
+/// The names of the files in `mesh.keys_directory`.
+package enum KeyFiles {
+  package static let defaultDirectory: String = "/etc/weft/keys"
+  package static let hostKey: String = "host.key"
+  package static let membership: String = "membership"
+  package static let token: String = "token"
+}
+
+/// Cryptographic work that `weft` pipes to a short-lived child process, because `weft` links no
+/// cryptographic library. The running daemon never receives a task.
+package struct KeyTask: Codable, Sendable {
+  package enum Operation: String, Codable, Sendable {
+    case createRoot, checkRoot, replaceRoot, readToken, invite, withdraw, remove
+  }
+
+  package struct Invitation: Codable, Sendable {
+    /// Unix time in seconds.
+    package var expiry: Int?
+    package var isReusable: Bool = false
+    package var isFounding: Bool = false
+    package var note: String = ""
+    /// The addresses to dial. `KeyTask.ids` has the host at each address, or an empty string.
+    package var addresses: [String] = []
+
+    package init() {}
+  }
+
+  package struct Result: Codable, Sendable {
+    package var error: String?
+    package var isTruncated: Bool = false
+    package var cluster: String = ""
+    package var settings: [String: String] = [:]
+    package var rootKey: String = ""
+    package var token: String = ""
+    package var invitationID: String = ""
+    package var invitation = Invitation()
+    /// For `API.publishRecords`.
+    package var records = Data()
+    /// The IDs of the hosts that the records certify anew.
+    package var recertified: [String] = []
+    /// The recertified hosts that the operator must confirm.
+    package var doubtful: [String] = []
+
+    package init() {}
+  }
+
+  package var operation: Operation
+  /// The contents of the root key file or of the token file.
+  package var secret: Data
+  /// Nil without a running member.
+  package var roster: RosterReport?
+  /// The settings of a new cluster.
+  package var settings: [String: String] = [:]
+  package var invitation = Invitation()
+  /// The hosts or invitations that the operation applies to.
+  package var ids: [String] = []
+  /// The ID of the host that will store a new root key.
+  package var holder: String?
+
+  package init(_ operation: Operation, secret: [UInt8] = []) {
+    self.operation = operation
+    self.secret = Data(secret)
+  }
+}

@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Inet
+
+/// The membership section of the status.
+package struct MembershipReport: Codable, Sendable, Equatable {
+  package enum State: String, Codable, Sendable {
+    /// No member has admitted this host yet.
+    case joining
+    case member
+    case removed
+  }
+
+  /// The cluster's ID.
+  package var cluster: String
+  package var state: State
+  package var members: Int
+  /// Why members refuse this host.
+  package var refusal: String?
+  /// What remains to be done while this host accepts peers without a key.
+  package var migration: String?
+
+  package init(cluster: String, state: State, members: Int, refusal: String?) {
+    self.cluster = cluster
+    self.state = state
+    self.members = members
+    self.refusal = refusal
+  }
+}
+
+/// A host that has or had a certificate, or a peer without a certificate.
+package struct HostReport: Codable, Sendable, Equatable {
+  package enum State: String, Codable, Sendable {
+    case member, removed
+    /// The certificate depended on a removed host.
+    case void
+    case withoutKey = "no_key"
+  }
+
+  /// Nil for a peer without a certificate.
+  package var id: String?
+  package var name: PeerName
+  package var nickname: String
+  package var state: State
+  package var isLocal: Bool = false
+  package var isReachable: Bool = false
+  /// Whether the current root key was generated on the host.
+  package var holdsRoot: Bool = false
+  /// The address at which this host last saw the host.
+  package var address: String?
+  /// As `ConnectionReport.protection`.
+  package var protection: String?
+  /// Whether the host has the same records as this host; nil if the host did not answer.
+  package var isInSync: Bool?
+  /// False if the host still accepts a password or open peers; nil if the host did not answer.
+  package var requiresKeys: Bool?
+  /// The policies and services that were last written in the host's name.
+  package var authored: [String] = []
+
+  package init(id: String?, name: PeerName, nickname: String, state: State) {
+    self.id = id
+    self.name = name
+    self.nickname = nickname
+    self.state = state
+  }
+
+  private enum CodingKeys: String, CodingKey {
+    case id, name, nickname, state, address, protection, authored
+    case isLocal = "local"
+    case isReachable = "reachable"
+    case holdsRoot = "holds_root"
+    case isInSync = "in_sync"
+    case requiresKeys = "requires_keys"
+  }
+}
+
+package struct InvitationReport: Codable, Sendable, Equatable {
+  package var id: String
+  /// `open`, `used`, `expired`, `withdrawn` or `closed`.
+  package var state: String
+  /// Unix time in seconds; nil if the invitation never expires.
+  package var expires: Int?
+  package var reusable: Bool
+  package var note: String
+  /// The nicknames of the hosts that joined with the invitation.
+  package var hosts: [String]
+
+  package init(
+    id: String, state: String, expires: Int?, reusable: Bool, note: String, hosts: [String]
+  ) {
+    self.id = id
+    self.state = state
+    self.expires = expires
+    self.reusable = reusable
+    self.note = note
+    self.hosts = hosts
+  }
+}

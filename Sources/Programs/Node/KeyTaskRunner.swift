@@ -1,0 +1,101 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import FoundationEssentials
+internal import Membership
+internal import Reports
+
+/// Executes one `KeyTask` for `weft`, in a process that exits afterwards.
+package struct KeyTaskRunner {
+  private let task: KeyTask
+  private var result = KeyTask.Result()
+  private var random = SystemRandomNumberGenerator()
+
+  /// Takes and returns one line of JSON.
+  package static func run(_ line: String) throws -> String {
+    guard let task = try? JSONCoding.decode(KeyTask.self, from: Data(line.utf8)) else {
+      throw MembershipError("cannot parse the task: install the same version of weft and weftd")
+    }
+    var runner = KeyTaskRunner(task)
+    do { try runner.execute() } catch {
+      (runner.result.error, runner.result.isTruncated) = (error.description, error.isTruncated)
+    }
+    return String(decoding: try JSONCoding.compact(runner.result), as: UTF8.self)
+  }
+
+  private init(_ task: KeyTask) { self.task = task }
+
+  private mutating func execute() throws(MembershipError) {
+    switch task.operation {
+    case .createRoot:
+      let root = RootKey(settings: ClusterSettings(task.settings), random: &random)
+      result.rootKey = root.text
+      describe(root.invite(Ticket.Terms(isFounding: true), random: &random))
+    case .readToken: describe(try Token(text: Array(task.secret)))
+    case .checkRoot: result.rootKey = try open().root.text
+    case .invite: try invite()
+    case .withdraw:
+      let (root, roster) = try open()
+      publish(roster.tickets.filter { task.ids.contains($0.id) }.map(root.withdraw), in: roster)
+    case .remove:
+      let (root, roster) = try open()
+      publish(root.remove(hosts(in: roster), from: roster), in: roster)
+    case .replaceRoot:
+      let (root, roster) = try open()
+      let (next, change) = root.replace(
+        in: roster, removing: hosts(in: roster),
+        holder: roster.members.first { $0.id == task.holder }, random: &random)
+      result.rootKey = next.text
+      publish(change, in: roster)
+    }
+  }
+
+  /// Without a running member, the roster is empty.
+  private func open() throws(MembershipError) -> (root: RootKey, roster: Roster) {
+    let root = try RootKey(text: Array(task.secret))
+    guard let records = task.roster?.records else {
+      return (root, Roster(RecordBundle(cluster: root.cluster, records: [])))
+    }
+    let roster = Roster(try RecordBundle(bytes: Array(records)))
+    try root.check(against: roster)
+    return (root, roster)
+  }
+
+  private func hosts(in roster: Roster) -> Set<HostIdentity> {
+    roster.hosts.filter { task.ids.contains($0.id) }
+  }
+
+  private mutating func invite() throws(MembershipError) {
+    let (root, roster) = try open()
+    let wanted: KeyTask.Invitation = task.invitation
+    let contacts: [Contact] = zip(task.ids, wanted.addresses).map { id, address in
+      Contact(roster.members.first { $0.id == id }, address: address)
+    }
+    let terms = Ticket.Terms(
+      expiry: wanted.expiry, isReusable: wanted.isReusable, isFounding: wanted.isFounding,
+      note: wanted.note)
+    describe(
+      root.invite(
+        terms, settings: task.roster.map { ClusterSettings($0.settings) }, contacts: contacts,
+        random: &random))
+  }
+
+  private mutating func describe(_ token: Token) {
+    result.token = token.text
+    result.cluster = fingerprint(of: token.roster.cluster)
+    result.settings = token.settings.values
+    result.invitationID = token.ticket.id
+    result.invitation.expiry = token.ticket.terms.expiry
+    result.invitation.addresses = token.contacts.map(\.address)
+    result.records = Data(token.roster.bundle.bytes)
+  }
+
+  private mutating func publish(_ change: RootKey.Change, in roster: Roster) {
+    result.recertified = change.recertified.map(\.id)
+    result.doubtful = change.doubtful.map(\.id)
+    publish(change.records, in: roster)
+  }
+
+  private mutating func publish(_ records: [SignedRecord], in roster: Roster) {
+    result.records = Data(RecordBundle(cluster: roster.cluster, records: records).bytes)
+  }
+}

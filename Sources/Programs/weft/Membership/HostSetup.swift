@@ -1,0 +1,164 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import ControlClient
+import FoundationEssentials
+import Reports
+
+/// Configures this host for keys: the steps that `weft init` and `weft join` share.
+struct HostSetup {
+  /// The configuration before any change; nil if there is none, or only the package's.
+  let file: GeneratedConfigFile?
+  let service: DaemonService
+  /// The status before any change; nil if weftd was not running.
+  let status: StatusReport?
+  /// Whether containers or peers may depend on the current settings.
+  let isInUse: Bool
+  private let original: GeneratedConfigFile?
+
+  /// Takes the launch lock, and stops a daemon that has been reset.
+  init() throws {
+    try DaemonService.takeTurn()
+    original = try GeneratedConfigFile.read()
+    service = DaemonService(socketPath: (original ?? GeneratedConfigFile([])).socketPath)
+    let current: StatusReport? = try? service.client.call(API.status)
+    // Stopping completes a reset.
+    let isReset: Bool = current?.allocation?.phase == .left
+    if isReset { _ = try service.stop() }
+    status = isReset ? nil : current
+    file = original?.isPackageDefault == true && status == nil ? nil : original
+    if status == nil, file?.isEdited == false {
+      isInUse = try DaemonSubtask(name: "store", failure: "cannot examine the store")
+        .answer(about: "\(DaemonService.logDirectory)/weft.db")
+    } else {
+      isInUse = file != nil
+    }
+  }
+
+  private var directory: String {
+    file?.texts(of: "mesh.keys_directory").first ?? KeyFiles.defaultDirectory
+  }
+
+  var membership: MembershipReport? { (try? service.client.call(API.status))?.mesh?.membership }
+
+  var hasCertificate: Bool {
+    FileManager.default.fileExists(atPath: "\(directory)/\(KeyFiles.membership)")
+  }
+
+  /// Whether a reload can add keys, which needs a running daemon that has only a password.
+  private var canReload: Bool { status?.mesh?.encrypted == true && status?.mesh?.membership == nil }
+
+  /// Returns the configuration with keys. A host in use keeps its file, apart from the flags given.
+  func configuration(
+    _ options: LaunchOptions, peers: [PeerTarget], defaults: [String: String]
+  ) throws -> GeneratedConfigFile {
+    guard options.password == nil, options.passwordFile == nil, !options.noPassword else {
+      throw ValidationError(
+        "keys need no password; to migrate a cluster that has one, run this command on a host that "
+          + "is already launched")
+    }
+    guard status == nil || file != nil else {
+      throw LaunchFailure(
+        "weftd is not using \(GeneratedConfigFile.path): set mesh.token_file in its configuration")
+    }
+    var entries: [GeneratedConfigFile.Entry] = try options.settings()
+    guard status == nil || entries.isEmpty && !options.hasOtherChoices else {
+      throw LaunchFailure("weftd is already running: omit the settings, or run 'weft stop' first")
+    }
+    let kept: GeneratedConfigFile? = isInUse ? file : nil
+    if kept == nil || options.namesDocker { entries += try options.docker() }
+    if kept == nil || options.keepSource != nil { entries += options.firewall(after: nil) }
+    let targets: [PeerTarget] = (kept?.peers ?? []).filter { !peers.contains($0) } + peers
+    let isOpenCluster: Bool = status?.mesh.map { !$0.encrypted && $0.peers > 1 } ?? false
+    let mesh: [GeneratedConfigFile.Entry?] = [
+      .list("mesh", "peers", peers.isEmpty ? nil : targets.map(\.description)),
+      .text("mesh", "keys_directory", directory),
+      .plain("mesh", "accept_open_peers", isOpenCluster ? true : nil),
+    ]
+    var result: GeneratedConfigFile = kept ?? GeneratedConfigFile([])
+    for entry in entries + mesh.compactMap(\.self) { result = result.setting(entry) }
+    let present: [String] = result.values.map(\.key)
+    for (key, value) in defaults.sorted(by: <) where !present.contains(key) {
+      result = result.setting(key, to: value)
+    }
+    return result
+  }
+
+  /// Returns the default for `underlay.interface`, which a host in use does not get.
+  func underlay(_ options: LaunchOptions, towards peers: [PeerTarget]) -> [String: String] {
+    guard !isInUse, options.interface == nil else { return [:] }
+    let found = UnderlayDetection.interface(towards: options.host.map { [$0] } ?? peers.map(\.host))
+    return found.map { ["underlay.interface": TOMLString.quoted($0)] } ?? [:]
+  }
+
+  func install(_ new: GeneratedConfigFile) throws {
+    guard new != file else { return }
+    try StagedConfiguration(file: new, password: nil, old: file, isQuiet: true).validateAndInstall()
+  }
+
+  /// Runs weftd with the token and then `confirm`. Any failure restores the previous state.
+  func enrol(token: String, with new: GeneratedConfigFile, confirm: () throws -> Void) throws {
+    try FileIO.makeDirectory(GeneratedConfigFile.directory, mode: 0o755)
+    try FileIO.makeDirectory(directory, mode: 0o700)
+    // A daemon with keys would rewrite its files.
+    if status?.mesh?.membership != nil { _ = try service.stop() }
+    let paths: [String] = [KeyFiles.token, KeyFiles.membership, KeyFiles.hostKey].map {
+      "\(directory)/\($0)"
+    }
+    let backups: [String?] = try paths.map(FileIO.setAside)
+    var isInstalled: Bool = false
+    do {
+      try FileIO.replace(paths[0], by: Array(token.utf8), mode: 0o600)
+      try install(new)
+      isInstalled = true
+      try activate()
+      try confirm()
+    } catch {
+      if isInstalled { try deactivate() }
+      for (path, backup) in zip(paths, backups) {
+        try? FileManager.default.removeItem(atPath: path)
+        if let backup { try FileIO.move(backup, to: path) }
+      }
+      if status != nil, !service.client.isServed() { try service.start() }
+      throw error
+    }
+    for case let backup? in backups { try? FileManager.default.removeItem(atPath: backup) }
+  }
+
+  private func activate() throws {
+    guard canReload else {
+      if status != nil { print("Restarting weftd.") }
+      _ = try service.stop()
+      if status == nil, ProxyService.isRunning { try ProxyService.stop() }
+      return try service.start()
+    }
+    try service.reload()
+    guard DaemonService.wait(seconds: 10, until: { membership != nil }) else {
+      throw LaunchFailure(
+        "weftd did not load the keys: check that the running weftd is upgraded, and see "
+          + service.logLocation,
+        quoting: ((try? service.client.call(API.status))?.problems ?? []).joined(separator: "\n"))
+    }
+  }
+
+  private func deactivate() throws {
+    if let original {
+      try FileIO.replace(GeneratedConfigFile.path, by: Array(original.text.utf8), mode: 0o644)
+    } else {
+      try FileManager.default.removeItem(atPath: GeneratedConfigFile.path)
+    }
+    if canReload {
+      try service.reload()
+      _ = DaemonService.wait(seconds: 10) { membership == nil }
+    } else {
+      _ = try service.stop()
+    }
+  }
+
+  /// Starts the Docker proxy and prints the daemon's state.
+  func finish(with new: GeneratedConfigFile, startsAtBoot: Bool) throws {
+    if status == nil || !startsAtBoot { try service.setStartAtBoot(startsAtBoot) }
+    if new.proxySettings != nil { try ProxyService.start() }
+    try LaunchSummary(file: new, service: service).show()
+  }
+}

@@ -1,0 +1,219 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import FoundationEssentials
+import Inet
+import ReportText
+import Reports
+
+struct InviteCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "invite",
+    abstract: "Print a token with which another host can join; list or withdraw invitations.",
+    discussion: """
+      Without a subcommand, creates an invitation for one host that expires in 24 hours. See \
+      'weft invite create --help' for its options.
+
+      EXAMPLES
+        weft invite
+        weft invite --reusable --expires 7d --note workers > token
+        weft invite --address 203.0.113.7
+        weft invite list
+        weft invite withdraw 3f9c
+
+      \(exitCodes)
+      """,
+    subcommands: [Create.self, List.self, Withdraw.self], defaultSubcommand: Create.self)
+
+  static let exitCodes: String = """
+    EXIT CODES
+      0     success
+      1     the request was rejected, or the root key is missing or wrong
+      64    usage error
+      69    weftd is not responding
+      77    permission denied on weftd's socket
+    """
+
+  struct Create: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      abstract: "Create an invitation and print its token.",
+      discussion: """
+        The token is a secret, and is the only text on standard output. It contains the cluster's \
+        settings and the addresses of up to three members, any of which can admit the new host.
+
+        EXAMPLES
+          weft invite | ssh host-b weft join
+          weft invite --offline --root-key root.key --address host-a.example.com
+
+        \(exitCodes)
+        """)
+
+    @Option(help: ArgumentHelp("The lifetime, like 90s, 15m, 24h, 7d or never.", valueName: "time"))
+    var expires: String = "24h"
+
+    @Flag(help: "Admit any number of hosts.")
+    var reusable: Bool = false
+
+    @Option(help: ArgumentHelp("A reminder for 'weft invite list'.", valueName: "text"))
+    var note: String = ""
+
+    @Option(
+      help: ArgumentHelp(
+        "Where the new host reaches a member, such as a public address; up to three times.",
+        valueName: "host[:port]"))
+    var address: [String] = []
+
+    @Flag(help: "Use only the root key, on a machine that is not a member.")
+    var offline: Bool = false
+
+    @Flag(help: "Let hosts start a cluster that has no member yet. Implies --offline --reusable.")
+    var bootstrap: Bool = false
+
+    @OptionGroup var root: RootKeyOptions
+
+    /// In seconds; nil for `never`.
+    private func lifetime() throws -> Int? {
+      if expires == "never" { return nil }
+      let units: [Character?: Int] = ["s": 1, "m": 60, "h": 3600, "d": 86_400]
+      guard let unit = units[expires.last], let count = UInt32(expires.dropLast()), count > 0 else {
+        throw ValidationError(
+          "--expires is '\(expires)': give a time like 15m, 24h or 7d, or never")
+      }
+      return Int(count) * unit
+    }
+
+    func validate() throws {
+      _ = try lifetime()
+      guard address.count <= 3, address.allSatisfy({ PeerTarget($0) != nil }) else {
+        throw ValidationError("give --address at most three times, as \(PeerTarget.accepted)")
+      }
+      guard note.utf8.count <= 64 else {
+        throw ValidationError("give a --note of at most 64 bytes")
+      }
+    }
+
+    func run() throws { try KeyTask.command(invite) }
+
+    private func invite() throws {
+      let isOffline: Bool = offline || bootstrap
+      var task: KeyTask = try root.task(.invite, isOffline: isOffline)
+      let contacts: [(id: String, address: String)] =
+        Array((address.map { ("", $0) } + (isOffline ? [] : try members())).prefix(3))
+      (task.ids, task.invitation.addresses) = (contacts.map(\.id), contacts.map(\.address))
+      task.invitation.expiry = try lifetime().map { Int(Date().timeIntervalSince1970) + $0 }
+      (task.invitation.isReusable, task.invitation.isFounding) = (reusable || bootstrap, bootstrap)
+      task.invitation.note = note
+      let result: KeyTask.Result = try task.run()
+      if !isOffline { try root.publish(result) }
+      let addresses: String = task.invitation.addresses.joined(separator: ", ")
+      StandardError.write(
+        "Invitation \(result.invitationID) admits "
+          + (task.invitation.isReusable ? "any number of hosts" : "one host")
+          + (expires == "never" ? " and never expires.\n" : " within \(expires).\n")
+          + (contacts.isEmpty
+            ? "The token has no address, so the new host must name a peer.\n"
+            : "The new host will connect to \(addresses) (--address changes that).\n")
+          + "Run 'weft join' there and paste this secret token:")
+      print(result.token)
+    }
+
+    /// Returns this host, unless `--address` is given, and then the others, reachable ones first.
+    private func members() throws -> [(id: String, address: String)] {
+      var hosts: [HostReport] = try root.daemon.call(API.listHosts).filter { $0.state == .member }
+      guard let own = hosts.firstIndex(where: \.isLocal) else {
+        throw LaunchFailure("this host is not a member: see 'weft status', or add --offline")
+      }
+      var local: HostReport = hosts.remove(at: own)
+      local.address = address.isEmpty ? try ownAddress(of: local.name) : nil
+      let ordered: [HostReport] =
+        [local] + hosts.filter(\.isReachable).shuffled() + hosts.filter { !$0.isReachable }
+      return ordered.compactMap { host in host.address.map { (host.id ?? "", $0) } }
+    }
+
+    /// Prefers an address that a peer has dialled, because a host behind NAT does not know its own.
+    private func ownAddress(of name: PeerName) throws -> String? {
+      let dialled: MeshPeerReport.Connection? = try root.daemon.call(API.listPeers)
+        .flatMap(\.connections).first { $0.outbound && $0.peer.name == name }
+      if let dialled { return dialled.address }
+      let status: StatusReport = try root.daemon.call(API.status)
+      let file: GeneratedConfigFile = (try? GeneratedConfigFile.read()) ?? GeneratedConfigFile([])
+      let host: String = LaunchSummary.ownAddress(status, file: file)
+      return status.mesh.map { host.contains(":") ? "[\(host)]:\($0.port)" : "\(host):\($0.port)" }
+    }
+  }
+
+  struct List: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      abstract: "List the invitations and the hosts that have used them.",
+      discussion: """
+        An invitation that was created with --offline appears after its first use.
+
+        EXAMPLES
+          weft invite list
+
+        \(exitCodes)
+        """, aliases: ["ls"])
+
+    @OptionGroup var connection: ConnectionOptions
+
+    func run() throws {
+      try connection.show(API.listInvitations) {
+        TextReport.text(invitations: $0, now: Int(Date().timeIntervalSince1970))
+      }
+    }
+  }
+
+  struct Withdraw: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      abstract: "Stop an invitation from admitting hosts.",
+      discussion: """
+        Hosts that have already joined stay members; see 'weft remove'.
+
+        EXAMPLES
+          weft invite withdraw 3f9c
+          weft invite withdraw --token-file token
+
+        \(exitCodes)
+        """)
+
+    @Argument(help: "The invitation's ID from 'weft invite list', or a unique prefix.")
+    var id: String?
+
+    @Option(help: ArgumentHelp("Withdraw the token in this file.", valueName: "path"))
+    var tokenFile: String?
+
+    @OptionGroup var root: RootKeyOptions
+
+    func validate() throws {
+      guard (id?.isEmpty == false) != (tokenFile != nil) else {
+        throw ValidationError("give either an invitation's ID or --token-file")
+      }
+    }
+
+    func run() throws { try KeyTask.command(withdraw) }
+
+    private func withdraw() throws {
+      var prefix: String = id ?? ""
+      if let tokenFile {
+        let token = try KeyTask(.readToken, secret: KeyTask.readSecret(tokenFile)).run()
+        try root.publish(token)
+        prefix = token.invitationID
+      }
+      let found = try root.daemon.call(API.listInvitations).filter { $0.id.hasPrefix(prefix) }
+      guard let invitation = found.first, found.count == 1 else {
+        throw LaunchFailure(
+          "\(found.isEmpty ? "no" : "more than one") invitation has the ID '\(prefix.prefix(16))': "
+            + "see 'weft invite list'")
+      }
+      var task: KeyTask = try root.task(.withdraw)
+      task.ids = [invitation.id]
+      try root.publish(task.run())
+      print("Withdrew invitation \(invitation.id).")
+      if !invitation.hosts.isEmpty {
+        let names: String = TextTable.printable(invitation.hosts.joined(separator: ", "))
+        print("Hosts that have already joined are not affected: \(names).")
+      }
+      try root.reportDelivery(otherwise: "they accept the token")
+    }
+  }
+}

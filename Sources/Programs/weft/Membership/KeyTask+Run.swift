@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import CLinux
+import FoundationEssentials
+import Reports
+
+extension KeyTask {
+  /// Runs a command that handles secrets, with core dumps disabled, and reports its failure.
+  static func command(_ body: () throws -> Void) throws {
+    _ = clinux_forbid_dumps()
+    try LaunchFailure.reportingErrors(body)
+  }
+
+  /// Reads a token or key file; `-` is standard input.
+  static func readSecret(_ path: String) throws -> [UInt8] {
+    do { return try InputFile.bytes(path, limit: 1 << 18) } catch {
+      throw LaunchFailure(error.message)
+    }
+  }
+
+  /// Throws the task's error.
+  func run() throws -> Result {
+    let result: Result = try attempt()
+    if let error = result.error { throw LaunchFailure(error) }
+    return result
+  }
+
+  /// Returns the task's error in the result.
+  func attempt() throws -> Result {
+    let input: [UInt8] = Array(try JSONCoding.compact(self)) + [UInt8(ascii: "\n")]
+    let outcome = try DaemonService.program().run(["--errand", "keys", "-"], input: input)
+    let last = Data((outcome.output.split(separator: "\n").last ?? "").utf8)
+    if let result = try? JSONCoding.decode(Result.self, from: last) { return result }
+    throw LaunchFailure(
+      "weftd cannot process keys: install the same version of weft and weftd",
+      quoting: outcome.isSuccess ? "" : outcome.output)
+  }
+}

@@ -1,0 +1,111 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import ControlClient
+import Inet
+import Reports
+
+struct RemoveCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "remove",
+    abstract: "Remove hosts from the cluster permanently.",
+    discussion: """
+      Revokes each host's key, closes its invitation and reclaims its addresses. The host need not \
+      cooperate, and can return only with a new invitation.
+
+      A host could have created others with a reusable invitation, so you must confirm the hosts \
+      that share its invitation. Name any host that you do not recognise for removal, too.
+
+      EXAMPLES
+        weft remove host-b
+        weft remove --replace-root --root-key backup.key host-a
+
+      \(InviteCommand.exitCodes)
+      """)
+
+  @Argument(help: ArgumentHelp("Hosts, by nickname, peer name or ID.", valueName: "host"))
+  var names: [String]
+
+  @Flag(help: "Also replace the root key. Required for the host that made the key.")
+  var replaceRoot: Bool = false
+
+  @OptionGroup var change: RootChangeOptions
+
+  private var daemon: SocketOptions { change.root.daemon }
+
+  func run() throws { try KeyTask.command(remove) }
+
+  private func remove() throws {
+    let hosts: [HostReport] = try daemon.call(API.listHosts)
+    let removed: [HostReport] = hosts.with(ids: try names.map { try id(of: $0, among: hosts) })
+    if let own = removed.first(where: \.isLocal) {
+      throw LaunchFailure(
+        "\(own.nickname) is this host: run the command on a member that stays, with --root-key FILE"
+          + (own.holdsRoot ? " and --replace-root" : ""))
+    }
+    if let holder = removed.first(where: \.holdsRoot), !replaceRoot {
+      throw LaunchFailure(
+        "\(holder.nickname) made the root key and could invite itself again: add --replace-root")
+    }
+    try change.apply(removing: removed, among: hosts, replacesRoot: replaceRoot)
+    print("Removed \(removed.nicknames).")
+    let remaining: [HostReport] = try change.root
+      .reportDelivery(otherwise: "they accept \(removed.nicknames)").filter { $0.state == .member }
+    for host in removed where !remaining.contains(where: { $0.name == host.name }) {
+      reclaimAddresses(of: host)
+      guard !host.authored.isEmpty else { continue }
+      print("Last written by \([host].nicknames), and still in force:")
+      for record in host.authored { print("  \(TextTable.printable(record))") }
+    }
+    try warn(about: remaining)
+  }
+
+  /// A member takes precedence over a removed host of the same name.
+  private func id(of name: String, among hosts: [HostReport]) throws -> String {
+    let matches: [HostReport] = hosts.filter {
+      $0.nickname == name || $0.name == PeerName(name) || $0.id == name
+    }
+    let current: [HostReport] = matches.filter { $0.state != .removed }
+    guard current.count < 2 else {
+      throw LaunchFailure(
+        "\(current.count) hosts are called '\(name)': give an ID from 'weft hosts'")
+    }
+    guard let host = current.first ?? matches.first else {
+      throw LaunchFailure("there is no host '\(name)': see 'weft hosts'")
+    }
+    guard let id = host.id else {
+      throw LaunchFailure(
+        "\(name) has no key to revoke: run 'weft require-keys --force' on all other hosts")
+    }
+    return id
+  }
+
+  private func reclaimAddresses(of host: HostReport) {
+    let shares = (try? daemon.client.call(API.status))?.allocation?.shares
+    guard shares?.contains(where: { $0.owner.name == host.name }) == true else { return }
+    // The request fails until the host has left the topology.
+    var report: TakeoverReport?
+    _ = DaemonService.wait(seconds: 5) {
+      report = try? daemon.client.call(API.takeOver, "\(host.name)")
+      return report != nil
+    }
+    let nickname: String = [host].nicknames
+    print(
+      report.map { "Reclaimed \($0.count) addresses from \(nickname)." }
+        ?? "The addresses of \(nickname) are not reclaimed yet: run 'weft rmpeer \(host.name)'.")
+  }
+
+  private func warn(about members: [HostReport]) throws {
+    let lenient: [HostReport] = members.filter { $0.requiresKeys == false }
+    if !lenient.isEmpty {
+      print(
+        "Warning: a removed host can return under another name while the password or open peers "
+          + "are accepted. Run 'weft require-keys' on \(lenient.nicknames).")
+    }
+    if let subnets = try daemon.call(API.status).mesh?.trustedSubnets {
+      print(
+        "Warning: a removed host inside mesh.trusted_subnets (\(subnets.joined(separator: ", "))) "
+          + "can still read and forge the members' frames. Disconnect the host from that network.")
+    }
+  }
+}

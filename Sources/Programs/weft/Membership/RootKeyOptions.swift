@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import ControlClient
+import FoundationEssentials
+import Reports
+
+/// The options of commands that sign with the root key and publish the result through a member.
+struct RootKeyOptions: ParsableArguments {
+  static let defaultPath: String = "\(GeneratedConfigFile.directory)/root.key"
+
+  @Option(
+    help: ArgumentHelp(
+      "The root key file, or - for standard input (default: WEFT_ROOT_KEY, or \(defaultPath)).",
+      valueName: "path"), completion: .file())
+  var rootKey: String?
+
+  @OptionGroup var daemon: SocketOptions
+
+  var path: String { rootKey ?? LaunchOptions.variable("WEFT_ROOT_KEY") ?? Self.defaultPath }
+
+  /// Returns a task with the root key and, unless `isOffline`, the member's roster.
+  func task(_ operation: KeyTask.Operation, isOffline: Bool = false) throws -> KeyTask {
+    let roster: RosterReport? = isOffline ? nil : try daemon.call(API.roster)
+    guard path != Self.defaultPath || FileManager.default.fileExists(atPath: path) else {
+      let holder: HostReport? = (try? daemon.client.call(API.listHosts))?.first(where: \.holdsRoot)
+      let elsewhere: String =
+        holder.flatMap { $0.isLocal ? nil : "run this command on \($0.nickname), or " } ?? ""
+      throw LaunchFailure(
+        "the root key is not in \(path): \(elsewhere)give a copy with --root-key FILE")
+    }
+    var task = KeyTask(operation, secret: try KeyTask.readSecret(path))
+    task.roster = roster
+    return task
+  }
+
+  func publish(_ result: KeyTask.Result) throws {
+    try daemon.call(API.publishRecords, PublishRecordsRequest(records: result.records))
+  }
+
+  /// Polls the members, prints which ones lack the latest records, and returns all hosts.
+  @discardableResult
+  func reportDelivery(otherwise consequence: String) throws -> [HostReport] {
+    var (hosts, late): ([HostReport], [HostReport]) = ([], [])
+    _ = try DaemonService.wait(seconds: 1) {
+      hosts = try daemon.call(API.listHosts)
+      late = hosts.filter { $0.state == .member && $0.isInSync != true }
+      return !late.contains(where: \.isReachable)
+    }
+    print(
+      late.isEmpty
+        ? "All members have heard."
+        : "Not heard yet: \(late.nicknames). Until they reach another member, \(consequence).")
+    return hosts
+  }
+}
+
+extension [HostReport] {
+  var nicknames: String { TextTable.printable(map(\.nickname).joined(separator: ", ")) }
+
+  func with(ids: [String]) -> [HostReport] { filter { $0.id.map(ids.contains) == true } }
+}
