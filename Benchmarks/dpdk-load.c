@@ -64,8 +64,8 @@ static void fill(struct rte_mempool* pool, void* unused, void* mbuf, unsigned in
 }
 
 static struct rte_mempool* make_pool(const char* name) {
-  struct rte_mempool* pool =
-      rte_pktmbuf_pool_create(name, 4095, 256, 0, RTE_MBUF_DEFAULT_BUF_SIZE, SOCKET_ID_ANY);
+  struct rte_mempool* pool = rte_pktmbuf_pool_create(name, 4 * load_ring() - 1, 256, 0,
+                                                     RTE_MBUF_DEFAULT_BUF_SIZE, SOCKET_ID_ANY);
   if (!pool)
     load_fail("no memory for buffers: %s", rte_strerror(rte_errno));
   rte_mempool_obj_iter(pool, fill, NULL);
@@ -79,8 +79,8 @@ static void start(uint16_t number) {
   // next port would have none to hand over. So it is put back.
   int file = rte_memseg_get_fd(rte_mem_virt2memseg(receiving, NULL)), kept = dup(file);
   if (rte_eth_dev_configure(number, 1, 1, &configuration) != 0 ||
-      rte_eth_rx_queue_setup(number, 0, LOAD_RING, SOCKET_ID_ANY, NULL, receiving) != 0 ||
-      rte_eth_tx_queue_setup(number, 0, LOAD_RING, SOCKET_ID_ANY, NULL) != 0 ||
+      rte_eth_rx_queue_setup(number, 0, load_ring(), SOCKET_ID_ANY, NULL, receiving) != 0 ||
+      rte_eth_tx_queue_setup(number, 0, load_ring(), SOCKET_ID_ANY, NULL) != 0 ||
       rte_eth_dev_start(number) != 0)
     load_fail("DPDK's port %u does not start", number);
   for (int tries = 0; rte_eth_link_get_nowait(number, &link) != 0 || !link.link_status; tries++) {

@@ -36,7 +36,8 @@ private func slice(_ frames: Int, _ distances: Double...) -> LoadSample {
     ("--ports memif --silent 1001", "silent"), ("--ports memif --size 1421", "size"),
     ("--ports memif --hold 0", "hold"), ("--ports memif --hold 1 --against plain", "against"),
     ("--ports memif --client own --against ovs-dpdk", "client"),
-    ("--ports dpdk --client own", "client"),
+    ("--ports dpdk --client own", "client"), ("--ports memif --ring 3000", "ring"),
+    ("--ring 4096", "ring"), ("--against vpp", "against"),
     ("--ports memif --underlay dpdk --client own", "client"),
     ("--underlay dpdk", "underlay"), ("--ports dpdk --against kernel-vxlan", "against"),
   ])
@@ -77,6 +78,18 @@ private func slice(_ frames: Int, _ distances: Double...) -> LoadSample {
     #expect(ComparablePairs.limit(near + [400 * scale]) == nil)
   }
 
+  @Test(arguments: [(768, false), (3072, true)])
+  func theLosslessRateHasNoRatioIfAGapOverflowsTheRing(window: Int, hasRatio: Bool) throws {
+    let losses = try [(20e6, 6e6), (3e6, 5e6)].map {
+      try PairedBenchmark.measure(
+        of: .init(name: "loss", against: "other"),
+        from: [.init(ours: Sample(value: $0), theirs: Sample(value: $1))])
+    }
+    let results = SharedMemoryRateTest.annotate(losses, gapSeconds: 0.000_062_5, window: window)
+    #expect(results.map { $0.ratio != nil } == [true, hasRatio])
+    #expect(results.map(\.longestGap) == [62.5, 62.5])
+  }
+
   @Test func onlyLikeSlicesAreCompared() throws {
     let pairs = [
       LoadSamplePair(ours: [slice(16, 30, 30), slice(99, 30, 150)], theirs: [slice(8, 30, 30)]),
@@ -95,6 +108,7 @@ private func slice(_ frames: Int, _ distances: Double...) -> LoadSample {
 extension LiveScenarioTests {
   @Test(arguments: [
     (TrafficDirection.encap, "--encrypted --against none", ["encap.memif.encrypted"]),
+    (.decap, "--encrypted --ring 4096 --against none", ["decap.memif.encrypted"]),
     (.decap, "--policy --against plain", ["decap.memif.policy"]),
     (.bridge, "--silent 8 --against none", ["bridge.memif.silent-8", "idle.memif.silent-8"]),
   ])
@@ -124,6 +138,19 @@ extension LiveScenarioTests {
     let measures = try way.measures(plan, in: run)
     #expect(measures.map(\.name) == [name] && measures[0].against == plan.against.first)
     #expect(measures[0].ours > 0 && measures[0].lost == 0 && measures[0].client == "dpdk")
+  }
+
+  @Test(
+    .enabled(if: (try? VPPHost.prefix()) != nil, "NOT RUN: WEFT_VPP does not name a VPP"),
+    arguments: [TrafficDirection.encap, .decap], ["", "--encrypted"])
+  func vppCarriesEveryFrame(way: TrafficDirection, line: String) throws {
+    let run = ScenarioRun()
+    defer { run.cleanUps.run() }
+    let common = " --ports memif --client own --against vpp --size 64 --pairs 1 --seconds 0.05"
+    var plan = try plan(EncapScenario.self, line + common)
+    plan.sharedMemory?.pages = .small
+    let result = try way.measures(plan, in: run)[0]
+    #expect(result.theirs ?? 0 > 0 && result.lost == 0 && result.theirVersion != nil)
   }
 
   @Test func pacedFramesAreCountedAndTimedFromWhenTheyWereDue() throws {

@@ -6,8 +6,9 @@
 //     core N                   pin to core N
 //     probe N                  measure the latency to core N before and after each slice
 //     port N PATH              connect port N with the built-in memif client
+//     underlay N               link the peer to port N instead of port 1
 //     silent PATH              connect an idle port
-//     traffic WAY SIZE FLOWS   plain, encap, decap, seal or encap6; inner frame size
+//     traffic WAY SIZE FLOWS   plain, encap, decap, seal, encap6 or open; inner frame size
 //     answer COUNT             send a reply from the receiver on COUNT flows
 //     prove                    send on every flow and verify every frame; print
 //                              "proof LOST WRONG"
@@ -21,7 +22,8 @@
 // Frames enter the switch on port 0 and leave on port 1. With `seal`, only the switch's peer can
 // decrypt them. Port 2 is then the peer's underlay, port 3 is its container, and this program links
 // the two hosts. It relays all control traffic and a sample of the load, which must arrive on port
-// 3.
+// 3. With `open`, frames enter the peer on port 3. No core is free to encrypt them during a
+// measurement, so `run` alternates between recording the peer's packets and a timed playback.
 
 #ifndef _GNU_SOURCE
 #define _GNU_SOURCE
@@ -41,8 +43,8 @@
 
 enum { ENTRANCE, OUTLET, PEER_UNDERLAY, PEER_CONTAINER, PORTS };
 enum {
-  /// The maximum number of frames in flight, so that the sink's ring never overflows.
-  WINDOW = 768,
+  /// The number of frames in a recording of the peer's packets.
+  RECORDED = 8192,
   /// Sampling intervals for verifying a frame, and for relaying one to the peer on this core.
   COMPARED_BURSTS = 64,
   OPENED_BURSTS = 4096,
@@ -55,6 +57,10 @@ enum {
 };
 
 static struct load_port* ports[PORTS];
+/// The switch's port that is linked to the peer.
+static int underlay = OUTLET;
+/// The maximum number of frames in flight, so that the sink's ring never overflows.
+static unsigned window;
 static struct load_traffic traffic;
 /// Frames sent to and received from the switch, relayed to and decrypted by the peer, and corrupt.
 static uint64_t sent, received, relayed, opened, wrong;
@@ -101,9 +107,9 @@ static inline void write_heads(uint8_t** buffers, unsigned count, const unsigned
 }
 
 static unsigned generate(unsigned count) {
-  struct load_port* port = ports[ENTRANCE];
+  struct load_port* port = ports[underlay == ENTRANCE ? PEER_CONTAINER : ENTRANCE];
   uint8_t* buffers[LOAD_BURST];
-  if ((int64_t)(sent - received) + count > WINDOW || !port->claim(port, buffers, count))
+  if ((int64_t)(sent - received) + count > window || !port->claim(port, buffers, count))
     return 0;
   if (traffic.sent.outer)
     write_heads(buffers, count, 128);
@@ -146,14 +152,19 @@ static void sink_clear(const uint8_t** frames, const uint32_t* lengths, unsigned
       compare(frames[index], lengths[index]);
 }
 
-/// Counts encrypted test frames. Checks for ESP, as mesh TCP segments can have the same length.
+/// Checks for ESP, as mesh TCP segments can have the same length as the test frames.
+static bool is_sealed_load(const uint8_t* frame, uint32_t length) {
+  return length == traffic.sealed && frame[23] == ESP;
+}
+
+/// Counts encrypted test frames.
 static void sink_sealed(const uint8_t** frames, const uint32_t* lengths, unsigned count) {
   static unsigned bursts;
   bool is_sampled = ++bursts % OPENED_BURSTS == 0;
   for (unsigned index = 0; index < count; index++)
     __builtin_prefetch(frames[index]);
   for (unsigned index = 0; index < count; index++) {
-    bool is_load = lengths[index] == traffic.leaving && frames[index][23] == ESP;
+    bool is_load = is_sealed_load(frames[index], lengths[index]);
     received += is_load;
     if (is_load && !is_proving && !(is_sampled && index == 0))
       continue;
@@ -164,6 +175,8 @@ static void sink_sealed(const uint8_t** frames, const uint32_t* lengths, unsigne
 
 static bool has_peer(void) { return ports[PEER_UNDERLAY] && ports[PEER_CONTAINER]; }
 
+static bool is_sealing(void) { return has_peer() && underlay == OUTLET; }
+
 /// Receives a burst and handles it according to the port's role.
 static inline unsigned take(const int number) {
   struct load_port* port = ports[number];
@@ -173,10 +186,12 @@ static inline unsigned take(const int number) {
   if (count == 0)
     return 0;
   if (number == OUTLET)
-    (has_peer() ? sink_sealed : sink_clear)(frames, lengths, count);
+    (is_sealing() ? sink_sealed : sink_clear)(frames, lengths, count);
   for (unsigned index = 0; number == PEER_UNDERLAY && index < count; index++)
-    pass_on(ports[OUTLET], frames[index], lengths[index]);
-  for (unsigned index = 0; number == PEER_CONTAINER && index < count; index++)
+    pass_on(ports[underlay], frames[index], lengths[index]);
+  for (unsigned index = 0; number == ENTRANCE && underlay == ENTRANCE && index < count; index++)
+    pass_on(ports[PEER_UNDERLAY], frames[index], lengths[index]);
+  for (unsigned index = 0; number == PEER_CONTAINER && is_sealing() && index < count; index++)
     if (lengths[index] == traffic.expected.length) {
       opened++;
       compare(frames[index], lengths[index]);
@@ -214,7 +229,7 @@ static void answer(uint32_t flows) {
   struct load_frame frame = traffic.answer;
   for (uint32_t flow = 0; flow < flows; flow++) {
     load_set_flow(&traffic.answer, frame.bytes, flow);
-    pass_on(ports[has_peer() ? PEER_CONTAINER : OUTLET], frame.bytes, frame.length);
+    pass_on(ports[is_sealing() ? PEER_CONTAINER : OUTLET], frame.bytes, frame.length);
     for (int turn = 0; flow % 32 == 31 && turn < 3; turn++)
       attend();
   }
@@ -225,7 +240,7 @@ static void answer(uint32_t flows) {
 
 static void prove(void) {
   // Several rings full, so that every descriptor and buffer has been used.
-  uint32_t each = (4 * LOAD_RING + traffic.flows - 1) / traffic.flows;
+  uint32_t each = (4 * load_ring() + traffic.flows - 1) / traffic.flows;
   uint64_t end = sent + each * traffic.flows, lost = 0;
   memset(arrivals, 0, sizeof arrivals);
   is_proving = true;
@@ -242,27 +257,94 @@ static void prove(void) {
   printf("proof %" PRIu64 " %" PRIu64 "\n", lost, wrong);
 }
 
+struct slice {
+  uint64_t frames, nanoseconds, waited, lost;
+};
+
+static struct slice saturate(uint64_t length) {
+  uint64_t first = received, begun = load_now(), now = begun, attended = begun, waited = 0;
+  while (now < begun + length) {
+    unsigned moved = generate(LOAD_BURST);
+    moved += take(OUTLET);
+    uint64_t before = now;
+    now = load_now();
+    waited += moved ? 0 : now - before;
+    if (now > attended + MILLISECOND) {
+      take_from_peer();
+      attended = now;
+    }
+  }
+  uint64_t frames = received - first;
+  return (struct slice){frames, now - begun, waited, drain()};
+}
+
+/// Has the peer encrypt `RECORDED` frames. Its heartbeats are dropped meanwhile, because they would
+/// move the switch's replay window past the recording.
+static void record(uint8_t* recording) {
+  struct load_port* port = ports[PEER_UNDERLAY];
+  const uint64_t first = sent, end = load_now() + 10000ULL * MILLISECOND;
+  while (received - first < RECORDED) {
+    while (sent - first < RECORDED && generate(LOAD_BURST) > 0) {
+    }
+    const uint8_t* frames[LOAD_BURST];
+    uint32_t lengths[LOAD_BURST];
+    unsigned count = port->receive(port, frames, lengths);
+    for (unsigned index = 0; index < count; index++)
+      if (is_sealed_load(frames[index], lengths[index]) && received < sent)
+        memcpy(recording + (received++ - first) * traffic.sealed, frames[index], traffic.sealed);
+      else if (frames[index][23] != ESP)
+        pass_on(ports[ENTRANCE], frames[index], lengths[index]);
+    port->release(port, count);
+    if (count == 0)
+      usleep(20);
+    if (load_now() > end)
+      load_fail("the peer has encrypted only %" PRIu64 " of %d frames", received - first, RECORDED);
+  }
+}
+
+/// Sends a recording to the switch. Timing starts at the first arrival, when the switch is awake.
+static void play(const uint8_t* recording, struct slice* slice) {
+  struct load_port* port = ports[ENTRANCE];
+  uint64_t first = sent, now = load_now(), end = now + 1000 * MILLISECOND;
+  while (sent - first < RECORDED && now < end) {
+    uint8_t* buffers[LOAD_BURST];
+    unsigned count = RECORDED - (sent - first) < LOAD_BURST ? 1 : LOAD_BURST;
+    if (sent - received + count > window || !port->claim(port, buffers, count))
+      count = 0;
+    for (unsigned index = 0; index < count; index++)
+      memcpy(buffers[index], recording + (sent - first + index) * traffic.sealed, traffic.sealed);
+    sent += count > 0 ? port->send(port, count, traffic.sealed) : 0;
+    uint64_t before = now, arrived = received;
+    count += take(OUTLET);
+    now = load_now();
+    if (arrived == first)
+      continue;
+    slice->frames += received - arrived;
+    slice->nanoseconds += now - before;
+    slice->waited += count > 0 ? 0 : now - before;
+  }
+  slice->lost += drain();
+}
+
+static struct slice record_and_play(uint64_t length) {
+  static uint8_t recording[RECORDED * LOAD_BUFFER];
+  struct slice slice = {0};
+  for (uint64_t end = load_now() + length; load_now() < end; attend()) {
+    record(recording);
+    play(recording, &slice);
+  }
+  return slice;
+}
+
 static void run(unsigned slices, uint64_t length) {
   unsigned distance = load_distance();
-  for (unsigned slice = 0; slice < slices; slice++) {
-    uint64_t first = received, begun = load_now(), now = begun, attended = begun, waited = 0;
+  while (slices-- > 0) {
     wrong = 0;
-    while (now < begun + length) {
-      unsigned moved = generate(LOAD_BURST);
-      moved += take(OUTLET);
-      uint64_t before = now;
-      now = load_now();
-      waited += moved ? 0 : now - before;
-      if (now > attended + MILLISECOND) {
-        take_from_peer();
-        attended = now;
-      }
-    }
-    uint64_t frames = received - first, lost = drain();
+    struct slice slice = traffic.way == LOAD_OPEN ? record_and_play(length) : saturate(length);
     unsigned before = distance;
     distance = load_distance();
-    printf("slice %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %u %u\n", frames,
-           now - begun, waited, lost, wrong, before, distance);
+    printf("slice %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %u %u\n",
+           slice.frames, slice.nanoseconds, slice.waited, slice.lost, wrong, before, distance);
   }
 }
 
@@ -287,7 +369,7 @@ static void pace(unsigned rate, uint64_t length) {
     // Frames that the generator was too slow to send do not count as offered.
     skipped += due > BACKLOG ? due - BACKLOG : 0;
     unsigned count = due < LOAD_BURST ? (unsigned)due : LOAD_BURST;
-    uint64_t room = WINDOW - (sent - received);
+    uint64_t room = window - (sent - received);
     if (count > 0 && room > 0)
       generate(count < room ? count : (unsigned)room);
     offered += count;
@@ -328,11 +410,11 @@ static void time_frames(unsigned rate, uint64_t length) {
 }
 
 static bool set_traffic(const char* way, unsigned size, unsigned flows) {
-  static const char* const ways[] = {"plain", "encap", "decap", "seal", "encap6"};
+  static const char* const ways[] = {"plain", "encap", "decap", "seal", "encap6", "open"};
   if (size < 60 || size > LOAD_INNER_MAX || flows < 1 || flows > LOAD_FLOWS_MAX)
     return false;
-  for (enum load_way index = LOAD_PLAIN; index <= LOAD_ENCAP_IPV6; index++)
-    if (strcmp(way, ways[index]) == 0 && (index == LOAD_SEAL) == has_peer()) {
+  for (enum load_way index = LOAD_PLAIN; index <= LOAD_OPEN; index++)
+    if (strcmp(way, ways[index]) == 0 && (index == LOAD_SEAL || index == LOAD_OPEN) == has_peer()) {
       load_make_traffic(&traffic, index, size, flows);
       next_flow = 0;
       return true;
@@ -350,6 +432,8 @@ static void carry_out(const char* line) {
     load_start_probe((int)first);
   else if (sscanf(line, "port %u %255[^\n]", &first, text) == 2 && first < PORTS)
     ports[first] = load_connect_memif(text, false);
+  else if (sscanf(line, "underlay %u", &first) == 1 && first <= OUTLET)
+    underlay = (int)first;
   else if (sscanf(line, "silent %255[^\n]", text) == 1)
     load_connect_memif(text, true);
   else if (is_ready && sscanf(line, "answer %u", &first) == 1)
@@ -373,6 +457,7 @@ void load_serve(struct load_port* entrance, struct load_port* outlet) {
   struct rlimit files;
   ports[ENTRANCE] = entrance;
   ports[OUTLET] = outlet;
+  window = load_ring() / 4 * 3;
   if (getrlimit(RLIMIT_NOFILE, &files) == 0)
     setrlimit(RLIMIT_NOFILE, &(struct rlimit){files.rlim_max, files.rlim_max});
   // Buffer output to avoid waking the reader between slices. Unbuffered input keeps `poll`
@@ -385,7 +470,7 @@ void load_serve(struct load_port* entrance, struct load_port* outlet) {
     // Keep relaying mesh traffic while other switches are measured.
     struct pollfd input = {.fd = STDIN_FILENO, .events = POLLIN};
     while (has_peer() && ports[OUTLET] && poll(&input, 1, 20) == 0)
-      while (take(OUTLET) + take_from_peer() > 0) {
+      while (take(underlay) + take_from_peer() > 0) {
       }
     if (!fgets(line, sizeof line, stdin))
       return;

@@ -12,8 +12,8 @@
 enum {
   /// The maximum number of frames per driver call.
   LOAD_BURST = 64,
-  /// Descriptors per ring.
-  LOAD_RING = 1024,
+  /// The maximum number of descriptors per ring.
+  LOAD_RING_MAX = 4096,
   /// The buffer size: an odd number of cache lines, to spread frames over all cache sets.
   LOAD_BUFFER = 25 * 64,
 };
@@ -43,6 +43,9 @@ struct load_port {
   unsigned (*receive)(struct load_port*, const uint8_t** frames, uint32_t* lengths);
   void (*release)(struct load_port*, unsigned count);
 };
+
+/// Returns the number of descriptors per ring: WEFT_LOAD_RING, which pktbench sets, or 1024.
+unsigned load_ring(void);
 
 /// Writes the payload's pattern over a whole buffer.
 void load_fill(uint8_t* buffer);

@@ -100,8 +100,7 @@ void load_make_traffic(struct load_traffic* traffic, enum load_way way, uint32_t
     traffic->leaving = size + IPV6_OUTER;
   }
   // Ethernet and IPv4; SPI, sequence number and IV; UDP, VXLAN, frame and trailer, padded; tag.
-  if (way == LOAD_SEAL)
-    traffic->leaving = 34 + 16 + (16 + size + 2 + 3) / 4 * 4 + 16;
+  traffic->sealed = 34 + 16 + (16 + size + 2 + 3) / 4 * 4 + 16;
 }
 
 /// Verifies the outer IPv4 headers. The switch may choose TOS, ID, DF, TTL and UDP source port.

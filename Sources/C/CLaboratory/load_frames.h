@@ -14,8 +14,8 @@
 enum { LOAD_FIRST_PORT = 1024, LOAD_FLOWS_MAX = 60000, LOAD_INNER_MAX = 1500 };
 
 /// The operation under test: local switching, VXLAN encapsulation or decapsulation, VXLAN in ESP,
-/// or VXLAN over IPv6 (2001:db8::1 to 2001:db8::2).
-enum load_way { LOAD_PLAIN, LOAD_ENCAP, LOAD_DECAP, LOAD_SEAL, LOAD_ENCAP_IPV6 };
+/// VXLAN over IPv6 (2001:db8::1 to 2001:db8::2), or decryption of VXLAN in ESP.
+enum load_way { LOAD_PLAIN, LOAD_ENCAP, LOAD_DECAP, LOAD_SEAL, LOAD_ENCAP_IPV6, LOAD_OPEN };
 
 /// A frame template, set to flow 0.
 struct load_frame {
@@ -34,6 +34,8 @@ struct load_traffic {
   uint32_t flows;
   /// The frame length on egress from the switch.
   uint32_t leaving;
+  /// The frame length in ESP.
+  uint32_t sealed;
 };
 
 /// Makes the frames for an inner frame of `size` bytes.

@@ -24,8 +24,7 @@
 #include <unistd.h>
 
 enum { ACK = 1, HELLO, INIT, ADD_REGION, ADD_RING, CONNECT, CONNECTED, DISCONNECT };
-enum { VERSION = 0x0200, COOKIE = 0x3E31F20, NO_INTERRUPTS = 1, TO_SERVER = 1, RING_BITS = 10 };
-_Static_assert(1 << RING_BITS == LOAD_RING, "the server is told the rings' size");
+enum { VERSION = 0x0200, COOKIE = 0x3E31F20, NO_INTERRUPTS = 1, TO_SERVER = 1 };
 
 /// A memif control message: 128 bytes, packed, in host byte order.
 struct __attribute__((packed)) message {
@@ -70,12 +69,12 @@ struct ring {
   uint32_t cookie;
   _Atomic uint16_t flags, head;
   _Alignas(64) _Atomic uint16_t tail;
-  _Alignas(64) struct descriptor descriptors[LOAD_RING];
+  _Alignas(64) struct descriptor descriptors[LOAD_RING_MAX];
 };
 
 struct region {
   struct ring sending, receiving;
-  uint8_t sent[LOAD_RING][LOAD_BUFFER], received[LOAD_RING][LOAD_BUFFER];
+  uint8_t sent[LOAD_RING_MAX][LOAD_BUFFER], received[LOAD_RING_MAX][LOAD_BUFFER];
 };
 
 struct client {
@@ -86,16 +85,25 @@ struct client {
   uint16_t head, tail;
   /// The RX ring's next slot.
   uint16_t next;
+  /// Descriptors per ring, a power of two.
+  unsigned length;
 };
+
+unsigned load_ring(void) {
+  unsigned length = (unsigned)atoi(getenv("WEFT_LOAD_RING") ?: "1024");
+  if (length < 1024 || length > LOAD_RING_MAX || (length & (length - 1)))
+    load_fail("WEFT_LOAD_RING is %u; accepted: 1024, 2048 or 4096", length);
+  return length;
+}
 
 static bool claim(struct load_port* port, uint8_t** buffers, unsigned count) {
   struct client* client = (struct client*)port;
-  if ((uint16_t)(client->head - client->tail) + count > LOAD_RING)
+  if ((uint16_t)(client->head - client->tail) + count > client->length)
     client->tail = atomic_load_explicit(&client->region->sending.tail, memory_order_acquire);
-  if ((uint16_t)(client->head - client->tail) + count > LOAD_RING)
+  if ((uint16_t)(client->head - client->tail) + count > client->length)
     return false;
-  for (unsigned index = 0; index < count; index++)
-    buffers[index] = client->region->sent[(client->head + index) % LOAD_RING];
+  for (unsigned index = 0, mask = client->length - 1; index < count; index++)
+    buffers[index] = client->region->sent[(client->head + index) & mask];
   return true;
 }
 
@@ -104,8 +112,8 @@ static inline unsigned publish(struct load_port* port, const uint32_t* lengths,
                                const unsigned stride, unsigned count) {
   struct client* client = (struct client*)port;
   struct ring* ring = &client->region->sending;
-  for (unsigned index = 0; index < count; index++) {
-    unsigned slot = (client->head + index) % LOAD_RING;
+  for (unsigned index = 0, mask = client->length - 1; index < count; index++) {
+    unsigned slot = (client->head + index) & mask;
     ring->descriptors[slot] =
         (struct descriptor){.length = lengths[index * stride],
                             .offset = offsetof(struct region, sent) + slot * LOAD_BUFFER};
@@ -131,8 +139,8 @@ static unsigned receive(struct load_port* port, const uint8_t** frames, uint32_t
   struct ring* ring = &client->region->receiving;
   uint16_t ready = atomic_load_explicit(&ring->tail, memory_order_acquire) - client->next;
   unsigned count = ready < LOAD_BURST ? ready : LOAD_BURST;
-  for (unsigned index = 0; index < count; index++) {
-    unsigned slot = (client->next + index) % LOAD_RING;
+  for (unsigned index = 0, mask = client->length - 1; index < count; index++) {
+    unsigned slot = (client->next + index) & mask;
     frames[index] = client->region->received[slot];
     lengths[index] = ring->descriptors[slot].length;
   }
@@ -143,13 +151,14 @@ static unsigned receive(struct load_port* port, const uint8_t** frames, uint32_t
 static void release(struct load_port* port, unsigned count) {
   struct client* client = (struct client*)port;
   struct ring* ring = &client->region->receiving;
-  for (unsigned index = 0; index < count; index++) {
-    unsigned slot = (client->next + index) % LOAD_RING;
+  for (unsigned index = 0, mask = client->length - 1; index < count; index++) {
+    unsigned slot = (client->next + index) & mask;
     ring->descriptors[slot] = (struct descriptor){
         .length = LOAD_BUFFER, .offset = offsetof(struct region, received) + slot * LOAD_BUFFER};
   }
   client->next += count;
-  atomic_store_explicit(&ring->head, (uint16_t)(client->next + LOAD_RING), memory_order_release);
+  atomic_store_explicit(&ring->head, (uint16_t)(client->next + client->length),
+                        memory_order_release);
 }
 
 static struct message expect(int channel, const char* path, uint16_t type) {
@@ -205,8 +214,9 @@ static int add_ring(int channel, const char* path, uint16_t flags, uint32_t offs
   int interrupt = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
   if (interrupt < 0)
     load_fail("%s: eventfd: %s", path, strerror(errno));
-  struct message message = {.type = ADD_RING,
-                            .ring = {.flags = flags, .offset = offset, .bits = RING_BITS}};
+  struct message message = {
+      .type = ADD_RING,
+      .ring = {.flags = flags, .offset = offset, .bits = __builtin_ctz(load_ring())}};
   ask(channel, path, message, interrupt);
   return interrupt;
 }
@@ -220,19 +230,20 @@ struct load_port* load_connect_memif(const char* path, bool is_silent) {
   struct client* client = calloc(1, sizeof *client);
   if (region == MAP_FAILED || !client)
     load_fail("%s: no memory: %s", path, strerror(errno));
-  *client = (struct client){.port = {claim, send_claimed, receive, release}, .region = region};
+  *client = (struct client){
+      .port = {claim, send_claimed, receive, release}, .region = region, .length = load_ring()};
   region->sending.cookie = region->receiving.cookie = COOKIE;
   region->receiving.flags = NO_INTERRUPTS;
   // Leave an idle port's pages untouched to save memory.
-  for (int slot = 0; slot < LOAD_RING && !is_silent; slot++)
+  for (unsigned slot = 0; slot < client->length && !is_silent; slot++)
     load_fill(region->sent[slot]);
 
   // Keep the socket open: closing it takes the link down.
   int channel = client->channel = dial(path);
   struct message hello = expect(channel, path, HELLO);
   if (hello.hello.oldest > VERSION || hello.hello.newest < VERSION ||
-      hello.hello.ring_bits < RING_BITS)
-    load_fail("%s: the server lacks version 2.0, or rings of %d", path, LOAD_RING);
+      hello.hello.ring_bits < __builtin_ctz(load_ring()))
+    load_fail("%s: the server lacks version 2.0, or rings of %u", path, client->length);
   ask(channel, path, (struct message){INIT, .init = {VERSION, .name = "pktbench"}}, -1);
   ask(channel, path, (struct message){ADD_REGION, .region.size = sizeof *region}, file);
   close(file);
@@ -240,8 +251,8 @@ struct load_port* load_connect_memif(const char* path, bool is_silent) {
   close(add_ring(channel, path, 0, offsetof(struct region, receiving)));
   ask(channel, path, (struct message){CONNECT, .name = "pktbench"}, -1);
   // Fill the RX ring last, because the server may reset the ring indices on connect.
-  client->next = (uint16_t)-LOAD_RING;
-  release(&client->port, LOAD_RING);
+  client->next = (uint16_t)-client->length;
+  release(&client->port, client->length);
   return &client->port;
 }
 

@@ -36,6 +36,7 @@ struct RunFileCommand: ParsableCommand {
         flows = [1, 10000]           # --flows
         policy = true                # --policy
         silent = 500                 # --silent
+        ring = 4096                  # --ring
         client = "own"               # --client
         weftd = "other/weftd"        # --weftd
         hold = 10                    # --hold

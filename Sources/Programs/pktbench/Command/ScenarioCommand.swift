@@ -45,7 +45,8 @@ struct ScenarioOptions<Measured: Scenario>: ParsableArguments {
   @Flag(
     help: Self.help(
       "Enable Weft's encryption between hosts.", nil,
-      if: Measured.description.competitorsOfEncrypted != nil))
+      if: Measured.description.competitorsOfEncrypted != nil || Measured.self == DecapScenario.self)
+  )
   var encrypted = false
 
   @Option(
@@ -147,6 +148,12 @@ struct ScenarioOptions<Measured: Scenario>: ParsableArguments {
 
   @Option(
     help: Self.help(
+      "With memif or dpdk: descriptors per ring, for all sides.", "count",
+      if: Measured.description.hasSharedMemory))
+  var ring: Int?
+
+  @Option(
+    help: Self.help(
       "With memif or dpdk: the load generator's driver.", "dpdk|own",
       if: Measured.description.hasSharedMemory))
   var client: ClientChoice?
@@ -204,7 +211,7 @@ struct ScenarioOptions<Measured: Scenario>: ParsableArguments {
       sharedMemory: SharedMemoryOptions(
         ports: ports, underlay: underlay, flows: flows.isEmpty ? nil : flows,
         hasPolicy: policy ? true : nil,
-        silentCount: silent, client: client, program: weftd, holdSeconds: hold))
+        silentCount: silent, client: client, program: weftd, holdSeconds: hold, ring: ring))
   }
 }
 

@@ -12,7 +12,7 @@ struct ScenarioFile {
     "scenario", "size", "entries", "batch", "peers", "wire-mtu", "encrypted", "against", "pairs",
     "seconds", "offloads", "hosts", "path", "streams", "both-ways", "tunnel-segmentation", "wire",
     "round-trip", "isolation", "datapath", "ipv6", "ports", "underlay", "flows", "policy", "silent",
-    "client", "weftd", "hold",
+    "client", "weftd", "hold", "ring",
   ]
 
   /// Reads and validates a file. Throws all errors together, in line order.
@@ -118,7 +118,8 @@ private struct ScenarioFileReader {
       silentCount: value("silent", "a whole number") { $0.wholeNumber },
       client: value("client", #""dpdk" or "own""#) { ClientChoice(rawValue: $0.name ?? "") },
       program: value("weftd", "a path in quotes") { $0.name },
-      holdSeconds: value("hold", "a number") { $0.number })
+      holdSeconds: value("hold", "a number") { $0.number },
+      ring: value("ring", "a whole number") { $0.wholeNumber })
     return requested
   }
 

@@ -32,11 +32,13 @@ struct StandardSuite {
       against: ["kernel-vxlan", "wireguard-go"], samples: 8),
     memif(
       "memif into VXLAN, by frame size", EncapScenario.self, sizes: [64, 256, 512, 1024, 1400],
-      against: ["ovs-dpdk", "testpmd"], samples: 38),
+      against: ["vpp", "ovs-dpdk", "testpmd"], samples: 52),
     memif(
       "memif into VXLAN, by flows", EncapScenario.self, flows: [100, 10_000, 60_000],
-      against: ["ovs-dpdk"], samples: 16),
-    memif("loss, and latency under load", LossScenario.self, against: ["ovs-dpdk"], samples: 55),
+      against: ["vpp", "ovs-dpdk"], samples: 24),
+    memif(
+      "loss, and latency under load", LossScenario.self, ring: 4096, against: ["vpp", "ovs-dpdk"],
+      samples: 120),
     Step(
       title: "AF_XDP into VXLAN", scenario: EncapScenario.self,
       requested: .init(sizes: [64], against: ["kernel-vxlan-rps"]), samples: 3),
@@ -52,12 +54,19 @@ struct StandardSuite {
   /// The additional steps of `--full`, for the tables in `docs/reference/performance.md`.
   static let furtherSteps: [Step] = [
     stream("TCP, four streams", .init(counts: [4]), against: ["kernel-vxlan"], samples: 4),
-    memif("VXLAN into memif", DecapScenario.self, against: ["ovs-dpdk", "testpmd"], samples: 8),
-    memif("memif to memif", BridgeScenario.self, against: ["ovs-dpdk", "testpmd"], samples: 8),
+    memif(
+      "VXLAN into memif", DecapScenario.self, against: ["vpp", "ovs-dpdk", "testpmd"], samples: 11),
+    memif(
+      "memif to memif", BridgeScenario.self, against: ["vpp", "ovs-dpdk", "testpmd"], samples: 11),
     Step(
       title: "memif, encrypted", scenario: EncapScenario.self,
-      requested: .init(isEncrypted: true, against: ["plain"], sharedMemory: .init(ports: .memif)),
-      samples: 5),
+      requested: .init(
+        isEncrypted: true, against: ["vpp", "plain"], sharedMemory: .init(ports: .memif)),
+      samples: 12),
+    Step(
+      title: "memif, decrypted", scenario: DecapScenario.self,
+      requested: .init(isEncrypted: true, against: ["vpp"], sharedMemory: .init(ports: .memif)),
+      samples: 7),
     Step(
       title: "memif, under a policy", scenario: EncapScenario.self,
       requested: .init(
@@ -114,12 +123,14 @@ struct StandardSuite {
 
   private static func memif(
     _ title: String, _ scenario: any Scenario.Type, sizes: [Int] = [64], flows: [Int]? = nil,
+    ring: Int? = nil,
     against: [String], samples: Double
   ) -> Step {
     Step(
       title: title, scenario: scenario,
       requested: .init(
-        sizes: sizes, against: against, sharedMemory: .init(ports: .memif, flows: flows)),
+        sizes: sizes, against: against, sharedMemory: .init(ports: .memif, flows: flows, ring: ring)
+      ),
       samples: samples)
   }
 
@@ -130,6 +141,7 @@ struct StandardSuite {
         _ = try OpenVSwitch.root()
         _ = try LoadClient.compilerFlags()
       },
+      "vpp": { _ = try VPPHost.prefix() },
       "testpmd": { try TestpmdSwitch.check() }, "wireguard-go": { _ = try WireGuardGo.find() },
     ]
     for name in isFull ? ["dnsperf", "iptables", "unbound"] : [] {

@@ -17,11 +17,14 @@ enum LossScenario: Scenario {
       interleaved. If the generator is the bottleneck, its rate is the result. A measurement is \
       marked noisy if its rounds deviate from their median by more than 10 %.
 
-      With --ports memif or dpdk, a frame is lost if 768 are in flight at its send time, as with a \
-      full NIC ring. "latency.LOAD.PERCENTILE" then reports the latency through the switch at 10, \
-      50 and 90 % of each side's 0.5 % loss rate. In that phase no frame is dropped, and latency \
-      counts from the scheduled send time, which avoids coordinated omission. Generator stalls are \
-      included.
+      With --ports memif or dpdk, a frame is lost if three quarters of --ring are in flight at its \
+      send time, as with a full NIC ring. GAP is the longest time for which the machine takes the \
+      switch's core away. If the ring nearly fills in that time, "loss.none" has no ratio.
+
+      Both sides then get the same load: 10, 50 and 90 % of the competitor's rate with 0.5 % loss. \
+      "lossless.LOAD" is the share of trials of 10 ms without loss. For "latency.LOAD.PERCENTILE" \
+      no frame is dropped, and latency counts from the scheduled send time, which avoids \
+      coordinated omission. Generator stalls are included.
       """,
     sizes: NumberSetting(range: 60...1500, fallback: [64], unit: "bytes"), entries: nil,
     hasSharedMemory: true,
@@ -30,7 +33,7 @@ enum LossScenario: Scenario {
 
   static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [BenchmarkResult] {
     if let setting = plan.sharedMemory {
-      let pacing = SharedMemoryRateTest(plan: plan, run: run)
+      let pacing = SharedMemoryRateTest(plan: plan, window: setting.window, run: run)
       return try SharedMemoryComparison(.encap, plan, setting, in: run, pacing: pacing).measures()
     }
     return try LiveComparison(.encap, plan, in: run, name: "loss") { forwarders, subject in

@@ -57,7 +57,7 @@ extension BenchmarkReport {
       }
       let theirs: [LineChart.Curve] = group.filter { $0.against != nil }.grouped(by: \.competitor)
         .enumerated().map {
-          .init(name: $1[0].competitor, values: values($1, \.theirs), style: "theirs\($0 % 2)")
+          .init(name: $1[0].competitor, values: values($1, \.theirs), style: "theirs\($0 % 3)")
         }
       let word: String = group[0].entriesWord
       let isOtherTable: Bool = axis.name == "stations" && word != "entries"
@@ -90,7 +90,9 @@ extension BenchmarkReport {
       }
       return LineChart(
         title: "Latency under load, \(group[0].size ?? 0) B",
-        stepUnit: "load, of each side's own rate with 0.5 % lost", unit: "µs",
+        stepUnit:
+          "load, of \(group[0].against == nil ? "Weft" : group[0].competitor)'s rate at 0.5 % loss",
+        unit: "µs",
         steps: loads.map { "\($0) %" }, curves: curves, isLogarithmic: true)
     }
   }

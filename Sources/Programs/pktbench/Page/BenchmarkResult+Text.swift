@@ -21,6 +21,7 @@ extension BenchmarkResult {
     "stream.two-hosts.both-ways.x1": "TCP between two hosts, both ways",
     "decap.memif": "VXLAN into memif", "bridge.memif": "memif to memif",
     "encap.memif.encrypted": "memif into VXLAN, encrypted",
+    "decap.memif.encrypted": "VXLAN into memif, encrypted",
     "encap.memif.policy": "memif into VXLAN, under a policy", "decap.dpdk": "VXLAN into vhost-user",
     "decap": "VXLAN into AF_XDP", "bridge": "AF_XDP to AF_XDP",
     "loss": "AF_XDP into VXLAN, 0.5 % lost", "loss.none": "AF_XDP into VXLAN, none lost",
@@ -39,7 +40,7 @@ extension BenchmarkResult {
 
   private static let competitors: [String: String] = [
     "kernel-vxlan": "kernel VXLAN", "kernel-vxlan-rps": "kernel VXLAN with RPS",
-    "kernel-bridge": "kernel bridge", "ovs-dpdk": "OVS-DPDK",
+    "kernel-bridge": "kernel bridge", "ovs-dpdk": "OVS-DPDK", "vpp": "VPP",
     "plain": "Weft without", "few": "Weft with 1,000", "sqlite": "a bare durable write",
     "iptables": "DNAT on Weft", "c-probe": "plain C",
   ]
@@ -64,6 +65,9 @@ extension BenchmarkResult {
   private var partTitle: String? {
     if let match = name.wholeMatch(of: /(seal|open)-(.+)/) {
       return "\(match.1 == "seal" ? "Encrypting" : "Decrypting") by \(match.2)"
+    }
+    if let match = name.wholeMatch(of: /lossless\..+\.(\d+)/) {
+      return "Trials without loss at \(match.1) %"
     }
     return stage.map { "Stage \($0)" }
       ?? latencyPoint.map { "Latency at \($0.load) %, \($0.percentile)" }

@@ -55,7 +55,7 @@ struct MarkdownPage {
 
   private static func table(_ measures: [BenchmarkResult]) -> [String] {
     guard !measures.isEmpty else { return ["This run has not measured it."] }
-    let isCompared: Bool = measures.contains { $0.ratio != nil }
+    let isCompared: Bool = measures.contains { $0.ratio != nil || $0.theirs != nil }
     let titles: [String] = ["what", "Weft"] + (isCompared ? ["against", "they", "ratio"] : [])
     let rows: [[String]] = measures.map { one in
       let ratio: String? = one.ratio.map {

@@ -9,15 +9,18 @@ enum PageStyle {
 
   static let colours: HTMLFragment = """
     :root { color-scheme: light dark; --page: #f6f7f9; --card: #fff; --ink: #1b2230;
-      --dim: #5b6577; --line: #dde1e8; --ours: #1c64d8; --other: #c85a0a; --third: #7d8798 }
+      --dim: #5b6577; --line: #dde1e8; --ours: #1c64d8; --other: #c85a0a; --third: #7d8798;
+      --fourth: #b0558c }
     @media (prefers-color-scheme: dark) { :root { --page: #10141b; --card: #1a202b; --ink: #e6eaf1;
-      --dim: #98a3b6; --line: #303949; --ours: #62a2ff; --other: #ff9d4d; --third: #8691a3 } }
+      --dim: #98a3b6; --line: #303949; --ours: #62a2ff; --other: #ff9d4d; --third: #8691a3;
+      --fourth: #e59ac4 } }
     """
 
   static let curves: HTMLFragment = """
     text { fill: var(--dim) } .grid { stroke: var(--line) }
     .ours { --curve: var(--ours) } .theirs0 { --curve: var(--other) }
-    .theirs1 { --curve: var(--third) } circle { fill: var(--curve) }
+    .theirs1 { --curve: var(--third) } .theirs2 { --curve: var(--fourth) }
+    circle { fill: var(--curve) }
     polyline { fill: none; stroke: var(--curve); stroke-width: 2 }
     .dashed polyline { stroke-dasharray: 5 4 }
     """

@@ -86,6 +86,11 @@ struct BenchmarkResult: Codable, Equatable, Sendable {
   var flows: Int?
   /// The shared-memory load generator's driver: `dpdk` or `own`.
   var client: String?
+  /// Descriptors per shared-memory ring.
+  var ring: Int?
+  /// The longest time for which the machine took the switch's core away during one trial's
+  /// duration, in microseconds; the median over the rounds.
+  var longestGap: Double?
   var cores: CoreDistance?
   /// The competitor's best configuration, if several were tried.
   var theirSetting: String?
@@ -131,7 +136,8 @@ struct BenchmarkResult: Codable, Equatable, Sendable {
     case theirVersion = "their_version"
     case longestPacket = "longest_packet"
     case generatorWaiting = "generator_waiting"
-    case workers, flows, client, cores, ratio, range, rounds, lost
+    case longestGap = "longest_gap_us"
+    case workers, flows, client, ring, cores, ratio, range, rounds, lost
   }
 
   /// Whether any of Weft's rounds differs from the median by more than 10 %.

@@ -49,6 +49,11 @@ extension BenchmarkReport {
       notes.append(
         "Where WAITING is 5 % or less the generator was the limit: that rate is a lower bound.")
     }
+    if measures.contains(where: { $0.longestGap != nil && $0.theirs != nil && $0.ratio == nil }) {
+      notes.append(
+        "The rate without loss has no ratio: the machine takes the switch's core away (GAP) for "
+          + "about as long as a ring lasts, or more. Isolate the cores, or raise --ring.")
+    }
     return notes + versions
   }
 
@@ -78,7 +83,7 @@ extension BenchmarkResult {
     ("AGAINST", .left), ("OURS", .right), ("RANGE", .left), ("THEIRS", .right),
     ("UNIT", .left), ("RATIO", .left),
     ("PER CPU SECOND", .left), ("FORWARDER NS", .left), ("IDLE", .right), ("WAITING", .left),
-    ("LONGEST PACKET", .left), ("LOST", .right), ("NOISY", .left),
+    ("LONGEST PACKET", .left), ("GAP", .right), ("LOST", .right), ("NOISY", .left),
   ]
 
   fileprivate var cells: [String] {
@@ -91,7 +96,8 @@ extension BenchmarkResult {
       ratio.map { String(format: "%.2f (%.2f to %.2f)", $0.median, $0.min, $0.max) },
       perCPUSecond.map(sides), forwarderTime.map(sides),
       idleBreaths.map { String(format: "%.1f %%", $0 * 100) }, generatorWaiting.map(percents),
-      longestPacket.map(lengths), "\(lost)", isNoisy ? "yes" : nil,
+      longestPacket.map(lengths), longestGap.map { "\(figure($0)) µs" }, "\(lost)",
+      isNoisy ? "yes" : nil,
     ]
     return cells.map { $0 ?? BenchmarkResult.nothing }
   }

@@ -8,7 +8,7 @@ struct LatencyHistogram: Equatable, Sendable {
   /// The reported percentiles, by name.
   static let percentiles: KeyValuePairs<String, Double> = ["p50": 50, "p99": 99, "p99.9": 99.9]
 
-  /// The loads at which latency is measured, as percentages of the 0.5 % loss rate.
+  /// The loads at which latency is measured, in percent of the rate with 0.5 % loss.
   static let loads: [Int] = [10, 50, 90]
 
   mutating func add(_ count: Int, upTo nanoseconds: Int) {

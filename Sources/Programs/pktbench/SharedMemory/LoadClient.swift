@@ -10,6 +10,8 @@ struct LoadClient: Sendable {
   let program: String
   /// The page size for the DPDK load generator and testpmd.
   var pages: DPDK.Pages = .huge
+  /// Descriptors per ring. The client chooses the length, so all switches get the same.
+  var ring: Int = SharedMemorySetting.rings[0]
 
   private static let source: String = "Benchmarks/dpdk-load.c"
   private static let advice: String = "install DPDK's headers (Debian: libdpdk-dev gcc pkg-config)"

@@ -15,14 +15,14 @@ struct LoadProcess: Sendable {
 
   /// The operation that the switch is expected to perform.
   enum SwitchOperation: String, Sendable {
-    case plain, encap, decap, seal
+    case plain, encap, decap, seal, open
     case encapOverIPv6 = "encap6"
 
     init(_ way: TrafficDirection, isEncrypted: Bool = false) {
       self =
         switch way {
         case .encap: isEncrypted ? .seal : .encap
-        case .decap: .decap
+        case .decap: isEncrypted ? .open : .decap
         case .bridge: .plain
         }
     }
@@ -45,12 +45,15 @@ struct LoadProcess: Sendable {
   init(
     _ client: LoadClient, at sockets: Sockets, of name: String, core: Int, in run: ScenarioRun
   ) throws {
-    let devices: [String] = sockets.both.enumerated().map { "--vdev=" + $1.client($0) }
+    let devices: [String] = sockets.both.enumerated().map {
+      "--vdev=" + $1.client($0, ring: client.ring)
+    }
     let arguments: [String] =
       client.choice == .own
       ? [LoadServer.name] : ["-l", "\(core)"] + client.pages.options + devices
     let process = try LabProcess(
-      "the load of \(name)", [client.program] + arguments, in: try LabNamespace("load"))
+      "the load of \(name)", ["env", "WEFT_LOAD_RING=\(client.ring)", client.program] + arguments,
+      in: try LabNamespace("load"))
     run.atEnd { process.end() }
     (self.name, self.process, self.run) = (name, process, run)
     _ = try answer()
@@ -72,6 +75,13 @@ struct LoadProcess: Sendable {
 
   private func answer() throws -> String {
     try process.output(endingWith: "ok\n", seconds: 60)
+  }
+
+  /// Links the switch's underlay to the memif ports of the peer that shares its keys.
+  func linkPeer(underlay: String, container: String, for way: TrafficDirection) throws {
+    try query("underlay \(way == .decap ? 0 : 1)")
+    try query("port 2 \(underlay)")
+    try query("port 3 \(container)")
   }
 
   /// Selects the traffic, and primes the switch with both MAC addresses and all flows.

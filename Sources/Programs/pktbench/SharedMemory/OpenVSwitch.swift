@@ -131,32 +131,9 @@ struct OpenVSwitch: SharedMemorySwitch {
     try tools.runCommand("fdb/add", "outer", "far", "0", far.mac)
   }
 
-  /// Tries each cache setting twice and selects the fastest.
   func begin(size: Int, flows: Int) throws -> String? {
     try load.begin(.init(bench.way), size: size, flows: flows)
-    let order: [Int] = Array(Self.settings.indices)
-    var trials: [[LoadSample]] = order.map { _ in [] }
-    for number in order + order.reversed() {
-      try choose(Self.settings[number])
-      // The first slice warms the caches.
-      trials[number] += try load.slices(seconds: 0.3).dropFirst()
-    }
-    // Compare settings at the same core-to-core latency if possible.
-    let all: [LoadSample] = trials.flatMap { $0 }
-    let heaps: [[[LoadSample]]] =
-      ComparablePairs.limit(all.flatMap { $0.distances }).map { limit in
-        [true, false].map { isNear in
-          trials.map { $0.filter { $0.distances.allSatisfy { ($0 < limit) == isNear } } }
-        }
-      } ?? []
-    let like: [[LoadSample]] = heaps.first { heap in heap.allSatisfy { !$0.isEmpty } } ?? trials
-    let rates: [Double] = like.map { slices in LoadSample.median(slices) { $0.rate } }
-    let best: [String] = Self.settings[order.max { rates[$0] < rates[$1] } ?? 0]
-    for (setting, rate) in zip(Self.settings, rates) {
-      bench.run.report("  ovs-dpdk, \(setting.joined(separator: " ")): \(figure(rate)) frames/s")
-    }
-    try choose(best)
-    return best.joined(separator: " ")
+    return try selectFastest(of: Self.settings, in: bench.run, choose)
   }
 
   private func choose(_ setting: [String]) throws {

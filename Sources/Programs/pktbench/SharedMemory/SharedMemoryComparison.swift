@@ -31,12 +31,15 @@ struct SharedMemoryComparison {
       throw ScenarioError(.unavailable, "--weftd: \(program) is not executable; accepted: a weftd")
     }
     if competitors.contains(.openVSwitch) { _ = try OpenVSwitch.root() }
+    if competitors.contains(.vpp) { _ = try VPPHost.prefix() }
     if competitors.contains(.testpmd) { try TestpmdSwitch.check() }
     if competitors.contains(.otherBuild) { _ = try DaemonStreamBenchmark.otherProgram() }
     let hasVhostUser: Bool = setting.ports.hasDPDK || competitors.contains(.openVSwitch)
     var client: LoadClient = try LoadClient.prepare(hasVhostUser ? .dpdk : setting.client, in: run)
-    client.pages = setting.pages
-    if client.pages == .huge, client.choice == .dpdk || competitors.contains(.testpmd) {
+    (client.pages, client.ring) = (setting.pages, setting.ring)
+    if client.pages == .huge,
+      client.choice == .dpdk || competitors.contains(.testpmd) || competitors.contains(.vpp)
+    {
       try DPDK.allowHugePages(in: run)
     }
     (self.competitors, self.program) = (competitors, URL(filePath: program).path)
@@ -88,6 +91,7 @@ struct SharedMemoryComparison {
   private func start(_ competitor: SharedMemoryCompetitor) throws -> any SharedMemorySwitch {
     switch competitor {
     case .openVSwitch: try OpenVSwitch(on: bench)
+    case .vpp: try VPPSwitch(isEncrypted: plan.isEncrypted, on: bench)
     case .testpmd: try SharedMemoryTestpmd(on: bench)
     case .plain: try SharedMemoryWeft(competitor.rawValue, program: program, .init(), on: bench)
     case .ipv4:
@@ -118,6 +122,7 @@ struct SharedMemoryComparison {
     return measures.map { found in
       var measure: BenchmarkResult = found
       (measure.flows, measure.theirSetting) = (flows, chosen)
+      (measure.ring, measure.theirVersion) = (setting.ring, theirs?.version)
       measure.client = bench.client.choice.rawValue
       return measure
     }

@@ -42,10 +42,12 @@ struct PortSocket: Sendable {
   }
 
   /// Returns the DPDK devargs of a client without offloads.
-  func client(_ number: Int) -> String {
+  func client(_ number: Int, ring: Int) -> String {
     switch kind {
-    case .memif: "net_memif\(number),socket-abstract=no,socket=\(path),zero-copy=yes"
-    case .dpdk: "net_virtio_user\(number),path=\(path),queue_size=1024"
+    case .memif:
+      "net_memif\(number),socket-abstract=no,socket=\(path),zero-copy=yes"
+        + ",rsize=\(ring.trailingZeroBitCount)"
+    case .dpdk: "net_virtio_user\(number),path=\(path),queue_size=\(ring)"
     }
   }
 }

@@ -5,7 +5,11 @@ import Workloads
 /// Measures lossless rates and latency under load over shared-memory ports.
 struct SharedMemoryRateTest {
   let plan: ScenarioPlan
+  /// The number of frames in flight at which further frames are lost.
+  let window: Int
   let run: ScenarioRun
+
+  private static let shortTrialSeconds: Double = 0.01
 
   /// Measures Weft and an optional competitor after `begin`. The subject's name must start with
   /// `loss`.
@@ -14,9 +18,73 @@ struct SharedMemoryRateTest {
   ) throws -> [BenchmarkResult] {
     let searches = LossSearches(sides: sides.map(searched), plan: plan, run: run)
     let losses: [BenchmarkResult] = try searches.measures(of: subject)
-    let rates: [Double] = [losses[0].ours, losses[0].theirs].compactMap(\.self)
-    return try losses
-      + LatencyHistogram.loads.flatMap { try latencies(of: sides, at: $0, of: rates, subject) }
+    let rate: Double = losses[0].theirs ?? losses[0].ours
+    return try Self.annotate(losses, gapSeconds: longestGap(), window: window)
+      + LatencyHistogram.loads.flatMap {
+        try latencies(of: sides, at: $0, of: rate, subject)
+          + [losslessShare(of: sides, at: $0, of: rate, subject)]
+      }
+  }
+
+  /// Adds the gap to the results for 0.5 % loss and no loss. The latter loses its ratio if the gap
+  /// fills half of the window at a rate that one of the sides sustains, since gaps vary.
+  static func annotate(
+    _ losses: [BenchmarkResult], gapSeconds: Double, window: Int
+  ) -> [BenchmarkResult] {
+    let fastest: Double = max(losses[0].ours, losses[0].theirs ?? 0)
+    var results: [BenchmarkResult] = losses
+    for index in results.indices {
+      results[index].longestGap = gapSeconds * 1e6
+      if index > 0, fastest * gapSeconds > Double(window / 2) { results[index].ratio = nil }
+    }
+    return results
+  }
+
+  /// Reads the clock on the switch's core while the switches are idle. Returns the median of each
+  /// round's longest interval between two readings, in seconds.
+  private func longestGap() throws -> Double {
+    let (core, duration): (Int, UInt64) = (
+      try BenchmarkCores.available().worker, UInt64(plan.seconds * 1e9)
+    )
+    let gaps: [Double] = try (0..<plan.pairs).map { _ in
+      try run.check()
+      return try PinnedTask(in: LabNamespace("gap"), core: core) {
+        var (last, longest): (UInt64, UInt64) = (Stopwatch.now, 0)
+        let end: UInt64 = last + duration
+        while last < end {
+          let now: UInt64 = Stopwatch.now
+          (last, longest) = (now, max(longest, now - last))
+        }
+        return Double(longest) / 1e9
+      }.wait()
+    }
+    return SampleStatistics(gaps)?.median ?? 0
+  }
+
+  private func losslessShare(
+    of sides: [any SharedMemorySwitch], at load: Int, of rate: Double,
+    _ subject: PairedBenchmark.Parameters
+  ) throws -> BenchmarkResult {
+    let request = RateSearch.TrialRequest(
+      load: rate * Double(load) / 100, seconds: Self.shortTrialSeconds)
+    let count: Int = 10 * plan.pairs
+    var passed: [Int] = sides.map { _ in 0 }
+    var unaccounted: Int = 0
+    for _ in 0..<count {
+      for (index, side) in sides.enumerated() {
+        let (trial, missing): (RateSearch.Trial, Int) = try side.awake {
+          try side.load.trial(request)
+        }
+        unaccounted += missing
+        if trial.lostShare == 0 { passed[index] += 1 }
+      }
+    }
+    let shares: [Double] = passed.map { 100 * Double($0) / Double(count) }
+    var result = BenchmarkResult(
+      name: "lossless" + subject.name.trimmingPrefix("loss") + ".\(load)", size: subject.size,
+      ours: shares[0], unit: "%", lost: unaccounted)
+    (result.against, result.theirs) = (subject.against, shares.dropFirst().first)
+    return result
   }
 
   private func searched(_ side: any SharedMemorySwitch) -> LossSearches.Side {
@@ -29,7 +97,7 @@ struct SharedMemoryRateTest {
   }
 
   private func latencies(
-    of sides: [any SharedMemorySwitch], at load: Int, of rates: [Double],
+    of sides: [any SharedMemorySwitch], at load: Int, of rate: Double,
     _ subject: PairedBenchmark.Parameters
   ) throws -> [BenchmarkResult] {
     run.report("\(subject.title): latency at \(load) %")
@@ -38,7 +106,7 @@ struct SharedMemoryRateTest {
       var found: [LatencyHistogram] = sides.map { _ in LatencyHistogram() }
       for side in round % 2 == 0 ? Array(sides.indices) : sides.indices.reversed() {
         let order: RateSearch.TrialRequest = .init(
-          load: rates[side] * Double(load) / 100, seconds: plan.seconds)
+          load: rate * Double(load) / 100, seconds: plan.seconds)
         found[side] = try sides[side].awake { try sides[side].load.latencies(order) }
       }
       rounds.append(found)

@@ -15,6 +15,7 @@ enum ClientChoice: String, CaseIterable, Sendable, ExpressibleByArgument {
 /// The competitors for shared-memory benchmarks.
 enum SharedMemoryCompetitor: String, CaseIterable, Sendable {
   case openVSwitch = "ovs-dpdk"
+  case vpp
   case testpmd
   /// Weft without encryption, policy or idle ports.
   case plain
@@ -33,12 +34,13 @@ struct SharedMemoryOptions: Equatable, Sendable {
   var client: ClientChoice?
   var program: String?
   var holdSeconds: Double?
+  var ring: Int?
 
   /// The names of the options given, other than `ports`.
   var given: [String] {
     let options: [(name: String, isGiven: Bool)] = [
       ("underlay", underlay != nil), ("flows", flows != nil), ("policy", hasPolicy != nil),
-      ("silent", silentCount != nil),
+      ("silent", silentCount != nil), ("ring", ring != nil),
       ("client", client != nil), ("weftd", program != nil), ("hold", holdSeconds != nil),
     ]
     return options.filter { $0.isGiven }.map { $0.name }
@@ -59,9 +61,15 @@ struct SharedMemorySetting: Equatable, Sendable {
   var program: String?
   /// If set, runs only Weft for this long, for profiling.
   var holdSeconds: Double?
+  /// Descriptors per ring.
+  var ring: Int = rings[0]
   /// The page size for the load generator and testpmd.
   var pages: DPDK.Pages = .huge
 
+  /// The number of frames that the generator keeps in flight. Must match `load.c`.
+  var window: Int { ring / 4 * 3 }
+
+  static let rings: [Int] = [1024, 2048, 4096]
   static let flowCounts: NumberSetting = .init(range: 1...60_000, fallback: [1], unit: "flows")
   static let silentCounts: NumberSetting = .init(range: 0...1000, fallback: [0], unit: "ports")
   /// The sink distinguishes test frames from ESP heartbeats by length, which limits the size.
@@ -82,7 +90,8 @@ extension ScenarioRequest {
       hasPolicy: sharedMemory.hasPolicy ?? false,
       silentCount: sharedMemory.silentCount ?? 0, client: sharedMemory.client,
       program: sharedMemory.program,
-      holdSeconds: sharedMemory.holdSeconds)
+      holdSeconds: sharedMemory.holdSeconds, ring: sharedMemory.ring ?? SharedMemorySetting.rings[0]
+    )
   }
 }
 
@@ -103,7 +112,8 @@ extension ScenarioDescription {
       unit: "bytes")
     description.competitors = SharedMemoryCompetitor.allCases.map { $0.rawValue }
     description.defaultCompetitors = usual.map { $0.rawValue }
-    description.competitorsOfEncrypted = competitorsOfEncrypted.map { _ in [] }
+    description.competitorsOfEncrypted =
+      name == TrafficDirection.decap.rawValue ? [] : competitorsOfEncrypted.map { _ in [] }
     return description
   }
 
@@ -142,6 +152,11 @@ extension ScenarioDescription {
         hold.flatMap { SharedMemorySetting.holdRange.contains($0) ? nil : "\($0) is out of range" },
         "a number of seconds from 0.1 to 3600"
       ),
+      (
+        "ring",
+        SharedMemorySetting.rings.contains(setting.ring)
+          ? nil : "\(setting.ring) is not a supported length", "1024, 2048 or 4096"
+      ),
       ("hold", hold != nil && name == "loss" ? "a search is not held" : nil, "it with encap"),
       ("against", hold == nil || against.isEmpty ? nil : "what is held runs alone", "none"),
       (
@@ -178,7 +193,8 @@ extension ScenarioDescription {
     "  --flows    \(SharedMemorySetting.flowCounts.accepted); default: 1",
     "  --silent   a number of ports \(SharedMemorySetting.silentCounts.interval); default: 0",
     "  --client   dpdk, or own with memif alone; default: dpdk if it is installed",
-    "  --against  ovs-dpdk, testpmd, plain, ipv4, other-build or none; default:",
+    "  --ring     1024, 2048 or 4096 descriptors; default: 1024",
+    "  --against  vpp, ovs-dpdk, testpmd, plain, ipv4, other-build or none; default:",
     "             ovs-dpdk testpmd, or plain with --encrypted, --policy or --silent",
   ]
 
@@ -188,13 +204,18 @@ extension ScenarioDescription {
     isolation enabled and one worker on the second core. A generator on the first core sends and \
     counts frames with DPDK's zero-copy memif or virtio-user driver (Debian: libdpdk-dev, gcc, \
     pkg-config). It is built from Benchmarks/dpdk-load.c for each run, rewrites each frame's \
-    headers and keeps 768 frames in flight. Frames of all flows are fully verified before and \
+    headers and keeps three quarters of --ring in flight. All flows are verified before and \
     after a comparison; during it, every length and one frame per 64 bursts. A lost or corrupted \
     frame fails the run.
 
     With --ports dpdk, the ports and the underlay use DPDK's vhost-user in place of a NIC, with \
     the same client as Open vSwitch; libweft-dpdk.so must be next to weftd. --underlay selects a \
     different type for the underlay. A busy-polling switch is paused while another is measured.
+
+    "vpp" is a VPP bridge domain doing the same work on memif, with one worker; set \
+    \(VPPHost.variable) to its installation prefix. With --encrypted, VPP uses ESP in transport \
+    mode with the fastest of its crypto engines. For decap --encrypted, a peer encrypts 8,192 \
+    frames at a time, and only their playback to the switch is timed.
 
     "ovs-dpdk" is Open vSwitch doing the same work on vhost-user, with the best of four cache \
     settings; set \(OpenVSwitch.variable) to the directory of its unpacked packages. "testpmd" \

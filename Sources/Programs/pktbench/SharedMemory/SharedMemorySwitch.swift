@@ -8,6 +8,8 @@ protocol SharedMemorySwitch {
   var load: LoadProcess { get }
   /// The busy-polling process, if any, to suspend while other switches are measured.
   var spinner: LabProcess? { get }
+  /// The version of a third-party switch, if known.
+  var version: String? { get }
 
   /// Prepares for this traffic. Returns the chosen tuning setting, if the switch has several.
   func begin(size: Int, flows: Int) throws -> String?
@@ -17,7 +19,38 @@ protocol SharedMemorySwitch {
 }
 
 extension SharedMemorySwitch {
+  var version: String? { nil }
+
   func verify(flows: Int) throws { try load.prove() }
+
+  /// Tries each setting twice, then applies and returns the fastest.
+  func selectFastest(
+    of settings: [[String]], in run: ScenarioRun, _ choose: ([String]) throws -> Void
+  ) throws -> String {
+    let order: [Int] = Array(settings.indices)
+    var trials: [[LoadSample]] = order.map { _ in [] }
+    for number in order + order.reversed() {
+      try choose(settings[number])
+      // The first slice warms the caches.
+      trials[number] += try load.slices(seconds: 0.3).dropFirst()
+    }
+    // Compare settings at the same core-to-core latency if possible.
+    let all: [LoadSample] = trials.flatMap { $0 }
+    let heaps: [[[LoadSample]]] =
+      ComparablePairs.limit(all.flatMap { $0.distances }).map { limit in
+        [true, false].map { isNear in
+          trials.map { $0.filter { $0.distances.allSatisfy { ($0 < limit) == isNear } } }
+        }
+      } ?? []
+    let like: [[LoadSample]] = heaps.first { heap in heap.allSatisfy { !$0.isEmpty } } ?? trials
+    let rates: [Double] = like.map { slices in LoadSample.median(slices) { $0.rate } }
+    let best: [String] = settings[order.max { rates[$0] < rates[$1] } ?? 0]
+    for (setting, rate) in zip(settings, rates) {
+      run.report("  \(load.name), \(setting.joined(separator: " ")): \(figure(rate)) frames/s")
+    }
+    try choose(best)
+    return best.joined(separator: " ")
+  }
 
   /// Resumes the switch for the duration of `body`.
   func awake<Value>(_ body: () throws -> Value) rethrows -> Value {
@@ -30,7 +63,7 @@ extension SharedMemorySwitch {
 /// The configuration shared by all switches in a comparison.
 struct SharedMemoryBench {
   let way: TrafficDirection
-  /// The port types of Weft and testpmd. Open vSwitch always uses vhost-user.
+  /// The port types of Weft and testpmd. Open vSwitch always uses vhost-user, and VPP memif.
   var ports = SharedMemoryPorts()
   let client: LoadClient
   let cores: BenchmarkCores

@@ -44,11 +44,11 @@ struct SharedMemoryWeft: SharedMemorySwitch {
     if bench.way != .encap { layout.ports.append(receiver) }
     layout.mesh =
       features.isEncrypted ? .encrypted(dials: true) : features.hasPolicy ? .alone : .absent
-    // The peer only handles the handshake and decrypts samples, so it uses memif on the generator's
-    // core.
+    // The peer is not measured, so it uses memif on the generator's core.
+    let farPort: Port = bench.way == .decap ? sender : receiver
     let far: SharedMemoryHost.Layout = .init(
       program: program, core: bench.cores.generator, underlay: LoadProcess.farHost,
-      nextHop: LoadProcess.nearHost, ports: [Port(name: receiver.name, end: receiver.end)],
+      nextHop: LoadProcess.nearHost, ports: [Port(name: farPort.name, end: farPort.end)],
       mesh: .encrypted(dials: false))
     let peer: SharedMemoryHost? = features.isEncrypted ? try SharedMemoryHost(far, on: bench) : nil
     let host = try SharedMemoryHost(layout, on: bench)
@@ -61,8 +61,9 @@ struct SharedMemoryWeft: SharedMemorySwitch {
     for port in silent { try load.query("silent \(host.socket(port.name).path)") }
     if features.hasPolicy { try host.applyPolicy() }
     guard let peer else { return }
-    try load.query("port 2 \(peer.socket("underlay").path)")
-    try load.query("port 3 \(peer.socket(receiver.name).path)")
+    try load.linkPeer(
+      underlay: peer.socket("underlay").path, container: peer.socket(farPort.name).path,
+      for: bench.way)
     try host.process.wait(until: "reaches its peer by ESP", in: bench.run) {
       try host.hasESP() && peer.hasESP()
     }

@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Workloads
+
+/// The VPP competitor: a learning bridge domain on memif, with a VXLAN tunnel and optionally IPsec.
+struct VPPSwitch: SharedMemorySwitch {
+  let load: LoadProcess
+  let version: String?
+  private let host: VPPHost
+  private let isEncrypted: Bool
+  private let bench: SharedMemoryBench
+
+  var spinner: LabProcess? { host.process }
+
+  /// Starts VPP with one worker and suspends it.
+  init(isEncrypted: Bool, on bench: SharedMemoryBench) throws {
+    (self.isEncrypted, self.bench) = (isEncrypted, bench)
+    host = try VPPHost(isPeer: false, isEncrypted: isEncrypted, on: bench)
+    version = try host.query("show version").split(separator: " ").dropFirst().first.map(
+      String.init)
+    let sockets: LoadProcess.Sockets =
+      bench.way == .decap
+      ? .init(entrance: host.underlay, outlet: host.container)
+      : .init(entrance: host.container, outlet: host.underlay)
+    load = try bench.load(at: sockets, of: "vpp", server: host.process)
+    host.process.pause()
+    guard isEncrypted else { return }
+    let peer = try VPPHost(isPeer: true, isEncrypted: true, on: bench)
+    try load.linkPeer(underlay: peer.underlay.path, container: peer.container.path, for: bench.way)
+    // A polling peer would take half of the generator's core.
+    try peer.configure([1, 2].map { "set interface rx-mode memif\($0)/0 interrupt" })
+  }
+
+  func begin(size: Int, flows: Int) throws -> String? {
+    try load.begin(.init(bench.way, isEncrypted: isEncrypted), size: size, flows: flows)
+    guard isEncrypted else { return nil }
+    let loaded: String = try host.query("show crypto engines")
+    let engines: [[String]] = ["native", "ipsecmb", "openssl"].filter(loaded.contains).map { [$0] }
+    guard !engines.isEmpty else { return nil }
+    return try selectFastest(of: engines, in: bench.run) { engine in
+      try host.configure(engine.map { "set crypto handler aes-256-gcm \($0)" })
+    }
+  }
+}
