@@ -332,7 +332,10 @@ let upperLayers: [Target] = [
   module("DockerProxy", ["CLinux", "ControlClient", "Inet", "Reports"], settings: quick),
   module(
     "DockerPlugin",
-    ["ControlAPI", "ControlClient", "ControlPlane", "DockerProxy", "Inet", "Reports", logging]),
+    [
+      "ControlAPI", "ControlClient", "ControlPlane", "DockerProxy", "HostNetwork", "Inet",
+      "Reports", logging,
+    ]),
   module(
     "Node",
     [

@@ -53,8 +53,9 @@ extension IdleHost {
     inNamespace id: Int32, excluding weft: [InterfaceIndex]
   ) throws(HostNetworkError) -> SecondaryLinks { SecondaryLinks() }
   package func netfilter(
-    of interface: ContainerInterface
+    in namespace: NamespaceReference
   ) throws(HostNetworkError) -> any ContainerNetfilter { throw absent }
+  package func hostEndNetfilter() throws(HostNetworkError) -> any HostEndNetfilter { throw absent }
   package func removeHostPair() throws(HostNetworkError) {}
   package func give(_ address: IPv4Prefix, to link: Link) throws(HostNetworkError) {}
   package func take(_ address: IPv4Prefix, from link: Link) throws(HostNetworkError) {}

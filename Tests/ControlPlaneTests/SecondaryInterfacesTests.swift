@@ -39,7 +39,21 @@ import Testing
     }
   }
 
+  private final class HostTables: HostEndNetfilter {
+    var firewall = HostEndFirewall()
+    var error: HostNetworkError?
+
+    func install(_ new: HostEndFirewall) throws(HostNetworkError) {
+      if let error { throw error }
+      firewall = new
+    }
+
+    func isIntact() -> Bool { !firewall.isEmpty }
+    func filteredNamespaces() -> [NamespaceReference] { firewall.filteredNamespaces }
+  }
+
   private final class Machine: IdleHost, @unchecked Sendable {
+    let tables = HostTables()
     let containers = (0..<8).map { _ in Container() }
     var attachments: [PortIndex: HostControl.ContainerAttachment] = [:]
     lazy var part = SecondaryInterfaces(Dependencies(engine: Engine(), host: self))
@@ -53,9 +67,12 @@ import Testing
       return SecondaryLinks(addresses: container.addresses, internalBridges: container.bridges)
     }
 
-    func netfilter(of interface: ContainerInterface) -> any ContainerNetfilter {
-      containers[Int(interface.record.namespaceInode)]
+    func netfilter(in namespace: NamespaceReference) -> any ContainerNetfilter {
+      containers[Int(namespace.inode)]
     }
+
+    func hostEndNetfilter() -> any HostEndNetfilter { tables }
+    func containerNamespace(at path: String) -> UInt64 { UInt64(path.suffix(1)) ?? 0 }
 
     func pass(_ event: Event) {
       var outbox = EventOutbox()
@@ -66,12 +83,17 @@ import Testing
     /// Attaches a container at port `number`, with bridge addresses 172.17.0.number and
     /// fe80::number.
     @discardableResult
-    func attach(_ number: UInt8, subnet: Int = 0, isBridged: Bool = true) throws -> Container {
+    func attach(
+      _ number: UInt8, subnet: Int = 0, isBridged: Bool = true, isDocker: Bool = false,
+      isAwaited: Bool = false
+    ) throws -> Container {
       let link = try hostEnd(of: 9, in: number)
       let record = AttachmentRecord(
         containerInterface: "ethwe", mac: MACAddress(bits: UInt64(number)),
-        addresses: [read("10.40.\(subnet).\(number)/24")], namespaceInode: UInt64(number),
-        namespacePath: "/run/netns/c\(number)")
+        addresses: [read("10.40.\(subnet).\(number)/24")],
+        namespaceInode: isAwaited ? 0 : UInt64(number),
+        namespacePath: (isDocker ? "/run/weft/containers/00000000000" : "/run/netns/c")
+          + "\(number)")
       let attachment = HostControl.ContainerAttachment(
         ContainerInterface(hostEnd: link, record: record), at: PortIndex(UInt16(number)))
       let container = containers[Int(number)]
@@ -196,6 +218,53 @@ import Testing
     #expect(!server.firewall.isEmpty)
     restarted.pass(.configured(.plain))
     #expect(server.firewall.isEmpty)
+  }
+
+  @Test func aRestartRemovesTheTableOfAContainerThatLeftMeanwhile() throws {
+    let server = try host.attach(2)
+    host.allow()
+    #expect(!server.firewall.isEmpty && !host.tables.firewall.isEmpty)
+    host.attachments = [:]
+    host.part = SecondaryInterfaces(Dependencies(engine: Engine(), host: host))
+    host.pass(.configured(.plain))
+    #expect(server.firewall.isEmpty && host.tables.firewall.isEmpty)
+  }
+
+  @Test func aContainerHasItsTableBeforeDockerMovesTheInterface() throws {
+    host.allow()
+    let server = try host.attach(2, isDocker: true, isAwaited: true)
+    #expect(!server.accepts(from: "172.17.0.9"))
+    try host.detach(2)
+    #expect(server.firewall.isEmpty)
+  }
+
+  @Test(arguments: [true, false])
+  func theHostIsTrustedOncePublishedPortsAreKnown(doesDockerAnswer: Bool) throws {
+    host.allow()
+    let server = try host.attach(2, isDocker: true)
+    #expect(!server.accepts(from: "172.17.0.1"))
+    if doesDockerAnswer { host.part.setBindings([], at: PortIndex(2)) }
+    for _ in 0...(doesDockerAnswer ? 0 : 10) { host.pass(.second) }
+    #expect(server.accepts(from: "172.17.0.1"))
+
+    host.part = SecondaryInterfaces(Dependencies(engine: Engine(), host: host))
+    host.allow()
+    host.pass(.configured(.plain))
+    #expect(server.accepts(from: "172.17.0.1") && host.tables.firewall.keepsPublishedPorts)
+  }
+
+  @Test func theHostsTablesAreRetriedAndRestored() throws {
+    host.tables.error = .noReply(call: "nftables")
+    try host.attach(2)
+    #expect(host.part.problems.isEmpty)
+    host.allow()
+    #expect(host.part.problems.first?.contains("host's bridges") == true)
+    host.tables.error = nil
+    for _ in 0..<2 {
+      host.pass(.second)
+      #expect(host.part.problems.isEmpty && !host.tables.firewall.isEmpty)
+      host.tables.firewall = HostEndFirewall()
+    }
   }
 
   @Test func aFailureIsAProblemUntilARetrySucceeds() throws {

@@ -86,6 +86,7 @@ extension KernelTests {
         let bridged = InterfaceIndex(rawValue: try container.judgedLink("p0").ifindex)
         let found = try kernel.secondaryLinks(inNamespace: id, excluding: [peer.index])
         #expect(found.addresses?.prefix(2).map(\.description) == ["10.77.0.2", "fd00:5::2"])
+        #expect(found.hostEnds.map(\.rawValue) == [try host.judgedLink("h0").ifindex])
         let none = try kernel.secondaryLinks(inNamespace: id, excluding: [peer.index, bridged])
         #expect(none.addresses == nil)
 
@@ -96,7 +97,8 @@ extension KernelTests {
           try exchange(container, host, network + "1", port)
         }
         try #require(try eventually { try inbound(1) ? true : nil } != nil)
-        let netfilter = try kernel.netfilter(of: attached)
+        let netfilter = try kernel.netfilter(
+          in: .init(path: container.path, inode: attached.record.namespaceInode))
         let remote = ContainerFirewall.AddressSet([try underlay(network + "1")])
         var others = ContainerFirewall.AddressSet()
         (others.ipv4, others.ipv6) = (

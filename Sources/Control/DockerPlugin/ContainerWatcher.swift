@@ -237,6 +237,8 @@ package actor ContainerWatcher {
     await service.record(
       container.resolverOptions(among: await networks.internals),
       inNamespaces: [sandbox, links.path(short)].compactMap(\.self))
+    await service.control.setBindings(
+      container.bindings, inNamespaces: [sandbox, links.path(short)].compactMap(\.self))
     var names: Set<Name> = []
     if let domain = await service.nameService()?.domain {
       for (namespace, chosen) in [(sandbox, nil), (links.path(short), records[short]?.names)] {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HostNetwork
 import Inet
 import Reports
 
@@ -33,6 +34,13 @@ struct DockerContainer: Decodable, Sendable {
   struct Settings: Decodable {
     let SandboxKey: String?
     let Networks: [String: Endpoint]?
+    /// Keyed by container port and protocol, such as `80/tcp`.
+    let Ports: [String: [HostPort]?]?
+  }
+
+  struct HostPort: Decodable {
+    let HostIp: String?
+    let HostPort: String?
   }
 
   /// The value of `--ip`.
@@ -74,6 +82,26 @@ struct DockerContainer: Decodable, Sendable {
   var hasNamespace: Bool {
     let mode = HostConfig.NetworkMode ?? ""
     return State.Pid > 0 && mode != "host" && !mode.hasPrefix("container:")
+  }
+
+  /// The ports of `--publish`, as Docker has allocated them.
+  var bindings: [RuntimePortBinding] {
+    let transports: [Substring: UInt8] = ["tcp": 6, "udp": 17, "sctp": 132]
+    var bindings: [RuntimePortBinding] = []
+    for (key, hostPorts) in (NetworkSettings.Ports ?? [:]).sorted(by: { $0.key < $1.key }) {
+      let parts: [Substring] = key.split(separator: "/")
+      guard parts.count == 2, let port = UInt16(parts[0]), let transport = transports[parts[1]]
+      else { continue }
+      for host in hostPorts ?? [] {
+        guard let address = UnderlayAddress(host.HostIp ?? ""),
+          let hostPort = UInt16(host.HostPort ?? "")
+        else { continue }
+        bindings.append(
+          .init(hostAddress: address, hostPort: hostPort, containerPort: port, transport: transport)
+        )
+      }
+    }
+    return bindings
   }
 
   /// The IPv4 DNS servers from `--dns`.

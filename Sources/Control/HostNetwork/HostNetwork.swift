@@ -30,4 +30,5 @@
 //   `ConntrackFlow`.
 // - `SimulatedPacket`, `Ruleset`, `ThirdPartyFirewalls`: analysis of other firewalls.
 // - `ContainerFirewall`, `ContainerNetfilter`: the table for a container's secondary interfaces.
+//   `HostEndFirewall`, `HostEndNetfilter`: the same rules at the host's end of these interfaces.
 // - `VLANReceiveFilter`: a NIC's MAC and VLAN filters.

@@ -111,8 +111,10 @@ package protocol HostNetworking: Sendable {
   ) throws(HostNetworkError) -> SecondaryLinks
   /// Connects to nftables in a container's namespace.
   func netfilter(
-    of interface: ContainerInterface
+    in namespace: NamespaceReference
   ) throws(HostNetworkError) -> any ContainerNetfilter
+  /// Connects to the host's tables for secondary interfaces.
+  func hostEndNetfilter() throws(HostNetworkError) -> any HostEndNetfilter
   func delete(_ interface: ContainerInterface) throws(HostNetworkError)
 
   // MARK: Ports in shared memory
@@ -408,14 +410,6 @@ package final class KernelHost: HostNetworking {
   ) throws(HostNetworkError) -> SecondaryLinks {
     try asking { (netlink) throws(HostNetworkError) in
       try netlink.secondaryLinks(inNamespace: id, excluding: weft)
-    }
-  }
-
-  package func netfilter(
-    of interface: ContainerInterface
-  ) throws(HostNetworkError) -> any ContainerNetfilter {
-    try interface.ownNamespace().run { () throws(HostNetworkError) in
-      try KernelContainerNetfilter()
     }
   }
 

@@ -32,8 +32,10 @@ extension NFTBatch {
       emit("byteorder", [1: Self.first, 2: Self.first, 3: 1, 4: 4, 5: 4])
       compare(.less, limit.networkBytes())
     case .update(let set, let field, let seconds):
+      compile(.updateTuple(set: set, [field], seconds: seconds))
+    case .updateTuple(let set, let fields, let seconds):
       let milliseconds: UInt64 = UInt64(UInt32(clamping: seconds)) * 1000
-      load([field])
+      load(fields)
       emit(
         "dynset", [3: 1, 4: Self.first], [.text(1, set), .bytes(6, milliseconds.networkBytes())])
     case .setSource(let value): rewrite(.source, to: value)
@@ -148,6 +150,10 @@ extension NFTBatch {
       mask(isIPv6() ? [0x0f, 0xc0] : [0xfc], in: register)
     case .sourcePort, .icmpType: load(.transport, offset: 0, length: length, into: register)
     case .destinationPort: load(.transport, offset: 2, length: length, into: register)
+    case .tcpHandshakeFlags:
+      load(.transport, offset: 13, length: length, into: register)
+      mask([0x12], in: register)
+    case .etherType: load("meta", key: 1, into: register)
     case .sourceType: emit("fib", [1: register, 2: 3, 3: 1])
     case .destinationType: emit("fib", [1: register, 2: 3, 3: 2])
     case .direction: load("ct", key: 1, into: register)

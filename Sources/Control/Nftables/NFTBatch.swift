@@ -232,6 +232,8 @@ package struct NFTBatch {
     case .transport: DataType(id: 12, length: 1)
     case .sourcePort, .destinationPort, .originalPort: DataType(id: 13, length: 2)
     case .icmpType: DataType(id: isIPv6() ? 29 : 14, length: 1)
+    case .tcpHandshakeFlags: DataType(id: 15, length: 1)
+    case .etherType: DataType(id: 10, length: 2)
     case .sourceType, .destinationType: DataType(id: 38, length: 4, order: .host)
     case .direction: DataType(id: 27, length: 1)
     case .counter, .random, .hash: DataType(id: 4, length: 4, order: .host)

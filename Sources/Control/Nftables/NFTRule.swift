@@ -38,6 +38,7 @@ package enum NFTStatement: Equatable, Sendable {
   case below(NFTField, UInt32)
   /// Adds the field's value to a dynamic set or restarts its timeout. No match if the set is full.
   case update(set: String, NFTField, seconds: Int)
+  case updateTuple(set: String, [NFTField], seconds: Int)
   /// Rewrites an address and the checksums, without conntrack.
   case setSource(NFTValue)
   case setDestination(NFTValue)
@@ -96,6 +97,10 @@ package enum NFTField: Hashable, Sendable {
   /// `meta l4proto`. Match it before a port or an ICMP type.
   case transport
   case sourcePort, destinationPort, icmpType
+  /// The SYN and ACK bits of the TCP flags.
+  case tcpHandshakeFlags
+  /// `meta protocol`.
+  case etherType
   /// The route type of the address (`fib saddr type`), such as `.local`.
   case sourceType, destinationType
   /// `.original` or `.reply`.

@@ -3,7 +3,7 @@
 internal import ControlEvents
 internal import DNS
 internal import HostControl
-internal import HostNetwork
+package import HostNetwork
 package import Inet
 internal import MeshControl
 package import Reports
@@ -45,6 +45,17 @@ extension ControlPlane {
   package func hasRoute(into subnet: IPv4Prefix) -> Bool {
     let own = (try? dependencies.host.addresses(of: nil)) ?? []
     return own.contains { $0.contains(subnet.network) || subnet.contains($0.network) }
+  }
+
+  /// Records the ports that Docker publishes for the container with these namespace paths.
+  package func setBindings(_ bindings: [RuntimePortBinding], inNamespaces paths: [String]) {
+    guard !isStopping else { return }
+    dispatcher.run { _ in
+      for port in dispatcher.containers.ports(inNamespaces: paths) {
+        dispatcher.secondaryInterfaces.setBindings(bindings, at: port)
+      }
+    }
+    settle()
   }
 
   /// Deletes the interface of an endpoint.

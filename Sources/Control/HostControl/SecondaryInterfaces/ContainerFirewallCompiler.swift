@@ -39,13 +39,15 @@ struct ContainerFirewallCompiler {
   }
 
   /// Returns the rules of the container that has these overlay ports.
-  mutating func firewall(for ports: [PortIndex]) -> ContainerFirewall {
+  ///
+  /// Without `trustsHost`, connections from the host need a rule like any others.
+  mutating func firewall(for ports: [PortIndex], trustsHost: Bool) -> ContainerFirewall {
     var firewall = ContainerFirewall()
     let dnsPort = IntervalSet([53...53])
-    let fromHost = Rule(allows: true, peers: host)
+    let fromHost: [Rule] = trustsHost ? [Rule(allows: true, peers: host)] : []
     let dnsToHost = Rule(allows: true, peers: host, ports: [6: dnsPort, 17: dnsPort])
     for filter in ports.compactMap({ filters[$0] }) {
-      if !filter.ingress.isEmpty { firewall.ingress.append([fromHost] + rules(filter.ingress)) }
+      if !filter.ingress.isEmpty { firewall.ingress.append(fromHost + rules(filter.ingress)) }
       if !filter.egress.isEmpty { firewall.egress.append([dnsToHost] + rules(filter.egress)) }
     }
     // A container with one exempt port receives from every subnet on the overlay, too.

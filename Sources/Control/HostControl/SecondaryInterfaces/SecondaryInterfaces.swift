@@ -3,7 +3,7 @@
 package import ControlEvents
 internal import ControlTypes
 package import Forwarding
-internal import HostNetwork
+package import HostNetwork
 internal import Inet
 internal import Logging
 package import Mesh
@@ -11,7 +11,7 @@ internal import Reports
 internal import Routing
 
 /// Enforces policies and isolation on container interfaces that bypass the data plane, such as the
-/// one on Docker's bridge, with an nftables table in the container's network namespace.
+/// one on Docker's bridge, with nftables in the container's network namespace and on the host.
 ///
 /// Events only mark work. `reconcile` does it once they have settled, so that a table never holds
 /// an intermediate state (docs/internals/decisions/036-secondary-interfaces.md).
@@ -22,12 +22,22 @@ package final class SecondaryInterfaces: Component {
   private static let addressCountMax: Int = 256
   private static let bridgeCountMax: Int = 256
   private static let openConnectionCountMax: Int = 64
+  /// How long Docker has to report a container's published ports.
+  private static let bindingSecondsMax: Int = 10
+
+  /// What is known of the ports that Docker publishes for a container.
+  private enum Bindings: Equatable {
+    /// `isInherited` means that the previous daemon's rules cover the container.
+    case awaited(seconds: Int, isInherited: Bool)
+    case known([RuntimePortBinding])
+  }
 
   private struct Namespace {
     var ports: [PortIndex] = []
     var interfaces: [ContainerInterface] = []
     var vlanInterfaces: [InterfaceIndex] = []
     var internalBridges: [InterfaceIndex] = []
+    var hostEnds: [InterfaceIndex] = []
     /// Whether the namespace has had a secondary interface, or Docker can add one while weftd is
     /// down.
     var isMultihomed: Bool = false
@@ -41,11 +51,26 @@ package final class SecondaryInterfaces: Component {
 
     var weftInterfaces: [InterfaceIndex] { interfaces.compactMap(\.peer?.index) + vlanInterfaces }
     var overlayAddresses: [IPv4Address] { interfaces.flatMap(\.record.addresses).map(\.address) }
+    /// Attachments may name the namespace by different paths.
+    var references: [NamespaceReference] {
+      interfaces.map { .init(path: $0.record.namespacePath, inode: $0.record.namespaceInode) }
+    }
+  }
+
+  /// A namespace into which Docker has yet to move Weft's first interface.
+  private struct StartingContainer {
+    let reference: NamespaceReference
+    var installed = ContainerFirewall()
   }
 
   private let dependencies: Dependencies
   /// By netnsid.
   private var namespaces: [Int32: Namespace] = [:]
+  private var starting: [PortIndex: StartingContainer] = [:]
+  /// Only for Docker's containers.
+  private var bindings: [PortIndex: Bindings] = [:]
+  private var hostEnds: HostEndEnforcer
+  private var hasReconciled: Bool = false
   private var filters: [PortIndex: PortFilter] = [:]
   private var isolation = IsolationRules()
   private var hostAddresses: [UnderlayAddress] = []
@@ -57,7 +82,10 @@ package final class SecondaryInterfaces: Component {
   private var pendingAudits: [Int32] = []
   private var retries: Set<Int32> = []
 
-  package init(_ dependencies: Dependencies) { self.dependencies = dependencies }
+  package init(_ dependencies: Dependencies) {
+    self.dependencies = dependencies
+    hostEnds = HostEndEnforcer(dependencies.host)
+  }
 
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
     switch event {
@@ -74,7 +102,10 @@ package final class SecondaryInterfaces: Component {
         case .overflow: pendingScans.formUnion(namespaces.keys)
         }
       }
-    case .second: audit()
+    case .second:
+      audit()
+      hostEnds.audit()
+      expireAwaitedBindings()
     default: break
     }
   }
@@ -82,19 +113,37 @@ package final class SecondaryInterfaces: Component {
   /// Call when a VLAN attachment appears or changes, which emits no `attached` event.
   package func vlanAttachmentChanged() { needsGrouping = true }
 
+  /// Records the ports that Docker publishes for the container at an overlay port.
+  package func setBindings(_ new: [RuntimePortBinding], at port: PortIndex) {
+    if bindings.updateValue(.known(new), forKey: port) != .known(new) { needsCompiling = true }
+  }
+
   /// Brings all tables up to date with the events so far.
   package func reconcile(_ attachments: [PortIndex: ContainerAttachment]) {
     guard isConfigured else { return }
     if needsGrouping { group(attachments) }
+    if !hasReconciled { removeOrphans(among: hostEnds.inheritedNamespaces()) }
+    hasReconciled = true
     for id in pendingScans { scan(id) }
     if needsCompiling || !retries.isEmpty { installAll() }
     (needsGrouping, needsCompiling, pendingScans, retries) = (false, false, [], [])
   }
 
   /// Removes all tables, when the daemon stops and detaches its containers.
-  package func removeAll() { group([:]) }
+  package func removeAll() {
+    group([:])
+    hostEnds.enforce(HostEndFirewall())
+  }
 
   package var problems: [String] {
+    guard let error = hostEnds.error else { return containerProblems }
+    return containerProblems + [
+      "cannot enforce policies and isolation on the host's bridges and published ports: \(error);"
+        + " weftd needs nftables with the inet and bridge families"
+    ]
+  }
+
+  private var containerProblems: [String] {
     let failing: [Namespace] = namespaces.filter(\.value.isFailing).sorted { $0.key < $1.key }
       .map(\.value)
     let names: [String] = failing.map { $0.overlayAddresses.first?.description ?? "(no address)" }
@@ -137,8 +186,47 @@ package final class SecondaryInterfaces: Component {
         || namespace.ports.contains { attachments[$0]?.report.isDockerEndpoint == true }
       pendingScans.insert(id)
     }
-    for detached in namespaces.values where detached.isMultihomed { uninstall(from: detached) }
+    for detached in namespaces.values where detached.isMultihomed {
+      if detached.installed?.isEmpty != true { uninstall(from: detached.references) }
+    }
     (namespaces, needsCompiling) = (current, true)
+    bindings = bindings.filter { attachments[$0.key] != nil }
+    for namespace in namespaces.values where namespace.isMultihomed {
+      guard namespace.ports.allSatisfy({ bindings[$0] == nil }) else { continue }
+      for port in namespace.ports where attachments[port]?.report.isDockerEndpoint == true {
+        bindings[port] = .awaited(seconds: 0, isInherited: !hasReconciled)
+      }
+    }
+    findStartingContainers(in: attachments)
+  }
+
+  /// Docker 28 creates the namespace before it joins a network, and starts the process afterwards.
+  private func findStartingContainers(in attachments: [PortIndex: ContainerAttachment]) {
+    let previous: [PortIndex: StartingContainer] = starting
+    starting = [:]
+    for (port, attachment) in attachments {
+      let record: AttachmentRecord = attachment.interface.record
+      guard record.isVeth, record.isAwaited, record.vlan == nil,
+        let inode = try? dependencies.host.containerNamespace(at: record.namespacePath),
+        namespaceID(of: inode) == nil
+      else { continue }
+      let reference = NamespaceReference(path: record.namespacePath, inode: inode)
+      starting[port] =
+        previous[port]?.reference == reference ? previous[port] : .init(reference: reference)
+    }
+    let filtered: [StartingContainer] = previous.values.filter { !$0.installed.isEmpty }
+    removeOrphans(among: filtered.map(\.reference))
+  }
+
+  private func namespaceID(of inode: UInt64) -> Int32? {
+    namespaces.first { $0.value.interfaces.first?.record.namespaceInode == inode }?.key
+  }
+
+  private func expireAwaitedBindings() {
+    for case (let port, .awaited(let seconds, let isInherited)) in bindings {
+      bindings[port] = .awaited(seconds: seconds + 1, isInherited: isInherited)
+      if seconds == Self.bindingSecondsMax { setBindings([], at: port) }
+    }
   }
 
   private func scan(_ id: Int32) {
@@ -150,15 +238,18 @@ package final class SecondaryInterfaces: Component {
     } catch {
       // Assume a secondary interface; the audit scans again.
       found = SecondaryLinks(
-        addresses: namespace.secondaryAddresses, internalBridges: namespace.internalBridges)
+        addresses: namespace.secondaryAddresses, internalBridges: namespace.internalBridges,
+        hostEnds: namespace.hostEnds)
     }
     guard found.addresses != nil || namespace.isMultihomed else { return }
     let addresses: [UnderlayAddress] = Array((found.addresses ?? []).prefix(Self.addressCountMax))
     let bridges: [InterfaceIndex] = Array(found.internalBridges.prefix(Self.bridgeCountMax))
     let isUnchanged: Bool =
       addresses == namespace.secondaryAddresses && bridges == namespace.internalBridges
+      && found.hostEnds == namespace.hostEnds
     if namespace.isMultihomed, isUnchanged { return }
     namespaces[id]?.internalBridges = bridges
+    namespaces[id]?.hostEnds = found.hostEnds
     namespaces[id]?.isMultihomed = true
     namespaces[id]?.secondaryAddresses = addresses
     needsCompiling = true
@@ -172,7 +263,7 @@ package final class SecondaryInterfaces: Component {
       guard let id = pendingAudits.popLast(), let namespace = namespaces[id] else { continue }
       pendingScans.insert(id)
       guard namespace.installed?.isEmpty == false,
-        let generation = try? connect(to: namespace).generation(),
+        let generation = try? connect(to: namespace.references).generation(),
         generation != namespace.generation
       else { continue }
       namespaces[id]?.installed = nil
@@ -184,7 +275,9 @@ package final class SecondaryInterfaces: Component {
 
   private func installAll() {
     let multihomed: [Int32: Namespace] = namespaces.filter(\.value.isMultihomed)
-    guard !multihomed.isEmpty else { return }
+    guard !multihomed.isEmpty || !starting.isEmpty else {
+      return hostEnds.enforce(HostEndFirewall())
+    }
     if let prefixes = try? dependencies.host.underlayAddresses(of: nil) {
       hostAddresses = prefixes.map(\.address)
     }
@@ -192,15 +285,51 @@ package final class SecondaryInterfaces: Component {
       peers: multihomed.values.map {
         .init(overlay: $0.overlayAddresses, secondary: $0.secondaryAddresses)
       }, hostAddresses: hostAddresses, filters: filters, isolation: isolation)
+    var firewalls: [Int32: ContainerFirewall] = [:]
+    var host = HostEndFirewall()
+    host.hostAddresses = hostAddresses
+    for (id, namespace) in multihomed.sorted(by: { $0.key < $1.key }) {
+      var container = HostEndFirewall.Container()
+      var trustsHost: Bool = true
+      for state in namespace.ports.compactMap({ bindings[$0] }) {
+        switch state {
+        case .known(let known): container.bindings = known
+        case .awaited(_, isInherited: true): host.keepsPublishedPorts = true
+        // The host may be relaying for a client that no rule has checked yet.
+        case .awaited: trustsHost = false
+        }
+      }
+      container.hostEnds = namespace.hostEnds
+      container.overlayAddresses = namespace.overlayAddresses.map { UnderlayAddress($0) }
+      container.secondaryAddresses = namespace.secondaryAddresses.filter {
+        !hostAddresses.contains($0)
+      }
+      container.firewall = compiler.firewall(for: namespace.ports, trustsHost: trustsHost)
+      firewalls[id] = container.firewall
+      host.containers.append(container)
+      if !container.firewall.isEmpty { host.filteredNamespaces += namespace.references }
+    }
+    hostEnds.enforce(host)
+    install(firewalls)
+    for (port, container) in starting {
+      let firewall: ContainerFirewall = compiler.firewall(for: [port], trustsHost: false)
+      guard firewall != container.installed else { continue }
+      // A lasting error is reported once the interface has arrived.
+      try? connect(to: [container.reference]).install(firewall)
+      starting[port]?.installed = firewall
+    }
+  }
+
+  private func install(_ firewalls: [Int32: ContainerFirewall]) {
     var connections: [any ContainerNetfilter] = []
     defer { withExtendedLifetime(connections) {} }
-    for (id, var namespace) in multihomed {
-      var firewall: ContainerFirewall = compiler.firewall(for: namespace.ports)
+    for (id, var firewall) in firewalls {
+      guard var namespace = namespaces[id] else { continue }
       firewall.exemptInterfaces = namespace.weftInterfaces + namespace.internalBridges
       guard firewall != namespace.installed || namespace.error != nil else { continue }
       if connections.count == Self.openConnectionCountMax { connections = [] }
       do throws(HostNetworkError) {
-        let netfilter: any ContainerNetfilter = try connect(to: namespace)
+        let netfilter: any ContainerNetfilter = try connect(to: namespace.references)
         connections.append(netfilter)
         try netfilter.install(firewall)
         namespace.generation = try netfilter.generation()
@@ -213,15 +342,24 @@ package final class SecondaryInterfaces: Component {
       }
       if let error = namespace.error, retries.contains(id), !namespace.isFailing {
         namespace.isFailing = true
-        warn("cannot update container firewall", namespace, error)
+        warn("cannot update container firewall", namespace.references, error)
       }
       if namespace.error == nil { namespace.isFailing = false }
       namespaces[id] = namespace
     }
   }
 
-  private func uninstall(from namespace: Namespace) {
-    guard namespace.installed?.isEmpty != true else { return }
+  /// Removes the table from each of these namespaces that has no overlay interface.
+  private func removeOrphans(among references: [NamespaceReference]) {
+    for reference in references
+    where !starting.values.contains(where: { $0.reference == reference }) {
+      let owner: Int32? = namespaceID(of: reference.inode)
+      // The table needs updates even if the secondary interface has gone.
+      if let owner { namespaces[owner]?.isMultihomed = true } else { uninstall(from: [reference]) }
+    }
+  }
+
+  private func uninstall(from namespace: [NamespaceReference]) {
     do throws(HostNetworkError) {
       try connect(to: namespace).install(ContainerFirewall())
     } catch .namespaceMissing, .namespaceReplaced, .notANetworkNamespace {
@@ -231,17 +369,20 @@ package final class SecondaryInterfaces: Component {
     }
   }
 
-  /// Tries each attachment, as they may name the namespace by different paths.
-  private func connect(to namespace: Namespace) throws(HostNetworkError) -> any ContainerNetfilter {
+  private func connect(
+    to namespace: [NamespaceReference]
+  ) throws(HostNetworkError) -> any ContainerNetfilter {
     var failure: HostNetworkError = .namespaceMissing(path: "")
-    for interface in namespace.interfaces {
-      do { return try dependencies.host.netfilter(of: interface) } catch { failure = error }
+    for reference in namespace {
+      do { return try dependencies.host.netfilter(in: reference) } catch { failure = error }
     }
     throw failure
   }
 
-  private func warn(_ message: Logger.Message, _ namespace: Namespace, _ error: HostNetworkError) {
-    let path: String = namespace.interfaces.first?.record.namespacePath ?? ""
+  private func warn(
+    _ message: Logger.Message, _ namespace: [NamespaceReference], _ error: HostNetworkError
+  ) {
+    let path: String = namespace.first?.path ?? ""
     dependencies.logger.warning(message, metadata: ["netns": "\(path)", "problem": "\(error)"])
   }
 }

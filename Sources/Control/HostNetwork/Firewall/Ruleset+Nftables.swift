@@ -48,6 +48,7 @@ extension Ruleset {
       let isDormant: Bool = object.attributes.number(2) & 1 != 0
       let isOwn: Bool = id == HostRules.table || id.name == "weft" && id.family != .inet
       guard !isDormant, id.family != .bridge, !isOwn else { continue }
+      if id == PublishedPortTable.table { continue }
       var table = Table(family: id.family.name, name: id.name)
       table.bases = chains[id, default: []].compactMap(BaseChain.init(chain:))
       guard !table.bases.isEmpty else { continue }
@@ -376,7 +377,7 @@ extension NetlinkAttribute {
   }
 
   /// The type-length-value record of type 0 in a rule's user data.
-  fileprivate var comment: String? {
+  var comment: String? {
     var rest: ArraySlice<UInt8> = payload
     while let type = rest.popFirst(), let length = rest.popFirst() {
       if type == 0 { return rest.prefix(Int(length)).text(at: 0) }

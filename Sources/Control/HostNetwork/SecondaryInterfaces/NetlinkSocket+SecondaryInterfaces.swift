@@ -10,9 +10,14 @@ package struct SecondaryLinks: Equatable, Sendable {
   package let addresses: [UnderlayAddress]?
   /// Bridges to nested containers or virtual machines, whose traffic leaves by another interface.
   package let internalBridges: [InterfaceIndex]
+  /// The host's ends of the secondary interfaces that are veth pairs.
+  package let hostEnds: [InterfaceIndex]
 
-  package init(addresses: [UnderlayAddress]? = nil, internalBridges: [InterfaceIndex] = []) {
-    (self.addresses, self.internalBridges) = (addresses, internalBridges)
+  package init(
+    addresses: [UnderlayAddress]? = nil, internalBridges: [InterfaceIndex] = [],
+    hostEnds: [InterfaceIndex] = []
+  ) {
+    (self.addresses, self.internalBridges, self.hostEnds) = (addresses, internalBridges, hostEnds)
   }
 }
 
@@ -37,11 +42,18 @@ extension NetlinkSocket {
     let external: [Link] = secondary.filter { $0.peerNamespace != nil || $0.kind == nil }
     let indices: Set<UInt32> = Set(external.map { UInt32(bitPattern: $0.index.rawValue) })
     let ipv4: [UnderlayAddress] = try addresses(family: AF_INET, of: indices, inNamespace: id)
+    // The host's end confirms the pair, as interface indices recur in other namespaces.
+    var hostEnds: [InterfaceIndex] = []
+    let host: Int32? = links.first { weft.contains($0.index) }?.peerNamespace
+    for inner in external where inner.kind == "veth" && inner.peerNamespace == host {
+      guard let index = inner.peerIndex, try link(at: index)?.peerNamespace == id else { continue }
+      hostEnds.append(index)
+    }
     do {
       let ipv6: [UnderlayAddress] = try addresses(family: AF_INET6, of: indices, inNamespace: id)
-      return SecondaryLinks(addresses: ipv4 + ipv6, internalBridges: bridges)
+      return SecondaryLinks(addresses: ipv4 + ipv6, internalBridges: bridges, hostEnds: hostEnds)
     } catch .system(let error) where [EOPNOTSUPP, EAFNOSUPPORT].contains(error.errno) {
-      return SecondaryLinks(addresses: ipv4, internalBridges: bridges)
+      return SecondaryLinks(addresses: ipv4, internalBridges: bridges, hostEnds: hostEnds)
     }
   }
 

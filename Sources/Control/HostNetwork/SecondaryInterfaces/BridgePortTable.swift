@@ -1,0 +1,236 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Inet
+internal import Nftables
+
+/// Enforces a container's rules at its port on a bridge of the host, such as `docker0`.
+///
+/// Not every kernel has conntrack for bridges. TCP and ICMP replies are therefore recognised by
+/// their headers, and other replies by dynamic sets of recent requests.
+struct BridgePortTable {
+  static let table = NFTTable(.bridge, "weft_secondary")
+
+  private typealias Container = HostEndFirewall.Container
+
+  /// One direction of one bridge port.
+  private struct Direction {
+    let port: InterfaceIndex
+    let isInbound: Bool
+
+    var name: String { "\(isInbound ? "to" : "from")_\(port.rawValue)" }
+    var peer: NFTField { isInbound ? .source : .destination }
+    var reversed: Direction { Direction(port: port, isInbound: !isInbound) }
+
+    func lists(of container: Container) -> [[ContainerFirewall.Rule]] {
+      isInbound ? container.ingress : container.firewall.egress
+    }
+  }
+
+  private static let versions: [NFTFamily] = [.ip, .ip6]
+  /// How long a request admits replies; as conntrack's longest timeout for these protocols.
+  private static let requestSeconds: Int = 600
+  private static let udpRequestSeconds: Int = 180
+  private static let sourceCheck: String = "check_source"
+
+  private(set) var builder = PolicyTableBuilder()
+  /// The chain of each restricted port, by base chain.
+  private var senders: [[NFTValue]: String] = [:]
+  private var receivers: [[NFTValue]: String] = [:]
+  private var bridgedSenders: [[NFTValue]: String] = [:]
+  private var bridgedReceivers: [[NFTValue]: String] = [:]
+  private var blockedPortSets: [ContainerFirewall.AddressSet: String] = [:]
+
+  init(_ firewall: HostEndFirewall) {
+    let containers: [Container] = firewall.containers.filter { !$0.hostEnds.isEmpty }
+    for container in containers where !container.firewall.isEmpty {
+      for port in container.hostEnds { add(port, of: container, among: containers) }
+    }
+    guard !receivers.isEmpty else { return }
+    addBaseChain("prerouting", .prerouting, dispatch("senders", .inputIndex, senders))
+    addBaseChain(
+      "forward", .forward,
+      dispatch("bridged_receivers", .outputIndex, bridgedReceivers)
+        + dispatch("bridged_senders", .inputIndex, bridgedSenders))
+    addBaseChain("postrouting", .postrouting, dispatch("receivers", .outputIndex, receivers))
+    if !senders.isEmpty { addSourceCheck(for: containers, hostAddresses: firewall.hostAddresses) }
+  }
+
+  private mutating func dispatch(
+    _ name: String, _ field: NFTField, _ chains: [[NFTValue]: String]
+  ) -> [NFTRule] {
+    chains.isEmpty ? [] : [NFTRule(builder.dispatch(name, on: [field], to: chains))]
+  }
+
+  /// The priority precedes `br_netfilter`, which applies NAT.
+  private mutating func addBaseChain(_ name: String, _ hook: NFTHook, _ rules: [NFTRule]) {
+    if !rules.isEmpty { builder.add(NFTChain(name, .filter(hook, priority: -200), rules: rules)) }
+  }
+
+  private mutating func add(_ port: InterfaceIndex, of container: Container, among all: [Container])
+  {
+    let inbound = Direction(port: port, isInbound: true)
+    let key: [NFTValue] = [.index(port)]
+    let blocked: ContainerFirewall.AddressSet = container.firewall.blockedSources
+    var received: [NFTRule] = builder.matches(.source, in: blocked).map { $0.then(.drop) }
+    var bridged: [NFTRule] = []
+    if !blocked.isEmpty {
+      bridged.append(NFTRule(.lookup([.inputIndex], in: ports(of: blocked, among: all)), .drop))
+    }
+    if container.hasPolicy {
+      let sent: [NFTRule] = policy(inbound.reversed, of: container)
+      builder.add(NFTChain(inbound.reversed.name, rules: sent))
+      received += policy(inbound, of: container)
+      bridged.append(NFTRule(.jump(Self.sourceCheck)))
+      senders[key] = inbound.reversed.name
+      // After destination NAT on the bridge, replies come from the translated address.
+      bridgedSenders[key] = "\(inbound.reversed.name)_record"
+    }
+    builder.add(NFTChain(inbound.name, rules: received))
+    builder.add(NFTChain("\(inbound.name)_bridged", rules: bridged))
+    (receivers[key], bridgedReceivers[key]) = (inbound.name, "\(inbound.name)_bridged")
+  }
+
+  /// Returns the set of the bridge ports of blocked containers, which a forged address cannot evade.
+  private mutating func ports(
+    of blocked: ContainerFirewall.AddressSet, among containers: [Container]
+  ) -> String {
+    if let name = blockedPortSets[blocked] { return name }
+    let set = NFTSet("blocked_ports_\(blockedPortSets.count)", key: [.inputIndex])
+    let owners: [Container] = containers.filter {
+      $0.overlayAddresses.contains(where: blocked.contains)
+    }
+    builder.add(set, owners.flatMap(\.hostEnds).map { NFTElement([.index($0)]) })
+    blockedPortSets[blocked] = set.name
+    return set.name
+  }
+
+  // MARK: Policies
+
+  /// Returns rules that accept allowed requests, and replies to allowed requests.
+  private mutating func policy(_ direction: Direction, of container: Container) -> [NFTRule] {
+    let name: String = direction.name
+    let record = NFTRule(.match(.transport, not: .tcp), .verdict(.goto("\(name)_record")))
+    let tracking: (replies: [NFTRule], requests: [NFTRule]) = trackingRules(direction)
+    let untracked: [NFTRule] =
+      [NFTRule(.match(.transport, .tcp))]
+      + Self.versions.map { NFTRule(.ipVersion($0), .match(.transport, .icmp)) }
+    let recording: [NFTRule] = untracked + tracking.replies + tracking.requests
+    builder.add(NFTChain("\(name)_record", rules: recording.map { $0.then(.accept) }))
+    let lists: [[ContainerFirewall.Rule]] = direction.lists(of: container)
+    guard !lists.isEmpty else { return [record] }
+
+    let replyPolicy: [NFTRule] = direction.reversed.lists(of: container).enumerated().map {
+      NFTRule(builder.jump(to: "\(name)_reply_policy_\($0)", $1, direction.peer, .sourcePort))
+    }
+    builder.add(NFTChain("\(name)_reply", rules: replyPolicy + [NFTRule(.accept)]))
+    let replies: [NFTRule] = (Self.statelessReplies + tracking.replies).map {
+      $0.then(.verdict(.goto("\(name)_reply")))
+    }
+    builder.add(NFTChain("\(name)_denied", rules: replies + Self.exemptions))
+    let requestPolicy: [NFTRule] = lists.enumerated().map {
+      NFTRule(
+        builder.jump(
+          to: "\(name)_policy_\($0)", $1, direction.peer, .destinationPort,
+          denial: .verdict(.goto("\(name)_denied"))))
+    }
+    return requestPolicy + [record]
+  }
+
+  /// TCP segments that do not open a connection, and echo replies.
+  private static let statelessReplies: [NFTRule] =
+    [NFTRule(.match(.transport, .tcp), .match(.tcpHandshakeFlags, not: .number(0x02)))]
+    + versions.map {
+      NFTRule(
+        .ipVersion($0), .match(.transport, .icmp), .match(.icmpType, .versioned(ipv4: 0, ipv6: 129))
+      )
+    }
+
+  /// Accepts ARP, neighbour discovery, ICMP errors and later fragments; drops everything else.
+  private static let exemptions: [NFTRule] = [
+    NFTRule(.match(.etherType, .number(0x0806)), .accept),
+    PolicyTableBuilder.discovery.then(.accept),
+    icmp(.ip, types: [3, 11, 12]).then(.accept),
+    icmp(.ip6, types: [1, 2, 3, 4]).then(.accept),
+    // Only the first fragment has a transport header, and decides for the whole datagram.
+    NFTRule(.match(.sourcePort, .ports(0...UInt16.max)), .drop),
+    NFTRule(.ipVersion(.ip), .accept),
+    NFTRule(.ipVersion(.ip6), .accept),
+    NFTRule(.drop),
+  ]
+
+  private static func icmp(_ version: NFTFamily, types: [UInt32]) -> NFTRule {
+    NFTRule(
+      .ipVersion(version), .match(.transport, .icmp),
+      .matchAny(.icmpType, types.map { .number($0) }))
+  }
+
+  /// Returns rules that match replies to recorded requests, and rules that record a request.
+  ///
+  /// The key omits the client's port, so that a set grows with the peers and not with the requests.
+  private mutating func trackingRules(
+    _ direction: Direction
+  ) -> (replies: [NFTRule], requests: [NFTRule]) {
+    var (replies, requests): ([NFTRule], [NFTRule]) = ([], [])
+    for version in Self.versions {
+      for isUDP in [true, false] {
+        let suffix: String = "_\(isUDP ? "udp" : "other")_\(version.name)"
+        let (own, reverse): (String, String) = (
+          direction.name + suffix, direction.reversed.name + suffix
+        )
+        let request: [NFTField] = [direction.peer, isUDP ? .destinationPort : .transport]
+        let reply: [NFTField] = [direction.peer, isUDP ? .sourcePort : .transport]
+        let seconds: Int = isUDP ? Self.udpRequestSeconds : Self.requestSeconds
+        let match = NFTRule(.ipVersion(version), .matchAny(.transport, [.udp], negated: !isUDP))
+        builder.addDynamicSet(own, key: request, ipVersion: version)
+        requests.append(match.then(.updateTuple(set: own, request, seconds: seconds)))
+        replies.append(
+          match.then(
+            .lookup(reply, in: reverse), .updateTuple(set: reverse, reply, seconds: seconds)))
+      }
+    }
+    return (replies, requests)
+  }
+
+  // MARK: Forged addresses
+
+  /// Drops packets for a container under a policy whose source does not belong to their bridge port.
+  private mutating func addSourceCheck(
+    for containers: [Container], hostAddresses: [UnderlayAddress]
+  ) {
+    var rules: [NFTRule] = []
+    for version in Self.versions {
+      let key: [NFTField] = [.inputIndex, .source]
+      let owners = NFTSet("owners_\(version.name)", key: key, ipVersion: version)
+      var elements: [NFTElement] = []
+      for container in containers {
+        for address in container.addresses where address.ipVersion == version {
+          elements += container.hostEnds.map { NFTElement([.index($0), .anyAddress(address)]) }
+        }
+      }
+      builder.add(owners, elements)
+      rules.append(NFTRule(.ipVersion(version), .lookup(key, in: owners.name), .return))
+    }
+    rules.append(PolicyTableBuilder.discovery.then(.return))
+    // A Weft container may use only its own addresses; any other sender only unclaimed addresses.
+    let known = NFTSet("known_ports", key: [.inputIndex])
+    builder.add(known, containers.flatMap(\.hostEnds).map { NFTElement([.index($0)]) })
+    rules += Self.versions.map {
+      NFTRule(.ipVersion($0), .lookup([.inputIndex], in: known.name), .drop)
+    }
+    let claimed = ContainerFirewall.AddressSet(hostAddresses + containers.flatMap(\.addresses))
+    rules += builder.matches(.source, in: claimed).map { $0.then(.drop) }
+    builder.add(NFTChain(Self.sourceCheck, rules: rules))
+
+    // The host also routes and relays packets from one bridge port to another.
+    let servers: [Container] = containers.filter(\.hasPolicy)
+    var indirect: [NFTRule] = builder.matches(
+      .destination, in: .init(servers.flatMap(\.secondaryAddresses)))
+    let ports: Set<[NFTValue]> = Set(servers.flatMap(\.bindings).map(\.key))
+    if !ports.isEmpty {
+      indirect += builder.matches(.destination, in: .init(hostAddresses)).map {
+        $0.then(.matchTuples([.transport, .destinationPort], ports))
+      }
+    }
+    addBaseChain("input", .input, indirect.map { $0.then(.jump(Self.sourceCheck)) })
+  }
+}

@@ -1,0 +1,71 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Inet
+
+/// A path to a network namespace, and the inode that the path must still lead to.
+package struct NamespaceReference: Hashable, Sendable {
+  package let path: String
+  package let inode: UInt64
+
+  package init(path: String, inode: UInt64) { (self.path, self.inode) = (path, inode) }
+}
+
+/// A port of the host that the container runtime forwards to a container, as for `docker run -p`.
+package struct RuntimePortBinding: Equatable, Sendable {
+  /// The unspecified address stands for all host addresses of its family.
+  let hostAddress: UnderlayAddress
+  let hostPort: UInt16
+  let containerPort: UInt16
+  /// The IP protocol number.
+  let transport: UInt8
+
+  package init(
+    hostAddress: UnderlayAddress, hostPort: UInt16, containerPort: UInt16, transport: UInt8
+  ) {
+    (self.hostAddress, self.hostPort) = (hostAddress, hostPort)
+    (self.containerPort, self.transport) = (containerPort, transport)
+  }
+}
+
+/// The rules for secondary interfaces that the host enforces, out of the containers' reach.
+package struct HostEndFirewall: Equatable, Sendable {
+  package struct Container: Equatable, Sendable {
+    package var hostEnds: [InterfaceIndex] = []
+    package var overlayAddresses: [UnderlayAddress] = []
+    package var secondaryAddresses: [UnderlayAddress] = []
+    package var bindings: [RuntimePortBinding] = []
+    package var firewall = ContainerFirewall()
+
+    package init() {}
+
+    var addresses: [UnderlayAddress] { secondaryAddresses + overlayAddresses }
+    var hasPolicy: Bool { !firewall.ingress.isEmpty || !firewall.egress.isEmpty }
+
+    /// Includes the container itself, which may connect to its own published port.
+    var ingress: [[ContainerFirewall.Rule]] {
+      firewall.ingress.map { [.init(allows: true, peers: .init(addresses))] + $0 }
+    }
+  }
+
+  /// Includes unrestricted containers, whose addresses others must not forge.
+  package var containers: [Container] = []
+  package var hostAddresses: [UnderlayAddress] = []
+  /// The namespaces that have a table, for the next daemon to clean up.
+  package var filteredNamespaces: [NamespaceReference] = []
+  /// Leaves the previous daemon's rules for published ports in place, while bindings are unknown.
+  package var keepsPublishedPorts: Bool = false
+
+  package init() {}
+
+  package var isEmpty: Bool { containers.allSatisfy(\.firewall.isEmpty) }
+}
+
+/// An open nftables connection to the host's tables for secondary interfaces.
+package protocol HostEndNetfilter: AnyObject {
+  /// Updates each table atomically; an empty firewall removes the tables.
+  func install(_ firewall: HostEndFirewall) throws(HostNetworkError)
+  /// Returns false if rules were added or removed since `install`.
+  func isIntact() throws(HostNetworkError) -> Bool
+  /// Returns the `filteredNamespaces` that any daemon installed last.
+  func filteredNamespaces() throws(HostNetworkError) -> [NamespaceReference]
+}

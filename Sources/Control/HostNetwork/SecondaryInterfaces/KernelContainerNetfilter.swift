@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Nftables
+internal import Synchronization
+
+/// An nftables connection to the network namespace of the thread that created it.
+final class KernelContainerNetfilter: ContainerNetfilter, Sendable {
+  private static let table = NFTTable(.inet, "weft_container")
+
+  private let socket: Mutex<NetlinkSocket>
+
+  init() throws(HostNetworkError) { socket = Mutex(try NetlinkSocket(family: .netfilter)) }
+
+  func generation() throws(HostNetworkError) -> UInt64? {
+    try socket.withLock { (socket) throws(HostNetworkError) in try socket.nftablesGeneration() }
+  }
+
+  func install(_ firewall: ContainerFirewall) throws(HostNetworkError) {
+    let contents: [NFTCommand] = firewall.isEmpty ? [] : TableBuilder(firewall).commands
+    try socket.withLock { (socket) throws(HostNetworkError) in
+      // A dump is much cheaper than a transaction that deletes.
+      let query = NftablesQuery(kind: .table, table: Self.table)
+      let tables: [NFTTable] = try socket.dump(query) { $0.table }
+      try socket.commit((tables.isEmpty ? [] : [.deleteTable]) + contents, to: Self.table)
+    }
+  }
+}
+
+/// Translates a `ContainerFirewall` into the commands that create its table.
+///
+/// Conntrack only tells which end opened a connection. Every packet is matched against the rules,
+/// so a policy change also stops established connections, as it does on the overlay.
+private struct TableBuilder {
+  private var builder = PolicyTableBuilder()
+
+  var commands: [NFTCommand] { builder.commands }
+
+  init(_ firewall: ContainerFirewall) {
+    addBaseChain(of: firewall, isInbound: true)
+    addBaseChain(of: firewall, isInbound: false)
+  }
+
+  private mutating func addBaseChain(of firewall: ContainerFirewall, isInbound: Bool) {
+    let name: String = isInbound ? "inbound" : "outbound"
+    let peer: NFTField = isInbound ? .source : .destination
+    var rules: [NFTRule] = ([PolicyTableBuilder.loopback] + firewall.exemptInterfaces).map {
+      NFTRule(.match(isInbound ? .inputIndex : .outputIndex, .index($0)), .accept)
+    }
+    if isInbound {
+      rules += builder.matches(peer, in: firewall.blockedSources).map { $0.then(.drop) }
+    }
+    // Isolation alone does not enable conntrack.
+    if !firewall.ingress.isEmpty || !firewall.egress.isEmpty {
+      rules.append(PolicyTableBuilder.discovery.then(.accept))
+      rules.append(NFTRule(.state([.related]), .accept))
+      let reply = NFTRule(.match(.direction, .reply))
+      for (index, list) in (isInbound ? firewall.egress : firewall.ingress).enumerated() {
+        rules.append(
+          reply.then(builder.jump(to: "\(name)_replies_\(index)", list, peer, .sourcePort)))
+      }
+      rules.append(reply.then(.accept))
+      for (index, list) in (isInbound ? firewall.ingress : firewall.egress).enumerated() {
+        rules.append(
+          NFTRule(builder.jump(to: "\(name)_policy_\(index)", list, peer, .destinationPort)))
+      }
+    }
+    // Between conntrack (-200) and destination NAT (-100); after source NAT (100).
+    let kind: NFTChain.Kind =
+      isInbound ? .filter(.prerouting, priority: -160) : .filter(.postrouting, priority: 200)
+    builder.add(NFTChain(name, kind, rules: rules))
+  }
+}
+
+extension KernelHost {
+  package func netfilter(
+    in reference: NamespaceReference
+  ) throws(HostNetworkError) -> any ContainerNetfilter {
+    let namespace = try NetworkNamespace(path: reference.path)
+    guard namespace.identity.inode == reference.inode else {
+      throw .namespaceReplaced(
+        path: reference.path, recorded: reference.inode, found: namespace.identity.inode)
+    }
+    return try namespace.run { () throws(HostNetworkError) in try KernelContainerNetfilter() }
+  }
+}

@@ -1,0 +1,101 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Inet
+internal import Nftables
+
+/// Applies ingress policies to the clients of ports that a container runtime publishes.
+///
+/// A relay or source NAT hides the client from the container, so the host must decide earlier.
+struct PublishedPortTable {
+  static let table = NFTTable(.inet, "weft_secondary")
+
+  private typealias Rule = ContainerFirewall.Rule
+
+  private(set) var builder = PolicyTableBuilder()
+
+  init(_ firewall: HostEndFirewall) {
+    let servers: [HostEndFirewall.Container] = firewall.containers.filter {
+      !$0.firewall.ingress.isEmpty
+    }
+    addBoundPorts(of: servers)
+    addTranslatedConnections(to: servers.filter { !$0.hostEnds.isEmpty })
+  }
+
+  /// Matches the host's port, which covers `docker-proxy`.
+  private mutating func addBoundPorts(of servers: [HostEndFirewall.Container]) {
+    // One check for each container and host address. Several checks can share a port.
+    var checks: [[NFTRule]] = []
+    var checksByPort: [[NFTValue]: [Int]] = [:]
+    for server in servers {
+      for (address, bindings) in Dictionary(grouping: server.bindings, by: \.hostAddress) {
+        for binding in bindings { checksByPort[binding.key, default: []].append(checks.count) }
+        let isWildcard: Bool = address.ipv4.map { $0.bits == 0 } ?? (address.mapped.number == 0)
+        let destination = NFTRule(
+          .ipVersion(address.ipVersion),
+          isWildcard ? .match(.destinationType, .local) : .match(.destination, .anyAddress(address))
+        )
+        let lists: [[Rule]] = server.ingress.map { $0.map { Self.translate($0, by: bindings) } }
+        checks.append(jumps(to: "binding_\(checks.count)", lists).map(destination.then(all:)))
+      }
+    }
+    guard !checks.isEmpty else { return }
+    let exemptions: [NFTRule] = [
+      NFTRule(.match(.inputIndex, .index(PolicyTableBuilder.loopback)), .return),
+      NFTRule(.match(.direction, .reply), .return),
+    ]
+    var names: [[Int]: String] = [:]
+    for (number, group) in Set(checksByPort.values).enumerated() {
+      names[group] = "port_\(number)"
+      builder.add(NFTChain("port_\(number)", rules: exemptions + group.flatMap { checks[$0] }))
+    }
+    let dispatch: NFTStatement = builder.dispatch(
+      "ports", on: [.transport, .destinationPort], to: checksByPort.compactMapValues { names[$0] })
+    // Between conntrack (-200) and destination NAT (-100).
+    builder.add(
+      NFTChain("prerouting", .filter(.prerouting, priority: -160), rules: [NFTRule(dispatch)]))
+  }
+
+  /// Matches between destination NAT and source NAT, which covers runtimes that report no bindings.
+  private mutating func addTranslatedConnections(to servers: [HostEndFirewall.Container]) {
+    var chains: [NFTFamily: [[NFTValue]: String]] = [:]
+    for (number, server) in servers.enumerated() where !server.secondaryAddresses.isEmpty {
+      let name: String = "container_\(number)"
+      let policy: [NFTRule] = jumps(to: name, server.ingress)
+      builder.add(NFTChain(name, rules: [NFTRule(.state([.related]), .return)] + policy))
+      for address in server.secondaryAddresses {
+        chains[address.ipVersion, default: [:]][[.anyAddress(address)]] = name
+      }
+    }
+    guard !chains.isEmpty else { return }
+    let rules: [NFTRule] = chains.map { version, chains in
+      NFTRule(
+        .wasDNATed, .match(.direction, .original), .ipVersion(version),
+        builder.dispatch(
+          "containers_\(version.name)", on: [.destination], ipVersion: version, to: chains))
+    }
+    builder.add(NFTChain("forward", .filter(.forward, priority: -10), rules: rules))
+  }
+
+  private mutating func jumps(to name: String, _ lists: [[Rule]]) -> [NFTRule] {
+    lists.enumerated().map {
+      NFTRule(builder.jump(to: "\(name)_policy_\($0)", $1, .source, .destinationPort))
+    }
+  }
+
+  /// Replaces the container's ports by the host ports that lead to them.
+  private static func translate(_ rule: Rule, by bindings: [RuntimePortBinding]) -> Rule {
+    guard let ports = rule.ports else { return rule }
+    var ranges: [UInt8: [ClosedRange<UInt128>]] = [:]
+    for binding in bindings
+    where ports[binding.transport]?.contains(UInt128(binding.containerPort)) == true {
+      let port = UInt128(binding.hostPort)
+      ranges[binding.transport, default: []].append(port...port)
+    }
+    return Rule(allows: rule.allows, peers: rule.peers, ports: ranges.mapValues { IntervalSet($0) })
+  }
+}
+
+extension RuntimePortBinding {
+  /// The protocol and the host port.
+  var key: [NFTValue] { [.number(UInt32(transport)), .port(hostPort)] }
+}
