@@ -33,6 +33,18 @@ import Testing
     #expect(one.body == (try request(body).body))
   }
 
+  @Test(arguments: ["", "host"]) func aUserNamespaceGetsNoDomainName(mode: String) throws {
+    var one = try request(#"{"HostConfig":{"UsernsMode":"\#(mode)"}}"#)
+    one.putHostName(in: "weave.local", remapsUsers: true)
+    #expect(one.body["Hostname"] == .text("db"))
+    #expect((one.body["Domainname"] == .null) == mode.isEmpty)
+  }
+
+  @Test func dockerdsFlagsAreReadInBothForms() {
+    let line = DockerdCommandLine(["dockerd", "--dns", "a", "--dns-search=b", "--dns=c"])
+    #expect(line.values(of: "--dns") == ["a", "c"])
+  }
+
   @Test func successorOfComposeHasTheNameThatItWillGet() throws {
     var one = try request("{}", name: "0123456789ab_shop-web-1")
     one.putHostName(in: "weave.local")

@@ -7,11 +7,15 @@
 #include <fcntl.h>
 #include <grp.h>
 #include <linux/limits.h>
+#include <linux/mount.h>
+#include <sched.h>
 #include <string.h>
 #include <sys/fsuid.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/un.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 static int open_socket(const char* path, struct sockaddr_un* address) {
@@ -38,10 +42,50 @@ int crelay_listen(const char* path) {
   struct stat old;
   if (lstat(path, &old) == 0 && S_ISSOCK(old.st_mode))
     unlink(path);
+  // Docker creates an empty directory if a container mounts the socket before it exists.
+  rmdir(path);
   mode_t mask = umask(0111);
   int result = bind(listener, (struct sockaddr*)&address, sizeof address);
   umask(mask);
   return result == 0 && listen(listener, SOMAXCONN) == 0 ? listener : give_up(listener);
+}
+
+// MNT_DETACH | UMOUNT_NOFOLLOW; <sys/mount.h> conflicts with <linux/mount.h>.
+enum { UNMOUNT_DETACH_NOFOLLOW = 2 | 8 };
+
+// Returns 0 or an errno. After setns, all paths resolve within the container's root.
+static int replace_mount(const char* source, const char* namespace_path, const char* target,
+                         int is_read_only) {
+  struct stat wanted, found;
+  int tree = syscall(SYS_open_tree, AT_FDCWD, source, OPEN_TREE_CLONE);
+  if (tree < 0 || fstat(tree, &wanted) != 0)
+    return errno;
+  int mounts = open(namespace_path, O_RDONLY);
+  if (mounts < 0 || setns(mounts, CLONE_NEWNS) != 0 || lstat(target, &found) != 0)
+    return errno;
+  if (found.st_dev == wanted.st_dev && found.st_ino == wanted.st_ino)
+    return 0;
+  if (syscall(SYS_umount2, target, UNMOUNT_DETACH_NOFOLLOW) != 0)
+    return errno;
+  if (S_ISDIR(found.st_mode) && (rmdir(target) != 0 || mknod(target, S_IFREG | 0644, 0) != 0))
+    return errno;
+  struct mount_attr attributes = {.attr_set = is_read_only ? MOUNT_ATTR_RDONLY : 0,
+                                  .propagation = MS_PRIVATE};
+  if (syscall(SYS_mount_setattr, tree, "", AT_EMPTY_PATH, &attributes, sizeof attributes) != 0 ||
+      syscall(SYS_move_mount, tree, "", AT_FDCWD, target, MOVE_MOUNT_F_EMPTY_PATH) != 0)
+    return errno;
+  return 0;
+}
+
+int crelay_replace_mount(const char* source, const char* namespace_path, const char* target,
+                         int is_read_only) {
+  int status;
+  pid_t child = fork();
+  if (child == 0)
+    _exit(replace_mount(source, namespace_path, target, is_read_only));
+  if (child < 0 || waitpid(child, &status, 0) < 0)
+    return -errno;
+  return WIFEXITED(status) ? -WEXITSTATUS(status) : -EINTR;
 }
 
 int crelay_accept(int listener) {

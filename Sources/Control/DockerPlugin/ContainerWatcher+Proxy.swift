@@ -131,24 +131,33 @@ extension ContainerWatcher {
     return (multicast + ["\(DNSStatusReport.resolverAddress)/32"]).map { .init(Destination: $0) }
   }
 
-  /// Registers the DNS names that are known before the container can be inspected.
   private func name(_ arrival: PendingEndpoint, in sandbox: String) async {
-    guard let domain = await service.nameService()?.domain else { return }
-    let (endpoint, short) = (arrival.endpoint, Self.short(arrival.endpoint.container))
-    let own: [String] = [endpoint.name, endpoint.hosts.hostname].filter { $0 != short }
-    var names: Set<Name> = known[short]?.names ?? []
+    let endpoint: ProxyEndpoint = arrival.endpoint
     // The container may have been renamed since it was created.
-    let last: [String] =
-      names.isEmpty ? DockerContainer.qualified(own, in: domain) : names.map(\.hostname)
-    for hostname in Set(records[short]?.names ?? last) {
-      let addresses: [IPv4Address] = arrival.addresses.map(\.address)
+    let last: [String] = known[Self.short(endpoint.container)]?.names.map(\.hostname) ?? []
+    await register(
+      last.isEmpty ? [endpoint.name, endpoint.hosts.hostname] : Array(Set(last)),
+      of: endpoint.container,
+      at: arrival.addresses, sandbox: sandbox)
+  }
+
+  /// Registers the DNS names that are known before the container can be inspected.
+  func register(
+    _ hostnames: [String], of container: String, at prefixes: [IPv4Prefix], sandbox: String?
+  ) async {
+    guard let domain = await service.nameService()?.domain else { return }
+    let short: String = Self.short(container)
+    let own: [String] = DockerContainer.qualified(hostnames.filter { $0 != short }, in: domain)
+    let addresses: [IPv4Address] = prefixes.map(\.address)
+    var names: Set<Name> = known[short]?.names ?? []
+    for hostname in Set(records[short]?.names ?? own) {
       // The post-start reconciliation retries and logs any failure.
       try? await service.addAlias(
-        DNSRecordRequest(hostname: hostname, container: endpoint.container, addresses: addresses))
+        DNSRecordRequest(hostname: hostname, container: container, addresses: addresses))
       names.formUnion(addresses.map { Name(hostname: hostname, address: $0) })
     }
     known[short] = ContainerState(
-      identifier: endpoint.container, sandbox: sandbox, names: names, hasOwnServers: true)
+      identifier: container, sandbox: sandbox, names: names, hasOwnServers: true)
   }
 
   /// Replaces an endpoint copied from another container, as happens when a tool recreates a

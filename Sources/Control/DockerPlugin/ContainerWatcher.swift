@@ -24,6 +24,8 @@ package actor ContainerWatcher {
     let names: Set<Name>
     /// Whether the container overrides the DNS servers in daemon.json.
     let hasOwnServers: Bool
+    /// The name in `docker ps`.
+    var name: String?
   }
 
   let service: any DockerService
@@ -59,7 +61,7 @@ package actor ContainerWatcher {
     self.records = records.containers
     self.logger = logger
     networks = driver.networks
-    resolver = DockerDNSSync(service, settings: settings)
+    resolver = DockerDNSSync(service, settings: settings, engineSocket: engineSocket)
     engine = DockerEngineClient(socketPath: engineSocket)
     fixed = driver.fixed
     stopped = StoppedContainers(engine, driver, called: name, logger: logger)
@@ -251,7 +253,7 @@ package actor ContainerWatcher {
     let gone = known[short]?.names.subtracting(names) ?? []
     known[short] = ContainerState(
       identifier: container.Id, sandbox: sandbox, names: names,
-      hasOwnServers: !container.servers.isEmpty)
+      hasOwnServers: !container.servers.isEmpty, name: container.name)
     for name in Array(gone) + Array(names) {
       let request = DNSRecordRequest(
         hostname: name.hostname, container: container.Id, addresses: [name.address])
@@ -344,7 +346,12 @@ extension ContainerWatcher {
         }
         // A restart undoes a manual detach: `WEAVE_CIDR` applies again.
         if records[short]?.addresses.isEmpty == true { try await record(nil, of: short) }
-        return try await attach(short, process: process, wishes(of: short, request.addresses) ?? [])
+        let report: AttachmentReport = try await attach(
+          short, process: process, wishes(of: short, request.addresses) ?? [])
+        await register(
+          request.names ?? [], of: request.container, at: report.addresses,
+          sandbox: known[short]?.sandbox)
+        return report
       }
     }
     let container = try await running(request.container)
@@ -444,13 +451,14 @@ extension ContainerWatcher {
       addresses: request.addresses.isEmpty ? held.map(\.address) : request.addresses)
   }
 
-  /// Adds Docker container IDs to the attachments.
+  /// Adds Docker container IDs and names to the attachments.
   package func identified(_ attachments: [AttachmentReport]) -> [AttachmentReport] {
     let containers = Dictionary(known.map { ($1.sandbox, $0) }) { first, _ in first }
     return attachments.map { attachment in
       var attachment = attachment
       attachment.container =
         DockerName.container(linkedBy: attachment.netns) ?? containers[attachment.netns]
+      attachment.containerName = attachment.container.flatMap { known[$0]?.name }
       return attachment
     }
   }
@@ -462,10 +470,11 @@ extension ContainerWatcher {
     let deaf = known.filter { !$1.names.isEmpty && !$1.hasOwnServers }.keys.sorted()
     guard let first = deaf.first, let exposed = await service.nameService()?.addresses
     else { return found }
-    let servers: [JSONValue]
-    do { servers = try JSONValue(file: path)["dns"].elements } catch { return found + ["\(error)"] }
+    do { _ = try JSONValue(file: path) } catch { return found + ["\(error)"] }
     let ours = [DNSStatusReport.resolverAddress] + exposed.map(\.address)
-    guard !ours.contains(where: { servers.contains(.text("\($0)")) }) else { return found }
+    await resolver.readSettings()
+    let servers: [IPv4Address] = await resolver.servers
+    guard !ours.contains(where: servers.contains) else { return found }
     return found + [
       "Docker does not ask weftd for the names of other hosts' containers, as for \(first); create"
         + " containers after `eval $(weft env)` (with compose: up --force-recreate), or run"

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import FoundationEssentials
 import Inet
 import Reports
 
@@ -9,20 +10,28 @@ actor DockerDNSSync {
   private let service: any DockerService
   /// The path of daemon.json.
   private let settings: String
+  private let pidFile: String
+  /// Kept while Docker is down, as its containers may still run.
+  private var commandLine = DockerdCommandLine([])
   /// The short IDs of containers that reach Weft's resolver only through the host.
   private var resolverClients: Set<String> = []
-  private var servers: [IPv4Address] = []
+  private(set) var servers: [IPv4Address] = []
   private var told: (servers: [IPv4Address], isAskedOnHost: Bool) = ([], false)
 
-  init(_ service: any DockerService, settings: String) {
+  init(_ service: any DockerService, settings: String, engineSocket: String) {
     self.service = service
     self.settings = settings
+    pidFile = URL(filePath: engineSocket).deletingLastPathComponent().path + "/docker.pid"
   }
 
-  /// Rereads daemon.json, keeping the previous values on failure.
+  /// Rereads dockerd's flags and daemon.json, keeping the previous values on failure.
   func readSettings() async {
-    guard let file = try? JSONValue(file: settings) else { return }
-    servers = file["dns"].elements.compactMap { $0.string.flatMap { IPv4Address($0) } }
+    commandLine = DockerdCommandLine(pidFile: pidFile) ?? commandLine
+    let path: String = commandLine.values(of: "--config-file").last ?? settings
+    guard let file = try? JSONValue(file: path) else { return }
+    let texts: [String] =
+      commandLine.values(of: "--dns") + file["dns"].elements.compactMap(\.string)
+    servers = texts.flatMap { $0.split(separator: ",") }.compactMap { IPv4Address(String($0)) }
     await emit()
   }
 

@@ -12,6 +12,8 @@ struct CreateInterceptor {
     let body: [UInt8]
     /// Whether to connect the created container to the `ProxyNetwork`.
     let isJoining: Bool
+    /// Added to the response, for the client to show.
+    var warnings: [String] = []
   }
 
   /// The fields of `docker inspect` that the proxy uses.
@@ -33,7 +35,7 @@ struct CreateInterceptor {
     let NetworkSettings: Settings
   }
 
-  private let settings: ProxySettings
+  let settings: ProxySettings
   private let docker: DockerClient
   /// A lock file for network creation. Docker before 25 creates duplicates on concurrent requests.
   private let lockPath: String
@@ -54,17 +56,39 @@ struct CreateInterceptor {
     // User-defined networks isolate containers, and attaching them all to the overlay would undo
     // that.
     let isJoining: Bool = isAsked || settings.attachesAll && networks == ["bridge"]
-    guard isJoining || isOnOverlay else { return nil }
+    guard isJoining || isOnOverlay else {
+      guard settings.attachesAll, request.isOnComposeDefaultNetwork else { return nil }
+      let advice: String =
+        "not attached to Weft; add this line to the Compose file: networks: {default: "
+        + "{driver: \(settings.driver), ipam: {driver: \(settings.driver)}}}"
+      return RewrittenRequest(body: message.content, isJoining: false, warnings: [advice])
+    }
+    let warnings: [String] = isJoining && networks.contains("bridge") ? bridgeWarnings() : []
     if let domain = try domain(), settings.setsResolver {
       request.put(resolver: DNSStatusReport.resolverAddress)
       if isJoining {
-        request.putHostName(in: domain)
+        let network = ProxyNetwork(docker, driver: settings.driver)
+        request.putHostName(in: domain, remapsUsers: try network.remapsUsers())
         request.put(label: ProxyEndpoint.label)
       }
     }
     return (try? JSONCoding.compact(request.body)).map {
-      RewrittenRequest(body: Array($0), isJoining: isJoining)
+      RewrittenRequest(body: Array($0), isJoining: isJoining, warnings: warnings)
     }
+  }
+
+  private func bridgeWarnings() -> [String] {
+    let options: [String: String]? = try? docker.network("bridge")?.Options
+    guard options?["com.docker.network.bridge.enable_icc"] == "false" else { return [] }
+    return ["Docker's icc=false does not apply to Weft; use 'weft policy' or WEAVE_CIDR=none"]
+  }
+
+  /// Returns the body of Docker's response with further warnings; nil to forward it unchanged.
+  static func adding(_ warnings: [String], to body: [UInt8]) -> [UInt8]? {
+    guard !warnings.isEmpty, var response = try? JSONCoding.decode(JSONValue.self, from: Data(body))
+    else { return nil }
+    response["Warnings"] = .list(response["Warnings"].elements + warnings.map { .text($0) })
+    return try? Array(JSONCoding.compact(response))
   }
 
   private static func wishes(in environment: [String]) throws(ProxyError) -> [AddressArgument]? {

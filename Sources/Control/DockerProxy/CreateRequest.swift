@@ -12,10 +12,7 @@ struct CreateRequest {
 
   /// Whether `head` is a container creation request.
   static func isOne(_ head: HTTPMessageHead) -> Bool {
-    var parts: ArraySlice<Substring> = head.target.prefix { $0 != "?" }.split(separator: "/")[...]
-    if parts.first == "http:" { parts = parts.dropFirst(2) }
-    if parts.first?.first == "v" { parts = parts.dropFirst() }
-    return head.method == "POST" && parts == ["containers", "create"]
+    head.method == "POST" && head.route == ["containers", "create"]
   }
 
   /// Returns nil for an invalid body, which is then forwarded so that Docker reports the error.
@@ -47,6 +44,14 @@ struct CreateRequest {
 
   var environment: [String] { body[anyCase: "Env"].elements.compactMap(\.string) }
 
+  /// Whether Compose creates the container on the network that it adds to a file without networks.
+  var isOnComposeDefaultNetwork: Bool {
+    guard let project = body[anyCase: "Labels"]["com.docker.compose.project"].string else {
+      return false
+    }
+    return networks == ["\(project)_default"]
+  }
+
   /// The requested network names; nil if networking is disabled or shared with the host or another
   /// container.
   var networks: Set<String>? {
@@ -75,7 +80,9 @@ struct CreateRequest {
   }
 
   /// Defaults the hostname to the container name, as Weave Net does.
-  mutating func putHostName(in domain: String) {
+  ///
+  /// runc cannot set a domain name in a user namespace, so the domain is omitted there.
+  mutating func putHostName(in domain: String, remapsUsers: Bool = false) {
     let isUnset: Bool = ["Hostname", "Domainname"].allSatisfy {
       [.null, .text("")].contains(body[anyCase: $0])
     }
@@ -88,6 +95,7 @@ struct CreateRequest {
     let isSuccessor: Bool =
       head.count == DockerName.shortLength && rest.first == "_" && rest.count > 1
     body[anyCase: "Hostname"] = .text(isSuccessor ? String(rest.dropFirst()) : name)
+    if remapsUsers, host[anyCase: "UsernsMode"].string != "host" { return }
     body[anyCase: "Domainname"] = .text(domain)
   }
 }

@@ -104,6 +104,15 @@ enum ChildProcesses {
     _exit(0)
   }
 
+  /// Mounts the file `source` at `target` in a process's mount namespace, replacing an older mount.
+  static func replaceMount(
+    at target: String, of process: Int32, by source: String, isReadOnly: Bool
+  ) throws(Descriptor.Failure) {
+    let namespace: String = "/proc/\(process)/ns/mnt"
+    let result: Int32 = unsafe crelay_replace_mount(source, namespace, target, isReadOnly ? 1 : 0)
+    if result < 0 { throw Descriptor.Failure(code: -result) }
+  }
+
   /// Reaps one exited child without blocking and returns its PID.
   static func collect() -> Int32? {
     let child: Int32 = waitpid(-1, nil, WNOHANG)

@@ -14,8 +14,11 @@ package struct DockerClient: Sendable {
   }
 
   private let socketPath: String
+  private let timeout: Duration
 
-  package init(socketPath: String) { self.socketPath = socketPath }
+  package init(socketPath: String, timeout: Duration = .seconds(120)) {
+    (self.socketPath, self.timeout) = (socketPath, timeout)
+  }
 
   func network(_ name: String) throws(ProxyError) -> Network? {
     try get("/networks/\(FormParameters.encoded(name))")
@@ -39,7 +42,7 @@ package struct DockerClient: Sendable {
     _ method: String, _ path: String, _ body: JSONValue? = nil
   ) throws(ProxyError) -> [UInt8] {
     let exchange = HTTPExchange(
-      socketPath: socketPath, timeout: .seconds(120), responseLengthMax: 64 << 20)
+      socketPath: socketPath, timeout: timeout, responseLengthMax: 64 << 20)
     let answer: HTTPClientResponse
     do {
       answer = try exchange.send(

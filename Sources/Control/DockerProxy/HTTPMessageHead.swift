@@ -62,6 +62,12 @@ struct HTTPMessageHead {
   var method: String { words[0] }
   /// The request path and query.
   var target: String { words[1] }
+  /// The path components after Docker's API version.
+  var route: [Substring] {
+    var parts: ArraySlice<Substring> = target.prefix { $0 != "?" }.split(separator: "/")[...]
+    if parts.first == "http:" { parts = parts.dropFirst(2) }
+    return Array(parts.first?.first == "v" ? parts.dropFirst() : parts)
+  }
   /// The response status code; 0 if it is not numeric.
   var status: Int { Int(words[1]) ?? 0 }
 

@@ -27,10 +27,22 @@ package struct ProxyNetwork: Sendable {
     return root
   }
 
+  /// Whether Docker runs with `userns-remap`, which appends `UID.GID` to the data directory.
+  func remapsUsers() throws(ProxyError) -> Bool {
+    var root: String? = try dataRoot()
+    if root == nil { root = try currentDataRoot() }
+    let numbers: [Substring] = root?.split(separator: "/").last?.split(separator: ".") ?? []
+    return numbers.count == 2 && numbers.allSatisfy { UInt32($0) != nil }
+  }
+
+  private func currentDataRoot() throws(ProxyError) -> String {
+    let info: JSONValue? = try docker.get("/info")
+    return info?["DockerRootDir"].string ?? "/var/lib/docker"
+  }
+
   /// Creates the network and returns Docker's data directory.
   func create() throws(ProxyError) -> String {
-    let facts: JSONValue? = try docker.get("/info")
-    let root: String = facts?["DockerRootDir"].string ?? "/var/lib/docker"
+    let root: String = try currentDataRoot()
     let network: JSONValue = .object([
       "Name": .text(ProxyEndpoint.network), "CheckDuplicate": .flag(true), "Driver": .text(driver),
       "IPAM": .object(["Driver": .text("null")]), "EnableIPv6": .flag(false),

@@ -113,6 +113,8 @@ package struct ProxySettings: Sendable {
   package var attachesAll: Bool = true
   /// Whether to set containers' DNS server and hostname.
   package var setsResolver: Bool = true
+  /// Whether descriptions of containers show the overlay address.
+  package var rewritesInspect: Bool = false
 
   package init(engineSocket: String, daemonSocket: String) {
     self.engineSocket = engineSocket

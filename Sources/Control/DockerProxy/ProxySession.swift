@@ -19,6 +19,13 @@ final class ProxySession {
     let method: String
     /// Whether the response identifies a new container to connect to the overlay.
     var isJoining: Bool = false
+    var warnings: [String] = []
+    /// Whether the response describes containers whose addresses are to be rewritten.
+    var isInspecting: Bool = false
+
+    func needsResponse(withStatus status: Int) -> Bool {
+      isInspecting ? status == 200 : status == 201 && (isJoining || !warnings.isEmpty)
+    }
   }
 
   private let client: Descriptor
@@ -146,6 +153,8 @@ final class ProxySession {
       }
     } else {
       (request, exchange) = (.body(frames), PendingRequest(method: head.method))
+      exchange?.isInspecting =
+        creation.settings.rewritesInspect && InspectRewriter.applies(to: head)
       requests.pass(length)
     }
     return true
@@ -156,6 +165,7 @@ final class ProxySession {
       let change: CreateInterceptor.RewrittenRequest? = try creation.change(message)
       exchange = PendingRequest(method: message.head.method, isJoining: change?.isJoining == true)
       guard let change else { return requests.pass(message.length) }
+      exchange?.warnings = change.warnings
       requests.replace(message.length, by: message.head.message(with: change.body))
     } catch {
       end(with: error)
@@ -181,16 +191,23 @@ final class ProxySession {
         return false
       case .malformed, .tooLong: becomeOpaque()
       case .complete:
+        if let exchange { forward(message, to: exchange) }
         exchange = nil
-        do {
-          try creation.join(message)
-          answers.pass(message.length)
-        } catch {
-          end(with: error)
-        }
       }
     }
     return true
+  }
+
+  private func forward(_ response: BufferedMessage, to request: PendingRequest) {
+    if request.isJoining {
+      do { try creation.join(response) } catch { return end(with: error) }
+    }
+    let body: [UInt8]? =
+      request.isInspecting
+      ? InspectRewriter(daemonSocket: creation.settings.daemonSocket).rewrite(response.content)
+      : CreateInterceptor.adding(request.warnings, to: response.content)
+    guard let body else { return answers.pass(response.length) }
+    answers.replace(response.length, by: response.head.message(with: body))
   }
 
   private func readResponseHead() -> Bool {
@@ -203,7 +220,7 @@ final class ProxySession {
       return true
     }
     isInterim = head.status < 200
-    if exchange.isJoining, head.status == 201 {
+    if exchange.needsResponse(withStatus: head.status) {
       answer = .held(BufferedMessage(head, length: length, frames))
     } else {
       answer = .body(frames)

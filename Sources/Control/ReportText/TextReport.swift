@@ -31,11 +31,12 @@ package enum TextReport {
       if let dpdk = attachment.dpdk {
         last.append(dpdk.connected || attachment.state == .down ? "dpdk" : "dpdk (no link)")
       }
+      if let name = attachment.containerName { last.append("name:\(name)") }
       if attachment.state == .down {
         last.append(attachment.detail.isEmpty ? "down" : "down: \(attachment.detail)")
       }
       let cells = [
-        attachment.title,
+        attachment.identifier,
         attachment.mac.description,
       ]
       table.append(cells + [last.joined(separator: " ")])

@@ -21,7 +21,7 @@ extension ControlPlaneService {
     .on(API.attach) { try await $0.control.attach($1) },
     .on(API.detach) { try await $0.control.detach($1) },
     .on(API.listMACs) { service, _ in await service.control.macReports() },
-    .on(API.trace) { try await $0.control.trace($1) },
+    .on(API.trace) { try await $0.control.trace($0.resolvingDockerNames(in: $1)) },
     .on(API.expose) {
       AddressOwnerReport(
         holder: AddressOwnerReport.host, addresses: try await $0.control.expose($1))
@@ -55,7 +55,7 @@ extension ControlPlaneService {
 
   private static let clusterRoutes: [APIRoute<Self>] = [
     .on(API.listPolicies) { service, _ in await service.control.policyReports() },
-    .on(API.testPolicies) { try await $0.control.test($1) },
+    .on(API.testPolicies) { try await $0.control.test($0.resolvingDockerNames(in: $1)) },
     .on(API.label) { try await $0.control.label($1) },
     .on(API.applyPolicies) { try await $0.control.apply($1, reportOnly: false) },
     .on(API.removePolicy) { try await $0.control.removePolicy($1, reportOnly: false) },
@@ -77,14 +77,17 @@ extension ControlPlaneService {
   ]
 
   private static let flowRoutes: [APIRoute<Self>] = [
-    .on(API.listFlows) { try await $0.recorder.page(FlowQuery($1)) },
-    .on(API.summarizeFlows) { try await $0.recorder.summary(FlowQuery($1)) },
+    .on(API.listFlows) { try await $0.recorder.page(FlowQuery($0.resolvingDockerNames(in: $1))) },
+    .on(API.summarizeFlows) {
+      try await $0.recorder.summary(FlowQuery($0.resolvingDockerNames(in: $1)))
+    },
     .on(API.startRecording) { service, _ in
       try await service.recorder.sendQuery(forSeconds: FlowRecorder.onDemandSeconds)
     },
     .on(API.stopRecording) { service, _ in await service.recorder.cancelOnDemandRecording() },
     .on(API.diagnose) {
-      try await ConnectivityDiagnosis($1, control: $0.control, recorder: $0.recorder)
+      try await ConnectivityDiagnosis(
+        $0.resolvingDockerNames(in: $1), control: $0.control, recorder: $0.recorder)
     },
     .on(API.livePage) { service, _ in
       guard let access = service.pageAccess else {
@@ -95,7 +98,7 @@ extension ControlPlaneService {
       }
       return access.report
     },
-    .on(API.startCapture) { try await $0.capturer.begin($1) },
+    .on(API.startCapture) { try await $0.capturer.begin($0.resolvingDockerNames(in: $1)) },
     .on(API.capture) { try await $0.capturer.report(of: $1) },
     .on(API.stopCapture) { try await $0.capturer.stop($1) },
     .on(API.capturedFrames) { Data(try await $0.capturer.fetch($1)) },

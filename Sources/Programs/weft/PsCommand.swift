@@ -12,7 +12,8 @@ struct PsCommand: ParsableCommand {
     abstract: "List the containers on the overlay.",
     discussion: """
       Prints one line per container: its Kubernetes pod, Docker ID or network namespace, then its \
-      MAC address and IP addresses. A namespace in /run/netns is shown by name. If the container \
+      MAC address and IP addresses, and a Docker container's name as name:NAME. \
+      A namespace in /run/netns is shown by name. If the container \
       cannot pass traffic, the line ends with 'down' and the reason. A memif port shows its \
       socket, and '(no client)' while disconnected. Containers whose interface is gone are not \
       listed.
@@ -66,7 +67,7 @@ struct PsCommand: ParsableCommand {
   ) -> [AttachmentReport] {
     let addresses: [String] = (try? client.call(API.lookUp, word)) ?? []
     let named: [AttachmentReport] = all.filter { one in
-      word == one.pod || word == one.netns || word == ContainerNamespace.label(one.netns)
+      word == one.title || word == one.netns || word == ContainerNamespace.label(one.netns)
         || one.addresses.contains { addresses.contains("\($0.address)") }
     }
     guard named.isEmpty, addresses.isEmpty, !word.isEmpty else { return named }

@@ -6,9 +6,10 @@
 
 PATH=${WEFT_DOCKER:-$top/.build/docker}/usr/sbin:${WEFT_DOCKER:-$top/.build/docker}/usr/bin:$PATH
 
+# start_dockerd MACHINE [FLAG...]
 start_dockerd() {
   start "$1" dockerd --storage-driver vfs --exec-opt native.cgroupdriver=cgroupfs \
-    --cgroup-parent "/$group"
+    --cgroup-parent "/$group" "${@:2}"
   eventually on "$1" docker version
 }
 

@@ -102,7 +102,8 @@ import Testing
         "ipam.default_subnet", "ipam.host_count", "ipam.seed", "ipam.observer", "ipam.ipv6_prefix",
         "dns.domain", "dns.addresses", "dns.port", "dns.ttl_seconds", "dns.resolv_conf",
         "docker.plugin", "docker.engine", "docker.settings", "docker.proxy", "docker.attach_all",
-        "docker.set_resolver", "firewall.enabled", "firewall.keep_source", "metrics.address",
+        "docker.set_resolver", "docker.rewrite_inspect",
+        "firewall.enabled", "firewall.keep_source", "metrics.address",
         "ui.address",
       ])
     #expect(running.logLevel == file.logLevel && running.overlay == file.overlay)
@@ -173,6 +174,7 @@ private let changedFiles = [
   ("docker.proxy", "proxy = false", "proxy = true"),
   ("docker.attach_all", "attach_all = false", "attach_all = true"),
   ("docker.set_resolver", "set_resolver = false", "set_resolver = true"),
+  ("docker.rewrite_inspect", "rewrite_inspect = true", "rewrite_inspect = false"),
   ("api.address", ":6790", ":6791"),
   ("firewall.keep_source", "keep_source = true", "keep_source = false"),
   ("firewall.enabled", "enabled = false", "enabled = true"),

@@ -113,7 +113,7 @@ import Testing
         (completeFile + fileWithPorts + fileWithDPDK).contains("\(key.name) = "),
         "\(key.dottedName)")
     }
-    #expect(keys.count == 91)
+    #expect(keys.count == 92)
   }
 
   @Test func otherSpellingsOfTheSameTOMLMeanTheSame() throws {
@@ -153,7 +153,8 @@ import Testing
         dns = { domain = "rc\\u002elocal", addresses = [ '127.0.0.1' ], port = 5_353, \
         ttl_seconds = 0x5, resolv_conf = "/etc/weft/resolv.conf" }
         docker = { plugin = "/run/plugin.sock", engine = '/run/engine.sock', \
-        settings = '/d.json', proxy = false, attach_all = false, set_resolver = false }
+        settings = '/d.json', proxy = false, attach_all = false, set_resolver = false, \
+        rewrite_inspect = true }
         store.path = "/var/lib/other.db"
         [[fault]]
         interface = "weft0"
@@ -301,6 +302,7 @@ let completeFile = """
   proxy = false
   attach_all = false
   set_resolver = false
+  rewrite_inspect = true
 
   [firewall]
   enabled = false

@@ -210,6 +210,7 @@ let wrongValuesByKey: [String: [WrongValue]] = [
   "docker.settings": text + [.init("\"daemon.json\"", "is not an absolute path")],
   "docker.proxy": [.init("\"no\"", "\"no\" is text, not a boolean")],
   "docker.attach_all": [.init("\"no\"", "\"no\" is text, not a boolean")],
+  "docker.rewrite_inspect": [.init("\"no\"", "\"no\" is text, not a boolean")],
   "docker.set_resolver": [.init("\"no\"", "\"no\" is text, not a boolean")],
   "firewall.keep_source": [.init("\"no\"", "\"no\" is text, not a boolean")],
   "firewall.enabled": [.init("\"no\"", "\"no\" is text, not a boolean")],

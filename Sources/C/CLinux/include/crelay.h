@@ -10,6 +10,10 @@
 /// Listens on a world-writable Unix socket, replacing any socket at `path`.
 int crelay_listen(const char* path);
 
+/// Replaces the bind mount at `target` in another mount namespace by one of the file `source`.
+int crelay_replace_mount(const char* source, const char* namespace_path, const char* target,
+                         int is_read_only);
+
 int crelay_accept(int listener);
 
 /// Connects to a Unix socket with the file permissions of `client`'s peer.

@@ -67,7 +67,7 @@ package final class DockerSchema: SectionSchema {
     "settings", .filePath, default: "/etc/docker/daemon.json",
     help: "Docker's configuration file, read to check whether Docker uses weftd for DNS.")
 
-  // `weft` reads the next three keys from the file; weftd only validates them.
+  // `weft` reads the next four keys from the file; weftd only validates them.
   package let hasProxy: Setting<Bool> = Setting(
     "proxy", .flag, default: true,
     help: "Makes `weft launch` start the Docker API proxy that `weft env` points to.")
@@ -79,6 +79,10 @@ package final class DockerSchema: SectionSchema {
   package let setsResolver: Setting<Bool> = Setting(
     "set_resolver", .flag, default: true,
     help: "Makes the proxy set the DNS resolver and host name of containers.")
+
+  package let rewritesInspect: Setting<Bool> = Setting(
+    "rewrite_inspect", .flag, default: false,
+    help: "Makes the proxy show a container's overlay address in `docker inspect`.")
 }
 
 package final class FirewallSchema: SectionSchema {

@@ -90,7 +90,7 @@ struct BridgePortTable {
     (receivers[key], bridgedReceivers[key]) = (inbound.name, "\(inbound.name)_bridged")
   }
 
-  /// Returns the set of the bridge ports of blocked containers, which a forged address cannot evade.
+  /// Returns the set of bridge ports of blocked containers, which a forged address cannot evade.
   private mutating func ports(
     of blocked: ContainerFirewall.AddressSet, among containers: [Container]
   ) -> String {
@@ -193,7 +193,7 @@ struct BridgePortTable {
 
   // MARK: Forged addresses
 
-  /// Drops packets for a container under a policy whose source does not belong to their bridge port.
+  /// Drops packets for a container under a policy if the sender has forged its address.
   private mutating func addSourceCheck(
     for containers: [Container], hostAddresses: [UnderlayAddress]
   ) {

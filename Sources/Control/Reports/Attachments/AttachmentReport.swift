@@ -32,6 +32,8 @@ package struct AttachmentReport: Codable, Sendable, Equatable {
   package var granted: [IPv4Prefix]?
   /// The short Docker container ID, if any.
   package var container: String?
+  /// The name in `docker ps`; nil until Docker has described the container.
+  package var containerName: String?
   /// The Kubernetes pod, as `namespace/name`.
   package var pod: String?
   /// Whether the container is restricted to its own addresses and subnets; nil in a detach
@@ -66,8 +68,11 @@ package struct AttachmentReport: Codable, Sendable, Equatable {
     self.granted = granted
   }
 
-  /// The display name: the pod, Docker ID or namespace.
-  package var title: String { pod ?? container ?? ContainerNamespace.label(netns) }
+  /// The display name.
+  package var title: String { pod ?? containerName ?? identifier }
+
+  /// The pod, Docker ID or namespace.
+  package var identifier: String { pod ?? container ?? ContainerNamespace.label(netns) }
 
   /// The cluster prefix of `ipv6Addresses`, if any.
   package var ipv6Prefix: ClusterPrefix? {
@@ -82,6 +87,7 @@ package struct AttachmentReport: Codable, Sendable, Equatable {
   private enum CodingKeys: String, CodingKey {
     case labels
     case ipv6Addresses = "ipv6_addresses"
+    case containerName = "container_name"
     case hostInterface = "host_interface"
     case interface, netns, mac, addresses, state, detail, granted, container, isolated, pid
     case vlan, parent, memif, dpdk, pod, gateway

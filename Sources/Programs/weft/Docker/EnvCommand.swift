@@ -2,6 +2,7 @@
 
 import ArgumentParser
 import ControlClient
+import DockerProxy
 import FoundationEssentials
 import Inet
 import Reports
@@ -119,6 +120,12 @@ struct EnvCommand: ParsableCommand {
   private func check(_ after: JSONValue, beside status: StatusReport) throws {
     let commands = InstallationCheck.commandsOfThisHost()
     var found = InstallationCheck(settings: settings, after: after, commands: commands).blockers
+    if status.names?.port == 53, settings == Self.defaultSettings {
+      found += GeneratedConfigFile.dockerClient.containers(publishing: 53).map {
+        "the container \($0) publishes port 53 on all addresses, and could not start beside Weft's "
+          + "resolver: publish on one address (-p ADDRESS:53:53/udp), or use eval $(weft env)"
+      }
+    }
     if status.docker == false {
       found.append(
         """

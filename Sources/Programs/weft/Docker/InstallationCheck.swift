@@ -20,11 +20,8 @@ struct InstallationCheck {
   /// Returns the command lines of the running dockerd and its systemd unit.
   static func commandsOfThisHost() -> [(place: String, words: [String])] {
     var found: [(place: String, words: [String])] = []
-    let id: Substring = FileIO.text("/run/docker.pid").prefix(while: \.isNumber)
-    let running: [Substring] =
-      id.isEmpty ? [] : FileIO.text("/proc/\(id)/cmdline").split { $0 == "\0" }
-    if running.first?.hasSuffix("dockerd") == true {
-      found.append(("the running dockerd", running.map(String.init)))
+    if let running = DockerdCommandLine(pidFile: "/run/docker.pid") {
+      found.append(("the running dockerd", running.words))
     }
     let question: [String] = ["show", "--property=ExecStart", "--value", "docker.service"]
     if let unit = try? DaemonService.manager(of: "docker.service")?.run(question).output {
@@ -56,7 +53,6 @@ struct InstallationCheck {
   }
 
   private static func value(of flag: String, in words: [String]) -> String? {
-    if let index = words.firstIndex(of: flag) { return words.dropFirst(index + 1).first ?? "" }
-    return words.first { $0.hasPrefix(flag + "=") }.map { String($0.dropFirst(flag.count + 1)) }
+    DockerdCommandLine(words).values(of: flag).first
   }
 }

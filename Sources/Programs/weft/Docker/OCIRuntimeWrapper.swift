@@ -102,13 +102,36 @@ enum OCIRuntimeWrapper {
       let environment = bundle["process"]["env"].elements.compactMap(\.string)
       if hasOwnNetwork, let addresses = try DockerAttachRequest.addresses(in: environment) {
         let report: AttachmentReport = try attach(
-          DockerAttachRequest(container: state.id, addresses: addresses, pid: state.pid),
+          DockerAttachRequest(
+            container: state.id, addresses: addresses, names: names(of: state.id, in: bundle),
+            pid: state.pid),
           ControlClient(socketPath: arguments.first ?? ControlClient.defaultSocketPath))
         let text: String = report.addresses.map { "\($0.address)" }.joined(separator: " ")
         try Data(text.utf8).write(to: URL(filePath: "\(state.bundle)/\(addressesFile)"))
       }
     } catch { fail("\(error)") }
     exit(0)
+  }
+
+  /// Reads a container's names from Docker's state file, as the API blocks during the start.
+  private static func names(of container: String, in bundle: JSONValue) -> [String] {
+    let directories: [String] = bundle["mounts"].elements.compactMap { $0["source"].string }
+      .map { URL(filePath: $0).deletingLastPathComponent().path }
+    guard let directory = directories.first(where: { $0.hasSuffix("/containers/\(container)") }),
+      let state = try? JSONValue(file: directory + "/config.v2.json")
+    else { return [] }
+    let settings: JSONValue = state["Config"]
+    let hostname: String = DockerHostsFile(
+      path: "", hostname: settings["Hostname"].string, domain: settings["Domainname"].string
+    ).hostname
+    let labelled: [Substring] =
+      settings["Labels"]["weft.names"].string?.split { $0 == "," || $0.isWhitespace } ?? []
+    let name: Substring = (state["Name"].string ?? "").trimmingPrefix("/")
+    // A name that weftd rejects must not abort the start.
+    return ([name, hostname[...]] + labelled).prefix(DNSRecordRequest.countMax).map(String.init)
+      .filter {
+        (try? DockerAttachRequest(container: container, names: [$0]).check()) != nil
+      }
   }
 
   private static func attach(

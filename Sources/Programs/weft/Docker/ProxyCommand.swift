@@ -32,6 +32,10 @@ struct ProxyCommand: ParsableCommand {
   @Option(help: ArgumentHelp("weftd's configuration file.", valueName: "file"), completion: .file())
   var config: String = GeneratedConfigFile.path
 
+  /// For the systemd unit, whose proxy lacks the privileges to mount.
+  @Flag(help: .private)
+  var remount: Bool = false
+
   func run() throws {
     try LaunchFailure.reportingErrors {
       guard let file = try GeneratedConfigFile.read(config) else {
@@ -39,6 +43,10 @@ struct ProxyCommand: ParsableCommand {
       }
       guard let settings = file.proxySettings else {
         return print("the proxy is disabled in \(config)")
+      }
+      if remount {
+        guard DaemonService.wait(seconds: 20, until: { ProxyService.isRunning }) else { return }
+        return ProxyService.remountSocket()
       }
       var server = ProxyServer(socketPath: listen, settings)
       do throws(RequestError) { try server.run() } catch { throw LaunchFailure("\(error)") }
@@ -66,6 +74,13 @@ extension GeneratedConfigFile {
     }
     settings.attachesAll = texts(of: "docker.attach_all") != ["false"]
     settings.setsResolver = texts(of: "docker.set_resolver") != ["false"]
+    settings.rewritesInspect = texts(of: "docker.rewrite_inspect") == ["true"]
     return settings
+  }
+
+  /// A client for the Docker that this host's configuration names.
+  static var dockerClient: DockerClient {
+    let socket: String? = (try? read())?.texts(of: "docker.engine").first
+    return DockerClient(socketPath: socket ?? defaultEngineSocket, timeout: .seconds(10))
   }
 }

@@ -117,6 +117,9 @@ struct LaunchOptions: ParsableArguments {
   @Flag(help: "Stop the proxy from setting containers' DNS server and hostname.")
   var withoutDns: Bool = false
 
+  @Flag(help: "Make the proxy show overlay addresses in 'docker inspect'.")
+  var rewriteInspect: Bool = false
+
   @Flag(
     inversion: .prefixedNo,
     help: """
@@ -140,8 +143,7 @@ struct LaunchOptions: ParsableArguments {
 
   /// Whether a flag was given that is covered by neither `settings()` nor `secret()`.
   var hasOtherChoices: Bool {
-    noPassword || dockerApi != nil || noProxy || noDefaultIpalloc || withoutDns
-      || keepSource != nil
+    noPassword || namesDocker || keepSource != nil
   }
 
   /// Returns the `firewall.keep_source` entry. It stays off on hosts that were launched without it,
@@ -218,7 +220,9 @@ struct LaunchOptions: ParsableArguments {
   }
 
   /// Whether any Docker-related flag was given.
-  var namesDocker: Bool { dockerApi != nil || noProxy || noDefaultIpalloc || withoutDns }
+  var namesDocker: Bool {
+    dockerApi != nil || noProxy || noDefaultIpalloc || withoutDns || rewriteInspect
+  }
 
   /// Returns the `[docker]` entries, even if Docker is not installed yet.
   func docker() throws -> [GeneratedConfigFile.Entry] {
@@ -234,6 +238,7 @@ struct LaunchOptions: ParsableArguments {
       .text("docker", "engine", path), .plain("docker", "proxy", noProxy ? false : nil),
       .plain("docker", "attach_all", noDefaultIpalloc ? false : nil),
       .plain("docker", "set_resolver", withoutDns ? false : nil),
+      .plain("docker", "rewrite_inspect", rewriteInspect ? true : nil),
     ]
     return entries.compactMap { $0 }
   }

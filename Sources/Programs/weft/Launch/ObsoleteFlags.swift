@@ -23,7 +23,7 @@ struct ObsoleteFlags {
     ObsoleteFlags(
       names: """
         --proxy -H= --hostname-from-label= --hostname-match= --hostname-replacement= \
-        --rewrite-inspect --no-rewrite-hosts --no-multicast-route \
+        --no-rewrite-hosts --no-multicast-route \
         --tls --tlsverify --tlscacert= --tlscert= --tlskey= --no-detect-tls
         """,
       reason: "the proxy listens on one unix socket, and WEAVE_CIDR configures each container"),
@@ -73,6 +73,8 @@ struct ObsoleteFlags {
         options.dockerApi = ""
       } else if word == "--proxy=false" {
         options.noProxy = true
+      } else if name == "--rewrite-inspect" {
+        options.rewriteInspect = value != "false"
       } else if name == "--iprange", let range = value ?? rest.popFirst() {
         options.ipallocRange = range
       } else if let flags = all.first(where: { $0.has(name) || $0.has(name + "=") }) {

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import DockerProxy
-import FoundationEssentials
 import Glibc
 
 /// Starts and stops `weft proxy`, through systemd if available and otherwise directly.
@@ -29,9 +28,20 @@ enum ProxyService {
         "the Docker proxy did not start; see \(logLocation), fix the cause and launch again",
         code: .unavailable)
     }
+    remountSocket()
+  }
+
+  /// Passes the new socket to the running containers that mount it.
+  static func remountSocket() {
+    for failure in GeneratedConfigFile.dockerClient.remountSocket(at: ProxyServer.defaultSocketPath)
+    {
+      StandardError.write("weft: \(failure)")
+    }
   }
 
   /// Stops the listener. Existing connections continue.
+  ///
+  /// The socket file stays, so that containers that mount it can still start.
   static func stop() throws {
     _ = try DaemonService.manager(of: unit)?.run(["stop", unit])
     if let id = SocketQueries.listener(at: ProxyServer.defaultSocketPath) {
@@ -39,6 +49,5 @@ enum ProxyService {
       guard id > 0, kill(id, SIGTERM) == 0 else { return }
       _ = DaemonService.wait(seconds: 20) { !isRunning }
     }
-    try? FileManager.default.removeItem(atPath: ProxyServer.defaultSocketPath)
   }
 }

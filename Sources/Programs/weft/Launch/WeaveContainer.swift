@@ -28,8 +28,10 @@ struct WeaveContainer {
       ?? container["Config"]["Env"].elements.compactMap(\.string)
       .last { $0.hasPrefix("WEAVE_PASSWORD=") }.map { String($0.drop { $0 != "=" }.dropFirst()) }
     let file: String = (Self.remove("--db-prefix", from: &words) ?? "/weavedb/weave") + "data.db"
-    for flag in ["--no-dns", "--no-discovery", "--resume", "--no-default-ipalloc", "--without-dns"]
-    {
+    for flag in [
+      "--no-dns", "--no-discovery", "--resume", "--no-default-ipalloc", "--without-dns",
+      "--rewrite-inspect",
+    ] {
       words = words.filter { $0 != "\(flag)=false" }.map { $0 == "\(flag)=true" ? flag : $0 }
     }
     // ArgumentParser rejects an empty value in the form --flag=.
