@@ -63,7 +63,11 @@ struct BridgePortTable {
 
   /// The priority precedes `br_netfilter`, which applies NAT.
   private mutating func addBaseChain(_ name: String, _ hook: NFTHook, _ rules: [NFTRule]) {
-    if !rules.isEmpty { builder.add(NFTChain(name, .filter(hook, priority: -200), rules: rules)) }
+    guard !rules.isEmpty else { return }
+    // The handshake decides for a TCP connection, so that bulk traffic needs no lookup.
+    let established = NFTRule(
+      .match(.transport, .tcp), .match(.tcpHandshakeFlags, .number(0x10)), .accept)
+    builder.add(NFTChain(name, .filter(hook, priority: -200), rules: [established] + rules))
   }
 
   private mutating func add(_ port: InterfaceIndex, of container: Container, among all: [Container])

@@ -3,7 +3,8 @@
 internal import Inet
 internal import Nftables
 
-/// Applies ingress policies to the clients of ports that a container runtime publishes.
+/// Applies ingress policies to the clients of ports that a container runtime publishes, and to
+/// other connections that the host routes.
 ///
 /// A relay or source NAT hides the client from the container, so the host must decide earlier.
 struct PublishedPortTable {
@@ -18,7 +19,7 @@ struct PublishedPortTable {
       !$0.firewall.ingress.isEmpty
     }
     addBoundPorts(of: servers)
-    addTranslatedConnections(to: servers.filter { !$0.hostEnds.isEmpty })
+    addRoutedConnections(to: firewall.containers.filter { !$0.hostEnds.isEmpty })
   }
 
   /// Matches the host's port, which covers `docker-proxy`.
@@ -55,13 +56,19 @@ struct PublishedPortTable {
       NFTChain("prerouting", .filter(.prerouting, priority: -160), rules: [NFTRule(dispatch)]))
   }
 
-  /// Matches between destination NAT and source NAT, which covers runtimes that report no bindings.
-  private mutating func addTranslatedConnections(to servers: [HostEndFirewall.Container]) {
+  /// Matches between destination NAT and source NAT, which covers runtimes that report no bindings,
+  /// and clients that are masqueraded from one bridge to another.
+  private mutating func addRoutedConnections(to servers: [HostEndFirewall.Container]) {
     var chains: [NFTFamily: [[NFTValue]: String]] = [:]
     for (number, server) in servers.enumerated() where !server.secondaryAddresses.isEmpty {
       let name: String = "container_\(number)"
       let policy: [NFTRule] = jumps(to: name, server.ingress)
-      builder.add(NFTChain(name, rules: [NFTRule(.state([.related]), .return)] + policy))
+      let isolation: [NFTRule] = builder.matches(.source, in: server.firewall.blockedSources).map {
+        $0.then(.drop)
+      }
+      guard !policy.isEmpty || !isolation.isEmpty else { continue }
+      // Isolation does not close a published port.
+      builder.add(NFTChain(name, rules: policy + [NFTRule(.wasDNATed, .return)] + isolation))
       for address in server.secondaryAddresses {
         chains[address.ipVersion, default: [:]][[.anyAddress(address)]] = name
       }
@@ -69,11 +76,13 @@ struct PublishedPortTable {
     guard !chains.isEmpty else { return }
     let rules: [NFTRule] = chains.map { version, chains in
       NFTRule(
-        .wasDNATed, .match(.direction, .original), .ipVersion(version),
+        .ipVersion(version),
         builder.dispatch(
           "containers_\(version.name)", on: [.destination], ipVersion: version, to: chains))
     }
-    builder.add(NFTChain("forward", .filter(.forward, priority: -10), rules: rules))
+    builder.add(NFTChain("routed", rules: rules))
+    let new = NFTRule(.state([.new]), .jump("routed"))
+    builder.add(NFTChain("forward", .filter(.forward, priority: -10), rules: [new]))
   }
 
   private mutating func jumps(to name: String, _ lists: [[Rule]]) -> [NFTRule] {
