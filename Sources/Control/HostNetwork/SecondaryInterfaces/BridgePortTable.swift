@@ -47,11 +47,12 @@ struct BridgePortTable {
     }
     guard !receivers.isEmpty else { return }
     addBaseChain("prerouting", .prerouting, dispatch("senders", .inputIndex, senders))
+    let received: [NFTRule] = dispatch("receivers", .outputIndex, receivers)
     addBaseChain(
       "forward", .forward,
       dispatch("bridged_receivers", .outputIndex, bridgedReceivers)
-        + dispatch("bridged_senders", .inputIndex, bridgedSenders))
-    addBaseChain("postrouting", .postrouting, dispatch("receivers", .outputIndex, receivers))
+        + dispatch("bridged_senders", .inputIndex, bridgedSenders) + received)
+    addBaseChain("output", .output, received)
     if !senders.isEmpty { addSourceCheck(for: containers, hostAddresses: firewall.hostAddresses) }
   }
 
@@ -119,7 +120,7 @@ struct BridgePortTable {
       [NFTRule(.match(.transport, .tcp))]
       + Self.versions.map { NFTRule(.ipVersion($0), .match(.transport, .icmp)) }
     let recording: [NFTRule] = untracked + tracking.replies + tracking.requests
-    builder.add(NFTChain("\(name)_record", rules: recording.map { $0.then(.accept) }))
+    builder.add(NFTChain("\(name)_record", rules: recording.map { $0.then(.return) }))
     let lists: [[ContainerFirewall.Rule]] = direction.lists(of: container)
     guard !lists.isEmpty else { return [record] }
 

@@ -80,9 +80,11 @@ struct PublishedPortTable {
         builder.dispatch(
           "containers_\(version.name)", on: [.destination], ipVersion: version, to: chains))
     }
-    builder.add(NFTChain("routed", rules: rules))
-    let new = NFTRule(.state([.new]), .jump("routed"))
-    builder.add(NFTChain("forward", .filter(.forward, priority: -10), rules: [new]))
+    // A NAT chain sees only the first packet of a connection, so later packets cost nothing.
+    let exemptions: [NFTRule] = [
+      NFTRule(.match(.sourceType, .local), .return), NFTRule(.state([.related]), .return),
+    ]
+    builder.add(NFTChain("routed", .nat(.postrouting, priority: 50), rules: exemptions + rules))
   }
 
   private mutating func jumps(to name: String, _ lists: [[Rule]]) -> [NFTRule] {
