@@ -8,10 +8,13 @@ final class TestServers {
 
   /// The server script. After SIGUSR1 it answers HTTP with 503. An @ in its name expands to the
   /// client's address.
+  ///
+  /// The signal is blocked and awaited. A handler would not run if a connection's thread received
+  /// the signal, because Python runs handlers only in the main thread, which would stay asleep.
   private static let server: String = """
     import signal, socketserver as s, sys, threading
     name, status = sys.argv[1].encode() + b"\\n", [200]
-    signal.signal(signal.SIGUSR1, lambda *_: status.append(503))
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
     def told(handler): return name.replace(b"@", handler.client_address[0].encode())
     class Stream(s.StreamRequestHandler):
         def handle(self):
@@ -25,7 +28,7 @@ final class TestServers {
         for one in s.ThreadingTCPServer(("", port), Stream), s.UDPServer(("", port), Datagram):
             threading.Thread(target=one.serve_forever, daemon=True).start()
     print("ready", flush=True)
-    while True: signal.pause()
+    while signal.sigwait([signal.SIGUSR1]): status.append(503)
     """
 
   /// The client script. It runs hundreds of times; skipping `site` and `socket` halves its startup
