@@ -74,6 +74,21 @@ struct PolicySuggestionTests {
     }
   }
 
+  @Test func everyNameAndLabelThatAContainerCanHaveIsSelected() throws {
+    let signs = (0x21...0x7E).map { Character(Unicode.Scalar(UInt8($0))) }
+      .filter { !$0.isLetter && !".\\".contains($0) }
+    let names = signs.flatMap { ["s\($0)", "\($0)s", "\($0)"] }
+    let labels = [["app": "web_"], ["app": "-"], ["app": ""], ["_a/": ".5"], ["-": "1e3"]]
+    for server in names.map({ Self.party(9, $0) }) + labels.map({ Self.party(9, nil, $0) }) {
+      var client = Self.all[0]
+      client.local = false
+      let flows = [80, 81].map { FlowReport("tcp", from: client, to: server, port: $0) }
+      let policies = try policies([flows[0]])
+      let verdicts = (flows + [flow(0, 7, 81)]).map { admits($0, policies) }
+      #expect(verdicts == [true, false, true], "\(server)")
+    }
+  }
+
   @Test func whatDidNotComeAboutIsLeftOut() throws {
     var flows = [
       flow(0, 2, 80), flow(0, 2, 81), flow(0, 2, 82), flow(0, 2, 83), flow(0, 2, 84, "udp"),

@@ -115,7 +115,9 @@ package struct PolicySuggestion {
     var chosen: [String]? = ([keys] + Self.roles).first { role in
       !role.isEmpty && role.allSatisfy { labels[$0] != nil }
     }
-    if chosen == nil, party.kind != .pod, let name = party.names?.first {
+    if chosen == nil, party.kind != .pod,
+      let name = party.names?.first(where: LabelSelector.isExactName)
+    {
       return Group(
         title: name, namespace: namespace, selector: "matchNames: [\(Self.quoted(name))]")
     }

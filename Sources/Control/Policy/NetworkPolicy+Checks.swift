@@ -144,8 +144,7 @@ extension PolicyField {
     }
     for name in try self["matchNames"].items() {
       try name.expect("a name like db, or a prefix like db-*") {
-        ($0.hasSuffix("*") ? $0.dropLast() + "a" : $0[...]).lowercased()
-          .isName(upTo: 253, with: "-._")
+        LabelSelector.isExactName($0.hasSuffix("*") ? $0.dropLast() + "a" : $0)
       }
     }
     for subnet in try self["matchSubnets"].items() {
@@ -155,13 +154,13 @@ extension PolicyField {
 
   private func checkLabel() throws(RequestError) {
     try expect("a label like app or example.com/tier") { key in
-      key.lowercased().isName(upTo: 317, with: "-._/")
+      !key.isEmpty && key.lowercased().isWord(upTo: 317, with: "-._/")
     }
   }
 
   private func checkLabelValue() throws(RequestError) {
     try expect("up to 63 letters, digits and - . _, in quotes if it is a number, true or false") {
-      $0.isEmpty || $0.lowercased().isName(upTo: 63, with: "-._")
+      $0.lowercased().isWord(upTo: 63, with: "-._")
     }
   }
 
@@ -211,11 +210,24 @@ extension PolicyField {
   }
 }
 
+extension LabelSelector {
+  /// Whether `matchNames` can select a container's DNS name, and only that name.
+  package static func isExactName(_ name: String) -> Bool {
+    1...253 ~= name.utf8.count && !name.hasPrefix(".") && !name.hasSuffix(".")
+      && name.utf8.allSatisfy { 0x21...0x7E ~= $0 && !"*\\".utf8.contains($0) }
+  }
+}
+
 extension String {
-  /// Whether the string is lower-case alphanumeric, with `signs` allowed except at the ends.
+  /// Whether the string consists of lower-case letters, digits and `signs`.
+  fileprivate func isWord(upTo length: Int, with signs: String) -> Bool {
+    utf8.count <= length
+      && utf8.allSatisfy { 48...57 ~= $0 || 97...122 ~= $0 || signs.utf8.contains($0) }
+  }
+
+  /// Like `isWord`, but the string must begin and end with a letter or digit.
   fileprivate func isName(upTo length: Int, with signs: String) -> Bool {
-    let isPlain = { (byte: UInt8) in 48...57 ~= byte || 97...122 ~= byte }
-    return utf8.count <= length && isPlain(utf8.first ?? 0) && isPlain(utf8.last ?? 0)
-      && utf8.allSatisfy { isPlain($0) || signs.utf8.contains($0) }
+    guard let first, let last else { return false }
+    return isWord(upTo: length, with: signs) && !signs.contains(first) && !signs.contains(last)
   }
 }
