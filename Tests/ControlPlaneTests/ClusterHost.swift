@@ -32,6 +32,7 @@ final class ClusterHost {
   var hostFrontends: [ServiceFrontend] = []
   var probes: [String] = []
   var refusalCount: Int = 0
+  var paths: [PeerName: PeerPath] = [:] { didSet { send(.directory(.peerPaths(paths))) } }
 
   /// Starts from stored state and adopts the containers in `finding`.
   init(
@@ -117,6 +118,7 @@ final class ClusterHost {
     for (from, to) in [(self, other), (other, self), (self, other)] {
       from.wait()
       from.said = []
+      from.paths[to.name] = .routed
       from.pass(
         .peersFound([to.name]), .stateWanted(ClusterStateReplicator.channel, by: .neighbours))
       for payload in from.said { to.handle(payload) }
@@ -126,6 +128,11 @@ final class ClusterHost {
 
   /// The last octet of each replica address of the first frontend.
   var replicas: [UInt32]? { frontends.last?.first?.replicas.map { $0.address.address.bits & 0xFF } }
+
+  /// Like `replicas`, but only those that get new connections.
+  var serving: [UInt32]? {
+    frontends.last?.first?.replicas.filter { $0.weight > 0 }.map { $0.address.address.bits & 0xFF }
+  }
 
   /// Returns the names of a port's ingress rules.
   func rules(_ port: UInt16) -> [String] {

@@ -51,11 +51,14 @@ import Testing
   }
 
   @Test func firstFiltersAndFrontendsOfARestartAreTheLastOnesBeforeIt() throws {
-    let (a, _) = try pair()
+    let (a, b) = try pair()
     #expect(a.rules(2).contains(admission) && a.replicas == [3, 4])
     let again = try ClusterHost(1, disk: a.disk, finding: [2, 3])
     #expect(again.filters == a.filters.suffix(1))
-    #expect(again.frontends == a.frontends.suffix(1))
+    #expect(again.frontends.count == 1 && again.replicas == [3, 4] && again.serving == [3])
+    again.paths = [b.name: .upgrading]
+    #expect(again.frontends.last == a.frontends.last)
+    again.paths = [:]
     again.wait(11)
     #expect(again.replicas == [3] && again.filters.count == 1)
   }
@@ -75,6 +78,7 @@ import Testing
     let (a, b) = try pair()
     a.pass(.occupant(PortIndex(3), nil))
     a.wait(11)
+    a.paths = [:]
     a.pass(.peersForgotten([b.name]), .minute)
     #expect(a.replicas == [4], "it may be restarting, and there is no other")
     a.arrive(3, labels: ["app": "web"])
@@ -118,6 +122,7 @@ import Testing
       #expect(a.replicas?.count == count)
     }
     let again = try ClusterHost(2, disk: b.disk, finding: [4])
+    again.paths = [a.name: .routed]
     #expect(again.parts.balancer.reports[0].replicas.map(\.state) == [.up, .failing])
     #expect(again.parts.report?.replicas == ["web": ["up": 1, "failing": 1]])
   }

@@ -78,9 +78,9 @@ import Testing
   @Test func addressOfAServiceIsKeptByWhoeverMightGiveItOut() throws {
     let dispatcher = try dispatcher(try options())
     #expect(try obtain(for: "one", dispatcher) == "10.32.0.1/12")
-    dispatcher.pass(.serviceAddresses(["web": try #require(IPv4Prefix("10.32.0.2/12"))]))
+    dispatcher.pass(.serviceAddressesChanged(["web": IPv4Prefix("10.32.0.2/12")]))
     #expect(try obtain(for: "two", dispatcher) == "10.32.0.3/12")
-    dispatcher.pass(.serviceAddresses([:]))
+    dispatcher.pass(.serviceAddressesChanged(["web": nil]))
     #expect(try obtain(for: "three", dispatcher) == "10.32.0.2/12")
   }
 

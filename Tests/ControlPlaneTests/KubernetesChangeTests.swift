@@ -95,6 +95,7 @@ import Testing
       }
       host.send(.directory(.kubernetesChanged(change, length: 1)))
       let fresh = try ClusterHost(1, disk: host.disk, finding: [2, 3])
+      fresh.paths = host.paths
       try #require(host.filters.last ?? [:] == fresh.filters.last ?? [:])
       try #require(Set(host.frontends.last ?? []) == Set(fresh.frontends.last ?? []))
       try #require(host.hostFrontends == fresh.hostFrontends)

@@ -72,14 +72,13 @@ package final class ClusterComponents {
   /// Passes the current cluster view to the components that derive their state from it.
   package func applyView(at now: MeshInstant, _ outbox: inout EventOutbox) {
     let view: ClusterView = directory.currentView
-    let services: [BalancedServiceReport] = view.replicas()
     policies.apply(view, at: now, &outbox)
     // Before the balancer: the firewall must know a backend before traffic is directed to it.
     sources.apply(view, &outbox)
     addresses.apply(view, &outbox)
-    balancer.apply(view, services, &outbox)
+    let changes: [String: BalancedServiceReport?] = balancer.apply(view, &outbox)
     health.apply(view, &outbox)
-    checks.apply(view, services, &outbox)
+    checks.apply(view, changes, &outbox)
   }
 
   /// Nil if there are no policies or services and this host is not a Kubernetes node.

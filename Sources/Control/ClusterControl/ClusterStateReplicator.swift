@@ -31,6 +31,8 @@ package final class ClusterStateReplicator: Component {
     var wasAwake: Bool = false
     /// Seconds left to stay active without any policy or service.
     var activeSecondsLeft: Int = 0
+    /// Whether a peer has connected since this host last asked hosts to announce their containers.
+    var hasNewPeers: Bool = false
     /// Seconds left to report an exceeded size limit in the status.
     var overflow: Int = 0
     /// The last invalid-version error, and the seconds left to report it in the status.
@@ -58,6 +60,7 @@ package final class ClusterStateReplicator: Component {
   /// The last published view.
   private var view = ClusterView()
   private var records: KubernetesRecords
+  private var encoder = HostRecordEncoder()
   private var feed = KubernetesSyncState()
   private var pendingWork = UpdateSchedule()
 
@@ -68,16 +71,23 @@ package final class ClusterStateReplicator: Component {
     self.dependencies = dependencies
     name = options.mesh?.name ?? .unknown
     keepsSource = options.config.firewall.keepsSource
-    localContainers = LocalContainers(containerIdentities: saved.containerIdentities, names: names)
-    membership = MeshMembership(at: dependencies.clock())
-    documents = ReplicatedRecords(Array(saved.documents.values), clock: saved.clock)
+    let suffix: String = options.names.map { ".\($0.zone.domain)".dropLast().lowercased() } ?? ""
+    localContainers = LocalContainers(
+      containerIdentities: saved.containerIdentities, names: names, suffix: suffix)
+    let stored = ReplicatedRecords(Array(saved.documents.values), clock: saved.clock)
+    documents = stored
+    let wasServing = stored.hostRecords.keys.map { ($0, !stored.downHosts.contains($0)) }
+    membership = MeshMembership(
+      wasServing: Dictionary(uniqueKeysWithValues: wasServing),
+      handedOver: dependencies.engine.kernelTable?.inheritance?.peers ?? [],
+      at: dependencies.clock())
     log = ClusterAuditLog(dependencies.logger)
     records = saved.records
     pendingWork.storedClock = documents.removals.clock
     pendingWork.clockZero = Int(dependencies.clock().seconds) - documents.removals.clock
     (base.kubernetes, base.prefix) = (saved.kubernetes, options.ipv6Prefix)
     base.own.health = documents.hostRecords[name]?.health ?? [:]
-    base.suffix = options.names.map { ".\($0.zone.domain)".dropLast().lowercased() } ?? ""
+    base.suffix = suffix
   }
 
   // MARK: Events
@@ -117,8 +127,12 @@ package final class ClusterStateReplicator: Component {
       guard changeKubernetes(&outbox, by: { $0.apply(change) }) else { return }
     case .held(let held): base.held = held
     case .policiesOutdated: base.isOutdated = true
+    case .peerPaths(let paths):
+      if membership.setPaths(paths) { pendingWork.hasNewPeers = true }
+      if isAwake { pendingWork.view.isWanted = true }
+      return runPacedUpdates(at: now, &outbox)
     case .membersWanted:
-      guard pendingWork.activeSecondsLeft < 30 else { return }
+      guard pendingWork.activeSecondsLeft < 30 || pendingWork.hasNewPeers else { return }
       wake(.everybody, &outbox)
       return runPacedUpdates(at: now, &outbox)
     case .directoryDue:
@@ -157,7 +171,10 @@ package final class ClusterStateReplicator: Component {
       // its own.
       outbox.send(
         .peers(.digest(Self.channel, base.isOutdated ? digest.salted(than: name) : digest)))
-    case .peersFound(let peers), .peersRestarting(let peers): record(peers, arePresent: true)
+    case .peersFound(let peers):
+      pendingWork.hasNewPeers = true
+      record(peers, arePresent: true)
+    case .peersRestarting(let peers): record(peers, arePresent: true)
     case .peersForgotten(let peers): record(peers, arePresent: false)
     case .second:
       if membership.endStartupGrace(at: now) && isAwake || pendingWork.activeSecondsLeft == 1 {
@@ -181,7 +198,7 @@ package final class ClusterStateReplicator: Component {
       renew(&outbox)
     }
     if pendingWork.hostRecord.take(at: now, pause: .milliseconds(10 + base.ports.count)) {
-      do { try write(.host, ["\(name)": ReplicatedRecord.body(base.own)], &outbox) } catch {
+      do { try write(.host, ["\(name)": encoder.body(of: base.own)], &outbox) } catch {
         pendingWork.overflow = 60
       }
     }
@@ -326,14 +343,19 @@ package final class ClusterStateReplicator: Component {
     base.own.isNode = base.kubernetes == nil ? nil : true
     base.own.nodeAddresses = base.kubernetes?.node?.addresses
     base.own.nodeIPv6Addresses = base.prefix == nil ? nil : base.kubernetes?.node?.ipv6Addresses
-    base.own.members = base.ports.values.filter { $0.labels != nil }
-      .sorted { $0.mac.bits < $1.mac.bits }
+    base.own.members = localContainers.identifiedMembers
     pendingWork.hostRecord.isWanted = base.own != documents.hostRecords[name]
     let before: ClusterView = view
     view = base
     view.policies = documents.policies.sorted { $0.key < $1.key }.map(\.value)
     view.reportOnlyPolicies = documents.reportOnlyPolicies.sorted { $0.key < $1.key }.map(\.value)
-    view.services = documents.services.sorted { $0.key < $1.key }.map(\.value)
+    view.services = documents.services
+    view.indexContainers(hostEntries, after: before)
+    storeAvailability(&outbox)
+    outbox.send(.clusterViewChanged)
+  }
+
+  private var hostEntries: [ClusterView.HostEntry] {
     var hosts: [ClusterView.HostEntry] = [
       .init(hostRecord: base.own, isLocal: true, isReachable: true, peer: name)
     ]
@@ -341,13 +363,21 @@ package final class ClusterStateReplicator: Component {
     // Present hosts take precedence: a departed host's addresses may have been reassigned.
     for isPresent in [true, false] {
       for (peer, hostRecord) in others where membership.present.contains(peer) == isPresent {
-        let isReachable: Bool = membership.isReachable(peer)
         hosts.append(
-          .init(hostRecord: hostRecord, isLocal: false, isReachable: isReachable, peer: peer))
+          .init(
+            hostRecord: hostRecord, isLocal: false, isReachable: membership.isReachable(peer),
+            peer: peer, availability: membership.availability(of: peer)))
       }
     }
-    view.indexContainers(hosts, after: before)
-    outbox.send(.clusterViewChanged)
+    return hosts
+  }
+
+  /// Persists which hosts are down, so that the next daemon does not turn to their replicas.
+  private func storeAvailability(_ outbox: inout EventOutbox) {
+    let changed: [ReplicatedRecord] = view.homes.compactMap {
+      documents.mark($0.peer, isDown: $0.availability > .resuming)
+    }
+    if !changed.isEmpty { store(changed, &outbox) }
   }
 
   // MARK: Requests
@@ -355,6 +385,7 @@ package final class ClusterStateReplicator: Component {
   /// Makes hosts announce their containers for a minute, even without a policy or service.
   package func wake(_ audience: GossipRecipients, _ outbox: inout EventOutbox) {
     pendingWork.activeSecondsLeft = 60
+    if audience == .everybody { pendingWork.hasNewPeers = false }
     outbox.send(.peers(.sendGossip(Self.channel, [], to: audience)))
     renew(&outbox)
   }
@@ -380,7 +411,7 @@ package final class ClusterStateReplicator: Component {
     // Apply shrinking records first, so that every step fits the size limit.
     for draft in drafts.sorted(by: { documents.growth($0) < documents.growth($1) }) {
       log.record(draft, after: documents.all[draft.key])
-      _ = documents.put(draft)
+      _ = documents.put(draft, as: kind == .host && !draft.isRemoval ? base.own : nil)
     }
     if kind == .policy { base.isOutdated = false }
     store(drafts, &outbox)
@@ -395,9 +426,12 @@ extension ClusterStateReplicator {
   /// Whether any feature currently needs container information to be replicated.
   package var isAwake: Bool {
     pendingWork.activeSecondsLeft > 0 || base.kubernetes != nil || !documents.policies.isEmpty
-      || !documents.services.isEmpty || !base.held.isEmpty || isInDoubt
+      || documents.services.count > 0 || !base.held.isEmpty || isInDoubt
       || !documents.reportOnlyPolicies.isEmpty
   }
+
+  /// Whether some hosts may not know that their containers are wanted.
+  package var needsWaking: Bool { !isAwake || pendingWork.hasNewPeers && !hasAllHostRecords }
 
   /// Whether policies may be in force that this host does not know.
   private var isInDoubt: Bool { base.isOutdated || documents.lacksPolicies }
@@ -407,7 +441,7 @@ extension ClusterStateReplicator {
     membership.present.allSatisfy { documents.hostRecords[$0] != nil }
   }
 
-  package var members: [PortIndex: ContainerRecord] { localContainers.members(base.short) }
+  package var members: [PortIndex: ContainerRecord] { localContainers.members }
 
   package var currentView: ClusterView { view }
 

@@ -5,6 +5,7 @@ package import Forwarding
 package import Inet
 package import Policy
 package import Reports
+internal import Routing
 
 /// A container interface as replicated between hosts. The field names are persisted.
 package struct ContainerRecord: Codable, Equatable {
@@ -18,6 +19,11 @@ package struct ContainerRecord: Codable, Equatable {
   package var pod: String?
   /// The prefix lengths of `addresses`. Nil if the host runs an older version.
   package var lengths: [UInt8]?
+
+  /// The addresses with their prefix lengths; empty if the lengths are unknown.
+  package var prefixes: [IPv4Prefix] {
+    zip(addresses, lengths ?? []).map { IPv4Prefix($0, clamping: $1) }
+  }
 }
 
 /// The state that a host announces about itself. The field names are persisted.
@@ -39,28 +45,36 @@ package struct HostRecord: Codable, Equatable {
 /// there are no policies or services.
 package struct ClusterView: Equatable {
   package struct HostEntry: Equatable {
-    package let hostRecord: HostRecord
+    package var hostRecord: HostRecord
     package let isLocal: Bool
     /// Whether the host is reachable through the mesh.
     let isReachable: Bool
     package var peer: PeerName = .unknown
+    var availability: HostAvailability = .serving
+
+    /// The entry without the parts that change with individual containers.
+    fileprivate var summary: HostEntry {
+      var summary: HostEntry = self
+      (summary.hostRecord.members, summary.hostRecord.health) = ([], [:])
+      return summary
+    }
   }
 
   /// A local or remote container, with the record of its host.
   package struct ContainerEntry: Equatable {
     package let member: ContainerRecord
+    /// Has neither members nor health, so that one container's change leaves the others equal.
     package let home: HostRecord
     package let isLocal: Bool
-    /// Whether the container's host is reachable through the mesh.
-    let isReachable: Bool
+    package let peer: PeerName
+    let availability: HostAvailability
   }
 
   /// Sorted by name.
   package var policies: [NetworkPolicy] = []
   /// Policies that report violations without denying traffic, sorted by name.
   package var reportOnlyPolicies: [NetworkPolicy] = []
-  /// Sorted by name.
-  package var services: [BalancedService] = []
+  package var services = ShardedDictionary<String, BalancedService>()
   /// Nil outside of Kubernetes.
   package var kubernetes: KubernetesObjects?
   /// This host's containers.
@@ -73,7 +87,7 @@ package struct ClusterView: Equatable {
   /// The IPv6 prefix of container addresses, or nil without IPv6.
   package var prefix: ClusterPrefix?
   /// The DNS domain suffix, such as `.weave.local`.
-  var suffix: String = ""
+  package var suffix: String = ""
   /// The hosts last passed to `indexContainers`.
   package private(set) var homes: [HostEntry] = []
   package private(set) var containerEntries: ShardedDictionary<IPv4Address, ContainerEntry> =
@@ -84,20 +98,23 @@ package struct ClusterView: Equatable {
   /// Unchanged entries share storage with `earlier`.
   mutating func indexContainers(_ homes: [HostEntry], after earlier: ClusterView = ClusterView()) {
     (self.homes, containerEntries) = (homes, earlier.containerEntries)
-    guard homes != earlier.homes else { return }
-    // Skip the common prefix and suffix of the two host lists.
-    let start: Int = zip(homes, earlier.homes).prefix { $0 == $1 }.count
-    let (new, old) = (homes[start...], earlier.homes[start...])
-    let end: Int = zip(new.reversed(), old.reversed()).prefix { $0 == $1 }.count
-    let differing: [HostEntry] = Array(new.dropLast(end)) + old.dropLast(end)
-    var open: Set<IPv4Address> = Set(
-      differing.flatMap { $0.hostRecord.members.flatMap(\.addresses) })
-    for home in homes {
+    let (old, new) = homes.changedSlices(since: earlier.homes)
+    var changed: [ArraySlice<ContainerRecord>] = []
+    if old.map(\.summary) == new.map(\.summary) {
+      for (old, new) in zip(old, new) {
+        let (removed, added) = new.hostRecord.members.changedSlices(since: old.hostRecord.members)
+        changed += [removed, added]
+      }
+    } else {
+      changed = (old + new).map { $0.hostRecord.members[...] }
+    }
+    var open: Set<IPv4Address> = Set(changed.joined().flatMap(\.addresses))
+    for home in homes where !open.isEmpty {
       for member in home.hostRecord.members {
         for address in member.addresses where open.remove(address) != nil {
           containerEntries[address] = ContainerEntry(
-            member: member, home: home.hostRecord, isLocal: home.isLocal,
-            isReachable: home.isReachable)
+            member: member, home: home.summary.hostRecord, isLocal: home.isLocal, peer: home.peer,
+            availability: home.availability)
         }
       }
     }
@@ -108,73 +125,22 @@ package struct ClusterView: Equatable {
   func isExposed(to service: BalancedService) -> Bool {
     own.addresses.contains { service.prefix?.contains($0) == true }
   }
-}
-
-// MARK: - Replicas
-
-extension BalancedService {
-  /// Returns a replica's key in `ReplicaHealth`.
-  func key(of replica: IPv4Address) -> String { "\(name) \(replica)" }
-}
-
-extension ClusterView {
-  /// Returns the replicas of each service, sorted by address.
-  func replicas() -> [BalancedServiceReport] {
-    guard !services.isEmpty else { return [] }
-    // Index by name and `key=value` to avoid scanning all containers per service.
-    var index: [String: Set<IPv4Address>] = [:]
-    for address in containerEntries.keys {
-      guard let member = containerEntries[address]?.member, let labels = member.labels else {
-        continue
-      }
-      for word in member.names + labels.map({ "\($0)=\($1)" }) {
-        index[word, default: []].insert(address)
-      }
-    }
-    return services.map { service in
-      var weights: [IPv4Address: UInt16] = [:]
-      let choices = service.replicas.map { ($0.mark, $0.weight) }
-      for (mark, weight) in choices.isEmpty ? [(.name(service.name), 1)] : choices {
-        for address in find(mark, in: service.prefix, index) { weights[address] = weight }
-      }
-      return BalancedServiceReport(
-        service,
-        replicas: weights.sorted { $0.key < $1.key }.map {
-          .init($0.key, weight: $0.value, state: state(of: $0.key, in: service))
-        })
-    }
-  }
 
   /// Lowercases a DNS name and strips the domain.
-  package func short(_ name: String) -> String {
+  package func short(_ name: String) -> String { Self.short(name, suffix: suffix) }
+
+  static func short(_ name: String, suffix: String) -> String {
     let text = name.lowercased().dropLast(name.hasSuffix(".") ? 1 : 0)
     return String(text.dropLast(text.hasSuffix(suffix) ? suffix.count : 0))
   }
 
-  private func find(
-    _ mark: ReplicaSelector.Criterion, in subnet: IPv4Prefix?, _ index: [String: Set<IPv4Address>]
-  ) -> [IPv4Address] {
-    let words: [String]
-    switch mark {
-    case .address(let address):
-      return containerEntries[address] != nil || subnet?.contains(address) == false ? [address] : []
-    case .name(let name): words = [short(name)]
-    case .labels(let labels): words = labels.map { "\($0)=\($1)" }
-    }
-    let sets = words.map { index[$0] ?? [] }
-    return (sets.min { $0.count < $1.count } ?? []).filter { address in
-      subnet?.contains(address) == true && sets.allSatisfy { $0.contains(address) }
-    }
-  }
-
-  private func state(
-    of replica: IPv4Address, in service: BalancedService
-  ) -> BalancedServiceReport.State {
-    let one = containerEntries[replica]
-    let health = (one?.home ?? own).health
-    let hasPassed = service.check == nil ? true : health[service.key(of: replica)]
-    if hasPassed == false { return .failing }
-    if one?.isReachable == false { return .unreachable }
-    return hasPassed == nil ? .unchecked : .up
+  /// Whether the views differ only in what no container's filter depends on, such as services.
+  func hasSameFilters(as other: ClusterView) -> Bool {
+    guard (kubernetes == nil) == (other.kubernetes == nil) else { return false }
+    var (this, other): (ClusterView, ClusterView) = (self, other)
+    other.kubernetes = kubernetes.flatMap { other.kubernetes?.withServices(of: $0) }
+    (other.services, other.own.health) = (services, own.health)
+    (this.homes, other.homes) = (homes.map(\.summary), other.homes.map(\.summary))
+    return this == other
   }
 }

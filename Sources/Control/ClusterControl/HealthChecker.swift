@@ -22,6 +22,8 @@ package final class HealthChecker: Component {
 
   private let logger: Logger
   private var checkedReplicas: [String: CheckedReplica] = [:]
+  /// The keys of each service's checked replicas.
+  private var keys: [String: Set<String>] = [:]
   /// Nil until the first view supplies the previous run's results.
   private var health: ReplicaHealth?
   private var open: Set<String> = []
@@ -39,14 +41,22 @@ package final class HealthChecker: Component {
     startQueuedChecks(&outbox)
   }
 
-  func apply(_ view: ClusterView, _ services: [BalancedServiceReport], _ outbox: inout EventOutbox)
-  {
-    admit(services, view)
-    let known = health ?? view.own.health
-    let kept = known.filter { checkedReplicas[$0.key] != nil }
-    if kept != known { outbox.send(.directory(.health(kept))) }
+  /// `changes` has nil for a service that was removed.
+  func apply(
+    _ view: ClusterView, _ changes: [String: BalancedServiceReport?], _ outbox: inout EventOutbox
+  ) {
+    let knownCount: Int = (health ?? view.own.health).count
+    for (name, report) in changes {
+      let current: Set<String> = report.map { admit($0, view) } ?? []
+      for key in keys[name]?.subtracting(current) ?? [] {
+        checkedReplicas[key] = nil
+        health?[key] = nil
+      }
+      keys[name] = current.isEmpty ? nil : current
+    }
+    let kept: ReplicaHealth = health ?? view.own.health.filter { checkedReplicas[$0.key] != nil }
+    if kept.count != knownCount { outbox.send(.directory(.health(kept))) }
     health = kept
-    queueDueChecks()
     startQueuedChecks(&outbox)
   }
 
@@ -56,9 +66,10 @@ package final class HealthChecker: Component {
   }
 
   private func startQueuedChecks(_ outbox: inout EventOutbox) {
-    while open.count < Self.openCountMax, let key = queue.popLast(), let one = checkedReplicas[key]
-    {
-      open.insert(key)
+    while open.count < Self.openCountMax, let key = queue.popLast() {
+      guard let one = checkedReplicas[key], one.next <= time, open.insert(key).inserted else {
+        continue
+      }
       checkedReplicas[key]?.next = time + Int(one.service.interval)
       let seconds = Int64(min(max(one.service.interval, 2), 5))
       let probe = HealthProbe(one.server, path: one.service.check?.path, seconds: seconds)
@@ -66,22 +77,23 @@ package final class HealthChecker: Component {
     }
   }
 
-  private func admit(_ services: [BalancedServiceReport], _ view: ClusterView) {
-    let before = checkedReplicas
-    checkedReplicas = [:]
-    for report in services where report.service.check != nil && view.isExposed(to: report.service) {
-      let service = report.service
-      guard let port = service.checkedPort else { continue }
-      for replica in report.replicas where view.containerEntries[replica.address]?.isLocal != false
-      {
-        let key = service.key(of: replica.address)
-        let server = SocketAddress(replica.address, port: port)
-        checkedReplicas[key] =
-          before[key]?.service == service
-          ? before[key]
-          : CheckedReplica(service: service, server: server, next: time, failureCount: 0)
-      }
+  /// Returns the keys of the replicas that this host checks, and queues the new ones.
+  private func admit(_ report: BalancedServiceReport, _ view: ClusterView) -> Set<String> {
+    let service: BalancedService = report.service
+    guard service.check != nil, view.isExposed(to: service), let port = service.checkedPort else {
+      return []
     }
+    var admitted: Set<String> = []
+    for replica in report.replicas where view.containerEntries[replica.address]?.isLocal != false {
+      let key: String = service.key(of: replica.address)
+      admitted.insert(key)
+      guard checkedReplicas[key]?.service != service else { continue }
+      let server = SocketAddress(replica.address, port: port)
+      checkedReplicas[key] = CheckedReplica(
+        service: service, server: server, next: time, failureCount: 0)
+      queue.append(key)
+    }
+    return admitted
   }
 
   private func queueDueChecks() {

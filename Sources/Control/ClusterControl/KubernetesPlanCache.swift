@@ -5,18 +5,8 @@ internal import Policy
 
 /// Caches the load-balancing plan of each Kubernetes Service until its inputs change.
 struct KubernetesPlanCache {
-  struct Entry {
-    /// `namespace/name`.
-    let name: String
-    /// The Service's cost against `ServicePlan.entryCountMax`.
-    let entryCount: Int
-    /// Computed lazily.
-    fileprivate var plan: KubernetesServicePlan?
-  }
-
-  /// Sorted by name.
-  private(set) var entries: [Entry] = []
-
+  /// By `namespace/name`.
+  private var plans: [String: KubernetesServicePlan] = [:]
   private var objects = KubernetesObjects()
   private var containerEntries: ShardedDictionary<IPv4Address, ClusterView.ContainerEntry> =
     ShardedDictionary()
@@ -26,11 +16,12 @@ struct KubernetesPlanCache {
   /// The names of the Services that have an endpoint at an address.
   private var users: [IPv4Address: [String]] = [:]
 
-  /// Invalidates the plans affected by a new view. `gateway` is the MAC address of weft0, the next
-  /// hop for endpoints that are not containers.
+  /// Invalidates the plans affected by a new view and returns their names. `gateway` is the MAC
+  /// address of weft0, the next hop for endpoints that are not containers.
   mutating func track(
     _ view: ClusterView, gateway: MACAddress?, localAddresses: Set<UnderlayAddress>
-  ) {
+  ) -> Set<String> {
+    var discarded: [String] = []
     let new: KubernetesObjects = view.kubernetes ?? KubernetesObjects()
     let others: [IPv6Address] =
       view.prefix == nil ? [] : localAddresses.filter(\.isIPv6).map(\.mapped)
@@ -41,6 +32,7 @@ struct KubernetesPlanCache {
     if node != self.node || gateway != self.gateway
       || placeholders.addresses.count > PlaceholderAddresses.countMax
     {
+      discarded = objects.services.keys
       self = KubernetesPlanCache()
     }
     let old: KubernetesObjects = objects
@@ -48,7 +40,8 @@ struct KubernetesPlanCache {
     for name in names { record(name, old.services[name], new.services[name], in: view.prefix) }
     if !users.isEmpty {
       let moved: [IPv4Address] = view.containerEntries.changes(since: containerEntries).filter {
-        view.containerEntries[$0]?.member.mac != containerEntries[$0]?.member.mac
+        let (new, old) = (view.containerEntries[$0], containerEntries[$0])
+        return new?.member.mac != old?.member.mac || new?.availability != old?.availability
       }
       for address in moved + new.podAddresses(changedSince: old) {
         names.formUnion(users[address] ?? [])
@@ -57,20 +50,25 @@ struct KubernetesPlanCache {
     (objects, containerEntries, self.node, self.gateway) = (
       new, view.containerEntries, node, gateway
     )
-    for name in names.sorted() { renew(name) }
+    for name in names { plans[name] = nil }
+    return names.union(discarded)
   }
 
-  /// Returns an entry's plan, computed on demand so that Services over the limit cost nothing.
-  mutating func plan(at index: Int) -> KubernetesServicePlan? {
-    if let plan = entries[index].plan { return plan }
-    guard let service = objects.services[entries[index].name] else { return nil }
+  /// Returns a Service's plan, computed on demand so that Services over the limit cost nothing.
+  mutating func plan(of name: String) -> KubernetesServicePlan? {
+    if let plan = plans[name] { return plan }
+    guard var service = objects.services[name] else { return nil }
+    service.ports = service.ports.map { drainingUnavailable($0) }
+    if let ports = service.ipv6?.ports {
+      service.ipv6?.ports = ports.map { drainingUnavailable($0) }
+    }
     // A pod's host may not announce it, for example if it runs an older version.
     let station: (IPv4Address) -> MACAddress? = { [containerEntries, objects, gateway] in
       containerEntries[$0]?.member.mac ?? (objects.hasPod(at: $0) ? nil : gateway)
     }
     var plan = KubernetesServicePlan(service, on: node, station: station)
     plan.addIPv6(&placeholders, station: station)
-    entries[index].plan = plan
+    plans[name] = plan
     return plan
   }
 
@@ -87,16 +85,17 @@ struct KubernetesPlanCache {
     for address in now.subtracting(before) { users[address, default: []].append(name) }
   }
 
-  private mutating func renew(_ name: String) {
-    var (low, high): (Int, Int) = (0, entries.count)
-    while low < high {
-      let middle: Int = (low + high) / 2
-      if entries[middle].name < name { low = middle + 1 } else { high = middle }
+  /// Drains the endpoints on nodes that are not serving, if a ready endpoint remains. Kubernetes
+  /// keeps pods ready while only their node's weftd is down.
+  private func drainingUnavailable(_ port: KubernetesService.Port) -> KubernetesService.Port {
+    var drained: KubernetesService.Port = port
+    for (index, endpoint) in port.endpoints.enumerated() where !endpoint.isLocal {
+      let address: IPv4Address =
+        endpoint.ipv6.flatMap { node.prefix?.embedded(in: $0) } ?? endpoint.address.address
+      guard let pod = containerEntries[address], pod.availability != .serving else { continue }
+      drained.endpoints[index].isReady = false
     }
-    let exists: Bool = low < entries.count && entries[low].name == name
-    let new: [Entry] =
-      objects.services[name].map { [Entry(name: name, entryCount: $0.entryCount)] } ?? []
-    entries.replaceSubrange(low..<low + (exists ? 1 : 0), with: new)
+    return drained.endpoints.contains(where: \.isReady) ? drained : port
   }
 }
 

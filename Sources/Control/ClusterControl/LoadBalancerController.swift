@@ -2,6 +2,7 @@
 
 package import ControlEvents
 package import ControlTypes
+internal import Forwarding
 internal import HostNetwork
 package import Inet
 package import Mesh
@@ -12,13 +13,14 @@ internal import Routing
 /// Computes the service frontends for the data plane and the firewall from the cluster view (see
 /// `ServicePlan`).
 package final class LoadBalancerController: Component {
-  private var view = ClusterView()
-  private var services: [BalancedServiceReport] = []
+  private var catalog = ServiceCatalog()
   private var gateway: MACAddress?
   private var localAddresses: Set<UnderlayAddress> = []
-  private var plan = ServicePlan(ClusterView(), [], gateway: nil)
-  private var foreign = KubernetesPlanCache()
+  private var plan = ServicePlan()
+  private var localPods: [IPv4Address] = []
   private var addresses: [String: IPv4Prefix] = [:]
+  /// The names of the services that publish a port.
+  private var publishing: Set<String> = []
   /// Subnets in which a host address was already requested this minute.
   private var asked: Set<IPv4Prefix> = []
 
@@ -31,10 +33,22 @@ package final class LoadBalancerController: Component {
     updatePlan(&outbox)
   }
 
-  func apply(_ view: ClusterView, _ services: [BalancedServiceReport], _ outbox: inout EventOutbox)
-  {
-    (self.view, self.services) = (view, services)
-    updatePlan(&outbox)
+  /// Returns the services that may have changed, with nil for those that were removed.
+  func apply(_ view: ClusterView, _ outbox: inout EventOutbox) -> [String: BalancedServiceReport?] {
+    let names: Set<String> = catalog.track(view)
+    updatePlan(of: names, &outbox)
+    let pods: [IPv4Address] = view.localPods
+    if pods != localPods { outbox.send(.firewall(.localPods(pods))) }
+    localPods = pods
+    let changes: [String: BalancedServiceReport?] = Dictionary(
+      uniqueKeysWithValues: names.map { ($0, catalog.reports[$0]) })
+    publishing.subtract(names)
+    publishing.formUnion(changes.filter { $1?.service.publish.isEmpty == false }.keys)
+    let moved: [String: IPv4Prefix?] = changes.mapValues { $0?.service.prefix }
+      .filter { addresses[$0] != $1 }
+    for (name, prefix) in moved { addresses[name] = prefix }
+    if !moved.isEmpty { outbox.emit(.serviceAddressesChanged(moved)) }
+    return changes
   }
 
   package func setLocalAddresses(_ addresses: Set<UnderlayAddress>, _ outbox: inout EventOutbox) {
@@ -42,22 +56,29 @@ package final class LoadBalancerController: Component {
     updatePlan(&outbox)
   }
 
-  private func updatePlan(_ outbox: inout EventOutbox) {
-    let before = plan
-    foreign.track(view, gateway: gateway, localAddresses: localAddresses)
-    plan = ServicePlan(view, services, gateway: gateway, foreign: &foreign)
+  private func updatePlan(of names: Set<String> = [], _ outbox: inout EventOutbox) {
+    let before = (frontends: plan.frontends, hostFrontends: plan.hostFrontends)
+    plan.update(names, in: catalog, gateway: gateway, localAddresses: localAddresses)
     if plan.frontends != before.frontends { outbox.send(.tables(.frontends(plan.frontends))) }
     if plan.hostFrontends != before.hostFrontends {
       outbox.send(.firewall(.hostFrontends(plan.hostFrontends)))
     }
-    if plan.localPods != before.localPods { outbox.send(.firewall(.localPods(plan.localPods))) }
     for subnet in plan.unexposed.values where asked.insert(subnet).inserted {
       outbox.perform(.expose(subnet))
     }
-    var current: [String: IPv4Prefix] = [:]
-    for service in view.services { current[service.name] = service.prefix }
-    if current != addresses { outbox.emit(.serviceAddresses(current)) }
-    addresses = current
+  }
+}
+
+extension ClusterView {
+  /// The sorted addresses of local pods. External traffic to them is not masqueraded.
+  fileprivate var localPods: [IPv4Address] {
+    guard kubernetes != nil || !held.isEmpty else { return [] }
+    return ports.filter { port, member in
+      // A fail-closed container may be a pod whose identity was lost with its rules.
+      if held[port]?.contains(.ingress) == true { return true }
+      if kubernetes != nil, member.pod != nil { return true }
+      return member.addresses.contains { kubernetes?.hasPod(at: $0) == true }
+    }.flatMap(\.value.addresses).sorted()
   }
 }
 
@@ -66,11 +87,10 @@ package final class LoadBalancerController: Component {
 extension LoadBalancerController {
   /// Throws if adding or replacing the service would exceed `ServicePlan.entryCountMax`.
   func checkEntries(of service: BalancedService) throws(ControlPlaneError) {
-    let known: BalancedServiceReport? = services.first { $0.service.name == service.name }
-    var alone: ClusterView = view
-    alone.services = [service]
-    if let known { alone.services[0].address = known.service.address }
-    let (wanted, had) = (alone.replicas().first?.entryCount ?? 0, known?.entryCount ?? 0)
+    let known: BalancedServiceReport? = catalog.reports[service.name]
+    var next: BalancedService = service
+    if let known { next.address = known.service.address }
+    let (wanted, had) = (catalog.preview(next).entryCount, known?.entryCount ?? 0)
     let freed: Int = plan.omitted.contains(service.name) ? 0 : had
     guard wanted > had, plan.entryCount - freed + wanted > ServicePlan.entryCountMax else { return }
     throw .serviceInTheWay(
@@ -84,12 +104,32 @@ extension LoadBalancerController {
 
 extension LoadBalancerController {
   /// The non-Kubernetes services, sorted by name.
-  package var reports: [BalancedServiceReport] { services }
+  package var reports: [BalancedServiceReport] {
+    catalog.reports.keys.sorted().compactMap { catalog.reports[$0] }
+  }
 
   /// The number of services, including Kubernetes Services.
-  package var count: Int { services.count + (view.kubernetes?.services.count ?? 0) }
+  package var count: Int { catalog.reports.count + (catalog.view.kubernetes?.services.count ?? 0) }
 
   var frontends: [Frontend] { plan.frontends }
+
+  /// See `ServicePlan.stepCount`.
+  var stepCount: Int { plan.stepCount }
+
+  /// Reports the services whose address is in none of their replicas' subnets.
+  private var subnetProblem: String? {
+    let misplaced: [String] = catalog.reports.compactMap { name, report in
+      guard let address = report.service.prefix?.address,
+        let subnet = report.replicas.first.flatMap({ catalog.subnet(of: $0.address) }),
+        report.replicas.allSatisfy({ catalog.subnet(of: $0.address)?.contains(address) == false })
+      else { return nil }
+      return "\(name) with --address net:\(subnet)"
+    }
+    return misplaced.sorted().abridged.map {
+      "services are outside the subnet of their replicas, whose containers need a gateway to reach "
+        + "them; remove them and create \($0)"
+    }
+  }
 
   package func problems(hasFirewall: Bool) -> [String] {
     let unexposed = plan.unexposed.map {
@@ -106,7 +146,7 @@ extension LoadBalancerController {
       "services are inactive on this host because the limit of \(ServicePlan.entryCountMax) ports "
         + "and replicas is exceeded: \($0); remove some"
     }
-    return (unexposed + rivals + [large].compactMap(\.self)).sorted()
+    return (unexposed + rivals + [large, subnetProblem].compactMap(\.self)).sorted()
       + (hasFirewall || plan.hostFrontends.isEmpty ? [] : [closed])
   }
 }
@@ -115,19 +155,40 @@ extension LoadBalancerController {
 
 extension LoadBalancerController {
   package func service(called name: String) throws(ControlPlaneError) -> BalancedServiceReport {
-    guard let found = reports.first(where: { $0.service.name == name }) else {
-      throw .noService(name)
-    }
+    guard let found = catalog.reports[name] else { throw .noService(name) }
     return found
+  }
+
+  private var publishers: [BalancedService] {
+    publishing.sorted().compactMap { catalog.reports[$0]?.service }
+  }
+
+  /// Returns the subnet for a new service without an address, or nil for the default subnet.
+  ///
+  /// Throws if the replicas are in several subnets of the allocation `range`.
+  package func subnet(
+    for service: BalancedService, defaultSubnet: IPv4Prefix, range: IPv4Prefix
+  ) throws(ControlPlaneError) -> IPv4Prefix? {
+    let subnets: [IPv4Prefix] = catalog.replicaSubnets(of: service).filter {
+      range.contains($0.address) && $0.length >= range.length && $0.length <= 30
+    }
+    guard !subnets.contains(defaultSubnet) else { return nil }
+    guard subnets.count > 1, let list = subnets.map({ "net:\($0)" }).abridged else {
+      return subnets.first
+    }
+    throw .serviceInTheWay(
+      "the replicas of \(service.name) are in several subnets; choose one with --address: \(list)")
   }
 
   /// Throws if the service's address or a published port is taken, or the entry limit is exceeded.
   package func check(_ service: BalancedService) throws(ControlPlaneError) {
     try checkEntries(of: service)
-    for other in reports.map(\.service) where other.name != service.name {
-      if let address = service.prefix?.address, address == other.prefix?.address {
-        throw .serviceInTheWay("the service \(other.name) has \(address); choose another address")
-      }
+    if let address = service.prefix?.address,
+      let other = addresses.first(where: { $1.address == address && $0 != service.name })?.key
+    {
+      throw .serviceInTheWay("the service \(other) has \(address); choose another address")
+    }
+    for other in service.publish.isEmpty ? [] : publishers where other.name != service.name {
       for one in service.publish where other.publish.contains(where: one.collides) {
         throw .serviceInTheWay(
           "the service \(other.name) has port \(one.port); choose another port")
@@ -145,7 +206,7 @@ extension LoadBalancerController {
 
   /// Throws if a container's port binding conflicts with a port published by a service.
   package func checkRoom(for bindings: [PortBinding]) throws(ControlPlaneError) {
-    for other in reports.map(\.service) {
+    for other in publishers {
       for one in other.publish {
         let taken = PortBinding(
           hostPort: one.port, port: one.port, transport: one.isUDP ? .udp : .tcp)

@@ -19,8 +19,14 @@ struct LocalContainers {
   private var names: [IPv4Address: Set<StoredName>] = [:]
   /// Whether all attachments from the previous run have been restored.
   private(set) var isComplete: Bool = false
+  private(set) var members: [PortIndex: ContainerRecord] = [:]
+  /// The members whose identity is known, sorted by MAC address.
+  private(set) var identifiedMembers: [ContainerRecord] = []
+  /// The DNS domain suffix, which records omit.
+  private let suffix: String
 
-  init(containerIdentities: [String: ContainerIdentity], names: [StoredName]) {
+  init(containerIdentities: [String: ContainerIdentity], names: [StoredName], suffix: String) {
+    self.suffix = suffix
     stored = containerIdentities
     for name in names { self.names[name.address, default: []].insert(name) }
   }
@@ -34,6 +40,7 @@ struct LocalContainers {
     _ outbox: inout EventOutbox
   ) -> Bool {
     guard identities[port] != identity else { return false }
+    defer { updateMember(at: port) }
     if identity == nil { set(nil, at: port, &outbox) }
     identities[port] = identity
     guard let identity, containerIdentities[port] == nil else { return true }
@@ -50,6 +57,9 @@ struct LocalContainers {
     var known = names[entry.address] ?? []
     if entry.isLive { known.insert(name) } else { known.remove(name) }
     names[entry.address] = known.isEmpty ? nil : known
+    for port in members.filter({ $1.addresses.contains(entry.address) }).keys {
+      updateMember(at: port)
+    }
   }
 
   mutating func set(
@@ -57,6 +67,7 @@ struct LocalContainers {
   ) {
     guard let identity = identities[port] else { return }
     containerIdentities[port] = containerIdentity
+    updateMember(at: port)
     store(containerIdentity == .plain ? nil : containerIdentity, as: "\(identity.mac)", &outbox)
   }
 
@@ -94,15 +105,26 @@ struct LocalContainers {
     containerIdentities[port] ?? ContainerIdentity()
   }
 
-  /// Returns a record for each container, with DNS names normalised by `short`.
-  func members(_ short: (String) -> String) -> [PortIndex: ContainerRecord] {
-    identities.reduce(into: [:]) { members, one in
-      let addresses = one.value.addresses.map(\.address)
-      let own = Set(addresses.flatMap { names[$0] ?? [] }.map { short($0.hostname) })
-      members[one.key] = ContainerRecord(
-        mac: one.value.mac, addresses: addresses, names: own.sorted(),
-        labels: containerIdentities[one.key]?.labels, pod: containerIdentities[one.key]?.pod,
-        lengths: one.value.addresses.map(\.length))
+  private mutating func updateMember(at port: PortIndex) {
+    let (old, new): (ContainerRecord?, ContainerRecord?) = (members[port], member(at: port))
+    guard old != new else { return }
+    members[port] = new
+    if let old, let index = identifiedMembers.firstIndex(of: old) {
+      identifiedMembers.remove(at: index)
     }
+    guard let new, new.labels != nil else { return }
+    let index: Int = identifiedMembers.partitionPoint { $0.mac.bits < new.mac.bits }
+    identifiedMembers.insert(new, at: index)
+  }
+
+  private func member(at port: PortIndex) -> ContainerRecord? {
+    guard let identity = identities[port] else { return nil }
+    let addresses: [IPv4Address] = identity.addresses.map(\.address)
+    let hostnames: [String] = addresses.flatMap { names[$0] ?? [] }.map(\.hostname)
+    return ContainerRecord(
+      mac: identity.mac, addresses: addresses,
+      names: Set(hostnames.map { ClusterView.short($0, suffix: suffix) }).sorted(),
+      labels: containerIdentities[port]?.labels, pod: containerIdentities[port]?.pod,
+      lengths: identity.addresses.map(\.length))
   }
 }

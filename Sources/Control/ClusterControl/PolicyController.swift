@@ -24,6 +24,10 @@ package final class PolicyController: Component {
   /// Empty while there is no policy.
   private var workloadTracker = WorkloadTracker()
   private var lastEmitted: [PortIndex: PortFilter] = [:]
+  /// The rule groups of `lastEmitted`.
+  private var ruleGroups: Set<RuleGroup> = []
+  /// Valid while the policies and pods stay the same.
+  private var selections: PolicyEvaluator.Selections = [:]
   /// When each container was first blocked for having an unknown identity.
   private var unknown: [PortIndex: MeshInstant] = [:]
   /// The policies that exceed the rule capacity, as `namespace/name`.
@@ -42,20 +46,19 @@ package final class PolicyController: Component {
     var evaluator = PolicyEvaluator(
       view, namePort: namePort, workloadIndex: isActive ? workloadTracker.workloadIndex : nil)
     (evaluator.compiler.limits, evaluator.compiler.prefix) = (limits, prefix)
-    for filter in lastEmitted.values {
-      evaluator.compiler.earlier.formUnion(filter.ingress.groups + filter.egress.groups)
-    }
+    evaluator.compiler.earlier = ruleGroups
     return evaluator
   }
 
   private var isActive: Bool { count > 0 || !view.held.isEmpty }
 
   func apply(_ view: ClusterView, at now: MeshInstant, _ outbox: inout EventOutbox) {
-    var unchanged: ClusterView = self.view
+    let isUnchanged: Bool = view.held.isEmpty && view.hasSameFilters(as: self.view)
+    if !isUnchanged, view.kubernetes != nil || view.policies != self.view.policies {
+      selections = [:]
+    }
     self.view = view
-    unchanged.kubernetes = view.kubernetes.flatMap { unchanged.kubernetes?.withServices(of: $0) }
-    // Most cluster updates change only endpoints, which do not affect filters.
-    if view.kubernetes != nil, view.held.isEmpty, view == unchanged { return }
+    guard !isUnchanged else { return }
     var filters: [PortIndex: PortFilter] = [:]
     let before = unknown
     unknown = [:]
@@ -64,19 +67,22 @@ package final class PolicyController: Component {
     if isActive {
       workloadTracker.track(view)
       var evaluator = evaluator(of: view)
+      evaluator.selections = selections
       filters = evaluator.filters()
+      selections = evaluator.selections
       workloadTracker.workloadIndex = evaluator.compiler.workloadIndex
       (omitted, overlong) = (evaluator.compiler.omitted, evaluator.compiler.overlong)
-      for (port, member) in view.ports where filters[port] != nil {
-        if view.held[port]?.isEmpty == false {
-          let directions = evaluator.restrictedDirections(of: member)
-          if !directions.isEmpty { known[port] = directions }
-        } else if view.workload(of: member) == nil {
-          unknown[port] = before[port] ?? now
-        }
+      ruleGroups = evaluator.ruleGroups
+      for (port, held) in view.held where !held.isEmpty && filters[port] != nil {
+        guard let member = view.ports[port] else { continue }
+        let directions = evaluator.restrictedDirections(of: member)
+        if !directions.isEmpty { known[port] = directions }
+      }
+      for port in evaluator.unidentified where filters[port] != nil {
+        unknown[port] = before[port] ?? now
       }
     } else {
-      workloadTracker = WorkloadTracker()
+      (workloadTracker, ruleGroups, selections) = (WorkloadTracker(), [], [:])
     }
     if filters != lastEmitted { outbox.emit(.filters(filters)) }
     lastEmitted = filters
@@ -211,7 +217,8 @@ extension PolicyController {
       let target = SocketAddress(address, port: port)
       if let endpoints = endpoints(behind: target, transport: transport) { return endpoints }
       let frontend = frontends.first { $0.address == target && transport == ($0.isUDP ? 17 : 6) }
-      return frontend?.replicas.map(\.address) ?? (service == nil ? [target] : [])
+      let serving: [Frontend.Replica]? = frontend?.replicas.filter { $0.weight > 0 }
+      return serving?.map(\.address) ?? (service == nil ? [target] : [])
     }
     try Self.checkCounts(clients.count, targets.count)
     let typed: (IPv6Address?, IPv6Address?) = (source, IPv6Address(question.to))
@@ -232,7 +239,7 @@ extension PolicyController {
   /// Returns the address of the named Weft or Kubernetes service.
   private func service(called text: String) -> IPv4Address? {
     let name: String = view.short(text)
-    if let own = view.services.first(where: { $0.name == name })?.prefix { return own.address }
+    if let own = view.services[name]?.prefix { return own.address }
     return clusterService(called: name)?.clusterIP
   }
 

@@ -10,11 +10,19 @@ internal import Routing
 
 /// Builds container filters for one cluster view from the compiled policies and built-in rules.
 package struct PolicyEvaluator {
+  typealias Selections = [PortIndex: (member: ContainerRecord, selection: PolicyCompiler.Selection)]
+
   private let view: ClusterView
   private let namePort: UInt16?
   private let policies: [NetworkPolicy]
   /// Caches compiled rules and records the policies that did not fit.
   var compiler: PolicyCompiler
+  /// Caches the policies that select each local container.
+  var selections: Selections = [:]
+  /// The rule groups that `filters()` used.
+  private(set) var ruleGroups: Set<RuleGroup> = []
+  /// The ports that `filters()` found without an identity, except for those in `view.held`.
+  private(set) var unidentified: Set<PortIndex> = []
 
   /// `namePort` is the hosts' DNS port. If `workloadIndex` is nil, it is built from the view.
   package init(_ view: ClusterView, namePort: UInt16?, workloadIndex: WorkloadIndex? = nil) {
@@ -69,23 +77,43 @@ package struct PolicyEvaluator {
   }
 
   /// Returns the non-empty filters of the local containers.
+  ///
+  /// Containers that the same policies select share one filter, which is compiled once.
   mutating func filters() -> [PortIndex: PortFilter] {
-    var filters: [PortIndex: PortFilter] = [:]
+    var filters = [PortIndex: PortFilter](minimumCapacity: view.ports.count)
+    var shared: [PolicyCompiler.Selection: PortFilter] = [:]
+    let omittedCount: Int = compiler.omitted.count
+    ruleGroups = []
     // Sorted, so that the same policies are omitted each time.
-    var left = view.ports.sorted { $0.key.number < $1.key.number }[...]
-    var stale: [(key: PortIndex, value: ContainerRecord)] = []
-    var done: [(key: PortIndex, value: ContainerRecord)] = []
-    while let one = left.popFirst() ?? stale.popLast() {
-      let count: Int = compiler.omitted.count
-      let filter = filter(of: one.value, host: view.own.addresses, held: view.held[one.key] ?? [])
-      if filter != PortFilter() { filters[one.key] = filter }
-      done.append(one)
-      guard compiler.omitted.count > count else { continue }
-      // Recompile earlier filters, which may contain rules of the policy just omitted.
-      stale += done
-      (filters, done) = ([:], [])
+    for port in view.ports.keys.sorted(by: { $0.number < $1.number }) {
+      guard let member = view.ports[port] else { continue }
+      let held: Set<FilterDirection> = view.held[port] ?? []
+      let selection: PolicyCompiler.Selection? = held.isEmpty ? select(member, at: port) : nil
+      let known: PortFilter? = selection.flatMap { shared[$0] }
+      let filter: PortFilter =
+        known ?? self.filter(of: member, host: view.own.addresses, held: held)
+      if !filter.ingress.isEmpty || !filter.egress.isEmpty { filters[port] = filter }
+      guard known == nil else { continue }
+      ruleGroups.formUnion(filter.ingress.groups + filter.egress.groups)
+      // The compiler must see every container that has too many rules.
+      if let selection, compiler.overlong.isEmpty { shared[selection] = filter }
     }
-    return filters
+    // Earlier filters may contain rules of a policy that was omitted later.
+    return compiler.omitted.count > omittedCount ? self.filters() : filters
+  }
+
+  /// Returns nil if the container's identity is unknown.
+  private mutating func select(
+    _ member: ContainerRecord, at port: PortIndex
+  ) -> PolicyCompiler.Selection? {
+    if let known = selections[port], known.member == member { return known.selection }
+    guard let workload: Workload = view.workload(of: member) else {
+      unidentified.insert(port)
+      return nil
+    }
+    let selection: PolicyCompiler.Selection = compiler.selection(of: workload)
+    selections[port] = (member, selection)
+    return selection
   }
 
   /// Returns the directions in which policies restrict a container; empty if it is unidentified.

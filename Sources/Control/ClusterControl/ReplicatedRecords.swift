@@ -37,6 +37,8 @@ package struct ReplicatedRecord: Codable, Equatable {
   package let body: String
   /// The deletion time on the local `Tombstones.clock`. Not sent to peers.
   var removedAt: Int?
+  /// True for the record of a host that was not serving when last seen. Not sent to peers.
+  var isDown: Bool?
 
   /// Whether the record is a tombstone.
   var isRemoval: Bool { body.isEmpty }
@@ -139,8 +141,10 @@ struct ReplicatedRecords {
   private(set) var all: [String: ReplicatedRecord] = [:]
   private(set) var policies: [String: NetworkPolicy] = [:]
   private(set) var reportOnlyPolicies: [String: NetworkPolicy] = [:]
-  private(set) var services: [String: BalancedService] = [:]
+  private(set) var services = ShardedDictionary<String, BalancedService>()
   private(set) var hostRecords: [PeerName: HostRecord] = [:]
+  /// The hosts whose records have `isDown`.
+  private(set) var downHosts: Set<PeerName> = []
   /// Keys of records that cannot be decoded here. They are still stored and relayed.
   private(set) var unreadable: Set<String> = []
   /// Keys of policies that are disabled because their newer version did not fit.
@@ -245,25 +249,39 @@ struct ReplicatedRecords {
   func room(for kind: ReplicatedRecord.Kind) -> Int { room[kind.account, default: 0] }
 
   /// Inserts or replaces a record. Returns false, changing nothing, if the quota would be exceeded.
-  mutating func put(_ document: ReplicatedRecord) -> Bool {
+  ///
+  /// `hostRecord` is the decoded body, if the caller has it.
+  mutating func put(_ document: ReplicatedRecord, as hostRecord: HostRecord? = nil) -> Bool {
     guard growth(document) <= room(for: document.kind) else { return false }
     let key: String = document.key
     drop(key)
     all[key] = document
     if document.kind == .host {
       hostRecordHashes[document.writer] = (document.hash, document.bucket)
+      if document.isDown == true { downHosts.insert(document.writer) }
     } else {
       let (hash, bucket): (UInt64, UInt8) = (document.hash, document.bucket)
       ruleDigest.insert(hash, into: bucket)
       if !document.isRemoval { crowdedDigest.insert(hash, into: bucket) }
     }
     room[document.kind.account, default: 0] -= Self.weight(document)
-    if !document.isRemoval {
+    if let hostRecord {
+      hostRecords[document.writer] = hostRecord
+    } else if !document.isRemoval {
       if !decodeBody(document) { unreadable.insert(key) }
     } else if document.kind != .host {
       removals.add(key, size: document.size, at: document.removedAt ?? removals.clock)
     }
     return true
+  }
+
+  /// Notes whether a host is down. Returns its record if that has to be stored again.
+  mutating func mark(_ host: PeerName, isDown: Bool) -> ReplicatedRecord? {
+    guard downHosts.contains(host) != isDown else { return nil }
+    downHosts.formSymmetricDifference([host])
+    let key: String = "\(ReplicatedRecord.Kind.host.rawValue) \(host)"
+    all[key]?.isDown = isDown ? true : nil
+    return all[key]
   }
 
   /// Disables a policy whose update did not fit, as the old version may be too permissive. Returns
@@ -283,6 +301,7 @@ struct ReplicatedRecords {
     room[document.kind.account, default: 0] += Self.weight(document)
     if document.kind == .host {
       hostRecordHashes[document.writer] = nil
+      downHosts.remove(document.writer)
     } else {
       let (hash, bucket): (UInt64, UInt8) = (document.hash, document.bucket)
       ruleDigest.remove(hash, from: bucket)

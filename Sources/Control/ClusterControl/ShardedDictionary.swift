@@ -29,6 +29,7 @@ package struct ShardedDictionary<Key: Hashable & Sendable, Value: Equatable & Se
 
   /// Returns the keys added, changed or removed since `old`, unordered.
   func changes(since old: ShardedDictionary) -> [Key] {
+    guard shards != old.shards else { return [] }
     var keys: [Key] = []
     // Shards that share storage compare equal in constant time.
     for (now, before) in zip(shards, old.shards) where now != before {

@@ -67,8 +67,8 @@ package indirect enum Event {
 
   /// The labels and pod name of the container at a port were set.
   case introduced(PortIndex, ContainerIdentity)
-  /// The addresses of all services, keyed by name.
-  case serviceAddresses([String: IPv4Prefix])
+  /// The new addresses of cluster-wide services, by name; nil for a service that was removed.
+  case serviceAddressesChanged([String: IPv4Prefix?])
 
   // MARK: From policies
 

@@ -101,6 +101,13 @@ package struct MeshTableState {
     self.flood = flood
   }
 
+  /// Marks the paths to crashed hosts that other peers reach through this host.
+  package mutating func actAsGateway(to crashed: Set<PeerName>) {
+    for index in peers.indices where crashed.contains(peers[index].name) {
+      peers[index].path?.isUnattended = true
+    }
+  }
+
   /// Adds routeless entries for absent peers that are expected to return.
   ///
   /// Frames to their MAC addresses are then dropped. Flooding them could overload the workers and

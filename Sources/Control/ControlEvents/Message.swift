@@ -107,6 +107,16 @@ package indirect enum FailClosedRequest {
   case policiesInDoubt(Bool)
 }
 
+/// How frames reach a peer.
+package enum PeerPath: Sendable {
+  /// The mesh has a verified route, direct or relayed.
+  case routed
+  /// The daemon at one end is handing over to its successor, and the route is about to return.
+  case upgrading
+  /// Only the peer's kernel is known to forward.
+  case retained
+}
+
 package indirect enum ReplicatorRequest {
   /// Local DNS records were added or removed.
   case named([NameEntry])
@@ -120,6 +130,8 @@ package indirect enum ReplicatorRequest {
   case held([PortIndex: Set<FilterDirection>])
   /// The stored policies are older than those enforced when weftd stopped.
   case policiesOutdated
+  /// Replaces the peers that frames can be sent to.
+  case peerPaths([PeerName: PeerPath])
   /// Makes hosts announce their containers even without a policy or service.
   case membersWanted
   /// Rebuilds the cluster view once for all changes queued so far.

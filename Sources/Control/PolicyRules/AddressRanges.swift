@@ -37,14 +37,35 @@ extension [ClosedRange<IPv4Address>] {
     append(next...whole.broadcast)
   }
 
-  /// Tests membership by binary search.
   func covers(_ address: IPv4Address) -> Bool {
+    let index: Int = position(of: address)
+    return index < count && self[index].contains(address)
+  }
+
+  mutating func insert(_ address: IPv4Address) {
+    let index: Int = position(of: address)
+    let adjacent: Range<Int> = (index - 1..<index + 1).clamped(to: indices)
+    replaceSubrange(adjacent, with: Self.merged(Array(self[adjacent]) + [address...address]))
+  }
+
+  mutating func remove(_ address: IPv4Address) {
+    guard covers(address) else { return }
+    let index: Int = position(of: address)
+    let (first, last) = (self[index].lowerBound, self[index].upperBound)
+    var rest: Self = []
+    if first < address { rest.append(first...IPv4Address(bits: address.bits - 1)) }
+    if address < last { rest.append(IPv4Address(bits: address.bits + 1)...last) }
+    replaceSubrange(index...index, with: rest)
+  }
+
+  /// Finds the first range that does not end before an address, by binary search.
+  private func position(of address: IPv4Address) -> Int {
     var (low, high) = (0, count)
     while low < high {
       let middle = (low + high) / 2
       if self[middle].upperBound < address { low = middle + 1 } else { high = middle }
     }
-    return low < count && self[low].contains(address)
+    return low
   }
 }
 

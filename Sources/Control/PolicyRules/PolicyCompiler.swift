@@ -13,6 +13,13 @@ package import Routing
 package struct PolicyCompiler: Sendable {
   private typealias Direction = NetworkPolicy.Direction
 
+  /// All that a workload contributes to its filter.
+  package struct Selection: Hashable, Sendable {
+    /// The indices of the policies that select the workload.
+    fileprivate let policies: [Int]
+    fileprivate let ports: [Workload.Port]
+  }
+
   private struct CacheKey: Hashable {
     let policy: Int
     let direction: Direction
@@ -71,10 +78,15 @@ package struct PolicyCompiler: Sendable {
     self.init(policies: policies, workloadIndex: WorkloadIndex(workloads, namespaces: namespaces))
   }
 
+  package func selection(of workload: Workload) -> Selection {
+    let own = (byNamespace[workload.namespace] ?? []).filter { policies[$0].selects(workload) }
+    return Selection(policies: own, ports: workload.ports)
+  }
+
   /// Returns the filter for a workload, which need not be indexed; empty if no policy selects it.
   /// Ingress from `host` is always allowed.
   package mutating func filter(of workload: Workload, host: [IPv4Address] = []) -> PortFilter {
-    let own = (byNamespace[workload.namespace] ?? []).filter { policies[$0].selects(workload) }
+    let own: [Int] = selection(of: workload).policies
     var ingress = rules(.ingress, of: workload, by: own)
     if !ingress.isEmpty, !host.isEmpty {
       let peers = AddressRanges.merged(host.map { $0...$0 })

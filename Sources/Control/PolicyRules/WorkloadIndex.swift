@@ -3,8 +3,8 @@
 package import Inet
 package import Policy
 
-/// Workloads indexed by address, namespace, label and port name. Selector results are cached until
-/// a change affects them.
+/// Workloads indexed by address, namespace, label and port name. Selector results are cached, and
+/// updated as workloads change.
 package struct WorkloadIndex: Sendable {
   private struct Label: Hashable {
     let key: String
@@ -29,7 +29,7 @@ package struct WorkloadIndex: Sendable {
   /// The cache size: results plus their ranges.
   private var keptCount: Int = 0
   private static let keptCountMax: Int = 1 << 20
-  /// The batch size from which clearing the cache is faster than selective invalidation.
+  /// The batch size from which clearing the cache is faster than updating it.
   private static let changeCountMax: Int = 256
 
   /// Indexes the workloads of all hosts. Every namespace, listed or not, gets the label
@@ -45,14 +45,15 @@ package struct WorkloadIndex: Sendable {
     if changes.count >= Self.changeCountMax { forget() }
     for (address, new) in changes {
       if let old = workloads[address] {
-        forget(about: old)
+        updateAnswers(matching: old) { $0.remove(address) }
         index(old, at: address, exists: false)
       }
       workloads[address] = new
       guard let new else { continue }
       index(new, at: address, exists: true)
-      forget(about: new)
+      updateAnswers(matching: new) { $0.insert(address) }
     }
+    if keptCount > Self.keptCountMax { forget() }
   }
 
   /// Sets a namespace's labels; nil removes them.
@@ -85,13 +86,23 @@ package struct WorkloadIndex: Sendable {
     namespaces[name] = byNamespace[name] == nil ? nil : namespaces[name] ?? namespace(name)
   }
 
-  /// Invalidates the cached results of selectors that match a workload.
-  private mutating func forget(about workload: Workload) {
+  /// Edits the cached results of the selectors that match a workload.
+  private mutating func updateAnswers(
+    matching workload: Workload, by edit: (inout AddressRanges) -> Void
+  ) {
     guard !answers.isEmpty, let place = namespaces[workload.namespace] else { return }
-    forget { question in
-      let exists: Bool =
-        question.peer.namespaceSelector?.chooses(place) ?? (question.home == workload.namespace)
-      return exists && question.peer.podSelector?.chooses(workload) != false
+    let questions: [SelectorQuery] = answers.keys.filter { question in
+      let (pods, places) = (question.peer.podSelector, question.peer.namespaceSelector)
+      guard pods != nil || places != nil else { return false }
+      return places?.chooses(place) ?? (question.home == workload.namespace)
+        && pods?.chooses(workload) != false
+    }
+    for question in questions {
+      guard var ranges: AddressRanges = answers.removeValue(forKey: question) else { continue }
+      keptCount -= ranges.count
+      edit(&ranges)
+      keptCount += ranges.count
+      answers[question] = ranges
     }
   }
 

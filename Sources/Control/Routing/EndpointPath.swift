@@ -29,6 +29,8 @@ public struct EndpointPath: Sendable, Equatable {
   public var sleeve: Sleeve?
   /// The inner traffic class bits copied to the outer VXLAN or ESP packet.
   public var copiedClass: TrafficClass.CopiedBits = .ecn
+  /// See `EndpointRecord.isUnattended`.
+  public var isUnattended: Bool = false
 
   /// The additional parameters of a sleeve path.
   public struct Sleeve: Sendable, Equatable {
@@ -95,6 +97,7 @@ public struct EndpointPath: Sendable, Equatable {
     var record = EndpointRecord(
       template: template, innerLengthMax: UInt32(length), port: underlayPort ?? port)
     record.sealing = sealing ?? EndpointRecord.noKey
+    record.isUnattended = isUnattended
     // A zero limit lets the MTU check divert everything but plain IPv4 VXLAN at no extra cost.
     if sealing != nil || sleeve != nil || template.isIPv6 { record.innerLengthMax = 0 }
     if template.isIPv6 { record.ipv6 = ipv6 }

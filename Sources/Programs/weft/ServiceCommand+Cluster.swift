@@ -81,7 +81,7 @@ extension ServiceCommand {
 
     @Option(
       help:
-        "The virtual IP, like 10.32.9.1/12 or net:10.40.0.0/24 (default: from the default subnet).",
+        "The virtual IP, like 10.32.9.1/12 or net:10.40.0.0/24 (default: in the replicas' subnet).",
       transform: ArgumentParsers.address)
     var address: AddressArgument?
 

@@ -45,7 +45,9 @@ public struct EndpointRecord: BitwiseCopyable, Sendable {
   public var previousReceiveKey: UInt16 = EndpointRecord.noKey
   /// Whether the peer is the next hop and accepts encrypted frames with partial checksums.
   public var finishesChecksums: Bool = false
-  private var reserved0: UInt8 = 0
+  /// Whether the peer's kernel forwards without a daemon, and this host is its gateway to peers
+  /// that it does not know. Frames relayed to the peer carry this host's short ID.
+  public var isUnattended: Bool = false
   /// How encrypted sleeve datagrams to the next hop are spread over lanes.
   public var lanes: LanePlan = .single
   /// The outer addresses, if the template is IPv6.

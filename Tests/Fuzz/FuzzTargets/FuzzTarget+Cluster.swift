@@ -44,7 +44,7 @@ extension FuzzTarget {
       one.all == other.all && one.policies == other.policies && one.services == other.services
         && one.hostRecords == other.hostRecords && one.unreadable == other.unreadable, "hosts agree"
     )
-    (view.policies, view.services) = (Array(one.policies.values), Array(one.services.values))
+    (view.policies, view.services) = (Array(one.policies.values), one.services)
     view.indexContainers(
       one.hostRecords.values.map { .init(hostRecord: $0, isLocal: false, isReachable: true) })
     try track(view)
@@ -66,7 +66,10 @@ extension FuzzTarget {
         try hold(last == FilterRule(last.name, admits: false), "what is not admitted is refused")
       }
     }
-    let frontends = ServicePlan(view, view.replicas(), gateway: MACAddress(bits: 4)).frontends
+    var (catalog, plan) = (ServiceCatalog(), ServicePlan())
+    let names = catalog.track(view)
+    plan.update(names, in: catalog, gateway: MACAddress(bits: 4))
+    let frontends = plan.frontends
     let places = Set(frontends.map { "\($0.address) \($0.isUDP)" })
     try hold(places.count == frontends.count, "an address and port has one frontend")
   }

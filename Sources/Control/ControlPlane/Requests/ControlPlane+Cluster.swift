@@ -5,6 +5,7 @@ internal import ControlEvents
 internal import Forwarding
 internal import HostControl
 internal import HostNetwork
+internal import IPAM
 internal import Inet
 internal import Logging
 internal import Mesh
@@ -21,7 +22,7 @@ extension ControlPlane {
   func activateReplication() async throws(ControlPlaneError) {
     if isStopping { throw .stopping }
     guard dispatcher.options.mesh != nil else { throw .noMesh }
-    guard !dispatcher.cluster.directory.isAwake else { return }
+    guard dispatcher.cluster.directory.needsWaking else { return }
     notify { $0.cluster.directory.wake(.everybody, &$1) }
     for _ in 0..<50 where !dispatcher.cluster.directory.hasAllHostRecords {
       try? await Task.sleep(for: .milliseconds(20))
@@ -157,8 +158,14 @@ extension ControlPlane {
   }
 
   private func create(_ service: BalancedService) async throws(ControlPlaneError) {
-    let wanted: (addresses: [IPv4Prefix], subnets: [IPv4Prefix?])
+    var wanted: (addresses: [IPv4Prefix], subnets: [IPv4Prefix?])
     do { wanted = try AddressList.sorted([service.address]) } catch { throw .request(error) }
+    if service.address == .defaultSubnet, let settings = dispatcher.options.allocation?.settings,
+      let subnet: IPv4Prefix = try dispatcher.cluster.balancer.subnet(
+        for: service, defaultSubnet: settings.defaultSubnet, range: settings.range)
+    {
+      wanted.subnets = [subnet]
+    }
     try await use(
       wanted.addresses, wanted.subnets, for: AddressOwnerReport.service(service.name),
       timeout: .seconds(AttachRequest.defaultWaitSeconds)

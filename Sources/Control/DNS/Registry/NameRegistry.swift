@@ -175,16 +175,19 @@ public struct NameRegistry: Sendable {
     return true
   }
 
-  /// Sets local records that override gossiped entries and are not replicated. Names are relative
-  /// to the zone.
-  public mutating func setOverrides(_ names: [String: IPv4Address]) {
-    let domain = table.zone.domain
-    let former: [String: IPv4Address] = overrides
-    overrides = Dictionary(names.map { ("\($0).\(domain)".lowerCasedName, $1) }) { $1 }
-    overrideOfAddress = Dictionary(overrides.map { ($1, $0) }) { min($0, $1) }
-    for (hostname, address) in [former, overrides].joined()
-    where former[hostname] != overrides[hostname] {
+  /// Sets or, for nil, removes local records that override gossiped entries and are not replicated.
+  /// Names are relative to the zone.
+  public mutating func setOverrides(_ changes: [String: IPv4Address?]) {
+    for (name, address) in changes {
+      let hostname: String = "\(name).\(table.zone.domain)".lowerCasedName
       changedNames.insert(hostname)
+      if let former: IPv4Address = overrides.removeValue(forKey: hostname) {
+        overrideOfAddress[former] = overrides.filter { $1 == former }.keys.min()
+        changedAddresses.insert(former)
+      }
+      guard let address else { continue }
+      overrides[hostname] = address
+      overrideOfAddress[address] = min(overrideOfAddress[address] ?? hostname, hostname)
       changedAddresses.insert(address)
     }
     refreshTable()

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Inet
+public import Inet
 
 // Derives routes, forwarding state and discovered addresses from the topology.
 extension MeshStateMachine {
@@ -18,6 +18,9 @@ extension MeshStateMachine {
     [fastConvergence, joining].compactMap { $0.pause(parts: 2, now: now) }.min()
       .map { max($0, .milliseconds(sessionOfPeer.count)) }
   }
+
+  /// Whether the peer is in the topology.
+  public func knows(_ peer: PeerName) -> Bool { topology.peers[peer] != nil }
 
   /// Removes unreachable peers from the topology.
   mutating func collectGarbage() {

@@ -161,7 +161,7 @@ package final class DNSController: Component {
       guard let channel = NameGossipChannel(wanted) else { return }
       let digest: GossipDigest = digests.digest(of: channel, in: registry, wallClock: wallClock)
       return outbox.send(.peers(.digest(wanted, digest)))
-    case .peersFound(let peers): registry.peersFound(peers)
+    case .peersFound(let peers), .peersRestarting(let peers): registry.peersFound(peers)
     case .peersForgotten(let peers):
       registry.peersForgotten(peers)
       digests.forget(peers)
@@ -176,7 +176,8 @@ package final class DNSController: Component {
       overlayAddresses = addresses
       places.track()
       listen()
-    case .serviceAddresses(let all): registry.setOverrides(all.mapValues(\.address))
+    case .serviceAddressesChanged(let changes):
+      registry.setOverrides(changes.mapValues { $0?.address })
     case .configured: removeStaleNames()
     case .minute:
       registry.sweep(wallClock: wallClock)

@@ -102,11 +102,13 @@ package final class IPAMController: Component {
       track(
         AddressLeases.Lease(holder: AddressOwnerReport.host, addresses: prefixes), behind: "weft0",
         at: now)
-    case .serviceAddresses(let all):
-      for (name, prefix) in services where all[name] != prefix {
-        _ = release(prefix.address, of: AddressOwnerReport.service(name), at: now, &outbox)
+    case .serviceAddressesChanged(let changes):
+      for (name, prefix) in changes {
+        let previous: IPv4Prefix? = services[name]
+        services[name] = prefix
+        guard let previous, previous != prefix else { continue }
+        _ = release(previous.address, of: AddressOwnerReport.service(name), at: now, &outbox)
       }
-      services = all
     case .second:
       if let exposed {
         self.exposed = nil

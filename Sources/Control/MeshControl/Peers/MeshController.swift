@@ -26,6 +26,7 @@ package final class MeshController: Component {
   private var targets: PeerTargets
   private var keys: LinkKeys
   private var restarting: RestartingNeighbours
+  private var gateways = CrashGateways()
   /// Peers unknown to the state machine that were reported in `Event.peersRestarting`.
   private var absent: Set<PeerName> = []
   /// How each neighbour's underlay address is reached.
@@ -38,6 +39,7 @@ package final class MeshController: Component {
     var facts = UnderlayProperties(overlayMTU: 0)
     var hosts: Set<UnderlayAddress> = []
     var ports: [UInt16] = []
+    var peerPaths: [PeerName: PeerPath]?
     var encryptedPackets: Set<SecurityAssociation> = []
     var targets = StoredTargets(configured: [], wanted: [])
   }
@@ -78,6 +80,7 @@ package final class MeshController: Component {
       at: dependencies.clock())
     (wanted.outlivesDaemon, wanted.prefix) = (leaseSeconds != nil, dependencies.prefix)
     wanted.workerCount = dependencies.engine.workerCount
+    wanted.channels.insert(CrashGateways.channel)
     wanted.shortID = inherited.first?.network.source
     machine = MeshStateMachine(wanted, random: random)
     transport.setThrottledByMesh(identity != nil)
@@ -158,6 +161,8 @@ package final class MeshController: Component {
       guard wanted.config.underlay.copiesDSCP != copiesDSCP else { break }
       copiesDSCP = wanted.config.underlay.copiesDSCP
       emitMeshState(&outbox)
+    case .heard(let message) where message.channel == CrashGateways.channel:
+      handleGatewayMessage(message, &outbox)
     case .underlay(let facts): track(facts, at: now, &outbox)
     case .ways(let all):
       let before = ways
@@ -304,9 +309,10 @@ package final class MeshController: Component {
 
   /// Reports departed peers as forgotten, or as restarting if they are expected back.
   private func emitForgotten(_ peers: [PeerName], _ outbox: inout EventOutbox) {
-    let (kept, gone) = (
-      peers.filter(restarting.isExpected), peers.filter { !restarting.isExpected($0) }
-    )
+    func isExpected(_ peer: PeerName) -> Bool {
+      restarting.isExpected(peer) || gateways.routes[peer] != nil
+    }
+    let (kept, gone) = (peers.filter(isExpected), peers.filter { !isExpected($0) })
     absent.formUnion(kept)
     absent.subtract(gone)
     if !kept.isEmpty { outbox.emit(.peersRestarting(kept)) }
@@ -369,15 +375,53 @@ package final class MeshController: Component {
     }
   }
 
+  // MARK: Crashed hosts
+
+  private func handleGatewayMessage(_ message: GossipMessage, _ outbox: inout EventOutbox) {
+    guard message.way == .unicast, message.source == message.neighbour,
+      let neighbour = machine.forwarding.neighbours.first(where: { $0.name == message.source })
+    else { return }
+    guard let announcement = CrashGateways.Announcement(payload: message.payload) else {
+      return outbox.send(.peers(.refuse(message, problem: "not a list of crashed hosts")))
+    }
+    gateways.record(announcement, from: neighbour)
+    syncForwarding(&outbox)
+  }
+
+  /// Updates the routes through gateways, and tells the replicator which peers have a path.
+  private func syncPeerPaths(_ outbox: inout EventOutbox) {
+    let known: MeshForwarding = machine.forwarding
+    let previous: Set<PeerName> = Set(gateways.routes.keys)
+    // With host keys, relayed frames are encrypted end to end, which no kernel can do.
+    let neighbours: [MeshForwarding.Neighbour] = machine.hasIdentity ? [] : known.neighbours
+    let announcements = gateways.track(
+      restarting.added(to: known), neighbours: neighbours, own: options.name ?? .unknown,
+      crashed: restarting.crashed)
+    for (neighbour, one) in announcements {
+      outbox.send(.peers(.sendGossip(CrashGateways.channel, one.payload, to: .peer(neighbour))))
+    }
+    var paths: [PeerName: PeerPath] = restarting.paths
+    for name in gateways.routes.keys {
+      paths[name] = .retained
+      if !previous.contains(name), !machine.knows(name) { absent.insert(name) }
+    }
+    for peer in known.peers where peer.nextHop != nil { paths[peer.name] = .routed }
+    if paths != lastEmitted.peerPaths { outbox.send(.directory(.peerPaths(paths))) }
+    lastEmitted.peerPaths = paths
+  }
+
   // MARK: Data plane state
 
-  /// The state machine's routes and neighbours, plus the restarting neighbours.
-  private var forwarding: MeshForwarding { restarting.added(to: machine.forwarding) }
+  /// The state machine's routes and neighbours, plus the paths to restarting hosts.
+  private var forwarding: MeshForwarding {
+    gateways.added(to: restarting.added(to: machine.forwarding))
+  }
 
   /// Propagates `forwarding` to the keys, the underlay and the forwarding tables.
   private func syncForwarding(_ outbox: inout EventOutbox) {
     restarting.track(machine.forwarding, at: dependencies.clock())
     if machine.hasIdentity { restarting.dropPaths(where: isForbidden) }
+    syncPeerPaths(&outbox)
     let neighbours = forwarding.neighbours
     // A peer that has reconnected is about to be reported as found.
     let ended: [PeerName] = absent.filter { name in !neighbours.contains { $0.name == name } }
@@ -418,6 +462,7 @@ package final class MeshController: Component {
     guard let name = options.name else { return }
     var meshState: MeshTableState = paths.meshState(
       of: forwarding, name: name, otherPorts: lastEmitted.ports)
+    meshState.actAsGateway(to: Set(gateways.clients.keys))
     meshState.keepStations(behind: restarting.awaitedPeers)
     if machine.hasIdentity { paths.addEndToEnd(to: &meshState) { machine.endToEnd(with: $0) } }
     outbox.send(.tables(.meshState(meshState)))
@@ -516,6 +561,12 @@ extension MeshController {
       (line.peer, line.overlay) = (neighbour.name, OverlayKind.fastdp.rawValue)
       line.overlayReason = "its kernel fast path keeps forwarding until the daemons reconnect"
       line.isEncrypted = false
+      report.connections.append(line)
+    }
+    for (name, route) in gateways.routes.sorted(by: { $0.key < $1.key }) {
+      var line = MeshReport.Connection(address: "", isOutbound: true, state: .restarting)
+      (line.peer, line.overlay, line.isEncrypted) = (name, OverlayKind.fastdp.rawValue, false)
+      line.overlayReason = "its kernel fast path is reached through \(title(of: route.gateway))"
       report.connections.append(line)
     }
     return report

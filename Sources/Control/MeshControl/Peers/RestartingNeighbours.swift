@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import ControlEvents
 internal import ControlTypes
 internal import Inet
 internal import Mesh
@@ -28,8 +29,8 @@ enum RestartSignal: UInt64 {
 /// Retains the paths to disconnected neighbours while either daemon restarts, like BGP graceful
 /// restart (RFC 4724).
 ///
-/// The paths are overlaid on the state machine's output without its knowledge, so they are never
-/// used for relaying. Only unencrypted VXLAN paths are retained, because the kernel has no keys.
+/// The paths are overlaid on the state machine's output without its knowledge, so no route leads
+/// through them. Only unencrypted VXLAN paths are retained, because the kernel has no keys.
 struct RestartingNeighbours {
   /// A neighbour's last connected state.
   private struct ConnectedPath {
@@ -50,6 +51,10 @@ struct RestartingNeighbours {
     var unansweredCount: Int = 0
     /// Whether the last response came from the peer's kernel rather than a daemon.
     var isOnLease: Bool = false
+    /// Whether the peer's kernel has ever replied, which shows that its daemon crashed.
+    var hasCrashed: Bool = false
+    /// Whether this host's previous daemon passed the path on in an upgrade.
+    var isHandedOver: Bool = false
     /// Beacons received since the last kernel reply.
     var beaconCount: Int = 0
   }
@@ -92,6 +97,7 @@ struct RestartingNeighbours {
         ConnectedPath(neighbour: neighbour, shortID: one.network.destination), isConfirmed: true,
         at: now)
     }
+    for name in peers { kept[name]?.isHandedOver = true }
     for name in peers where !contains(name) { (awaited[name], deadline) = (0, now) }
   }
 
@@ -113,6 +119,19 @@ struct RestartingNeighbours {
 
   /// The sorted peers that are about to reconnect.
   var awaitedPeers: [PeerName] { awaited.keys.sorted() }
+
+  /// The paths to the peers that are retained or about to reconnect.
+  var paths: [PeerName: PeerPath] {
+    var paths: [PeerName: PeerPath] = awaited.mapValues { _ in .upgrading }
+    for (name, one) in kept {
+      let isUpgrading: Bool = (one.isHandedOver || awaited[name] != nil) && !one.hasCrashed
+      paths[name] = isUpgrading ? .upgrading : .retained
+    }
+    return paths
+  }
+
+  /// The short IDs of the retained neighbours whose daemons crashed.
+  var crashed: [PeerName: ShortID] { kept.filter(\.value.hasCrashed).mapValues(\.path.shortID) }
 
   /// A status message about peers whose kernels are forwarding without a daemon, if any.
   var problem: String? {
@@ -210,8 +229,9 @@ struct RestartingNeighbours {
     upgrading[neighbour.name] = neighbour.connectionUID
   }
 
-  /// Handles a restart signal. Returns whether a retained path was dropped.
+  /// Handles a restart signal. Returns whether a retained path was dropped or a crash was found.
   mutating func handle(_ signal: RestartSignal, from peer: PeerName, at now: MeshInstant) -> Bool {
+    let isCrashNew: Bool = signal == .answer && kept[peer]?.hasCrashed == false
     switch signal {
     case .probe, .upgrade: return false
     case .goodbye:
@@ -220,6 +240,7 @@ struct RestartingNeighbours {
     case .answer:
       kept[peer]?.beaconEnd = now.advanced(by: timeout)
       kept[peer]?.beaconCount = 0
+      kept[peer]?.hasCrashed = true
     case .beacon:
       guard let one = kept[peer], now < one.beaconEnd else { return false }
       kept[peer]?.beaconCount += 1
@@ -227,7 +248,7 @@ struct RestartingNeighbours {
     kept[peer]?.isConfirmed = true
     kept[peer]?.isOnLease = signal == .answer
     kept[peer]?.unansweredCount = 0
-    return false
+    return isCrashNew
   }
 
   /// Expires unresponsive peers. Returns whether any expired, and the probes to send.

@@ -18,62 +18,74 @@ struct FrontendTableBuilder {
   /// The frontends whose Maglev table exceeded the size limit.
   private(set) var withoutTable: [SocketAddress] = []
 
-  private var frontends: [UInt64: Frontend] = [:]
+  /// The frontends last passed to `track`.
+  private var tracked: [Frontend] = []
+  /// The offset of each frontend's round-robin counter.
+  private var counters: [UInt64: Int] = [:]
   private var paths = ReturnPaths()
   /// The word range of each frontend or return path in the image.
   private var places: [UInt64: Range<Int>] = [:]
   /// Reference counts of the replica and ARP keys, which have no record.
   private var uses: [UInt64: Int32] = [:]
   private var tables: [MaglevTable: Range<Int>] = [:]
+  /// The number of frontends that use each Maglev table.
+  private var tableUses: [MaglevTable: Int] = [:]
+  private var tableWordCount: Int = 0
   private var unusedCount: Int = 0
 
   /// The offsets of the frontends' round-robin counters.
-  var roundRobinOffsets: [Int] {
-    frontends.keys.compactMap { places[$0].map { $0.lowerBound + 2 } }
-  }
+  var roundRobinOffsets: [Int] { Array(counters.values) }
 
   /// Updates the section, located at `start`, to these frontends and paths. Maglev tables may use
   /// `room` words.
   mutating func track(_ wanted: [Frontend], _ paths: ReturnPaths, at start: Int, room: Int) {
-    let byKey = Dictionary(wanted.lazy.map { ($0.key, $0) }) { $1 }
-    var gone: [Frontend] = frontends.values.filter { byKey[$0.key] != $0 }
-    var new: [Frontend] = wanted.filter { frontends[$0.key] != $0 && byKey[$0.key] == $0 }
-    let old: FrontendTableBuilder?
-    // Also rebuild if Maglev tables change, as they are shared and budgeted in frontend order.
-    if start != self.start || unusedCount * 2 > words.count
-      || (gone + new).contains(where: \.hashes)
-    {
-      old = self
+    if start != self.start || !update(to: wanted, room: room) {
+      let old: FrontendTableBuilder = self
       self = FrontendTableBuilder()
       self.start = start
-      (gone, new) = ([], wanted.filter { byKey[$0.key] == $0 })
-    } else {
-      old = nil
+      let byKey = Dictionary(wanted.lazy.map { ($0.key, $0) }) { $1 }
+      for frontend in wanted where byKey[frontend.key] == frontend {
+        add(frontend, room: room, reusing: old)
+      }
     }
-    for frontend in gone { remove(frontend) }
-    var room: Int = room
-    for frontend in new { add(frontend, room: &room, reusing: old) }
+    tracked = wanted
     guard paths != self.paths else { return }
     for (key, _) in self.paths.compiled { set(nil, for: key) }
     for (key, words) in paths.compiled { set(words, for: key) }
     self.paths = paths
   }
 
-  private mutating func add(
-    _ frontend: Frontend, room: inout Int, reusing old: FrontendTableBuilder?
-  ) {
+  /// Rewrites the frontends that changed. Returns false if the section must be rebuilt instead.
+  private mutating func update(to wanted: [Frontend], room: Int) -> Bool {
+    // Differing counts mean that frontends share a key, and only a rebuild finds the last one.
+    guard counters.count == tracked.count else { return false }
+    let (removed, added) = wanted.changedSlices(since: tracked)
+    let before = Dictionary(removed.lazy.map { ($0.key, $0) }) { $1 }
+    let after = Dictionary(added.lazy.map { ($0.key, $0) }) { $1 }
+    let gone: [Frontend] = removed.filter { after[$0.key] != $0 }
+    let new: [Frontend] = added.filter { before[$0.key] != $0 }
+    for frontend in gone { remove(frontend) }
+    for frontend in new { add(frontend, room: room, reusing: nil) }
+    // When room is short, Maglev tables are budgeted in frontend order.
+    if !withoutTable.isEmpty, (gone + new).contains(where: \.hashes) { return false }
+    return counters.count == wanted.count && unusedCount * 2 <= words.count
+  }
+
+  private mutating func add(_ frontend: Frontend, room: Int, reusing old: FrontendTableBuilder?) {
     let compiled = frontend.compiled
     var own: [UInt64] = compiled.words
     if let table = compiled.table {
-      if tables[table] == nil, table.wordCount <= room {
+      if tables[table] == nil, tableWordCount + table.wordCount <= room {
         tables[table] = append(old?.words(of: table) ?? table.words)
-        room -= table.wordCount
+        tableWordCount += table.wordCount
       }
+      if tableUses[table] == 0 { unusedCount -= tables[table]?.count ?? 0 }
+      tableUses[table, default: 0] += 1
       own[frontend.tableWord] = pair(table.width, tables[table]?.lowerBound ?? 0)
       if tables[table] == nil { withoutTable.append(frontend.address) }
     }
-    frontends[frontend.key] = frontend
     set(own, for: frontend.key)
+    counters[frontend.key] = places[frontend.key].map { $0.lowerBound + 2 }
     for key in frontend.furtherKeys {
       uses[key, default: 0] += 1
       renewSlot(of: key)
@@ -81,7 +93,11 @@ struct FrontendTableBuilder {
   }
 
   private mutating func remove(_ frontend: Frontend) {
-    frontends[frontend.key] = nil
+    if frontend.hashes, let table: MaglevTable = frontend.compiled.table {
+      tableUses[table]? -= 1
+      if tableUses[table] == 0 { unusedCount += tables[table]?.count ?? 0 }
+    }
+    counters[frontend.key] = nil
     set(nil, for: frontend.key)
     for key in frontend.furtherKeys {
       uses[key] = uses[key].flatMap { $0 > 1 ? $0 - 1 : nil }

@@ -124,6 +124,10 @@ struct OutputStage: ~Copyable {
       io.drop(frame, .linkLocal)
     } else if let uplink = verdict.floodedUplink {
       flood(frame, ingress, on: uplink, &io, snapshot: snapshot)
+    } else if ingress.origin.isPeer,
+      let client = snapshot.gatewayClient(with: batch.destinationKeys[row], for: ingress)
+    {
+      deliver(frame, toEndpoint: client, ingress, &io, snapshot: snapshot)
     } else {
       flood(frame, ingress, &io, snapshot: snapshot)
     }

@@ -68,7 +68,8 @@ public enum EncapsulateStage {
     memory: inout FrameMemory, snapshot: ForwardingSnapshot
   ) -> Verdict {
     let verdict = encapsulate(&frame, for: endpoint, memory: &memory, snapshot: snapshot)
-    guard let source, verdict.isForPort else { return verdict }
+    guard let source, verdict.isForPort, !snapshot.endpoints[Int(endpoint.number)].isUnattended
+    else { return verdict }
     // Replace this host's short ID, which the template contains.
     guard !memory.isIPv6(frame) else {
       memory.setSource(source, overIPv6: frame)
