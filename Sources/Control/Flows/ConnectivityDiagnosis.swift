@@ -13,7 +13,7 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
     }
 
     package let level: Level
-    /// `name`, `service`, `subnet`, `policy`, `host` or `traffic`.
+    /// `name`, `service`, `subnet`, `policy`, `host`, `port` or `traffic`.
     package let topic: String
     /// The result and the suggested fix.
     package let sentence: String
@@ -37,7 +37,7 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
     return table.text()
   }
 
-  private mutating func add(_ level: Finding.Level, _ topic: String, _ sentence: String) {
+  package mutating func add(_ level: Finding.Level, _ topic: String, _ sentence: String) {
     let finding = Finding(level: level, topic: topic, sentence: sentence)
     if !findings.contains(finding) { findings.append(finding) }
   }
@@ -53,14 +53,19 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
 
   /// Checks the port and replica health of a load-balanced service.
   package mutating func record(
-    _ report: BalancedServiceReport, port: UInt16, isUDP: Bool, title: (IPv4Address) -> String
+    _ report: BalancedServiceReport, port: UInt16, transport: UInt8, title: (IPv4Address) -> String
   ) {
     let (name, ports): (String, [PortMapping]) = (report.service.name, report.service.ports)
-    guard ports.contains(where: { $0.port == port && $0.isUDP == isUDP }) else {
+    guard ports.contains(where: { $0.port == port && transport == ($0.isUDP ? 17 : 6) }) else {
       let all: String = ports.map(\.rawValue).joined(separator: ", ")
       return add(.problem, "service", "\(name) does not have this port; it has \(all)")
     }
     let upCount: Int = report.replicas.count { $0.state == .up }
+    if !report.replicas.isEmpty, report.replicas.allSatisfy({ $0.weight == 0 }) {
+      return add(.problem, "service", "all replicas of \(name) have weight 0; raise a weight")
+    }
+    // Without a replica that is up, the others get the connections.
+    let isServed: Bool = report.replicas.contains { $0.state != .failing && $0.weight > 0 }
     if upCount > 0, report.service.check == nil {
       return add(
         .note, "service",
@@ -68,7 +73,7 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
           + "get connections; run `weft service update \(name) --check tcp`")
     }
     add(
-      upCount > 0 ? .ok : .problem, "service",
+      !isServed ? .problem : upCount > 0 ? .ok : .note, "service",
       report.replicas.isEmpty
         ? "\(name) has no replica; `weft service ls` shows its selectors"
         : "\(upCount) of the \(report.replicas.count) replicas of \(name) are up")
@@ -76,60 +81,13 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
       let reason: String =
         switch replica.state {
         case .failing: "fails its health check; check that its process is running and listening"
-        case .unreachable: "is on a host that has left the mesh"
+        case .unreachable: "is on a host that is disconnected or runs no weftd"
         default: "has not been checked yet"
         }
       add(
-        upCount > 0 ? .note : .problem, "service", "the replica \(title(replica.address)) \(reason)"
+        isServed ? .note : .problem, "service", "the replica \(title(replica.address)) \(reason)"
       )
     }
-  }
-
-  /// Checks that a local container's interfaces are up and have a route to `other`.
-  package mutating func record(
-    _ own: [AttachmentReport], called name: String, sendingTo other: IPv4Address, of title: String
-  ) {
-    for one in own where one.state == .down {
-      add(.problem, "subnet", "the interface of \(name) is down: \(one.detail)")
-    }
-    record(
-      own.compactMap(\.gateway), in: own.flatMap(\.addresses), called: name, sendingTo: other,
-      of: title)
-  }
-
-  private mutating func record(
-    _ gateways: [IPv4Address], in subnets: [IPv4Prefix], called name: String,
-    sendingTo other: IPv4Address, of title: String
-  ) {
-    if let shared = subnets.first(where: { $0.contains(other) }) {
-      return add(.ok, "subnet", "\(title) is in the subnet of \(name), \(Self.subnet(shared))")
-    }
-    let fact: String =
-      "\(title) has \(other), which is outside the subnet of \(name),"
-      + " \(subnets.map(Self.subnet).joined(separator: " and "))"
-    guard let gateway = gateways.first else {
-      return add(.problem, "subnet", "\(fact); attach both to one subnet")
-    }
-    add(
-      .note, "subnet",
-      "\(fact); it is reachable only if the gateway \(gateway) forwards the traffic")
-  }
-
-  /// Detects nested subnets, where only one endpoint considers the other on-link.
-  package mutating func record(
-    _ ends: [(title: String, address: IPv4Address, subnets: [IPv4Prefix])]
-  ) {
-    for (own, other) in zip(ends, ends.reversed())
-    where !own.subnets.isEmpty && other.subnets.contains(where: { $0.contains(own.address) })
-      && !own.subnets.contains(where: { $0.contains(other.address) })
-    {
-      findings.removeAll { $0.topic == "subnet" && $0.level == .ok }
-      record([], in: own.subnets, called: own.title, sendingTo: other.address, of: other.title)
-    }
-  }
-
-  private static func subnet(_ prefix: IPv4Prefix) -> String {
-    "\(prefix.network)/\(prefix.length)"
   }
 
   /// Records the network policy verdict.
@@ -152,8 +110,11 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
     add(.note, "policy", "a report-only policy would refuse it: \(end.rule ?? "")")
   }
 
-  /// Checks the mesh connection to the host of a remote endpoint.
-  package mutating func record(host: String, reachedBy connections: [ConnectionReport]) {
+  /// Checks the mesh connection to the host of a remote endpoint. `needsDaemon` says that the
+  /// host's kernel cannot admit the connection by itself.
+  package mutating func record(
+    host: String, reachedBy connections: [ConnectionReport], needsDaemon: Bool = false
+  ) {
     if let direct = connections.first(where: { $0.state == .established }) {
       guard direct.silent != true else {
         return add(
@@ -165,7 +126,10 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
       return add(.ok, "host", "frames pass to \(host), through \(via.nickname)")
     }
     if connections.contains(where: { $0.state == .restarting }) {
-      return add(.note, "host", "weftd on \(host) is restarting")
+      guard needsDaemon else { return add(.note, "host", "weftd on \(host) is restarting") }
+      return add(
+        .problem, "host",
+        "no weftd runs on \(host), which new connections under a policy need; start weftd there")
     }
     let pending: ConnectionReport? = connections.first { $0.state == .pending }
     if let pending, pending.silent != true {
@@ -190,8 +154,11 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
       "neither is on this host; run this on one of their hosts to check subnets and traffic")
   }
 
-  /// Records the outcome of the most recent flow to each server.
-  package mutating func record(latest flows: [FlowReport], wasRecording: Bool) {
+  /// Records the outcome of the most recent flow to each server. `listening` are the servers that
+  /// are known to listen now.
+  package mutating func record(
+    latest flows: [FlowReport], wasRecording: Bool, listening: Set<IPv4Address>
+  ) {
     if flows.isEmpty {
       add(
         .note, "traffic",
@@ -205,8 +172,15 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
       switch (flow.verdict, flow.state) {
       // Only a note: the current policy verdict is a separate finding.
       case (.refused, _): add(.note, "traffic", "\(start) was refused: \(flow.rule ?? "")")
+      case _ where flow.refusedElsewhere == true && flow.state == .unanswered:
+        add(.note, "traffic", "\(start) was refused: \(flow.rule ?? "")")
       case (.dropped, _):
         add(.problem, "traffic", "\(start) was dropped as \(flow.dropReason ?? "")")
+      case (_, .rejected) where listening.contains(flow.server.address):
+        add(
+          .note, "traffic",
+          "\(start) was reset, but a socket listens now; if that recurs, check its firewall"
+        )
       case (_, .rejected):
         add(.problem, "traffic", "\(start) was reset: nothing is listening on that port")
       case (_, .unanswered):

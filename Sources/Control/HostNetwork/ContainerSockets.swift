@@ -12,6 +12,8 @@ struct ContainerSockets {
   private var connected: [(key: ConnectionKey, ipv6: ExistingConnection.Addresses?)] = []
   /// Listening sockets, as `protocol << 16 | port`.
   private var listening: Set<UInt32> = []
+  /// The local addresses of the listening sockets, including loopback, keyed like `listening`.
+  private var listenAddresses: [UInt32: [UnderlayAddress]] = [:]
   private var ephemeralPortMin: UInt16 = 32_768
 
   /// The read limit per file in bytes, about 100,000 sockets.
@@ -50,6 +52,8 @@ struct ContainerSockets {
         let local = Self.end(fields[1]), let remote = Self.end(fields[2])
       else { continue }
       if remote.port == 0 {
+        listenAddresses[UInt32(transport) << 16 | UInt32(local.port), default: []].append(
+          Self.ipv6(fields[1]).map { UnderlayAddress($0) } ?? UnderlayAddress(local.address))
         guard local.address.bits >> 24 != 127 else { continue }
         listening.insert(UInt32(transport) << 16 | UInt32(local.port))
       } else if state != 6, local.address.bits != 0 {
@@ -81,6 +85,10 @@ struct ContainerSockets {
       number: [96, 64, 32, 0].reduce(0) { (sum: UInt128, shift: Int) in
         sum << 32 | UInt128(UInt32(bigEndian: UInt32(truncatingIfNeeded: words >> shift)))
       })
+  }
+
+  func listenAddresses(port: UInt16, transport: UInt8) -> [UnderlayAddress] {
+    listenAddresses[UInt32(transport) << 16 | UInt32(port)] ?? []
   }
 
   /// The connections, each with its inferred direction, which the kernel does not record.

@@ -57,16 +57,17 @@ package struct FlowLabels: Sendable {
       $0.hostRecord.members.contains { $0.mac == member.mac && $0.addresses == member.addresses }
     }
     let port: PortIndex? = view.ports.first { $0.value.mac == member.mac }?.key
+    // Prefer a replica's own name to the name that it shares with its Compose service.
+    let name: String? = member.names.first { $0 != member.labels?["com.docker.compose.service"] }
     return AddressOwner(
       workload: view.workload(at: address),
-      name: pod ?? member.names.first ?? port.flatMap(label), peer: home?.peer,
+      name: pod ?? name ?? member.names.first ?? port.flatMap(label), peer: home?.peer,
       isLocal: home?.isLocal == true)
   }
 
   /// Returns all prefixes of the container interface that has `address`; empty if unknown.
   package func subnets(at address: IPv4Address) -> [IPv4Prefix] {
-    guard let member: ContainerRecord = view.containerEntries[address]?.member else { return [] }
-    return zip(member.addresses, member.lengths ?? []).map { IPv4Prefix($0, clamping: $1) }
+    view.containerEntries[address]?.member.prefixes ?? []
   }
 
   /// Returns the name of the Weft or Kubernetes service at an address.
@@ -84,6 +85,29 @@ package struct FlowLabels: Sendable {
     }
     guard named.isEmpty else { return named.flatMap(\.addresses).sorted() }
     return view.ports.filter { label(of: $0.key) == text }.flatMap(\.value.addresses).sorted()
+  }
+
+  /// Returns the overlay addresses of the host with a nickname.
+  package func addresses(ofHost name: String) -> [IPv4Address] {
+    view.homes.filter { ($0.isLocal ? hostName : nicknames[$0.peer]) == name }
+      .flatMap(\.hostRecord.addresses)
+  }
+
+  /// Returns the Weft service with a name, with or without the domain, or with an address.
+  package func balancedService(called text: String) -> String? {
+    guard let address: IPv4Address = IPv4Address(text) ?? IPv6Address(text).map(embedded) else {
+      return view.services[view.short(text)]?.name
+    }
+    return view.services.first { $0.prefix?.address == address }?.name
+  }
+
+  /// Appends the DNS domain to a name.
+  package func qualified(_ name: String) -> String { name + view.suffix }
+
+  /// Returns an overlay address in one of the two families.
+  package func address(_ address: IPv4Address, isIPv6: Bool) -> UnderlayAddress {
+    guard isIPv6, let prefix = view.prefix else { return UnderlayAddress(address) }
+    return UnderlayAddress(prefix.address(of: address))
   }
 
   // MARK: Locations and rules

@@ -280,6 +280,8 @@ extension FirewallController {
   /// Whether a sync is in progress.
   package var isChecking: Bool { openCount > 0 }
 
+  package var currentRules: FirewallRules { rules }
+
   /// Whether the rules for a local pod's address have yet to be installed.
   package func isPending(pod address: IPv4Address) -> Bool {
     (lastEmitted == nil || isChecking) && pods.wanted.contains(address)

@@ -27,10 +27,10 @@ struct WhyCommand: ParsableCommand {
         77    permission denied on weftd's socket
       """)
 
-  @Argument(help: "The source: an address, a container name, or a pod as namespace/name.")
+  @Argument(help: "The source: an address, a container, a host, or a pod as namespace/name.")
   var from: String
 
-  @Argument(help: "The destination: an address, container, pod or service.")
+  @Argument(help: "The destination: an address, container, pod, host or service.")
   var to: String
 
   @Argument(help: "The destination port, like 80, 53/udp, 9/sctp or icmp.")

@@ -1,0 +1,126 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import ClusterControl
+internal import Config
+internal import Forwarding
+internal import HostControl
+internal import HostNetwork
+package import Inet
+package import Reports
+
+/// What this host knows about a connection beyond the cluster view: routes, sockets and NAT.
+///
+/// The queries enter network namespaces, so they run off the control plane's queue.
+package struct LocalNetwork: Sendable {
+  /// How an IP stack sends to an address.
+  package enum Route: Equatable, Sendable {
+    /// The stack cannot be inspected.
+    case unknown
+    case missing
+    /// The address is the stack's own.
+    case local
+    case overlay(source: UnderlayAddress)
+    /// Through an interface that is not Weft's.
+    case other(interface: String)
+  }
+
+  /// Whether the cluster view lists all containers, which it cannot for a VTEP or Weave Net router.
+  package let knowsAllContainers: Bool
+  fileprivate let attachments: [(report: AttachmentReport, stack: NetworkStack?)]
+  fileprivate let rules: FirewallRules
+
+  /// Returns all interfaces of the local container that has an address.
+  package func interfaces(ofContainerAt address: IPv4Address) -> [AttachmentReport] {
+    let netns: String? = attachment(at: address)?.report.netns
+    return attachments.map(\.report).filter { $0.netns == netns }
+  }
+
+  /// Returns the attached address of the local container that also has `address`, as on a bridge.
+  package func container(withSecondary address: UnderlayAddress) -> IPv4Address? {
+    guard !address.isLoopback else { return nil }
+    return attachments.first { (try? $0.stack?.route(to: address))?.interface == "lo" }?
+      .report.addresses.first?.address
+  }
+
+  /// Looks up a route in a local container or, if `container` is nil, on the host.
+  package func route(from container: IPv4Address?, to address: UnderlayAddress) -> Route {
+    guard let stack: NetworkStack = stack(of: container) else { return .unknown }
+    let found: SocketRoute?
+    do { found = try stack.route(to: address) } catch { return .unknown }
+    guard let found else { return .missing }
+    guard found.interface != "lo" else { return .local }
+    let own: [String] =
+      container.map { interfaces(ofContainerAt: $0).map(\.interface) } ?? ["weft0"]
+    return own.contains(found.interface)
+      ? .overlay(source: found.sourceAddress) : .other(interface: found.interface)
+  }
+
+  /// Returns the addresses at which a local container or the host listens, or nil if unknown.
+  package func listenAddresses(
+    of container: IPv4Address?, port: UInt16, transport: UInt8
+  ) -> [UnderlayAddress]? {
+    guard transport == 6 || transport == 17 else { return nil }
+    return try? stack(of: container)?.listenAddresses(port: port, transport: transport)
+  }
+
+  /// Whether the host's firewall drops what is routed between two addresses of the overlay.
+  package func separates(_ ends: IPv4Address...) -> Bool {
+    ends.allSatisfy { end in rules.unrouted.contains { $0.contains(end) } }
+  }
+
+  /// Returns the source address with which a connection that this host routes from outside reaches
+  /// a container, or nil if the host has no address in the container's subnet.
+  package func source(routing client: IPv4Address, to server: IPv4Address) -> IPv4Address? {
+    exposure(to: server).map {
+      $0.masquerades && !rules.localPods.contains(server) ? $0.prefix.address : client
+    }
+  }
+
+  /// Returns the targets of a port of this host, or nil if the port is not forwarded. `source` is
+  /// the host address that replaces the client's, if any.
+  package func forwarding(
+    ofPort port: UInt16, at address: IPv4Address?, transport: String, from client: IPv4Address
+  ) -> [(target: SocketAddress, source: IPv4Address?)]? {
+    guard let found = rules.targets(ofPort: port, at: address, transport: transport) else {
+      return nil
+    }
+    return found.targets.map { target in
+      let own: IPv4Prefix? = exposure(to: target.address)?.prefix
+      let isOtherSubnet: Bool = separates(client) && own?.contains(client) != true
+      let backends: Set<IPv4Address>? = isOtherSubnet ? rules.servers?.local : rules.servers?.all
+      let keepsSource: Bool =
+        backends?.contains(target.address) == true || found.keepsSource && !separates(client)
+      return (target, keepsSource ? nil : (own ?? rules.exposures.first?.prefix)?.address)
+    }
+  }
+
+  private func exposure(to address: IPv4Address) -> FirewallRules.ExposedAddress? {
+    rules.exposures.filter { $0.prefix.contains(address) }.max {
+      $0.prefix.length < $1.prefix.length
+    }
+  }
+
+  private func attachment(
+    at address: IPv4Address
+  ) -> (report: AttachmentReport, stack: NetworkStack?)? {
+    attachments.first { $0.report.addresses.contains { $0.address == address } }
+  }
+
+  private func stack(of container: IPv4Address?) -> NetworkStack? {
+    guard let container else { return .host }
+    return attachment(at: container)?.stack
+  }
+}
+
+extension ControlPlane {
+  package func localNetwork() -> LocalNetwork {
+    LocalNetwork(
+      knowsAllContainers: dispatcher.cluster.directory.hasAllHostRecords
+        && dispatcher.options.config.vteps.isEmpty,
+      attachments: dispatcher.containers.all.compactMap { port, attachment in
+        dispatcher.attachmentReport(of: port).map {
+          ($0, NetworkStack.behind(attachment.interface))
+        }
+      }, rules: dispatcher.firewall?.currentRules ?? FirewallRules())
+  }
+}

@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Inet
+
+/// Read-only queries of the IP stack of this host or of a container.
+package struct NetworkStack: Sendable {
+  package static let host = NetworkStack(container: nil)
+
+  private let container: ContainerInterface?
+
+  /// Returns nil if the port has no kernel interface in a container.
+  package static func behind(_ interface: ContainerInterface) -> NetworkStack? {
+    interface.record.isVeth && !interface.record.isAwaited
+      ? NetworkStack(container: interface) : nil
+  }
+
+  /// Returns the route that a socket would use, or nil if there is none.
+  package func route(to address: UnderlayAddress) throws(HostNetworkError) -> SocketRoute? {
+    try run { () throws(HostNetworkError) in
+      var netlink = try NetlinkSocket()
+      return try netlink.socketRoute(to: address)
+    }
+  }
+
+  /// Returns the addresses at which sockets listen on a TCP or UDP port.
+  package func listenAddresses(
+    port: UInt16, transport: UInt8
+  ) throws(HostNetworkError) -> [UnderlayAddress] {
+    try run { () throws(HostNetworkError) in
+      try ContainerSockets.read().listenAddresses(port: port, transport: transport)
+    }
+  }
+
+  private func run<Value: Sendable>(
+    _ body: @escaping @Sendable () throws(HostNetworkError) -> Value
+  ) throws(HostNetworkError) -> Value {
+    guard let container else { return try body() }
+    return try container.ownNamespace().run(body)
+  }
+}

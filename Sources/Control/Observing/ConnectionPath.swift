@@ -1,0 +1,223 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ControlPlane
+import Flows
+import Inet
+import Policy
+import Reports
+
+/// Checks the routes, hosts and sockets between one client and one server.
+struct ConnectionPath {
+  /// A client or server.
+  struct End {
+    /// Has the overlay address of a container, or 0.0.0.0 for an external IPv6 address.
+    let party: FlowReport.Endpoint
+    /// The address in the connection's packets.
+    let address: UnderlayAddress
+    /// Empty unless the end is a local container.
+    let interfaces: [AttachmentReport]
+    /// Empty unless the end is a container.
+    let subnets: [IPv4Prefix]
+    let isThisHost: Bool
+
+    var title: String { party.name ?? interfaces.first?.title ?? "\(address)" }
+    var isLocal: Bool { isThisHost || !interfaces.isEmpty }
+    var isKnown: Bool { isLocal || party.kind != .other }
+    var isContainer: Bool { !subnets.isEmpty }
+    /// Identifies a local end's IP stack to `LocalNetwork`.
+    var container: IPv4Address? { isThisHost ? nil : party.address }
+
+    init(
+      _ id: IPv4Address, at address: UnderlayAddress, _ labels: FlowLabels, _ local: LocalNetwork
+    ) {
+      (party, self.address) = (labels.party(at: id), address)
+      interfaces = local.interfaces(ofContainerAt: id)
+      subnets = interfaces.isEmpty ? labels.subnets(at: id) : interfaces.flatMap(\.addresses)
+      isThisHost = interfaces.isEmpty && local.route(from: nil, to: address) == .local
+    }
+
+    func subnet(containing other: End) -> IPv4Prefix? {
+      subnets.first { $0.contains(other.party.address) }
+    }
+  }
+
+  let client: End
+  let server: End
+  let labels: FlowLabels
+  let local: LocalNetwork
+
+  // MARK: Routes
+
+  /// `service` is the address that the client sends to, if the server is a replica.
+  func checkRoutes(through service: End?, _ diagnosis: inout ConnectivityDiagnosis) {
+    for end in [client, server] {
+      for one in end.interfaces where one.state == .down {
+        diagnosis.add(.problem, "subnet", "the interface of \(end.title) is down: \(one.detail)")
+      }
+    }
+    if service != nil, client.isThisHost, !server.isKnown {
+      // The kernel drops its own packets when the switch returns them for routing.
+      diagnosis.add(
+        .problem, "service",
+        "a host cannot reach the external replica \(server.title) through the service's address; "
+          + "use a published port")
+    }
+    let title: String = service == nil ? server.title : "the service"
+    let request: Finding? = route(from: client, to: service ?? server, called: title)
+    // A secondary interface answers the client's address on the same network.
+    let isSecondary: Bool = server.isContainer && !isOnOverlay(server) && !client.isContainer
+    let reply: Finding? = isSecondary ? nil : route(from: server, to: client, called: client.title)
+    // A remote container's routes are unknown, so a local end that has a route is believed.
+    let isRouted: Bool =
+      service == nil
+      && (client.isLocal && request?.level == .note || server.isLocal && reply?.level == .note)
+    let findings: [Finding] = [(client, request), (server, reply)].compactMap { end, finding in
+      isRouted && !end.isLocal ? nil : finding
+    }
+    guard let worst = findings.first(where: { $0.level == .problem }) ?? findings.first else {
+      return
+    }
+    diagnosis.add(worst.level, "subnet", worst.sentence)
+  }
+
+  private typealias Finding = (level: ConnectivityDiagnosis.Finding.Level, sentence: String)
+
+  private func route(from own: End, to other: End, called title: String) -> Finding? {
+    let route: LocalNetwork.Route =
+      own.isLocal ? local.route(from: own.container, to: other.address) : .unknown
+    guard !own.isThisHost else { return hostRoute(route, to: other, called: title) }
+    guard own.isContainer, route != .local else { return nil }
+    if case .other(let interface) = route, !isOnOverlay(other) {
+      let isSeparated: Bool =
+        other.isContainer && own.subnet(containing: other) == nil
+        && own.interfaces.contains { $0.isolated == true }
+      guard !isSeparated else {
+        return (
+          .problem, "\(own.title) is isolated from the subnet of \(title), also on \(interface)"
+        )
+      }
+      return (.note, "\(own.title) sends to \(title) through \(interface), outside the overlay")
+    }
+    let isSecondary: Bool = other.party.kind != .other && !isOnOverlay(other)
+    guard !isSecondary, let shared: IPv4Prefix = own.subnet(containing: other) else {
+      return offLinkRoute(route, from: own, to: other, called: title)
+    }
+    switch route {
+    case .missing, .other:
+      return (
+        .problem, "\(own.title) has no route to \(other.address) on the overlay; see `ip route`"
+      )
+    default: return (.ok, "\(title) is in the subnet of \(own.title), \(Self.text(shared))")
+    }
+  }
+
+  private func offLinkRoute(
+    _ route: LocalNetwork.Route, from own: End, to other: End, called title: String
+  ) -> Finding {
+    let fact: String =
+      "\(title) has \(other.address), which is outside the subnet of \(own.title),"
+      + " \(own.subnets.map(Self.text).joined(separator: " and "))"
+    let gateway: IPv4Address? = own.interfaces.compactMap(\.gateway).first
+    let isSeparated: Bool =
+      isOnOverlay(other) && !other.isThisHost
+      && local.separates(own.party.address, other.party.address)
+      && (own.interfaces.contains { $0.isolated == true }
+        || gateway.map { labels.party(at: $0).kind == .host } == true)
+    switch route {
+    case .overlay where !isSeparated, .unknown where !other.isContainer:
+      let router: String = gateway.map { "the gateway \($0)" } ?? "a gateway"
+      return (.note, "\(fact); it is reachable only if \(router) forwards the traffic")
+    case .other(let interface) where other.isThisHost:
+      return (.note, "\(fact); \(own.title) reaches its host through \(interface)")
+    default:
+      return (
+        .problem,
+        isOnOverlay(other)
+          ? "\(fact); attach both to one subnet"
+          : "\(fact); add a route through a host that has run `weft expose`"
+      )
+    }
+  }
+
+  private func hostRoute(
+    _ route: LocalNetwork.Route, to other: End, called title: String
+  ) -> Finding? {
+    switch route {
+    case .unknown, .local: return nil
+    case .overlay: return (.ok, "this host reaches \(title) through weft0")
+    // A container that sends through a secondary interface gets its replies there.
+    case _ where server.isThisHost && client.isLocal: return nil
+    case _ where isOnOverlay(other):
+      let subnet: String = other.subnets.first.map { " net:\(Self.text($0))" } ?? ""
+      return (
+        .problem, "this host has no address in the subnet of \(title); run `weft expose\(subnet)`"
+      )
+    case .missing: return (.problem, "this host has no route to \(title)")
+    case .other: return nil
+    }
+  }
+
+  /// Whether the end is a container, host or service, and is addressed on the overlay.
+  private func isOnOverlay(_ end: End) -> Bool {
+    end.address == labels.address(end.party.address, isIPv6: end.address.isIPv6)
+      && (end.party.kind != .other || labels.service(at: end.party.address) != nil)
+  }
+
+  private static func text(_ subnet: IPv4Prefix) -> String { "\(subnet.network)/\(subnet.length)" }
+
+  // MARK: Hosts and sockets
+
+  func checkHosts(
+    _ connections: [ConnectionReport], verdict: PolicyVerdict,
+    _ diagnosis: inout ConnectivityDiagnosis
+  ) {
+    guard client.isLocal || server.isLocal else { return diagnosis.recordOtherHosts() }
+    for (end, rule) in [(client, verdict.egress.rule), (server, verdict.ingress.rule)]
+    where !end.isLocal {
+      guard let peer = labels.owner(of: end.party.address)?.peer else { continue }
+      diagnosis.record(
+        host: labels.nicknames[peer] ?? "the host of \(end.title), \(peer)",
+        reachedBy: connections.filter { $0.peer?.name == peer }, needsDaemon: rule != nil)
+    }
+  }
+
+  /// Checks that the server exists and listens. Returns true if it is known to listen.
+  ///
+  /// `wasAnswered` reduces a problem to a note: a sandbox or NAT may hide the socket, and a
+  /// container may have added the address itself.
+  func checkServer(
+    port: UInt16, transport: UInt8, wasAnswered: Bool, _ diagnosis: inout ConnectivityDiagnosis
+  ) -> Bool {
+    if !server.isKnown, isServerOnLink {
+      diagnosis.add(
+        local.knowsAllContainers && !wasAnswered ? .problem : .note, "name",
+        "no known container, host or service has \(server.address); see `weft ps` on its host")
+    }
+    guard server.isLocal,
+      let bound = local.listenAddresses(of: server.container, port: port, transport: transport)
+    else { return false }
+    let isListening: Bool = bound.contains {
+      $0 == server.address || $0.isAny && ($0.isIPv6 || !server.address.isIPv6)
+    }
+    let place: String = "port \(port)/\(FlowReport.transport(transport))"
+    guard !isListening else {
+      diagnosis.add(.ok, "port", "\(server.title) listens on \(place)")
+      return true
+    }
+    diagnosis.add(
+      wasAnswered ? .note : .problem, "port",
+      bound.first.map { "\(server.title) listens on \(place) at \($0), not at \(server.address)" }
+        ?? "nothing listens on \(place) of \(server.title)"
+        + (server.isThisHost ? ", and Weft does not forward that port" : ""))
+    return false
+  }
+
+  /// Whether the server's address is in an overlay subnet of the client, or else of this host.
+  private var isServerOnLink: Bool {
+    guard !client.isContainer else {
+      return client.subnet(containing: server) != nil
+        && client.interfaces.allSatisfy { $0.vlan == nil }
+    }
+    return local.source(routing: client.party.address, to: server.party.address) != nil
+  }
+}

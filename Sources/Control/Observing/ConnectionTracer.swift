@@ -1,0 +1,246 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ControlPlane
+import Flows
+import Inet
+import Policy
+import Reports
+
+/// Follows a hypothetical connection through names, services and this host's NAT to its servers.
+struct ConnectionTracer {
+  /// The maximum number of client-server pairs, and of targets of a forwarded port, to report on.
+  private static let pairCountMax: Int = 8
+
+  let control: ControlPlane
+  let recorder: FlowRecorder
+  let labels: FlowLabels
+  let local: LocalNetwork
+  let connections: [ConnectionReport]
+  let transport: UInt8
+  var diagnosis = ConnectivityDiagnosis()
+  /// The latest flow of each pair.
+  var flows: [FlowReport] = []
+  /// The servers that were found listening.
+  var listening: Set<IPv4Address> = []
+
+  /// `forwarder` is this host's address, if the connection has already passed a forwarded port.
+  mutating func trace(
+    from: String, to: String, port: UInt16, forwarder: ConnectionPath.End? = nil
+  ) async throws(ControlPlaneError) {
+    var service: BalancedServiceReport?
+    if let name: String = labels.balancedService(called: to) {
+      let report: BalancedServiceReport = try await control.balancedService(name)
+      diagnosis.record(report, port: port, transport: transport) { [labels] in
+        labels.party(at: $0).title
+      }
+      service = report
+    }
+    var pairs: [PolicyTestResult] = []
+    for server in service == nil ? await resolve(to) : [to] {
+      for client in await resolve(from) {
+        pairs += try await test(from: client, to: server, port: port)
+      }
+    }
+    for var pair in select(pairs) {
+      let isIPv6: Bool = pair.toIPv6 != nil
+      let typed: UnderlayAddress? = service == nil && isSecondary(to) ? UnderlayAddress(to) : nil
+      let server = end(pair.to.address, at: typed ?? pair.toIPv6.map { UnderlayAddress($0) })
+      let frontend: ConnectionPath.End? = service?.service.prefix.map {
+        end($0.address, at: labels.address($0.address, isIPv6: isIPv6))
+      }
+      var client = end(pair.from, at: pair.fromIPv6.map { UnderlayAddress($0) })
+      if let source = translatedSource(of: client, to: frontend ?? server, forwarder: forwarder) {
+        let address: UnderlayAddress = labels.address(source, isIPv6: isIPv6)
+        client = end(source, at: address)
+        pair =
+          try await test(from: "\(address)", to: "\(pair.to.address)", port: pair.to.port).first
+          ?? pair
+      }
+      if let service { checkAlias(to, of: service, for: client) }
+      try await inspect(pair, from: client, to: server, through: frontend, forwarder: forwarder)
+    }
+  }
+
+  private mutating func inspect(
+    _ pair: PolicyTestResult, from client: ConnectionPath.End, to server: ConnectionPath.End,
+    through frontend: ConnectionPath.End?, forwarder: ConnectionPath.End?
+  ) async throws(ControlPlaneError) {
+    // Behind a forwarded port, packets travel between this host and the server.
+    let path = ConnectionPath(
+      client: forwarder.map { hostEnd(facing: frontend ?? server) ?? $0 } ?? client, server: server,
+      labels: labels, local: local)
+    path.checkRoutes(through: frontend, &diagnosis)
+    var verdict: PolicyVerdict = pair.verdict
+    // The client's egress rules applied to the forwarded port, and its own host is always admitted.
+    if forwarder != nil { verdict.egress = .init(admits: true, rule: nil) }
+    if client.isThisHost, server.isLocal, !verdict.ingress.admits {
+      verdict.ingress = .init(admits: true, rule: "own host")
+    }
+    let targets = forwarder == nil && server.isThisHost ? forwarding(of: pair, from: client) : nil
+    if targets == nil || verdict.egress.rule != nil {
+      diagnosis.record(
+        PolicyTestResult(from: pair.from, to: pair.to, verdict: verdict), from: client.title,
+        to: server.title)
+    }
+    if verdict.admits { checkReportOnlyPolicies(pair) }
+    path.checkHosts(connections, verdict: verdict, &diagnosis)
+    if let targets { return try await follow(targets, of: pair.to.port, along: path) }
+    let latest: [FlowReport] = await latestFlow(of: pair)
+    flows += latest
+    let wasAnswered: Bool = latest.contains { $0.state != .unanswered && $0.state != .rejected }
+    if path.checkServer(
+      port: pair.to.port, transport: transport, wasAnswered: wasAnswered, &diagnosis)
+    {
+      listening.insert(pair.to.address)
+    }
+  }
+
+  // MARK: Names
+
+  /// Translates a name that policies do not know: a network namespace, a host, an import, another
+  /// DNS record, or the address of a secondary interface.
+  private func resolve(_ text: String) async -> [String] {
+    if let address = UnderlayAddress(text) {
+      guard let owner: IPv4Address = secondaryOwner(of: address) else { return [text] }
+      return ["\(labels.address(owner, isIPv6: address.isIPv6))"]
+    }
+    var found: [String] = labels.addresses(called: text).map(\.description)
+    if found.isEmpty { found = (try? await control.lookUp(text)) ?? [] }
+    if found.isEmpty { found = labels.addresses(ofHost: text).map(\.description) }
+    if found.isEmpty, text == labels.hostName { return ["127.0.0.1"] }
+    return 1...Self.pairCountMax ~= found.count ? found : [text]
+  }
+
+  private func secondaryOwner(of address: UnderlayAddress) -> IPv4Address? {
+    let id: IPv4Address = address.ipv4 ?? labels.embedded(in: address.mapped)
+    guard labels.owner(of: id) == nil, local.interfaces(ofContainerAt: id).isEmpty,
+      case .other = local.route(from: nil, to: address)
+    else { return nil }
+    return local.container(withSecondary: address)
+  }
+
+  private func isSecondary(_ text: String) -> Bool {
+    UnderlayAddress(text).flatMap(secondaryOwner) != nil
+  }
+
+  /// Docker's DNS server answers for the local containers of a network before it asks Weft.
+  private mutating func checkAlias(
+    _ name: String, of service: BalancedServiceReport, for client: ConnectionPath.End
+  ) {
+    guard name == service.service.name,
+      client.interfaces.contains(where: \.isDockerEndpoint)
+    else { return }
+    for address in labels.addresses(called: name)
+    where client.subnets.contains(where: { $0.contains(address) })
+      && local.interfaces(ofContainerAt: address).contains(where: \.isDockerEndpoint)
+    {
+      let isFailing: Bool = service.replicas.contains {
+        $0.address == address && $0.state == .failing
+      }
+      diagnosis.add(
+        isFailing ? .problem : .note, "name",
+        "Docker resolves \(name) to its own container at \(address), which bypasses the service; "
+          + "connect to \(labels.qualified(name))")
+    }
+  }
+
+  // MARK: Pairs
+
+  private func end(_ id: IPv4Address, at address: UnderlayAddress?) -> ConnectionPath.End {
+    ConnectionPath.End(id, at: address ?? UnderlayAddress(id), labels, local)
+  }
+
+  private func portText(_ port: UInt16) -> String {
+    transport == 1 ? "icmp" : "\(port)/\(FlowReport.transport(transport))"
+  }
+
+  private func test(
+    from: String, to: String, port: UInt16
+  ) async throws(ControlPlaneError) -> [PolicyTestResult] {
+    try await control.test(PolicyTestRequest(from: from, to: to, port: portText(port)))
+  }
+
+  /// Chooses the pairs to report on, denied ones first. Ends with several addresses use those that
+  /// share a subnet.
+  private func select(_ pairs: [PolicyTestResult]) -> [PolicyTestResult] {
+    func isOnLink(_ own: IPv4Address, _ other: IPv4Address) -> Bool? {
+      labels.subnets(at: own).first { $0.address == own }?.contains(other)
+    }
+    let near: [PolicyTestResult] = pairs.filter {
+      isOnLink($0.from, $0.to.address) != false && isOnLink($0.to.address, $0.from) != false
+    }
+    let used: [PolicyTestResult] = near.isEmpty ? pairs : near
+    let ordered: [PolicyTestResult] =
+      used.filter { !$0.verdict.admits } + used.filter(\.verdict.admits)
+    return Array(ordered.prefix(Self.pairCountMax))
+  }
+
+  private mutating func checkReportOnlyPolicies(_ pair: PolicyTestResult) {
+    guard labels.hasReportOnlyPolicies else { return }
+    var evaluator = FlowPolicyEvaluator(labels, hasReportOnly: true)
+    diagnosis.record(
+      tried: evaluator.verdict(
+        from: pair.from, to: pair.to, transport: transport, ipv6: (pair.fromIPv6, pair.toIPv6)))
+  }
+
+  private func latestFlow(of pair: PolicyTestResult) async -> [FlowReport] {
+    let conditions: [(name: String, value: String)] = [
+      ("from", "\(pair.from)"), ("to", "\(pair.to.address)"), ("port", portText(pair.to.port)),
+    ]
+    guard let query = try? FlowQuery(FormParameters(conditions)) else { return [] }
+    let all: [FlowReport] = await recorder.page(query).flows
+    return all.filter { $0.server.ipv6 == pair.toIPv6 && $0.client.ipv6 == pair.fromIPv6 }.suffix(1)
+  }
+
+  // MARK: NAT
+
+  /// Returns this host at the overlay address from which it sends to `other`.
+  private func hostEnd(facing other: ConnectionPath.End) -> ConnectionPath.End? {
+    guard case .overlay(let source) = local.route(from: nil, to: other.address) else { return nil }
+    return end(source.ipv4 ?? labels.embedded(in: source.mapped), at: source)
+  }
+
+  /// Returns the overlay address that stands for a client that is this host or routes through it.
+  private mutating func translatedSource(
+    of client: ConnectionPath.End, to server: ConnectionPath.End, forwarder: ConnectionPath.End?
+  ) -> IPv4Address? {
+    guard !client.isThisHost else { return hostEnd(facing: server)?.party.address }
+    let isOnOverlay: Bool = server.isContainer || labels.service(at: server.party.address) != nil
+    guard forwarder == nil, !client.isKnown, isOnOverlay, server.subnet(containing: client) == nil,
+      let source = local.source(routing: client.party.address, to: server.party.address),
+      source != client.party.address
+    else { return nil }
+    diagnosis.add(
+      .note, "subnet",
+      "\(client.title) needs a route to \(server.address) through this host, which masquerades it")
+    return source
+  }
+
+  private func forwarding(
+    of pair: PolicyTestResult, from client: ConnectionPath.End
+  ) -> [(target: SocketAddress, source: IPv4Address?)]? {
+    // A port that exists only at an overlay address, as an import's does, is closed to the outside.
+    let isClosed: Bool = !client.isKnown && labels.owner(of: pair.to.address) != nil
+    return local.forwarding(
+      ofPort: pair.to.port, at: isClosed || pair.to.address.bits == 0 ? nil : pair.to.address,
+      transport: FlowReport.transport(transport), from: pair.from)
+  }
+
+  /// Continues behind a published port, an export or an import.
+  private mutating func follow(
+    _ targets: [(target: SocketAddress, source: IPv4Address?)], of port: UInt16,
+    along path: ConnectionPath
+  ) async throws(ControlPlaneError) {
+    let list: String? = targets.map { "\($0.target)" }.abridged
+    diagnosis.add(
+      list == nil ? .problem : .ok, "service",
+      list.map { "this host forwards port \(port) to \($0)" }
+        ?? "port \(port) of this host has no target; see `weft service ls`")
+    for (target, source) in targets.prefix(Self.pairCountMax) {
+      let client: UnderlayAddress =
+        source.map { labels.address($0, isIPv6: path.client.address.isIPv6) } ?? path.client.address
+      try await trace(
+        from: "\(client)", to: "\(target.address)", port: target.port, forwarder: path.server)
+    }
+  }
+}
