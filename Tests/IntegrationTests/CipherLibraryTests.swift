@@ -7,7 +7,8 @@ extension RealHosts {
   /// Runs weftd against libipsec-mb versions other than the one it was built with.
   ///
   /// A preloaded shim reports a different version, lengthens expanded keys, and corrupts the tag if
-  /// the extra key bytes have been overwritten.
+  /// the extra key bytes have been overwritten. It claims AVX-512, for which weftd prefers the
+  /// library's AES-GCM to its own.
   @Suite struct CipherLibraryTests {
     private static let mock: String = """
       #define _GNU_SOURCE
@@ -29,6 +30,7 @@ extension RealHosts {
       }
       void init_mb_mgr_auto(IMB_MGR* manager, IMB_ARCH* kind) {
         ((void (*)(IMB_MGR*, IMB_ARCH*))dlsym(RTLD_NEXT, "init_mb_mgr_auto"))(manager, kind);
+        *kind = IMB_ARCH_AVX512;
         expand = manager->gcm256_pre, seal = manager->gcm256_enc;
         manager->gcm256_pre = expand_more, manager->gcm256_enc = seal_if_whole;
       }

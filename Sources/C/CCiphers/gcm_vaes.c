@@ -20,7 +20,8 @@
 
 #define VECTORISED __attribute__((target("aes,pclmul,avx2,vaes,vpclmulqdq")))
 #define INLINED static inline __attribute__((always_inline)) VECTORISED
-#define UNROLLED _Pragma("GCC unroll 16")
+#define OUT_OF_LINE static __attribute__((noinline)) VECTORISED
+#define UNROLLED _Pragma("GCC unroll 32")
 
 enum {
   ROUNDS = 14,
@@ -30,6 +31,8 @@ enum {
   CHUNK = CHUNK_VECTORS * VECTOR,
   /// The last chunk is hashed together with the block of lengths.
   POWER_COUNT = CHUNK / BLOCK + 2,
+  /// Covers the largest stack frame of an optimised build.
+  STACK_VECTORS = 24,
 };
 
 struct expanded_key {
@@ -56,8 +59,14 @@ bool cciphers_vaes_is_supported(void) {
   return (a & 6) == 6;
 }
 
-/// Removes secrets from the vector registers. `vzeroall` is microcoded and much slower.
-INLINED void clear_registers(void) {
+/// Removes secrets from the vector registers, and from the stack frame of the function that has
+/// just returned.
+OUT_OF_LINE void clear_secrets(void) {
+  __m256i stack[STACK_VECTORS];
+  UNROLLED for (int index = 0; index < STACK_VECTORS; index++) {
+    *(volatile __m256i*)&stack[index] = _mm256_setzero_si256();
+  }
+  // `vzeroall` is microcoded and much slower.
   __asm__ volatile(".irp n,0,1,2,3,4,5,6,7,8,9,10,11,12,13,14,15\n"
                    "vpxor %%xmm\\n, %%xmm\\n, %%xmm\\n\n"
                    ".endr" ::
@@ -211,7 +220,7 @@ INLINED __m256i times_x(__m256i block) {
          (overflow & _mm256_set_epi64x(0, 0, 0xc200000000000000, 1));
 }
 
-VECTORISED void cciphers_vaes_expand(const uint8_t* bytes, void* expanded) {
+OUT_OF_LINE void expand_key(const uint8_t* bytes, void* expanded) {
   struct expanded_key* key = memset(expanded, 0, sizeof *key);
   expand_rounds(key, bytes);
   __m256i power =
@@ -221,7 +230,6 @@ VECTORISED void cciphers_vaes_expand(const uint8_t* bytes, void* expanded) {
     key->folded_powers[index] = _mm256_castsi256_si128(power ^ swapped_halves(power));
     power = times_hash_key(key, power);
   }
-  clear_registers();
 }
 
 // MARK: GCM
@@ -349,25 +357,40 @@ INLINED __m128i crypt_message(const struct expanded_key* key, const uint8_t* non
   return mask ^ finish(&state, stream, source + whole, text + whole, rest, lengths, is_sealing);
 }
 
-VECTORISED void cciphers_vaes_seal(const void* expanded, const uint8_t* nonce,
-                                   const uint8_t* associated, uint64_t associated_length,
-                                   const uint8_t* source, uint8_t* text, uint64_t length,
-                                   uint8_t* tag) {
-  _mm_storeu_si128((void*)tag, crypt_message(expanded, nonce, associated, associated_length, source,
+OUT_OF_LINE void seal_message(const void* key, const uint8_t* nonce, const uint8_t* associated,
+                              size_t associated_length, const uint8_t* source, uint8_t* text,
+                              size_t length, uint8_t* tag) {
+  _mm_storeu_si128((void*)tag, crypt_message(key, nonce, associated, associated_length, source,
                                              text, length, true));
-  clear_registers();
 }
 
-VECTORISED bool cciphers_vaes_open(const void* expanded, const uint8_t* nonce,
-                                   const uint8_t* associated, uint64_t associated_length,
-                                   uint8_t* text, uint64_t length, const uint8_t* tag) {
+OUT_OF_LINE bool open_message(const void* key, const uint8_t* nonce, const uint8_t* associated,
+                              size_t associated_length, uint8_t* text, size_t length,
+                              const uint8_t* tag) {
   const __m128i expected =
-      crypt_message(expanded, nonce, associated, associated_length, text, text, length, false);
+      crypt_message(key, nonce, associated, associated_length, text, text, length, false);
   const __m128i difference = expected ^ load_block(tag, BLOCK);
-  bool is_authentic = _mm_testz_si128(difference, difference);
-  // The comparison must precede the clearing, or the correct tag is saved on the stack.
-  __asm__ volatile("" : "+r"(is_authentic));
-  clear_registers();
+  return _mm_testz_si128(difference, difference);
+}
+
+void cciphers_vaes_expand(const uint8_t* key, void* expanded) {
+  expand_key(key, expanded);
+  clear_secrets();
+}
+
+void cciphers_vaes_seal(const void* expanded, const uint8_t* nonce, const uint8_t* associated,
+                        uint64_t associated_length, const uint8_t* source, uint8_t* text,
+                        uint64_t length, uint8_t* tag) {
+  seal_message(expanded, nonce, associated, associated_length, source, text, length, tag);
+  clear_secrets();
+}
+
+bool cciphers_vaes_open(const void* expanded, const uint8_t* nonce, const uint8_t* associated,
+                        uint64_t associated_length, uint8_t* text, uint64_t length,
+                        const uint8_t* tag) {
+  const bool is_authentic =
+      open_message(expanded, nonce, associated, associated_length, text, length, tag);
+  clear_secrets();
   return is_authentic;
 }
 
