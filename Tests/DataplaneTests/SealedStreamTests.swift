@@ -77,6 +77,49 @@ struct SealedStreamTests {
     try bench.check()
   }
 
+  /// A UDP GSO packet holds at most 64 datagrams; a short remainder leaves as single datagrams.
+  @Test(
+    arguments: [(1000, 1), (300, 2), (470, 2), (8000, 1)],
+    [(true, false), (true, true), (false, false)])
+  func packetSocketGetsUDPGSO(
+    cut: (size: Int, messages: Int), way: (hasGSO: Bool, isIPv6: Bool)
+  ) throws {
+    var security = SecurityOptions()
+    (security.ways, security.datagramLengthMax) = ([2: .sealedSleeve(.aes256gcm)], 8952)
+    let bench = try SecureBench(security) {
+      ($0.frameLengthMax, $0.isOverIPv6) = (9014, way.isIPv6)
+    }
+    let slot = MemorySwitch.underlay.number
+    let wire = try SocketPairPort(
+      port: MemorySwitch.underlay, kind: .underlay, supportsUDPGSO: way.hasGSO)
+    defer { withExtendedLifetime(wire) {} }
+    try bench.bridge.stop(MemorySwitch.underlay)
+    bench.bridge.ends.ports.fill(slot, with: wire.queue(of: bench.bridge.ends))
+    bench.bridge.command(WorkerCommand(.startQueue, slot: slot))
+    var header = OffloadHeader()
+    header.size = UInt16(cut.size)
+    _ = bench.bridge.pass(segment(0..<data.count, to: 12, isFinished: false), header, into: port(0))
+    let messages = wire.takeSent()
+    let start = SocketPairPort.headerLength + (way.isIPv6 ? 62 : 42)
+    var frames: [[UInt8]] = []
+    for message in messages {
+      #expect(Array(message[start - 4..<start - 2]) == octets(UInt16(message.count - start + 8)))
+      let size = message[1] == 0 ? message.count : Int(message[4]) | Int(message[5]) << 8
+      for offset in stride(from: start, to: message.count, by: size) {
+        var datagram = Array(message[offset...].prefix(size))
+        var span = datagram.mutableSpan
+        let outcome = bench.mesh.others.open(&span, key: try #require(bench.mesh.othersOpening[2]))
+        #expect(outcome == .done)
+        frames.append(Array(datagram[44...]))
+      }
+    }
+    let expected = ranges(size: cut.size).map { segment($0, to: 12, isFinished: true) }
+    #expect(messages.count == (way.hasGSO ? cut.messages : expected.count))
+    #expect(unnumbered(frames) == unnumbered(expected))
+    #expect(try bench.bridge.account.sent == expected.count)
+    try bench.check()
+  }
+
   @Test func nothingLeavesWithoutItsKey() throws {
     let bench = try SecureBench(ways: [2: .sealedSleeve(.chacha20poly1305)])
     bench.bridge.keys.remove(try #require(bench.mesh.sealing[2]))

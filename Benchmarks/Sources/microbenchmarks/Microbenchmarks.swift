@@ -13,7 +13,7 @@ internal import Glibc
 enum Microbenchmarks {
   static var all: [Benchmark] {
     WireBenchmarks.all + TablesBenchmarks.all + ForwardingBenchmarks.all + RoutingBenchmarks.all
-      + StageBenchmarks.all + WorkerBenchmarks.all
+      + StageBenchmarks.all + WorkerBenchmarks.all + StreamBenchmarks.all
   }
 
   static let usage = """

@@ -26,6 +26,8 @@ package struct AttachSpecification: Hashable, Sendable {
   package var isAwaited = false
   /// Whether checksum and segmentation offloads stay enabled (see `Offloads`).
   package var keepsOffloads: Bool = false
+  /// The most segments in a GSO packet of the container; nil for the kernel's default.
+  package var gsoSegmentCountMax: Int?
   package var isIsolated: Bool?
   package var vlan: VLAN?
   /// Whether to add a multicast route, unless the container already has one.

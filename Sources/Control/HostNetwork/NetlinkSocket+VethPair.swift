@@ -17,6 +17,8 @@ package struct VethOptions: Equatable, Sendable {
   package var mac: MACAddress?
   /// Random if nil.
   package var peerMAC: MACAddress?
+  /// The most segments in a GSO packet that the other end sends; nil for the kernel's default.
+  package var peerGSOSegmentCountMax: Int?
   /// The alias of this end.
   package var alias: String?
 
@@ -60,6 +62,9 @@ extension NetlinkSocket {
         data.nest(VETH_INFO_PEER) { peer in
           peer.append(ifinfomsg())
           peer.appendEnd(options, name: options.peerName, mac: options.peerMAC)
+          if let count = options.peerGSOSegmentCountMax {
+            peer.append(IFLA_GSO_MAX_SEGS, UInt32(count))
+          }
           if let peerNamespace { peer.append(IFLA_NET_NS_FD, UInt32(peerNamespace)) }
         }
       }

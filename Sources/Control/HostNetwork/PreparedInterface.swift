@@ -83,6 +83,7 @@ package struct PreparedInterface: ~Copyable {
     options.queueCount = specification.queueCount
     options.mtu = specification.mtu
     options.peerMAC = mac
+    options.peerGSOSegmentCountMax = specification.gsoSegmentCountMax
     var netlink = try NetlinkSocket()
     let hostEnd = try netlink.createVethPair(options, peerIn: namespace)
     do throws(HostNetworkError) {

@@ -20,8 +20,8 @@ struct IdlePolicy {
 
   /// Empty iterations before sleeping: tens of microseconds with a few ports.
   static var emptyPollsMax: Int { 400 }
-  /// Empty iterations before sleeping after a large GSO packet.
-  static var emptyPollsAfterStreamMax: Int { 20 }
+  /// Empty iterations before sleeping after a large GSO packet. Each costs system calls.
+  static var emptyPollsAfterStreamMax: Int { 1 }
   /// The maximum number of CPU pause instructions between iterations.
   static var pausesMax: Int { 16 }
 

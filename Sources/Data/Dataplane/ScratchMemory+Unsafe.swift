@@ -7,8 +7,8 @@ internal import Wire
 /// A per-worker contiguous buffer for the largest datagram, used because ciphers cannot process
 /// chained frames.
 ///
-/// Proof of safety: `base` has `length` bytes for this value's lifetime, and every span borrows
-/// this value.
+/// Proof of safety: `base` has `length` bytes, preceded by `BorrowedBuffer.headroom`, for this
+/// value's lifetime. Every span borrows this value, and a lent buffer is kept only in locals.
 @safe
 struct ScratchMemory: ~Copyable {
   /// Outer headers and the longest UDP payload.
@@ -17,11 +17,18 @@ struct ScratchMemory: ~Copyable {
   private let base: UnsafeMutablePointer<UInt8>
 
   init() {
-    unsafe base = .allocate(capacity: ScratchMemory.length)
+    unsafe base =
+      UnsafeMutablePointer<UInt8>.allocate(capacity: BorrowedBuffer.headroom + ScratchMemory.length)
+      + BorrowedBuffer.headroom
     unsafe base.initialize(repeating: 0, count: ScratchMemory.length)
   }
 
-  deinit { unsafe base.deallocate() }
+  deinit { unsafe (base - BorrowedBuffer.headroom).deallocate() }
+
+  /// Returns the whole memory, for a GSO payload that is transmitted before the memory's next use.
+  mutating func lend() -> BorrowedBuffer {
+    unsafe BorrowedBuffer(start: base, count: ScratchMemory.length)
+  }
 
   @_lifetime(borrow self)
   func bytes(_ count: Int) -> Span<UInt8> {

@@ -33,7 +33,7 @@ public struct DatagramEncryptor: ~Copyable {
       unsafe datagram.withUnsafeMutableBytes { packet in
         let (from, into) =
           unsafe (source.baseAddress.unsafelyUnwrapped, packet.baseAddress.unsafelyUnwrapped)
-        unsafe PacketScratch.withScratch { scratch in
+        unsafe PacketScratch.withScratch(hasKeystream: attributes.isSecretbox) { scratch in
           unsafe PacketCipher(slot, attributes, sequence, scratch)
             .seal(from: from, into: into, count: count, number: number)
         }

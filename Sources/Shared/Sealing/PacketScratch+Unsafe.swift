@@ -30,14 +30,16 @@ struct PacketScratch {
 
   /// Calls `body` with zeroed memory and wipes it afterwards, since it holds keys and plaintext.
   ///
-  /// An alignment above 16 would make Swift allocate on the heap.
+  /// An alignment above 16 would make Swift allocate on the heap. Only secretbox may use `run`
+  /// and needs `hasKeystream`.
   @inline(__always)
-  static func withScratch(_ body: (PacketScratch) -> Void) {
+  static func withScratch(hasKeystream: Bool = true, _ body: (PacketScratch) -> Void) {
     unsafe withUnsafeTemporaryAllocation(byteCount: length, alignment: 16) { memory in
-      let bytes = unsafe memory.initializeMemory(as: UInt8.self, repeating: 0)
-      let address = unsafe UnsafeMutableRawPointer(bytes.baseAddress.unsafelyUnwrapped)
+      let address = unsafe memory.baseAddress.unsafelyUnwrapped
+      let start: Int = unsafe hasKeystream ? 0 : nonceOffset
+      unsafe (address + start).initializeMemory(as: UInt8.self, repeating: 0, count: length - start)
       unsafe body(PacketScratch(base: address))
-      unsafe sodium_memzero(address, length)
+      unsafe sodium_memzero(address + start, length - start)
     }
   }
 }

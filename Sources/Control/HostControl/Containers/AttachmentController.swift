@@ -48,7 +48,8 @@ package final class AttachmentController: Component {
     self.dependencies = dependencies
     devices = options.config.ports.compactMap(\.dpdk)
     resolver = options.names.map { _ in DNSStatusReport.resolverAddresses }
-    maker = InterfaceFactory(random: random, dependencies)
+    maker = InterfaceFactory(
+      random: random, isEncrypted: options.mesh?.password != nil, dependencies)
     faults = PortFaultInjection(options.config.faults, dependencies)
   }
 

@@ -6,15 +6,29 @@ package import Forwarding
 internal import HostNetwork
 package import Inet
 internal import Reports
+internal import Wire
 
 /// Creates container interfaces, opening each data plane port before traffic can flow.
 package struct InterfaceFactory {
   private let dependencies: Dependencies
+  private let isEncrypted: Bool
   private var random: any RandomNumberGenerator & Sendable
 
-  init(random: any RandomNumberGenerator & Sendable, _ dependencies: Dependencies) {
+  init(
+    random: any RandomNumberGenerator & Sendable, isEncrypted: Bool, _ dependencies: Dependencies
+  ) {
     self.random = random
+    self.isEncrypted = isEncrypted
     self.dependencies = dependencies
+  }
+
+  /// The number of full-size segments whose encrypted datagrams fit one UDP GSO packet. A longer
+  /// GSO packet leaves a short remainder, which costs both hosts another pass through the kernel.
+  private static func segmentsPerMessage(mtu: Int) -> Int {
+    // The sender's name, the sequence field and the tag take 30 bytes.
+    let size: Int = 30 + SleeveRecordHeader.length + EthernetHeader.length + mtu
+    let room: Int = Int(UInt16.max) - SleeveEncapsulation.length - IPv6AddressPair.extraLength
+    return max(1, min(room / size, CoalescedSegments.countMax))
   }
 
   /// A veth pair that is still down, with its open port or memif socket.
@@ -51,6 +65,9 @@ package struct InterfaceFactory {
     specification.isIsolated = request.isIsolated
     specification.hasMulticastRoute = request.hasMulticastRoute
     specification.keepsOffloads = dependencies.engine.kernelTable != nil
+    if isEncrypted, request.vlan == nil {
+      specification.gsoSegmentCountMax = Self.segmentsPerMessage(mtu: mtu)
+    }
     specification.isConfigured = request.isConfigured
     if let interface = request.interface { specification.interfaceName = interface }
     if let endpoint { specification.hostEnd = endpoint.hostEnd }

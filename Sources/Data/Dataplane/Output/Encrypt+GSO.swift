@@ -9,7 +9,7 @@ internal import Wire
 /// Sends a GSO packet over encrypted sleeve, one datagram per segment. Only the cipher copies the
 /// payload.
 ///
-/// The cipher reads each record from the receive buffer and writes to the TX chunk. The record's
+/// The cipher reads each record from the receive buffer and writes the datagram. The record's
 /// headers are built in front of the payload, overwriting the end of the previous segment:
 ///
 ///     … previous payload │ record header 14 │ segment headers │ payload │ next payload …
@@ -42,11 +42,61 @@ extension EncryptStage {
       return false
     }
     let buffer: BorrowedBuffer = borrowed.buffer
-    for number in 0..<offload.segmentCount {
+    var next: Int = 0
+    while let end = sendAsGSO(records, from: next, sealedBy: &sealer, hop, &io, snapshot: snapshot)
+    {
+      next = end
+    }
+    for number in next..<offload.segmentCount {
       let range: Range<Int> = records.write(number, from: io.memory)
       sendRecord(buffer.bytes(range), sealedBy: &sealer, hop, &io, snapshot: snapshot)
     }
     return true
+  }
+
+  /// Encrypts segments from number `first` on into scratch memory and sends them as one UDP GSO
+  /// packet, without a chunk or outer headers for each. Returns the number of the next segment.
+  ///
+  /// Returns nil, doing nothing, if too few segments are left or the port is not a packet socket.
+  @inline(never)
+  private mutating func sendAsGSO(
+    _ records: SleeveSegmenter, from first: Int, sealedBy sealer: inout DatagramEncryptor,
+    _ hop: SleeveHop, _ io: inout StageResources, snapshot: ForwardingSnapshot
+  ) -> Int? {
+    let overhead: Int = FrameKey.Layout.sleeveTextOffset
+    let size: Int = overhead &+ SleeveRecordHeader.length &+ records.offload.frameLengthMax
+    let count: Int = min(
+      min(sealer.remainingCount, CoalescedSegments.countMax),
+      (Int(UInt16.max) &- hop.outerLength) / size)
+    let slot: UInt16 = io.ports.slot(for: hop.port)
+    guard PacketTransmitter.isLongEnoughForUnderlay(count: count, size: size),
+      slot < PortTable.capacity, case .afPacket = io.ports.driver(of: slot),
+      hop.outerLength &+ size <= io.ports.frameLengthMax(of: slot),
+      let headers = io.memory.allocateFrame(length: hop.outerLength)
+    else { return nil }
+    let (input, sender): (BorrowedBuffer, SleeveFields) =
+      (records.borrowed.buffer, SleeveFields(sender: snapshot.name))
+    var output: BorrowedBuffer = io.scratch.lend()
+    var (length, isEncrypted): (Int, Bool) = (0, true)
+    for number in first..<(first &+ count) {
+      let record: Range<Int> = records.write(number, from: io.memory)
+      var datagram = output.mutableBytes(length..<(length &+ overhead &+ record.count))
+      sender.encode(into: &datagram)
+      if !sealer.seal(input.bytes(record), into: &datagram) { isEncrypted = false }
+      length &+= datagram.count
+    }
+    var header = io.memory.mutableBytes(at: headers.address, length: hop.outerLength)
+    hop.write(into: &header, payloadLength: length, meshPort: snapshot.sleevePort)
+    if isEncrypted,
+      let offload = GSOMetadata(udpHeaders: header.span, output, length: length, segmentSize: size),
+      io.ports.send(headers, as: offload, slot, memory: &io.memory)
+    {
+      io.counters.add(count, .sent)
+    } else {
+      io.counters.add(count, dropped: isEncrypted ? .tooLongForPort : .keyMissing)
+      io.memory.give(headers)
+    }
+    return first &+ count
   }
 
   /// Encrypts one record into a new datagram and sends it.
@@ -73,6 +123,20 @@ extension EncryptStage {
     }
     guard isEncrypted else { return io.drop(frame, .keyMissing) }
     io.send(frame, by: hop)
+  }
+}
+
+extension GSOMetadata {
+  /// Describes the UDP payloads in the first `length` bytes of a buffer.
+  fileprivate init?(
+    udpHeaders: Span<UInt8>, _ buffer: BorrowedBuffer, length: Int, segmentSize: Int
+  ) {
+    let transport: Int = udpHeaders.count &- UDPHeader.headerLength
+    guard let layout = SegmentLayout(udpHeaders, transport: transport, isUDP: true) else {
+      return nil
+    }
+    self.init(layout, segmentSize: segmentSize, packetLength: udpHeaders.count &+ length)
+    borrowed = BorrowedPayload(buffer: buffer, start: 0, stride: segmentSize)
   }
 }
 

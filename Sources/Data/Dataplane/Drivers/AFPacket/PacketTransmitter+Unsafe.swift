@@ -182,9 +182,13 @@ struct PacketTransmitter: ~Copyable {
       let run = queue.run(
         from: start, supportsUDPGSO: exit.supportsUDPGSO, isChecked: !exit.isUnderlay, memory)
     else { return nil }
-    // A generic XDP program on the veth peer would mistake a short GSO packet for one datagram. It
-    // passes long ones to the sockets, which segment them.
-    return exit.isUnderlay && (run.count &- 1) &* run.size <= UMEM.frameLengthMax ? nil : run
+    return !exit.isUnderlay || isLongEnoughForUnderlay(count: run.count, size: run.size) ? run : nil
+  }
+
+  /// A generic XDP program on the veth peer would mistake a short GSO packet for one datagram. It
+  /// passes long ones to the sockets, which segment them.
+  static func isLongEnoughForUnderlay(count: Int, size: Int) -> Bool {
+    (count &- 1) &* size > UMEM.frameLengthMax
   }
 
   private static func offloads(_ layout: SegmentLayout, size: Int) -> clinux_offloads {

@@ -24,7 +24,7 @@ struct UDPQueue: ~Copyable, WorkerQueue {
   mutating func receive(
     into batch: inout Batch, memory: inout FrameMemory, losses: LossCounter
   ) -> UInt64? {
-    inbox.receive(from: sockets, into: &batch, memory: &memory)
+    inbox.receive(from: &sockets, into: &batch, memory: &memory)
   }
 
   mutating func transmit(

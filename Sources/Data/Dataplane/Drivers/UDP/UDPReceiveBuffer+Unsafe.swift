@@ -58,17 +58,20 @@ struct UDPReceiveBuffer: ~Copyable {
 
   var isEmpty: Bool { message == messageCount }
 
-  /// Forces the next `receive` to read the sockets.
-  mutating func wake() { emptyReads = 0 }
+  /// Forces the next `receive` to read the sockets. Idle sockets stay throttled afterwards, because
+  /// most wakeups are for other ports.
+  mutating func wake() {
+    if emptyReads >= Self.emptyReadsMax { emptyReads = Self.emptyReadsMax | Self.sparsenessMask }
+  }
 
   /// Implements `WorkerQueue.receive`, reading the sockets when the buffers are empty.
   mutating func receive(
-    from sockets: borrowing UDPSockets, into batch: inout Batch, memory: inout FrameMemory
+    from sockets: inout UDPSockets, into batch: inout Batch, memory: inout FrameMemory
   ) -> UInt64? {
     batch.count = 0
     if isEmpty {
       guard isPollDue() else { return nil }
-      receiveMessages(sockets)
+      receiveMessages(&sockets)
       guard messageCount > 0 else { return nil }
     }
     return unpack(into: &batch, memory: &memory)
@@ -83,7 +86,7 @@ struct UDPReceiveBuffer: ~Copyable {
   }
 
   /// Reads from the next non-empty socket in round-robin order.
-  private mutating func receiveMessages(_ sockets: borrowing UDPSockets) {
+  private mutating func receiveMessages(_ sockets: inout UDPSockets) {
     message = 0
     offset = 0
     messageCount = 0
