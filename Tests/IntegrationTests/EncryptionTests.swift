@@ -174,7 +174,7 @@ extension RealHosts {
       (host.weftd?.errors ?? "").components(separatedBy: "overlay changed").count - 1
     }
 
-    private static func waitFor(_ host: TestHost, overlay: String) throws {
+    static func waitFor(_ host: TestHost, overlay: String) throws {
       try eventually("\(overlay) carries", within: .seconds(20)) {
         let connections = try host.connections()
         return !connections.isEmpty && connections.allSatisfy { $0.overlay == overlay }
@@ -182,7 +182,7 @@ extension RealHosts {
     }
 
     /// Sets the worker cores in the host's configuration, limited to the available CPUs.
-    private static func setCores(_ cores: [Int], of host: TestHost) throws {
+    static func setCores(_ cores: [Int], of host: TestHost) throws {
       let usable = cores.prefix(ProcessInfo.processInfo.activeProcessorCount).map(String.init)
       let text = try String(contentsOfFile: host.configFile, encoding: .utf8)
       let line = "cores = [\(host.place.core)]"
@@ -259,7 +259,7 @@ extension RealHosts {
     }
 
     /// Expects no encryption-related drops on the host.
-    private static func expectNothingRefused(_ host: TestHost) throws {
+    static func expectNothingRefused(_ host: TestHost) throws {
       let status = try host.status()
       for reason in ["notAuthentic", "replayed", "notSealed", "securityUnknown", "keyMissing"] {
         #expect(status.dropped(reason) == 0, "\(reason)")

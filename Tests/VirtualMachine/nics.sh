@@ -197,6 +197,19 @@ judge_zero_copy() {
   [ "$(deferral "$host")" = "$wanted" ] || fail "host $host defers so: $(deferral "$host")"
 }
 
+# Host a has two queues: RSS spreads the lanes of its peer, so neither worker has over 75 %.
+judge_lanes() {
+  local counts before
+  before=$(weft a status --json | jq -c '[.workers[].frames.received]')
+  inside c2 sh -c 'for port in $(seq 7000 7127); do nc -w 1 "$0" $port; done' \
+    "$(cat /run/a.address)" 2>/dev/null
+  counts=$(weft a status --json | jq -c --argjson before "$before" \
+    '[[.workers[].frames.received], $before] | transpose | map(.[0] - .[1])')
+  echo "   the workers of host a received $counts frames"
+  echo "$counts" | jq -e 'add >= 128 and max * 4 <= add * 3' >/dev/null ||
+    fail "encrypted flows do not spread over the workers of host a"
+}
+
 judge_way() {
   local host=$1 found
   case $(way "$host")-$(nic "$host") in
@@ -302,6 +315,7 @@ try_pair() {
   [ "$2" != e1000 ] || note_lost a
   exchange_checked "$length" true
   for host in $hosts; do judge_way "$host"; done
+  [ "$2 $overlay" != "virtio-mq sleeve" ] || judge_lanes
   if [ -n "${6-}" ]; then
     try_reload
     try_links
@@ -365,6 +379,8 @@ try_nics() {
     try_pair vfio virtio zero-copy virtio2 sleeve
     try_pair uio e1000 zero-copy igb ESP disturbed
     try_pair vfio virtio-mq zero-copy igb VXLAN
+    try_pair vfio virtio-mq zero-copy igb sleeve
+    try_pair zero-copy virtio-mq zero-copy igb sleeve
     try_refusals
   fi
   [ "$tried" -gt 0 ] || fail "no trial matches $WEFT_TRIALS"

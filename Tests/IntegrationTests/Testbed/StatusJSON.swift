@@ -19,6 +19,7 @@ struct StatusJSON: Decodable {
 
   struct Worker: Decodable {
     let frames_free, frames_total: Int
+    let frames: Frames
   }
 
   struct Port: Decodable {

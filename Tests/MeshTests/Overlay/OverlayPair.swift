@@ -127,6 +127,8 @@ struct OverlayPair {
   var lossPercent = 0
   /// The ends that receive nothing, per overlay.
   var deafEnds: [OverlayKind: Set<Int>] = [:]
+  /// The ends that receive only from the mesh port.
+  var endsBlockingLanePorts: Set<Int> = []
   /// The maximum datagram delay.
   var lateMillisecondsMax = 5
   /// The dialler's source address after NAT.
@@ -268,7 +270,11 @@ struct OverlayPair {
     }
     let key = link?.security?.sealing
     if isEncrypted, key == nil { unsealedCount += 1 }
-    let source = index == 0 ? diallerSeenAt : dialledAddress
+    var source = index == 0 ? diallerSeenAt : dialledAddress
+    if let lane = probe.lane {
+      guard !endsBlockingLanePorts.contains(1 - index) else { return }
+      source.port = 62_000 + UInt16(lane)
+    }
     let late = 1 + generator.number(below: lateMillisecondsMax)
     send(
       .special(probe.heard(from: index == 0 ? dialler : dialled, at: source), key), to: 1 - index,

@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Dataplane
+import DataplaneTestSupport
+import Forwarding
+import Inet
+import Routing
+import Sealing
+import TestSupport
+import Testing
+
+struct LaneOutputTests {
+  @Test(arguments: [1, 2, 3, 8, 32], [1, 2, 32])
+  func workersShareNoLane(workers: Int, remoteWorkers: Int) {
+    let plan = LanePlan(workerCount: workers, remoteWorkerCount: remoteWorkers, arePortsOpen: true)
+    let lanes = (0..<workers).flatMap { worker in
+      Set((0xC000..<0xC100).map { plan.lane(worker: worker, flowHash: $0).number })
+    }
+    #expect(Set(lanes).count == lanes.count)
+    #expect(Set(lanes.map { Int($0) % remoteWorkers }).count == remoteWorkers)
+    #expect(LanePlan.single.lane(worker: workers, flowHash: 0xC123) == .first)
+  }
+
+  @Test(arguments: [true, false], [true, false])
+  func eachFlowKeepsOneLaneAndItsOrder(arePortsOpen: Bool, isOverIPv6: Bool) throws {
+    let bench = try SecureBench(ways: [2: .sealedSleeve(.chacha20poly1305)]) {
+      $0.isOverIPv6 = isOverIPv6
+    }
+    var path = try bench.bridge.path(to: 2, bench.security, bench.mesh)
+    path.sleeve?.lanes = LanePlan(workerCount: 1, remoteWorkerCount: 8, arePortsOpen: arePortsOpen)
+    bench.bridge.model.setPeer(
+      try #require(bench.mesh.peers[2]), shortID: ShortID(MemorySwitch.peerShortID(2)), path: path,
+      broadcast: [])
+    bench.bridge.publish()
+    let builder = FrameBuilder(sourceMAC: stationMAC(1), destinationMAC: stationMAC(12))
+    let frames = (UInt8(0)..<64).map {
+      builder.udp(sourcePort: UInt16($0 % 32), destinationPort: 9, payload: [$0])
+    }
+    var flows: [UInt8: [(lane: UInt8, frame: [UInt8])]] = [:]
+    let udp = isOverIPv6 ? 54 : 34
+    for outer in try bench.pass(frames) {
+      var datagram = Array(outer[(udp + 8)...])
+      let lane = datagram[7] >> 2
+      let sourcePort = arePortsOpen ? 62_223 + UInt16(lane) : MemorySwitch.sleevePort
+      #expect(Array(outer[udp..<udp + 2]) == octets(sourcePort))
+      #expect(outer[isOverIPv6 ? 21 : 22] == (arePortsOpen ? 64 : 64 + lane))
+      #expect(isOverIPv6 || internetChecksum(Array(outer[14..<34])) == 0)
+      var span = datagram.mutableSpan
+      let outcome = bench.mesh.others.open(&span, key: try #require(bench.mesh.othersOpening[2]))
+      #expect(outcome == .done)
+      for record in try #require(splitRecords(Array(datagram[30...]))) {
+        flows[record.frame[35], default: []].append((lane, record.frame))
+      }
+    }
+    #expect(flows.count == 32 && Set(flows.values.map { $0[0].lane }).count > 16)
+    for (flow, sent) in flows {
+      #expect(sent.map(\.frame) == [frames[Int(flow)], frames[Int(flow) + 32]])
+      #expect(Set(sent.map(\.lane)).count == 1)
+    }
+    try bench.check()
+  }
+}

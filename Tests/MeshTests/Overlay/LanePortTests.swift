@@ -1,0 +1,50 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Inet
+@testable import Mesh
+import Sealing
+import Testing
+
+struct LanePortTests {
+  private func pair(workers: Int?, suite: CipherSuite = .aes256gcm) throws -> OverlayPair {
+    let terms = try [
+      sealingTerms(1, suites: [suite]), sealingTerms(2, isOutbound: false, suites: [suite]),
+    ]
+    var pair = try OverlayPair(key: testKey, hasFastHeartbeats: true, terms: terms) {
+      $0.remoteWorkerCount = workers
+    }
+    pair.confirmBoth()
+    pair.run(until: .seconds(1))
+    return pair
+  }
+
+  @Test func eachDirectionUsesThePortsOnlyWhileItsProbesArrive() throws {
+    var pair = try pair(workers: 2)
+    var open: [Bool?] { pair.ends.map { $0.sleeveLink?.lanes?.arePortsOpen } }
+    #expect(open == [true, true])
+    pair.endsBlockingLanePorts = [0]
+    pair.run(until: .seconds(12))
+    #expect(open == [true, false])
+    pair.endsBlockingLanePorts = []
+    pair.run(until: .seconds(15))
+    #expect(open == [true, true])
+    #expect(pair.ends.map { $0.sleeveLink?.remote } == [dialledAddress, diallerAddress])
+    #expect(pair.ends.allSatisfy { $0.counts == OverlaySelector.Counts() })
+  }
+
+  @Test(arguments: [(nil, .aes256gcm), (2, .secretbox), (1, .aes256gcm)] as [(Int?, CipherSuite)])
+  func noPortIsProbedWhereFlowsCannotSpread(workers: Int?, suite: CipherSuite) throws {
+    let pair = try pair(workers: workers, suite: suite)
+    #expect(pair.ends[0].sleeveLink?.isWorking == true)
+    #expect(pair.probes.joined().allSatisfy { $0.lane == nil })
+    #expect((pair.ends[0].sleeveLink?.lanes != nil) == (workers == 1))
+  }
+
+  @Test(arguments: [("lanes=8", 8), ("lively", nil), ("lanes=-1", nil), ("lanes=9999999", nil)])
+  func workerCountIsReadFromTheFlag(flag: String, count: Int?) {
+    let features = HandshakeFeatures(
+      name: dialler, nickname: "", uid: 1, connectionID: 1, shortID: nil, isTrusting: false,
+      overlays: nil, extensions: [flag])
+    #expect(features.workerCount == count)
+  }
+}
