@@ -49,7 +49,7 @@ package final class AttachmentController: Component {
     devices = options.config.ports.compactMap(\.dpdk)
     resolver = options.names.map { _ in DNSStatusReport.resolverAddresses }
     maker = InterfaceFactory(
-      random: random, isEncrypted: options.mesh?.password != nil, dependencies)
+      random: random, isEncrypted: options.mesh?.isEncrypted == true, dependencies)
     faults = PortFaultInjection(options.config.faults, dependencies)
   }
 
