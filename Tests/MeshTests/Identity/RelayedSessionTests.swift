@@ -3,6 +3,7 @@
 import Inet
 @testable import Mesh
 import Sealing
+import TestSupport
 import Testing
 
 /// End-to-end sessions between hosts 1 and 3, which only host 2 connects.
@@ -72,6 +73,23 @@ import Testing
     if number != 2 { network.connect(number, to: 2) }
     network.run(for: .seconds(3))
     #expect(isPassing(network) && keys(network, at: 1)?.sealing != nil)
+  }
+
+  /// The relay drops a third of the messages for a while, as gossip may.
+  @Test(arguments: UInt64(1)...3)
+  func sessionRecoversFromLostMessages(seed: UInt64) throws {
+    var (network, random) = (chain(rekey: .seconds(1)), SeededGenerator(seed: seed))
+    let routes = try #require(network.hosts[2]?.machine.sessionOfPeer)
+    for _ in 0..<6000 {
+      network.hosts[2]?.machine.sessionOfPeer = random.number(below: 3) == 0 ? [:] : routes
+      network.run(for: .milliseconds(1))
+    }
+    network.hosts[2]?.machine.sessionOfPeer = routes
+    #expect(!network.notes(2, "no route for a gossip message").isEmpty, "\(random)")
+    network.run(for: .seconds(12))
+    let key = keys(network, at: 1)?.sealing
+    let hasGap = network.run(atMost: .seconds(3)) { !isPassing($0) }
+    #expect(!hasGap && keys(network, at: 1)?.sealing != key, "\(random)")
   }
 
   @Test func removalDropsTheKeys() {
