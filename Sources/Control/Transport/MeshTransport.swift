@@ -18,13 +18,18 @@ package protocol MeshTransport: Sendable {
   func stop()
   /// Closes the listener synchronously, leaving sessions open.
   func stopListening()
-  /// Raises the accept rate while the mesh limits handshakes by source, so that a flood does not
-  /// fill the listen backlog.
-  func setThrottledByMesh(_ isThrottled: Bool)
+  /// Replaces the overall accept rate, which slows down password guessing but lets a flood lock all
+  /// hosts out, with limits by source. The caller must then answer every `MeshInput.accepted` with
+  /// `send` or `close`.
+  func setLimitsBySource(_ isEnabled: Bool)
+  /// Clears the record of unfinished handshakes from a session's source.
+  func handshakeSucceeded(on session: SessionIdentifier)
 }
 
 extension MeshTransport {
   package func stopListening() {}
 
-  package func setThrottledByMesh(_ isThrottled: Bool) {}
+  package func setLimitsBySource(_ isEnabled: Bool) {}
+
+  package func handshakeSucceeded(on session: SessionIdentifier) {}
 }

@@ -73,8 +73,12 @@ package final class SocketTransport: MeshTransport {
     perform { $0.close(session) }
   }
 
-  package func setThrottledByMesh(_ isThrottled: Bool) {
-    perform { $0.isThrottledByMesh = isThrottled }
+  package func setLimitsBySource(_ isEnabled: Bool) {
+    perform { $0.throttle = isEnabled ? $0.throttle ?? HandshakeThrottle() : nil }
+  }
+
+  package func handshakeSucceeded(on session: SessionIdentifier) {
+    perform { $0.handshakeSucceeded(on: session) }
   }
 
   package func stopListening() {

@@ -156,26 +156,4 @@ import Testing
     }
     #expect(machine.forwarding.neighbours.count == (claimed == 2 ? 1 : 0))
   }
-
-  @Test func floodDoesNotEvictASlowNewcomer() {
-    var bench = MachineBench { $0.identity = ListJudge().identity(1) }
-    var newcomer = SessionIdentifier(0)
-    for count in 0..<6000 {
-      _ = bench.accept(from: UInt8(3 + count % 250))
-      if count == 1000 { newcomer = bench.accept(from: 2) }
-      bench.wait(.milliseconds(1))
-    }
-    #expect(!bench.closed.contains(newcomer))
-    #expect(bench.machine.connections.count == PendingHandshakes.countMax)
-    // Two attempts for each source, the shared burst, and 20 a second.
-    #expect(bench.sent.count <= 501 + 64 + 120)
-  }
-
-  @Test func throttleRemembersABoundedNumberOfSources() {
-    var throttle = HandshakeThrottle()
-    let admitted = (0..<UInt32(40_000)).count {
-      throttle.admit(UnderlayAddress(bits: 0x0A00_0000 + $0), now: MeshInstant(nanoseconds: 1))
-    }
-    #expect(admitted == 1024 && throttle.sourceCount <= 2 * HandshakeThrottle.sourceCountMax)
-  }
 }

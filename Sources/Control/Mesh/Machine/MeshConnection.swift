@@ -156,17 +156,16 @@ struct PendingHandshakes: Sendable {
 
   private(set) var waiting: [(session: SessionIdentifier, host: UnderlayAddress)] = []
 
-  /// Adds a session and returns the session to evict, if any. Suspects are evicted first.
+  /// Adds a session and returns the session to evict, if any.
   mutating func insert(
-    _ session: SessionIdentifier, from address: UnderlayAddress,
-    isSuspect: (UnderlayAddress) -> Bool
+    _ session: SessionIdentifier, from address: UnderlayAddress
   ) -> SessionIdentifier? {
     let host: UnderlayAddress = address.handshakeSource
     var leaving: Int?
     if waiting.count(where: { $0.host == host }) >= Self.countMaxPerHost {
       leaving = waiting.firstIndex { $0.host == host }
     } else if waiting.count >= Self.countMax {
-      leaving = waiting.firstIndex { isSuspect($0.host) } ?? 0
+      leaving = 0
     }
     let session = (session: session, host: host)
     defer { waiting.append(session) }

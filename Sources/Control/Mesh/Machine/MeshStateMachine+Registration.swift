@@ -5,12 +5,15 @@ import Sealing
 
 // Adds connections to the mesh after the handshake, and removes them.
 extension MeshStateMachine {
+  public func isRegistered(_ session: SessionIdentifier) -> Bool {
+    connections[session]?.peering != nil
+  }
+
   /// Validates the peer's handshake features, then admits, holds or closes the session.
   mutating func register(_ map: FeatureMap, on session: SessionIdentifier) {
     guard let connection = connections[session], connection.peering == nil else { return }
     do throws(RegistrationError) {
       let features = try check(map, connection)
-      handshakeThrottle.recordSuccess(of: connection.remote.address)
       if let target = connection.dialed { dialScheduler.answered(target, peer: features.name) }
       isPlanNeeded = true
       if !awaitNameConflict(features, on: session) { admit(features, on: session) }

@@ -12,13 +12,7 @@ extension MeshStateMachine {
     _ session: SessionIdentifier, remote: UnderlaySocketAddress, local: UnderlaySocketAddress
   ) {
     guard connections[session] == nil else { return }
-    guard !hasIdentity || handshakeThrottle.admit(remote.address, now: now) else {
-      counts.refusals[HandshakeRejection.crowded.rawValue, default: 0] += 1
-      return effects.append(.close(session))
-    }
-    if let oldest = pendingHandshakes.insert(
-      session, from: remote.address, isSuspect: handshakeThrottle.isSuspect)
-    {
+    if let oldest = pendingHandshakes.insert(session, from: remote.address) {
       let problem = "too many pending handshakes"
       end(oldest, SessionCloseReason(refusal: .crowded, problem: problem))
     }

@@ -126,8 +126,6 @@ public struct MeshStateMachine: Sendable {
   /// The registered session of each neighbour.
   var sessionOfPeer: [PeerName: SessionIdentifier] = [:]
   var pendingHandshakes = PendingHandshakes()
-  /// Used only with an identity. Otherwise the transport limits the accept rate.
-  var handshakeThrottle = HandshakeThrottle()
   /// The sessions on hold for a duplicate peer name check.
   var contests: [SessionIdentifier] = []
   var relayed = RelayedPeers()

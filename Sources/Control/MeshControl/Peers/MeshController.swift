@@ -83,7 +83,7 @@ package final class MeshController: Component {
     wanted.channels.insert(CrashGateways.channel)
     wanted.shortID = inherited.first?.network.source
     machine = MeshStateMachine(wanted, random: random)
-    transport.setThrottledByMesh(identity != nil)
+    transport.setLimitsBySource(identity != nil)
   }
 
   /// Adds the old daemon's neighbours to the forwarding tables. Call before dialling.
@@ -176,8 +176,11 @@ package final class MeshController: Component {
     switch request {
     case .mesh(.identity(let identity)):
       take(.identity(identity), at: now, &outbox)
-      transport.setThrottledByMesh(identity != nil)
+      transport.setLimitsBySource(identity != nil)
       if !restarting.neighbours.isEmpty { syncForwarding(&outbox) }
+    case .mesh(.received(let session, let bytes)) where !machine.isRegistered(session):
+      take(.received(session, bytes), at: now, &outbox)
+      if machine.isRegistered(session) { transport.handshakeSucceeded(on: session) }
     case .mesh(let input): take(input, at: now, &outbox)
     case .nameAnswered(let name, let addresses):
       let outcome = targets.answered(name, addresses, at: now)

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Inet
 internal import Logging
 internal import Mesh
 internal import NIOCore
@@ -16,7 +17,7 @@ final class AcceptRateLimiter: ChannelInboundHandler {
   private let table: SessionTable
   private let logger: Logger
   private var bucket: TokenBucket
-  /// Replaces `bucket` while the mesh limits handshakes by source.
+  /// Replaces `bucket` while handshakes are limited by source.
   private var fastBucket = TokenBucket(countMax: 256, pause: .microseconds(200))
   private var wait = Duration.zero
   private var isFailing = false
@@ -32,9 +33,9 @@ final class AcceptRateLimiter: ChannelInboundHandler {
   func channelRead(context: ChannelHandlerContext, data: NIOAny) {
     isFailing = false
     let now = MeshInstant(nanoseconds: NIODeadline.now().uptimeNanoseconds)
-    _ = table.isThrottledByMesh ? fastBucket.take(now: now) : bucket.take(now: now)
-    wait = (table.isThrottledByMesh ? fastBucket : bucket).wait(now: now)
-    if table.mayAccept {
+    _ = table.throttle != nil ? fastBucket.take(now: now) : bucket.take(now: now)
+    wait = (table.throttle != nil ? fastBucket : bucket).wait(now: now)
+    if table.mayAccept, isAdmitted(unwrapInboundIn(data), now: now) {
       context.fireChannelRead(data)
     } else {
       table.refused()
@@ -42,8 +43,14 @@ final class AcceptRateLimiter: ChannelInboundHandler {
     }
   }
 
+  private func isAdmitted(_ channel: any Channel, now: MeshInstant) -> Bool {
+    guard table.throttle != nil else { return true }
+    guard let remote: UnderlaySocketAddress = channel.remoteAddress?.inet else { return false }
+    return table.throttle?.admit(remote.address, now: now) == true
+  }
+
   func channelReadComplete(context: ChannelHandlerContext) {
-    if wait > .zero, pause == nil {
+    if wait > .zero || table.isMeshBehind, pause == nil {
       table.counter.count { $0.acceptsDelayed += 1 }
       rest(.nanoseconds(wait.nanoseconds), context)
     }
@@ -73,6 +80,7 @@ final class AcceptRateLimiter: ChannelInboundHandler {
     pause = context.eventLoop.assumeIsolated().scheduleTask(in: time) { [self] in
       pause = nil
       wait = .zero
+      guard !table.isMeshBehind else { return rest(.milliseconds(5), context) }
       try? options?.setOption(.autoRead, value: true)
     }
   }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Inet
 internal import Mesh
 internal import NIOCore
 
@@ -35,6 +36,8 @@ final class SessionHandler: ChannelInboundHandler {
 
   /// Whether congestion has been reported to the mesh.
   var isCongested = false
+
+  var remote: UnderlaySocketAddress? { context?.remoteAddress?.inet }
 
   /// The number of bytes queued or being written.
   var unsentLength: Int { outbox.length + chunkLength }

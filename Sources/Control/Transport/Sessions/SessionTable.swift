@@ -11,8 +11,10 @@ internal import Synchronization
 final class SessionTable {
   let options: TransportOptions
   let counter: TransportCounter
-  /// See `MeshTransport.setThrottledByMesh`.
-  var isThrottledByMesh: Bool = false
+  /// See `MeshTransport.setLimitsBySource`.
+  var throttle: HandshakeThrottle?
+  /// With `throttle`, the accepted sessions that the mesh has not answered, even if closed since.
+  private var unanswered: Set<SessionIdentifier> = []
   private let loop: any EventLoop
   private let closing: ClosingSessions
   private let deliver: @Sendable (MeshInput) -> Void
@@ -38,6 +40,13 @@ final class SessionTable {
   // MARK: New sessions
 
   var mayAccept: Bool { sessions.count - dialedCount < options.acceptedSessionsMax }
+
+  /// Whether accepting must pause, so that the mesh's input queue stays short.
+  var isMeshBehind: Bool { unanswered.count >= 16 }
+
+  func handshakeSucceeded(on session: SessionIdentifier) {
+    if let remote = sessions[session]?.remote { throttle?.recordSuccess(of: remote.address) }
+  }
 
   func refused() {
     counter.count { $0.sessionsRefused += 1 }
@@ -119,6 +128,7 @@ final class SessionTable {
       emit(session, .dialed(session, remote: remote, local: local))
     } else {
       counter.count { $0.sessionsAccepted += 1 }
+      if throttle != nil { unanswered.insert(session) }
       emit(session, .accepted(session, remote: remote, local: local))
     }
   }
@@ -170,6 +180,7 @@ final class SessionTable {
   // MARK: Commands
 
   func send(_ bytes: [UInt8], on session: SessionIdentifier) {
+    unanswered.remove(session)
     guard let handler = sessions[session], opened.contains(session) else { return }
     change(unsent: bytes.count)
     handler.send(bytes)
@@ -191,6 +202,7 @@ final class SessionTable {
 
   func close(_ session: SessionIdentifier) {
     if let handler = sessions[session] { _ = remove(handler) }
+    unanswered.remove(session)
     closing.remove(session)
   }
 

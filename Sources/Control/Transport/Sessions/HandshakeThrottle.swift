@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Inet
+internal import Inet
+internal import Mesh
 
 /// Limits the rate of inbound handshakes so that a flood does not lock other hosts out.
 ///
@@ -31,19 +32,12 @@ struct HandshakeThrottle: Sendable {
     return isSuspect(address) ? suspectBudget.take(now: now) : generalBudget.take(now: now)
   }
 
-  func isSuspect(_ address: UnderlayAddress) -> Bool {
+  private func isSuspect(_ address: UnderlayAddress) -> Bool {
     let source: UnderlayAddress = address.handshakeSource
     return current[source, default: 0] + previous[source, default: 0] > Self.unfinishedCountMax
   }
 
   mutating func recordSuccess(of address: UnderlayAddress) {
     (current[address.handshakeSource], previous[address.handshakeSource]) = (nil, nil)
-  }
-}
-
-extension UnderlayAddress {
-  /// The unit to which handshake limits apply: an IPv4 address or an IPv6 /64.
-  var handshakeSource: UnderlayAddress {
-    isIPv6 ? UnderlayAddress(IPv6Address(high: mapped.high, low: 0)) : self
   }
 }
