@@ -2,6 +2,7 @@
 
 import Inet
 import Mesh
+import TestSupport
 import Testing
 
 @testable import Transport
