@@ -52,6 +52,12 @@ enum FileIO {
       throw failure("write", path, code: count < 0 ? errno : ENOSPC)
     }
     guard fsync(file) == 0, unsafe rename(part, path) == 0 else { throw failure("write", path) }
+    // Make the new name durable: the caller may delete the only other copy of a key.
+    let parent: String = path.lastIndex(of: "/").map { String(path[...$0]) } ?? "."
+    let directory: Int32 = unsafe open(parent, O_RDONLY | O_CLOEXEC)
+    guard directory >= 0 else { return }
+    fsync(directory)
+    close(directory)
   }
 
   /// Renames a file, replacing any file at `target`.

@@ -43,7 +43,7 @@ struct InitCommand: ParsableCommand {
   @Flag(help: "Only create the root key; see 'weft invite --bootstrap'.")
   var offline: Bool = false
 
-  @Flag(help: "Leave the current cluster, and set an existing root key file aside.")
+  @Flag(help: "Replace this host's key and set an old root key aside. Policies stay.")
   var force: Bool = false
 
   @Flag(help: "Do not start Weft when the host boots.")

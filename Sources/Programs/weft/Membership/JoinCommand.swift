@@ -45,7 +45,7 @@ struct JoinCommand: ParsableCommand {
   @Option(help: ArgumentHelp("How long to wait for a member.", valueName: "seconds"))
   var timeout: UInt16 = 15
 
-  @Flag(help: "Discard this host's current key and membership.")
+  @Flag(help: "Replace this host's key. Its addresses and policies stay; see 'weft reset'.")
   var force: Bool = false
 
   @Flag(help: "Do not start Weft when the host boots.")
@@ -124,13 +124,12 @@ struct JoinCommand: ParsableCommand {
         "this host already has a certificate: start Weft with 'weft launch', or add --force to "
           + "join with a new key")
     }
-    guard current.state == .member, current.refusal == nil else { return false }
-    guard current.cluster == cluster else {
+    guard current.cluster == cluster || current.state == .joining else {
       throw LaunchFailure(
-        "the token is for another cluster (\(cluster)), and this host is a member of "
+        "the token is for another cluster (\(cluster)), and this host has the state of "
           + "\(current.cluster): to change clusters, run 'weft reset' first")
     }
-    return true
+    return current.state == .member && current.refusal == nil
   }
 
   private func checkRange(
