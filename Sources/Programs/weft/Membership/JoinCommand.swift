@@ -141,8 +141,8 @@ struct JoinCommand: ParsableCommand {
       token.settings["ipam.range"]?.filter { !"\"'".contains($0) } ?? "10.32.0.0/12"
     guard let own, !own.isEmpty, own != wanted else { return }
     throw LaunchFailure(
-      "the cluster's address range is \(wanted), but this host has \(own): omit --ipalloc-range, or "
-        + "run 'weft reset' and 'weft stop' first")
+      "the cluster's address range is \(wanted), but this host has \(own): omit --ipalloc-range, "
+        + "or run 'weft reset' and 'weft stop' first")
   }
 
   /// Returns false on timeout, and throws if the cluster refuses the token.
