@@ -3,7 +3,7 @@
 package import Inet
 internal import Nftables
 
-/// The desired state of the table `inet weft_host`, which also exists on hosts that are not exposed.
+/// The desired state of the table `inet weft_host`, which exists even if the host is not exposed.
 ///
 /// Only the transit rules use conntrack, so the table does not enable it on such hosts.
 package struct HostRules: Equatable, Sendable {

@@ -4,7 +4,7 @@ internal import Nftables
 
 /// The host's forwarding switch for one address family.
 ///
-/// When Weft enables forwarding, it sets the loopback interface's otherwise unused switch to 2. That
+/// When Weft enables forwarding, it sets the otherwise unused switch of `lo` to 2. That
 /// mark survives restarts and flushed rulesets, and the kernel overwrites it when forwarding is
 /// switched again.
 struct IPForwarding {
