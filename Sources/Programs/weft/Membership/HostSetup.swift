@@ -93,7 +93,8 @@ struct HostSetup {
 
   func install(_ new: GeneratedConfigFile) throws {
     guard new != file else { return }
-    try StagedConfiguration(file: new, password: nil, old: file, isQuiet: true).validateAndInstall()
+    try StagedConfiguration(file: new, password: nil, old: file, isQuiet: isInUse || file == nil)
+      .validateAndInstall()
   }
 
   /// Runs weftd with the token and then `confirm`. Any failure restores the previous state.
