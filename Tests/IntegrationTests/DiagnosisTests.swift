@@ -34,6 +34,8 @@ extension RealHosts {
           """
         let a = try bed.addHost(1, mesh: settings)
         let b = try bed.addHost(2, peers: [1], mesh: settings)
+        // The host routes for a secondary interface, as it does for Docker's bridge.
+        try a.namespace.run("sysctl -q -w net.ipv4.ip_forward=1")
         for host in [a, b] { try host.start() }
         try a.waitUntilConnected(2)
         let (clients, targets) = try populate(bed, outside: outside, talk)

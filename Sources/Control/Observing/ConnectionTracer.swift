@@ -208,7 +208,7 @@ struct ConnectionTracer {
     let isOnOverlay: Bool = server.isContainer || labels.service(at: server.party.address) != nil
     guard forwarder == nil, !client.isKnown, isOnOverlay, server.subnet(containing: client) == nil,
       let source = local.source(routing: client.party.address, to: server.party.address),
-      source != client.party.address
+      source != client.party.address, hostEnd(facing: server) != nil
     else { return nil }
     diagnosis.add(
       .note, "subnet",
