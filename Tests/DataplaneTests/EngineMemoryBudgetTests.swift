@@ -29,7 +29,8 @@ import Testing
     for (workers, chunks) in [(1, 16_384), (2, 16_384), (2, 8192), (8, 2048)] {
       let now = budget(workers: workers, chunks: chunks, [(.underlay, workers)])
       let left = now.kernel.portsLeft()
-      let ports = Array(repeating: (kind: PortKind.station, queueCount: workers), count: left)
+      let ports = Array(
+        repeating: (kind: PortKind.station, queueCount: min(workers, 4)), count: left)
       let full = budget(workers: workers, chunks: chunks, [(.underlay, workers)] + ports)
       #expect(full.kernel.bytes <= KernelMemoryBudget.limit)
       #expect(full.kernel.bytes + full.kernel.bytesOfNextPort > KernelMemoryBudget.limit)
@@ -45,6 +46,16 @@ import Testing
 
   @Test func aThousandPortsFitWithTheUsualChunksAndOneWorker() {
     #expect(budget([(.underlay, 1)]).portsLeft() >= 1000)
+  }
+
+  @Test(arguments: [4, 8, 32, 63]) func manyWorkersLeaveRoomForPorts(workers: Int) {
+    #expect(budget(workers: workers, [(.underlay, workers)]).portsLeft() >= 245)
+  }
+
+  @Test func zeroCopyQueuesAreBudgetedWithTheirWholeShare() {
+    var frames = budget([(.underlay, 8)]).frames
+    frames.isZeroCopy = true
+    #expect(frames.onFillRings == 8192 && frames.stationQueuesLeft > 1000)
   }
 
   @Test func longFramesNeedChunksBesides() {

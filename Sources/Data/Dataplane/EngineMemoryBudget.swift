@@ -18,6 +18,8 @@ public struct FrameBudget: Sendable, Equatable {
   public var stationQueueCount: Int
   /// Extra fill ring chunks for multi-buffer frames, summed over the worker's queues.
   public var longFrameFill: Int
+  /// Whether the RX rings of the underlay's NIC hold chunks too.
+  public var isZeroCopy: Bool = false
 
   /// Returns the extra fill ring chunks for two maximum-length frames, or 0 if a frame fits one
   /// chunk.
@@ -30,6 +32,11 @@ public struct FrameBudget: Sendable, Equatable {
   /// sharing a quarter of `all`.
   public static func underlayFill(queueCount: Int, of all: Int) -> Int {
     max(8, min(512, all / 4 / max(1, queueCount)))
+  }
+
+  /// Returns the limit on a zero-copy queue's receive chunks. All queues share half of `all`.
+  public static func zeroCopyShare(queueCount: Int, of all: Int) -> Int {
+    max(8, all / 2 / max(1, queueCount))
   }
 
   /// Returns an access port queue's initial fill target. It shrinks with the number of free chunks,
@@ -65,7 +72,10 @@ public struct FrameBudget: Sendable, Equatable {
   }
 
   private var underlayChunkCount: Int {
-    let each = FrameBudget.underlayFill(queueCount: underlayQueueCount, of: chunkCount)
+    let each: Int =
+      isZeroCopy
+      ? FrameBudget.zeroCopyShare(queueCount: underlayQueueCount, of: chunkCount)
+      : FrameBudget.underlayFill(queueCount: underlayQueueCount, of: chunkCount)
     return min(chunkCount, underlayQueueCount * each + longFrameFill)
   }
 
@@ -101,7 +111,6 @@ public struct FrameBudget: Sendable, Equatable {
 public struct KernelMemoryBudget: Sendable, Equatable {
   /// Chunks per worker. The kernel allocates metadata for all of them for every queue.
   public var chunkCount: Int
-  /// Also the number of queues assumed for each future port.
   public var workerCount: Int
   public var portCount: Int
   public var queueCount: Int
@@ -155,9 +164,10 @@ public struct KernelMemoryBudget: Sendable, Equatable {
     portCount * KernelMemoryBudget.bytesPerPort + queueCount * bytesPerQueue
   }
 
-  /// The cost of one more port with a queue per worker.
+  /// The cost of one more container's port.
   public var bytesOfNextPort: Int {
-    KernelMemoryBudget.bytesPerPort + workerCount * bytesPerQueue
+    KernelMemoryBudget.bytesPerPort + min(workerCount, MemoryBudget.containerQueueCountMax)
+      * bytesPerQueue
   }
 
   /// Returns how many more ports fit within `limit` bytes.
@@ -202,7 +212,7 @@ public struct EngineMemoryBudget: Sendable, Equatable {
     min(kernel.portsLeft(in: limit), slotsLeft, frames.stationQueuesLeft)
   }
 
-  /// Computes the budget of the open ports, with queue *q* on worker *q mod W*. `longFrameFill`
+  /// Computes the budget of the open ports. `longFrameFill`
   /// applies to the worker with the most queues.
   public init(
     options: Engine.Options, ports: [(kind: PortKind, queueCount: Int)], snapshotBytes: Int,
@@ -210,7 +220,7 @@ public struct EngineMemoryBudget: Sendable, Equatable {
   ) {
     let workers = max(1, options.cores.count)
     let queueCount = ports.reduce(0) { $0 + $1.queueCount }
-    // The first worker has the most queues of every port.
+    // In the worst case, one worker has the most queues of every port.
     let first = { (kind: PortKind) in
       ports.filter { $0.kind == kind }.reduce(0) { $0 + ($1.queueCount + workers - 1) / workers }
     }

@@ -5,8 +5,8 @@ internal import Telemetry
 
 /// Assigns an open port's queues to workers, independently of the driver.
 ///
-/// Queue *q* belongs to worker *q* mod *W*. Driver threads may add and remove queues while the port
-/// is open; counters and fault settings persist.
+/// Consecutive queues belong to consecutive workers. Driver threads may add and remove queues while
+/// the port is open; counters and fault settings persist.
 final class OpenPort: Sendable {
   /// A queue in a worker's slot.
   struct Queue: Sendable {
@@ -55,12 +55,12 @@ final class OpenPort: Sendable {
 
   // MARK: Starting and stopping
 
-  /// Starts a new queue on the next worker in round-robin order.
-  func add(_ owner: any QueueOwner) throws(EngineFailure) {
+  /// Starts a new queue on the next worker in round-robin order from `firstWorker`.
+  func add(_ owner: any QueueOwner, firstWorker: Int = 0) throws(EngineFailure) {
     try state.withLock { state throws(EngineFailure) in
       guard !state.isStopped else { throw EngineFailure("the port is closed") }
       let number = state.queues.count
-      let host = pool.hosts[number % pool.hosts.count]
+      let host = pool.hosts[(firstWorker + number) % pool.hosts.count]
       guard let slot = host.takeSlot() else { throw .tooManyPorts(limit: PortTable.capacity) }
       var capabilities = owner.capabilities
       capabilities.frameLengthMax = min(capabilities.frameLengthMax, request.frameLengthMax)

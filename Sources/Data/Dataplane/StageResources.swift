@@ -19,6 +19,8 @@ struct StageResources: ~Copyable {
   var scratch = ScratchMemory()
   /// Shared because stages create frames that are in no batch, and captures must include them.
   var watcher: TrafficMonitor
+  /// The worker's index.
+  let worker: Int
 
   @inline(__always)
   mutating func drop(_ frame: Frame, _ reason: DropReason) {
@@ -95,7 +97,10 @@ struct StageResources: ~Copyable {
   @inline(never)
   mutating func takeOver() -> Int {
     var count = 0
-    for place in 0..<handoff.peerCount {
+    var ready: UInt64 = handoff.takeReadyPeers()
+    while ready != 0 {
+      let place: Int = ready.trailingZeroBitCount
+      ready &= ready &- 1
       let before = count
       counters.begin()
       while count &- before < Batch.capacity, let handed = handoff.next(at: place, into: &memory) {
@@ -104,7 +109,7 @@ struct StageResources: ~Copyable {
         count &+= 1
       }
       counters.end()
-      if count > before { handoff.release(at: place) }
+      handoff.release(at: place)
     }
     return count
   }

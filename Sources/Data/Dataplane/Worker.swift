@@ -55,7 +55,7 @@ public struct Worker: ~Copyable {
   ) {
     io = StageResources(
       memory: FrameMemory(memory: ends.frames), ports: ends.ports, counters: ends.counters,
-      handoff: handoff, watcher: TrafficMonitor(desk: ends.watch))
+      handoff: handoff, watcher: TrafficMonitor(desk: ends.watch), worker: index)
     reader = SnapshotReader(memory: snapshot, worker: index)
     decrypt = DecryptStage(keys: keys)
     hints = LearnEventSender(ring: ends.hints.producerHalf())
@@ -95,7 +95,7 @@ public struct Worker: ~Copyable {
       drawn &+= serve(slot, snapshot: snapshot)
     }
     if let puntPath { drawn &+= serve(puntPath, isBusy: drawn > 0, snapshot: snapshot) }
-    if io.handoff.peerCount > 0 { drawn &+= io.takeOver() }
+    if io.handoff.hasFrames { drawn &+= io.takeOver() }
     let hasPendingWork = flushQueues()
     if iterationNumber & Self.settleMask == 0 { settle() }
     reportLearnEvents()

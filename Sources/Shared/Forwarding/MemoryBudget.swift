@@ -2,6 +2,10 @@
 
 /// The data plane's estimated memory use and remaining capacity.
 public struct MemoryBudget: Sendable, Equatable {
+  /// The maximum number of AF_XDP queues of a container's port. Each queue takes megabytes of
+  /// kernel memory, so one per worker would leave room for few ports on a large host.
+  public static var containerQueueCountMax: Int { 4 }
+
   /// The chunk (packet buffer) budget of the worker with the most queues.
   public struct Frames: Sendable, Equatable {
     public var perWorker = 0

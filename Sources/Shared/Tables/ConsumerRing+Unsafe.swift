@@ -48,6 +48,10 @@ public struct ConsumerRing<Entry: BitwiseCopyable>: ~Copyable {
   @inlinable
   public var capacity: UInt32 { mask &+ 1 }
 
+  /// The number of entries consumed so far, modulo 2³².
+  @inlinable
+  public var cursor: UInt32 { consumer }
+
   /// The number of ready entries according to the cached cursor.
   @inlinable
   public var readyCountSeen: UInt32 { producerSeen &- consumer }

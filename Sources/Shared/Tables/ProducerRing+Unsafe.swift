@@ -50,6 +50,10 @@ public struct ProducerRing<Entry: BitwiseCopyable>: ~Copyable {
   @inlinable
   public var capacity: UInt32 { mask &+ 1 }
 
+  /// The number of entries appended so far, modulo 2³².
+  @inlinable
+  public var cursor: UInt32 { producer }
+
   /// A lower bound on the free slots, from the cached cursor.
   @inlinable
   public var freeCountSeen: UInt32 { capacity &- (producer &- consumerSeen) }

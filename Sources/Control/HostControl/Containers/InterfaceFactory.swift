@@ -54,9 +54,11 @@ package struct InterfaceFactory {
     for endpoint: DockerEndpoint? = nil
   ) throws(ControlPlaneError) -> PendingInterface {
     let mac = request.mac ?? .randomStation(using: &random)
+    let usesXDP: Bool = dependencies.engine.kernelTable == nil
+    let queueCountMax: Int = usesXDP ? MemoryBudget.containerQueueCountMax : .max
     var specification = AttachSpecification(
       namespacePath: request.namespace.networkNamespacePath, addresses: request.addresses,
-      mtu: mtu, queueCount: dependencies.engine.workerCount,
+      mtu: mtu, queueCount: min(dependencies.engine.workerCount, queueCountMax),
       hostEnd: AttachmentListing.hostEndName(UInt32.random(in: .min ... .max, using: &random)))
     specification.mac = mac
     specification.vlan = request.vlan
@@ -64,7 +66,7 @@ package struct InterfaceFactory {
     specification.bandwidth = request.bandwidth
     specification.isIsolated = request.isIsolated
     specification.hasMulticastRoute = request.hasMulticastRoute
-    specification.keepsOffloads = dependencies.engine.kernelTable != nil
+    specification.keepsOffloads = !usesXDP
     if isEncrypted, request.vlan == nil {
       specification.gsoSegmentCountMax = Self.segmentsPerMessage(mtu: mtu)
     }

@@ -53,7 +53,8 @@ struct FilterStage: ~Copyable {
         isRead = isRead || isWatched
       }
       if !isWatched || isAdmitted(row, .ingress, stamp: stamp, tables.connections) { continue }
-      let conntrack = Conntrack(tables: tables, port: port, direction: .ingress)
+      let conntrack = Conntrack(
+        tables: tables.forWorker(io.worker), port: port, direction: .ingress)
       if let verdict = conntrack.pass(batch.frames[row], &io.memory) {
         batch.verdicts[row] = verdict
       }
@@ -65,7 +66,8 @@ struct FilterStage: ~Copyable {
   static func filterFlooded(
     _ frame: Frame, to port: PortIndex, _ io: inout StageResources, snapshot: ForwardingSnapshot
   ) -> Bool {
-    let conntrack = Conntrack(tables: snapshot.filter, port: port, direction: .ingress)
+    let conntrack = Conntrack(
+      tables: snapshot.filter.forWorker(io.worker), port: port, direction: .ingress)
     let verdict: Verdict? = conntrack.pass(frame, &io.memory, isFlooded: true)
     if io.watcher.isOn {
       io.watcher.recordDeparture(
@@ -143,7 +145,8 @@ struct FilterStage: ~Copyable {
     snapshot: ForwardingSnapshot
   ) {
     let frame = batch.frames[row]
-    let conntrack = Conntrack(tables: snapshot.filter, port: port, direction: .egress)
+    let conntrack = Conntrack(
+      tables: snapshot.filter.forWorker(io.worker), port: port, direction: .egress)
     if let verdict = conntrack.pass(frame, &io.memory) {
       batch.verdicts[row] = verdict
       if verdict == .drop(.noReplica) { sendUnreachable(frame, at: port, &io) }

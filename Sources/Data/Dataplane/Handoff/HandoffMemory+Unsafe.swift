@@ -36,7 +36,6 @@ public final class HandoffMemory: Sendable {
   private static let pathLength = 4096 + Int(capacity) * chunkLength
   // Layout of the first page: control words on separate cache lines, then the entries.
   private static let consumerOffset = 64
-  private static let sleepOffset = 128
   private static let entriesOffset = 1024
 
   public let workerCount: Int
@@ -61,8 +60,8 @@ public final class HandoffMemory: Sendable {
       capacity: HandoffMemory.capacity, producer: base.assumingMemoryBound(to: UInt32.self),
       consumer: (base + HandoffMemory.consumerOffset).assumingMemoryBound(to: UInt32.self))
     return unsafe HandoffSender(
-      ring: ring, chunks: base + 4096,
-      sleepWord: (base + HandoffMemory.sleepOffset).assumingMemoryBound(to: UInt64.self),
+      ring: ring, chunks: base + 4096, doorbell: doorbell(of: to),
+      place: from < to ? from : from - 1,
       wakeEvent: wakeEvent)
   }
 
@@ -73,9 +72,14 @@ public final class HandoffMemory: Sendable {
       entries: (base + HandoffMemory.entriesOffset).assumingMemoryBound(to: HandoffEntry.self),
       capacity: HandoffMemory.capacity, producer: base.assumingMemoryBound(to: UInt32.self),
       consumer: (base + HandoffMemory.consumerOffset).assumingMemoryBound(to: UInt32.self))
-    return unsafe HandoffReceiver(
-      ring: ring, chunks: base + 4096,
-      sleepWord: (base + HandoffMemory.sleepOffset).assumingMemoryBound(to: UInt64.self))
+    return unsafe HandoffReceiver(ring: ring, chunks: base + 4096)
+  }
+
+  /// Returns a worker's doorbell, which occupies the unused path from that worker to itself.
+  func doorbell(of worker: Int) -> HandoffDoorbell {
+    precondition(worker < workerCount && workerCount <= 64, "a bit for each other worker")
+    let start = unsafe memory.base + worker * (workerCount + 1) * HandoffMemory.pathLength
+    return unsafe HandoffDoorbell(word: start.assumingMemoryBound(to: UInt64.self))
   }
 
   private func path(from: Int, to: Int) -> UnsafeMutableRawPointer {

@@ -10,18 +10,22 @@
 @safe
 struct HandoffRings: ~Copyable {
   /// The number of other workers.
-  let peerCount: Int
+  private let peerCount: Int
   private let worker: Int
   private let memory: HandoffMemory?
   private let senders: UnsafeMutablePointer<HandoffSender>
   private let receivers: UnsafeMutablePointer<HandoffReceiver>
-  private var hasUnpublished = false
+  /// Nil for a single worker.
+  private let doorbell: HandoffDoorbell?
+  /// A bit for each sender with unpublished frames.
+  private var unpublished: UInt64 = 0
 
   /// Creates the empty set of rings for a single-worker engine.
   init() {
     peerCount = 0
     worker = 0
     memory = nil
+    doorbell = nil
     unsafe senders = .allocate(capacity: 0)
     unsafe receivers = .allocate(capacity: 0)
   }
@@ -31,6 +35,7 @@ struct HandoffRings: ~Copyable {
     peerCount = memory.workerCount - 1
     self.worker = worker
     self.memory = memory
+    doorbell = memory.doorbell(of: worker)
     unsafe senders = .allocate(capacity: peerCount)
     unsafe receivers = .allocate(capacity: peerCount)
     for place in 0..<peerCount {
@@ -54,20 +59,24 @@ struct HandoffRings: ~Copyable {
   ) -> Bool {
     let place = other < worker ? other : other - 1
     guard place >= 0 && place < peerCount else { return false }
-    hasUnpublished = true
+    unpublished |= 1 &<< UInt64(place)
     let sender = unsafe senders + place
     return unsafe sender.pointee.append(frame, to: port, from: frames)
   }
 
   /// Makes the sent frames visible to their receivers.
   mutating func publish() {
-    guard hasUnpublished else { return }
-    hasUnpublished = false
-    for place in 0..<peerCount {
-      let sender = unsafe senders + place
+    while unpublished != 0 {
+      let sender = unsafe senders + unpublished.trailingZeroBitCount
+      unpublished &= unpublished &- 1
       unsafe sender.pointee.publish()
     }
   }
+
+  var hasFrames: Bool { doorbell?.isRung ?? false }
+
+  /// Returns a bit for the index of each peer that has sent frames. Call `release` for each.
+  func takeReadyPeers() -> UInt64 { doorbell?.take() ?? 0 }
 
   /// Dequeues a frame from the peer with index `place`.
   mutating func next(at place: Int, into frames: inout FrameMemory) -> HandoffFrame? {
@@ -78,20 +87,11 @@ struct HandoffRings: ~Copyable {
   /// Returns the consumed ring entries to the peer with index `place`.
   mutating func release(at place: Int) {
     let receiver = unsafe receivers + place
-    unsafe receiver.pointee.release()
+    if unsafe receiver.pointee.release() { _ = doorbell?.ring(place) }
   }
 
   /// Announces to all senders that this worker will sleep. Returns false if frames are pending.
-  mutating func enterSleep() -> Bool {
-    var maySleep = true
-    for place in 0..<peerCount {
-      let receiver = unsafe receivers + place
-      if unsafe !receiver.pointee.enterSleep() { maySleep = false }
-    }
-    return maySleep
-  }
+  func enterSleep() -> Bool { doorbell?.enterSleep() ?? true }
 
-  func wakeUp() {
-    for place in 0..<peerCount { unsafe receivers[place].wakeUp() }
-  }
+  func wakeUp() { doorbell?.wakeUp() }
 }

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import CIntrinsics
 internal import Glibc
 internal import Tables
 
@@ -13,7 +12,9 @@ internal import Tables
 struct HandoffSender: ~Copyable {
   private var ring: ProducerRing<HandoffEntry>
   private let chunks: UnsafeMutableRawPointer
-  private let sleepWord: UnsafeMutablePointer<UInt64>
+  private let doorbell: HandoffDoorbell
+  /// This ring's index at the receiver.
+  private let place: Int
   private let wakeEvent: CInt
   private var appended: UInt32 = 0
   private var published: UInt32 = 0
@@ -21,11 +22,12 @@ struct HandoffSender: ~Copyable {
   @unsafe
   init(
     ring: consuming ProducerRing<HandoffEntry>, chunks: UnsafeMutableRawPointer,
-    sleepWord: UnsafeMutablePointer<UInt64>, wakeEvent: CInt
+    doorbell: HandoffDoorbell, place: Int, wakeEvent: CInt
   ) {
     self.ring = ring
     unsafe self.chunks = chunks
-    unsafe self.sleepWord = sleepWord
+    self.doorbell = doorbell
+    self.place = place
     self.wakeEvent = wakeEvent
   }
 
@@ -48,15 +50,11 @@ struct HandoffSender: ~Copyable {
   }
 
   /// Publishes the appended frames and wakes the receiver if it sleeps.
-  ///
-  /// The fence pairs with `HandoffReceiver.enterSleep`: either the receiver sees the frames or the
-  /// sender sees the sleep flag.
   mutating func publish() {
     guard appended != published else { return }
     published = appended
     ring.publish()
-    cintrinsics_fence_full()
-    if unsafe cintrinsics_load_relaxed_64(sleepWord) != 0 { signal(wakeEvent) }
+    if doorbell.ring(place) { signal(wakeEvent) }
   }
 }
 
@@ -68,17 +66,12 @@ struct HandoffSender: ~Copyable {
 struct HandoffReceiver: ~Copyable {
   private var ring: ConsumerRing<HandoffEntry>
   private let chunks: UnsafeMutableRawPointer
-  private let sleepWord: UnsafeMutablePointer<UInt64>
   private var taken: UInt32 = 0
 
   @unsafe
-  init(
-    ring: consuming ConsumerRing<HandoffEntry>, chunks: UnsafeMutableRawPointer,
-    sleepWord: UnsafeMutablePointer<UInt64>
-  ) {
+  init(ring: consuming ConsumerRing<HandoffEntry>, chunks: UnsafeMutableRawPointer) {
     self.ring = ring
     unsafe self.chunks = chunks
-    unsafe self.sleepWord = sleepWord
   }
 
   /// Copies the next frame into `memory`. Returns nil if the ring is empty.
@@ -99,17 +92,11 @@ struct HandoffReceiver: ~Copyable {
     return HandoffFrame(port: entry.port, frame: frame)
   }
 
-  /// Returns the consumed entries to the sender.
-  mutating func release() { ring.release() }
-
-  /// Sets the sleep flag. Returns false if frames are pending and the worker must stay awake.
-  mutating func enterSleep() -> Bool {
-    unsafe cintrinsics_store_relaxed_64(sleepWord, 1)
-    cintrinsics_fence_full()
-    return ring.refreshedReadyCount() == 0
+  /// Returns the consumed entries to the sender. Returns whether more frames are waiting.
+  mutating func release() -> Bool {
+    ring.release()
+    return ring.refreshedReadyCount() > 0
   }
-
-  func wakeUp() { unsafe cintrinsics_store_relaxed_64(sleepWord, 0) }
 }
 
 /// A frame that came from another worker.

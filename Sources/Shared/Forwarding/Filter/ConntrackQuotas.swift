@@ -10,7 +10,8 @@ public import Inet
 /// they shrink with the free space, so small users always find some.
 ///
 /// The data follows the table's persistent words: one count per account, with the total in account
-/// 0, and then the accounts of each slot.
+/// 0, and then the accounts of each slot. Workers collect charges in their `ConntrackShard`, like
+/// Linux's `percpu_counter`, so a count may be too low by up to 63 per worker.
 public struct ConntrackQuotas: BitwiseCopyable, Sendable {
   /// The IDs of the accounts that an entry is charged to. 0 means none.
   public struct ChargedAccounts: BitwiseCopyable, Sendable, Hashable {
@@ -49,7 +50,11 @@ public struct ConntrackQuotas: BitwiseCopyable, Sendable {
   private static var counts: Int { ConntrackTable.storedWordCount }
   private static var holders: Int { counts + accountCount }
 
+  /// The number of charges that a worker moves to or from a shared count at once.
+  private static var batch: UInt64 { 32 }
+
   let words: SharedWords
+  let shard: ConntrackShard
 
   public var freeCount: Int { Self.capacity &- Int(truncatingIfNeeded: words[Self.counts]) }
 
@@ -80,10 +85,27 @@ public struct ConntrackQuotas: BitwiseCopyable, Sendable {
     add(1, to: holder)
   }
 
+  @inline(__always)
   private func add(_ amount: UInt64, to holder: ChargedAccounts) {
     guard holder.opener != 0 else { return }
-    words.add(amount, at: Self.counts)
-    words.add(amount, at: Self.counts &+ Int(holder.opener))
-    if holder.acceptor != 0 { words.add(amount, at: Self.counts &+ Int(holder.acceptor)) }
+    add(amount, toAccount: 0)
+    add(amount, toAccount: holder.opener)
+    if holder.acceptor != 0 { add(amount, toAccount: holder.acceptor) }
+  }
+
+  @inline(__always)
+  private func add(_ amount: UInt64, toAccount account: UInt16) {
+    guard shard.number != 0 else {
+      words.add(amount, at: Self.counts &+ Int(account))
+      return
+    }
+    let place: Int = shard.pendingCharges(of: account)
+    var pending: UInt64 = words[place] &+ amount
+    // A negative number wraps around, and is also out of range.
+    if pending >= 2 &* Self.batch {
+      words.add(pending &- Self.batch, at: Self.counts &+ Int(account))
+      pending = Self.batch
+    }
+    words[place] = pending
   }
 }

@@ -16,7 +16,8 @@ public import Tables
 ///
 /// Lookups use double hashing. A slot's reach bounds the probe length of all keys that hash to it.
 /// After the slots come four words with the seed and policy version, then four words per deny rule
-/// with a frame count and a sample key. The process-private `ConntrackQuotas` come last.
+/// (unused, a sample key, and a bit for each shard that has counted denials). The process-private
+/// `ConntrackQuotas` and `ConntrackShard`s come last.
 public struct ConntrackTable: BitwiseCopyable, Sendable {
   @inlinable public static var slotCount: Int { 1 << 18 }
   /// Denials are counted for rule IDs in `1..<ruleCount`.
@@ -27,6 +28,7 @@ public struct ConntrackTable: BitwiseCopyable, Sendable {
   @inlinable static var keyMask: UInt64 { ~0xFF_FFFF }
 
   @usableFromInline let words: SharedWords
+  var shard: ConntrackShard = .controlPlane
 
   /// Wraps the words from `memory(in:)`, keeping their contents.
   public init(_ words: SharedWords) { self.words = words }
@@ -35,10 +37,12 @@ public struct ConntrackTable: BitwiseCopyable, Sendable {
   public static func memory(
     in place: WordMemory.Backing = .process
   ) throws(MemoryError) -> WordMemory {
-    try WordMemory(count: storedWordCount, in: place, privateCount: ConntrackQuotas.wordCount)
+    try WordMemory(
+      count: storedWordCount, in: place,
+      privateCount: ConntrackQuotas.wordCount + ConntrackShard.wordCount)
   }
 
-  public var shares: ConntrackQuotas { ConntrackQuotas(words: words) }
+  public var shares: ConntrackQuotas { ConntrackQuotas(words: words, shard: shard) }
 
   /// The secret hash seed. 0 in a new table.
   @inlinable
@@ -237,15 +241,24 @@ public struct ConntrackTable: BitwiseCopyable, Sendable {
   /// Counts a frame denied by a rule. The local end of `key` is the connection's initiator.
   public func countDenial(by rule: UInt16, of key: ConnectionKey) {
     let start = (Self.slotCount &+ Int(rule)) &* 4
-    if words[start] == 0 { (words[start &+ 1], words[start &+ 2]) = (key.addresses, key.ports) }
-    words.add(1, at: start)
+    let (count, bit): (Int, UInt64) = (shard.denials(by: rule), 1 &<< UInt64(shard.number))
+    if words[count] == 0 {
+      (words[start &+ 1], words[start &+ 2]) = (key.addresses, key.ports)
+      change(start >> 2, keeping: .max, adding: bit)
+    }
+    words.add(1, at: count)
   }
 
-  /// Returns and resets a rule's denial count, with the key of the first denied frame.
+  /// Returns and resets a rule's denial count, with the key of one denied frame.
   public func takeDenials(by rule: UInt16) -> (count: UInt64, sample: ConnectionKey) {
     let start = (Self.slotCount &+ Int(rule)) &* 4
-    let count = words[start]
-    defer { words.add(0 &- count, at: start) }
+    var (count, shards): (UInt64, UInt64) = (0, words[start &+ 3])
+    while shards != 0 {
+      let place: Int = ConntrackShard(number: shards.trailingZeroBitCount).denials(by: rule)
+      let part: UInt64 = words[place]
+      if part != 0 { words.add(0 &- part, at: place) }
+      (count, shards) = (count &+ part, shards & (shards &- 1))
+    }
     return (count, ConnectionKey(addresses: words[start &+ 1], ports: words[start &+ 2]))
   }
 }

@@ -69,7 +69,14 @@ public struct FilterTables: BitwiseCopyable, Sendable {
 
   @usableFromInline let words: SharedWords
   /// The connection table, which is shared across snapshots.
-  public let connections: ConntrackTable
+  public internal(set) var connections: ConntrackTable
+
+  /// Returns the tables with one worker's own counters. Only that worker may use the result.
+  public func forWorker(_ index: Int) -> FilterTables {
+    var tables: FilterTables = self
+    tables.connections.shard = ConntrackShard(number: index &+ 1)
+    return tables
+  }
 
   /// Whether there is any frontend or return path.
   public var hasFrontends: Bool { words[HeaderOffset.targets.rawValue] != 0 }
@@ -275,6 +282,20 @@ public struct FilterTables: BitwiseCopyable, Sendable {
     return (SocketAddress(IPv4Address(bits: address), port: port), MACAddress(bits: last >> 16))
   }
 
+  /// Advances a frontend's round-robin position.
+  ///
+  /// Workers share the position for the first 1,024 connections, so that even a few are spread
+  /// evenly. After that, each worker cycles through the replicas by itself.
+  private func nextTurn(of frontend: Int) -> UInt64 {
+    let (place, owner): (Int, UInt64) = (
+      connections.shard.turn(of: frontend), UInt64(frontend) << 32
+    )
+    var turn: UInt64 = (connections.words[place] ^ owner) &+ 1
+    if turn <= 1024 || turn >> 32 != 0 { turn = words.add(1, at: frontend &+ 2) & 0xFFFF_FFFF }
+    connections.words[place] = owner | turn
+    return turn
+  }
+
   /// Selects the replica for a new connection. Returns nil if none is available.
   public func replica(
     of frontend: Int, for key: ConnectionKey
@@ -283,7 +304,7 @@ public struct FilterTables: BitwiseCopyable, Sendable {
     guard total > 0 else { return nil }
     let (choice, first) = (UInt64(number & 0xFF), frontend &+ 3)
     guard choice >= Algorithm.connectionHash.rawValue else {
-      let turn = words.add(1, at: frontend &+ 2)
+      let turn = nextTurn(of: frontend)
       let point =
         choice == Algorithm.random.rawValue
         ? key.hash(seed: connections.seed ^ turn) >> 8 : turn % UInt64(total) &* UInt64(stride)

@@ -36,8 +36,10 @@ final class AFXDPDevice: PortDevice {
     queues = request.queues
     do throws(EngineFailure) {
       try engine.requireChunks(for: request)
+      let first: Int = request.firstWorker(of: engine.workerCount)
       for queue in 0..<request.queues.receive {
-        try port.add(openQueue(queue, of: request, engine))
+        let host: WorkerHandle = engine.hosts[(first + queue) % engine.workerCount]
+        try port.add(openQueue(queue, of: request, on: host, engine), firstWorker: first)
       }
       try port.connectWorkers()
     } catch {
@@ -103,9 +105,8 @@ final class AFXDPDevice: PortDevice {
   // MARK: Queues
 
   private func openQueue(
-    _ queue: Int, of request: PortRequest, _ engine: Engine
+    _ queue: Int, of request: PortRequest, on host: WorkerHandle, _ engine: Engine
   ) throws(EngineFailure) -> AFXDPQueueOwner {
-    let host = engine.hosts[queue % engine.workerCount]
     do {
       let socket = try bind(UInt32(queue), of: request, on: host, engine)
       let isBusyPolling: Bool =
@@ -115,6 +116,7 @@ final class AFXDPDevice: PortDevice {
       return AFXDPQueueOwner(
         socket, of: request, sends: queue < request.sendingQueueCount,
         fillTarget: engine.firstFill(of: request, on: host),
+        chunkCountMax: socket.isZeroCopy ? engine.zeroCopyShare(of: request, on: host) : .max,
         waker: DriverWaker(socket, isBusyPolling: isBusyPolling))
     } catch let error as XDPError {
       throw .socket(error)
@@ -199,7 +201,8 @@ final class AFXDPQueueOwner: QueueOwner {
   private let memory: QueueMemory<AFXDPQueue>
 
   init(
-    _ socket: XDPSocket, of request: PortRequest, sends: Bool, fillTarget: Int, waker: DriverWaker?
+    _ socket: XDPSocket, of request: PortRequest, sends: Bool, fillTarget: Int,
+    chunkCountMax: Int, waker: DriverWaker?
   ) {
     let limit = socket.isMultiBuffer ? Frame.lengthMax : UMEM.frameLengthMax
     self.socket = socket
@@ -210,7 +213,8 @@ final class AFXDPQueueOwner: QueueOwner {
       AFXDPQueue(
         rings: socket.socketHalf(), descriptor: socket.descriptor, kind: request.kind,
         frameLengthMax: capabilities.frameLengthMax, fillTarget: UInt32(fillTarget),
-        isMultiBuffer: socket.isMultiBuffer, waker: waker))
+        chunkCountMax: UInt32(clamping: chunkCountMax), isMultiBuffer: socket.isMultiBuffer,
+        waker: waker))
   }
 
   var driver: QueueDriver { .afXDP(memory.handle) }
@@ -222,6 +226,14 @@ extension PortRequest {
   /// The number of queues that both receive and transmit. At least 1, since queue 0 can always
   /// send.
   var sendingQueueCount: Int { max(1, min(queues.transmit, queues.receive)) }
+
+  /// Returns the worker of AF_XDP queue 0. Containers with fewer queues than there are workers
+  /// start at different workers.
+  func firstWorker(of workerCount: Int) -> Int {
+    guard kind == .station, workerCount > max(queues.receive, MemoryBudget.containerQueueCountMax)
+    else { return 0 }
+    return Int(port.number) * queues.receive % workerCount
+  }
 
   /// How long to retry binding to a queue that another socket still holds.
   var busyTimeoutMilliseconds: Int { isRetry ? 200 : 2000 }

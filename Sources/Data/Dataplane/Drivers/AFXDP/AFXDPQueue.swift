@@ -19,6 +19,9 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
   var inFlight: Int = 0
   /// The desired number of chunks on the fill ring. Adapts to the burst size.
   private(set) var fillTarget: UInt32
+  /// The limit on chunks that the kernel holds for receiving. A zero-copy driver moves chunks from
+  /// the fill ring to the NIC's ring, so `fillTarget` alone does not bound them.
+  private let chunkCountMax: UInt32
   /// The largest fill ring deficit since the last `lowerFillTarget`.
   private var drainedMost: UInt32 = 0
   /// Consecutive full batches read from the RX ring.
@@ -45,9 +48,11 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
   /// `fillTarget` is the initial and idle number of chunks on the fill ring.
   init(
     rings: consuming SocketRings, descriptor: CInt, kind: PortKind, frameLengthMax: Int,
-    fillTarget: UInt32, isMultiBuffer: Bool = true, waker: DriverWaker? = nil
+    fillTarget: UInt32, chunkCountMax: UInt32 = .max, isMultiBuffer: Bool = true,
+    waker: DriverWaker? = nil
   ) {
     self.waker = waker
+    self.chunkCountMax = chunkCountMax
     // Keeps the queue unfinished, so the waker runs every iteration at no cost to other queues.
     if waker != nil {
       needsTXWakeup = true
@@ -230,7 +235,13 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
       fillTarget = min(fillTarget, UInt32(modest))
       fillTargetMin = fillTarget
     }
-    memory.take(upTo: fillTarget, for: slot, onto: &rings.fill)
+    fill(upTo: fillTarget, memory: &memory)
+  }
+
+  @inline(__always)
+  private mutating func fill(upTo count: UInt32, memory: inout FrameMemory) {
+    let held: UInt32 = rings.fill.cursor &- rings.receive.cursor
+    memory.take(upTo: min(count, chunkCountMax &- held), for: slot, onto: &rings.fill)
     rings.fill.publish()
   }
 
@@ -277,8 +288,7 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
       missing &+= grown &- fillTarget
       fillTarget = grown
     }
-    memory.take(upTo: missing, for: slot, onto: &rings.fill)
-    rings.fill.publish()
+    fill(upTo: missing, memory: &memory)
   }
 
   @inline(__always)
@@ -299,8 +309,7 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
     // Refill here so that the deficit is not mistaken for a burst.
     let there = rings.fill.outstandingCount()
     guard there < usual else { return }
-    memory.take(upTo: usual &- there, for: slot, onto: &rings.fill)
-    rings.fill.publish()
+    fill(upTo: usual &- there, memory: &memory)
   }
 
   /// Halves the fill target if no burst since the last call used an eighth of it.

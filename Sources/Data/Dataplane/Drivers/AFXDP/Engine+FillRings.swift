@@ -12,8 +12,18 @@ extension Engine {
     guard request.kind == .underlay else {
       return FrameBudget.stationFill(free: all, of: all) + more
     }
-    let own = (request.queues.receive - host.index + workerCount - 1) / workerCount
-    return FrameBudget.underlayFill(queueCount: own, of: all) + more
+    return FrameBudget.underlayFill(queueCount: queueCount(of: request, on: host), of: all) + more
+  }
+
+  /// Returns how many chunks a zero-copy queue may hold for receiving, including the NIC's ring.
+  func zeroCopyShare(of request: PortRequest, on host: WorkerHandle) -> Int {
+    let count: Int = queueCount(of: request, on: host)
+    return FrameBudget.zeroCopyShare(queueCount: count, of: options.frameCount)
+      + longFrameFill(of: request)
+  }
+
+  private func queueCount(of underlay: PortRequest, on host: WorkerHandle) -> Int {
+    (underlay.queues.receive - host.index + workerCount - 1) / workerCount
   }
 
   /// Returns the extra fill ring chunks that a queue needs for multi-buffer frames.
@@ -31,9 +41,13 @@ extension Engine {
     let longFill: Int = all.reduce(0) { sum, port in
       sum + longFrameFill(of: port.request) * ((port.queueCount + workerCount - 1) / workerCount)
     }
-    return EngineMemoryBudget(
+    var budget = EngineMemoryBudget(
       options: options, ports: all.map { (kind: $0.request.kind, queueCount: $0.queueCount) },
       snapshotBytes: snapshotBytes, longFrameFill: longFill)
+    budget.frames.isZeroCopy = open.contains { port in
+      port.request.kind == .underlay && port.queues.contains { $0.owner.capabilities.isZeroCopy }
+    }
+    return budget
   }
 
   /// Throws if a worker would have too few chunks left with one more port.
