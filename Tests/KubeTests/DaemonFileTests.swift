@@ -29,6 +29,16 @@ import Testing
     #expect(chosen.isSuperset(of: ["host_count = 5", #"interface = "a\u0022\u000a""#]))
   }
 
+  @Test func aTokenKeepsTheKeysOnTheNodeAndThePodsInTheWholeRange() throws {
+    var file = try DaemonConfigFile(Settings(["WEFT_RANGE": "10.8.0.0/16"]))
+    file.takeToken(at: "/secret/token")
+    let wanted: Set<Substring> = [
+      #"token_file = "/secret/token""#, #"keys_directory = "/var/lib/weft/keys""#,
+      #"default_subnet = "10.8.0.0/16""#,
+    ]
+    #expect(wanted.isSubset(of: file.text.split(separator: "\n")))
+  }
+
   @Test(arguments: [
     ("WEFT_RANGE", "10.32.0.1/12"), ("WEFT_MTU", "100"), ("WEFT_CORES", "1,x"),
     ("WEFT_PEERS", "a:b"), ("WEFT_UNDERLAY_MODE", "fast"),

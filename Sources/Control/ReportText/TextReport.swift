@@ -105,7 +105,9 @@ extension TextReport {
   private static func underlay(_ status: StatusReport) -> [(String, String)] {
     let underlay = status.underlay
     let overlay = "overlay \(status.overlayMTU) B"
-    let vxlan = [("VXLAN", "UDP port \(underlay.vxlanPort)"), ("", "")]
+    let ofVTEPs: String = status.endpoints.isEmpty ? "" : ", and \(underlay.vxlanPort) for VTEPs"
+    let ports: String = status.mesh.map { "\($0.port &+ 1)\(ofVTEPs)" } ?? "\(underlay.vxlanPort)"
+    let vxlan = [("VXLAN", "UDP port \(ports)"), ("", "")]
     guard let interface = underlay.interface else {
       return [("Underlay", "any interface"), ("Mode", mode(of: underlay)), ("MTU", overlay)] + vxlan
     }
