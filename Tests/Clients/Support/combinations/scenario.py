@@ -99,7 +99,7 @@ class Scenario:
     def launch(self):
         features = self.features
         first, *others = self.hosts.values()
-        address = self.model.underlay[first.name][features.underlay_family]
+        addresses = [one[features.underlay_family] for one in self.model.underlay.values()]
         local = "--keep-source" if features.keeps_source else "--no-keep-source"
         shared = f"--ipalloc-range {ADDRESS_RANGE} --ipalloc-default-subnet {self.default_subnet}"
         if 6 in features.families:
@@ -107,7 +107,7 @@ class Scenario:
         if features.encryption == "keys":
             first.launch(f"weft init {local} {shared}")
             for host in others:
-                token = first.run(f"weft invite --address {address}")
+                token = first.run(f"weft invite --address {addresses[0]}")
                 host.launch(f"weft join --timeout {PATIENCE} {local}", token)
         else:
             if features.encryption != "none":
@@ -115,8 +115,9 @@ class Scenario:
             if features.encryption == "trusted subnet":
                 # Hosts b and c.
                 shared += " --trusted-subnets 192.0.2.2/31,2001:db8::2/127"
+            # Two peers, because a restarted daemon does not remember those that it discovered.
             for host in self.hosts.values():
-                host.launch(f"weft launch {local} {shared} {address}")
+                host.launch(f"weft launch {local} {shared} {addresses[0]} {addresses[1]}")
         for host in self.hosts.values():
             wait_for(f"host {host.name} is connected to all others",
                      lambda: host.connection_count() == len(others))
