@@ -29,7 +29,24 @@ enum WorkerBenchmarks {
       flood(length: 64), flood(length: 1350),
       sealed(length: 64), sealed(length: 1350),
       Benchmark("Dataplane.breathe.idle", items: 1) { try Breath(Breath.Options(frames: 0)) },
+    ] + [1, 2, 8, 32].flatMap(scaling)
+  }
+
+  /// One worker among `workers`. `Benchmarks/check` compares the counts for 32 and 2 workers.
+  private static func scaling(workers: Int) -> [Benchmark] {
+    var kinds: [(name: String, options: Breath.Options)] = [
+      ("idle", Breath.Options(frames: 0, workers: workers)),
+      ("frame", Breath.Options(frames: 1, workers: workers)),
+      ("batch", Breath.Options(frames: 64, workers: workers)),
     ]
+    if workers > 1 {
+      kinds.append(("handoff", Breath.Options(frames: 1, workers: workers, handsOff: true)))
+    }
+    return kinds.map { name, options in
+      Benchmark("Dataplane.workers.\(name).\(workers)-workers", items: max(options.frames, 1)) {
+        try Breath(options)
+      }
+    }
   }
 
   private static let firstPort = Location(Fabric.firstPort)
@@ -78,6 +95,15 @@ private struct Breath: ~Copyable, Workload {
     var isIsolated: Bool = false
     /// The conntrack workload, or nil to send the same frames in every run.
     var tracking: Connections.Tracking?
+    var workers: Int = 1
+    /// Whether the last worker has the underlay's only queue. Its iteration is measured too.
+    var handsOff: Bool = false
+  }
+
+  private final class Carrier {
+    var worker: Worker
+
+    init(_ worker: consuming Worker) { self.worker = worker }
   }
 
   private let fabric: Fabric
@@ -85,6 +111,9 @@ private struct Breath: ~Copyable, Workload {
   private let ports: [MemoryPort]
   private let entrance: MemoryPort
   private var worker: Worker
+  /// The worker that sends, if frames are handed off.
+  private let carrier: Carrier?
+  private let carrierEnds: WorkerResources
   private var arriving: [[UInt8]]
   private var connections: Connections?
   private let receiversPerFrame: UInt64
@@ -98,19 +127,17 @@ private struct Breath: ~Copyable, Workload {
     if options.isIsolated { try fabric.isolate() }
     if let tracking = options.tracking { connections = try Connections(tracking, &fabric) }
     let ends = try WorkerResources(frameCount: 2048)
-    let indices = [Fabric.firstPort, Fabric.secondPort, Fabric.underlay]
-    ports = try indices.map { index in
-      try MemoryPort(
-        port: index, kind: index == Fabric.underlay ? .underlay : .station, slot: index.number,
-        ringCapacity: 256, frames: ends.frames)
-    }
-    var commands = ends.commandEnd()
-    for (index, port) in zip(indices, ports) {
-      ends.ports.fill(
-        index.number, with: port.queue(frameLengthMax: 1600, fillTarget: 128, counters: ends))
-      _ = commands.append(WorkerCommand(.startQueue, slot: index.number))
-    }
-    commands.publish()
+    let carrierEnds = options.handsOff ? try WorkerResources(frameCount: 2048) : ends
+    let handoff = options.workers > 1 ? try HandoffMemory(workerCount: options.workers) : nil
+    let events = [CInt](repeating: -1, count: options.workers)
+    ports = try Self.openPorts(at: ends, underlayAt: carrierEnds, carrier: options.workers - 1)
+    carrier =
+      options.handsOff
+      ? Carrier(
+        carrierEnds.makeWorker(
+          snapshot: fabric.memory, index: options.workers - 1, learnEventFD: -1, handOver: handoff,
+          wakeEvents: events)) : nil
+    self.carrierEnds = carrierEnds
     let isOuter = options.from.isEndpoint
     entrance = ports[Int(isOuter ? Fabric.underlay.number : options.from.port.number)]
     arriving = (0..<options.frames).map { index in
@@ -119,14 +146,58 @@ private struct Breath: ~Copyable, Workload {
         : fabric.broadcast(index, length: options.length)
     }
     receiversPerFrame = options.receiversPerFrame
-    worker = ends.makeWorker(snapshot: fabric.memory, index: 0, learnEventFD: -1, keys: keys)
+    worker = ends.makeWorker(
+      snapshot: fabric.memory, index: 0, learnEventFD: -1, keys: keys, handOver: handoff,
+      wakeEvents: events)
     self.fabric = fabric
     self.ends = ends
     _ = worker.runIteration()
+    openConnections()
+  }
+
+  @inline(never)
+  private mutating func openConnections() {
     for _ in 0..<openingCount {
       prepare()
       run()
     }
+  }
+
+  /// Creates the ports, and queues the commands that start them. Not inlined, because Swift 6.3's
+  /// optimiser crashes on these loops in the initialiser.
+  @inline(never)
+  private static func openPorts(
+    at ends: WorkerResources, underlayAt carrierEnds: WorkerResources, carrier: Int
+  ) throws -> [MemoryPort] {
+    var commands = ends.commandEnd()
+    var ports: [MemoryPort] = []
+    for index in [Fabric.firstPort, Fabric.secondPort] {
+      ports.append(try openPort(index, .station, at: ends, &commands))
+    }
+    if carrierEnds === ends {
+      ports.append(try openPort(Fabric.underlay, .underlay, at: ends, &commands))
+    } else {
+      var carrierCommands = carrierEnds.commandEnd()
+      ports.append(try openPort(Fabric.underlay, .underlay, at: carrierEnds, &carrierCommands))
+      _ = commands.append(
+        WorkerCommand(.startHandingOver, slot: UInt16(carrier), port: Fabric.underlay))
+      commands.publish()
+    }
+    return ports
+  }
+
+  @inline(never)
+  private static func openPort(
+    _ index: PortIndex, _ kind: PortKind, at ends: WorkerResources,
+    _ commands: inout ProducerRing<WorkerCommand>
+  ) throws -> MemoryPort {
+    let port = try MemoryPort(
+      port: index, kind: kind, slot: index.number, ringCapacity: 256, frames: ends.frames)
+    ends.ports.fill(
+      index.number, with: port.queue(frameLengthMax: 1600, fillTarget: 128, counters: ends))
+    _ = commands.append(WorkerCommand(.startQueue, slot: index.number))
+    commands.publish()
+    return port
   }
 
   /// The number of iterations needed to open all connections.
@@ -138,11 +209,14 @@ private struct Breath: ~Copyable, Workload {
     for frame in arriving { _ = entrance.arrive(frame.span) }
   }
 
-  mutating func run() { drawnCount = worker.runIteration() }
+  mutating func run() {
+    drawnCount = worker.runIteration()
+    _ = carrier?.worker.runIteration()
+  }
 
   var isAsExpected: Bool {
     let received = ends.counters.value(at: WorkerCounter.received.rawValue)
-    let sent = ends.counters.value(at: WorkerCounter.sent.rawValue)
+    let sent = carrierEnds.counters.value(at: WorkerCounter.sent.rawValue)
     let hints = ends.counters.value(at: WorkerCounter.hints.rawValue)
     return drawnCount == arriving.count
       && received == UInt64(arriving.count * (Meter.warmUpCount + openingCount))
