@@ -127,10 +127,3 @@ public enum AddressFamily: Sendable {
 extension UnderlayAddress {
   public var family: AddressFamily { isIPv6 ? .ipv6 : .ipv4 }
 }
-
-extension UnderlayAddress {
-  /// The unit to which handshake limits apply: an IPv4 address or an IPv6 /64.
-  package var handshakeSource: UnderlayAddress {
-    isIPv6 ? UnderlayAddress(IPv6Address(high: mapped.high, low: 0)) : self
-  }
-}

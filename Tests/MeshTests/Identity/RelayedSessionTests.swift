@@ -92,6 +92,15 @@ import Testing
     #expect(!hasGap && keys(network, at: 1)?.sealing != key, "\(random)")
   }
 
+  @Test func sessionThatIsNotRenewedExpires() {
+    var network = chain(rekey: .seconds(20))
+    network.give(.identity(ListJudge(removed: [1]).identity(3)), to: 3)
+    network.run(for: .seconds(50))
+    #expect(network.protection(of: 3, at: 1)?.frames == .endToEnd)
+    network.run(for: .seconds(15))
+    #expect(network.protection(of: 3, at: 1)?.frames == .blocked)
+  }
+
   @Test func removalDropsTheKeys() {
     var network = chain()
     network.give(.identity(ListJudge(removed: [3]).identity(1)), to: 1)

@@ -27,6 +27,15 @@ import Testing
     #expect(flood <= 512 + 64 + 70 * 20 && host == 70)
   }
 
+  @Test func anIPv6SiteIsOneSource() {
+    var throttle = HandshakeThrottle()
+    for subnet in 0..<UInt64(1000) {
+      let address = UnderlayAddress(IPv6Address(high: 0x2001_0DB8_0001_0000 + subnet, low: 1))
+      _ = throttle.admit(address, now: MeshInstant(nanoseconds: 1))
+    }
+    #expect(throttle.sourceCount == 1)
+  }
+
   @Test func numberOfRememberedSourcesIsBounded() {
     var throttle = HandshakeThrottle()
     let admitted = (0..<40_000).count {

@@ -160,7 +160,9 @@ struct PendingHandshakes: Sendable {
   mutating func insert(
     _ session: SessionIdentifier, from address: UnderlayAddress
   ) -> SessionIdentifier? {
-    let host: UnderlayAddress = address.handshakeSource
+    // Treat an IPv6 /64 as one host.
+    let host: UnderlayAddress =
+      address.isIPv6 ? UnderlayAddress(IPv6Address(high: address.mapped.high, low: 0)) : address
     var leaving: Int?
     if waiting.count(where: { $0.host == host }) >= Self.countMaxPerHost {
       leaving = waiting.firstIndex { $0.host == host }

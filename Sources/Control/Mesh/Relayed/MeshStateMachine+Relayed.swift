@@ -177,7 +177,10 @@ extension MeshStateMachine {
       let progress = try? attempt.handshake.receive(message.data, judge: judge)
     else { return }
     send(.proceed, attempt.identifier, progress.replies, to: name)
-    peer.extendTimeout(backsOff: false, now: now)
+    // Anyone can send a first message, which therefore must not postpone a rekey.
+    if message.kind != .begin || peer.current == nil {
+      peer.extendTimeout(backsOff: false, now: now)
+    }
     switch progress.result {
     case nil:
       attempt.opening = []

@@ -31,8 +31,8 @@ extension RelayedMessage {
 /// The handshakes and sessions with one peer that is reached through relays.
 ///
 /// Either end begins a handshake if it has no session, and rekeys by another handshake. A session
-/// replaces its predecessor only after the peer's status, so no frame is lost, and no
-/// unauthenticated message affects a working session.
+/// replaces its predecessor only after the peer's status, so no frame is lost. Other members can
+/// obstruct handshakes, so a session that is not renewed expires.
 struct RelayedPeer: Sendable {
   struct Attempt: Sendable {
     let identifier: UInt64
@@ -59,6 +59,7 @@ struct RelayedPeer: Sendable {
 
   /// A session that awaits the peer's first status.
   private var next: RelayedSession?
+  private var currentExpiry: MeshInstant?
   private var previous: (key: FrameKey, until: MeshInstant)?
   private var timeout: Duration = timeouts.lowerBound
   private var keyIdentifier: UInt8 = 0
@@ -71,6 +72,7 @@ struct RelayedPeer: Sendable {
   /// When to call `advance` next. Does not include `handshakeAt`.
   var deadline: MeshInstant? {
     expiresAt.earlier(previous?.until).earlier(next?.repeatAt).earlier(current?.repeatAt)
+      .earlier(currentExpiry)
   }
 
   /// Returns an ID that none of the receive keys has.
@@ -106,11 +108,13 @@ struct RelayedPeer: Sendable {
     }
     previous = current.map { ($0.opening, now.advanced(by: Self.overlap)) }
     current = next.take()
+    currentExpiry = now.advanced(by: max(lifetime * 3, .seconds(60)))
     (handshakeAt, timeout) = (now.advanced(by: lifetime), Self.timeouts.lowerBound)
   }
 
   /// Expires old keys and returns the status messages to send.
   mutating func advance(frameLengthMax: UInt16, now: MeshInstant) -> [RelayedMessage] {
+    if currentExpiry.isDue(now) { (current, currentExpiry) = (nil, nil) }
     if (previous?.until).isDue(now) { previous = nil }
     if (next?.createdAt.advanced(by: Self.overlap)).isDue(now) {
       // The peer may have switched to the unconfirmed session, so both ends need a new one.

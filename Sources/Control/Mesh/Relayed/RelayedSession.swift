@@ -9,6 +9,8 @@ import Sealing
 /// of the sender's first hop. Gossip may lose a status, so each is repeated until acknowledged.
 struct RelayedSession: Sendable {
   private static let repeatInterval: Duration = .milliseconds(500)
+  /// Below the limit of any working link.
+  private static let frameLengthMin: UInt16 = 400
   /// Version 4, acknowledged version 4, reply wanted 1, frame length 2.
   private static let statusLength: Int = 11
 
@@ -84,7 +86,8 @@ struct RelayedSession: Sendable {
     }
     let announced = UInt32(bigEndianBytes: status[0..<4])
     if announced > remoteVersion {
-      (remoteVersion, remoteFrameLengthMax) = (announced, UInt16(bigEndianBytes: status[9...]))
+      remoteVersion = announced
+      remoteFrameLengthMax = max(Self.frameLengthMin, UInt16(bigEndianBytes: status[9...]))
     }
     if UInt32(bigEndianBytes: status[4..<8]) == version { repeatAt = nil }
     if status[8] != 0 { isReplyWanted = true }

@@ -41,3 +41,10 @@ struct HandshakeThrottle: Sendable {
     (current[address.handshakeSource], previous[address.handshakeSource]) = (nil, nil)
   }
 }
+
+extension UnderlayAddress {
+  /// An IPv4 address, or an IPv6 /48, all of which a single machine may hold.
+  fileprivate var handshakeSource: UnderlayAddress {
+    isIPv6 ? UnderlayAddress(IPv6Address(high: mapped.high & ~0xFFFF, low: 0)) : self
+  }
+}
