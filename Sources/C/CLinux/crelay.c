@@ -53,6 +53,16 @@ int crelay_listen(const char* path) {
 // MNT_DETACH | UMOUNT_NOFOLLOW; <sys/mount.h> conflicts with <linux/mount.h>.
 enum { UNMOUNT_DETACH_NOFOLLOW = 2 | 8 };
 
+// Replaces mount_setattr before Linux 5.12. Returns 0 or an errno.
+//
+// The container could redirect `target` to another of its mounts, so the flags only restrict.
+static int set_attached_attributes(const char* target, int is_read_only) {
+  long read_only = MS_REMOUNT | MS_BIND | MS_RDONLY | MS_NOSUID | MS_NODEV | MS_NOEXEC;
+  if (is_read_only && syscall(SYS_mount, NULL, target, NULL, read_only, NULL) != 0)
+    return errno;
+  return syscall(SYS_mount, NULL, target, NULL, (long)MS_PRIVATE, NULL) == 0 ? 0 : errno;
+}
+
 // Returns 0 or an errno. After setns, all paths resolve within the container's root.
 static int replace_mount(const char* source, const char* namespace_path, const char* target,
                          int is_read_only) {
@@ -65,16 +75,19 @@ static int replace_mount(const char* source, const char* namespace_path, const c
     return errno;
   if (found.st_dev == wanted.st_dev && found.st_ino == wanted.st_ino)
     return 0;
+  struct mount_attr attributes = {.attr_set = is_read_only ? MOUNT_ATTR_RDONLY : 0,
+                                  .propagation = MS_PRIVATE};
+  int has_attributes =
+      syscall(SYS_mount_setattr, tree, "", AT_EMPTY_PATH, &attributes, sizeof attributes) == 0;
+  if (!has_attributes && errno != ENOSYS)
+    return errno;
   if (syscall(SYS_umount2, target, UNMOUNT_DETACH_NOFOLLOW) != 0)
     return errno;
   if (S_ISDIR(found.st_mode) && (rmdir(target) != 0 || mknod(target, S_IFREG | 0644, 0) != 0))
     return errno;
-  struct mount_attr attributes = {.attr_set = is_read_only ? MOUNT_ATTR_RDONLY : 0,
-                                  .propagation = MS_PRIVATE};
-  if (syscall(SYS_mount_setattr, tree, "", AT_EMPTY_PATH, &attributes, sizeof attributes) != 0 ||
-      syscall(SYS_move_mount, tree, "", AT_FDCWD, target, MOVE_MOUNT_F_EMPTY_PATH) != 0)
+  if (syscall(SYS_move_mount, tree, "", AT_FDCWD, target, MOVE_MOUNT_F_EMPTY_PATH) != 0)
     return errno;
-  return 0;
+  return has_attributes ? 0 : set_attached_attributes(target, is_read_only);
 }
 
 int crelay_replace_mount(const char* source, const char* namespace_path, const char* target,
