@@ -42,8 +42,10 @@ import Testing
   private final class HostTables: HostEndNetfilter {
     var firewall = HostEndFirewall()
     var error: HostNetworkError?
+    var attemptCount = 0
 
     func install(_ new: HostEndFirewall) throws(HostNetworkError) {
+      attemptCount += 1
       if let error { throw error }
       firewall = new
     }
@@ -265,6 +267,18 @@ import Testing
       #expect(host.part.problems.isEmpty && !host.tables.firewall.isEmpty)
       host.tables.firewall = HostEndFirewall()
     }
+  }
+
+  @Test func aKernelWithoutTheHostsTablesIsRetriedLessOften() throws {
+    host.tables.error = .noReply(call: "nftables")
+    try host.attach(2)
+    host.allow()
+    host.tables.attemptCount = 0
+    for _ in 0..<64 { host.pass(.second) }
+    #expect(host.tables.attemptCount == 8)
+    host.tables.error = nil
+    for _ in 0..<16 { host.pass(.second) }
+    #expect(host.part.problems.isEmpty && !host.tables.firewall.isEmpty)
   }
 
   @Test func aFailureIsAProblemUntilARetrySucceeds() throws {

@@ -4,11 +4,16 @@ internal import HostNetwork
 
 /// Keeps the host's tables for secondary interfaces equal to a `HostEndFirewall`.
 struct HostEndEnforcer {
+  /// A kernel may lack a module for good. Each attempt then runs modprobe, rewrites the other table
+  /// and blocks the control plane for an RCU grace period.
+  private static let retrySecondsMax: Int = 16
+
   private let host: any HostNetworking
   /// Stays open, because closing a connection after a change waits for an RCU grace period.
   private var connection: (any HostEndNetfilter)?
   private var wanted: HostEndFirewall?
   private(set) var error: HostNetworkError?
+  private var failingSeconds: Int = 0
 
   init(_ host: any HostNetworking) { self.host = host }
 
@@ -27,16 +32,23 @@ struct HostEndEnforcer {
     if isOptional { error = nil }
   }
 
-  /// Retries after an error, and restores tables that another program has flushed.
+  /// Retries with exponential backoff, and restores flushed tables. Call once per second.
   mutating func audit() {
     guard let wanted else { return }
-    if error != nil || !wanted.isEmpty && (try? connection?.isIntact()) != true { install(wanted) }
+    guard error != nil else {
+      if !wanted.isEmpty, (try? connection?.isIntact()) != true { install(wanted) }
+      return
+    }
+    failingSeconds += 1
+    if failingSeconds.nonzeroBitCount == 1 || failingSeconds.isMultiple(of: Self.retrySecondsMax) {
+      install(wanted)
+    }
   }
 
   private mutating func install(_ firewall: HostEndFirewall) {
     do {
       try connect().install(firewall)
-      error = nil
+      (error, failingSeconds) = (nil, 0)
     } catch {
       (self.error, connection) = (error, nil)
     }

@@ -22,7 +22,11 @@ final class KernelHostEndNetfilter: HostEndNetfilter {
         .filter(Self.isValidComment)
         .map { .addRule(NFTRule(.return), chain: Self.namespaceChain, comment: $0) }
       if !records.isEmpty { builder.add(NFTChain(Self.namespaceChain, rules: [])) }
-      try update(PublishedPortTable.table, to: builder, moreRules: records)
+      do { try update(PublishedPortTable.table, to: builder, moreRules: records) } catch {
+        // The bridge table needs neither NAT nor route lookups, which a kernel may lack.
+        try? update(BridgePortTable.table, to: BridgePortTable(firewall).builder)
+        throw error
+      }
     }
     try update(BridgePortTable.table, to: BridgePortTable(firewall).builder)
   }
