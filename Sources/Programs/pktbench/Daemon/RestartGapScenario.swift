@@ -53,7 +53,7 @@ private final class ManyContainersHost {
   private let other: LabDaemon
   private var daemon: LabDaemon
   private let staying: [(netns: LabNamespace, addresses: [IPv4Address])]
-  private let rules: String
+  private let rules: Set<Substring>
   /// The host's own addresses, which the leak check ignores.
   private let exposed: Set<IPv4Address>
   /// The sending and receiving sockets.
@@ -86,7 +86,7 @@ private final class ManyContainersHost {
     exposed = Set(
       try daemon.command(["expose"]).split(whereSeparator: \.isWhitespace)
         .compactMap { IPv4Address(String($0)) })
-    rules = try daemon.host.output(of: ["nft", "list", "ruleset"])
+    rules = try Self.tables(of: daemon.host)
     for index in stride(from: 0, to: all.count, by: 2) {
       try run.check()
       _ = try daemon.api.call(API.detach, DetachRequest(netns: all[index].netns.path))
@@ -127,6 +127,11 @@ private final class ManyContainersHost {
     return Double(try stream.wait()) / 1e6
   }
 
+  /// nft lists tables in the order of their creation, which a restart changes.
+  private static func tables(of host: LabNamespace) throws -> Set<Substring> {
+    Set(try host.output(of: ["nft", "list", "ruleset"]).split(separator: "\n}\n"))
+  }
+
   /// Throws unless the daemon, kernel and store list exactly the remaining containers. Stops the
   /// daemon.
   func checkWhatIsLeft() throws {
@@ -137,7 +142,7 @@ private final class ManyContainersHost {
     var checks: [(what: String, holds: Bool)] = [
       ("attachments", Set(attached.flatMap(\.addresses).map(\.address)) == wanted),
       ("interfaces", links.ranges(of: "alias weft2").count == staying.count),
-      ("rules", try daemon.host.output(of: ["nft", "list", "ruleset"]) == rules),
+      ("rules", try Self.tables(of: daemon.host) == rules),
     ]
     // The map also contains the host port and the underlay.
     if let count = try filteredInterfaceCount() {
