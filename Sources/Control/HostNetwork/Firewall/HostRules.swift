@@ -114,10 +114,15 @@ struct HostBridges {
     let ofDocker: [String] = FirewallRules.dockerBridges(among: links)
     for bridge in links where bridge.kind == "bridge" {
       let (name, ports) = (bridge.name, links.filter { $0.masterIndex == bridge.index })
-      let isOfMachines: Bool = Self.machinePrefixes.contains(where: name.hasPrefix)
-      let isOfGuests: Bool =
-        ofDocker.contains(name) || Self.guestPrefixes.contains(where: name.hasPrefix)
-        || !ports.isEmpty && ports.allSatisfy { $0.name.hasPrefix("veth") }
+      let isNamedByRuntime: Bool =
+        ofDocker.contains(name) || Self.containerPrefixes.contains(where: name.hasPrefix)
+      let hasOnlyGuests: Bool =
+        !ports.isEmpty && ports.allSatisfy { $0.name.hasPrefix("veth") || $0.kind == "tun" }
+      // libvirt, Multipass and QEMU scripts also route for bridges with other names.
+      let isOfMachines: Bool =
+        Self.machinePrefixes.contains(where: name.hasPrefix)
+        || hasOnlyGuests && !isNamedByRuntime && ports.contains { $0.kind == "tun" }
+      let isOfGuests: Bool = isNamedByRuntime || isOfMachines || hasOnlyGuests
       if isOfGuests { ofGuests.append(name) } else { others.append(name) }
       if isOfGuests, !isOfMachines, !bridge.isNamed(underlay) { ofContainers.append(name) }
     }

@@ -7,8 +7,16 @@ internal import Nftables
 /// When Weft enables forwarding, it sets the otherwise unused switch of `lo` to 2. That
 /// mark survives restarts and flushed rulesets, and the kernel overwrites it when forwarding is
 /// switched again.
-struct IPForwarding {
+package struct IPForwarding {
   static let both: [IPForwarding] = [IPForwarding(family: .ip), IPForwarding(family: .ip6)]
+
+  /// Returns the names of the VPN interfaces that the transit rules separate from other networks.
+  package static func unforwardedTunnels(among links: [Link]) -> [String] {
+    guard both.contains(where: \.isEnabledByWeft) else { return [] }
+    let kinds: Set<String?> = ["wireguard", "tun", "ovpn", "ovpn-dco", "xfrm", "ppp"]
+    return links.filter { kinds.contains($0.kind) && $0.masterIndex == nil }.map(\.name)
+      .filter { !$0.hasPrefix("weft") }
+  }
 
   let family: NFTFamily
 

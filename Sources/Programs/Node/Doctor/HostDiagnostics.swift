@@ -54,6 +54,7 @@ package struct HostDiagnostics {
     }
     tryFeatures(needsFilter: configuration.firewall.isEnabled)
     if configuration.datapath != .engine { tryFastPath() }
+    checkForwarding()
     guard !DaemonLock.isTaken else { return add(.ports, .ok, "bound by weftd") }
     if let link = machine.links.first(where: { $0.isNamed(underlay.interface) }),
       link.program != nil
@@ -150,6 +151,18 @@ package struct HostDiagnostics {
         MachineFacts.leftover(at: port.number, among: machine.links.map(\.name))
           ?? "configure another port; `ip -d link show type vxlan` may show the owner")
     }
+  }
+
+  /// Only a note, because a VPN client needs no forwarding.
+  private mutating func checkForwarding() {
+    let tunnels: [String] = IPForwarding.unforwardedTunnels(among: machine.links)
+    guard !tunnels.isEmpty else { return }
+    add(
+      .firewall, .note,
+      "Weft enabled IP forwarding only for containers, so this host does not route for "
+        + tunnels.joined(separator: ", "),
+      "on a VPN gateway, enable forwarding in /etc/sysctl.d and run: sysctl "
+        + "net.ipv4.conf.lo.forwarding=1 net.ipv6.conf.lo.forwarding=1")
   }
 
   /// Checks this process's limits and capabilities. A systemd unit may have different ones.
