@@ -6,13 +6,16 @@ import Sealing
 import Testing
 
 struct LanePortTests {
-  private func pair(workers: Int?, suite: CipherSuite = .aes256gcm) throws -> OverlayPair {
+  private func pair(
+    workers: Int?, suite: CipherSuite = .aes256gcm, blockedLane: UInt8? = nil
+  ) throws -> OverlayPair {
     let terms = try [
       sealingTerms(1, suites: [suite]), sealingTerms(2, isOutbound: false, suites: [suite]),
     ]
     var pair = try OverlayPair(key: testKey, hasFastHeartbeats: true, terms: terms) {
       $0.remoteWorkerCount = workers
     }
+    pair.blockedLane = blockedLane
     pair.confirmBoth()
     pair.run(until: .seconds(1))
     return pair
@@ -30,6 +33,18 @@ struct LanePortTests {
     #expect(open == [true, true])
     #expect(pair.ends.map { $0.sleeveLink?.remote } == [dialledAddress, diallerAddress])
     #expect(pair.ends.allSatisfy { $0.counts == OverlaySelector.Counts() })
+  }
+
+  @Test func oneBlockedPortKeepsAllLanesOnTheMeshPort() throws {
+    var pair = try pair(workers: 2, blockedLane: 40)
+    var isOpen: Bool? { pair.ends[0].sleeveLink?.lanes?.arePortsOpen }
+    #expect(isOpen == false)
+    for (lane, seconds) in [(40, 300), (nil, 430), (7, 700)] as [(UInt8?, Int)] {
+      pair.blockedLane = lane
+      pair.run(until: .seconds(seconds))
+      #expect(isOpen == (lane == nil))
+    }
+    #expect(pair.controls[1].count { $0[1] == OverlaySubTag.lanePortsOpen } == 1)
   }
 
   @Test(arguments: [(nil, .aes256gcm), (2, .secretbox), (1, .aes256gcm)] as [(Int?, CipherSuite)])

@@ -129,6 +129,8 @@ struct OverlayPair {
   var deafEnds: [OverlayKind: Set<Int>] = [:]
   /// The ends that receive only from the mesh port.
   var endsBlockingLanePorts: Set<Int> = []
+  /// A lane whose port is blocked in both directions.
+  var blockedLane: UInt8?
   /// The maximum datagram delay.
   var lateMillisecondsMax = 5
   /// The dialler's source address after NAT.
@@ -272,7 +274,7 @@ struct OverlayPair {
     if isEncrypted, key == nil { unsealedCount += 1 }
     var source = index == 0 ? diallerSeenAt : dialledAddress
     if let lane = probe.lane {
-      guard !endsBlockingLanePorts.contains(1 - index) else { return }
+      guard lane != blockedLane, !endsBlockingLanePorts.contains(1 - index) else { return }
       source.port = 62_000 + UInt16(lane)
     }
     let late = 1 + generator.number(below: lateMillisecondsMax)

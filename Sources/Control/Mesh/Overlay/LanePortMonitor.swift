@@ -2,34 +2,48 @@
 
 /// Tracks whether sleeve datagrams from the lanes' UDP source ports arrive, in each direction.
 ///
-/// A NAT or a stateful firewall may admit only the mesh port. A probe from one of the lanes' ports
-/// accompanies every heartbeat, and the receiver reports when probes start or stop arriving.
+/// A NAT or a firewall may admit only some source ports. Every heartbeat is accompanied by a probe
+/// from the next lane's port, and the ports count as open only while all lanes' probes arrive.
 struct LanePortMonitor: Sendable {
-  /// The number of consecutive heartbeats without a probe after which the ports count as blocked.
-  private static let missedCountMax: Int = 4
+  static let laneCount: UInt8 = 64
+  /// Heartbeats without any probe after which the ports count as blocked.
+  private static let silenceMax: Int = 4
+  /// The same for one lane: two rounds, so that a single lost probe changes nothing.
+  private static let laneSilenceMax: Int = 2 * Int(laneCount) + silenceMax
 
   /// Whether the peer receives our probes.
   var arePortsOpen: Bool = false
   private var nextLane: UInt8 = 0
-  /// Heartbeats since the peer's last probe; nil while the peer's ports count as blocked.
-  private var missedCount: Int?
+  private var heartbeatCount: Int = 0
+  /// The `heartbeatCount` at each lane's last probe from the peer.
+  private var arrivals: [UInt8: Int] = [:]
+  private var isReportedOpen: Bool = false
 
-  /// Returns the lane to probe. Rotating detects a NAT that has no room for new mappings.
+  /// Returns the next lane to probe.
   mutating func takeLane() -> UInt8 {
-    defer { nextLane &+= 1 }
+    defer { nextLane = (nextLane + 1) % Self.laneCount }
     return nextLane
   }
 
   /// Returns whether to tell the peer that its ports are open.
-  mutating func receiveProbe() -> Bool {
-    defer { missedCount = 0 }
-    return missedCount == nil
+  mutating func receiveProbe(lane: UInt8) -> Bool {
+    arrivals[lane] = heartbeatCount
+    guard !isReportedOpen, doAllLanesArrive else { return false }
+    isReportedOpen = true
+    return true
   }
 
   /// Returns whether to tell the peer that its ports are blocked.
   mutating func receiveHeartbeat() -> Bool {
-    guard let count = missedCount else { return false }
-    missedCount = count < Self.missedCountMax ? count + 1 : nil
-    return missedCount == nil
+    heartbeatCount += 1
+    guard isReportedOpen, !doAllLanesArrive else { return false }
+    isReportedOpen = false
+    return true
+  }
+
+  private var doAllLanesArrive: Bool {
+    arrivals.count == Int(Self.laneCount)
+      && arrivals.values.allSatisfy { heartbeatCount - $0 <= Self.laneSilenceMax }
+      && arrivals.values.contains { heartbeatCount - $0 <= Self.silenceMax }
   }
 }

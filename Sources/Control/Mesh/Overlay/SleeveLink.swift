@@ -109,8 +109,10 @@ struct SleeveLink: Sendable {
 
   mutating func receive(_ special: OverlayControlFrame, now: MeshInstant) -> [OverlayEffect] {
     switch special.content {
-    case .heartbeat(~options.connectionUID, _) where lanes != nil:
-      return lanePorts.receiveProbe() ? [.control([index, OverlaySubTag.lanePortsOpen])] : []
+    case .heartbeat(let uid, _)
+    where lanes != nil && uid ^ ~options.connectionUID < UInt64(LanePortMonitor.laneCount):
+      let isOpen: Bool = lanePorts.receiveProbe(lane: UInt8(uid ^ ~options.connectionUID))
+      return isOpen ? [.control([index, OverlaySubTag.lanePortsOpen])] : []
     case .heartbeat(let connectionUID, _):
       guard connectionUID == options.connectionUID,
         special.source.address.family == options.remoteAddress.address.family
@@ -237,27 +239,33 @@ struct SleeveLink: Sendable {
   private mutating func heartbeat(now: MeshInstant) -> [OverlayEffect] {
     guard remote != nil, exchange?.canSend != false else { return [] }
     heartbeatMonitor.beat(now: now, isAligned: probeIntervals.isLargeMesh)
-    return laneProbe()
+    return laneProbes(count: 1)
       + [probe(SleeveControlFrame.heartbeatLength, connectionUID: options.connectionUID)]
   }
 
-  /// A heartbeat with the inverted connection UID, whose source port the peer does not follow.
-  private mutating func laneProbe() -> [OverlayEffect] {
+  /// Heartbeats with the inverted connection UID XOR the lane. The peer does not follow their source.
+  private mutating func laneProbes(count: UInt8) -> [OverlayEffect] {
     guard let lanes, lanes.remoteWorkerCount > 1 else { return [] }
-    var probe = OverlayProbe(
-      overlay: .sleeve, peer: options.remote, frameLength: SleeveControlFrame.heartbeatLength,
-      connectionUID: ~options.connectionUID)
-    probe.lane = lanePorts.takeLane()
-    return [.probe(probe)]
+    return (0..<count).map { _ in
+      let lane: UInt8 = lanePorts.takeLane()
+      var probe = OverlayProbe(
+        overlay: .sleeve, peer: options.remote, frameLength: SleeveControlFrame.heartbeatLength,
+        connectionUID: ~options.connectionUID ^ UInt64(lane))
+      probe.lane = lane
+      return .probe(probe)
+    }
   }
 
   // MARK: Probes
 
-  /// Starts MTU and fragmentation probing once the link works.
+  /// Starts MTU, fragmentation and lane probing once the link works.
   private mutating func test(now: MeshInstant) -> [OverlayEffect] {
     guard heartbeatMonitor.isWorking, !isTested else { return [] }
     isTested = true
+    // In a large mesh, a whole round for every neighbour at once would crowd out heartbeats.
+    let laneCount: UInt8 = probeIntervals.isLargeMesh ? 0 : LanePortMonitor.laneCount
     return testFragments(now: now) + lengthTest(search.begin(now: now))
+      + laneProbes(count: laneCount)
   }
 
   /// Starts fragmentation probing unless it is running or the link is on standby.
