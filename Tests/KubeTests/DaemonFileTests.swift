@@ -33,7 +33,7 @@ import Testing
     var file = try DaemonConfigFile(Settings(["WEFT_RANGE": "10.8.0.0/16"]))
     file.takeToken(at: "/secret/token")
     let wanted: Set<Substring> = [
-      #"token_file = "/secret/token""#, #"keys_directory = "/var/lib/weft/keys""#,
+      #"token_file = "/secret/token""#, #"keys_directory = "/var/lib/weft-keys""#,
       #"default_subnet = "10.8.0.0/16""#,
     ]
     #expect(wanted.isSubset(of: file.text.split(separator: "\n")))

@@ -116,6 +116,43 @@ import Testing
     #expect(cluster.meet(0, 2) == .expired)
   }
 
+  @Test func aMemberCannotTakeAnotherNameWithItsOldToken() throws {
+    var cluster = try TestCluster()
+    let token = cluster.invite()
+    try cluster.join(token)
+    try cluster.join()
+    try cluster.enrol(token, name: cluster.hosts[2].host.name)
+    let forgery = cluster.hosts[3].application
+    _ = cluster.hosts[1].admit([forgery])
+    cluster.hosts[3].roster = cluster.hosts[1].roster
+    #expect(cluster.meet(0, 3) == .nameTaken)
+    cluster.meet(0, 1)
+    for _ in 0..<2 {
+      #expect(cluster.meet(0, 3) == .nameTaken)
+      #expect(cluster.meet(0, 2) == nil)
+      try cluster.restart(0)
+    }
+  }
+
+  @Test func aHandshakeYieldsTheRecordsOfAnUnknownMember() throws {
+    var cluster = try TestCluster()
+    try cluster.enrol(cluster.invite(Ticket.Terms(isReusable: true, isFounding: true)))
+    if case .member(let records) = try cluster.judge(1, by: 0) {
+      cluster.hosts[0].roster.merge(records)
+    }
+    #expect(cluster.members(at: 0) == [0, 1])
+  }
+
+  @Test func aDependantWithAnExpiredInvitationNeedsConfirmation() throws {
+    var cluster = try TestCluster()
+    try cluster.join()
+    try cluster.join(cluster.invite(Ticket.Terms(expiry: cluster.now + 1)), at: 1)
+    cluster.meet(0, 1)
+    cluster.now += 1
+    let change = cluster.remove(1)
+    #expect(change.doubtful == [cluster.hosts[2].host])
+  }
+
   @Test func aRemovedNameReturnsWithANewInvitation() throws {
     var cluster = try TestCluster()
     try cluster.join()

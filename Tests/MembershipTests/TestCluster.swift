@@ -62,7 +62,7 @@ struct TestCluster {
 
   @discardableResult
   mutating func remove(_ index: Int, at member: Int = 0) -> RootKey.Change {
-    let change = root.remove([hosts[index].host], from: hosts[member].roster)
+    let change = root.remove([hosts[index].host], from: hosts[member].roster, now: now)
     hosts[member].roster.merge(change.records)
     return change
   }

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Takes Weft off all nodes, whose pods lose their network; see docs/how-to/kubernetes.md.
-# 'make manifests' renders this from charts/weft. Checksum of both: 2908373071
+# 'make manifests' renders this from charts/weft. Checksum of both: 865865454
 ---
 # Source: weft/templates/roles.yaml
 apiVersion: v1
@@ -112,6 +112,7 @@ spec:
             - {name: secret, mountPath: /etc/weft-secret, readOnly: true}
             - {name: socket, mountPath: /run/weft}
             - {name: store, mountPath: /var/lib/weft}
+            - {name: keys, mountPath: /var/lib/weft-keys}
             - {name: namespaces, mountPath: /run/netns, mountPropagation: HostToContainer}
             - {name: cni-programs, mountPath: /host/cni/bin}
             - {name: cni-lists, mountPath: /host/cni/net.d}
@@ -135,6 +136,7 @@ spec:
           secret: {secretName: weft, optional: true, defaultMode: 256}
         - {name: socket, hostPath: {path: /run/weft, type: DirectoryOrCreate}}
         - {name: store, hostPath: {path: /var/lib/weft, type: DirectoryOrCreate}}
+        - {name: keys, hostPath: {path: /var/lib/weft-keys, type: DirectoryOrCreate}}
         - {name: namespaces, hostPath: {path: /run/netns, type: DirectoryOrCreate}}
         - {name: cni-programs, hostPath: {path: /opt/cni/bin, type: DirectoryOrCreate}}
         - {name: cni-lists, hostPath: {path: /etc/cni/net.d, type: DirectoryOrCreate}}

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Weft as the network of a cluster's pods; see docs/how-to/kubernetes.md.
-# 'make manifests' renders this from charts/weft. Checksum of both: 1040478113
+# 'make manifests' renders this from charts/weft. Checksum of both: 2419197938
 ---
 # Source: weft/templates/roles.yaml
 apiVersion: v1
@@ -120,6 +120,7 @@ spec:
             - {name: secret, mountPath: /etc/weft-secret, readOnly: true}
             - {name: cni-programs, mountPath: /host/cni/bin}
             - {name: cni-lists, mountPath: /host/cni/net.d, readOnly: true}
+            - {name: keys, mountPath: /var/lib/weft-keys, readOnly: true}
       containers:
         # The Service weft-metrics names its port: here that would keep a second pod off the node.
         - name: weftd
@@ -149,6 +150,7 @@ spec:
             - {name: secret, mountPath: /etc/weft-secret, readOnly: true}
             - {name: socket, mountPath: /run/weft}
             - {name: store, mountPath: /var/lib/weft}
+            - {name: keys, mountPath: /var/lib/weft-keys}
             - {name: namespaces, mountPath: /run/netns, mountPropagation: HostToContainer}
             - {name: probes, mountPath: /run/probes}
         - name: weft-kube
@@ -193,6 +195,7 @@ spec:
           secret: {secretName: weft, optional: true, defaultMode: 256}
         - {name: socket, hostPath: {path: /run/weft, type: DirectoryOrCreate}}
         - {name: store, hostPath: {path: /var/lib/weft, type: DirectoryOrCreate}}
+        - {name: keys, hostPath: {path: /var/lib/weft-keys, type: DirectoryOrCreate}}
         - {name: namespaces, hostPath: {path: /run/netns, type: DirectoryOrCreate}}
         - {name: cni-programs, hostPath: {path: /opt/cni/bin, type: DirectoryOrCreate}}
         - {name: cni-lists, hostPath: {path: /etc/cni/net.d, type: DirectoryOrCreate}}

@@ -23,7 +23,8 @@ package struct Refusal: Error, Equatable, Sendable {
 
 extension Enrolment {
   package enum Verdict: Sendable {
-    case member
+    /// Merge the records, so that the peer is listed and removable even if it never gossips.
+    case member([SignedRecord])
     /// The host may join. Pass the certificate and its ticket to `admit`.
     case newcomer([SignedRecord])
   }
@@ -35,7 +36,10 @@ extension Enrolment {
     name: PeerName, key: PublicKey, credential: [UInt8], now: Int, isReview: Bool = false
   ) throws(Refusal) -> Verdict {
     func isPeer(_ host: HostIdentity) -> Bool { host.name == name && host.handshakeKey == key }
-    if roster.members(named: name).contains(where: isPeer) { return .member }
+    if let peer = roster.members(named: name).first(where: isPeer) {
+      if !roster.ownsName(peer) { try Self.checkName(of: peer, in: roster) }
+      return .member([])
+    }
     if let removed = roster.removed.first(where: isPeer) {
       throw Refusal(.removed, "\(removed.title) was removed from the cluster")
     }
@@ -44,7 +48,7 @@ extension Enrolment {
     if contacts.contains(where: { $0.name == name && name != .unknown && $0.accepts(key) }),
       !hasJoined
     {
-      return .member
+      return .member([])
     }
     var trial: Roster = roster
     let added: [SignedRecord] = trial.merge(records)
@@ -57,11 +61,13 @@ extension Enrolment {
     }
     if trial.isMember(peer) {
       // No member has checked the terms of a founding certificate that is new to the cluster.
-      for record in added where isMember && !isReview {
+      for record in added where isMember {
         guard trial.ticket(record.signer)?.terms.isFounding == true else { continue }
         try Self.checkTerms(of: record, in: trial, now: now)
       }
-      return .member
+      try Self.checkName(of: peer, in: trial)
+      // A succession alone would void the other members, so it has to arrive by gossip.
+      return .member(trial.root == roster.root ? added : [])
     }
     try Self.checkTerms(of: certificate, in: trial, now: now)
     guard trial.isMember(host) else {
@@ -117,6 +123,10 @@ extension Enrolment {
       throw Refusal(
         .expired, "\(invitation) expired \(seconds / length) \(unit) ago by the member's clock")
     }
+    try checkName(of: peer, in: roster)
+  }
+
+  private static func checkName(of peer: HostIdentity, in roster: Roster) throws(Refusal) {
     if let other = roster.members(named: peer.name).first(where: { $0 != peer }) {
       throw Refusal(
         .nameTaken,

@@ -81,17 +81,17 @@ extension RootKey {
   }
 
   /// Removes hosts, closes their tickets, and certifies the members that depended on either.
-  package func remove(_ hosts: Set<HostIdentity>, from roster: Roster) -> Change {
+  package func remove(_ hosts: Set<HostIdentity>, from roster: Roster, now: Int) -> Change {
     let removals: [SignedRecord] = hosts.map {
       SignedRecord(.removal($0, tickets: roster.tickets(of: $0).map(\.key)), by: key)
     }
     var after: Roster = roster
     after.merge(removals)
     let dependants: Set<HostIdentity> = roster.members.subtracting(after.members).subtracting(hosts)
-    // A host that is the only user of a single-host invitation was invited by the operator.
+    // Any member would admit the only user of a single-host invitation that is still valid.
     let doubtful: Set<HostIdentity> = dependants.filter { host in
       !after.tickets(of: host).contains {
-        !$0.terms.isReusable && after.state(of: $0, for: host, now: 0) == .open
+        !$0.terms.isReusable && after.state(of: $0, for: host, now: now) == .open
       }
     }
     return Change(

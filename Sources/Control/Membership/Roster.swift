@@ -21,6 +21,8 @@ package struct Roster: Sendable {
   private var current = RecordSet()
   private var proofs: [HostIdentity: Proof] = [:]
   private var membersByName: [PeerName: [HostIdentity]] = [:]
+  /// The members that may not use their name, because another member has a better claim.
+  private var outranked: Set<HostIdentity> = []
 
   /// The records under the current root, with indices.
   private struct RecordSet {
@@ -115,6 +117,8 @@ package struct Roster: Sendable {
     for signer in [root] + founding.sorted(by: { $0.lexicographicallyPrecedes($1) }) {
       queue += current.certificatesBySigner[signer, default: []].map { Proof(certificate: $0) }
     }
+    let incumbents: Set<HostIdentity> = members.subtracting(outranked)
+    defer { rankNamesakes(incumbents: incumbents) }
     (proofs, membersByName) = ([:], [:])
     while let proof = queue.popFirst() {
       guard let host = proof.certificate.subject, proofs[host] == nil,
@@ -126,6 +130,19 @@ package struct Roster: Sendable {
       for (certificate, record) in current.admissionsBySigner[host.signingKey, default: []] {
         queue.append(Proof(certificate: certificate, admission: (record, host)))
       }
+    }
+  }
+
+  /// A member that has kept a token can certify a new key under another member's name. The name
+  /// stays with the host that was known first or, failing that, whose ticket is not overused.
+  private mutating func rankNamesakes(incumbents: Set<HostIdentity>) {
+    outranked = []
+    for hosts in membersByName.values where hosts.count > 1 {
+      let regular: [HostIdentity] = hosts.filter { host in
+        tickets(of: host).allSatisfy { $0.terms.isReusable || users(of: $0).count == 1 }
+      }
+      let owners = [hosts.filter(incumbents.contains), regular].first { !$0.isEmpty }
+      outranked.formUnion(Set(hosts).subtracting(owners ?? hosts))
     }
   }
 
@@ -173,7 +190,9 @@ package struct Roster: Sendable {
 
   package func isMember(_ host: HostIdentity) -> Bool { proofs[host] != nil }
 
-  /// Returns several hosts only if they joined on different sides of a partition.
+  func ownsName(_ host: HostIdentity) -> Bool { isMember(host) && !outranked.contains(host) }
+
+  /// Returns several hosts only after joins on both sides of a partition, or a forgery.
   package func members(named name: PeerName) -> [HostIdentity] { membersByName[name] ?? [] }
 
   /// Whether the name has had a certificate and no member has the name now.

@@ -38,7 +38,8 @@ package struct KeyTaskRunner {
       publish(roster.tickets.filter { task.ids.contains($0.id) }.map(root.withdraw), in: roster)
     case .remove:
       let (root, roster) = try open()
-      publish(root.remove(hosts(in: roster), from: roster), in: roster)
+      let now = Int(Date().timeIntervalSince1970)
+      publish(root.remove(hosts(in: roster), from: roster, now: now), in: roster)
     case .replaceRoot:
       let (root, roster) = try open()
       let (next, change) = root.replace(

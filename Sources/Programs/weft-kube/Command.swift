@@ -77,6 +77,7 @@ enum Command {
     let usesKeys: Bool =
       try settings.word("WEFT_USE_KEYS", of: ["true", "false"]) == "true"
       || FileManager.default.fileExists(atPath: "\(secrets)/token")
+      || FileManager.default.fileExists(atPath: "\(Settings.keysDirectory)/membership")
     if usesKeys { file.takeToken(at: "\(secrets)/token") }
     let hasPassword = file.takePasswords(in: secrets) { FileManager.default.fileExists(atPath: $0) }
     try SystemCalls.replace(settings.daemonFile, with: Data(file.text.utf8), mode: 0o644)

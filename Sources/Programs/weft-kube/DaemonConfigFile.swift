@@ -73,7 +73,7 @@ struct DaemonConfigFile {
   /// References the Secret's token, from which weftd makes the node's key and certificate.
   mutating func takeToken(at path: String) {
     set("mesh", "token_file", text: path)
-    set("mesh", "keys_directory", text: "/var/lib/weft/keys")
+    set("mesh", "keys_directory", text: Settings.keysDirectory)
     // Pods use the whole range, whichever default subnet the token has.
     if let range = sections["ipam"]?["range"] { keepFirst("ipam", "default_subnet", range) }
   }

@@ -35,7 +35,8 @@ struct NodeUninstaller {
     }
     let socketFolder: String = URL(filePath: settings.socket).deletingLastPathComponent().path
     // Both directories are mount points, so only empty them.
-    for directory in [settings.storeDirectory, socketFolder] where directory.hasSuffix("/weft") {
+    let own: [String] = [settings.storeDirectory, socketFolder].filter { $0.hasSuffix("/weft") }
+    for directory in own + [Settings.keysDirectory] {
       for name in (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? [] {
         try SystemCalls.remove("\(directory)/\(name)")
       }

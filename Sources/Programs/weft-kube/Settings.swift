@@ -25,6 +25,8 @@ struct Settings {
   }
 
   var storeDirectory: String { "/var/lib/weft" }
+  /// Outside `storeDirectory`, so that a node stays a member without its store.
+  static let keysDirectory: String = "/var/lib/weft-keys"
   /// The file that signals readiness to the probe, if configured.
   var readyFile: String? { self["WEFT_READY_FILE"] }
   /// This pod's Kubernetes namespace.

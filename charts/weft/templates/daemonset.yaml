@@ -71,6 +71,7 @@ spec:
             - {name: secret, mountPath: /etc/weft-secret, readOnly: true}
             - {name: socket, mountPath: /run/weft}
             - {name: store, mountPath: /var/lib/weft}
+            - {name: keys, mountPath: /var/lib/weft-keys}
             - {name: namespaces, mountPath: /run/netns, mountPropagation: HostToContainer}
             - {name: cni-programs, mountPath: /host/cni/bin}
             - {name: cni-lists, mountPath: /host/cni/net.d}
@@ -94,6 +95,7 @@ spec:
             - {name: secret, mountPath: /etc/weft-secret, readOnly: true}
             - {name: cni-programs, mountPath: /host/cni/bin}
             - {name: cni-lists, mountPath: /host/cni/net.d, readOnly: true}
+            - {name: keys, mountPath: /var/lib/weft-keys, readOnly: true}
       containers:
         # The Service weft-metrics names its port: here that would keep a second pod off the node.
         - name: weftd
@@ -117,6 +119,7 @@ spec:
             - {name: secret, mountPath: /etc/weft-secret, readOnly: true}
             - {name: socket, mountPath: /run/weft}
             - {name: store, mountPath: /var/lib/weft}
+            - {name: keys, mountPath: /var/lib/weft-keys}
             - {name: namespaces, mountPath: /run/netns, mountPropagation: HostToContainer}
             - {name: probes, mountPath: /run/probes}
         - name: weft-kube
@@ -144,6 +147,7 @@ spec:
           secret: {secretName: {{ .Values.passwordSecret }}, optional: true, defaultMode: 256}
         - {name: socket, hostPath: {path: /run/weft, type: DirectoryOrCreate}}
         - {name: store, hostPath: {path: /var/lib/weft, type: DirectoryOrCreate}}
+        - {name: keys, hostPath: {path: /var/lib/weft-keys, type: DirectoryOrCreate}}
         - {name: namespaces, hostPath: {path: /run/netns, type: DirectoryOrCreate}}
         - {name: cni-programs, hostPath: {path: {{ .Values.cni.binDir }}, type: DirectoryOrCreate}}
         - {name: cni-lists, hostPath: {path: {{ .Values.cni.confDir }}, type: DirectoryOrCreate}}

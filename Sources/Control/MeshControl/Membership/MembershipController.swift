@@ -113,7 +113,8 @@ package final class MembershipController: Component {
       case .newcomer(let records)?: update(announcingTo: .everybody, &outbox) { $0.admit(records) }
       // Another host used the invitation during the handshake. A review closes the session.
       case nil: return outbox.send(.peers(.mesh(.identity(identity))))
-      case .member?: break
+      case .member(let records)?:
+        update(announcingTo: .everybody, &outbox) { $0.roster.merge(records) }
       }
       // A password session that was upgraded in place does not compare digests.
       if !isKnown { sendRoster(to: .peer(peer.name), &outbox) }

@@ -75,9 +75,11 @@ struct InitCommand: ParsableCommand {
       defaults: host.underlay(options, towards: []))
     // Starting weftd changes the working directory.
     let path: String = URL(filePath: rootKey).path
+    let previous: String = FileIO.unusedName(after: path)
     let root: KeyTask.Result = try createRoot(for: file)
     do { try host.enrol(token: root.token, with: file) {} } catch {
       try? FileManager.default.removeItem(atPath: path)
+      if (try? FileIO.move(previous, to: path)) != nil { print("The previous root key is back.") }
       throw error
     }
     try host.finish(with: file, startsAtBoot: !noRestart)

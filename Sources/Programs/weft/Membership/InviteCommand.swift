@@ -59,7 +59,7 @@ struct InviteCommand: ParsableCommand {
 
     @Option(
       help: ArgumentHelp(
-        "Where the new host reaches a member, such as a public address; up to three times.",
+        "This host's public address or, with --offline, a member's; up to three times.",
         valueName: "host[:port]"))
     var address: [String] = []
 
@@ -98,7 +98,7 @@ struct InviteCommand: ParsableCommand {
       let isOffline: Bool = offline || bootstrap
       var task: KeyTask = try root.task(.invite, isOffline: isOffline)
       let contacts: [(id: String, address: String)] =
-        Array((address.map { ("", $0) } + (isOffline ? [] : try members())).prefix(3))
+        isOffline ? address.map { ("", $0) } : Array(try members().prefix(3))
       (task.ids, task.invitation.addresses) = (contacts.map(\.id), contacts.map(\.address))
       task.invitation.expiry = try lifetime().map { Int(Date().timeIntervalSince1970) + $0 }
       (task.invitation.isReusable, task.invitation.isFounding) = (reusable || bootstrap, bootstrap)
@@ -117,7 +117,7 @@ struct InviteCommand: ParsableCommand {
       print(result.token)
     }
 
-    /// Returns this host, unless `--address` is given, and then the others, reachable ones first.
+    /// Returns this host and then the others, reachable ones first.
     private func members() throws -> [(id: String, address: String)] {
       var hosts: [HostReport] = try root.daemon.call(API.listHosts).filter { $0.state == .member }
       guard let own = hosts.firstIndex(where: \.isLocal) else {
@@ -127,7 +127,8 @@ struct InviteCommand: ParsableCommand {
       local.address = address.isEmpty ? try ownAddress(of: local.name) : nil
       let ordered: [HostReport] =
         [local] + hosts.filter(\.isReachable).shuffled() + hosts.filter { !$0.isReachable }
-      return ordered.compactMap { host in host.address.map { (host.id ?? "", $0) } }
+      return address.map { (local.id ?? "", $0) }
+        + ordered.compactMap { host in host.address.map { (host.id ?? "", $0) } }
     }
 
     /// Prefers an address that a peer has dialled, because a host behind NAT does not know its own.

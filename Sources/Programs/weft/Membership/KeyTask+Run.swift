@@ -13,6 +13,11 @@ extension KeyTask {
 
   /// Reads a token or key file; `-` is standard input.
   static func readSecret(_ path: String) throws -> [UInt8] {
+    // The error for a missing file would quote the secret.
+    guard !path.contains("weft-token-1-"), !path.contains("weft-root-key-1-") else {
+      throw LaunchFailure(
+        "a key or token was given in place of a path: name a file, or - for stdin")
+    }
     do { return try InputFile.bytes(path, limit: 1 << 18) } catch {
       throw LaunchFailure(error.message)
     }

@@ -96,6 +96,13 @@ struct RemoveCommand: ParsableCommand {
   }
 
   private func warn(about members: [HostReport]) throws {
+    let open: [String] = try daemon.call(API.listInvitations).filter { $0.state == "open" }.map(
+      \.id)
+    if !open.isEmpty {
+      print(
+        "Invitations that are still open: \(open.joined(separator: ", ")). If a removed host has "
+          + "seen the token of one, run 'weft invite withdraw ID'.")
+    }
     let lenient: [HostReport] = members.filter { $0.requiresKeys == false }
     if !lenient.isEmpty {
       print(
