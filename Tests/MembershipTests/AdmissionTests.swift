@@ -116,9 +116,10 @@ import Testing
     #expect(cluster.meet(0, 2) == .expired)
   }
 
-  @Test func aMemberCannotTakeAnotherNameWithItsOldToken() throws {
+  @Test(arguments: [false, true])
+  func aMemberCannotTakeAnotherNameWithItsOldToken(isReusable: Bool) throws {
     var cluster = try TestCluster()
-    let token = cluster.invite()
+    let token = cluster.invite(Ticket.Terms(isReusable: isReusable))
     try cluster.join(token)
     try cluster.join()
     try cluster.enrol(token, name: cluster.hosts[2].host.name)

@@ -39,14 +39,16 @@ package struct Enrolment: Sendable {
     settings = try ClusterSettings(&reader)
     contacts = try reader.list(Contact.init)
     roster = Roster(try RecordBundle(&reader))
+    if !reader.rest.isEmpty { roster.outranked = Set(try reader.list(HostIdentity.init)) }
     try reader.finish()
   }
 
   /// Everything but the keys, followed by a SHA-256 checksum.
   package var file: [UInt8] {
+    let outranked: [[UInt8]] = roster.outranked.map(\.bytes)
     let content = [UInt8](fields: [
       Self.magic, application.bytes, settings.bytes, .init(list: contacts.map(\.bytes)),
-      roster.bundle.bytes,
+      roster.bundle.bytes, outranked.isEmpty ? [] : [UInt8](list: outranked),
     ])
     return content + SHA256.digest(of: content)
   }

@@ -22,7 +22,7 @@ package struct Roster: Sendable {
   private var proofs: [HostIdentity: Proof] = [:]
   private var membersByName: [PeerName: [HostIdentity]] = [:]
   /// The members that may not use their name, because another member has a better claim.
-  private var outranked: Set<HostIdentity> = []
+  var outranked: Set<HostIdentity> = []
 
   /// The records under the current root, with indices.
   private struct RecordSet {

@@ -13,6 +13,9 @@ struct MemberDialer {
   /// The peers in the topology.
   var reachable: Set<PeerName> = []
   var needsAddresses: Bool = false
+  /// How long this host has waited for any member's verdict. A member that is reachable only
+  /// through hosts without keys gives none, and must be dialled.
+  var unansweredSeconds: Int = 0
   private var targets: [MeshTarget] = []
   /// Advances with each repetition, so that a large cluster's members all get a turn.
   private var offset: Int = 0
@@ -20,9 +23,8 @@ struct MemberDialer {
   /// Returns the changes to the mesh's targets. `isRepeating` also resets their backoff.
   mutating func inputs(for contacts: [Contact], isRepeating: Bool) -> [MeshInput] {
     let all: [MeshTarget] = contacts.compactMap { contact in
-      guard !reachable.contains(contact.name), let address = contact.socketAddress else {
-        return nil
-      }
+      let isNeeded: Bool = !reachable.contains(contact.name) || unansweredSeconds > 3
+      guard isNeeded, let address = contact.socketAddress else { return nil }
       // The suffix keeps the target apart from a configured target with the same address.
       return MeshTarget(text: "\(address) (member)", addresses: [address], hasPort: true)
     }

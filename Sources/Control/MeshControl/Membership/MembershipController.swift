@@ -80,7 +80,12 @@ package final class MembershipController: Component {
     case .peersForgotten(let peers), .peersRestarting(let peers):
       dialer.reachable.subtract(peers)
       dial(&outbox)
-    case .second where storageProblem != nil: save()
+    case .second:
+      if storageProblem != nil { save() }
+      let isWaiting: Bool = enrolment?.isMember == false && refusal == nil
+      guard isWaiting || dialer.unansweredSeconds > 0 else { return }
+      dialer.unansweredSeconds = isWaiting ? dialer.unansweredSeconds + 1 : 0
+      dial(&outbox)
     case .minute: dial(isRepeating: true, &outbox)
     default: break
     }
