@@ -16,6 +16,9 @@ struct ResetCommand: ParsableCommand {
       Run 'weft stop' next. That removes Weft's interfaces and rules, and renames the store, with \
       the cluster's policies and services, to STORE.reset-N.
 
+      A member's key is set aside, too. To return, run 'weft remove' for this host on a member, \
+      and 'weft join' here with a new token.
+
       EXAMPLES
         weft reset
         weft reset --force
@@ -49,5 +52,9 @@ struct ResetCommand: ParsableCommand {
         let name = TextTable.printable("\(heir.name)(\(heir.nickname))")
         return "\(count) IPs handed over to \(name)\n"
       })
+    guard status.mesh?.membership != nil else { return }
+    StandardError.write(
+      "weft: this host has given up its key: run 'weft remove' for this host on a member. "
+        + "To return afterwards, run 'weft join' here with a new token.")
   }
 }

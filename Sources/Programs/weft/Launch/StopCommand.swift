@@ -2,6 +2,7 @@
 
 import ArgumentParser
 import FoundationEssentials
+import Reports
 
 struct StopCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
@@ -48,13 +49,21 @@ struct StopCommand: ParsableCommand {
       guard !toWeave else { return try giveBack() }
       print(
         didRun
-          ? "Weft has stopped; 'weft launch' starts it again."
+          ? "Weft has stopped; \(startCommand) starts it again."
           : "Weft is not running; nothing is forwarded any more.")
       if path == own, LaunchOptions.variable("DOCKER_HOST") == ProxyService.address {
         StandardError.write(
           "weft: to use docker in this shell meanwhile: eval $(weft env --restore)")
       }
     }
+  }
+
+  /// After a reset, a configuration with keys cannot start until the host has a new certificate.
+  private var startCommand: String {
+    guard let keys = (try? GeneratedConfigFile.read())?.texts(of: "mesh.keys_directory").first,
+      !FileManager.default.fileExists(atPath: "\(keys)/\(KeyFiles.membership)")
+    else { return "'weft launch'" }
+    return "'weft join' or 'weft init'"
   }
 
   /// Rolls back to Weave Net and removes the configuration, so that the next launch migrates again.

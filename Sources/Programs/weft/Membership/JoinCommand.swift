@@ -14,7 +14,7 @@ struct JoinCommand: ParsableCommand {
     discussion: """
       Reads the token from --token-file, WEFT_TOKEN or standard input, or asks for it. Never pass \
       a token as an argument, which all users can see. The token supplies the members' addresses \
-      and the cluster's settings. If the cluster refuses the token, this host is left as it was.
+      and the cluster's settings. If the cluster refuses the token, the configuration is restored.
 
       A host that is running with a password joins without interrupting its traffic.
 
@@ -60,7 +60,8 @@ struct JoinCommand: ParsableCommand {
           + "token in a file for --token-file")
     }
     guard words.allSatisfy({ PeerTarget($0) != nil }) else {
-      throw ValidationError("give each peer as \(PeerTarget.accepted)")
+      throw ValidationError(
+        "give a file with --token-file, and each peer as \(PeerTarget.accepted)")
     }
   }
 

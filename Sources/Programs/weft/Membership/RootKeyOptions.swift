@@ -21,6 +21,11 @@ struct RootKeyOptions: ParsableArguments {
 
   /// Returns a task with the root key and, unless `isOffline`, the member's roster.
   func task(_ operation: KeyTask.Operation, isOffline: Bool = false) throws -> KeyTask {
+    if !isOffline, path == Self.defaultPath, !FileManager.default.fileExists(atPath: path),
+      (try? GeneratedConfigFile.read())?.usesKeys != true, !daemon.client.isServed()
+    {
+      throw LaunchFailure("this host is in no cluster: run 'weft init' first", code: .unavailable)
+    }
     let roster: RosterReport? = isOffline ? nil : try daemon.call(API.roster)
     guard path != Self.defaultPath || FileManager.default.fileExists(atPath: path) else {
       let holder: HostReport? = (try? daemon.client.call(API.listHosts))?.first(where: \.holdsRoot)
