@@ -12,9 +12,14 @@ internal import Routing
 internal import Store
 
 extension PortFilter {
+  /// Shared, because each change of filters asks for the directions of every container.
+  private static let directionSets: [Set<FilterDirection>] = [
+    [], [.ingress], [.egress], [.ingress, .egress],
+  ]
+
   /// The directions in which the filter has rules.
   var directions: Set<FilterDirection> {
-    Set((ingress.isEmpty ? [] : [FilterDirection.ingress]) + (egress.isEmpty ? [] : [.egress]))
+    Self.directionSets[(ingress.isEmpty ? 0 : 1) + (egress.isEmpty ? 0 : 2)]
   }
 }
 
@@ -97,7 +102,7 @@ package final class FailClosedController: Component {
       mark(port, &outbox)
     case .configured: complete(&outbox)
     case .filters(let filters):
-      for (port, subject) in subjects where subject.filtered != filters[port]?.directions ?? [] {
+      for port in subjects.filter({ $1.filtered != filters[$0]?.directions ?? [] }).keys {
         subjects[port]?.filtered = filters[port]?.directions ?? []
         mark(port, &outbox)
       }

@@ -67,7 +67,8 @@ package final class PolicyController: Component {
     if isActive {
       workloadTracker.track(view)
       var evaluator = evaluator(of: view)
-      evaluator.selections = selections
+      // A second reference would make the first update copy the cache.
+      swap(&evaluator.selections, &selections)
       filters = evaluator.filters()
       selections = evaluator.selections
       workloadTracker.workloadIndex = evaluator.compiler.workloadIndex

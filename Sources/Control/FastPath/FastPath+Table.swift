@@ -59,8 +59,11 @@ extension FastPath: FastPathTable {
     }
     func held(_ all: Set<UInt64>) -> Set<UInt64> { all.count > CPROGRAMS_TARGET_COUNT ? [] : all }
     let (old, new, map) = (held(before.targets), held(terms.targets), programs.targets)
-    for key in old.subtracting(new) { map[key] = nil }
-    for key in new.subtracting(old) { map[key] = 1 }
+    let added: Set<UInt64> = new == old ? [] : new.subtracting(old)
+    if old.count + added.count > new.count {
+      for key in old.subtracting(new) { map[key] = nil }
+    }
+    for key in added { map[key] = 1 }
     programs.tracking[0] = cprograms_tracking(
       seed: terms.seed, version: UInt32(truncatingIfNeeded: terms.version),
       target_count: UInt32(clamping: terms.targets.count), prefix: .init(terms.prefix))

@@ -55,6 +55,10 @@ package final class SecondaryInterfaces: Component {
     var references: [NamespaceReference] {
       interfaces.map { .init(path: $0.record.namespacePath, inode: $0.record.namespaceInode) }
     }
+
+    func has(_ interface: ContainerInterface, at port: PortIndex) -> Bool {
+      ports.firstIndex(of: port).map { interfaces[$0] == interface } == true
+    }
   }
 
   /// A namespace into which Docker has yet to move Weft's first interface.
@@ -157,39 +161,47 @@ package final class SecondaryInterfaces: Component {
   // MARK: Discovery
 
   private func group(_ attachments: [PortIndex: ContainerAttachment]) {
-    var current: [Int32: Namespace] = [:]
+    var overlayPorts = [Int32: [PortIndex]](minimumCapacity: attachments.count)
     var vlanInterfaces: [Int32: [InterfaceIndex]] = [:]
-    for (port, attachment) in attachments.sorted(by: { $0.key.number < $1.key.number }) {
-      let record: AttachmentRecord = attachment.interface.record
-      guard record.isVeth, !record.isAwaited, let peer = attachment.interface.peer,
-        let id = peer.namespace
-      else { continue }
-      guard record.vlan == nil else {
+    var changed: Set<Int32> = []
+    var awaited: [PortIndex: AttachmentRecord] = [:]
+    for port in attachments.keys.sorted(by: { $0.number < $1.number }) {
+      guard let interface = attachments[port]?.interface, interface.record.isVeth else { continue }
+      guard !interface.record.isAwaited else {
+        awaited[port] = interface.record
+        continue
+      }
+      guard let peer = interface.peer, let id = peer.namespace else { continue }
+      guard interface.record.vlan == nil else {
         vlanInterfaces[id, default: []].append(peer.index)
         continue
       }
-      current[id, default: Namespace()].ports.append(port)
-      current[id]?.interfaces.append(attachment.interface)
+      overlayPorts[id, default: []].append(port)
+      if namespaces[id]?.has(interface, at: port) != true { changed.insert(id) }
     }
-    for (id, namespace) in current {
+    for (id, namespace) in namespaces
+    where namespace.ports != overlayPorts[id]
+      || namespace.vlanInterfaces != vlanInterfaces[id] ?? []
+    {
+      changed.insert(id)
+    }
+    for id in changed {
       let previous: Namespace? = namespaces.removeValue(forKey: id)
-      let vlans: [InterfaceIndex] = vlanInterfaces[id] ?? []
-      if previous?.interfaces == namespace.interfaces, previous?.ports == namespace.ports,
-        previous?.vlanInterfaces == vlans
-      {
-        current[id] = previous
+      guard let ports = overlayPorts[id] else {
+        if let previous, previous.isMultihomed, previous.installed?.isEmpty != true {
+          uninstall(from: previous.references)
+        }
         continue
       }
-      current[id]?.vlanInterfaces = vlans
-      current[id]?.isMultihomed =
+      var namespace = Namespace(ports: ports, vlanInterfaces: vlanInterfaces[id] ?? [])
+      namespace.interfaces = ports.compactMap { attachments[$0]?.interface }
+      namespace.isMultihomed =
         previous?.isMultihomed == true
-        || namespace.ports.contains { attachments[$0]?.report.isDockerEndpoint == true }
+        || ports.contains { attachments[$0]?.report.isDockerEndpoint == true }
+      namespaces[id] = namespace
       pendingScans.insert(id)
     }
-    for detached in namespaces.values where detached.isMultihomed {
-      if detached.installed?.isEmpty != true { uninstall(from: detached.references) }
-    }
-    (namespaces, needsCompiling) = (current, true)
+    needsCompiling = true
     bindings = bindings.filter { attachments[$0.key] != nil }
     for namespace in namespaces.values where namespace.isMultihomed {
       guard namespace.ports.allSatisfy({ bindings[$0] == nil }) else { continue }
@@ -197,17 +209,15 @@ package final class SecondaryInterfaces: Component {
         bindings[port] = .awaited(seconds: 0, isInherited: !hasReconciled)
       }
     }
-    findStartingContainers(in: attachments)
+    findStartingContainers(among: awaited)
   }
 
   /// Docker 28 creates the namespace before it joins a network, and starts the process afterwards.
-  private func findStartingContainers(in attachments: [PortIndex: ContainerAttachment]) {
+  private func findStartingContainers(among awaited: [PortIndex: AttachmentRecord]) {
     let previous: [PortIndex: StartingContainer] = starting
     starting = [:]
-    for (port, attachment) in attachments {
-      let record: AttachmentRecord = attachment.interface.record
-      guard record.isVeth, record.isAwaited, record.vlan == nil,
-        let inode = try? dependencies.host.containerNamespace(at: record.namespacePath),
+    for (port, record) in awaited where record.vlan == nil {
+      guard let inode = try? dependencies.host.containerNamespace(at: record.namespacePath),
         namespaceID(of: inode) == nil
       else { continue }
       let reference = NamespaceReference(path: record.namespacePath, inode: inode)

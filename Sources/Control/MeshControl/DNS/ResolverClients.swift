@@ -12,7 +12,7 @@ internal import Store
 /// Builds the DNS server's per-container profiles: source addresses, networks and upstream servers.
 struct ResolverClients {
   /// An interface of a container on the overlay.
-  private struct Interface {
+  private struct Interface: Equatable {
     var mac: MACAddress?
     var addresses: [IPv4Prefix] = []
     /// The netns ID, or nil until the interface has been moved into its container.
@@ -20,6 +20,13 @@ struct ResolverClients {
     var isDockerEndpoint: Bool = false
     /// The container-wide options that Docker reports shortly after the container starts.
     var verdict: ResolverOptions?
+  }
+
+  /// A container's profile, with the inputs that are specific to the container.
+  private struct CachedProfile {
+    let interfaces: [Interface]
+    let isBridged: Bool
+    let profile: DNSClientProfile
   }
 
   /// The maximum number of Docker bridge addresses tracked per container.
@@ -36,11 +43,15 @@ struct ResolverClients {
   /// over the overlay arrive from their bridge addresses.
   private var bridgeAddresses: [Int32: [IPv4Address]] = [:]
   private var hasChanged: Bool = true
+  /// Keyed by netns ID.
+  private var profiles: [Int32: CachedProfile] = [:]
+  /// How often a profile has been built, as a measure of cost.
+  private(set) var stepCount: Int = 0
 
   /// The host's own addresses on the overlay.
-  var exposed: [IPv4Prefix] = [] { didSet { hasChanged = true } }
+  var exposed: [IPv4Prefix] = [] { didSet { (hasChanged, profiles) = (true, [:]) } }
   /// The DNS servers in Docker's global configuration.
-  var dockerServers: [IPv4Address] = [] { didSet { hasChanged = true } }
+  var dockerServers: [IPv4Address] = [] { didSet { (hasChanged, profiles) = (true, [:]) } }
 
   init(
     _ options: DNSOptions, defaultSubnet: IPv4Prefix?,
@@ -59,19 +70,16 @@ struct ResolverClients {
       (interface.mac, interface.addresses) = (report.mac, report.addresses)
       interface.isDockerEndpoint = report.isDockerEndpoint
       // Drop any entry under the host-side veth's previous name.
-      interfaces = interfaces.filter {
-        $0.value.mac != report.mac || $0.value.addresses != report.addresses
-      }
+      removeInterfaces(matching: report)
       interfaces[report.hostInterface] = interface
       if interface.isDockerEndpoint, let number = interface.namespace { reconcile(into: number) }
       hasChanged = true
     case .detached(let report, _):
-      interfaces = interfaces.filter {
-        $0.key != report.hostInterface
-          && ($0.value.mac != report.mac || $0.value.addresses != report.addresses)
-      }
+      interfaces[report.hostInterface] = nil
+      removeInterfaces(matching: report)
       let inUse = Set(interfaces.values.compactMap(\.namespace))
       bridgeAddresses = bridgeAddresses.filter { inUse.contains($0.key) }
+      profiles = profiles.filter { inUse.contains($0.key) }
       choose(ResolverOptions(), for: report.mac, &outbox)
       hasChanged = true
     case .containersChanged(let events):
@@ -85,6 +93,11 @@ struct ResolverClients {
       for key in chosen.keys where !present.contains(key) { store(nil, as: key, &outbox) }
     default: break
     }
+  }
+
+  private mutating func removeInterfaces(matching report: AttachmentReport) {
+    let stale = interfaces.filter { $1.mac == report.mac && $1.addresses == report.addresses }
+    for name in stale.keys { interfaces[name] = nil }
   }
 
   mutating func setNamespace(_ number: Int32, behind hostInterface: String) {
@@ -114,7 +127,7 @@ struct ResolverClients {
   ) {
     guard chosen[key] != options else { return }
     chosen[key] = options
-    hasChanged = true
+    (hasChanged, profiles) = (true, [:])
     outbox.save([StoreChange(.resolver, key, options)])
   }
 
@@ -134,7 +147,8 @@ struct ResolverClients {
       + [IPv4Prefix(IPv4Address(bits: 0x7F00_0000), clamping: 8)]
     clients.others = DNSClientProfile()
     clients.others.servers = foreign(dockerServers).map { ServerAddress($0) }
-    let overlay: Set<IPv4Address> = addresses
+    clients.containers.reserveCapacity(interfaces.count)
+    let overlay: Set<IPv4Address> = bridgeAddresses.isEmpty ? [] : addresses
     let groups = Dictionary(grouping: interfaces.values, by: \.namespace)
     for (namespace, group) in groups {
       let bridged: [IPv4Address] = (namespace.flatMap { bridgeAddresses[$0] } ?? []).filter {
@@ -142,13 +156,29 @@ struct ResolverClients {
         !overlay.contains(address) && !clients.overlay.contains { $0.contains(address) }
       }
       for container in namespace == nil ? group.map({ [$0] }) : [group] {
-        let client: DNSClientProfile = client(of: container, isBridged: !bridged.isEmpty)
-        for address in container.flatMap(\.addresses).map(\.address) + bridged {
-          clients.containers[address] = client
+        let client: DNSClientProfile = profile(of: container, isBridged: !bridged.isEmpty)
+        for interface in container {
+          for prefix in interface.addresses { clients.containers[prefix.address] = client }
         }
+        for address in bridged { clients.containers[address] = client }
       }
     }
     return clients
+  }
+
+  private mutating func profile(of container: [Interface], isBridged: Bool) -> DNSClientProfile {
+    let namespace: Int32? = container.first?.namespace
+    if let namespace, let cached = profiles[namespace], cached.isBridged == isBridged,
+      cached.interfaces == container
+    {
+      return cached.profile
+    }
+    stepCount += 1
+    let new: DNSClientProfile = client(of: container, isBridged: isBridged)
+    if let namespace {
+      profiles[namespace] = CachedProfile(interfaces: container, isBridged: isBridged, profile: new)
+    }
+    return new
   }
 
   private func client(of container: [Interface], isBridged: Bool) -> DNSClientProfile {

@@ -116,13 +116,16 @@ public final class FilterController {
     let table = ConntrackTable(memory.words)
     table.version &+= 1
     var pinned: Set<IPv4Address> = []
-    let usable: [Frontend] = frontends.compactMap { frontend in
-      frontend.shortened { address in
-        let short = image.prefix.flatMap {
-          table.shorten(address, $0, for: .init(openedAt: PortIndex(0)))
+    var usable: [Frontend] = frontends
+    if usable.contains(where: { $0.ipv6?.isEmpty == false }) {
+      usable = frontends.compactMap { frontend in
+        frontend.shortened { address in
+          let short = image.prefix.flatMap {
+            table.shorten(address, $0, for: .init(openedAt: PortIndex(0)))
+          }
+          if let short { pinned.insert(short) }
+          return short
         }
-        if let short { pinned.insert(short) }
-        return short
       }
     }
     sweeper.pinned.formUnion(pinned)
