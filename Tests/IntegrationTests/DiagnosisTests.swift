@@ -41,6 +41,27 @@ extension RealHosts {
         let (clients, targets) = try populate(bed, outside: outside, talk)
         // The setting affects only forwarded ports.
         try compare(clients, targets.filter { !keepsSource || $0.port > 8000 }, on: a)
+        let published = try a.sendQuery(words("why 192.0.2.3 front 8001"))
+        #expect(published.status == 2)
+        #expect(published.output.contains("`weft why CLIENT HOST-ADDRESS 8001`"))
+        #expect(published.output.contains("`weft why CLIENT front 80`"))
+      }
+    }
+
+    /// Without a policy or service, the host stops before it has announced its containers.
+    @Test(.timeLimit(.minutes(5))) func containerOfAStoppedHostIsAProblem() throws {
+      try MeshBed.run { bed in
+        let (a, b) = (try bed.addHost(1), try bed.addHost(2, peers: [1]))
+        for host in [a, b] { try host.start() }
+        try a.waitUntilConnected(2)
+        _ = try bed.attachByItself(1, to: a, "--name", "client")
+        let server = try bed.attachByItself(2, to: b, "--name", "server")
+        try eventually("the name resolves") {
+          try a.sendQuery(words("dns-lookup server")).output.contains(server.address)
+        }
+        b.stop()
+        let verdict = try a.sendQuery(words("why client server 80"))
+        #expect(verdict.status == 2, "\(verdict.output)\(verdict.errors)")
       }
     }
 

@@ -56,7 +56,18 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
     _ report: BalancedServiceReport, port: UInt16, transport: UInt8, title: (IPv4Address) -> String
   ) {
     let (name, ports): (String, [PortMapping]) = (report.service.name, report.service.ports)
-    guard ports.contains(where: { $0.port == port && transport == ($0.isUDP ? 17 : 6) }) else {
+    func matches(_ mapping: PortMapping) -> Bool {
+      mapping.port == port && transport == (mapping.isUDP ? 17 : 6)
+    }
+    guard ports.contains(where: matches) else {
+      if let published: PortMapping = report.service.publish.first(where: matches) {
+        let suffix: String = published.isUDP ? "/udp" : ""
+        return add(
+          .problem, "service",
+          "port \(port) is published at the hosts' addresses, not at the address of \(name); run "
+            + "`weft why CLIENT HOST-ADDRESS \(port)\(suffix)` on that host, or "
+            + "`weft why CLIENT \(name) \(published.target)\(suffix)` for a container")
+      }
       let all: String = ports.map(\.rawValue).joined(separator: ", ")
       return add(.problem, "service", "\(name) does not have this port; it has \(all)")
     }
@@ -145,6 +156,18 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
       .problem, "host",
       "there is no connection with \(host)\(problem.map { " (\($0))" } ?? ""); check that weftd is "
         + "running there and that no firewall blocks the mesh's ports, usually 6783 and 6784")
+  }
+
+  /// Checks the host that registered a DNS name for `address` but has not announced its container.
+  package mutating func record(
+    registrant: PeerReference, of address: IPv4Address, connections: [ConnectionReport]
+  ) {
+    let host: String = registrant.nickname.isEmpty ? "\(registrant.name)" : registrant.nickname
+    let own: [ConnectionReport] = connections.filter { $0.peer?.name == registrant.name }
+    guard own.contains(where: { $0.state == .restarting }),
+      !own.contains(where: { $0.state == .established })
+    else { return record(host: host, reachedBy: own) }
+    add(.problem, "host", "no weftd runs on \(host), the host of \(address); start weftd there")
   }
 
   /// Adds a note that neither endpoint is local.

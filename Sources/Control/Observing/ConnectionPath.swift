@@ -213,7 +213,7 @@ struct ConnectionPath {
   }
 
   /// Whether the server's address is in an overlay subnet of the client, or else of this host.
-  private var isServerOnLink: Bool {
+  var isServerOnLink: Bool {
     guard !client.isContainer else {
       return client.subnet(containing: server) != nil
         && client.interfaces.allSatisfy { $0.vlan == nil }

@@ -16,6 +16,7 @@ struct ConnectionTracer {
   let labels: FlowLabels
   let local: LocalNetwork
   let connections: [ConnectionReport]
+  let localPeer: PeerName?
   let transport: UInt8
   var diagnosis = ConnectivityDiagnosis()
   /// The latest flow of each pair.
@@ -84,6 +85,7 @@ struct ConnectionTracer {
     }
     if verdict.admits { checkReportOnlyPolicies(pair) }
     path.checkHosts(connections, verdict: verdict, &diagnosis)
+    if !server.isKnown, path.isServerOnLink { await checkRegistrant(of: pair.to.address) }
     if let targets { return try await follow(targets, of: pair.to.port, along: path) }
     let latest: [FlowReport] = await latestFlow(of: pair)
     flows += latest
@@ -109,6 +111,15 @@ struct ConnectionTracer {
     if found.isEmpty { found = labels.addresses(ofHost: text).map(\.description) }
     if found.isEmpty, text == labels.hostName { return ["127.0.0.1"] }
     return 1...Self.pairCountMax ~= found.count ? found : [text]
+  }
+
+  /// A stopped host does not announce its containers, but its DNS records remain for a while.
+  private mutating func checkRegistrant(of address: IPv4Address) async {
+    let entries: [DNSEntryReport] = await control.namesReport(withRemoved: false)?.entries ?? []
+    guard let origin: PeerReference = entries.first(where: { $0.address == address })?.origin,
+      origin.name != localPeer
+    else { return }
+    diagnosis.record(registrant: origin, of: address, connections: connections)
   }
 
   private func secondaryOwner(of address: UnderlayAddress) -> IPv4Address? {

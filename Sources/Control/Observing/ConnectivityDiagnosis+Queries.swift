@@ -21,7 +21,7 @@ extension ConnectivityDiagnosis {
     var tracer = ConnectionTracer(
       control: control, recorder: recorder, labels: labels, local: await control.localNetwork(),
       connections: ConnectionReport.all(in: mesh).filter { !$0.isSelfConnection },
-      transport: transport)
+      localPeer: mesh.peers.first?.name, transport: transport)
     do throws(ControlPlaneError) {
       try await tracer.trace(from: question.from, to: question.to, port: port)
     } catch {
