@@ -258,7 +258,9 @@ extension HostRules {
     resolver = options.names.map {
       SocketAddress(DNSStatusReport.resolverAddress, port: $0.config.port)
     }
-    if let mesh = options.mesh, mesh.password == nil { guardedTCPPorts = [mesh.port] }
+    if let mesh = options.mesh, mesh.password == nil, !mesh.requiresKeys {
+      guardedTCPPorts = [mesh.port]
+    }
     // VTEPs and trusted subnets are authenticated only by source address, even with a password.
     if !guardedTCPPorts.isEmpty || !options.config.vteps.isEmpty
       || options.mesh?.trustedSubnets.isEmpty == false

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Glibc
 internal import Inet
 internal import Nftables
 
@@ -55,7 +56,9 @@ struct HostRuleReconciler {
       let additions: [NFTCommand] = chains.isEmpty ? [] : [.addTable] + NFTCommand.add(chains)
       try filter.commit(NFTCommand.removeTable + additions, to: HostRules.table)
     }
-    do throws(HostNetworkError) { try replace(by: chains) } catch {
+    do throws(HostNetworkError) {
+      try replace(by: chains)
+    } catch .system(let error) where [ENOENT, EOPNOTSUPP].contains(error.errno) {
       // A kernel without NAT masquerades no container, so it needs no NAT chain.
       try replace(by: chains.filter { if case .nat = $0.kind { false } else { true } })
     }
