@@ -368,7 +368,7 @@ SEC("tc")
 int weft_opened(struct __sk_buff* buffer) {
   struct cprograms_lease* terms = find(&lease_2, 0);
   __u64* seen = find(&opened, 0);
-  struct segments frames;
+  struct segments frames = {};
   if (!terms || !seen)
     return TC_ACT_SHOT;
   enum shape shape = measure(buffer, 0, &frames);

@@ -67,11 +67,14 @@ static __always_inline int has_prefix(const struct cprograms_cluster_prefix* pre
 }
 
 /// Parses the frame at offset `start`, which extends to the end of the skb.
-static __always_inline enum shape measure(struct __sk_buff* buffer, __u32 start,
-                                          struct segments* found) {
+///
+/// Global so that it is verified once. Inlined, each of its paths makes the verifier of Linux 6.1
+/// walk the rest of the caller again, which exceeds the limit of a million instructions.
+__attribute__((noinline)) enum shape measure(struct __sk_buff* buffer, __u32 start,
+                                             struct segments* found) {
   // Up to the end of the IPv4 source address, or the middle of the IPv6 one.
   __u16 words[15];
-  if (load(buffer, start, words, sizeof words))
+  if (!found || start > CPROGRAMS_IPV6_OUTER_LENGTH || load(buffer, start, words, sizeof words))
     return SHAPE_OTHER;
   const __u8* ip = (const __u8*)&words[7];
   __u32 length = buffer->len - start, headers, stated, protocol;
