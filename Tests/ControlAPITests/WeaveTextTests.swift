@@ -172,7 +172,8 @@ import Testing
     #expect(
       text.contains(
         """
-             Mesh: 02:00:00:00:00:0a(hosta), TCP and UDP port 6783, encrypted
+             Mesh: 02:00:00:00:00:0a(hosta), TCP and UDP port 6783, encrypted, but in clear within \
+        the trusted subnets 10.0.0.0/8, 192.0.2.0/24
             Peers: 4, connections: 1 connecting, 1 established, 1 failed
 
         """), "\(text)")
