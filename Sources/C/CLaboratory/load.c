@@ -45,6 +45,8 @@ enum { ENTRANCE, OUTLET, PEER_UNDERLAY, PEER_CONTAINER, PORTS };
 enum {
   /// The number of frames in a recording of the peer's packets.
   RECORDED = 8192,
+  /// The maximum number of frames in flight through the peer. VPP reads no more per interrupt.
+  PEER_WINDOW = 256,
   /// Sampling intervals for verifying a frame, and for relaying one to the peer on this core.
   COMPARED_BURSTS = 64,
   OPENED_BURSTS = 4096,
@@ -247,7 +249,7 @@ static void prove(void) {
   wrong = next_flow = 0;
   while (sent < end && lost == 0) {
     uint64_t before = sent;
-    for (int burst = 0; burst < 4 && sent < end; burst++)
+    for (int burst = 0; burst < PEER_WINDOW / LOAD_BURST && sent < end; burst++)
       generate(end - sent < LOAD_BURST ? (unsigned)(end - sent) : LOAD_BURST);
     lost = sent == before ? end - sent : drain();
   }
@@ -284,7 +286,8 @@ static void record(uint8_t* recording) {
   struct load_port* port = ports[PEER_UNDERLAY];
   const uint64_t first = sent, end = load_now() + 10000ULL * MILLISECOND;
   while (received - first < RECORDED) {
-    while (sent - first < RECORDED && generate(LOAD_BURST) > 0) {
+    while (sent - first < RECORDED && sent - received < PEER_WINDOW / 2 &&
+           generate(LOAD_BURST) > 0) {
     }
     const uint8_t* frames[LOAD_BURST];
     uint32_t lengths[LOAD_BURST];

@@ -10,6 +10,7 @@ struct VPPHost {
 
   let process: LabProcess
   private let directory: String
+  private let namespace: LabNamespace
   /// A peer only holds the other end of the ESP association. It shares the generator's core.
   private let isPeer: Bool
 
@@ -23,17 +24,32 @@ struct VPPHost {
     isPeer ? LoadProcess.nearHost : LoadProcess.farHost
   }
 
-  private static let prompt: String = "vpp# "
+  /// Runs VPP, in a private mount namespace, so that VPP leaves nothing behind.
+  ///
+  /// A killed VPP does not remove its API segment from /dev/shm. VPP also grows the persistent pool
+  /// of huge pages unless sysfs shows enough free ones, although overcommit supplies them.
+  private static let wrapper: String = """
+    set -e
+    mount -t tmpfs tmpfs /dev/shm
+    echo 65536 >/dev/shm/free
+    for file in /sys/devices/system/node/*/hugepages/*/free_hugepages \
+      /sys/kernel/mm/hugepages/*/free_hugepages; do
+      [ ! -e "$file" ] || mount --bind /dev/shm/free "$file"
+    done
+    exec "$@"
+    """
 
   /// Returns the installation prefix, or throws with instructions.
   static func prefix() throws(ScenarioError) -> String {
     guard let prefix = ProcessInfo.processInfo.environment[variable],
-      FileManager.default.isExecutableFile(atPath: prefix + "/bin/vpp")
+      FileManager.default.isExecutableFile(atPath: prefix + "/bin/vpp"),
+      FileManager.default.isExecutableFile(atPath: prefix + "/bin/vppctl")
     else {
       throw ScenarioError(
         .unavailable,
-        "vpp: \(variable) does not name a directory with bin/vpp; set it to the prefix of a VPP "
-          + "with the memif and vxlan plugins, such as /usr, or leave vpp out of --against")
+        "vpp: \(variable) does not name a directory with bin/vpp and bin/vppctl; set it to the "
+          + "prefix of a VPP with the memif and vxlan plugins, such as /usr, or leave vpp out of "
+          + "--against")
     }
     return URL(filePath: prefix).path
   }
@@ -44,7 +60,7 @@ struct VPPHost {
     let pages: String = bench.client.pages == .huge && !isPeer ? "default-hugepage" : "default"
     let worker: String = isPeer ? "" : "corelist-workers \(bench.cores.worker)"
     let startup: String = """
-      unix { interactive cli-no-banner cli-no-pager runtime-dir \(directory) }
+      unix { nodaemon cli-listen \(directory)/cli runtime-dir \(directory) }
       cpu { main-core \(bench.cores.generator) \(worker) }
       memory { main-heap-size 256M main-heap-page-size \(pages) }
       buffers { page-size \(pages) }
@@ -57,11 +73,11 @@ struct VPPHost {
       """
     let file: String = directory + "/startup.conf"
     try Data(startup.utf8).write(to: URL(filePath: file))
-    // A private /dev/shm holds the API segment, which VPP leaves behind when it is killed.
-    let wrapper: [String] = ["sh", "-c", #"mount -t tmpfs tmpfs /dev/shm && exec "$@""#, "vpp"]
+    let wrapper: [String] = ["unshare", "--mount", "sh", "-c", Self.wrapper, "vpp"]
+    namespace = try LabNamespace("vpp")
     process = try bench.start(
-      "vpp", wrapper + [Self.prefix() + "/bin/vpp", "-c", file], in: try LabNamespace("vpp"))
-    _ = try process.output(endingWith: Self.prompt, seconds: 60)
+      "vpp", wrapper + [Self.prefix() + "/bin/vpp", "-c", file], in: namespace)
+    try process.wait(until: "opened its CLI", in: bench.run) { (try? query("show version")) != nil }
     try configure(portCommands)
     try configure(bench.way == .bridge ? ["set interface l2 bridge memif2/0 1"] : tunnelCommands)
     if isEncrypted { try configure(ipsecCommands) }
@@ -69,8 +85,7 @@ struct VPPHost {
 
   /// Runs a CLI command and returns its output.
   func query(_ command: String) throws -> String {
-    try process.sendMessage(command)
-    return try process.output(endingWith: Self.prompt, seconds: 60).dropLast(Self.prompt.count)
+    try namespace.output(of: [Self.prefix() + "/bin/vppctl", "-s", directory + "/cli", command])
       .trimmingCharacters(in: .whitespacesAndNewlines)
   }
 

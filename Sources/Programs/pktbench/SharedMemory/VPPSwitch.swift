@@ -37,8 +37,12 @@ struct VPPSwitch: SharedMemorySwitch {
     let loaded: String = try host.query("show crypto engines")
     let engines: [[String]] = ["native", "ipsecmb", "openssl"].filter(loaded.contains).map { [$0] }
     guard !engines.isEmpty else { return nil }
+    // Recent versions have a separate algorithm for each length of associated data.
+    let handlers: String = try host.query("show crypto handlers")
+    let algorithms: String = ["aes-256-gcm", "aes-256-gcm-aad12", "aes-256-gcm-icv16-aad12"]
+      .filter(handlers.contains).joined(separator: " ")
     return try selectFastest(of: engines, in: bench.run) { engine in
-      try host.configure(engine.map { "set crypto handler aes-256-gcm \($0)" })
+      try host.configure(engine.map { "set crypto handler \(algorithms) \($0) simple" })
     }
   }
 }
