@@ -3,6 +3,7 @@
 import Dataplane
 import DataplaneTestSupport
 import Forwarding
+import Foundation
 import Inet
 import Routing
 import Sealing
@@ -81,7 +82,9 @@ import Testing
   @Test(arguments: ways, [1400, 9000])
   func relayCanNeitherReadNorChangeNorReplay(way: NeighbourWay, limit: Int) throws {
     let bench = try bench(way, limit: limit)
-    // Station 13 is behind peer 3, and station 99 is unknown.
+    // Station 13 is behind peer 3. Station 99 is unknown, and flooded because a peer has no key.
+    _ = bench.bridge.model.addPeer(underlayPort: MemorySwitch.underlay)
+    _ = bench.bridge.model.commit()
     for (destination, length) in [(13, 60), (13, limit - 38), (99, 60), (99, limit - 38)] {
       let frame = opaqueFrame(from: 1, to: destination, length: length)
       let envelopes = try forwarded(bench.bridge.pass(frame, into: port(0)), bench)
@@ -113,12 +116,56 @@ import Testing
     try bench.check()
   }
 
-  @Test func replyThatPrecedesLearningIsNotFlooded() throws {
+  private func query(isReply: Bool = false, from source: Int, about wanted: Int) -> [UInt8] {
+    let fields: [[UInt8]] = [
+      [3, 0x77, 0x65, 0x66, 0x74, isReply ? 1 : 0], octets(stationMAC(source).bits, 6),
+      [0x88, 0xB6], octets(stationMAC(wanted).bits, 6), [0, 0],
+    ]
+    return fields.flatMap(\.self)
+  }
+
+  @Test(arguments: ways, [1, 3])
+  func unknownUnicastWaitsForItsPeerAndIsNotFlooded(way: NeighbourWay, owner: Int) throws {
+    let bench = try bench(way)
+    let frames = (0...20).map { opaqueFrame(from: 1, to: 77, length: 60 + $0) }
+    let requests = try bench.pass(frames.dropLast())
+    #expect(try bench.bridge.account.held == 20 && bench.bridge.account.isBalanced)
+    let location = behind(peer: try #require(bench.mesh.peers[owner]))
+    #expect(
+      try relay(query(isReply: true, from: 77, about: 77), from: owner, bench)[port(0)] == nil)
+    #expect(bench.bridge.takeLearnEvents().map(\.location) == [location])
+    bench.bridge.learn(77, at: location)
+    let sent = try bench.deliveries(bench.pass([frames[20]])).values.joined()
+    let asked = try bench.deliveries(requests).values.joined()
+    #expect(Set(asked.map(\.frame)) == [query(from: 1, about: 77)])
+    #expect(sent.map(\.frame.count) == frames.map { $0.count + (owner == 3 ? 38 : 0) })
+    #expect(sent.allSatisfy { $0.destination == owner })
+    #expect(sent.contains { $0.frame.contains(Self.secret) } == (owner == 1))
+    try bench.check()
+  }
+
+  @Test(arguments: [1, 11, 77])
+  func onlyQueriesForLocalAddressesAreAnswered(wanted: Int) throws {
     let bench = try bench(.sealedVXLAN)
-    let broadcast = [UInt8](repeating: 255, count: 6) + frame(from: 77, to: 1).dropFirst(6)
-    _ = try relay(broadcast, from: 3, bench)
-    let sent = try bench.deliveries(bench.pass([frame(from: 1, to: 77)]))
-    #expect(sent.values.joined().map(\.destination) == [3])
+    let request = query(from: 13, about: wanted)
+    let sent = try relay(request, from: 3, bench)
+    #expect(Array(sent.keys) == [MemorySwitch.underlay])
+    let frames = try bench.deliveries(sent[MemorySwitch.underlay] ?? [])[1]?.map(\.frame)
+    #expect(frames == (wanted == 1 ? [query(isReply: true, from: 1, about: 1)] : []) + [request])
+    #expect(try relay(Array(request.prefix(14)), from: 3, bench).values.joined().count == 1)
+    try bench.check()
+  }
+
+  @Test func unansweredFramesAreBoundedAndExpire() throws {
+    let bench = try bench(.sealedVXLAN)
+    for _ in 0..<200 { _ = try bench.pass([frame(from: 1, to: 77)]) }
+    #expect(try bench.bridge.account.held <= 128)
+    for _ in 0..<300 where try bench.bridge.account.held > 0 {
+      Thread.sleep(forTimeInterval: 0.1)
+      #expect(try bench.pass([]).isEmpty)
+    }
+    #expect(try bench.bridge.account.dropped(.nobodyToFloodTo) == 200)
+    try bench.check()
   }
 
   @Test(arguments: ways, [true, false])

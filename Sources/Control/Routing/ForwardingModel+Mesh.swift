@@ -265,11 +265,18 @@ extension ForwardingModel {
     writer.setMesh(
       port: mesh.port, shortID: mesh.shortID, sleevePort: mesh.sleevePort, name: mesh.name,
       otherPorts: mesh.otherPorts)
-    writer.setEndToEndRules(endpoints.reduce([]) { $0.union($1.endToEnd.effectiveRules) })
+    writer.setEndToEndRules(endToEndRules)
     mesh.pendingPeers = []
     mesh.writtenRelayCount = table.relays.count
     mesh.isPending = false
     reservePages()
+  }
+
+  private var endToEndRules: EndToEndRules {
+    let rules: EndToEndRules = endpoints.reduce([]) { $0.union($1.endToEnd.effectiveRules) }
+    guard rules.contains(.verifies) else { return rules }
+    let keyedCount: Int = endpoints.count { $0.endToEnd.rules.contains(.verifies) }
+    return keyedCount == mesh.peerCount ? rules.union(.resolves) : rules
   }
 
   /// Writes the changed lookup keys while free pages last.

@@ -21,6 +21,11 @@ extension ForwardingModel {
     macTable.stationCount(at: location) ?? 0
   }
 
+  /// Returns false for a port that is not open.
+  public func learns(at port: PortIndex) -> Bool {
+    macTable.stationCount(at: Location(port)) != nil
+  }
+
   /// Returns the port or endpoint on which a MAC address was learned.
   public func location(of mac: MACAddress) -> Location? { macTable.entries[mac]?.location }
 

@@ -291,6 +291,6 @@ extension Worker {
 
   private mutating func addHeld(_ difference: Int) {
     heldCount &+= difference
-    io.counters.set(UInt64(heldCount), at: WorkerCounter.held.rawValue)
+    io.counters.add(difference, .held)
   }
 }

@@ -88,6 +88,8 @@ public struct Worker: ~Copyable {
     if heartbeats.hasControlRequests() {
       drawn = heartbeats.takeControlRequests(&output, &io, snapshot: snapshot)
     }
+    // Before receiving, so that later frames do not overtake the queued frames.
+    if output.unresolved.count > 0 { output.sendResolved(&io, snapshot: snapshot) }
     if iterationNumber & Self.pollReadyMask == 0 { pollReady() }
     for place in 0..<io.ports.polledCount {
       let slot: UInt16 = io.ports.polledSlot(place)

@@ -86,7 +86,9 @@ final class WorkerThread: @unchecked Sendable {
     box.worker.io.counters.add(1, to: WorkerCounter.sleeps.rawValue)
     box.worker.reader.goOffline()
     let maySleep = box.worker.enterSleep()
-    let ready = maySleep ? unsafe poll(box.waiting.baseAddress, nfds_t(count), 1000) : 0
+    // A new snapshot wakes no worker, but may resolve queued frames.
+    let milliseconds: CInt = box.worker.output.unresolved.count > 0 ? 2 : 1000
+    let ready = maySleep ? unsafe poll(box.waiting.baseAddress, nfds_t(count), milliseconds) : 0
     box.worker.wakeUp()
     box.worker.reader.goOnline()
     if ready > 0, unsafe box.waiting[1].revents != 0 { box.worker.pollReady() }

@@ -35,6 +35,8 @@ public struct EndToEndRules: OptionSet, BitwiseCopyable, Sendable {
   @inlinable public static var verifies: EndToEndRules { EndToEndRules(rawValue: 2) }
   /// The peer has a receive key. `EndpointRecord.apply` sets this rule.
   @inlinable public static var decrypts: EndToEndRules { EndToEndRules(rawValue: 4) }
+  /// For a snapshot: all peers have keys, so unknown unicast causes a MAC query and no flood.
+  @inlinable public static var resolves: EndToEndRules { EndToEndRules(rawValue: 8) }
 }
 
 extension EndpointRecord {

@@ -17,7 +17,7 @@ public enum WorkerCounter: Int, CaseIterable, Sendable {
   case punted
   /// Frames appended to another frame's sleeve datagram.
   case merged
-  /// Frames currently delayed by fault injection.
+  /// Frames currently delayed by fault injection or by a MAC query.
   case held
   /// Frames received from another worker's handoff ring.
   case takenOver

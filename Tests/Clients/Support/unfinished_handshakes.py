@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Begins 1,000 handshakes a second with the test's first host, and finishes none.
+"""Begins over 1,000 handshakes a second with the test's first host, and finishes none.
 
 Runs for at least the given seconds and until the given file exists, but for at most two minutes.
 Prints how many handshakes it began, and in how many seconds.
@@ -12,7 +12,7 @@ import sys
 import time
 
 HOST = ("192.0.2.1", 6783)
-RATE = 1000
+RATE = 1100  # A loaded host drops a few SYNs.
 OPENING = b"weave\x03\x03\x00" + (32).to_bytes(4, "big")
 
 

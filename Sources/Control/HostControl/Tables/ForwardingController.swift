@@ -30,8 +30,9 @@ package final class ForwardingController: Component {
   private var kernel: FastPathTableWriter?
   private var refusals = PolicyDenialLog()
   private var isHeld: Bool = false
-  /// The MAC address assigned to each container.
+  /// The MAC address assigned to each container and to the host port.
   private var occupants: [PortIndex: MACAddress] = [:]
+  private var hasKeyedPeers: Bool = false
 
   /// Desired state that did not fit in the tables.
   private struct DeferredUpdates {
@@ -84,6 +85,7 @@ package final class ForwardingController: Component {
     case .occupant(let port, let occupant):
       occupants[port] = occupant?.identity.mac
       model.tracker.setOccupant(occupant?.identity, of: port)
+    case .hostMAC(let mac): occupants[.host] = mac
     case .filters(let filters):
       refusals.collect(from: model.tracker, at: now, dependencies.logger)
       model.setFilters(filters)
@@ -154,11 +156,12 @@ package final class ForwardingController: Component {
   }
 
   /// Inserts containers' MAC addresses directly during a MAC flood, which would crowd their
-  /// learning events out of the rings.
+  /// learning events out of the rings, and for peers with keys, which query silent addresses too.
   private func learnOccupants(_ ports: [PortIndex], at now: MeshInstant) {
-    guard !model.crowded.isEmpty else { return }
+    guard hasKeyedPeers || !model.crowded.isEmpty else { return }
     for port in ports {
-      guard let mac = occupants[port], model.location(of: mac) == nil else { continue }
+      guard let mac = occupants[port], model.location(of: mac) == nil, model.learns(at: port)
+      else { continue }
       model.learn(MACLearnEvent(mac: mac.bits, location: Location(port)), nowSeconds: now.seconds)
     }
   }
@@ -172,6 +175,7 @@ package final class ForwardingController: Component {
       }
     }
     model.sweep(nowSeconds: now.seconds)
+    if hasKeyedPeers { learnOccupants(Array(occupants.keys), at: now) }
   }
 
   /// Recycles the indices of removed endpoints after their grace period.
@@ -242,6 +246,9 @@ package final class ForwardingController: Component {
     leftOver.meshState = hasRoom ? nil : meshState
     describe(meshState)
     kernel?.track(meshState, at: peers)
+    let hadKeyedPeers: Bool = hasKeyedPeers
+    hasKeyedPeers = meshState.peers.contains { $0.endToEnd.rules.contains(.verifies) }
+    if hasKeyedPeers, !hadKeyedPeers { learnOccupants(Array(occupants.keys), at: now) }
   }
 
   /// Adds new peers, neighbours first because distant ones may be forged. Returns false if the

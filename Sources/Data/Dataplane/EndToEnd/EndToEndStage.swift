@@ -17,13 +17,12 @@ internal import Wire
 struct EndToEndStage: ~Copyable {
   private static var address: UInt64 { 0x02_77_65_66_74_00 }
   /// The second local experimental EtherType of IEEE 802.
-  private static var etherType: UInt16 { 0x88B6 }
+  static var etherType: UInt16 { 0x88B6 }
   private static var overhead: UInt32 { UInt32(EndToEndState.overhead) }
   private static var datagramOffset: UInt32 { overhead &- UInt32(FrameKey.Layout.sleeveTextOffset) }
 
   private let keys: FrameKeys
   private let lane: UInt8
-  private var senders = RecentSenders()
   private var packets = CryptoBatch()
   /// The batch row of each entry in `packets`.
   private var rows = [64 of UInt8](repeating: 0)
@@ -41,14 +40,7 @@ struct EndToEndStage: ~Copyable {
     _ batch: inout Batch, _ io: inout StageResources, snapshot: ForwardingSnapshot
   ) {
     packets.removeAll()
-    for row in batch.rows {
-      if batch.verdicts[row] == .flood, io.memory.isUnicast(batch.frames[row]),
-        let origin: Location = senders.origin(
-          of: io.memory.word(of: batch.frames[row], at: 0) << 16, in: snapshot.generation)
-      {
-        batch.verdicts[row] = .forward(origin)
-      }
-      guard batch.verdicts[row].isForEndpoint else { continue }
+    for row in batch.rows where batch.verdicts[row].isForEndpoint {
       let (frame, receiver) = (batch.frames[row], Location(bits: batch.verdicts[row].bits))
       guard let record = snapshot.record(of: receiver), record.endToEnd.contains(.encrypts),
         record.isResolved
@@ -137,21 +129,6 @@ struct EndToEndStage: ~Copyable {
   /// have been envelopes.
   @inline(never)
   mutating func decrypt(
-    _ batch: inout Batch, _ io: inout StageResources, snapshot: ForwardingSnapshot
-  ) {
-    let indirectRows: UInt64 = batch.indirectRows
-    openEnvelopes(&batch, &io, snapshot: snapshot)
-    guard snapshot.endToEndRules.contains(.encrypts) else { return }
-    for row in batch.rows
-    where indirectRows &>> UInt64(truncatingIfNeeded: row) & 1 != 0 && batch.verdicts[row].isAlive {
-      senders.record(
-        io.memory.word(of: batch.frames[row], at: 6) << 16, at: Location(bits: batch.origins[row]),
-        in: snapshot.generation)
-    }
-  }
-
-  @inline(__always)
-  private mutating func openEnvelopes(
     _ batch: inout Batch, _ io: inout StageResources, snapshot: ForwardingSnapshot
   ) {
     packets.removeAll()

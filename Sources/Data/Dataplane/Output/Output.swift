@@ -30,6 +30,8 @@ struct Ingress: BitwiseCopyable {
     (origin, network) = (Location(bits: batch.origins[row]), batch.networks[row])
   }
 
+  init(port: Location) { (origin, network) = (port, VirtualNetwork(bits: 0)) }
+
   func entry(_ snapshot: ForwardingSnapshot) -> IngressPeer {
     guard origin.isPeer, let record = snapshot.record(of: origin) else { return .own(snapshot) }
     return IngressPeer(name: PeerName(bits: record.name), shortID: network.source)
@@ -53,6 +55,7 @@ struct OutputStage: ~Copyable {
   private var encrypt: EncryptStage
   private var packer: SleevePacker
   var endToEnd: EndToEndStage
+  var unresolved = UnresolvedFrames()
   /// Limits the rate of ICMP errors about frames that are too long.
   var answers = TokenBucket()
 
@@ -124,6 +127,11 @@ struct OutputStage: ~Copyable {
       io.drop(frame, .linkLocal)
     } else if let uplink = verdict.floodedUplink {
       flood(frame, ingress, on: uplink, &io, snapshot: snapshot)
+    } else if ingress.origin.isPeer,
+      MACAddress(bits: batch.destinationKeys[row]).bits & ~1 == MACQuery.requestGroup
+    {
+      answerQuery(frame, &io, snapshot: snapshot)
+      passOn(frame, ingress, waiting: nil, &io, snapshot: snapshot)
     } else if ingress.origin.isPeer,
       let client = snapshot.gatewayClient(with: batch.destinationKeys[row], for: ingress)
     {
@@ -259,15 +267,24 @@ struct OutputStage: ~Copyable {
     }
     if origin.isPeer { return passOn(frame, ingress, waiting: waiting, &io, snapshot: snapshot) }
     if !origin.isEndpoint {
-      if snapshot.endToEndRules.contains(.encrypts), io.memory.isUnicast(frame) {
-        floodEndToEnd(frame, ingress, &io, snapshot: snapshot)
+      var isResolving: Bool = false
+      if !snapshot.endToEndRules.isEmpty, io.memory.isUnicast(frame) {
+        // Flooded ARP finds the addresses that even their own host has not learned.
+        isResolving = snapshot.endToEndRules.contains(.resolves) && !io.memory.isARP(frame)
+        if isResolving {
+          resolve(frame, ingress, &io, snapshot: snapshot)
+        } else {
+          floodEndToEnd(frame, ingress, &io, snapshot: snapshot)
+        }
       }
       let floodEndpoints = snapshot.floodEndpoints
       for index in 0..<floodEndpoints.count {
+        let next = Location(EndpointIndex(floodEndpoints[index]))
+        if isResolving, snapshot.answersQueries(next) { continue }
         if let receiver = waiting {
           sendCopy(of: frame, to: receiver, ingress, &io, snapshot: snapshot)
         }
-        waiting = Location(EndpointIndex(floodEndpoints[index]))
+        waiting = next
       }
     }
     guard let receiver = waiting else { return io.drop(frame, .nobodyToFloodTo) }
