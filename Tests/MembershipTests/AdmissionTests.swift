@@ -35,8 +35,7 @@ import Testing
     var cluster = try TestCluster()
     let token = cluster.invite(Ticket.Terms(isReusable: true, isFounding: isFounding))
     try cluster.join(token)
-    let withdrawal = cluster.root.withdraw(token.ticket)
-    cluster.hosts[0].roster.merge([withdrawal])
+    cluster.withdraw(token)
     #expect(try cluster.join(token) == .withdrawn)
     #expect(cluster.members(at: 0) == [0, 1])
   }
@@ -47,6 +46,45 @@ import Testing
     let token = cluster.invite(Ticket.Terms(isReusable: true, isFounding: isFounding))
     try cluster.enrol(token)
     #expect(try cluster.join(token, at: 1) == (isFounding ? nil : .cannotAdmit))
+  }
+
+  @Test func aWithdrawnBootstrapTokenDoesNotEnterThroughAJoiningHost() throws {
+    var cluster = try TestCluster()
+    let token = cluster.invite(Ticket.Terms(isReusable: true, isFounding: true))
+    try cluster.join(token)
+    cluster.withdraw(token)
+    let joining = try cluster.enrol(cluster.invite())
+    #expect(try cluster.join(token, at: joining) == nil)
+    #expect(cluster.meet(0, joining) == nil)
+    #expect(cluster.meet(0, 1) == nil)
+    for member in 0...joining {
+      #expect(cluster.members(at: member) == [0, 1, joining])
+      #expect(cluster.meet(member, 3) == .withdrawn)
+    }
+  }
+
+  @Test func usersOfAWithdrawnBootstrapTokenNeedConfirmationOnce() throws {
+    var cluster = try TestCluster()
+    let token = cluster.invite(Ticket.Terms(isReusable: true, isFounding: true))
+    for _ in 1...3 { try cluster.join(token) }
+    cluster.withdraw(token)
+    let changes = [cluster.remove(1), cluster.remove(2)]
+    #expect(changes.map(\.recertified.count) == [2, 0])
+  }
+
+  @Test func aNewRootForgetsTheCertificatesOfAClosedInvitation() throws {
+    var cluster = try TestCluster()
+    let token = cluster.invite(Ticket.Terms(isReusable: true))
+    try cluster.join(token)
+    try cluster.join()
+    cluster.remove(1)
+    for _ in 0..<5 { try cluster.join(token, at: 2) }
+    cluster.meet(0, 2)
+    #expect(cluster.hosts[0].roster.hosts.count == 8)
+    cluster.replaceRoot(at: 0)
+    #expect(cluster.hosts[0].roster.hosts.count == 3)
+    #expect(cluster.meet(0, 1) == .removed)
+    #expect(cluster.meet(0, 3) == .rootReplaced)
   }
 
   @Test func otherClustersAndTakenNamesAreRefused() throws {
@@ -97,7 +135,6 @@ import Testing
     cluster.meet(0, 3)
     let change = cluster.remove(1)
     #expect(change.recertified == [cluster.hosts[2].host, cluster.hosts[3].host])
-    #expect(change.doubtful == [cluster.hosts[2].host])
     #expect(try cluster.join(token, at: 3) == nil)
     #expect(cluster.meet(0, 3) == nil)
     try cluster.restart(3)
@@ -151,7 +188,7 @@ import Testing
     cluster.meet(0, 1)
     cluster.now += 1
     let change = cluster.remove(1)
-    #expect(change.doubtful == [cluster.hosts[2].host])
+    #expect(change.recertified == [cluster.hosts[2].host])
   }
 
   @Test func aRemovedNameReturnsWithANewInvitation() throws {

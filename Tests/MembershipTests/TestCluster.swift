@@ -62,9 +62,14 @@ struct TestCluster {
 
   @discardableResult
   mutating func remove(_ index: Int, at member: Int = 0) -> RootKey.Change {
-    let change = root.remove([hosts[index].host], from: hosts[member].roster, now: now)
+    let change = root.remove([hosts[index].host], from: hosts[member].roster)
     hosts[member].roster.merge(change.records)
     return change
+  }
+
+  mutating func withdraw(_ token: Token, at member: Int = 0) {
+    let records = root.withdraw(token.ticket, in: hosts[member].roster)
+    hosts[member].roster.merge(records)
   }
 
   mutating func replaceRoot(at member: Int, removing: [Int] = []) {

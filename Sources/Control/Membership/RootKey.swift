@@ -66,40 +66,40 @@ extension RootKey {
       contacts: Array(contacts.prefix(Token.contactCountMax)))
   }
 
-  package func withdraw(_ ticket: Ticket) -> SignedRecord {
-    SignedRecord(.withdrawal(ticket: ticket.key), by: key)
+  /// Withdraws a ticket. The known users of a founding ticket get certificates from the root.
+  package func withdraw(_ ticket: Ticket, in roster: Roster) -> [SignedRecord] {
+    let users: [HostIdentity] = ticket.terms.isFounding ? roster.users(of: ticket) : []
+    return [SignedRecord(.withdrawal(ticket: ticket.key), by: key)]
+      + users.filter(roster.isMember).map { SignedRecord(.certificate($0), by: key) }
   }
 
   /// Records that must be published together, and their consequences.
   package struct Change: Sendable {
     package let records: [SignedRecord]
-    /// The hosts that stay members only because the change certifies them anew.
+    /// The hosts that the change certifies anew. A removed host could have created these hosts, so
+    /// the operator must confirm them before the records are published.
     package let recertified: Set<HostIdentity>
-    /// The recertified hosts that a removed host could have created. The operator must confirm
-    /// these hosts before the records are published.
-    package let doubtful: Set<HostIdentity>
   }
 
   /// Removes hosts, closes their tickets, and certifies the members that depended on either.
-  package func remove(_ hosts: Set<HostIdentity>, from roster: Roster, now: Int) -> Change {
+  package func remove(_ hosts: Set<HostIdentity>, from roster: Roster) -> Change {
     let removals: [SignedRecord] = hosts.map {
       SignedRecord(.removal($0, tickets: roster.tickets(of: $0).map(\.key)), by: key)
     }
     var after: Roster = roster
     after.merge(removals)
-    let dependants: Set<HostIdentity> = roster.members.subtracting(after.members).subtracting(hosts)
-    // Any member would admit the only user of a single-host invitation that is still valid.
-    let doubtful: Set<HostIdentity> = dependants.filter { host in
-      !after.tickets(of: host).contains {
-        !$0.terms.isReusable && after.state(of: $0, for: host, now: now) == .open
-      }
-    }
+    // A withdrawal certifies a ticket's users without confirmation.
+    let sharers: [HostIdentity] = hosts.flatMap(roster.tickets(of:))
+      .filter { !roster.isClosed($0) }.flatMap(roster.users).filter(roster.isMember)
+    let dependants: Set<HostIdentity> =
+      roster.members.subtracting(after.members).union(sharers).subtracting(hosts)
     return Change(
       records: removals + dependants.map { SignedRecord(.certificate($0), by: key) },
-      recertified: dependants, doubtful: doubtful)
+      recertified: dependants)
   }
 
-  /// Creates the next root, which certifies all members but `hosts`. Every ticket becomes void.
+  /// Creates the next root, which certifies all members but `hosts`. Every ticket becomes void,
+  /// and void certificates are forgotten.
   package func replace(
     in roster: Roster, removing hosts: Set<HostIdentity> = [], holder: HostIdentity?,
     random: inout some RandomNumberGenerator
@@ -109,12 +109,12 @@ extension RootKey {
     let kept: Set<HostIdentity> = roster.members.subtracting(hosts)
     let statements: [Statement] =
       kept.map { .certificate($0) }
-      + roster.hosts.subtracting(kept).map { .removal($0, tickets: []) }
+      + roster.removed.union(hosts).map { .removal($0, tickets: []) }
     let lineage = RecordBundle(cluster: cluster, records: roster.successions + [succession])
     let records: [SignedRecord] = lineage.records + statements.map { SignedRecord($0, by: next) }
     return (
       RootKey(key: next, lineage: lineage, settings: settings),
-      Change(records: records, recertified: kept, doubtful: kept)
+      Change(records: records, recertified: kept)
     )
   }
 }

@@ -113,6 +113,8 @@ package struct Roster: Sendable {
   /// Searches breadth first from the certificates that need no countersignature.
   private mutating func findMembers() {
     let founding: [PublicKey] = current.tickets.filter(\.value.ticket.terms.isFounding).map(\.key)
+    // Nobody countersigns a founding certificate, so nothing shows that it preceded a withdrawal.
+    let void: Set<PublicKey> = current.closed.union(current.withdrawn.intersection(founding))
     var queue: ArraySlice<Proof> = []
     for signer in [root] + founding.sorted(by: { $0.lexicographicallyPrecedes($1) }) {
       queue += current.certificatesBySigner[signer, default: []].map { Proof(certificate: $0) }
@@ -122,8 +124,7 @@ package struct Roster: Sendable {
     (proofs, membersByName) = ([:], [:])
     while let proof = queue.popFirst() {
       guard let host = proof.certificate.subject, proofs[host] == nil,
-        !current.removed.contains(host),
-        !current.closed.contains(proof.certificate.signer)
+        !current.removed.contains(host), !void.contains(proof.certificate.signer)
       else { continue }
       proofs[host] = proof
       membersByName[host.name, default: []].append(host)
@@ -222,9 +223,11 @@ package struct Roster: Sendable {
     current.certificatesBySigner[ticket.key, default: []].compactMap(\.subject)
   }
 
+  func isClosed(_ ticket: Ticket) -> Bool { current.closed.contains(ticket.key) }
+
   /// Says whether the ticket admits a host at Unix time `now`. A use by `host` does not count.
   package func state(of ticket: Ticket, for host: HostIdentity? = nil, now: Int) -> Ticket.State {
-    if current.closed.contains(ticket.key) { return .closed }
+    if isClosed(ticket) { return .closed }
     if current.withdrawn.contains(ticket.key) { return .withdrawn }
     if !ticket.terms.isReusable, users(of: ticket).contains(where: { $0 != host }) { return .used }
     return now >= ticket.terms.expiry ?? .max ? .expired : .open

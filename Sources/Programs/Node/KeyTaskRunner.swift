@@ -35,11 +35,11 @@ package struct KeyTaskRunner {
     case .invite: try invite()
     case .withdraw:
       let (root, roster) = try open()
-      publish(roster.tickets.filter { task.ids.contains($0.id) }.map(root.withdraw), in: roster)
+      let tickets: [Ticket] = roster.tickets.filter { task.ids.contains($0.id) }
+      publish(tickets.flatMap { root.withdraw($0, in: roster) }, in: roster)
     case .remove:
       let (root, roster) = try open()
-      let now = Int(Date().timeIntervalSince1970)
-      publish(root.remove(hosts(in: roster), from: roster, now: now), in: roster)
+      publish(root.remove(hosts(in: roster), from: roster), in: roster)
     case .replaceRoot:
       let (root, roster) = try open()
       let (next, change) = root.replace(
@@ -92,7 +92,6 @@ package struct KeyTaskRunner {
 
   private mutating func publish(_ change: RootKey.Change, in roster: Roster) {
     result.recertified = change.recertified.map(\.id)
-    result.doubtful = change.doubtful.map(\.id)
     publish(change.records, in: roster)
   }
 

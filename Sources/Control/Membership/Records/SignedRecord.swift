@@ -11,7 +11,7 @@ enum Statement: Sendable {
   case certificate(HostIdentity)
   /// A member's countersignature of the certificate with this ID.
   case admission(SignedRecord.ID)
-  /// Stops further admissions with a ticket.
+  /// Stops further admissions with a ticket, and voids the certificates of a founding ticket.
   case withdrawal(ticket: PublicKey)
   /// Ends a membership, and voids every certificate that the tickets have signed.
   case removal(HostIdentity, tickets: [PublicKey])

@@ -42,8 +42,6 @@ package struct KeyTask: Codable, Sendable {
     package var records = Data()
     /// The IDs of the hosts that the records certify anew.
     package var recertified: [String] = []
-    /// The recertified hosts that the operator must confirm.
-    package var doubtful: [String] = []
 
     package init() {}
   }

@@ -13,8 +13,8 @@ struct RemoveCommand: ParsableCommand {
       Revokes each host's key, closes its invitation and reclaims its addresses. The host need not \
       cooperate, and can return only with a new invitation.
 
-      A host could have created others with a reusable invitation, so you must confirm the hosts \
-      that share its invitation. Name any host that you do not recognise for removal, too.
+      A host could have created others, so you must confirm the hosts that share its invitation \
+      or that it alone admitted. Name any host that you do not recognise for removal, too.
 
       EXAMPLES
         weft remove host-b

@@ -26,7 +26,7 @@ struct RootChangeOptions: ParsableArguments {
     guard recertified.count == result.recertified.count else {
       throw LaunchFailure("a host has just joined, and nothing was changed: run the command again")
     }
-    try confirm(hosts.with(ids: result.doubtful).filter { !$0.isLocal }, replacesRoot: replacesRoot)
+    try confirm(recertified.filter { !$0.isLocal }, replacesRoot: replacesRoot)
     if replacesRoot { try install(result) } else { try root.publish(result) }
     if !recertified.isEmpty { print("Certified anew: \(recertified.nicknames).") }
   }
