@@ -8,6 +8,8 @@
 #include <rte_eal.h>
 #include <rte_errno.h>
 #include <rte_log.h>
+#include <rte_timer.h>
+#include <semaphore.h>
 #include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -142,15 +144,29 @@ static unsigned long free_huge_mebibytes(void) {
 struct launch {
   char* arguments[16];
   int count, error;
+  /// Posted once `error` is set.
+  sem_t done;
 };
 
 static void add(struct launch* launch, const char* argument) {
   launch->arguments[launch->count++] = strdup(argument);
 }
 
+/// The main lcore: initialises DPDK and then runs the drivers' timers, such as ena's watchdog. DPDK
+/// assigns a timer to this lcore if the thread that starts the device is not an lcore.
 static void* run(void* argument) {
   struct launch* launch = argument;
-  launch->error = rte_eal_init(launch->count, launch->arguments) < 0 ? rte_errno : 0;
+  pthread_setname_np(pthread_self(), "weft-dpdk-timer");
+  const int error = rte_eal_init(launch->count, launch->arguments) < 0 ? rte_errno : 0;
+  launch->error = error;
+  sem_post(&launch->done);
+  while (error == 0) {
+    usleep(250 * 1000);
+    pthread_mutex_lock(&opening_lock);
+    // Does nothing until a driver has initialised the timer library.
+    rte_timer_manage();
+    pthread_mutex_unlock(&opening_lock);
+  }
   return NULL;
 }
 
@@ -165,7 +181,7 @@ static cpu_set_t other_cores(const struct weft_dpdk_options* options) {
   return CPU_COUNT(&others) > 0 ? others : all;
 }
 
-/// Runs rte_eal_init on a temporary thread, because it pins its caller and DPDK's threads inherit
+/// Runs rte_eal_init on a separate thread, because it pins its caller and DPDK's threads inherit
 /// that thread's affinity and signal mask. Returns an errno.
 static int launch_on(cpu_set_t cores, struct launch* launch) {
   int first = 0;
@@ -184,11 +200,14 @@ static int launch_on(cpu_set_t cores, struct launch* launch) {
   pthread_attr_setaffinity_np(&attributes, sizeof cores, &cores);
   pthread_attr_setsigmask_np(&attributes, &signals);
   pthread_t thread;
+  sem_init(&launch->done, 0, 0);
   int error = pthread_create(&thread, &attributes, run, launch);
   pthread_attr_destroy(&attributes);
   if (error)
     return error;
-  pthread_join(thread, NULL);
+  pthread_detach(thread);
+  while (sem_wait(&launch->done) != 0)
+    continue;
   return launch->error;
 }
 

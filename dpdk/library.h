@@ -3,10 +3,11 @@
 // libweft-dpdk.so: DPDK devices as weftd ports, exported through `struct weft_dpdk`
 // (docs/internals/drivers.md).
 //
-//     eal.c      EAL initialisation and error messages
+//     eal.c      EAL initialisation, driver timers and error messages
 //     pci.c      NIC availability and DMA mode
+//     bars.c     register accesses to a NIC that was removed
 //     pool.c     mempools backed by a worker's chunks
-//     port.c     opening, starting and closing devices
+//     port.c     opening, starting, resetting and closing devices
 //     link.c     link state, and guest queues and features
 //     vhost.c    pausing the vhost-user thread while a port closes
 //     burst.c    the hot path: conversion between mbufs and frames
@@ -24,6 +25,9 @@
 /// The `owners` value of a chunk that DPDK does not own.
 #define NOBODY UINT16_MAX
 #define WORKER_COUNT_MAX 128
+
+/// How user space can access a NIC.
+enum pci_access { pci_unusable, pci_vfio, pci_physical_addresses, pci_bifurcated };
 
 /// One worker's chunks as a mempool.
 struct chunk_pool {
@@ -62,8 +66,15 @@ struct weft_dpdk_queue {
 };
 
 struct weft_dpdk_port {
+  /// Valid only while `info.device` is set. A reopened device may get another ID.
   uint16_t id;
   char name[RTE_ETH_NAME_MAX_LEN];
+  char* devargs;
+  enum pci_access access;
+  /// The NIC's `pci_binding` when it was probed.
+  uint64_t binding;
+  /// The driver that the queues and buffers were planned for.
+  const char* driver_name;
   /// The socket that vhost-user listens at, or empty.
   char listening_path[108];
   struct rte_eth_dev_info info;
@@ -73,20 +84,25 @@ struct weft_dpdk_port {
   uint32_t frame_length_max;
   uint64_t mac;
   /// Descriptors of each ring.
-  uint16_t ring_length;
+  uint16_t rx_ring_length, tx_ring_length;
   /// This port's contribution to each pool's `promised_count`.
   uint32_t promised_count;
   /// DPDK's own buffers, if frames are copied.
   struct rte_mempool* copy_pool;
   uint32_t queue_count;
   struct weft_dpdk_queue* queues;
+  /// The totals as last read, and their values when the device was last closed.
+  struct weft_dpdk_losses losses, earlier_losses;
+  /// The timer cycle count before which reopening is not retried, and why it last failed.
+  uint64_t reopen_time;
+  char reopen_failure[WEFT_DPDK_SENTENCE_LENGTH];
   /// Serialises DPDK control calls, which are not thread-safe.
   pthread_mutex_t control_lock;
 
-  // Protects the following fields, which the vhost-user thread modifies.
+  // Protects the following fields, which DPDK's threads modify.
   pthread_mutex_t link_lock;
   uint32_t epoch;
-  bool needs_reset;
+  bool needs_reset, is_removed;
   /// A bitmask of the guest's enabled RX queues.
   uint64_t guest_queues;
   int event;
@@ -107,12 +123,18 @@ __attribute__((format(printf, 2, 3))) bool fail(char* sentence, const char* form
 
 // --- pci.c
 
-/// How user space can access a NIC.
-enum pci_access { pci_unusable, pci_vfio, pci_physical_addresses, pci_bifurcated };
-
 bool is_pci_address(const char* name);
 /// Checks a NIC's driver binding. Writes an error message if it is unusable or in use by the host.
 enum pci_access pci_access(const char* address, char* sentence);
+/// Identifies a NIC's binding to its kernel driver, or returns 0 if there is none. The value
+/// changes as soon as the kernel begins to remove or unbind the NIC.
+uint64_t pci_binding(const char* address);
+
+// --- bars.c; between `eal_begin` and `eal_end`
+
+/// Makes accesses to a probed NIC's registers harmless after its removal, until `bars_unwatch`.
+void bars_watch(const struct weft_dpdk_port*);
+void bars_unwatch(const struct weft_dpdk_port*);
 
 // --- pool.c
 
@@ -154,7 +176,7 @@ bool port_reset(struct weft_dpdk_port*, char* sentence);
 void port_losses(struct weft_dpdk_port*, struct weft_dpdk_losses*);
 void port_close(struct weft_dpdk_port*);
 
-/// Registers and unregisters callbacks for guest link changes and NIC resets.
+/// Registers and unregisters callbacks for guest link changes, NIC resets and removals.
 void link_watch(struct weft_dpdk_port*);
 void link_unwatch(struct weft_dpdk_port*);
 void link_read(struct weft_dpdk_port*, struct weft_dpdk_link*);

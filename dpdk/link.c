@@ -38,12 +38,13 @@ static int hear(uint16_t id, enum rte_eth_event_type type, void* context, void* 
   return 0;
 }
 
-/// Handles a reset event on DPDK's interrupt thread, which must not reset the device itself.
+/// Handles a reset or removal event. The calling driver cannot be reset or closed from here.
 static int hear_reset(uint16_t id, enum rte_eth_event_type type, void* context, void* unused) {
   struct weft_dpdk_port* port = context;
   pthread_mutex_lock(&port->link_lock);
   port->epoch++;
   port->needs_reset = true;
+  port->is_removed |= type == RTE_ETH_EVENT_INTR_RMV;
   set_admitted(port, false);
   pthread_mutex_unlock(&port->link_lock);
   eventfd_write(port->event, 1);
@@ -56,7 +57,8 @@ static const struct {
   bool is_for_vhost;
 } listeners[] = {{RTE_ETH_EVENT_INTR_LSC, hear, true},
                  {RTE_ETH_EVENT_QUEUE_STATE, hear, true},
-                 {RTE_ETH_EVENT_INTR_RESET, hear_reset, false}};
+                 {RTE_ETH_EVENT_INTR_RESET, hear_reset, false},
+                 {RTE_ETH_EVENT_INTR_RMV, hear_reset, false}};
 
 void link_watch(struct weft_dpdk_port* port) {
   for (size_t index = 0; index < RTE_DIM(listeners); index++)
@@ -96,6 +98,9 @@ static void read_guest(struct weft_dpdk_port* port, struct weft_dpdk_link* link)
 void link_read(struct weft_dpdk_port* port, struct weft_dpdk_link* link) {
   struct rte_eth_link state = {0};
   pthread_mutex_lock(&port->control_lock);
+  // Few drivers report a removal, and VFIO blocks the removal until the NIC is closed.
+  if (port->is_pci && port->info.device && pci_binding(port->name) != port->binding)
+    hear_reset(port->id, RTE_ETH_EVENT_INTR_RMV, port, NULL);
   // Do not hold `link_lock` here: a VF may wait for the thread that runs `hear_reset`.
   bool is_up = !port->is_vhost && port->is_started &&
                rte_eth_link_get_nowait(port->id, &state) == 0 && state.link_status;

@@ -10,6 +10,7 @@
 #include <netinet/in.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define DEVICES "/sys/bus/pci/devices/"
@@ -23,6 +24,14 @@ static void read_link(const char* address, const char* link, char name[static 64
   ssize_t length = readlink(path, target, sizeof target - 1);
   target[length > 0 ? length : 0] = 0;
   snprintf(name, 64, "%.63s", basename(target));
+}
+
+uint64_t pci_binding(const char* address) {
+  char path[PATH_MAX];
+  struct stat status;
+  snprintf(path, sizeof path, DEVICES "%s/driver", address);
+  // Each binding creates the symlink anew, with another inode number.
+  return lstat(path, &status) == 0 ? status.st_ino : 0;
 }
 
 static bool has_address(const char* interface) {

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Opens, starts and closes a device.
+// Opens, starts, resets and closes a device.
 
 #include "library.h"
 
 #include <fcntl.h>
+#include <rte_cycles.h>
 #include <rte_dev.h>
 #include <rte_errno.h>
 #include <stdlib.h>
@@ -53,23 +54,41 @@ static bool make_way(const char* path, char* sentence) {
 }
 
 /// Hot-plugs the device and finds its port ID.
-static bool probe(struct weft_dpdk_port* port, const char* devargs, char* sentence) {
+static bool probe(struct weft_dpdk_port* port, char* sentence) {
   uint16_t id;
   bool was_there[RTE_MAX_ETHPORTS] = {false};
   if (rte_eth_dev_count_total() >= RTE_MAX_ETHPORTS)
     return fail(sentence, "DPDK takes %d ports, and %s is one more; memif has no such limit",
                 RTE_MAX_ETHPORTS, port->name);
   RTE_ETH_FOREACH_DEV(id) was_there[id] = true;
-  int error = rte_dev_probe(devargs);
+  port->binding = port->is_pci ? pci_binding(port->name) : 0;
+  int error = rte_dev_probe(port->devargs);
   port->id = RTE_MAX_ETHPORTS;
   RTE_ETH_FOREACH_DEV(id) if (!was_there[id]) port->id = RTE_MIN(port->id, id);
-  if (error == 0 && port->id < RTE_MAX_ETHPORTS && rte_eth_dev_info_get(port->id, &port->info) == 0)
+  if (error == 0 && port->id < RTE_MAX_ETHPORTS &&
+      rte_eth_dev_info_get(port->id, &port->info) == 0) {
+    if (port->is_pci)
+      bars_watch(port);
     return true;
+  }
   return fail(sentence,
               "DPDK cannot open %s; check its arguments against DPDK's guide for the driver, that "
               "the driver's package (librte-net-*) is installed%s",
-              devargs,
+              port->devargs,
               port->is_pci ? ", and that no other process has the NIC; see `weft doctor`" : "");
+}
+
+static struct rte_eth_conf rss_configuration(const struct rte_eth_dev_info* info,
+                                             uint32_t queue_count) {
+  struct rte_eth_conf wanted = {0};
+  uint64_t hashed = info->flow_type_rss_offloads &
+                    (RTE_ETH_RSS_IP | RTE_ETH_RSS_NONFRAG_IPV4_UDP | RTE_ETH_RSS_NONFRAG_IPV6_UDP |
+                     RTE_ETH_RSS_NONFRAG_IPV4_TCP | RTE_ETH_RSS_NONFRAG_IPV6_TCP);
+  if (queue_count > 1 && hashed) {
+    wanted.rxmode.mq_mode = RTE_ETH_MQ_RX_RSS;
+    wanted.rx_adv_conf.rss_conf.rss_hf = hashed;
+  }
+  return wanted;
 }
 
 static uint32_t count_queues(const struct weft_dpdk_port* port) {
@@ -81,7 +100,45 @@ static uint32_t count_queues(const struct weft_dpdk_port* port) {
   // Without RSS, only virtio spreads traffic. Other NICs may advertise queues that they lack.
   bool spreads = info->flow_type_rss_offloads != 0 || !port->is_pci ||
                  strstr(info->driver_name, "virtio") != NULL;
-  return RTE_MIN(offered, spreads ? eal_options.worker_count : 1);
+  const uint16_t count = (uint16_t)RTE_MIN(offered, spreads ? eal_options.worker_count : 1);
+  if (count == 0 || rte_is_power_of_2(count))
+    return count;
+  // mana, and vmxnet3 before version 6, accept only a power of two but do not advertise that.
+  const struct rte_eth_conf trial = rss_configuration(info, count);
+  return rte_eth_dev_configure(port->id, count, count, &trial) == 0 ? count
+                                                                    : rte_align32prevpow2(count);
+}
+
+/// Returns the number of buffers that one queue needs for receiving.
+static uint32_t rx_buffer_count(const struct weft_dpdk_port* port) {
+  // vmxnet3 fills a second ring, for the further segments of long frames.
+  const uint32_t ring_count = strcmp(port->driver_name, "net_vmxnet3") == 0 ? 2 : 1;
+  return ring_count * port->rx_ring_length + SPARE_BUFFERS;
+}
+
+/// Returns the number of buffers that one queue pair can hold. NICs free transmitted buffers only
+/// when the TX ring is nearly full.
+static uint32_t buffer_count(const struct weft_dpdk_port* port) {
+  return rx_buffer_count(port) + port->tx_ring_length;
+}
+
+/// Maps the workers' chunks for DMA. Returns NULL on success, or the reason for the failure.
+static const char* map_chunks(struct weft_dpdk_port* port) {
+  for (uint32_t worker = 0; port->is_pci && worker < workers_of(port); worker++) {
+    struct chunk_pool* pool = port->queues[worker].chunk_pool;
+    // All VFIO devices share one DMA mapping, which DPDK maintains.
+    if (port->access == pci_vfio && pool->is_mapped_for_vfio)
+      continue;
+    if (rte_dev_dma_map(port->info.device, pool->base, pool->iova, chunk_pool_length()))
+      return port->access == pci_bifurcated && rte_errno == ENOTSUP
+                 ? "its driver cannot map other memory"
+                 : "the workers' frames cannot be mapped for the NIC; see to LimitMEMLOCK";
+    if (port->access == pci_vfio)
+      pool->is_mapped_for_vfio = true;
+    else
+      port->mapped_count++;
+  }
+  return NULL;
 }
 
 static void unmap_chunks(struct weft_dpdk_port* port) {
@@ -93,7 +150,7 @@ static void unmap_chunks(struct weft_dpdk_port* port) {
 
 /// Sets up zero-copy. Returns NULL on success, or the reason why it is unavailable.
 static const char* share_chunks(struct weft_dpdk_port* port,
-                                const struct weft_dpdk_request* request, enum pci_access access) {
+                                const struct weft_dpdk_request* request) {
   if (!port->is_pci && !port->is_vhost)
     return "this virtual device needs DPDK's own memory";
   if (port->is_pci && rte_eal_iova_mode() != RTE_IOVA_VA)
@@ -106,8 +163,7 @@ static const char* share_chunks(struct weft_dpdk_port* port,
   // bnxt would fill a second ring, of four times the length.
   if (strcmp(port->info.driver_name, "net_bnxt") == 0 && port->frame_length_max > 2036)
     return "its driver needs whole buffers for jumbo frames";
-  // NICs free transmitted buffers only when the TX ring is nearly full.
-  const uint32_t held = port->is_pci ? 2u * port->ring_length + SPARE_BUFFERS : 0;
+  const uint32_t held = port->is_pci ? buffer_count(port) : 0;
   int node = port->is_pci ? rte_eth_dev_socket_id(port->id) : SOCKET_ID_ANY;
   for (uint32_t number = 0; number < port->queue_count; number++) {
     uint32_t worker = number % eal_options.worker_count;
@@ -117,20 +173,9 @@ static const char* share_chunks(struct weft_dpdk_port* port,
     if (port->queues[number].chunk_pool->promised_count + held > eal_options.chunk_count / 2)
       return "other NICs hold many of the workers' frames; raise workers.frames";
   }
-  for (uint32_t worker = 0; port->is_pci && worker < workers_of(port); worker++) {
-    struct chunk_pool* pool = port->queues[worker].chunk_pool;
-    // All VFIO devices share one DMA mapping, which DPDK maintains.
-    if (access == pci_vfio && pool->is_mapped_for_vfio)
-      continue;
-    if (rte_dev_dma_map(port->info.device, pool->base, pool->iova, chunk_pool_length()))
-      return access == pci_bifurcated && rte_errno == ENOTSUP
-                 ? "its driver cannot map other memory"
-                 : "the workers' frames cannot be mapped for the NIC; see to LimitMEMLOCK";
-    if (access == pci_vfio)
-      pool->is_mapped_for_vfio = true;
-    else
-      port->mapped_count++;
-  }
+  const char* obstacle = map_chunks(port);
+  if (obstacle)
+    return obstacle;
   port->promised_count = held;
   for (uint32_t number = 0; number < port->queue_count; number++)
     port->queues[number].chunk_pool->promised_count += held;
@@ -145,14 +190,14 @@ static bool make_copy_pool(struct weft_dpdk_port* port) {
   // Some NICs round buffer sizes down to 1 KiB, and include two VLAN tags and the CRC.
   uint32_t room = RTE_ALIGN_CEIL(port->frame_length_max + 12, 1024) + RTE_PKTMBUF_HEADROOM;
   room = RTE_MIN(RTE_MAX(room, (uint32_t)RTE_MBUF_DEFAULT_BUF_SIZE), (uint32_t)UINT16_MAX - 127);
-  uint32_t count = port->queue_count * (2u * port->ring_length + SPARE_BUFFERS + 2 * cache_length);
+  uint32_t count = port->queue_count * (buffer_count(port) + 2 * cache_length);
   port->copy_pool =
       rte_pktmbuf_pool_create(name, count, cache_length, 0, (uint16_t)room, node_of(port));
   return port->copy_pool != NULL;
 }
 
 static bool make_queues(struct weft_dpdk_port* port, const struct weft_dpdk_request* request,
-                        enum pci_access access, char* sentence) {
+                        char* sentence) {
   uint32_t count = count_queues(port);
   if (count == 0 || count > (port->is_vhost ? 64 : WORKER_COUNT_MAX))
     return fail(sentence, "%s has %u pairs of queues; 1 to 64 are accepted", port->name, count);
@@ -161,11 +206,11 @@ static bool make_queues(struct weft_dpdk_port* port, const struct weft_dpdk_requ
     return lack_memory(port, sentence);
   memset(port->queues, 0, count * sizeof *port->queues);
   port->queue_count = count;
-  port->ring_length = (uint16_t)RTE_MIN(1024u, eal_options.chunk_count / 8);
-  uint16_t sending_length = port->ring_length;
-  rte_eth_dev_adjust_nb_rx_tx_desc(port->id, &port->ring_length, &sending_length);
+  port->rx_ring_length = (uint16_t)rte_align32prevpow2(RTE_MIN(1024u, eal_options.chunk_count / 8));
+  port->tx_ring_length = port->rx_ring_length;
+  rte_eth_dev_adjust_nb_rx_tx_desc(port->id, &port->rx_ring_length, &port->tx_ring_length);
 
-  const char* obstacle = share_chunks(port, request, access);
+  const char* obstacle = share_chunks(port, request);
   if (obstacle)
     unmap_chunks(port);
   // vhost-user cannot fall back to copying, because GSO requires zero-copy.
@@ -180,7 +225,7 @@ static bool make_queues(struct weft_dpdk_port* port, const struct weft_dpdk_requ
     queue->stagger = STAGGER;
     queue->chunk_pool = obstacle ? NULL : queue->chunk_pool;
     queue->mempool = obstacle ? port->copy_pool : queue->chunk_pool->mempool;
-    queue->loan_wanted = obstacle || port->is_vhost ? 0 : port->ring_length + SPARE_BUFFERS;
+    queue->loan_wanted = obstacle || port->is_vhost ? 0 : rx_buffer_count(port);
     queue->loan = calloc(queue->loan_wanted + 1, sizeof *queue->loan);
     if (!queue->loan)
       return lack_memory(port, sentence);
@@ -218,7 +263,8 @@ static void forget_chunks(struct weft_dpdk_port* port) {
   }
 }
 
-static void release(struct weft_dpdk_port* port) {
+/// Closes the device and returns it to the kernel. The port keeps its queues.
+static void detach(struct weft_dpdk_port* port) {
   if (port->info.device) {
     link_unwatch(port);
     stop(port);
@@ -230,37 +276,51 @@ static void release(struct weft_dpdk_port* port) {
     if (reconnects)
       vhost_resume();
     rte_dev_remove(port->info.device);
+    port->info.device = NULL;
+    bars_unwatch(port);
     forget_chunks(port);
   }
+  rte_mempool_free(port->copy_pool);
+  port->copy_pool = NULL;
+}
+
+static void release(struct weft_dpdk_port* port) {
+  detach(port);
   for (uint32_t number = 0; port->promised_count > 0 && number < port->queue_count; number++)
     port->queues[number].chunk_pool->promised_count -= port->promised_count;
-  rte_mempool_free(port->copy_pool);
   for (uint32_t number = 0; number < port->queue_count; number++)
     free(port->queues[number].loan);
   if (port->event >= 0)
     close(port->event);
   free(port->queues);
+  free(port->devargs);
   free(port);
 }
 
 static bool take_device(struct weft_dpdk_port* port, const struct weft_dpdk_request* request,
                         char* sentence) {
-  enum pci_access access = pci_unusable;
+  port->devargs = strdup(request->devargs);
+  if (!port->devargs)
+    return fail(sentence, "no memory is left for %s", port->name);
   if (port->event < 0)
     return fail(sentence, "no descriptor is left for %s; raise LimitNOFILE", port->name);
   if (port->is_pci) {
-    access = pci_access(port->name, sentence);
-    if (access == pci_unusable)
+    port->access = pci_access(port->name, sentence);
+    if (port->access == pci_unusable)
       return false;
-    if (!eal_has_pci || (access == pci_physical_addresses && rte_eal_iova_mode() != RTE_IOVA_PA))
+    if (!eal_has_pci ||
+        (port->access == pci_physical_addresses && rte_eal_iova_mode() != RTE_IOVA_PA))
       return fail(sentence, "DPDK was started without a NIC such as %s; restart weftd", port->name);
   }
   if (request->listening_path && !make_way(request->listening_path, sentence))
     return false;
-  if (!probe(port, request->devargs, sentence))
+  if (!probe(port, sentence))
     return false;
   port->is_vhost = strcmp(port->info.driver_name, "net_vhost") == 0;
-  return make_queues(port, request, access, sentence);
+  port->driver_name = port->info.driver_name;
+  // A NIC that returns with another address gets this one, which the tap and the neighbours know.
+  port->mac = port->is_pci ? port->mac ?: own_mac(port) : 0;
+  return make_queues(port, request, sentence);
 }
 
 struct weft_dpdk_port* port_open(const struct weft_dpdk_request* request,
@@ -284,7 +344,7 @@ struct weft_dpdk_port* port_open(const struct weft_dpdk_request* request,
     *device = (struct weft_dpdk_device){.queue_count = port->queue_count,
                                         .is_zero_copy = !port->copy_pool,
                                         .keeps_chunks = port->queues[0].loan_wanted > 0,
-                                        .mac = port->is_pci ? port->mac ?: own_mac(port) : 0,
+                                        .mac = port->mac,
                                         .event = port->event};
   } else {
     release(port);
@@ -298,7 +358,7 @@ struct weft_dpdk_port* port_open(const struct weft_dpdk_request* request,
 
 static struct rte_eth_conf configuration_of(const struct weft_dpdk_port* port) {
   const struct rte_eth_dev_info* info = &port->info;
-  struct rte_eth_conf wanted = {0};
+  struct rte_eth_conf wanted = rss_configuration(info, port->queue_count);
   // RX scatter and multi-segment TX disable some drivers' fast paths, so enable them only if
   // needed.
   int room = rte_pktmbuf_data_room_size(port->queues[0].mempool) - RTE_PKTMBUF_HEADROOM;
@@ -308,13 +368,7 @@ static struct rte_eth_conf configuration_of(const struct weft_dpdk_port* port) {
   wanted.rxmode.offloads = info->rx_offload_capa & (RTE_ETH_RX_OFFLOAD_CHECKSUM |
                                                     (is_long ? RTE_ETH_RX_OFFLOAD_SCATTER : 0));
   wanted.txmode.offloads = is_long ? info->tx_offload_capa & RTE_ETH_TX_OFFLOAD_MULTI_SEGS : 0;
-  uint64_t hashed = info->flow_type_rss_offloads &
-                    (RTE_ETH_RSS_IP | RTE_ETH_RSS_NONFRAG_IPV4_UDP | RTE_ETH_RSS_NONFRAG_IPV6_UDP |
-                     RTE_ETH_RSS_NONFRAG_IPV4_TCP | RTE_ETH_RSS_NONFRAG_IPV6_TCP);
-  if (port->queue_count > 1 && hashed) {
-    wanted.rxmode.mq_mode = RTE_ETH_MQ_RX_RSS;
-    wanted.rx_adv_conf.rss_conf.rss_hf = hashed;
-  }
+  wanted.intr_conf.rmv = (*info->dev_flags & RTE_ETH_DEV_INTR_RMV) != 0;
   return wanted;
 }
 
@@ -349,7 +403,7 @@ static bool set_up(struct weft_dpdk_port* port, char* sentence) {
   // Some drivers, such as ena, apply the MTU only here. Others reject the call but do not need it.
   if (error == 0 && port->is_pci)
     rte_eth_dev_set_mtu(port->id, (uint16_t)configuration.rxmode.mtu);
-  uint16_t receiving_length = port->ring_length, sending_length = port->ring_length;
+  uint16_t receiving_length = port->rx_ring_length, sending_length = port->tx_ring_length;
   rte_eth_dev_adjust_nb_rx_tx_desc(port->id, &receiving_length, &sending_length);
   unsigned node = (unsigned)node_of(port);
   for (uint16_t number = 0; number < count && error == 0; number++)
@@ -384,34 +438,95 @@ bool port_start(struct weft_dpdk_port* port, char* sentence) {
   return is_started;
 }
 
+// --- Resetting
+
+/// Connects the port's queues to its device, which was probed again.
+static bool restore_queues(struct weft_dpdk_port* port, char* sentence) {
+  if (strcmp(port->info.driver_name, port->driver_name) != 0 ||
+      count_queues(port) < port->queue_count)
+    return fail(sentence, "%s is now another model or has fewer queues; restart weftd", port->name);
+  const bool copies = !port->queues[0].chunk_pool;
+  if (copies && !make_copy_pool(port))
+    return lack_memory(port, sentence);
+  const char* obstacle = copies ? NULL : map_chunks(port);
+  if (obstacle)
+    return fail(sentence, "%s", obstacle);
+  for (uint32_t number = 0; number < port->queue_count; number++) {
+    port->queues[number].port_id = port->id;
+    if (copies)
+      port->queues[number].mempool = port->copy_pool;
+  }
+  return true;
+}
+
+/// Undoes `detach`, if the device is available.
+static bool reopen(struct weft_dpdk_port* port, char* sentence) {
+  if (port->is_pci) {
+    const enum pci_access access = pci_access(port->name, sentence);
+    if (access == pci_unusable)
+      return false;
+    if (access != port->access)
+      return fail(sentence, "%s has another kernel driver; bind it as before, or restart weftd",
+                  port->name);
+  }
+  if (probe(port, sentence) && restore_queues(port, sentence))
+    return true;
+  detach(port);
+  return false;
+}
+
+/// Calls `reopen` at most once a second, because a probe delays all other control calls.
+static bool reopen_if_due(struct weft_dpdk_port* port, char* sentence) {
+  bool is_open = false;
+  if (rte_get_timer_cycles() >= port->reopen_time) {
+    port->reopen_failure[0] = 0;
+    is_open = reopen(port, port->reopen_failure);
+    port->reopen_time = rte_get_timer_cycles() + rte_get_timer_hz();
+  }
+  snprintf(sentence, WEFT_DPDK_SENTENCE_LENGTH,
+           "the device was removed or has failed, and is reopened when it returns%s%.680s",
+           port->reopen_failure[0] ? ": " : "", port->reopen_failure);
+  return is_open;
+}
+
 bool port_reset(struct weft_dpdk_port* port, char* sentence) {
   eal_begin();
   pthread_mutex_lock(&port->control_lock);
   stop(port);
   pthread_mutex_lock(&port->link_lock);
-  port->needs_reset = false;
+  const bool is_present = port->info.device && !port->is_removed;
+  port->needs_reset = port->is_removed = false;
   pthread_mutex_unlock(&port->link_lock);
-  bool is_reset = rte_eth_dev_reset(port->id) == 0;
-  if (is_reset)
+  bool is_reset = is_present && rte_eth_dev_reset(port->id) == 0;
+  if (is_reset) {
     forget_chunks(port);
-  else
-    fail(sentence, "%s does not answer yet; see to its NIC, or restart weftd", port->name);
+  } else {
+    detach(port);
+    port->earlier_losses = port->losses;
+    is_reset = reopen_if_due(port, sentence);
+  }
   pthread_mutex_unlock(&port->control_lock);
   eal_end();
   return is_reset;
 }
 
+// --- Counters and closing
+
 void port_losses(struct weft_dpdk_port* port, struct weft_dpdk_losses* losses) {
-  struct rte_eth_stats counts = {0};
-  // Skip vhost-user, whose missed packets are retried or counted by the worker.
+  struct rte_eth_stats counts;
+  const struct weft_dpdk_losses* earlier = &port->earlier_losses;
   pthread_mutex_lock(&port->control_lock);
-  if (!port->is_vhost && port->is_started)
-    rte_eth_stats_get(port->id, &counts);
+  // Skip vhost-user, whose missed packets are retried or counted by the worker. The registers of a
+  // removed NIC hold no valid counts.
+  if (!port->is_vhost && port->is_started && rte_eth_stats_get(port->id, &counts) == 0 &&
+      (!port->is_pci || pci_binding(port->name) == port->binding))
+    port->losses =
+        (struct weft_dpdk_losses){.ring_full = earlier->ring_full + counts.imissed,
+                                  .no_buffer = earlier->no_buffer + counts.rx_nombuf,
+                                  .receive_errors = earlier->receive_errors + counts.ierrors,
+                                  .transmit_errors = earlier->transmit_errors + counts.oerrors};
+  *losses = port->losses;
   pthread_mutex_unlock(&port->control_lock);
-  *losses = (struct weft_dpdk_losses){.ring_full = counts.imissed,
-                                      .no_buffer = counts.rx_nombuf,
-                                      .receive_errors = counts.ierrors,
-                                      .transmit_errors = counts.oerrors};
   for (uint32_t number = 0; number < port->queue_count; number++)
     losses->receive_errors += atomic_load(&port->queues[number].drained_count);
 }

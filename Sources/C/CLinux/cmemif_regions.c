@@ -48,7 +48,12 @@ static void on_bus_error(int number, siginfo_t* info, void* context) {
     errno = saved;
     return;
   }
-  // Not in a memif region: defer to the previous signal disposition.
+  // Not in a memif region: defer to the previous signal disposition. A handler may recover, as that
+  // of the DPDK library does, so this one stays installed.
+  if (former.sa_flags & SA_SIGINFO && former.sa_handler != SIG_DFL) {
+    former.sa_sigaction(number, info, context);
+    return;
+  }
   sigaction(number, &former, NULL);
   if (info->si_code <= 0)
     raise(number);

@@ -113,7 +113,7 @@ package struct UserspaceUnderlay: Equatable, Sendable {
     switch port {
     case .memif(let path): "the underlay has no client; connect one to \(path)"
     case .dpdk(let device):
-      "the link of the underlay's \(device.name) is down; check the link partner"
+      "the link of the underlay's \(device.name) is down; check the device and its link partner"
     }
   }
 }

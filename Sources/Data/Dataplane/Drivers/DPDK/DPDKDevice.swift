@@ -88,7 +88,7 @@ final class DPDKDevice: PortDevice {
     try handle.start()
   }
 
-  /// Reinitialises a device that lost its rings in a reset.
+  /// Reinitialises a device after a reset or a removal. Fails until the device is back.
   private func restart() throws(EngineFailure) {
     try port.suspendQueues()
     try port.takeLinkDown()
@@ -115,7 +115,7 @@ final class DPDKDevice: PortDevice {
     let (link, known) = (handle.link, state.withLock { $0 })
     guard !link.needs_reset else {
       var next = State()
-      do { try restart() } catch { next.problem = "it was reset, and \(error)" }
+      do { try restart() } catch { next.problem = error.description }
       return state.withLock { $0 = next }
     }
     guard known.problem != nil || known.link.map({ !$0.isSame(as: link) }) ?? true else { return }
