@@ -23,6 +23,8 @@ slot() {
     igb) echo 0000:01:00.0 ;;
     virtio-mq) echo 0000:00:14.0 ;;
     virtio-plain) echo 0000:00:15.0 ;;
+    virtio-hot) echo 0000:02:00.0 ;;
+    vmxnet3) echo 0000:00:17.0 ;;
   esac
 }
 
@@ -46,17 +48,10 @@ way() { cat "/run/$1.way"; }
 nic() { cat "/run/$1.nic"; }
 is_dpdk() { [ "$(way "$1")" = vfio ] || [ "$(way "$1")" = uio ]; }
 
-# HOST NUMBER WAY NIC: its namespace, its container's, and its file.
-make_host() {
-  local host=$1 number=$2 way=$3 nic=$4 cores=$(($2 % 2)) idle=adaptive
-  echo "$way" >"/run/$host.way"
-  echo "$nic" >"/run/$host.nic"
-  echo 0 >"/run/$host.lost"
-  ip netns add "$host"
-  ip netns add "c$number"
-  ip -n "$host" link set lo up
-  [ "$way" != busy ] || idle=spin
-  [ "$nic" != virtio-mq ] || cores="0, 1"
+# HOST NUMBER: binds the host's NIC for DPDK, or makes it the host's eth0.
+give_nic() {
+  local host=$1 number=$2 way nic
+  way=$(way "$host") nic=$(nic "$host")
   case $way in
     vfio) rebind "$nic" vfio-pci ;;
     uio) rebind "$nic" uio_pci_generic ;;
@@ -70,6 +65,21 @@ make_host() {
       ip -n "$host" link set eth0 up
       ;;
   esac
+}
+
+# HOST NUMBER WAY NIC: its namespace, its container's, and its file.
+make_host() {
+  local host=$1 number=$2 way=$3 nic=$4 cores=$(($2 % 2)) idle=adaptive
+  echo "$way" >"/run/$host.way"
+  echo "$nic" >"/run/$host.nic"
+  echo 0 >"/run/$host.lost"
+  echo 0 >"/run/$host.closed"
+  ip netns add "$host"
+  ip netns add "c$number"
+  ip -n "$host" link set lo up
+  [ "$way" != busy ] || idle=spin
+  [ "$nic" != virtio-mq ] || cores="0, 1"
+  give_nic "$host" "$number"
   {
     printf '%s\n' "datapath = '$datapath'" '[underlay]'
     if is_dpdk "$host"; then
@@ -136,7 +146,7 @@ nic_complaints='
     | "zero-copy is \(.zero_copy): \(.reason)"),
   (.underlay | select((.reason | startswith("busy polling")) != ($way == "busy"))
     | "its reason is: \(.reason)"),
-  (.losses.underlay | select(. != 0) | "its underlay was closed \(.) times"),
+  (.losses.underlay | select(. != $closed) | "its underlay was closed \(.) times"),
   (.port | select([.received_bytes, .sent_bytes] | min < $bytes)
     | "the streams went past its NIC: \(.)"),
   (.port.kernel_drops | select($whole and add > $lost) | "frames were lost: \(.)"),
@@ -151,8 +161,8 @@ nic_complaints='
 # HOST BYTES WHOLE; whole if nothing has happened that loses frames.
 complain_of_nic() {
   read_status "$1" && jq -r --arg way "$(way "$1")" --arg overlay "$overlay" --argjson bytes "$2" \
-    --argjson whole "$3" --argjson lost "$(cat "/run/$1.lost")" "$nic_complaints" \
-    "/run/$1.json"
+    --argjson whole "$3" --argjson lost "$(cat "/run/$1.lost")" \
+    --argjson closed "$(cat "/run/$1.closed")" "$nic_complaints" "/run/$1.json"
 }
 is_nic_well() { complain_of_nic "$@" >/run/complaints 2>&1 && [ ! -s /run/complaints ]; }
 
@@ -229,15 +239,16 @@ judge_way() {
     fail "host $host does not say why it copies: $(weft "$host" status | grep Mode:)"
 }
 
+# The first newline ends the line that the terminal may have begun by echoing QEMU's greeting.
+monitor() { printf '\n%s\n' "$1" >&3; }
+
 # HOST up|down: by its cable, as QEMU's monitor pulls it.
 set_link() {
   if [ "$(nic "$1")" = igb ]; then
     # This one is set down instead, by which its driver makes its rings anew.
     ip -n "$1" link set eth0 "$2"
   else
-    # Ends the line that the terminal may have begun by echoing the monitor's greeting.
-    echo >&3
-    echo "set_link $(nic "$1") $(echo "$2" | sed 's/up/on/; s/down/off/')" >&3
+    monitor "set_link $(nic "$1") $(echo "$2" | sed 's/up/on/; s/down/off/')"
   fi
 }
 
@@ -251,6 +262,33 @@ try_links() {
   ! answers c1 "$(cat /run/b.address)" >/dev/null || fail "c2 answers without a link"
   for host in $hosts; do set_link "$host" up; done
   await 120 answers c1 "$(cat /run/b.address)" || fail "c1 does not reach c2 again"
+}
+
+has_interface() { [ -n "$(interface_of "$1")" ]; }
+
+# HOST NUMBER: the NIC is removed under traffic, and returns with another MAC address.
+try_unplugging() {
+  local host=$1 nic pings model=igb,bus=express report='.problems | any(test("is gone"))'
+  nic=$(nic "$host")
+  [ "$nic" = igb ] || model=virtio-net-pci,disable-legacy=on,iommu_platform=on,bus=express2
+  ! is_dpdk "$host" || report='.problems != [] and (.underlay.reason | test("was removed"))'
+  echo "   $nic is removed"
+  /bin/ip netns exec c1 ping -q -i 0.02 "$(cat /run/b.address)" >/dev/null &
+  pings=$!
+  monitor "device_del $nic"
+  await 60 test ! -e "$devices/$(slot "$nic")" || fail "host $host does not release its NIC"
+  await 60 says "$host" ".underlay.state != \"up\" and ($report)" ||
+    fail "host $host does not report the removal: $(weft "$host" status)"
+  ! answers c1 "$(cat /run/b.address)" >/dev/null || fail "c2 answers without a NIC"
+  kill "$pings"
+  wait "$pings" 2>/dev/null
+  monitor "device_add $model,id=$nic,netdev=$nic,mac=52:54:00:00:$((10 + tried)):0$2,romfile="
+  await 60 has_interface "$nic" || fail "$nic does not return"
+  give_nic "$host" "$2"
+  await 120 answers c1 "$(cat /run/b.address)" ||
+    fail "c1 does not reach c2 again: $(weft "$host" status)"
+  # A DPDK port stays open meanwhile.
+  is_dpdk "$host" || echo 1 >"/run/$host.closed"
 }
 
 # Both hosts read a changed file, between pings of which none is lost.
@@ -296,7 +334,7 @@ is_wanted() {
   echo "== $title"
 }
 
-# WAY NIC WAY NIC OVERLAY [disturbed]: host a, host b, and ESP, sleeve or VXLAN between them.
+# WAY NIC WAY NIC OVERLAY [disturbed|unplugged]: host a, host b, and ESP, sleeve or VXLAN.
 try_pair() {
   local begun host first length=256 network=192.0.2 overlay=$5
   title="$1 on $2, $3 on $4, $overlay${6+, $6}"
@@ -316,7 +354,11 @@ try_pair() {
   exchange_checked "$length" true
   for host in $hosts; do judge_way "$host"; done
   [ "$2 $overlay" != "virtio-mq sleeve" ] || judge_lanes
-  if [ -n "${6-}" ]; then
+  if [ "${6-}" = unplugged ]; then
+    try_unplugging a 1
+    try_unplugging b 2
+    exchange_checked "$length" false
+  elif [ -n "${6-}" ]; then
     try_reload
     try_links
     [ -z "${WEFT_SOAK-}" ] || exchange_checked "$length" false
@@ -381,6 +423,9 @@ try_nics() {
     try_pair vfio virtio-mq zero-copy igb VXLAN
     try_pair vfio virtio-mq zero-copy igb sleeve
     try_pair zero-copy virtio-mq zero-copy igb sleeve
+    try_pair vfio virtio-hot zero-copy igb VXLAN unplugged
+    try_pair uio virtio-hot vfio igb VXLAN unplugged
+    try_pair vfio vmxnet3 zero-copy virtio2 VXLAN
     try_refusals
   fi
   [ "$tried" -gt 0 ] || fail "no trial matches $WEFT_TRIALS"

@@ -8,14 +8,15 @@
 # long enough for all. `run` compares what both say.
 
 frame_count=20000
+# With several queues QEMU's igb does lose frames, and `run` checks their number.
+igb_queue_count=1
 
 # WAY NIC: sets `port` to pktbench's words for it.
 take_nic() {
   case $1 in
     xdp)
       port=$(interface_of "$2")
-      # QEMU's igb drops what finds one of several queues full, and counts that nowhere.
-      [ "$2" != igb ] || ethtool -L "$port" combined 1
+      [ "$2" != igb ] || ethtool -L "$port" combined "$igb_queue_count"
       ip link set "$port" up
       ;;
     *)
@@ -45,6 +46,8 @@ send_patiently() {
 try_between() {
   local way=$1 nic=$2 receiver=$3 address=198.18.1.$((trial_number = trial_number + 1))
   title="send by $1 on $2, $3 by $4 on $5"
+  [ "$igb_queue_count" = 1 ] || title="$title with $igb_queue_count queues"
+  is_wanted || return 0
   if [ "$WEFT_END" = receiver ]; then way=$4 nic=$5; fi
   shift 5
   take_nic "$way" "$nic"
@@ -53,11 +56,11 @@ try_between() {
   else
     send_patiently "$port" --to "$address" --count $frame_count --json /run/run.json "$@"
   fi >/run/pktbench.log 2>&1 || fail "pktbench has ended with $?"
-  echo "== $title"
   grep -v 'a second$' /run/pktbench.log
-  jq -e --argjson count $frame_count '.runs[0] | .forth.sent == $count and .void == null
-    and ([.forth, .back // empty] | all(.received > 0 and .lost + .damaged + .duplicates == 0
-      and .sent == .received + .dropped_by_sender + .dropped_by_receiver))' /run/run.json \
+  jq -e --argjson count $frame_count --argjson queues "$igb_queue_count" '.runs[0]
+    | .forth.sent == $count and .void == null and ([.forth, .back // empty]
+    | all(.received > 0 and .damaged + .duplicates == 0 and (.lost == 0 or $queues > 1)
+      and .sent == .received + .lost + .dropped_by_sender + .dropped_by_receiver))' /run/run.json \
     >/dev/null || fail "not all frames are accounted for"
   echo "account: $(jq -c '.runs[0].forth' /run/run.json)"
   return_nic "$way" "$nic"
@@ -71,7 +74,7 @@ write_capture() {
 }
 
 try_pair() {
-  trial_number=0
+  trial_number=0 tried=0
   set_huge_pages 96
   write_capture >/run/load.pcap
   try_between xdp virtio sink xdp igb --imix
@@ -79,4 +82,7 @@ try_pair() {
   try_between vfio virtio reflect uio e1000 --imix --flows 1000
   try_between uio e1000 sink vfio virtio2 --size 60 1514
   try_between xdp e1000 sink vfio igb --pcap /run/load.pcap
+  igb_queue_count=2
+  try_between xdp virtio sink xdp igb --imix
+  [ "$tried" -gt 0 ] || fail "no trial matches $WEFT_TRIALS"
 }
