@@ -99,10 +99,12 @@ void link_read(struct weft_dpdk_port* port, struct weft_dpdk_link* link) {
   struct rte_eth_link state = {0};
   pthread_mutex_lock(&port->control_lock);
   // Few drivers report a removal, and VFIO blocks the removal until the NIC is closed.
-  if (port->is_pci && port->info.device && pci_binding(port->name) != port->binding)
+  const bool is_gone =
+      port->is_pci && port->info.device && pci_binding(port->name) != port->binding;
+  if (is_gone)
     hear_reset(port->id, RTE_ETH_EVENT_INTR_RMV, port, NULL);
   // Do not hold `link_lock` here: a VF may wait for the thread that runs `hear_reset`.
-  bool is_up = !port->is_vhost && port->is_started &&
+  bool is_up = !port->is_vhost && port->is_started && !is_gone &&
                rte_eth_link_get_nowait(port->id, &state) == 0 && state.link_status;
   // The guest cannot disconnect while this lock is held, because `hear` blocks on it.
   pthread_mutex_lock(&port->link_lock);

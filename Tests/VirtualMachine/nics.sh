@@ -277,7 +277,8 @@ try_unplugging() {
   pings=$!
   monitor "device_del $nic"
   await 60 test ! -e "$devices/$(slot "$nic")" || fail "host $host does not release its NIC"
-  await 60 says "$host" ".underlay.state != \"up\" and ($report)" ||
+  weft "$host" status >/dev/null || fail "host $host does not answer while it closes its NIC"
+  await 180 says "$host" ".underlay.state != \"up\" and ($report)" ||
     fail "host $host does not report the removal: $(weft "$host" status)"
   ! answers c1 "$(cat /run/b.address)" >/dev/null || fail "c2 answers without a NIC"
   kill "$pings"
@@ -425,6 +426,7 @@ try_nics() {
     try_pair zero-copy virtio-mq zero-copy igb sleeve
     try_pair vfio virtio-hot zero-copy igb VXLAN unplugged
     try_pair uio virtio-hot vfio igb VXLAN unplugged
+    try_pair uio igb zero-copy virtio-hot VXLAN unplugged
     try_pair vfio vmxnet3 zero-copy virtio2 VXLAN
     try_refusals
   fi

@@ -20,6 +20,9 @@ final class DPDKDevice: PortDevice {
     var link: weft_dpdk_link?
     /// Why configuring the queues failed.
     var problem: String?
+    /// The last counters, during a restart. A driver can take many seconds to stop a removed NIC,
+    /// and `status` must not wait for the handle meanwhile.
+    var frozenLosses: KernelDrops?
   }
 
   let port: OpenPort
@@ -54,14 +57,16 @@ final class DPDKDevice: PortDevice {
   }
 
   var status: PortStatus {
-    let state: State = state.withLock { $0 }
+    let (state, losses): (State, KernelDrops) = state.withLock {
+      ($0, $0.frozenLosses ?? handle.losses)
+    }
     let isUp: Bool = state.problem == nil && state.link?.sending_count ?? 0 > 0
     let condition: String? =
       state.problem ?? (isUp ? nil : absence)
     var status = PortStatus(
       mode: .dpdk, reason: handle.summary + (condition.map { "; \($0)" } ?? ""),
       programIdentifier: 0, zeroCopy: handle.facts.is_zero_copy, queueCount: 0,
-      kernelDrops: handle.losses)
+      kernelDrops: losses)
     status.isLinkUp = isUp
     status.mac = handle.facts.mac == 0 ? nil : MACAddress(bits: handle.facts.mac)
     return status
@@ -114,6 +119,8 @@ final class DPDKDevice: PortDevice {
   private func syncLink() {
     let (link, known) = (handle.link, state.withLock { $0 })
     guard !link.needs_reset else {
+      let problem: String = known.problem ?? "restarting the device after a reset or removal"
+      state.withLock { $0 = State(problem: problem, frozenLosses: handle.losses) }
       var next = State()
       do { try restart() } catch { next.problem = error.description }
       return state.withLock { $0 = next }
