@@ -58,7 +58,7 @@ struct PktbenchTests {
         ("size", description.sizes != nil), ("entries", description.entries != nil),
         ("batch", description.batches != nil), ("peers", description.peers != nil),
         ("wire-mtu", description.wireMTU != nil), ("offloads", description.hasStreams),
-        ("encrypted", description.competitorsOfEncrypted != nil),
+        ("encrypted", description.competitorsOfEncrypted != nil || description.name == "decap"),
         ("against", !description.competitors.isEmpty), ("ports", description.hasSharedMemory),
         ("pairs", true), ("seconds", true),
       ]

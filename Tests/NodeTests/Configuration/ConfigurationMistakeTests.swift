@@ -156,7 +156,7 @@ import Testing
 /// Returns a valid configuration that sets `key`.
 private func file(having key: ConfigurationKey) -> String {
   if membershipKeys.contains(key.dottedName) {
-    return "[mesh]\nkeys_directory = '/k'\ntoken_file = '/t'\naccept_open_peers = true\n"
+    return fileWithKeys
   }
   if dpdkKeys.contains(key.dottedName) || key.name == "dpdk" { return fileWithDPDK }
   return key.table == "port" || memifKeys.contains(key.dottedName) ? fileWithPorts : completeFile

@@ -110,10 +110,10 @@ import Testing
     let keys = ConfigurationTable.all.flatMap(\.keys)
     for key in keys {
       #expect(
-        (completeFile + fileWithPorts + fileWithDPDK).contains("\(key.name) = "),
+        (completeFile + fileWithPorts + fileWithDPDK + fileWithKeys).contains("\(key.name) = "),
         "\(key.dottedName)")
     }
-    #expect(keys.count == 92)
+    #expect(keys.count == 95)
   }
 
   @Test func otherSpellingsOfTheSameTOMLMeanTheSame() throws {

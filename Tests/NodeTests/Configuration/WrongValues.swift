@@ -393,3 +393,6 @@ private func numbers(_ range: ClosedRange<Int>, unit: String) -> [WrongValue] {
 
 /// The keys that `completeFile` lacks because they change what a reload can do.
 let membershipKeys = ["mesh.keys_directory", "mesh.token_file", "mesh.accept_open_peers"]
+
+/// A valid configuration that sets `membershipKeys`.
+let fileWithKeys = "[mesh]\nkeys_directory = '/k'\ntoken_file = '/t'\naccept_open_peers = true\n"

@@ -243,7 +243,7 @@ struct SleeveLink: Sendable {
       + [probe(SleeveControlFrame.heartbeatLength, connectionUID: options.connectionUID)]
   }
 
-  /// Heartbeats with the inverted connection UID XOR the lane. The peer does not follow their source.
+  /// Heartbeats with the inverted connection UID XOR the lane. The peer ignores their source.
   private mutating func laneProbes(count: UInt8) -> [OverlayEffect] {
     guard let lanes, lanes.remoteWorkerCount > 1 else { return [] }
     return (0..<count).map { _ in
