@@ -160,7 +160,7 @@ struct TooLongTests {
     let pieces = (left[MemorySwitch.underlay] ?? []).map { Array($0.dropFirst(50)) }
     try expectPieces(pieces, of: sent, limit: 1514)
     for (packet, piece) in zip(left[MemorySwitch.underlay] ?? [], pieces) {
-      let from = outerSourcePort(flowHash(piece.span))
+      let from = outerSourcePort(flowHash(sent.span))
       #expect(packet == outer(to: 0, piece, sourcePort: from))
     }
     let account = try settled(bridge)
@@ -179,7 +179,7 @@ struct TooLongTests {
     let pieces = packets.map { Array($0.dropFirst(50)) }
     try expectPieces(pieces, of: sent, limit: 1514)
     for (packet, piece) in zip(packets, pieces) {
-      let from = outerSourcePort(flowHash(piece.span))
+      let from = outerSourcePort(flowHash(sent.span))
       #expect(packet == meshOuter(toPeer: 2, piece, network: network, sourcePort: from))
     }
     #expect(try settled(bridge).copied == 1)
