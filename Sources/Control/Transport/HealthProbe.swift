@@ -30,6 +30,8 @@ package struct HealthProbe: Sendable {
     let connection = ClientBootstrap(group: Self.loop).connectTimeout(.seconds(seconds))
       .channelInitializer { channel in
         channel.eventLoop.makeCompletedFuture {
+          // A TCP check must not fail because the server sends a banner or closes at once.
+          guard path != nil else { return }
           try channel.pipeline.syncOperations.addHandler(HTTPStatusReader(outcome))
         }
       }
