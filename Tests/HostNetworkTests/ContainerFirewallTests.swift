@@ -86,7 +86,7 @@ extension KernelTests {
         let bridged = InterfaceIndex(rawValue: try container.judgedLink("p0").ifindex)
         let found = try kernel.secondaryLinks(inNamespace: id, excluding: [peer.index])
         #expect(found.addresses?.prefix(2).map(\.description) == ["10.77.0.2", "fd00:5::2"])
-        #expect(found.hostEnds.map(\.rawValue) == [try host.judgedLink("h0").ifindex])
+        #expect(found.hostEnds.map(\.index.rawValue) == [try host.judgedLink("h0").ifindex])
         let none = try kernel.secondaryLinks(inNamespace: id, excluding: [peer.index, bridged])
         #expect(none.addresses == nil)
 

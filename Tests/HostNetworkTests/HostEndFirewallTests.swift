@@ -56,7 +56,8 @@ extension KernelTests {
           try all[number].ip("link set p0 up")
           try assign(number, to: all[number])
           var container = HostEndFirewall.Container()
-          container.hostEnds = [InterfaceIndex(rawValue: try host.judgedLink("h\(number)").ifindex)]
+          let index = InterfaceIndex(rawValue: try host.judgedLink("h\(number)").ifindex)
+          container.hostEnds = [HostEnd(index: index, name: "h\(number)")]
           container.overlayAddresses = [try underlay("10.40.0.\(number)")]
           container.secondaryAddresses = [try underlay(network + "\(number)")]
           firewall.containers.append(container)
@@ -71,6 +72,9 @@ extension KernelTests {
           try host.run { [firewall] () throws(HostNetworkError) in
             try KernelHost().hostEndNetfilter().install(firewall)
           }
+          // A saved ruleset loads at boot, when no container's interface exists.
+          let saved = "nsenter --net=\(host.path) nft list ruleset"
+          #expect(try shell("\(saved) | unshare --net nft -f - 2>&1") == "")
         }
         func only(_ port: UInt128) throws -> [[ContainerFirewall.Rule]] {
           let ports = IntervalSet([port...port])

@@ -37,7 +37,7 @@ package final class SecondaryInterfaces: Component {
     var interfaces: [ContainerInterface] = []
     var vlanInterfaces: [InterfaceIndex] = []
     var internalBridges: [InterfaceIndex] = []
-    var hostEnds: [InterfaceIndex] = []
+    var hostEnds: [HostEnd] = []
     /// Whether the namespace has had a secondary interface, or Docker can add one while weftd is
     /// down.
     var isMultihomed: Bool = false
@@ -99,6 +99,13 @@ package final class SecondaryInterfaces: Component {
     case .isolation(let new): (isolation, needsCompiling) = (new, true)
     case .hostChanged(let events):
       if events.contains(where: \.changesAddresses) { needsCompiling = true }
+      // The host's rules match host ends by name, so they must follow a rename.
+      for case .linkChanged(let link) in events {
+        guard let id = link.peerNamespace, let ends = namespaces[id]?.hostEnds,
+          ends.contains(where: { $0.index == link.index && $0.name != link.name })
+        else { continue }
+        pendingScans.insert(id)
+      }
     case .containersChanged(let events):
       for event in events {
         switch event {

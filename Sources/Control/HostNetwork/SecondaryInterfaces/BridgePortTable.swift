@@ -7,6 +7,9 @@ internal import Nftables
 ///
 /// Not every kernel has conntrack for bridges. TCP and ICMP replies are therefore recognised by
 /// their headers, and other replies by dynamic sets of recent requests.
+///
+/// Ports are matched by name. nft saves an index as a name too, but then rejects the whole saved
+/// ruleset if that interface is missing, as it is at boot.
 struct BridgePortTable {
   static let table = NFTTable(.bridge, "weft_secondary")
 
@@ -14,10 +17,10 @@ struct BridgePortTable {
 
   /// One direction of one bridge port.
   private struct Direction {
-    let port: InterfaceIndex
+    let port: HostEnd
     let isInbound: Bool
 
-    var name: String { "\(isInbound ? "to" : "from")_\(port.rawValue)" }
+    var name: String { "\(isInbound ? "to" : "from")_\(port.index.rawValue)" }
     var peer: NFTField { isInbound ? .source : .destination }
     var reversed: Direction { Direction(port: port, isInbound: !isInbound) }
 
@@ -46,12 +49,12 @@ struct BridgePortTable {
       for port in container.hostEnds { add(port, of: container, among: containers) }
     }
     guard !receivers.isEmpty else { return }
-    addBaseChain("prerouting", .prerouting, dispatch("senders", .inputIndex, senders))
-    let received: [NFTRule] = dispatch("receivers", .outputIndex, receivers)
+    addBaseChain("prerouting", .prerouting, dispatch("senders", .inputInterface, senders))
+    let received: [NFTRule] = dispatch("receivers", .outputInterface, receivers)
     addBaseChain(
       "forward", .forward,
-      dispatch("bridged_receivers", .outputIndex, bridgedReceivers)
-        + dispatch("bridged_senders", .inputIndex, bridgedSenders) + received)
+      dispatch("bridged_receivers", .outputInterface, bridgedReceivers)
+        + dispatch("bridged_senders", .inputInterface, bridgedSenders) + received)
     addBaseChain("output", .output, received)
     if !senders.isEmpty { addSourceCheck(for: containers, hostAddresses: firewall.hostAddresses) }
   }
@@ -71,15 +74,14 @@ struct BridgePortTable {
     builder.add(NFTChain(name, .filter(hook, priority: -200), rules: [established] + rules))
   }
 
-  private mutating func add(_ port: InterfaceIndex, of container: Container, among all: [Container])
-  {
+  private mutating func add(_ port: HostEnd, of container: Container, among all: [Container]) {
     let inbound = Direction(port: port, isInbound: true)
-    let key: [NFTValue] = [.index(port)]
+    let key: [NFTValue] = [.name(port.name)]
     let blocked: ContainerFirewall.AddressSet = container.firewall.blockedSources
     var received: [NFTRule] = builder.matches(.source, in: blocked).map { $0.then(.drop) }
     var bridged: [NFTRule] = []
     if !blocked.isEmpty {
-      bridged.append(NFTRule(.lookup([.inputIndex], in: ports(of: blocked, among: all)), .drop))
+      bridged.append(NFTRule(.lookup([.inputInterface], in: ports(of: blocked, among: all)), .drop))
     }
     if container.hasPolicy {
       let sent: [NFTRule] = policy(inbound.reversed, of: container)
@@ -100,11 +102,11 @@ struct BridgePortTable {
     of blocked: ContainerFirewall.AddressSet, among containers: [Container]
   ) -> String {
     if let name = blockedPortSets[blocked] { return name }
-    let set = NFTSet("blocked_ports_\(blockedPortSets.count)", key: [.inputIndex])
+    let set = NFTSet("blocked_ports_\(blockedPortSets.count)", key: [.inputInterface])
     let owners: [Container] = containers.filter {
       $0.overlayAddresses.contains(where: blocked.contains)
     }
-    builder.add(set, owners.flatMap(\.hostEnds).map { NFTElement([.index($0)]) })
+    builder.add(set, owners.flatMap(\.hostEnds).map { NFTElement([.name($0.name)]) })
     blockedPortSets[blocked] = set.name
     return set.name
   }
@@ -204,12 +206,12 @@ struct BridgePortTable {
   ) {
     var rules: [NFTRule] = []
     for version in Self.versions {
-      let key: [NFTField] = [.inputIndex, .source]
+      let key: [NFTField] = [.inputInterface, .source]
       let owners = NFTSet("owners_\(version.name)", key: key, ipVersion: version)
       var elements: [NFTElement] = []
       for container in containers {
         for address in container.addresses where address.ipVersion == version {
-          elements += container.hostEnds.map { NFTElement([.index($0), .anyAddress(address)]) }
+          elements += container.hostEnds.map { NFTElement([.name($0.name), .anyAddress(address)]) }
         }
       }
       builder.add(owners, elements)
@@ -217,10 +219,10 @@ struct BridgePortTable {
     }
     rules.append(PolicyTableBuilder.discovery.then(.return))
     // A Weft container may use only its own addresses; any other sender only unclaimed addresses.
-    let known = NFTSet("known_ports", key: [.inputIndex])
-    builder.add(known, containers.flatMap(\.hostEnds).map { NFTElement([.index($0)]) })
+    let known = NFTSet("known_ports", key: [.inputInterface])
+    builder.add(known, containers.flatMap(\.hostEnds).map { NFTElement([.name($0.name)]) })
     rules += Self.versions.map {
-      NFTRule(.ipVersion($0), .lookup([.inputIndex], in: known.name), .drop)
+      NFTRule(.ipVersion($0), .lookup([.inputInterface], in: known.name), .drop)
     }
     let claimed = ContainerFirewall.AddressSet(hostAddresses + containers.flatMap(\.addresses))
     rules += builder.matches(.source, in: claimed).map { $0.then(.drop) }

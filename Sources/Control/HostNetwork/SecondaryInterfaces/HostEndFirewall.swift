@@ -30,7 +30,7 @@ package struct RuntimePortBinding: Equatable, Sendable {
 /// The rules for secondary interfaces that the host enforces, out of the containers' reach.
 package struct HostEndFirewall: Equatable, Sendable {
   package struct Container: Equatable, Sendable {
-    package var hostEnds: [InterfaceIndex] = []
+    package var hostEnds: [HostEnd] = []
     package var overlayAddresses: [UnderlayAddress] = []
     package var secondaryAddresses: [UnderlayAddress] = []
     package var bindings: [RuntimePortBinding] = []

@@ -4,6 +4,14 @@ internal import CLinux
 internal import Glibc
 package import Inet
 
+/// The host's end of a container's veth pair.
+package struct HostEnd: Equatable, Sendable {
+  package let index: InterfaceIndex
+  package let name: String
+
+  package init(index: InterfaceIndex, name: String) { (self.index, self.name) = (index, name) }
+}
+
 /// The interfaces of a container other than loopback and Weft's.
 package struct SecondaryLinks: Equatable, Sendable {
   /// Includes link-local addresses. Nil if no interface leads out of the container.
@@ -11,11 +19,11 @@ package struct SecondaryLinks: Equatable, Sendable {
   /// Bridges to nested containers or virtual machines, whose traffic leaves by another interface.
   package let internalBridges: [InterfaceIndex]
   /// The host's ends of the secondary interfaces that are veth pairs.
-  package let hostEnds: [InterfaceIndex]
+  package let hostEnds: [HostEnd]
 
   package init(
     addresses: [UnderlayAddress]? = nil, internalBridges: [InterfaceIndex] = [],
-    hostEnds: [InterfaceIndex] = []
+    hostEnds: [HostEnd] = []
   ) {
     (self.addresses, self.internalBridges, self.hostEnds) = (addresses, internalBridges, hostEnds)
   }
@@ -43,11 +51,12 @@ extension NetlinkSocket {
     let indices: Set<UInt32> = Set(external.map { UInt32(bitPattern: $0.index.rawValue) })
     let ipv4: [UnderlayAddress] = try addresses(family: AF_INET, of: indices, inNamespace: id)
     // The host's end confirms the pair, as interface indices recur in other namespaces.
-    var hostEnds: [InterfaceIndex] = []
+    var hostEnds: [HostEnd] = []
     let host: Int32? = links.first { weft.contains($0.index) }?.peerNamespace
     for inner in external where inner.kind == "veth" && inner.peerNamespace == host {
-      guard let index = inner.peerIndex, try link(at: index)?.peerNamespace == id else { continue }
-      hostEnds.append(index)
+      guard let index = inner.peerIndex, let end = try link(at: index), end.peerNamespace == id
+      else { continue }
+      hostEnds.append(HostEnd(index: index, name: end.name))
     }
     do {
       let ipv6: [UnderlayAddress] = try addresses(family: AF_INET6, of: indices, inNamespace: id)
