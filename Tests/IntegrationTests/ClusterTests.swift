@@ -215,6 +215,10 @@ extension RealHosts {
         "service update shop --mode ingress --balance maglev --replica 192.0.2.3 --replica two")
       try TestServers.expect("far two", scene.web.namespace, "tcp shop 8", count: 20)
       try TestServers.expect("far two", outside, "tcp 192.0.2.1 88", count: 20)
+      let address = try scene.a.order("dns-lookup shop")
+      for way in ["tcp", "udp"] {
+        try TestServers.expect("far two", scene.a.namespace, "\(way) \(address) 8", count: 20)
+      }
     }
 
     private func fail(_ scene: Scene) throws {

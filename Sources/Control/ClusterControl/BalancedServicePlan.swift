@@ -23,6 +23,7 @@ struct BalancedServicePlan {
     let weights: Weights = serving(report.replicas)
     addFrontends(report, at: prefix, weights, gateway: gateway)
     addHostFrontends(report, at: prefix, weights)
+    addHostOnlyFrontends(report, at: prefix, weights)
   }
 
   private func availability(of replica: BalancedServiceReport.Replica) -> HostAvailability {
@@ -70,6 +71,28 @@ struct BalancedServicePlan {
         replicas: replicas.filter { prefix.contains($0.address.address) })
       other.ipv6 = [:]
       frontends.append(other)
+    }
+  }
+
+  /// Balances the host's own connections in nftables if a replica is external, because the kernel
+  /// drops its own packets when the switch returns them for routing.
+  private mutating func addHostOnlyFrontends(
+    _ report: BalancedServiceReport, at prefix: IPv4Prefix, _ weights: Weights
+  ) {
+    guard weights.keys.contains(where: { view.containerEntries[$0] == nil }),
+      view.isExposed(to: report.service)
+    else { return }
+    let keepers = report.replicas.filter { $0.state == .up || isDraining($0) }
+    for port in report.service.ports {
+      var frontend = ServiceFrontend(prefix.address, port: port.port, isUDP: port.isUDP)
+      (frontend.isHostOnly, frontend.choice) = (true, report.service.balance.choices.kernel)
+      for (address, weight) in weights {
+        frontend.targets[SocketAddress(address, port: port.target)] = weight
+      }
+      if port.isUDP {
+        frontend.keepers = Set(keepers.map { SocketAddress($0.address, port: port.target) })
+      }
+      hostFrontends.append(frontend)
     }
   }
 

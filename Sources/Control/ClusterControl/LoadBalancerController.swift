@@ -147,7 +147,7 @@ extension LoadBalancerController {
         + "and replicas is exceeded: \($0); remove some"
     }
     return (unexposed + rivals + [large, subnetProblem].compactMap(\.self)).sorted()
-      + (hasFirewall || plan.hostFrontends.isEmpty ? [] : [closed])
+      + (hasFirewall || plan.hostFrontends.allSatisfy(\.isHostOnly) ? [] : [closed])
   }
 }
 

@@ -55,13 +55,6 @@ struct ConnectionPath {
         diagnosis.add(.problem, "subnet", "the interface of \(end.title) is down: \(one.detail)")
       }
     }
-    if service != nil, client.isThisHost, !server.isKnown {
-      // The kernel drops its own packets when the switch returns them for routing.
-      diagnosis.add(
-        .problem, "service",
-        "a host cannot reach the external replica \(server.title) through the service's address; "
-          + "use a published port")
-    }
     let title: String = service == nil ? server.title : "the service"
     let request: Finding? = route(from: client, to: service ?? server, called: title)
     // A secondary interface answers the client's address on the same network.

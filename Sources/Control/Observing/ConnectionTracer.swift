@@ -50,12 +50,22 @@ struct ConnectionTracer {
         end($0.address, at: labels.address($0.address, isIPv6: isIPv6))
       }
       var client = end(pair.from, at: pair.fromIPv6.map { UnderlayAddress($0) })
+      let isOwn: Bool = client.isThisHost && forwarder == nil
       if let source = translatedSource(of: client, to: frontend ?? server, forwarder: forwarder) {
         let address: UnderlayAddress = labels.address(source, isIPv6: isIPv6)
         client = end(source, at: address)
         pair =
           try await test(from: "\(address)", to: "\(pair.to.address)", port: pair.to.port).first
           ?? pair
+      }
+      if let frontend, !server.isKnown, client.isThisHost || forwarder != nil,
+        !isOwn || !local.balances(frontend.party.address)
+      {
+        // The kernel drops packets from its own address when the switch returns them for routing.
+        diagnosis.add(
+          .problem, "service",
+          "this host cannot forward from the service's address to the external replica "
+            + "\(server.title); \(isOwn ? "set firewall.enabled = true" : "use a published port")")
       }
       if let service { checkAlias(to, of: service, for: client) }
       try await inspect(pair, from: client, to: server, through: frontend, forwarder: forwarder)

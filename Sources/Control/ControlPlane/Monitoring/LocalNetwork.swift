@@ -63,6 +63,11 @@ package struct LocalNetwork: Sendable {
     return try? stack(of: container)?.listenAddresses(port: port, transport: transport)
   }
 
+  /// Whether the host's firewall chooses the replica for the host's connections to a service.
+  package func balances(_ service: IPv4Address) -> Bool {
+    rules.hostFrontends.contains { $0.key.address == service }
+  }
+
   /// Whether the host's firewall drops what is routed between two addresses of the overlay.
   package func separates(_ ends: IPv4Address...) -> Bool {
     ends.allSatisfy { end in rules.unrouted.contains { $0.contains(end) } }

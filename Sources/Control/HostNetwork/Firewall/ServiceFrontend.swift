@@ -64,6 +64,8 @@ package struct ServiceFrontend: Equatable, Sendable {
   package var sources: [IPv4Prefix] = []
   /// Whether to drop rather than reject connections when there is no backend.
   package var isSilent: Bool = false
+  /// Whether only the host's own connections over IPv4 are translated.
+  package var isHostOnly: Bool = false
   /// Whether this is a Kubernetes frontend, which takes its port even if a process listens there.
   package var isOfKubernetes: Bool = false
   /// Set for a Kubernetes IPv6 frontend; see `Frontend.ipv6`. Non-Kubernetes frontends are
@@ -143,7 +145,7 @@ extension ServiceFrontend {
   }
 
   var chain: NFTChain {
-    var rules: [NFTRule] = []
+    var rules: [NFTRule] = isHostOnly ? [NFTRule(.match(.sourceType, not: .local), .return)] : []
     let subnets: [NFTValue] = sources.map(NFTValue.prefix) + ipv6Sources.map(NFTValue.prefix6)
     if !subnets.isEmpty { rules.append(NFTRule(.matchAny(.source, subnets, negated: true), .drop)) }
     if let localTargets, !targets.isEmpty {
