@@ -2,6 +2,7 @@
 
 import ArgumentParser
 import ControlClient
+import Glibc
 import Inet
 import ReportText
 import Reports
@@ -40,12 +41,25 @@ struct PsCommand: ParsableCommand {
       "Show only these containers, by listed identifier or by name.", valueName: "container"))
   var containers: [String] = []
 
+  @Flag(
+    inversion: .prefixedNo,
+    help: "Show Docker's names. The default, unless selected containers are printed to a script.")
+  var names: Bool?
+
   @OptionGroup var connection: ConnectionOptions
 
   func run() throws {
     try connection.show(
       connection.daemon.withClient(listed),
-      as: { WeaveCompatibility.isUsed ? WeaveText.containers($0) : TextReport.text($0) })
+      as: { WeaveCompatibility.isUsed ? WeaveText.containers($0) : text($0) })
+  }
+
+  private func text(_ attachments: [AttachmentReport]) -> String {
+    var attachments: [AttachmentReport] = attachments
+    // Scripts read a container's addresses from the end of `weft ps CONTAINER`.
+    let showsNames: Bool = names ?? (containers.isEmpty || isatty(STDOUT_FILENO) == 1)
+    for index in attachments.indices where !showsNames { attachments[index].containerName = nil }
+    return TextReport.text(attachments)
   }
 
   /// Returns the selected attachments in argument order.
