@@ -45,6 +45,30 @@ extension DockerClient {
     }.map(Self.name)
   }
 
+  /// Disconnects running containers from the local networks of a driver. Returns a message for
+  /// each endpoint.
+  ///
+  /// Docker retries each call to an absent driver for 15 s, and needs several to stop a container.
+  package func disconnectContainers(fromDriver driver: String) -> [String] {
+    let networks: [JSONValue] = (try? get("/networks")) ?? []
+    let containers: [JSONValue] = networks.isEmpty ? [] : list("")
+    var messages: [String] = []
+    for network in networks
+    where network["Driver"] == .text(driver) && network["Scope"] == .text("local") {
+      guard let name = network["Name"].string, let id = network["Id"].string else { continue }
+      for summary in containers where summary["NetworkSettings"]["Networks"][name] != .null {
+        let endpoint: String = "\(Self.name(of: inspect(summary))) from the Docker network \(name)"
+        do {
+          _ = try send("POST", "/networks/\(id)/disconnect", .object(["Container": summary["Id"]]))
+          messages.append("disconnected \(endpoint)")
+        } catch {
+          messages.append("cannot disconnect \(endpoint): \(error.message); remove the container")
+        }
+      }
+    }
+    return messages
+  }
+
   private func list(_ query: String) -> [JSONValue] { (try? get("/containers/json" + query)) ?? [] }
 
   private func inspect(_ summary: JSONValue) -> JSONValue {

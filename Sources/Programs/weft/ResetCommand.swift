@@ -14,7 +14,8 @@ struct ResetCommand: ParsableCommand {
       containers, because their addresses may be reallocated.
 
       Run 'weft stop' next. That removes Weft's interfaces and rules, and renames the store, with \
-      the cluster's policies and services, to STORE.reset-N.
+      the cluster's policies and services, to STORE.reset-N. It also disconnects running Docker \
+      containers from Weft's networks.
 
       A member's key is set aside, too. To return, run 'weft remove' for this host on a member, \
       and 'weft join' here with a new token.

@@ -63,15 +63,19 @@ extension GeneratedConfigFile {
       || text.split(whereSeparator: \.isNewline).contains { $0.hasPrefix("[docker]") }
   }
 
+  /// The name by which Docker knows Weft's drivers.
+  var dockerDriver: String {
+    let socket: Substring? = texts(of: "docker.plugin").first?.split(separator: "/").last
+    return socket.map { String($0.dropLast(".sock".count)) } ?? "weft"
+  }
+
   /// Nil if the Docker proxy is disabled.
   var proxySettings: ProxySettings? {
     guard hasDocker, texts(of: "docker.proxy") != ["false"] else { return nil }
     var settings = ProxySettings(
       engineSocket: texts(of: "docker.engine").first ?? Self.defaultEngineSocket,
       daemonSocket: socketPath)
-    if let name = texts(of: "docker.plugin").first?.split(separator: "/").last {
-      settings.driver = String(name.dropLast(".sock".count))
-    }
+    settings.driver = dockerDriver
     settings.attachesAll = texts(of: "docker.attach_all") != ["false"]
     settings.setsResolver = texts(of: "docker.set_resolver") != ["false"]
     settings.rewritesInspect = texts(of: "docker.rewrite_inspect") == ["true"]

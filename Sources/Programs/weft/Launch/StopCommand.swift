@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ArgumentParser
+import ControlClient
+import DockerProxy
 import FoundationEssentials
 import Reports
 
@@ -38,10 +40,14 @@ struct StopCommand: ParsableCommand {
       guard !toWeave || WeaveMigration.hasBegun else {
         throw LaunchFailure("this host was not migrated from Weave Net: omit --to-weave")
       }
-      let own = (try GeneratedConfigFile.read() ?? GeneratedConfigFile([])).socketPath
+      let file = try GeneratedConfigFile.read() ?? GeneratedConfigFile([])
+      let own: String = file.socketPath
       let path = daemon.socket ?? LaunchOptions.variable("WEFT_SOCKET") ?? own
       let service = DaemonService(socketPath: path, isLaunched: path == own)
-      if path == own { try ProxyService.stop() }
+      if path == own {
+        try ProxyService.stop()
+        disconnectContainersIfReset(file)
+      }
       let didRun = try service.stop()
       // Remove a kernel fast path left by a killed weftd.
       if !didRun { _ = try? DaemonSubtask(name: "end", failure: "").run(["lease"]) }
@@ -55,6 +61,19 @@ struct StopCommand: ParsableCommand {
         StandardError.write(
           "weft: to use docker in this shell meanwhile: eval $(weft env --restore)")
       }
+    }
+  }
+
+  /// Removes the Docker endpoints that a reset has left without interfaces, while their driver
+  /// still answers.
+  private func disconnectContainersIfReset(_ file: GeneratedConfigFile) {
+    let client = ControlClient(socketPath: file.socketPath, timeout: .seconds(2))
+    guard let status = try? client.call(API.status), status.allocation?.phase == .left,
+      status.docker == true
+    else { return }
+    let docker: DockerClient = GeneratedConfigFile.dockerClient
+    for message in docker.disconnectContainers(fromDriver: file.dockerDriver) {
+      StandardError.write("weft: \(message)")
     }
   }
 
