@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Inet
 internal import Routing
 
 /// Encodes this host's record, reusing the JSON of the containers that have not changed.
@@ -7,10 +8,19 @@ struct HostRecordEncoder {
   private var members: [ContainerRecord] = []
   /// The JSON of each element of `members`.
   private var encoded: [String] = []
+  /// How many containers have been encoded so far.
+  private(set) var encodedCount: Int = 0
 
   mutating func body(of record: HostRecord) -> String {
     let (removed, added) = record.members.changedSlices(since: members)
-    encoded.replaceSubrange(removed.indices, with: added.map { ReplicatedRecord.body($0) })
+    // The slices include the unchanged containers between the first change and the last.
+    let positions: [MACAddress: Int] = Dictionary(zip(removed.map(\.mac), removed.indices)) { $1 }
+    let bodies: [String] = added.map { member in
+      if let index = positions[member.mac], members[index] == member { return encoded[index] }
+      encodedCount += 1
+      return ReplicatedRecord.body(member)
+    }
+    encoded.replaceSubrange(removed.indices, with: bodies)
     members = record.members
     var rest: HostRecord = record
     rest.members = []
