@@ -52,7 +52,8 @@ struct Journal {
       "tell \(payload.count) B on \(channel) to \(audience)"
     case .digest(let channel, _): "digest of \(channel)"
     case .refuse(let message, let problem): "refuse what \(message.neighbour) said: \(problem)"
-    case .deadline, .datagramTooLong, .forget, .redirect, .peerIsBack, .underlayMTU, .overlayMTU,
+    case .deadline, .datagramTooLong, .forget, .redirect, .peerIsBack, .formerPeers, .underlayMTU,
+      .overlayMTU,
       .keyUsed,
       .keysRead, .passwords, .passwordsDropped, .identity, .congested, .silentLinksWanted,
       .onlyFamily:
@@ -111,7 +112,8 @@ struct Journal {
     case .dialFailed(let link, _): mix(link.number ^ 3 << 32)
     case .closed(let link, _): mix(link.number ^ 4 << 32)
     case .sendGossip(_, let payload, _): mix(payload)
-    case .deadline, .datagramTooLong, .connect, .forget, .redirect, .peerIsBack, .underlayMTU,
+    case .deadline, .datagramTooLong, .connect, .forget, .redirect, .peerIsBack, .formerPeers,
+      .underlayMTU,
       .overlayMTU, .onlyFamily,
       .keyUsed, .keysRead, .passwords, .passwordsDropped, .identity, .congested, .refuse, .digest,
       .silentLinksWanted:

@@ -163,10 +163,15 @@ package actor ControlPlane {
     let keepsAttachments: Bool =
       (dispatcher.options.config.attachments.onStop == .keep || isWaiting)
       && !(isReset && dispatcher.containers.isEmpty)
+    // The connections that this host translates depend on weft0, which holds the conntrack table,
+    // and on the NAT rules.
+    let forwardsToServices: Bool =
+      !dispatcher.hostPort.exposedAddresses.isEmpty
+      && (dispatcher.cluster.balancer.count > 0 || dispatcher.firewall?.services.isEmpty == false)
     await end(
       keepsAttachments: keepsAttachments,
       keepsHostPair: keepsAttachments
-        && (!dispatcher.containers.isEmpty || dispatcher.hostPort.wasReused))
+        && (!dispatcher.containers.isEmpty || dispatcher.hostPort.wasReused || forwardsToServices))
   }
 
   /// Rolls back a failed start, leaving pre-existing interfaces in place.

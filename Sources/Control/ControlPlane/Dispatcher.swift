@@ -24,6 +24,7 @@ final class Dispatcher {
   /// The startup options, with reloadable settings updated.
   private(set) var options: ControlPlaneOptions
   private(set) var loads = WorkerLoads()
+  private let savedPeers: SavedPeers
   private var effects: [Effect] = []
   /// Whether a new daemon has taken over and only the mesh sessions are kept alive.
   private var isRetired: Bool = false
@@ -57,6 +58,7 @@ final class Dispatcher {
   ) {
     self.options = options
     self.dependencies = dependencies
+    savedPeers = saved.peers
     underlay = UnderlayController(options, dependencies)
     hostPort = HostPortController(options, random: random, dependencies)
     containers = AttachmentController(options, random: random, dependencies)
@@ -253,7 +255,7 @@ final class Dispatcher {
 
   /// Dials the configured and saved peer targets.
   func joinMesh(after targets: StoredTargets) {
-    run { peers?.begin(after: targets, at: dependencies.clock(), &$0) }
+    run { peers?.begin(after: targets, peers: savedPeers, at: dependencies.clock(), &$0) }
     run { members?.begin(&$0) }
   }
 

@@ -15,6 +15,7 @@ extension ControlPlane {
     var addresses = SavedAddresses()
     /// The peers to dial.
     var targets = StoredTargets(configured: [], wanted: [])
+    var peers = SavedPeers()
     var names = SavedDNSState()
     /// Exports, imports, published ports and masquerade exemptions.
     var firewall = SavedFirewall()
@@ -31,6 +32,7 @@ extension ControlPlane {
     package init(_ stored: StoredState, from path: String) throws(StoreError) {
       addresses = try SavedAddresses(stored, from: path)
       targets = stored.targets
+      peers = SavedPeers(stored, from: path)
       names = try SavedDNSState(stored, from: path)
       firewall = try SavedFirewall(stored, from: path)
       cluster = try SavedCluster(stored, from: path)

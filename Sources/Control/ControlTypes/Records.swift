@@ -45,6 +45,8 @@ package enum StoreRecordKind: String, Sendable {
   case reset
   /// The host's peer name and the data that ties it to this machine.
   case identity
+  /// `SavedPeers`.
+  case discoveredPeers = "discovered peers"
 }
 
 extension StoredState {

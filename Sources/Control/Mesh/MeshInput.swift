@@ -56,6 +56,8 @@ public enum MeshInput: Sendable {
   case redirect(MeshTarget)
   /// A peer is running again; redial it immediately. A given address is treated as discovered.
   case peerIsBack(PeerName, at: UnderlaySocketAddress? = nil)
+  /// Replaces the neighbours of an earlier run, whose addresses are treated as discovered.
+  case formerPeers([PeerName: UnderlaySocketAddress])
   /// Asks neighbours for their links with late heartbeats (`MeshReport.silentLinks`).
   case silentLinksWanted
   /// Stops dialling these targets, without closing existing connections.

@@ -74,7 +74,8 @@ extension MeshStateMachine {
     }
     // Accept any peer at a configured address, but only a known one at a discovered address.
     if let target = connection.dialed, dialScheduler.candidates[target]?.isUserMade != true,
-      topology.peers[features.name] == nil, !lostInboundPeers.contains(features.name, now: now)
+      topology.peers[features.name] == nil, !lostInboundPeers.contains(features.name, now: now),
+      formerPeers[features.name] == nil
     {
       throw RegistrationError(
         .unknownPeer, "the host at that address, \(features.name), is not known to any peer")

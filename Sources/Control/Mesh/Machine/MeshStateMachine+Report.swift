@@ -53,6 +53,23 @@ extension MeshStateMachine {
       + "restart weftd there"
   }
 
+  /// The address at which to dial each neighbour. An inbound one is assumed to listen on our port.
+  public var neighbourAddresses: [PeerName: UnderlaySocketAddress] {
+    sessionOfPeer.compactMapValues { session in
+      connections[session].map {
+        $0.dialed ?? UnderlaySocketAddress($0.remote.address, port: options.port)
+      }
+    }
+  }
+
+  /// The neighbours that are configured targets, whichever side has dialled.
+  public var connectedTargets: Set<PeerName> {
+    let addresses = Set(dialScheduler.targets.flatMap(dialScheduler.addresses))
+    let answered: [PeerName] = addresses.compactMap { dialScheduler.candidates[$0]?.peer }
+    return Set(answered.filter { sessionOfPeer[$0] != nil })
+      .union(neighbourAddresses.filter { addresses.contains($0.value) }.keys)
+  }
+
   /// Returns a peer's nickname, or an empty string if unknown.
   public func nickname(of peer: PeerName) -> String { topology.peers[peer]?.nickname ?? "" }
 

@@ -138,6 +138,7 @@ extension MeshStateMachine {
         \.address)
       view.discovered = Set(found).union(
         lostInboundPeers.addresses(except: sessionOfPeer, now: now))
+      view.discovered.formUnion(formerPeers.filter { sessionOfPeer[$0.key] == nil }.values)
     }
     return view
   }

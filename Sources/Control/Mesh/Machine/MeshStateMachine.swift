@@ -122,6 +122,7 @@ public struct MeshStateMachine: Sendable {
   /// The cached result of `discover()`; nil if stale.
   var discoveredAddresses: [DiscoveredAddress]?
   var lostInboundPeers = LostInboundPeers()
+  var formerPeers: [PeerName: UnderlaySocketAddress] = [:]
   var connections: [SessionIdentifier: MeshConnection] = [:]
   /// The registered session of each neighbour.
   var sessionOfPeer: [PeerName: SessionIdentifier] = [:]
@@ -220,6 +221,7 @@ public struct MeshStateMachine: Sendable {
       }
       dialScheduler.retryNow(peer, now: self.now)
       isPlanNeeded = true
+    case .formerPeers(let peers): (formerPeers, isPlanNeeded) = (peers, true)
     case .redirect(let target):
       dialScheduler.redirect(target, now: self.now)
       isPlanNeeded = true

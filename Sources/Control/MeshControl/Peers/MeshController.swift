@@ -24,6 +24,8 @@ package final class MeshController: Component {
   private var options: Configuration.Mesh
   private var machine: MeshStateMachine
   private var targets: PeerTargets
+  /// Nil without discovery, and once another daemon has the store.
+  private var remembered: RememberedPeers?
   private var keys: LinkKeys
   private var restarting: RestartingNeighbours
   private var gateways = CrashGateways()
@@ -42,6 +44,8 @@ package final class MeshController: Component {
     var peerPaths: [PeerName: PeerPath]?
     var encryptedPackets: Set<SecurityAssociation> = []
     var targets = StoredTargets(configured: [], wanted: [])
+    var savedPeers = SavedPeers()
+    var formerPeers: [PeerName: UnderlaySocketAddress] = [:]
   }
 
   /// Creates a mesh that knows only the old daemon's neighbours. `leaseSeconds` is nil without the
@@ -95,11 +99,18 @@ package final class MeshController: Component {
 
   /// Dials the stored peer targets, or the configured ones if the configuration has changed.
   package func begin(
-    after stored: StoredTargets, at now: MeshInstant, _ outbox: inout EventOutbox
+    after stored: StoredTargets, peers: SavedPeers, at now: MeshInstant, _ outbox: inout EventOutbox
   ) {
     syncForwarding(&outbox)
     let isSame = stored.configured == options.targets
-    connect(isSame ? stored.wanted : options.targets, isReplacing: false, at: now, &outbox)
+    let wanted: [String] = isSame ? stored.wanted : options.targets
+    lastEmitted.savedPeers = peers
+    if options.hasDiscovery {
+      remembered = RememberedPeers(peers, targets: wanted)
+    } else if peers != SavedPeers() {
+      outbox.save([SavedPeers().change])
+    }
+    connect(wanted, isReplacing: false, at: now, &outbox)
   }
 
   /// Tells neighbours that this host's kernel is about to stop forwarding.
@@ -111,6 +122,7 @@ package final class MeshController: Component {
   /// Releases the listening port to a new daemon and announces the upgrade. Sessions stay open.
   package func retire() {
     transport.stopListening()
+    remembered = nil
     let neighbours: [MeshForwarding.Neighbour] = machine.forwarding.neighbours.filter(
       \.outlivesDaemon)
     send(
@@ -126,21 +138,36 @@ package final class MeshController: Component {
     _ wanted: [String], isReplacing: Bool, at now: MeshInstant, _ outbox: inout EventOutbox
   ) {
     take(targets.aim(at: wanted, isReplacing: isReplacing), at: now, &outbox)
-    recordTargets(&outbox)
+    recordTargets(at: now, &outbox)
   }
 
   /// Stops dialling these peers. Existing connections stay open.
   package func forget(_ unwanted: [String], at now: MeshInstant, _ outbox: inout EventOutbox) {
     take(targets.drop(unwanted), at: now, &outbox)
-    recordTargets(&outbox)
+    let hosts: [UnderlayAddress] = unwanted.compactMap { text in
+      PeerTarget(text).flatMap { UnderlayAddress($0.host) }
+    }
+    remembered?.forget { hosts.contains($0) }
+    recordTargets(at: now, &outbox)
   }
 
   /// Persists the peer targets if they changed.
-  private func recordTargets(_ outbox: inout EventOutbox) {
+  private func recordTargets(at now: MeshInstant, _ outbox: inout EventOutbox) {
+    remembered?.setTargets(self.targets.texts)
+    syncRememberedPeers(at: now, &outbox)
     let targets = StoredTargets(configured: options.targets, wanted: targets.texts)
     guard targets != lastEmitted.targets else { return }
     lastEmitted.targets = targets
     outbox.save([.targets(targets)])
+  }
+
+  private func syncRememberedPeers(at now: MeshInstant, _ outbox: inout EventOutbox) {
+    // With host keys, `MemberDialer` reconnects the cluster.
+    if machine.hasIdentity { remembered?.forget { _ in true } }
+    guard let saved = remembered?.saved, let peers = remembered?.peersToDial else { return }
+    if saved != lastEmitted.savedPeers { outbox.save([saved.change]) }
+    if peers != lastEmitted.formerPeers { take(.formerPeers(peers), at: now, &outbox) }
+    (lastEmitted.savedPeers, lastEmitted.formerPeers) = (saved, peers)
   }
 
   // MARK: Events
@@ -154,7 +181,10 @@ package final class MeshController: Component {
     switch event {
     case .workersReported: takeControlFrames(at: now, &outbox)
     case .due: advance(to: now, &outbox)
-    case .second: recheck(at: now, &outbox)
+    case .second:
+      recheck(at: now, &outbox)
+      remembered?.track(machine.neighbourAddresses, connectedTargets: machine.connectedTargets)
+      syncRememberedPeers(at: now, &outbox)
     case .configured(let wanted):
       adopt(wanted.mesh, at: now, &outbox)
       restarting.timeout = .seconds(wanted.config.attachments.leaseSeconds)

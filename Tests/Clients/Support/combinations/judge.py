@@ -150,10 +150,6 @@ class Judge:
     def forget(self, name):
         self.close_connections(lambda one: name in (one.probe.client, one.server))
 
-    def forget_balanced_by(self, host):
-        self.close_connections(lambda one: one.probe.path in BALANCED_PATHS and (
-            one.probe.client == host or one.probe.address in self.model.underlay[host].values()))
-
     def check_kept_connections(self, expected):
         """An established connection lasts while it is allowed, and stalls once it is denied."""
         self.close_connections(lambda one: one.probe not in expected)

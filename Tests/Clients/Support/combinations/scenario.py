@@ -115,9 +115,8 @@ class Scenario:
             if features.encryption == "trusted subnet":
                 # Hosts b and c.
                 shared += " --trusted-subnets 192.0.2.2/31,2001:db8::2/127"
-            # Two peers, because a restarted daemon does not remember those that it discovered.
             for host in self.hosts.values():
-                host.launch(f"weft launch {local} {shared} {addresses[0]} {addresses[1]}")
+                host.launch(f"weft launch {local} {shared} {addresses[0]}")
         for host in self.hosts.values():
             wait_for(f"host {host.name} is connected to all others",
                      lambda: host.connection_count() == len(others))
@@ -143,9 +142,6 @@ class Scenario:
             host.kill(how)
             self.judge.check_denied_connections()
             host.launch()
-        if how == "TERM" and all(one.host != host.name for one in self.model.containers.values()):
-            # A clean stop leaves nothing on such a host, not even the conntrack table.
-            self.judge.forget_balanced_by(host.name)
 
     def outage(self):
         host, is_connected = self.hosts[self.any_container().host], self.chance(0.4)
