@@ -45,7 +45,7 @@ enum Command {
   }
 
   private static func prepare(_ settings: Settings) throws(KubeError) {
-    try write(DaemonConfigFile(settings), settings)
+    try writeConfiguration(settings, isRemoving: false)
     try CNIInstaller(settings).installProgram()
   }
 
@@ -53,7 +53,7 @@ enum Command {
     let (server, name) = (try KubernetesClient(settings), try settings.nodeName())
     let removal = NodeUninstaller(settings)
     try removal.check()
-    try write(DaemonConfigFile(settings, keepsContainers: false), settings)
+    try writeConfiguration(settings, isRemoving: true)
     try removal.run()
     // Delete the condition: it blocks scheduling, and the next network plugin may not clear it.
     persisting { () throws(KubeError) in try server.set(nil, of: name) }
@@ -61,9 +61,9 @@ enum Command {
   }
 
   /// Completes weftd's configuration from the cluster state and writes it.
-  private static func write(_ draft: DaemonConfigFile, _ settings: Settings) throws(KubeError) {
+  private static func writeConfiguration(_ settings: Settings, isRemoving: Bool) throws(KubeError) {
+    var file = try DaemonConfigFile(settings, keepsContainers: !isRemoving)
     let (server, name) = (try KubernetesClient(settings), try settings.nodeName())
-    var file: DaemonConfigFile = draft
     // Validate here so that a bad setting fails the init container, where users look for the error.
     _ = try settings.replacesProxy()
     let cluster = persisting { () throws(KubeError) in try server.cluster() }
@@ -73,12 +73,19 @@ enum Command {
     }
     file.place(
       own, among: nodes, of: cluster, interface: own.address.flatMap(SystemCalls.interface))
-    let secrets = settings.secretDirectory
-    let usesKeys: Bool =
-      try settings.word("WEFT_USE_KEYS", of: ["true", "false"]) == "true"
-      || FileManager.default.fileExists(atPath: "\(secrets)/token")
+    var secrets: String = settings.secretDirectory
+    let hasCredentials: Bool =
+      FileManager.default.fileExists(atPath: "\(secrets)/token")
       || FileManager.default.fileExists(atPath: "\(Settings.keysDirectory)/membership")
-    if usesKeys { file.takeToken(at: "\(secrets)/token") }
+    let usesKeys: Bool =
+      try settings.word("WEFT_USE_KEYS", of: ["true", "false"]) == "true" || hasCredentials
+    if usesKeys, !hasCredentials, isRemoving {
+      // Removal needs weftd, which cannot start without a token. A random password admits no peer.
+      secrets = URL(filePath: settings.daemonFile).deletingLastPathComponent().path
+      try SystemCalls.replace("\(secrets)/password", with: Data("\(UUID())".utf8), mode: 0o600)
+    } else if usesKeys {
+      file.takeToken(at: "\(secrets)/token")
+    }
     let hasPassword = file.takePasswords(in: secrets) { FileManager.default.fileExists(atPath: $0) }
     try SystemCalls.replace(settings.daemonFile, with: Data(file.text.utf8), mode: 0o644)
     Log.info(

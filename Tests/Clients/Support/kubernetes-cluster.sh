@@ -12,6 +12,7 @@ also() { echo "${ipv6[*]:+,$1}"; }
 kube() { on a kubectl --kubeconfig "$scratch/admin" --cache-dir "$scratch/cache" "$@"; }
 system() { kube -n kube-system "$@"; }
 create() { kube create --validate=false -f "$1" >/dev/null; }
+address_of() { kube get pod "$1" -o 'jsonpath={.status.podIP}'; }
 rolled_out() { system rollout status daemonset/weft --timeout 280s >/dev/null; }
 
 certify() {
@@ -94,6 +95,20 @@ END
   within 120 kube get node "$1"
   start "$1" kube-proxy --kubeconfig "$scratch/admin" --proxy-mode iptables \
     --cluster-cidr "10.32.0.0/12$(also fd00:77::a20:0/108)" --conntrack-max-per-core 0
+}
+
+# add_pod NAME NODE
+add_pod() {
+  create - <<END
+apiVersion: v1
+kind: Pod
+metadata: {name: $1, labels: {app: $1}}
+spec:
+  nodeName: $2
+  terminationGracePeriodSeconds: 1
+  containers: [{name: box, image: "box:1", imagePullPolicy: Never, command: [httpd, -f]}]
+END
+  kube wait pod "$1" --for condition=Ready --timeout 120s >/dev/null
 }
 
 # replace_proxy NODE...: all of them.

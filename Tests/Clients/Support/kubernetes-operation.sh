@@ -72,13 +72,17 @@ try_probes() {
 # What is there of Weft on a node.
 remains() {
   on "$1" sh -c 'find /etc/cni/net.d /opt/cni/bin -name "*weft*"
-    find /var/lib/weft /run/weft -mindepth 1
+    find /var/lib/weft /var/lib/weft-keys /run/weft -mindepth 1
     { ip -o link; nft list ruleset 2>&1; tc filter show dev eth0 ingress; } | grep -i weft'
 }
 
 try_removal() {
   say "the chart takes Weft off the node"
   expect weft0 remains a
+  remove_chart
+}
+
+remove_chart() {
   chart upgrade "$top/charts/weft" --reuse-values --set remove=true >/dev/null
   rolled_out
   chart uninstall >/dev/null
