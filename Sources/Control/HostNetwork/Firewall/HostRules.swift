@@ -94,7 +94,10 @@ package struct HostRules: Equatable, Sendable {
       NFTRule(.match(.inputInterface, .name($0)), .match(.outputInterface, .name($0)), .accept)
     }
     rules += [NFTRule(.wasDNATed, .accept)] + families.map { NFTRule(.ipVersion($0), .drop) }
-    return NFTChain("transit", .filter(.forward, priority: 0), rules: families.isEmpty ? [] : rules)
+    // Runs after iptables (0) and firewalld (10), so that their reject rules still answer, such as
+    // kube-proxy's for a Service without endpoints. An earlier accept does not skip this chain.
+    return NFTChain(
+      "transit", .filter(.forward, priority: 20), rules: families.isEmpty ? [] : rules)
   }
 }
 
