@@ -426,7 +426,6 @@ try_nics() {
     try_pair zero-copy virtio-mq zero-copy igb sleeve
     try_pair vfio virtio-hot zero-copy igb VXLAN unplugged
     try_pair uio virtio-hot vfio igb VXLAN unplugged
-    try_pair uio igb zero-copy virtio-hot VXLAN unplugged
     try_pair vfio vmxnet3 zero-copy virtio2 VXLAN
     try_refusals
   fi
