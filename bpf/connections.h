@@ -44,7 +44,7 @@ enum {
   ECHO_REQUEST = 1 << 12,
 };
 
-/// Pseudo protocol numbers for IPv6 conntrack keys. Must match `IPv6Transport`.
+/// Pseudo protocol numbers for IPv6 conntrack keys. Must match `IPv6ConntrackProtocol`.
 enum { TCP_IPV6 = 240, UDP_IPV6 = 241, ICMP_IPV6 = 243, ALIAS = 246 };
 
 /// The first 32-bit alias for an IPv6 address. Must match `ConntrackTable.aliasBase`.

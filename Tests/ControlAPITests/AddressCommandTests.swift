@@ -91,7 +91,9 @@ import Testing
         #expect(status.hasPrefix("\n        Version: ") && status.hasSuffix("\n\n"))
         #expect(status.contains("Service: router\n") && status.contains("Service: ipam\n"))
         #expect(try await weave("status", "connections").output.hasPrefix("<- 10.97.0.2:50155 "))
-        #expect(try await weave("status", "ipam").output == WeaveText.shares(Samples.allocation))
+        #expect(
+          try await weave("status", "ipam").output
+            == WeaveCompatibleRenderer.shares(Samples.allocation))
         #expect(try await weave("status", "--json").output.hasPrefix("{"))
         let nameless = try await weave("status", "dns")
         #expect(nameless.code == 1 && nameless.errors.contains("names"), "\(nameless)")

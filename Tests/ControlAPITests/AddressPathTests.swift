@@ -102,18 +102,22 @@ import Testing
       #expect(try await sendQuery("GET /ip", server).contains(#""containerid":"weave:expose""#))
       let addresses = [Samples.prefix("10.40.0.1/16")]
       let report = AddressOwnerReport(holder: "weft:expose", addresses: addresses)
-      #expect(try await server.sendQuery { try $0.call(API.expose, ExposeRequest()) } == report)
+      #expect(try await server.sendQuery { try $0.call(API.expose, ExposeHostRequest()) } == report)
       #expect(
-        try await server.sendQuery { try $0.call(API.hide, HideRequest(addresses: addresses)) }
+        try await server.sendQuery {
+          try $0.call(API.hide, UnexposeHostRequest(addresses: addresses))
+        }
           == report)
-      #expect(try await server.sendQuery { try $0.call(API.hide, HideRequest()) }.addresses.isEmpty)
+      #expect(
+        try await server.sendQuery { try $0.call(API.hide, UnexposeHostRequest()) }.addresses
+          .isEmpty)
     }
     #expect(await service.holders().isEmpty)
   }
 
   @Test func theRangeAndItsOwnersAreTold() async throws {
     try await serve { server async throws in
-      let shares = WeaveText.shares(Samples.allocation)
+      let shares = WeaveCompatibleRenderer.shares(Samples.allocation)
       #expect(try await sendQuery("GET /status/ipam", server) == "200 \(shares)")
       #expect(try await sendQuery("GET /ipinfo/defaultsubnet", server) == "200 10.40.0.0/16")
       #expect(try await sendQuery("GET /ipinfo/tracker", server) == "200 ")
@@ -134,7 +138,7 @@ import Testing
           == "200 65536 IPs taken over from 02:00:00:00:00:0c\n")
       #expect(try await sendQuery("DELETE /peer/x", server) == "200 0 IPs taken over from x\n")
       #expect(try await sendQuery("DELETE /peer", server) == "204 ")
-      let report = TakeoverReport(peer: Samples.hosts[2], count: 65_536)
+      let report = RangeTakeoverReport(peer: Samples.hosts[2], count: 65_536)
       #expect(try await server.sendQuery { try $0.call(API.takeOver, "hostc") } == report)
       await #expect(
         throws: ControlClientError.refused(

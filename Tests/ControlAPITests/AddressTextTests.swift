@@ -24,14 +24,16 @@ import Testing
     """
 
   @Test func sharesLookAsWithWeaveToTheByte() {
-    #expect(WeaveText.shares(Samples.allocation) == Self.weaves)
+    #expect(WeaveCompatibleRenderer.shares(Samples.allocation) == Self.weaves)
     var allocation = Samples.allocation
     allocation.shares = [
       .init(owner: Samples.hosts[0], count: 1 << 20, isReachable: true, goneSeconds: nil)
     ]
-    #expect(WeaveText.shares(allocation).contains(" 1048576 IPs (100.0% of total) (3 active)\n"))
+    #expect(
+      WeaveCompatibleRenderer.shares(allocation).contains(
+        " 1048576 IPs (100.0% of total) (3 active)\n"))
     allocation.shares = []
-    #expect(WeaveText.shares(allocation) == "")
+    #expect(WeaveCompatibleRenderer.shares(allocation) == "")
   }
 
   @Test func peopleAreToldWhatIsWrongAndWhoWaits() {
@@ -50,24 +52,24 @@ import Testing
 
   @Test func phasesHaveWeavesWords() {
     var allocation = Samples.allocation
-    #expect(WeaveText.phase(allocation) == "ready")
+    #expect(WeaveCompatibleRenderer.phase(allocation) == "ready")
     allocation.waiting[0].isClaim = false
-    #expect(WeaveText.phase(allocation) == "waiting for IP(s) to become available")
+    #expect(WeaveCompatibleRenderer.phase(allocation) == "waiting for IP(s) to become available")
     allocation.shares.removeFirst(2)
     #expect(
-      WeaveText.phase(allocation)
+      WeaveCompatibleRenderer.phase(allocation)
         == "all IP ranges owned by unreachable peers - use 'rmpeer' if they are dead")
     allocation.phase = .electing
     allocation.consensus = .init(known: 1, quorum: 2)
-    #expect(WeaveText.phase(allocation) == "awaiting consensus (quorum: 2, known: 1)")
+    #expect(WeaveCompatibleRenderer.phase(allocation) == "awaiting consensus (quorum: 2, known: 1)")
     allocation.phase = .priming
-    #expect(WeaveText.phase(allocation) == "priming")
+    #expect(WeaveCompatibleRenderer.phase(allocation) == "priming")
   }
 
   @Test func bothStatusesHaveAPartAboutThem() {
     let report = WeaveRouterReport(Samples.mesh, status: Self.status, macs: [], now: Samples.now)
     #expect(
-      WeaveText.status(report, version: "v").hasSuffix(
+      WeaveCompatibleRenderer.status(report, version: "v").hasSuffix(
         """
 
                 Service: ipam
@@ -111,7 +113,7 @@ import Testing
   }
 
   @Test func metricsCountThem() throws {
-    let form = try PrometheusForm(MetricsText.text(Self.status, []))
+    let form = try PrometheusForm(MetricsRenderer.text(Self.status, []))
     #expect(form.value("weft_addresses_range") == 1_048_576)
     #expect(form.value("weft_addresses_active") == 3)
     #expect(form.value("weft_addresses_free") == 524_285)

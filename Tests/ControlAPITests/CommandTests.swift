@@ -166,7 +166,7 @@ import Testing
       let json = try await Self.run(["status", "connections", "--json"], socket: server.path)
       #expect(try JSONCoding.pretty(connections) + "\n" == json.output)
       let peers = try await Self.run(["status", "peers"], socket: server.path)
-      #expect(peers.output == WeaveText.peers(MeshPeerReport.all(in: Samples.mesh)))
+      #expect(peers.output == WeaveCompatibleRenderer.peers(MeshPeerReport.all(in: Samples.mesh)))
       let targets = try await Self.run(["status", "targets"], socket: server.path)
       #expect(targets.output == "192.0.2.2\nhost-c:6784\n")
       let report = try await Self.run(["report", "--json"], socket: server.path)

@@ -80,7 +80,7 @@ import Testing
     let after = JSONValue.object(["dns": .list([]), "default-runtime": .text("weft")])
     func blockers(_ line: String) -> [String] {
       let words = line.split(separator: " ").map(String.init)
-      return InstallationCheck(
+      return DockerConfigConflictCheck(
         settings: "/etc/docker/daemon.json", after: after, commands: [("it", words)]
       ).blockers
     }

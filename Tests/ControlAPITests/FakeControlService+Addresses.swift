@@ -60,21 +60,21 @@ extension FakeControlService {
 
   func prime() async throws(ServiceError) { _ = try await wait() }
 
-  func takeOver(_ peer: String) async throws(ServiceError) -> TakeoverReport {
+  func takeOver(_ peer: String) async throws(ServiceError) -> RangeTakeoverReport {
     let report = try await wait()
     guard
       let share = report.shares.first(where: {
         $0.owner.nickname == peer || "\($0.owner.name)" == peer
       })
     else { throw ServiceError(.notFound, "nobody knows a host \(peer)") }
-    return TakeoverReport(peer: share.owner, count: share.count)
+    return RangeTakeoverReport(peer: share.owner, count: share.count)
   }
 
   func leave(isForced: Bool) async throws(ServiceError) -> PeerReference? {
     try await wait().shares.dropFirst().first { $0.isReachable }?.owner
   }
 
-  func expose(_ request: ExposeRequest) async throws(ServiceError) -> [IPv4Prefix] {
+  func expose(_ request: ExposeHostRequest) async throws(ServiceError) -> [IPv4Prefix] {
     let addresses = request.addresses
     if let hostname = request.hostname {
       nameRequests.append(DNSRecordRequest(hostname: hostname, container: AddressOwnerReport.host))

@@ -115,7 +115,7 @@ import Testing
   @Test(arguments: ["", "POST /attachments HTTP/1.1\r\nContent-Length: 44\r\n\r\n{"])
   func everyRequestIsAnsweredWhileIdleConnectionsAreHeld(text: String) async throws {
     try await TemporaryDirectory.with { directory in
-      let limitLog = ConnectionLimitLog()
+      let limitLog = RecentlyLimitedClients()
       try await RunningServer.run(
         at: "\(directory)/weft.sock", idleTimeout: .seconds(600), limitLog: limitLog
       ) { server in

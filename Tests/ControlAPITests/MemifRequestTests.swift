@@ -23,11 +23,11 @@ import Testing
 
   @Test(arguments: ["@a", "", "a.sock", "/run/", "/a b", "/a,id=1", "/a\0b"])
   func whatIsNoFileIsRefusedWithoutAContainer(_ socket: String) {
-    let error = #expect(throws: RequestError.self) { try request(socket).validated() }
+    let error = #expect(throws: RequestValidationError.self) { try request(socket).validated() }
     #expect(error?.field == "memif")
     var detach = DetachRequest()
     detach.memif = socket
-    #expect(throws: RequestError.self) { try detach.validated() }
+    #expect(throws: RequestValidationError.self) { try detach.validated() }
   }
 
   @Test(arguments: [

@@ -52,7 +52,7 @@ extension Samples {
 
   /// How frames from and to b are encrypted.
   static let security: [PeerName: EncryptionReport] = {
-    var counts = KeyCounts()
+    var counts = KeyUsageCounters()
     counts.sealed = 70
     counts.opened = 80
     counts.notAuthentic = 9

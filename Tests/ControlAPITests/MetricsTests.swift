@@ -23,7 +23,7 @@ import Testing
     in: Samples.mesh, security: Samples.security)
 
   private static func form() throws -> PrometheusForm {
-    try PrometheusForm(MetricsText.text(status, connections))
+    try PrometheusForm(MetricsRenderer.text(status, connections))
   }
 
   @Test func everyLineIsInTheFormAndEveryNameSaysWhatItIs() throws {
@@ -83,13 +83,13 @@ import Testing
   }
 
   @Test func snapshotsAndRingsAreTold() throws {
-    var (status, tables) = (Self.status, TableReport())
+    var (status, tables) = (Self.status, ForwardingTablesReport())
     (tables.snapshots, tables.ageSeconds, tables.hintsLost, tables.kernelStations) = (2, 3, 4, 5)
     status.tables = tables
     status.drops = DropReason.allCases.map {
       DropReport(reason: $0.identifier, sentence: $0.sentence, frames: 9)
     }
-    let form = try PrometheusForm(MetricsText.text(status, []))
+    let form = try PrometheusForm(MetricsRenderer.text(status, []))
     #expect(form.value("weft_snapshots_total") == 2)
     #expect(form.value("weft_snapshot_age_seconds") == 3)
     #expect(form.value("weave_flows") == 5)
@@ -128,7 +128,7 @@ import Testing
   }
 
   @Test func withoutAMeshNothingIsSaidOfOne() throws {
-    let form = try PrometheusForm(MetricsText.text(Samples.status, []))
+    let form = try PrometheusForm(MetricsRenderer.text(Samples.status, []))
     #expect(!form.families.contains { $0.name.hasPrefix("weave_") })
     #expect(!form.families.contains { $0.name.hasPrefix("weft_connection_") })
     #expect(!form.families.contains { $0.name == "weft_peers" })

@@ -13,7 +13,7 @@ import Testing
 /// A failure would break users' scripts or dashboards: restore the missing item.
 @Suite struct ReleasedTests {
   @Test func metricsAndTheirLabels() throws {
-    let form = try PrometheusForm(MetricsText.text(Self.status, Self.connections))
+    let form = try PrometheusForm(MetricsRenderer.text(Self.status, Self.connections))
     let now = form.families.flatMap { family in
       let labels = Set(family.samples.flatMap { $0.labels.keys })
       return ["\(family.name) \(family.kind)"] + labels.map { "\(family.name){\($0)}" }

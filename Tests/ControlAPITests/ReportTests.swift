@@ -44,8 +44,8 @@ import Testing
       AttachRequest(
         pid: 1, addresses: [.defaultSubnet, .subnet(Samples.prefix("10.40.0.0/24"))],
         waitSeconds: 3600))
-    try survives(ExposeRequest(addresses: [.defaultSubnet, .address(Samples.prefix)]))
-    try survives(HideRequest(addresses: [Samples.prefix]))
+    try survives(ExposeHostRequest(addresses: [.defaultSubnet, .address(Samples.prefix)]))
+    try survives(UnexposeHostRequest(addresses: [Samples.prefix]))
     try survives(DetachRequest(netns: "/run/netns/c1"))
     try survives(DetachRequest(pid: 7, addresses: [Samples.prefix]))
   }
@@ -96,7 +96,7 @@ import Testing
     let reports = ConnectionReport.all(in: mesh, security: Samples.security)
     #expect(reports.map { $0.security != nil } == [true, false, false, false, false])
     let esp = EncryptionReport(
-      suite: .aes256gcm, layout: .esp, keyAgeSeconds: -1, counts: KeyCounts())
+      suite: .aes256gcm, layout: .esp, keyAgeSeconds: -1, counts: KeyUsageCounters())
     #expect(esp.packets == .esp && esp.keyAgeSeconds == 0 && esp.refused.total == 0)
   }
 

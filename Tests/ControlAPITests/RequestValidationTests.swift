@@ -50,7 +50,7 @@ import Testing
   func exactlyOneUsableNamespaceIsNeeded(netns: String?, pid: Int32?, field: String) {
     #expect(refusedField(attach(["10.32.0.1/12"], netns: netns, pid: pid)) == field)
     let detach = DetachRequest(netns: netns, pid: pid)
-    #expect(throws: RequestError.self) { try detach.validated() }
+    #expect(throws: RequestValidationError.self) { try detach.validated() }
   }
 
   @Test func theLongestPathAndPidAreAccepted() {
@@ -84,7 +84,7 @@ import Testing
     #expect(refusedField(attach(addresses)) == "addresses")
     #expect(refusedField(attach(["10.32.0.1/12", "10.32.0.1/24"])) == "addresses[1]")
     let all = addresses.map(Samples.prefix)
-    #expect(throws: RequestError.self) {
+    #expect(throws: RequestValidationError.self) {
       try DetachRequest(pid: 1, addresses: all).validated()
     }
     #expect(throws: Never.self) { try DetachRequest(pid: 1).validated() }
@@ -104,8 +104,8 @@ import Testing
   @Test(arguments: ["net:10.2.3.2/30", "net:10.2.3.0/31", "net:10.2.3.4/32"])
   func subnetsWithNothingToGiveAreRefused(subnet: String) {
     #expect(refusedField(attach(["net:default", subnet])) == "addresses[1]")
-    #expect(throws: RequestError.self) {
-      try ExposeRequest(addresses: [subnet].compactMap(AddressArgument.init)).check()
+    #expect(throws: RequestValidationError.self) {
+      try ExposeHostRequest(addresses: [subnet].compactMap(AddressArgument.init)).check()
     }
   }
 
@@ -135,7 +135,7 @@ import Testing
   }
 
   @Test func aRequestErrorReadsAsOneSentence() {
-    let error = RequestError("it is wrong", field: "mac", accepted: "another")
+    let error = RequestValidationError("it is wrong", field: "mac", accepted: "another")
     #expect("\(error)" == "it is wrong: give another")
     #expect(ServiceError(error).kind == .invalidRequest)
     #expect(ServiceError(error).field == "mac")

@@ -30,7 +30,7 @@ struct RunningServer: Sendable {
   static func run<Value: Sendable>(
     _ service: FakeControlService = FakeControlService(), at path: String,
     logger: Logger = .silent, idleTimeout: TimeAmount = .seconds(10),
-    limitLog: ConnectionLimitLog = ConnectionLimitLog(),
+    limitLog: RecentlyLimitedClients = RecentlyLimitedClients(),
     shutdown: ShutdownDeadline = ShutdownDeadline(),
     _ body: @Sendable @escaping (RunningServer) async throws -> Value
   ) async throws -> Value {

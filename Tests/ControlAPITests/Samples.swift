@@ -45,7 +45,7 @@ enum Samples {
     PortReport(
       index: 12, interface: "weft0", kind: .host, mode: .native, zeroCopy: true, queues: 1,
       receivedFrames: 3, receivedBytes: 180, sentFrames: 4, sentBytes: 240,
-      faults: FaultInjectionReport(FaultSettings(seed: 7, loss: 100_000, duplication: 5000))),
+      faults: FaultInjectionReport(FaultInjectionRates(seed: 7, loss: 100_000, duplication: 5000))),
   ]
 
   static let endpoints = [

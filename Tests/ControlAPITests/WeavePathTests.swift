@@ -42,7 +42,7 @@ import Testing
         connections.hasPrefix(
           "200 <- 10.97.0.2:50155       established encrypted   sleeve 02:00:00:00:00:0b(hostb) "
             + "encrypted=truemtu=1414\n-> 10.97.0.77:6783       connecting   \n"))
-      let peers = WeaveText.peers(MeshPeerReport.all(in: Samples.mesh))
+      let peers = WeaveCompatibleRenderer.peers(MeshPeerReport.all(in: Samples.mesh))
       #expect(try await sendQuery(server, "GET", "/status/peers") == "200 \(peers)")
       #expect(
         try await sendQuery(server, "GET", "/status/targets") == "200 192.0.2.2\nhost-c:6784\n")

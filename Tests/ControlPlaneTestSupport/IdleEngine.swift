@@ -18,12 +18,12 @@ extension IdleEngine {
   package func takeControlFrames(_ body: (ControlFrame) -> Void) {}
   package func order(_ orders: [ControlFrameRequest]) -> Bool { true }
   package func setSecurityAssociations(
-    _ associations: Set<SecurityAssociation>, port: PortIndex
+    _ associations: Set<InboundSAIdentifier>, port: PortIndex
   ) throws(EngineFailure) {}
   package func addKey(_ key: FrameKey) -> UInt16? { nil }
   package func removeKey(_ place: UInt16) {}
-  package func counts(ofKey place: UInt16) -> KeyCounts { KeyCounts() }
-  package func openSockets(_ request: SocketPortRequest) throws(EngineFailure) {}
+  package func counts(ofKey place: UInt16) -> KeyUsageCounters { KeyUsageCounters() }
+  package func openSockets(_ request: UDPUnderlayPortRequest) throws(EngineFailure) {}
   package func addUDPPort(_ udpPort: UInt16, port: PortIndex) throws(EngineFailure) {}
   package func removeUDPPort(_ udpPort: UInt16, port: PortIndex) throws(EngineFailure) {}
   package func openPort(_ request: PortRequest) throws(EngineFailure) {}
@@ -31,13 +31,13 @@ extension IdleEngine {
   package func setOverlayAddresses(
     _: [UnderlaySocketAddress], port: PortIndex
   ) throws(EngineFailure) {}
-  package func setFaults(_ settings: FaultSettings?, port: PortIndex) throws(EngineFailure) {}
+  package func setFaults(_ settings: FaultInjectionRates?, port: PortIndex) throws(EngineFailure) {}
   package func status(of port: PortIndex) -> PortStatus? { nil }
   package func workers() -> [WorkerStatus] { [] }
   package func budget() -> MemoryBudget { MemoryBudget() }
   package var ticks: UInt64 { 0 }
   package func startTrace(_ filter: TraceFilter, count: Int) throws(EngineFailure) {}
-  package func watch(_ watch: MonitorTargets) throws(EngineFailure) {}
+  package func watch(_ watch: FlowAndCaptureSinks) throws(EngineFailure) {}
   package func takeTrace(_ body: (TraceRecord) -> Void) {}
   package var traceLostCount: UInt64 { 0 }
   package func stopTrace() {}

@@ -48,7 +48,7 @@ extension IdleHost {
   ) throws(HostNetworkError) -> [ExistingConnection] { [] }
   package func routes(
     of interface: ContainerInterface
-  ) throws(HostNetworkError) -> ContainerRoutes { ContainerRoutes() }
+  ) throws(HostNetworkError) -> DefaultRouteRole { DefaultRouteRole() }
   package func secondaryLinks(
     inNamespace id: Int32, excluding weft: [InterfaceIndex]
   ) throws(HostNetworkError) -> SecondaryLinks { SecondaryLinks() }
@@ -67,7 +67,7 @@ extension IdleHost {
   }
   package func makeResolverInterface(
     at addresses: IPv4Prefix
-  ) throws(HostNetworkError) -> ResolverInterface? { nil }
+  ) throws(HostNetworkError) -> DNSMacvlanInterface? { nil }
   package func setResolverRoute(
     to address: IPv4Address, on link: Link, exists: Bool
   ) throws(HostNetworkError) {}
@@ -75,12 +75,15 @@ extension IdleHost {
   package func containerNamespace(at path: String) throws(HostNetworkError) -> UInt64 {
     throw absent
   }
-  package func attachments() throws(HostNetworkError) -> AttachmentListing { AttachmentListing([]) }
-  package func removeUnfinished(of listing: AttachmentListing) throws(HostNetworkError) -> [String]
-  { [] }
+  package func attachments() throws(HostNetworkError) -> RecoveredAttachments {
+    RecoveredAttachments([])
+  }
+  package func removeUnfinished(
+    of listing: RecoveredAttachments
+  ) throws(HostNetworkError) -> [String] { [] }
   package func prepare(
     _ specification: AttachSpecification
-  ) throws(HostNetworkError) -> any PreparedContainer { throw absent }
+  ) throws(HostNetworkError) -> any PreparedContainerVeth { throw absent }
   package func inspect(
     _ interface: ContainerInterface
   ) throws(HostNetworkError) -> ContainerLinkState? {
@@ -91,7 +94,7 @@ extension IdleHost {
   ) throws(HostNetworkError) -> ContainerInterface { interface }
   package func wasMoved(_ interface: ContainerInterface) throws(HostNetworkError) -> Bool { false }
   package func change(
-    _ interface: inout ContainerInterface, _ change: ContainerChange
+    _ interface: inout ContainerInterface, _ change: ContainerInterfaceChange
   ) throws(HostNetworkError) {}
   package func announce(
     _ interface: ContainerInterface, _ addresses: [IPv4Prefix]?

@@ -37,7 +37,7 @@ final class ClusterHost {
   /// Starts from stored state and adopts the containers in `finding`.
   init(
     _ number: UInt64, disk: StoredState = StoredState(), finding: [UInt16] = [],
-    prefix: ClusterPrefix? = nil, log: any LogHandler = SwiftLogNoOpLogHandler()
+    prefix: ContainerIPv6Prefix? = nil, log: any LogHandler = SwiftLogNoOpLogHandler()
   ) throws {
     name = PeerName(bits: number)
     self.disk = disk

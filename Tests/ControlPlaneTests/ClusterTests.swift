@@ -135,7 +135,7 @@ import Testing
     #expect(host.rules(2) == ["own host", "rules not known"])
     var state = KubernetesState()
     state.pods = [Workload(names: ["db"], labels: ["app": "db"], addresses: [read("10.32.0.2")])]
-    state.policies = try PolicyFile.read(policy.utf8, name: "test")
+    state.policies = try PolicyFileParser.read(policy.utf8, name: "test")
     host.send(.directory(.kubernetes(state)))
     #expect(host.rules(2).last == "ingress isolated by default/db")
     #expect(host.parts.directory.containerIdentity(at: PortIndex(2)).pod == "default/db")
@@ -144,7 +144,7 @@ import Testing
   @Test func podIsKnownByItsNameAndNotByAnAddressThatAnotherOneHad() throws {
     let host = try ClusterHost(1)
     var state = KubernetesState()
-    state.policies = try PolicyFile.read(policy.utf8, name: "test")
+    state.policies = try PolicyFileParser.read(policy.utf8, name: "test")
     state.pods = [Workload(names: ["old"], addresses: [read("10.32.0.2")])]
     host.send(.directory(.kubernetes(state)))
     host.arrive(2, labels: [:], pod: "default/new")
@@ -181,7 +181,7 @@ import Testing
     let policies = PolicyController(.plain)
     let now = FakeClock().now
     for (selector, count) in [("", 0), ("matchNames: [db]", 1)] {
-      view.policies = try PolicyFile.read(
+      view.policies = try PolicyFileParser.read(
         "{metadata: {name: p}, spec: {podSelector: {\(selector)}}}".utf8, name: "test")
       policies.apply(view, at: now, &outbox)
       #expect(policies.problems(at: now).count == count)

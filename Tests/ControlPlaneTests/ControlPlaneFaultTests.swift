@@ -18,7 +18,7 @@ import Testing
 @Suite struct ControlPlaneFaultTests {
   private let engine = RecordingEngine()
   private let log = RecordingLog()
-  private let settings = FaultSettings(seed: 7, loss: 100_000)
+  private let settings = FaultInjectionRates(seed: 7, loss: 100_000)
 
   private func dispatcher() throws -> Dispatcher {
     var options = ControlPlaneOptions.plain
@@ -51,7 +51,7 @@ import Testing
   @Test func ratesOfZeroAreNoFaults() throws {
     let dispatcher = try dispatcher()
     dispatcher.pass(
-      .faults([FaultInjectionRule(interface: "wan", settings: FaultSettings(seed: 7))]))
+      .faults([FaultInjectionRule(interface: "wan", settings: FaultInjectionRates(seed: 7))]))
     #expect(engine.callCount == 0 && log.lines.isEmpty)
   }
 
@@ -67,18 +67,18 @@ import Testing
 /// A fake engine with a host port and an underlay port that records fault settings.
 private final class RecordingEngine: IdleEngine {
   private struct State {
-    var faults: [PortIndex: FaultSettings] = [:]
+    var faults: [PortIndex: FaultInjectionRates] = [:]
     var callCount = 0
     var refuses = false
   }
 
   private let state = Mutex(State())
 
-  var faults: [PortIndex: FaultSettings] { state.withLock(\.faults) }
+  var faults: [PortIndex: FaultInjectionRates] { state.withLock(\.faults) }
   var callCount: Int { state.withLock(\.callCount) }
   func refuse() { state.withLock { $0.refuses = true } }
 
-  func setFaults(_ settings: FaultSettings?, port: PortIndex) throws(EngineFailure) {
+  func setFaults(_ settings: FaultInjectionRates?, port: PortIndex) throws(EngineFailure) {
     let refuses = state.withLock { state in
       state.callCount += 1
       if !state.refuses { state.faults[port] = settings }

@@ -10,10 +10,10 @@ import Testing
   private let own = PeerName(bits: 1)
   private let crashed = PeerName(bits: 9)
 
-  private func mesh(_ numbers: UInt64..., uid: UInt64 = 7) -> MeshForwarding {
+  private func mesh(_ numbers: UInt64..., uid: UInt64 = 7) -> MeshForwardingState {
     let names = numbers.map { PeerName(bits: $0) }
     let local = UnderlaySocketAddress(UnderlayAddress.any, port: 1)
-    return MeshForwarding(
+    return MeshForwardingState(
       shortID: ShortID(1),
       neighbours: names.map {
         .init(
@@ -25,7 +25,7 @@ import Testing
   }
 
   /// Returns the gateway in each state, after neighbours 2 and 3 have offered a path.
-  private func gateways(shortID: UInt32 = 9, _ states: MeshForwarding...) -> [UInt64?] {
+  private func gateways(shortID: UInt32 = 9, _ states: MeshForwardingState...) -> [UInt64?] {
     var gateways = CrashGateways()
     for neighbour in mesh(2, 3).neighbours {
       gateways.record(.init(offers: [crashed: ShortID(truncating: shortID)]), from: neighbour)

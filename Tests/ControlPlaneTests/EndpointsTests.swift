@@ -37,7 +37,7 @@ import Testing
   private func indices(
     _ first: [Endpoint], _ second: [Endpoint]
   ) throws -> (
-    before: [EndpointRoute.Name: EndpointIndex], after: [EndpointRoute.Name: EndpointIndex]
+    before: [StaticVTEPRoute.Name: EndpointIndex], after: [StaticVTEPRoute.Name: EndpointIndex]
   ) {
     var options = ControlPlaneOptions.plain
     options.config.vteps = first

@@ -174,8 +174,8 @@ import Testing
     let arguments = try ["net:2.0.0.0/8", "1.0.0.1/8", "net:2.0.0.0/8", "ip:1.0.0.2/8"].map {
       try #require(AddressArgument($0))
     }
-    #expect(AddressList.arranged(typed, found, as: arguments) == found + typed)
-    #expect(AddressList.arranged([], found, as: []) == found)
+    #expect(AddressListValidator.arranged(typed, found, as: arguments) == found + typed)
+    #expect(AddressListValidator.arranged([], found, as: []) == found)
   }
 
   private func prefixes(_ texts: String...) throws -> [IPv4Prefix] {
@@ -228,9 +228,9 @@ import Testing
     #expect(rows == Self.storedRows)
     var state = StoredState()
     state.ring = Self.storedRows.mapValues { Array($0.utf8) }
-    #expect(try SavedAddresses(state, from: "f").rows.count == Self.storedRows.count)
+    #expect(try SavedAllocatorState(state, from: "f").rows.count == Self.storedRows.count)
     state.ring["entry 10.32.0.0"] = Array("{}".utf8)
-    #expect(throws: StoreError.self) { try SavedAddresses(state, from: "f") }
+    #expect(throws: StoreError.self) { try SavedAllocatorState(state, from: "f") }
   }
 
   private static let storedRows = [

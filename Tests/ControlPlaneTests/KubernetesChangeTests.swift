@@ -26,7 +26,7 @@ import Testing
   {
     let text =
       "{metadata: {name: \(name), namespace: \(namespace)}, spec: {ingress: [{from: [\(peer)]}]}}"
-    return try PolicyFile.read(text.utf8, name: "test")[0]
+    return try PolicyFileParser.read(text.utf8, name: "test")[0]
   }
 
   private func service(_ number: Int, _ endpoints: [Int]) -> KubernetesService {
@@ -132,7 +132,7 @@ import Testing
   }
 
   @Test func serviceOfIPv6AloneIsListedAndItsClientsAreJudged() throws {
-    let hosts = try (1...3).map { try ClusterHost($0, prefix: ClusterPrefix("fd00:77::/96")) }
+    let hosts = try (1...3).map { try ClusterHost($0, prefix: ContainerIPv6Prefix("fd00:77::/96")) }
     var state = try shop()
     let block = "{ipBlock: {cidr: '2001:db8::/64', except: ['2001:db8::3/128']}}"
     state.policies = [try policy("p", in: "x", from: block)]
@@ -217,7 +217,7 @@ import Testing
     host.send(.directory(.kubernetesChanged(change, length: KubernetesState.lengthMax)))
     #expect(host.parts.directory.kubernetesRevision == nil)
     change.services = ["x/s2": service(1, [])]
-    #expect(throws: RequestError.self) { try change.check() }
+    #expect(throws: RequestValidationError.self) { try change.check() }
   }
 
   @Test func silenceIsAProblemUnlessTheSenderIsAnEarlierOne() throws {

@@ -55,9 +55,9 @@ struct KubernetesServicePlanTests {
     func outcome(own: String) throws -> String {
       let node = KubernetesServicePlan.Node(
         replacesProxy: true, ipv6Addresses: [try #require(IPv6Address(own))],
-        prefix: ClusterPrefix("fd00:77::/96"))
+        prefix: ContainerIPv6Prefix("fd00:77::/96"))
       var plan = KubernetesServicePlan(whole, on: node) { _ in MACAddress(bits: 2) }
-      var placeholders = PlaceholderAddresses()
+      var placeholders = IPv4PlaceholdersForIPv6()
       plan.addIPv6(&placeholders) { _ in MACAddress(bits: 2) }
       let count = plan.frontends.filter { $0.ipv6 != nil }.count
       return "\(count) \(plan.hostFrontends.flatMap(\.ipv6Sources))"
@@ -110,7 +110,8 @@ struct KubernetesServicePlanTests {
     service.ipv6 = part
     let node = KubernetesServicePlan.Node(replacesProxy: true, prefix: testPrefix)
     var (plan, placeholders) = (
-      KubernetesServicePlan(service, on: node) { _ in MACAddress(bits: 2) }, PlaceholderAddresses()
+      KubernetesServicePlan(service, on: node) { _ in MACAddress(bits: 2) },
+      IPv4PlaceholdersForIPv6()
     )
     plan.addIPv6(&placeholders) { _ in MACAddress(bits: 2) }
     // The load balancer's source ranges include no pod.

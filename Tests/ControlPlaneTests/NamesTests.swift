@@ -23,7 +23,7 @@ import Testing
   private let peer = PeerName(bits: 0x0200_0000_000B)
 
   private func dispatcher(
-    targets: [String] = [], saved: [StoredName] = []
+    targets: [String] = [], saved: [StoredDNSRecord] = []
   ) throws -> Dispatcher {
     var mesh = Configuration.Mesh(nickname: "h")
     mesh.name = PeerName(bits: 0x0200_0000_000A)
@@ -58,8 +58,8 @@ import Testing
     }
   }
 
-  private func name(_ hostname: String, _ container: String, _ address: String) -> StoredName {
-    StoredName(hostname: hostname, container: container, address: read(address))
+  private func name(_ hostname: String, _ container: String, _ address: String) -> StoredDNSRecord {
+    StoredDNSRecord(hostname: hostname, container: container, address: read(address))
   }
 
   @Test func containerHasTheNameOfItsNamespaceAsLongAsItIsThere() throws {

@@ -56,7 +56,7 @@ final class PortEngine: IdleEngine {
     state.withLock { $0.lastEmitted = addresses }
   }
 
-  func openSockets(_ request: SocketPortRequest) throws(EngineFailure) {
+  func openSockets(_ request: UDPUnderlayPortRequest) throws(EngineFailure) {
     for port in request.udpPorts { try addUDPPort(port, port: request.port) }
   }
 

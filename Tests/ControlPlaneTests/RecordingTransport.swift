@@ -39,7 +39,7 @@ extension Dispatcher {
     mesh.name = name
     mesh.setPeers(targets)
     try openMesh(mesh, name: name, random: SeededGenerator(seed: 1)) { _ in transport }
-    joinMesh(after: StoredTargets(configured: [], wanted: []))
+    joinMesh(after: StoredPeerTargets(configured: [], wanted: []))
   }
 
   /// Returns the hostname lookups requested since the last call.

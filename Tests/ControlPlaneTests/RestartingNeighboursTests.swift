@@ -10,24 +10,25 @@ import Testing
 
 @Suite struct RestartingNeighboursTests {
   private static let peer = PeerName(bits: 0x0200_0000_000B)
-  private static let alone = MeshForwarding(
+  private static let alone = MeshForwardingState(
     shortID: ShortID(1), neighbours: [], peers: [], broadcast: [])
 
   private static func connected(
-    uid: UInt64 = 7, shortID: Int = 2, _ change: (inout MeshForwarding.Neighbour) -> Void = { _ in }
-  ) -> MeshForwarding {
-    let link = MeshForwarding.Neighbour.Link(
+    uid: UInt64 = 7, shortID: Int = 2,
+    _ change: (inout MeshForwardingState.Neighbour) -> Void = { _ in }
+  ) -> MeshForwardingState {
+    let link = MeshForwardingState.Neighbour.Link(
       remote: UnderlaySocketAddress(UnderlayAddress(bits: 0xC000_0202), port: 6784),
       localPort: 6784,
       isWorking: true, frameLengthMax: 1390, datagramLengthMax: 0, mayFragment: false)
-    var neighbour = MeshForwarding.Neighbour(
+    var neighbour = MeshForwardingState.Neighbour(
       name: peer, connectionUID: uid,
       local: UnderlaySocketAddress(UnderlayAddress(bits: 0xC000_0201), port: 1),
       isEncrypted: false, fastdp: link, sleeve: nil, chosen: .fastdp)
     neighbour.outlivesDaemon = true
     change(&neighbour)
     let hop = neighbour.isEstablished ? peer : nil
-    return MeshForwarding(
+    return MeshForwardingState(
       shortID: ShortID(1), neighbours: [neighbour],
       peers: [.init(name: peer, shortID: ShortID(shortID), nextHop: hop, broadcast: [])],
       broadcast: hop.map { [$0] } ?? [])
@@ -37,7 +38,7 @@ import Testing
     MeshInstant(nanoseconds: UInt64(halves) * 500_000_000)
   }
 
-  private static func after(_ states: MeshForwarding...) -> RestartingNeighbours {
+  private static func after(_ states: MeshForwardingState...) -> RestartingNeighbours {
     var all = RestartingNeighbours(inheriting: [], timeout: .seconds(30), at: at(0))
     for state in states { all.track(state, at: at(0)) }
     return all
@@ -45,7 +46,7 @@ import Testing
 
   /// Returns how long the neighbour is retained, in half seconds up to 200, if it sends `signal`
   /// after each probe.
-  private static func lifetime(hearing signal: RestartSignal?) -> Int {
+  private static func lifetime(hearing signal: GracefulRestartMessage?) -> Int {
     var all = after(connected(), alone)
     for step in 0..<200 {
       if all.advance(to: at(step)).hasEnded { return step }
@@ -64,7 +65,7 @@ import Testing
   }
 
   @Test func noPathIsKeptThatNoKernelCarries() {
-    let changes: [(inout MeshForwarding.Neighbour) -> Void] = [
+    let changes: [(inout MeshForwardingState.Neighbour) -> Void] = [
       { $0.isEncrypted = true }, { $0.outlivesDaemon = false }, { $0.chosen = .sleeve },
     ]
     for change in changes {

@@ -10,7 +10,7 @@ import Testing
 @testable import ControlTypes
 
 struct TraceFormatterTests {
-  static let names = TraceLabels(
+  static let names = TraceDisplayNames(
     ports: [
       PortIndex(0): .init(interface: "weft0", kind: .host, netns: nil),
       PortIndex(1): .init(interface: "eth0", kind: .underlay, netns: nil),

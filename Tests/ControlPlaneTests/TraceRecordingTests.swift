@@ -51,7 +51,7 @@ struct TraceRecordingTests {
 
   @Test func unknownPortIsRefusedWithThoseThereAre() {
     #expect(
-      throws: RequestError(
+      throws: RequestValidationError(
         "there is no port 'eth1'", field: "port",
         accepted: "one of the interfaces weft0 (host), eth0, weft-1a (c1), weft-2b (pid 42)")
     ) { try TraceFormatterTests.names.port(named: "eth1") }
@@ -61,7 +61,7 @@ struct TraceRecordingTests {
     var names = TraceFormatterTests.names
     names.ports[PortIndex(4)] = .init(
       interface: "weft-3c", kind: .container, netns: "/run/netns/c1")
-    let error = #expect(throws: RequestError.self) { try names.port(named: "c1") }
+    let error = #expect(throws: RequestValidationError.self) { try names.port(named: "c1") }
     #expect(error?.message == "'c1' has several ports")
   }
 }

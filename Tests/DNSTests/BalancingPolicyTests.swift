@@ -12,7 +12,7 @@ import Testing
     _ count: Int, _ balancing: BalancingPolicy, there otherCount: Int = 0
   ) throws -> NameRegistry {
     let saved = (0..<count).map { index in
-      NameEntry(
+      GossipedDNSRecord(
         hostname: "web.weave.local.", container: "a", origin: here,
         address: IPv4Address(bits: 0x0A20_0000 + UInt32(index)))
     }

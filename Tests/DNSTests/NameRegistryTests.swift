@@ -6,7 +6,9 @@ import TestSupport
 import Testing
 
 @Suite struct NameRegistryTests {
-  private static func registry(_ host: PeerName = here, saved: [NameEntry] = []) -> NameRegistry {
+  private static func registry(
+    _ host: PeerName = here, saved: [GossipedDNSRecord] = []
+  ) -> NameRegistry {
     NameRegistry(name: host, saved: saved, random: SeededGenerator(seed: host.bits))
   }
 
@@ -185,7 +187,7 @@ import Testing
     try registry.add("printer.weave.local", address("192.0.2.7"), for: "weave:extern")
     try registry.add("gone.weave.local", address("192.0.2.8"), for: "weave:extern")
     registry.remove(hostname: "gone.weave.local", wallClock: noon)
-    let foreign = NameEntry(
+    let foreign = GossipedDNSRecord(
       hostname: "x.weave.local.", container: "x", origin: there, address: address("10.32.0.1"))
     let restarted = Self.registry(saved: registry.entries + [foreign])
     #expect(restarted.entries.map(\.hostname) == ["printer.weave.local."])

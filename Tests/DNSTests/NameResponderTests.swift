@@ -34,7 +34,8 @@ import Testing
     let all = (1...60).map { address("10.32.0.\($0)") }
     for one in all { try registry.add("web.weave.local", one, for: "container\(one)") }
     for text in ["web", "far"] {
-      try registry.add("\(text).weave.local", address("192.0.2.9"), for: NameEntry.outsideContainer)
+      try registry.add(
+        "\(text).weave.local", address("192.0.2.9"), for: GossipedDNSRecord.outsideContainer)
     }
     var asking = QueryFixture(registry.table)
     let whole = try asking.sendQuery("web", .aaaa, over: .tcp)

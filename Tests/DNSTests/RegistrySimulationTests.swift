@@ -22,7 +22,7 @@ private struct NamedWorld {
   private struct Message {
     let payload: [UInt8]
     let channel: NameGossipChannel
-    let way: NameDeliveryMode
+    let way: NameGossipDeliveryMode
     let source: PeerName
     let target: PeerName
     let time: Int64
@@ -154,7 +154,7 @@ private struct NamedWorld {
 
   private mutating func say(
     _ gossipPayloads: [NameGossipPayload], from host: PeerName, to targets: [PeerName],
-    _ way: NameDeliveryMode
+    _ way: NameGossipDeliveryMode
   ) {
     for target in targets where target != host {
       for saying in gossipPayloads {

@@ -101,7 +101,7 @@ import Testing
     let names = ["a", "A", "b", "B", "c"]
     let entries = (0..<60).map { _ in
       let version = Int64(generator.number(below: 3))
-      return NameEntry(
+      return GossipedDNSRecord(
         hostname: names[generator.number(below: 5)] + ".weave.local.", container: "c",
         origin: generator.number(below: 2) == 0 ? here : there,
         address: IPv4Address(bits: UInt32(generator.number(below: 2))), version: version,
@@ -118,7 +118,7 @@ import Testing
   }
 
   /// Encodes a gossip message without sorting or deduplicating the entries.
-  private static func message(_ entries: [NameEntry]) -> [UInt8] {
+  private static func message(_ entries: [GossipedDNSRecord]) -> [UInt8] {
     let entry = GobType.structure(
       name: "Entry",
       fields: [
@@ -158,21 +158,21 @@ import Testing
   }
 
   @Test(arguments: [
-    NameEntry(
+    GossipedDNSRecord(
       hostname: "c1.weave.local", container: "c", origin: here, address: address("10.0.0.1")),
-    NameEntry(
+    GossipedDNSRecord(
       hostname: "ü.weave.local.", container: "c", origin: here, address: address("10.0.0.1")),
-    NameEntry(
+    GossipedDNSRecord(
       hostname: "c1.weave.local.", container: "c", origin: here, address: address("10.0.0.1"),
       version: .max),
-    NameEntry(
+    GossipedDNSRecord(
       hostname: "c1.weave.local.", container: "c", origin: here, address: address("10.0.0.1"),
       version: 1, tombstone: noon + 1801),
-    NameEntry(
+    GossipedDNSRecord(
       hostname: "c1.weave.local.", container: "c", origin: here, address: address("10.0.0.1"),
       version: -1),
   ])
-  func entriesThatNoHostCanHaveMeantAreRefusedAndCounted(entry: NameEntry) throws {
+  func entriesThatNoHostCanHaveMeantAreRefusedAndCounted(entry: GossipedDNSRecord) throws {
     var registry = NameRegistry(name: there, random: SeededGenerator(seed: 1))
     registry.peersFound([here])
     let message = Self.message([entry])
@@ -184,7 +184,7 @@ import Testing
     var registry = NameRegistry(name: there, random: SeededGenerator(seed: 1))
     registry.peersFound([here])
     let entries = ["www.example.org.", "a..weave.local."].map {
-      NameEntry(hostname: $0, container: "c", origin: here, address: address("10.32.0.1"))
+      GossipedDNSRecord(hostname: $0, container: "c", origin: here, address: address("10.32.0.1"))
     }
     let message = Self.message(entries)
     #expect(try registry.handle(message, on: .names, by: .gossip, wallClock: noon).count == 1)

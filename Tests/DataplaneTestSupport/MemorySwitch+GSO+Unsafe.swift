@@ -30,7 +30,7 @@ extension MemorySwitch {
       flags: header.flags, kind: header.kind, header_length: 0, size: header.size,
       checksum_start: header.start, checksum_offset: header.offset)
     let slot = ends.ports.slot(for: port)
-    var inbox = PacketReceiver(descriptor: -1, isUnderlay: port == Self.underlay)
+    var inbox = AFPacketReceiver(descriptor: -1, isUnderlay: port == Self.underlay)
     var left: [PortIndex: [[UInt8]]] = [:]
     var isDrawn = false
     while !isDrawn {
@@ -45,7 +45,7 @@ extension MemorySwitch {
 
 extension Worker {
   fileprivate mutating func serve(
-    _ bytes: [UInt8], _ header: clinux_offloads, from inbox: inout PacketReceiver, at slot: UInt16
+    _ bytes: [UInt8], _ header: clinux_offloads, from inbox: inout AFPacketReceiver, at slot: UInt16
   ) -> Bool {
     batch.count = 0
     let losses = io.ports.losses(of: slot)

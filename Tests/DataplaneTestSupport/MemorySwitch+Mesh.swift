@@ -60,8 +60,8 @@ extension MemorySwitch {
     precondition(isComplete, "a snapshot has room")
   }
 
-  private func path(to peer: Int) -> EndpointPath {
-    EndpointPath(
+  private func path(to peer: Int) -> TunnelEndpointPath {
+    TunnelEndpointPath(
       sourceMAC: MemorySwitch.ownMAC, destinationMAC: peerMAC(peer),
       source: options.underlay(MemorySwitch.ownAddress),
       destination: options.underlay(peerAddress(peer)),

@@ -19,7 +19,7 @@ extension MemorySwitch {
   }
 
   /// Starts flow monitoring or packet capture, which is active on return.
-  package func watch(_ watch: MonitorTargets) {
+  package func watch(_ watch: FlowAndCaptureSinks) {
     ends.watch.post(watch, for: 0)
     command(WorkerCommand(.watch))
   }

@@ -134,7 +134,7 @@ extension MemorySwitch {
 
   package func path(
     to neighbour: Int, _ security: SecurityOptions, _ mesh: SecureMesh
-  ) throws -> EndpointPath {
+  ) throws -> TunnelEndpointPath {
     var path = vxlanPath(to: neighbour)
     path.sealing = mesh.sealing[neighbour]
     switch try found(security.ways[neighbour]) {
@@ -144,7 +144,7 @@ extension MemorySwitch {
       path.destinationPort = MemorySwitch.sleevePort
       path.innerLengthMax =
         security.datagramLengthMax - (mesh.sealing[neighbour] == nil ? 6 + 14 : 30 + 14)
-      path.sleeve = EndpointPath.Sleeve(
+      path.sleeve = TunnelEndpointPath.Sleeve(
         sourcePort: MemorySwitch.sleevePort, datagramLengthMax: security.datagramLengthMax,
         fragmentPort: MemorySwitch.sockets, mayFragment: security.mayFragment)
     }

@@ -102,20 +102,20 @@ extension MemorySwitch {
 
   package func sleevePath(
     to neighbour: Int, _ sleeve: SleeveOptions, _ mesh: SleeveMesh
-  ) -> EndpointPath {
+  ) -> TunnelEndpointPath {
     var path = vxlanPath(to: neighbour)
     let overhead = mesh.sealing[neighbour] == nil ? 6 + 14 : 30 + 14
     path.destinationPort = MemorySwitch.sleevePort
     path.innerLengthMax = sleeve.datagramLengthMax - overhead
     path.sealing = mesh.sealing[neighbour]
-    path.sleeve = EndpointPath.Sleeve(
+    path.sleeve = TunnelEndpointPath.Sleeve(
       sourcePort: MemorySwitch.sleevePort, datagramLengthMax: sleeve.datagramLengthMax,
       fragmentPort: MemorySwitch.sockets, mayFragment: sleeve.mayFragment)
     return path
   }
 
-  package func vxlanPath(to neighbour: Int) -> EndpointPath {
-    EndpointPath(
+  package func vxlanPath(to neighbour: Int) -> TunnelEndpointPath {
+    TunnelEndpointPath(
       sourceMAC: MemorySwitch.ownMAC, destinationMAC: peerMAC(neighbour),
       source: options.underlay(MemorySwitch.ownAddress),
       destination: options.underlay(peerAddress(neighbour)),

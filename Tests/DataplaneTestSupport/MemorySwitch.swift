@@ -113,7 +113,7 @@ package final class MemorySwitch {
   }
 
   /// Configures fault injection on a port.
-  package func setFaults(_ settings: FaultSettings, _ port: PortIndex) {
+  package func setFaults(_ settings: FaultInjectionRates, _ port: PortIndex) {
     ends.ports.setFaults(settings, slot: port.number)
     command(WorkerCommand(.setFaults, slot: port.number))
   }
@@ -140,7 +140,7 @@ package final class MemorySwitch {
       underlayPort: MemorySwitch.underlay)
     let index = try present(added)
     guard options.areEndpointsResolved else { return }
-    let path = EndpointPath(
+    let path = TunnelEndpointPath(
       sourceMAC: MemorySwitch.ownMAC, destinationMAC: hopMAC(number),
       source: options.underlay(MemorySwitch.ownAddress),
       destination: options.underlay(endpointAddress(number)),

@@ -44,7 +44,7 @@ struct AllocationTests {
     for isFaulty in [false, true] {
       if isFaulty {
         bridge.setFaults(
-          FaultSettings(
+          FaultInjectionRates(
             seed: 1, loss: 200_000, duplication: 200_000, corruption: 500_000, truncation: 500_000),
           port(0))
       }
@@ -80,7 +80,7 @@ struct AllocationTests {
     bridge.learn(2, at: behind(port: 2))
     for port in [port(0), MemorySwitch.underlay] {
       bridge.setFaults(
-        FaultSettings(
+        FaultInjectionRates(
           seed: 1, loss: 200_000, duplication: 500_000, reordering: 500_000, corruption: 200_000,
           truncation: 200_000), port)
     }
@@ -108,7 +108,7 @@ struct AllocationTests {
     bridge.learn(3, at: behind(endpoint: 1))
     let capture = try CaptureBuffers.ofAllFrames(ringLength: 1 << 17)
     bridge.watch(
-      MonitorTargets(flows: try FlowTable(isForKernel: false, seed: 1), capture: capture))
+      FlowAndCaptureSinks(flows: try FlowTable(isForKernel: false, seed: 1), capture: capture))
     for _ in 0..<3 { _ = try countedBreath(bridge) }
     // The ring overflows during this loop.
     for _ in 0..<50 { #expect(try countedBreath(bridge) == 0) }

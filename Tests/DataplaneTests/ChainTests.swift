@@ -139,7 +139,7 @@ struct ChainTests {
     let bridge = try longSwitch()
     bridge.learn(2, at: behind(port: 1))
     bridge.setFaults(
-      FaultSettings(
+      FaultInjectionRates(
         seed: seed, loss: 100_000, duplication: 300_000, reordering: 300_000, corruption: 300_000,
         truncation: 300_000), port(0))
     let memory = try #require(bridge.ports[port(0)])

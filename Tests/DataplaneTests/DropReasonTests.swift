@@ -183,7 +183,7 @@ struct DropReasonTests {
   /// Injects frames into a port with 100% simulated loss.
   private func lost() throws -> (MemorySwitch, UInt64) {
     let bridge = try MemorySwitch()
-    bridge.setFaults(FaultSettings(seed: 1, loss: FaultSettings.scale), port(0))
+    bridge.setFaults(FaultInjectionRates(seed: 1, loss: FaultInjectionRates.scale), port(0))
     for _ in 0..<3 { #expect(try bridge.pass(frame(from: 1, to: 2), into: port(0)).isEmpty) }
     return (bridge, 3)
   }

@@ -59,16 +59,16 @@ import Testing
   }
 
   @Test func longFramesNeedChunksBesides() {
-    #expect(FrameBudget.longFrameFill(frameLengthMax: 1514) == 0)
-    #expect(FrameBudget.longFrameFill(frameLengthMax: 3840) == 0)
-    #expect(FrameBudget.longFrameFill(frameLengthMax: 9014) == 2 * 3)
-    #expect(FrameBudget.longFrameFill(frameLengthMax: Frame.lengthMax) == 2 * 18)
-    let usual = FrameBudget(chunkCount: 16_384, underlayQueueCount: 1, stationQueueCount: 10)
-    let long = FrameBudget(
+    #expect(PacketBufferBudget.longFrameFill(frameLengthMax: 1514) == 0)
+    #expect(PacketBufferBudget.longFrameFill(frameLengthMax: 3840) == 0)
+    #expect(PacketBufferBudget.longFrameFill(frameLengthMax: 9014) == 2 * 3)
+    #expect(PacketBufferBudget.longFrameFill(frameLengthMax: Frame.lengthMax) == 2 * 18)
+    let usual = PacketBufferBudget(chunkCount: 16_384, underlayQueueCount: 1, stationQueueCount: 10)
+    let long = PacketBufferBudget(
       chunkCount: 16_384, underlayQueueCount: 1, stationQueueCount: 10, longFrameFill: 11 * 36)
     #expect(long.onFillRings == usual.onFillRings + 11 * 36)
     #expect(
-      !FrameBudget(
+      !PacketBufferBudget(
         chunkCount: 16_384, underlayQueueCount: 0, stationQueueCount: 500, longFrameFill: 500 * 36
       ).isSound)
   }
@@ -97,9 +97,9 @@ import Testing
   }
 
   @Test func manyQueuesOfAnUnderlayShareAQuarterOfTheChunks() {
-    #expect(FrameBudget.underlayFill(queueCount: 1, of: 16_384) == 512)
-    #expect(FrameBudget.underlayFill(queueCount: 32, of: 16_384) == 128)
-    #expect(FrameBudget.underlayFill(queueCount: 256, of: 1024) == 8)
+    #expect(PacketBufferBudget.underlayFill(queueCount: 1, of: 16_384) == 512)
+    #expect(PacketBufferBudget.underlayFill(queueCount: 32, of: 16_384) == 128)
+    #expect(PacketBufferBudget.underlayFill(queueCount: 256, of: 1024) == 8)
     #expect(budget([(.underlay, 32)]).frames.isSound)
   }
 

@@ -18,7 +18,7 @@ final class FaultBench {
   private var takenCount = 0
   var injector: FaultInjector
 
-  init(_ settings: FaultSettings) throws {
+  init(_ settings: FaultInjectionRates) throws {
     ends = try WorkerResources(frameCount: FaultBench.chunkCount)
     memory = FrameMemory(memory: ends.frames)
     injector = FaultInjector(settings)

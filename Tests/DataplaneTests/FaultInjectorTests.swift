@@ -15,7 +15,7 @@ struct FaultInjectorTests {
   @Test(arguments: rates, fixedSeeds)
   func lossTakesItsShareAndLeavesTheRestAsItWas(rate: UInt32, seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
-    let bench = try FaultBench(FaultSettings(seed: seed, loss: rate))
+    let bench = try FaultBench(FaultInjectionRates(seed: seed, loss: rate))
     let given = try bench.pass(frames, &random)
     #expect(bench.count(.faultInjected) == frames.count - given.count)
     #expect(isPlausible(bench.count(.faultInjected), of: frames.count, rate: rate), "\(random)")
@@ -27,7 +27,7 @@ struct FaultInjectorTests {
   @Test(arguments: rates, fixedSeeds)
   func duplicateFollowsItsOriginal(rate: UInt32, seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
-    let bench = try FaultBench(FaultSettings(seed: seed, duplication: rate))
+    let bench = try FaultBench(FaultInjectionRates(seed: seed, duplication: rate))
     let given = try bench.pass(frames, &random)
     #expect(bench.count(.copied) == given.count - frames.count)
     #expect(isPlausible(bench.count(.copied), of: frames.count, rate: rate), "\(random)")
@@ -39,7 +39,7 @@ struct FaultInjectorTests {
   @Test(arguments: rates, fixedSeeds)
   func reorderedFrameIsOvertakenByAtMostEight(rate: UInt32, seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
-    let bench = try FaultBench(FaultSettings(seed: seed, reordering: rate))
+    let bench = try FaultBench(FaultInjectionRates(seed: seed, reordering: rate))
     let given = try bench.pass(frames, &random)
     #expect(given.sorted { number(of: $0) < number(of: $1) } == frames, "\(random)")
     let numbers = given.map(number(of:))
@@ -58,7 +58,7 @@ struct FaultInjectorTests {
   @Test(arguments: rates, fixedSeeds)
   func corruptionChangesOneToThreeBytes(rate: UInt32, seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
-    let bench = try FaultBench(FaultSettings(seed: seed, corruption: rate))
+    let bench = try FaultBench(FaultInjectionRates(seed: seed, corruption: rate))
     let given = try bench.pass(frames, &random)
     try #require(given.map(\.count) == frames.map(\.count))
     let changes = zip(given, frames).map { zip($0, $1).count { $0 != $1 } }
@@ -73,7 +73,7 @@ struct FaultInjectorTests {
   @Test(arguments: rates, fixedSeeds)
   func truncationTakesAPartOfTheEnd(rate: UInt32, seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
-    let bench = try FaultBench(FaultSettings(seed: seed, truncation: rate))
+    let bench = try FaultBench(FaultInjectionRates(seed: seed, truncation: rate))
     let given = try bench.pass(frames, &random)
     try #require(given.count == frames.count)
     #expect(zip(given, frames).allSatisfy { $1.starts(with: $0) })
@@ -83,7 +83,7 @@ struct FaultInjectorTests {
     #expect(Set(short.map(\.count)) == Set(0..<60), "\(random)")
   }
 
-  private let everything = FaultSettings(
+  private let everything = FaultInjectionRates(
     seed: 0, loss: 100_000, duplication: 200_000, reordering: 300_000, corruption: 100_000,
     truncation: 100_000)
 
@@ -106,7 +106,7 @@ struct FaultInjectorTests {
 
   @Test func everyFrameTwiceAndLateKeepsNeverMoreThanItHasRoomFor() throws {
     let bench = try FaultBench(
-      FaultSettings(seed: 7, duplication: 1_000_000, reordering: 1_000_000))
+      FaultInjectionRates(seed: 7, duplication: 1_000_000, reordering: 1_000_000))
     var most = 0
     var given: [[UInt8]] = []
     for frame in frames.prefix(500) {
@@ -125,7 +125,7 @@ struct FaultInjectorTests {
   }
 
   @Test func lastFrameGoesOnWhenNoOtherComes() throws {
-    let bench = try FaultBench(FaultSettings(seed: 1, reordering: 1_000_000))
+    let bench = try FaultBench(FaultInjectionRates(seed: 1, reordering: 1_000_000))
     #expect(try bench.runIteration([frames[0]]) == [])
     for _ in 1..<FaultInjector.idleIterationsMax {
       #expect(try bench.runIteration([]) == [])
@@ -135,16 +135,16 @@ struct FaultInjectorTests {
   }
 
   @Test func whatIsKeptGoesOnWhenFaultsAreTakenAway() throws {
-    let bench = try FaultBench(FaultSettings(seed: 1, reordering: 1_000_000))
+    let bench = try FaultBench(FaultInjectionRates(seed: 1, reordering: 1_000_000))
     #expect(try bench.runIteration([frames[0]]) == [])
     #expect(!bench.injector.isDone)
-    bench.injector.change(to: FaultSettings(seed: 0))
+    bench.injector.change(to: FaultInjectionRates(seed: 0))
     #expect(try bench.runIteration([frames[1]]) == [frames[0], frames[1]])
     #expect(bench.injector.isDone)
   }
 
   @Test func duplicateWithoutAFreeChunkIsCounted() throws {
-    let bench = try FaultBench(FaultSettings(seed: 1, duplication: 1_000_000))
+    let bench = try FaultBench(FaultInjectionRates(seed: 1, duplication: 1_000_000))
     try bench.takeAllBut(3)
     #expect(try bench.runIteration(Array(frames[..<2])) == [frames[0], frames[0], frames[1]])
     #expect(bench.count(.copied) == 2 && bench.count(.noFrameForCopy) == 1)
@@ -152,14 +152,14 @@ struct FaultInjectorTests {
 
   @Test func emptyFrameSurvivesEveryFault() throws {
     let bench = try FaultBench(
-      FaultSettings(
+      FaultInjectionRates(
         seed: 3, duplication: 1_000_000, reordering: 0, corruption: 1_000_000,
         truncation: 1_000_000))
     #expect(try bench.runIteration([[], []]) == [[], [], [], []])
   }
 
   @Test func queuesAndPortsOfOneSeedDiffer() {
-    let settings = FaultSettings(seed: 5, loss: 1)
+    let settings = FaultInjectionRates(seed: 5, loss: 1)
     var seeds: Set<UInt64> = []
     for port in 0..<50 {
       for queue in 0..<8 {

@@ -9,8 +9,8 @@ import Testing
 
 /// Checks that fault injection keeps frame counters balanced and releases all delayed frames.
 struct FaultTests {
-  private func everything(_ seed: UInt64) -> FaultSettings {
-    FaultSettings(
+  private func everything(_ seed: UInt64) -> FaultInjectionRates {
+    FaultInjectionRates(
       seed: seed, loss: 100_000, duplication: 200_000, reordering: 300_000, corruption: 100_000,
       truncation: 100_000)
   }
@@ -60,7 +60,7 @@ struct FaultTests {
   @Test func workerThatKeepsAFrameDoesNotRestBeforeItHasGoneOn() throws {
     let bridge = try MemorySwitch()
     bridge.learn(2, at: behind(port: 2))
-    bridge.setFaults(FaultSettings(seed: 1, reordering: FaultSettings.scale), port(0))
+    bridge.setFaults(FaultInjectionRates(seed: 1, reordering: FaultInjectionRates.scale), port(0))
     let memory = try #require(bridge.ports[port(0)])
     #expect(memory.arrive(frame(from: 1, to: 2)))
     #expect(bridge.worker.runIteration() == 1)
@@ -77,7 +77,7 @@ struct FaultTests {
 
   @Test func stoppedQueueGivesBackWhatItKept() throws {
     let bridge = try MemorySwitch()
-    bridge.setFaults(FaultSettings(seed: 1, reordering: FaultSettings.scale), port(0))
+    bridge.setFaults(FaultInjectionRates(seed: 1, reordering: FaultInjectionRates.scale), port(0))
     let memory = try #require(bridge.ports[port(0)])
     for _ in 0..<5 { #expect(memory.arrive(frame(from: 1, to: 2))) }
     _ = bridge.worker.runIteration()
@@ -94,7 +94,7 @@ struct FaultTests {
   @Test func portThatIsOpenedAnewIsGood() throws {
     let bridge = try MemorySwitch()
     bridge.learn(2, at: behind(port: 2))
-    bridge.setFaults(FaultSettings(seed: 1, loss: FaultSettings.scale), port(0))
+    bridge.setFaults(FaultInjectionRates(seed: 1, loss: FaultInjectionRates.scale), port(0))
     try bridge.stop(port(0))
     try bridge.start(port(0), kind: .station)
     bridge.worker.runIteration(times: 1)
@@ -105,11 +105,11 @@ struct FaultTests {
     let bridge = try MemorySwitch()
     bridge.learn(2, at: behind(port: 2))
     let sent = frame(from: 1, to: 2)
-    bridge.setFaults(FaultSettings(seed: 1, loss: FaultSettings.scale), port(0))
+    bridge.setFaults(FaultInjectionRates(seed: 1, loss: FaultInjectionRates.scale), port(0))
     #expect(try bridge.pass(sent, into: port(0)).isEmpty)
-    bridge.setFaults(FaultSettings(seed: 1, duplication: FaultSettings.scale), port(0))
+    bridge.setFaults(FaultInjectionRates(seed: 1, duplication: FaultInjectionRates.scale), port(0))
     #expect(try bridge.pass(sent, into: port(0)) == [port(2): [sent, sent]])
-    bridge.setFaults(FaultSettings(seed: 0), port(0))
+    bridge.setFaults(FaultInjectionRates(seed: 0), port(0))
     bridge.worker.runIteration(times: 1)
     #expect(!bridge.ends.ports.hasFaults(port(0).number))
     #expect(try bridge.pass(sent, into: port(0)) == [port(2): [sent]])
@@ -118,7 +118,7 @@ struct FaultTests {
   @Test func otherPortsStayAsTheyAre() throws {
     let bridge = try MemorySwitch()
     bridge.learn(2, at: behind(port: 2))
-    bridge.setFaults(FaultSettings(seed: 1, loss: FaultSettings.scale), port(0))
+    bridge.setFaults(FaultInjectionRates(seed: 1, loss: FaultInjectionRates.scale), port(0))
     for _ in 0..<100 {
       #expect(try bridge.pass(frame(from: 1, to: 2), into: port(1)).count == 1)
     }
@@ -127,7 +127,7 @@ struct FaultTests {
   @Test func fullBatchOfDuplicatesGoesOnInOneBreath() throws {
     let bridge = try MemorySwitch()
     bridge.learn(2, at: behind(port: 2))
-    bridge.setFaults(FaultSettings(seed: 1, duplication: FaultSettings.scale), port(0))
+    bridge.setFaults(FaultInjectionRates(seed: 1, duplication: FaultInjectionRates.scale), port(0))
     let memory = try #require(bridge.ports[port(0)])
     for _ in 0..<Batch.capacity { #expect(memory.arrive(frame(from: 1, to: 2))) }
     #expect(bridge.worker.runIteration() == Batch.capacity)

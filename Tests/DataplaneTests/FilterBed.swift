@@ -20,7 +20,7 @@ struct FilterBed {
 
   let bridge: MemorySwitch
 
-  init(keepingConnectionsIn place: WordMemory.Backing = .process) throws {
+  init(keepingConnectionsIn place: AtomicWordsMapping.Backing = .process) throws {
     var options = MemorySwitch.Options()
     (options.stationPortCount, options.endpointCount) = (5, 1)
     bridge = try MemorySwitch(options)
@@ -35,7 +35,7 @@ struct FilterBed {
 
   static func socket(_ end: End) -> SocketAddress { .init(address(end.station), port: end.port) }
 
-  static func identity(_ station: Int) -> IsolationRules.Identity {
+  static func identity(_ station: Int) -> IsolationRules.PermittedSourceAddresses {
     .init(mac: stationMAC(station), addresses: [IPv4Prefix(address(station), clamping: 24)])
   }
 

@@ -88,16 +88,17 @@ struct ManyWorkersTests {
   @Test func eightNICRingsOf2048LeaveHalfOfTheChunks() throws {
     var memory = FrameMemory(memory: try MappedMemory(length: 16_384 * 4096, name: "test"))
     let ends = try WorkerResources(frameCount: 1)
-    let losses = LossCounter(worker: ends.counters, port: ends.strayCounters)
+    let losses = DriverDropCounter(worker: ends.counters, port: ends.strayCounters)
     for slot in 0..<8 as Range<UInt16> {
-      let rings = try MemoryRings(capacity: 2048)
+      let rings = try SimulatedXDPRings(capacity: 2048)
       defer { withExtendedLifetime((rings, ends)) {} }
       var nic: [UInt64] = []
       var batch = Batch()
       var kernel = rings.kernelHalf()
       var queue = AFXDPQueue(
         rings: rings.socketHalf(), descriptor: -1, kind: .underlay, frameLengthMax: 1514,
-        fillTarget: 512, chunkCountMax: UInt32(FrameBudget.zeroCopyShare(queueCount: 8, of: 16_384))
+        fillTarget: 512,
+        chunkCountMax: UInt32(PacketBufferBudget.zeroCopyShare(queueCount: 8, of: 16_384))
       )
       queue.notice(.started(slot: slot), memory: &memory)
       for round in 0..<8 {

@@ -92,15 +92,15 @@ private final class Bench {
   var memory: FrameMemory
   private var queue: AFXDPQueue
   private let ends: WorkerResources
-  private let rings: MemoryRings
-  private var kernel: KernelRings
+  private let rings: SimulatedXDPRings
+  private var kernel: KernelSideXDPRings
   private var nextChunk = 0
   private var received: [Frame] = []
   private static let chunkCount = 256
 
   init() throws {
     let ends = try WorkerResources(frameCount: Bench.chunkCount)
-    let rings = try MemoryRings(capacity: 256)
+    let rings = try SimulatedXDPRings(capacity: 256)
     self.ends = ends
     self.rings = rings
     memory = FrameMemory(memory: ends.frames)
@@ -143,7 +143,7 @@ private final class Bench {
 
   func receive() -> [Frame] {
     var batch = Batch()
-    let losses = LossCounter(worker: ends.counters, port: ends.portCounters(slot: 0))
+    let losses = DriverDropCounter(worker: ends.counters, port: ends.portCounters(slot: 0))
     _ = queue.receive(into: &batch, memory: &memory, losses: losses)
     let frames = batch.rows.map { batch.frames[$0] }
     received += frames

@@ -18,7 +18,7 @@ struct ReturnPathTests {
 
   /// Gives the server a route to its own subnet with prefix length `length`.
   private func route(_ length: UInt8, gateways: [Int] = [3, 4]) {
-    var paths = ReturnPaths()
+    var paths = GatewayReturnPaths()
     paths.servers[Bed.address(2)] = IPv4Prefix(Bed.address(2), clamping: length)
     for host in gateways {
       paths.gateways[stationMAC(host)] = [read("10.40.0.1"), Bed.address(host)]

@@ -71,7 +71,7 @@ struct SealedFrameTests {
   @Test func captureHasWhatWasInsideOrOnlyOuterHeaders() throws {
     let bench = try DecryptBench()
     let capture = try CaptureBuffers.ofAllFrames()
-    bench.bridge.watch(MonitorTargets(capture: capture))
+    bench.bridge.watch(FlowAndCaptureSinks(capture: capture))
     let inner = frame(from: 1, to: 2, payloadLength: 300)
     var forged = DecryptBench.outer(try bench.packet(inner, via: 1, from: 1), from: 1)
     forged[80] ^= 1

@@ -20,7 +20,7 @@ struct WatchTests {
     table = try FlowTable(isForKernel: false, seed: 7)
     for station in 1...2 { bridge.learn(station, at: behind(port: station - 1)) }
     bridge.learn(3, at: behind(endpoint: 0))
-    bridge.watch(MonitorTargets(flows: table))
+    bridge.watch(FlowAndCaptureSinks(flows: table))
   }
 
   private func builder(from: Int, to: Int) -> FrameBuilder {
@@ -93,7 +93,7 @@ struct WatchTests {
 
   @Test func floodOfConnectionsIsCountedAndLeavesRoomForOthers() throws {
     let desk = CaptureControl()
-    desk.post(MonitorTargets(flows: table), for: 0)
+    desk.post(FlowAndCaptureSinks(flows: table), for: 0)
     func open(_ count: Int, at place: UInt32) {
       for number in 0..<UInt64(count) {
         var seen = cwatch_sighting()
@@ -120,7 +120,7 @@ struct WatchTests {
   {
     let capture = try CaptureBuffers.ofAllFrames(program)
     capture.choose(locations)
-    bridge.watch(MonitorTargets(flows: table, capture: capture))
+    bridge.watch(FlowAndCaptureSinks(flows: table, capture: capture))
     return capture
   }
 
@@ -157,7 +157,7 @@ struct WatchTests {
 
   @Test func ringThatIsFullLosesFramesAndGoesOnAroundItsEnd() throws {
     let capture = try CaptureBuffers.ofAllFrames(ringLength: 1 << 17)
-    bridge.watch(MonitorTargets(capture: capture))
+    bridge.watch(FlowAndCaptureSinks(capture: capture))
     var takenCount: UInt64 = 0
     for round in 0..<4 {
       let bytes = frame(from: 1, to: 2, payloadLength: 1001 + round)

@@ -8,8 +8,9 @@ import Testing
 
 /// Tests rewriting of container create requests. `Tests/Clients/articles` covers a real Docker.
 @Suite struct CreationTests {
-  private func request(_ body: String, name: String = "db") throws -> CreateRequest {
-    try #require(CreateRequest(target: "/containers/create?name=\(name)", body: Array(body.utf8)))
+  private func request(_ body: String, name: String = "db") throws -> ContainerCreateRequest {
+    try #require(
+      ContainerCreateRequest(target: "/containers/create?name=\(name)", body: Array(body.utf8)))
   }
 
   @Test func resolverGoesFirstAndAllElseStays() throws {
@@ -66,9 +67,9 @@ import Testing
       "weft.name": "db", "weft.hosts": "/d/containers/\(identifier)/hosts",
       "weft.hostname": "db.weave.local", "weft.moved": "true",
     ]
-    let endpoint = try #require(ProxyEndpoint(options: stored))
+    let endpoint = try #require(DockerProxyEndpointOptions(options: stored))
     #expect(endpoint.options == stored && endpoint.addresses.first == .defaultSubnet)
-    #expect(ProxyEndpoint(options: ["weft.container": "../a"]) == nil)
+    #expect(DockerProxyEndpointOptions(options: ["weft.container": "../a"]) == nil)
   }
 
   @Test func hostNameLeadsToTheOverlayAlone() throws {

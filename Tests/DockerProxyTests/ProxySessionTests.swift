@@ -27,8 +27,10 @@ import Testing
     (client, docker) = (front[0], back[0])
     DispatchQueue(label: "session").async { [over] in
       let settings = ProxySettings(engineSocket: "/nonexistent/a", daemonSocket: "/nonexistent/b")
-      ProxySession(client: front[1], docker: back[1], CreateInterceptor(settings, lockPath: ""))
-        .run()
+      ProxySession(
+        client: front[1], docker: back[1], ContainerCreateInterceptor(settings, lockPath: "")
+      )
+      .run()
       front[1].close()
       back[1].close()
       over.signal()

@@ -57,7 +57,7 @@ extension LoadedPrograms {
           builder.ipv4(protocolNumber: 50, payload: octets($0) + [UInt8](repeating: 0, count: 32))
         }
         for ours in 0...1 {
-          let association = SecurityAssociation(
+          let association = InboundSAIdentifier(
             address: .init(MemorySwitch.ownAddress), identifier: 256 + UInt32(ours))
           try bench.fastPath.setSecurityAssociations([association], port: .underlay)
           let (own, other) = (packets[ours], packets[1 - ours])

@@ -60,7 +60,7 @@ extension LoadedPrograms {
 
     @Test func portWithFaultsOrOnAVLANIsTheWorkers() throws {
       try FastPathBench.run { bench in
-        try bench.fastPath.setFaults(FaultSettings(seed: 1), port: port(4))
+        try bench.fastPath.setFaults(FaultInjectionRates(seed: 1), port: port(4))
         #expect(try !bench.carries(from: 0, to: 1))
         #expect(try !bench.carries(from: 1, to: 0))
         #expect(

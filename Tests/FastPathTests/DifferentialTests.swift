@@ -65,7 +65,7 @@ extension LoadedPrograms {
         let watches = try [true, false].map { isKernel in
           let capture = try CaptureBuffers.ofAllFrames(program, isForKernel: isKernel)
           capture.choose((4...7).map { behind(port: $0) })
-          return MonitorTargets(
+          return FlowAndCaptureSinks(
             flows: try FlowTable(isForKernel: isKernel, seed: 1), capture: capture)
         }
         // Flow tables infer the client differently during their first 2 s, and these two differ in
@@ -168,7 +168,7 @@ extension LoadedPrograms {
 
     @Test(arguments: [0, 8] as [UInt8]) func answersTakeTheirReturnPath(length: UInt8) throws {
       try FastPathBench.run { bench in
-        var (comparison, paths) = (try Comparison(bench), ReturnPaths())
+        var (comparison, paths) = (try Comparison(bench), GatewayReturnPaths())
         let server = Site.stations[0].address
         paths.servers[server] = IPv4Prefix(server, clamping: length)
         for host in [1, 5] {
@@ -284,7 +284,7 @@ private struct Comparison {
   private(set) var (frameCount, carriedCount) = (0, 0)
 
   private let bench: FastPathBench
-  private let connections: WordMemory
+  private let connections: AtomicWordsMapping
   private var isolated: Set<PortIndex> = []
   private var filtered: Set<PortIndex> = []
 

@@ -56,7 +56,7 @@ final class FastPathBench {
 
   /// Runs `test` in a new network namespace with the `Site` topology and all MAC addresses learned.
   static func run(
-    isOverIPv6: Bool = false, prefix: ClusterPrefix? = nil, workerCount: Int = 1,
+    isOverIPv6: Bool = false, prefix: ContainerIPv6Prefix? = nil, workerCount: Int = 1,
     _ test: (FastPathBench) throws -> Void
   ) throws {
     try inOwnNamespace {
@@ -73,7 +73,8 @@ final class FastPathBench {
     }
   }
 
-  private static func make(_ prefix: ClusterPrefix?, workerCount: Int) throws -> FastPathBench {
+  private static func make(_ prefix: ContainerIPv6Prefix?, workerCount: Int) throws -> FastPathBench
+  {
     let engine = StubEngine()
     let fastPath = try FastPath(
       TCPrograms(workerCount: workerCount), beside: engine, isUnderlayOnXDP: false)
@@ -90,7 +91,7 @@ final class FastPathBench {
 
   private init(
     _ fastPath: FastPath, _ engine: StubEngine, _ worker: MemorySwitch,
-    _ model: consuming ForwardingModel, _ prefix: ClusterPrefix?
+    _ model: consuming ForwardingModel, _ prefix: ContainerIPv6Prefix?
   ) {
     programs = fastPath.programs
     self.fastPath = fastPath
@@ -106,7 +107,7 @@ final class FastPathBench {
   /// Sets whether remote TCP segments use the decap device, as they do after a GSO packet that the
   /// tc program cannot decapsulate.
   func sendStreamsByDecapDevice(_ isOn: Bool = true) {
-    let ends: KernelMap<UInt32, UInt64> = programs.map("queue_ends")
+    let ends: BPFMapHandle<UInt32, UInt64> = programs.map("queue_ends")
     for place in 0..<UInt32(1024) { ends[place] = isOn ? .max : 0 }
   }
 
@@ -249,7 +250,7 @@ private final class StubEngine: IdleEngine, PuntPathEngine {
   var puntPathClosers: [@Sendable () -> Void] { [] }
 
   func openPuntPath(
-    at interface: Int32, underlay: PortIndex, backlogs: WordMemory
+    at interface: Int32, underlay: PortIndex, backlogs: AtomicWordsMapping
   ) throws(EngineFailure) -> Bool {
     false
   }

@@ -68,14 +68,14 @@ enum Site {
   }
 
   /// The second endpoint has a smaller path MTU.
-  static var endpoints: [EndpointRoute] { endpoints(isOverIPv6: false) }
+  static var endpoints: [StaticVTEPRoute] { endpoints(isOverIPv6: false) }
 
-  static func endpoints(isOverIPv6: Bool) -> [EndpointRoute] {
+  static func endpoints(isOverIPv6: Bool) -> [StaticVTEPRoute] {
     [(0, 1514), (1, 1200)].map { number, length in
       let path = path(
         to: underlay(endpointAddress(number), isOverIPv6), by: hopMAC(number), port: 4789,
         length: length)
-      return EndpointRoute(
+      return StaticVTEPRoute(
         name: .init(address: path.destination, network: path.network), path: path)
     }
   }
@@ -101,8 +101,8 @@ enum Site {
 
   private static func path(
     to address: UnderlayAddress, by hop: MACAddress, port: UInt16, length: Int
-  ) -> EndpointPath {
-    var path = EndpointPath(
+  ) -> TunnelEndpointPath {
+    var path = TunnelEndpointPath(
       sourceMAC: MemorySwitch.ownMAC, destinationMAC: hop,
       source: underlay(MemorySwitch.ownAddress, address.isIPv6),
       destination: address, destinationPort: port,

@@ -142,7 +142,7 @@ struct Traffic {
     guard chance(15), frame.count >= 42, frame[12...13] == [8, 0] || hasPrefix,
       let ends = Self.ends(
         of: frame, by: { IPv4Address(bits: UInt32(truncatingIfNeeded: $0.low)) }),
-      [6, 17].contains(IPv6Transport.number(of: ends.transport)),
+      [6, 17].contains(IPv6ConntrackProtocol.number(of: ends.transport)),
       let receiver = Site.stations.first(where: { octets($0.mac.bits, 6)[...] == frame[..<6] })
     else { return }
     let builder = FrameBuilder(
@@ -152,7 +152,7 @@ struct Traffic {
     remember(
       Flow(
         sender: receiver.number, builder: builder,
-        transport: IPv6Transport.number(of: ends.transport),
+        transport: IPv6ConntrackProtocol.number(of: ends.transport),
         ports: (ends.destination.port, ends.source.port), isIPv6: ends.isIPv6))
   }
 

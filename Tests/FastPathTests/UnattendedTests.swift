@@ -119,11 +119,11 @@ extension LoadedPrograms {
         var mesh = Site.mesh
         mesh.peers[0].outlivesDaemon = true
         bench.send(.tables(.meshState(mesh)))
-        func heartbeat(_ signal: RestartSignal) -> [UInt8] {
+        func heartbeat(_ signal: GracefulRestartMessage) -> [UInt8] {
           [UInt8](repeating: 0, count: 14) + Self.bytes(signal.rawValue, 8) + [0, 64]
             + [UInt8](repeating: 0, count: 40)
         }
-        func answer(to signal: RestartSignal) throws -> [UInt8]? {
+        func answer(to signal: GracefulRestartMessage) throws -> [UInt8]? {
           let run = try ProgramRun(
             bench.programs.descriptor(of: .outer),
             Site.arrival(of: heartbeat(signal), from: 7).frame,

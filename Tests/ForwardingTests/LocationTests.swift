@@ -38,17 +38,17 @@ struct LocationTests {
 
   @Test func keysAreNeverZeroAndDiffer() {
     let addresses: [UInt64] = [0, 1, 0x0200_0000_000A, 0xFFFF_FFFF_FFFF]
-    let keys = addresses.map { SnapshotKey.station(MACAddress(bits: $0)) }
+    let keys = addresses.map { SnapshotTableKey.station(MACAddress(bits: $0)) }
     #expect(Set(keys).count == addresses.count)
     #expect(keys.allSatisfy { $0 != 0 })
     let sources = [(0, 0), (0, 1), (1, 0), (.max, 0xFF_FFFF)] as [(UInt32, UInt32)]
     let sourceKeys = sources.map {
-      SnapshotKey.source(UnderlayAddress(bits: $0.0), VirtualNetwork(bits: $0.1), seed: 1)
+      SnapshotTableKey.source(UnderlayAddress(bits: $0.0), VirtualNetwork(bits: $0.1), seed: 1)
     }
     #expect(Set(sourceKeys).count == sources.count)
     #expect(sourceKeys.allSatisfy { $0 != 0 })
     let neighbours = ([0, 1, .max] as [UInt32]).map {
-      SnapshotKey.neighbour(UnderlayAddress(bits: $0), seed: 1)
+      SnapshotTableKey.neighbour(UnderlayAddress(bits: $0), seed: 1)
     }
     #expect(Set(sourceKeys + neighbours).count == sources.count + neighbours.count)
     #expect(neighbours.allSatisfy { $0 != 0 })

@@ -81,7 +81,7 @@ struct PublicationTests {
   }
 
   private func lookUp(_ snapshot: ForwardingSnapshot) -> MACTableEntry? {
-    let value = snapshot.stations.value(for: SnapshotKey.station(mac))
+    let value = snapshot.stations.value(for: SnapshotTableKey.station(mac))
     return value == PagedTableReader.missing ? nil : MACTableEntry(value: value)
   }
 }

@@ -141,5 +141,5 @@ struct SnapshotGenerator: ~Copyable {
     MACAddress(bits: 0x0A00_0000_0000 + generation)
   }
 
-  private static func key(_ mac: MACAddress) -> UInt64 { SnapshotKey.station(mac) }
+  private static func key(_ mac: MACAddress) -> UInt64 { SnapshotTableKey.station(mac) }
 }

@@ -45,7 +45,7 @@ import Testing
       "A": .sequence([.bool(true), .bool(false), .bool(true)]),
       "C": .complex(real: 1, imaginary: -2), "F": .float(0.5),
       "E": .sequence(Array(repeating: structure([:]), count: 4)),
-      "M": .map([GobEntry(.string("k"), .sequence([.int(-1), .int(300)]))]),
+      "M": .map([GobMapEntry(.string("k"), .sequence([.int(-1), .int(300)]))]),
     ])
     #expect(try values(bytes) == [expected])
   }

@@ -64,7 +64,7 @@ import Testing
     ])
     var encoder = GobEncoder(firstNumber: 78)
     encoder.encode(
-      .map([GobEntry(.string("c1"), .structure(value))]), as: .map(key: .string, element: owned))
+      .map([GobMapEntry(.string("c1"), .structure(value))]), as: .map(key: .string, element: owned))
     #expect(
       encoder.bytes
         == hexadecimal(

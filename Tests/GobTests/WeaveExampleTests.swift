@@ -127,7 +127,7 @@ import Testing
   private func state(_ rest: GobStructure) -> [UInt8] {
     var state = GobStructure([
       "Now": .int(1_700_000_000),
-      "Nicknames": .map([GobEntry(.uint(0x0200_0000_000A), .string("hostA"))]),
+      "Nicknames": .map([GobMapEntry(.uint(0x0200_0000_000A), .string("hostA"))]),
     ])
     state.fields += rest.fields
     var encoder = GobEncoder()
@@ -141,7 +141,7 @@ import Testing
       "Promise": .structure(promise), "Accepted": Self.nothing,
       "AcceptedVal": .structure(GobStructure(["Origin": Self.nothing])),
     ])
-    return GobStructure(["Paxos": .map([GobEntry(Self.nodeA, .structure(claims))])])
+    return GobStructure(["Paxos": .map([GobMapEntry(Self.nodeA, .structure(claims))])])
   }
 
   private func ring() -> GobStructure {
@@ -187,7 +187,7 @@ import Testing
 
   @Test func anElectorWithoutClaimsDiffersFromAnObserver() throws {
     for (rest, expected) in [
-      (GobStructure(["Paxos": .map([])]), [GobEntry]()), (GobStructure([:]), nil),
+      (GobStructure(["Paxos": .map([])]), [GobMapEntry]()), (GobStructure([:]), nil),
     ] {
       var decoder = GobDecoder(state(rest))
       let value = try #require(try decoder.next()).structure(at: 0)

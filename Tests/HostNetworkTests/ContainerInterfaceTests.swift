@@ -114,7 +114,7 @@ extension KernelTests {
         try host.ip("link set uplink alias Somebodys")
         try host.ip("link set uplink-p alias weft1broken")
         let listing = try host.run { () throws(HostNetworkError) in
-          try AttachmentListing.read()
+          try RecoveredAttachments.read()
         }
         #expect(listing.attachments == [attached])
         let ignored = Dictionary(
@@ -140,7 +140,7 @@ extension KernelTests {
         let judged = try container.sendQuery("-4 addr show dev ethwe", as: [JudgedAddresses].self)
         #expect(judged.flatMap(\.addr_info).map(\.local) == ["10.32.0.2"])
         let listing = try host.run { () throws(HostNetworkError) in
-          try AttachmentListing.read()
+          try RecoveredAttachments.read()
         }
         #expect(listing.attachments == [changed])
         let again = try host.run { () throws(HostNetworkError) in

@@ -79,7 +79,7 @@ extension KernelTests {
       try withAttachment { host, container, other, attached in
         let wasMoved: @Sendable () throws(HostNetworkError) -> Bool = {
           () throws(HostNetworkError) in
-          let listing = try AttachmentListing.read()
+          let listing = try RecoveredAttachments.read()
           var netlink = try NetlinkSocket()
           for interface in listing.attachments { return try netlink.wasMoved(interface) }
           return false
@@ -100,7 +100,7 @@ extension KernelTests {
           }
         }
         let listing = try host.run { () throws(HostNetworkError) in
-          try AttachmentListing.read()
+          try RecoveredAttachments.read()
         }
         #expect(listing.attachments == [attached])
       }
@@ -120,7 +120,7 @@ extension KernelTests {
         #expect(changed.record.containerInterface == "eth7")
         #expect(changed.record.addresses == [])
         let listing = try host.run { () throws(HostNetworkError) in
-          try AttachmentListing.read()
+          try RecoveredAttachments.read()
         }
         #expect(listing.attachments == [changed])
       }

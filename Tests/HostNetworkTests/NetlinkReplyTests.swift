@@ -5,7 +5,7 @@ import HostNetwork
 import Inet
 import Testing
 
-/// Sample kernel messages, built with `NetlinkMessage`.
+/// Sample kernel messages, built with `NetlinkRequestBuilder`.
 private enum Sample: CaseIterable {
   case link, address, route, neighbour, acknowledgement
 
@@ -21,12 +21,12 @@ private enum Sample: CaseIterable {
     return Array(message.bytes)
   }
 
-  private var linkMessage: NetlinkMessage {
+  private var linkMessage: NetlinkRequestBuilder {
     var header = ifinfomsg()
     header.ifi_index = 7
     header.ifi_type = 1
     header.ifi_flags = 0x1_0081
-    var message = NetlinkMessage(type: RTM_NEWLINK, header: header)
+    var message = NetlinkRequestBuilder(type: RTM_NEWLINK, header: header)
     message.append(IFLA_IFNAME, name: "weft0")
     message.append(IFLA_IFALIAS, name: "weft1 host")
     message.append(IFLA_ADDRESS, MACAddress(bits: 0x0200_0000_000A))
@@ -43,23 +43,23 @@ private enum Sample: CaseIterable {
     return message
   }
 
-  private var addressMessage: NetlinkMessage {
+  private var addressMessage: NetlinkRequestBuilder {
     var header = ifaddrmsg()
     header.ifa_family = 2
     header.ifa_prefixlen = 12
     header.ifa_index = 7
-    var message = NetlinkMessage(type: RTM_NEWADDR, header: header)
+    var message = NetlinkRequestBuilder(type: RTM_NEWADDR, header: header)
     message.append(IFA_LOCAL, IPv4Address(bits: 0x0A20_0001))
     message.append(IFA_BROADCAST, IPv4Address(bits: 0x0A2F_FFFF))
     return message
   }
 
-  private var routeMessage: NetlinkMessage {
+  private var routeMessage: NetlinkRequestBuilder {
     var header = rtmsg()
     header.rtm_family = 2
     header.rtm_dst_len = 16
     header.rtm_type = 1
-    var message = NetlinkMessage(type: RTM_NEWROUTE, header: header)
+    var message = NetlinkRequestBuilder(type: RTM_NEWROUTE, header: header)
     message.append(Int(RTA_DST.rawValue), IPv4Address(bits: 0x0A63_0000))
     message.append(Int(RTA_GATEWAY.rawValue), IPv4Address(bits: 0x0A4D_0002))
     message.append(Int(RTA_OIF.rawValue), UInt32(7))
@@ -67,22 +67,22 @@ private enum Sample: CaseIterable {
     return message
   }
 
-  private var neighbourMessage: NetlinkMessage {
+  private var neighbourMessage: NetlinkRequestBuilder {
     var header = ndmsg()
     header.ndm_family = 2
     header.ndm_ifindex = 7
     header.ndm_state = UInt16(NUD_REACHABLE)
-    var message = NetlinkMessage(type: RTM_NEWNEIGH, header: header)
+    var message = NetlinkRequestBuilder(type: RTM_NEWNEIGH, header: header)
     message.append(NDA_DST, IPv4Address(bits: 0x0A4D_0002))
     message.append(NDA_LLADDR, MACAddress(bits: 0x0200_0000_000B))
     message.append(NDA_FLAGS_EXT, UInt32(NTF_EXT_MANAGED))
     return message
   }
 
-  private var acknowledgement: NetlinkMessage {
+  private var acknowledgement: NetlinkRequestBuilder {
     var header = nlmsgerr()
     header.error = -17
-    var message = NetlinkMessage(
+    var message = NetlinkRequestBuilder(
       type: Int(NLMSG_ERROR), flags: NLM_F_ACK_TLVS | NLM_F_CAPPED, header: header)
     message.append(Int(NLMSGERR_ATTR_MSG.rawValue), name: "Name taken")
     return message
@@ -220,9 +220,9 @@ extension RandomNumberGenerator {
   fileprivate mutating func next() -> UInt8 { UInt8.random(in: 0 ... .max, using: &self) }
 }
 
-@Suite struct NetlinkMessageTests {
+@Suite struct NetlinkRequestBuilderTests {
   @Test func messageThatDoesNotFitIsNotSent() throws {
-    var message = NetlinkMessage(type: RTM_GETLINK, header: ifinfomsg())
+    var message = NetlinkRequestBuilder(type: RTM_GETLINK, header: ifinfomsg())
     for _ in 0..<5 { message.append(IFLA_IFALIAS, bytes: [UInt8](repeating: 65, count: 1000)) }
     message.nest(IFLA_LINKINFO) { $0.append(IFLA_INFO_KIND, text: "veth") }
     #expect(message.isOverflowing)
@@ -234,7 +234,7 @@ extension RandomNumberGenerator {
   }
 
   @Test func nestedAttributesSayTheirLength() {
-    var message = NetlinkMessage(type: RTM_NEWLINK, header: ifinfomsg())
+    var message = NetlinkRequestBuilder(type: RTM_NEWLINK, header: ifinfomsg())
     message.nest(IFLA_LINKINFO) { $0.append(IFLA_INFO_KIND, text: "veth") }
     let expected: [UInt8] = [12, 0, UInt8(IFLA_LINKINFO), 0x80, 8, 0, 1, 0] + Array("veth".utf8)
     #expect(Array(message.bytes.dropFirst(32)) == expected)

@@ -134,15 +134,16 @@ extension KernelTests {
         try commit([], .inet, in: host)
         try host.run { () throws(HostNetworkError) in
           let subsystem = NetfilterHeader(family: 0, resource: UInt16(10).bigEndian)
-          var set = NetlinkMessage(type: 0xa09, flags: 0x405, header: NetfilterHeader(family: 1))
+          var set = NetlinkRequestBuilder(
+            type: 0xa09, flags: 0x405, header: NetfilterHeader(family: 1))
           set.append(1, name: "t")
           set.append(2, name: "blocked")
           for (type, value) in [(4, 7), (5, 4), (10, 1)] {
             set.append(type, UInt32(value).bigEndian)
           }
           set.append(13, bytes: [0, 4, 2, 0, 0, 0, 3, 8, 0, 4, 4, 0, 0, 0, 1, 0])
-          var begin = NetlinkMessage(type: 16, flags: 1, header: subsystem)
-          var end = NetlinkMessage(type: 17, flags: 1, header: subsystem)
+          var begin = NetlinkRequestBuilder(type: 16, flags: 1, header: subsystem)
+          var end = NetlinkRequestBuilder(type: 17, flags: 1, header: subsystem)
           var netlink = try NetlinkSocket(family: .netfilter)
           _ = try netlink.exchange(batch: Array(begin.bytes + set.bytes + end.bytes), call: "test")
         }

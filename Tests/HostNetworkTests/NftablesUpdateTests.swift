@@ -64,7 +64,7 @@ extension KernelTests {
       var rules = rules(turn: 2, count: 14)
       if !hasServers { rules.servers = nil }
       rules.servers?.local = [address(2)]
-      rules.prefix = ClusterPrefix("fd00:1::/96")
+      rules.prefix = ContainerIPv6Prefix("fd00:1::/96")
       rules.exposures.append(.init(IPv4Prefix(address(257), clamping: 24), masquerades: false))
       rules.unrouted = [256, 512, 2048].map { IPv4Prefix(address($0), clamping: 24) }
       rules.redirections = [true, false].map {

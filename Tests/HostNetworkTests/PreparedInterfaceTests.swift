@@ -9,7 +9,7 @@ extension KernelTests {
     private func specification(_ path: String) throws -> AttachSpecification {
       AttachSpecification(
         namespacePath: path, addresses: [try prefix("10.32.0.1/12")], mtu: 1400, queueCount: 1,
-        hostEnd: AttachmentListing.hostEndName(0x12AB))
+        hostEnd: RecoveredAttachments.hostEndName(0x12AB))
     }
 
     @Test func nothingPassesAndNothingIsRecordedBeforeTheEnd() throws {
@@ -52,7 +52,7 @@ extension KernelTests {
         try host.ip("link set weft-00000002 alias somebodys")
         try host.ip("link add name weft-00000003 type bridge")
         let removed = try host.run { () throws(HostNetworkError) in
-          let listing = try AttachmentListing.read()
+          let listing = try RecoveredAttachments.read()
           return try listing.removeUnfinished()
         }
         #expect(removed == ["weft-00000001"])

@@ -28,7 +28,7 @@ extension KernelTests {
         }
         let specification = AttachSpecification(
           namespacePath: container.path, addresses: [try prefix("10.32.0.1/12")], mtu: 1400,
-          queueCount: 2, hostEnd: AttachmentListing.hostEndName(0x12AB))
+          queueCount: 2, hostEnd: RecoveredAttachments.hostEndName(0x12AB))
         let sender = try host.run { () throws(HostNetworkError) in
           var generator = SeededGenerator(seed: 3)
           return try PreparedInterface(specification, using: &generator).testFrameSender()

@@ -35,8 +35,8 @@ import Testing
   }
 
   @Test func nodeIsUnavailableOnceWeftdIsAwayForLongerThanARestart() {
-    var condition = NetworkCondition(of: cluster, seenFrom: "a")
-    func verdict(_ said: Bool?, isUp: Bool, at second: Int) -> NetworkCondition.Verdict? {
+    var condition = NodeNetworkCondition(of: cluster, seenFrom: "a")
+    func verdict(_ said: Bool?, isUp: Bool, at second: Int) -> NodeNetworkCondition.Verdict? {
       let node = ClusterNode(name: "a", isNetworkUnavailable: said)
       return condition.own(among: ["a": node], isUp: isUp, at: start + .seconds(second))
     }
@@ -62,7 +62,7 @@ import Testing
         owner: cluster.peer(of: $0), count: 1, isReachable: $0.count == 1, goneSeconds: nil)
     }
     let times = names.prefix(4).compactMap { name in
-      var condition = NetworkCondition(of: cluster, seenFrom: name)
+      var condition = NodeNetworkCondition(of: cluster, seenFrom: name)
       return (0...100).first { second in
         condition.suspects(among: nodes, shares: shares, at: start + .seconds(second)) == ["gone"]
       }

@@ -115,7 +115,7 @@ import Testing
       let answer = try station.sendQuery("www.example.org")
       #expect(answer.addresses == [address("192.0.2.\(index)")])
       let told = station.notes.last { if case .servers = $0 { true } else { false } }
-      #expect(told == .servers([ServerAddress(station.local(index))]))
+      #expect(told == .servers([UpstreamServerAddress(station.local(index))]))
     }
     #expect(servers.map(\.heard.count) == [2, 1])
     try station.removeFile()

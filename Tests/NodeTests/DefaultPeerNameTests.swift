@@ -42,8 +42,8 @@ import Testing
   }
 
   @Test func storedNameStaysWithTheMachineAndNotWithItsClone() {
-    func machine(_ name: UInt64, board: UInt8?, card: UInt64) -> MachineIdentity {
-      MachineIdentity(
+    func machine(_ name: UInt64, board: UInt8?, card: UInt64) -> PersistedPeerName {
+      PersistedPeerName(
         name: PeerName(bits: name), board: board.map { [$0] }, cards: [MACAddress(bits: card)])
     }
     for board in [UInt8?.none, 1] {

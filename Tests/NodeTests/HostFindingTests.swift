@@ -30,11 +30,11 @@ import Testing
   /// Builds a ruleset with the input base chain `in` and the regular chain `more`.
   private func filter(
     _ policy: String, _ rules: [NFTRule], more: [NFTRule] = []
-  ) throws -> Ruleset {
+  ) throws -> ThirdPartyRuleset {
     let base = NFTChain.Kind.filter(.input, priority: 0, dropsByDefault: policy == "drop")
     let chains = NFTCommand.add([NFTChain("in", base, rules: rules), NFTChain("more", rules: more)])
     let batch = try NFTBatch([.addTable] + chains, in: NFTTable(.inet, "wall"))
-    return try Ruleset(messages: NetlinkReply.parse(batch.bytes, call: "test"))
+    return try ThirdPartyRuleset(messages: NetlinkReply.parse(batch.bytes, call: "test"))
   }
 
   @Test func eachCheckHasAHostThatFailsIt() throws {
@@ -80,7 +80,7 @@ import Testing
     let (tcp, udp) = (NFTRule(.match(.transport, .tcp)), NFTRule(.match(.transport, .udp)))
     let ours = tcp.then(.matchAny(.destinationPort, [.port(22), .ports(6000...7000)]))
     let some = NFTRule(.ipVersion(.ip), .match(.source, .address(IPv4Address(bits: 0xC000_0202))))
-    let cases: [(Ruleset, [Bool])] = try [
+    let cases: [(ThirdPartyRuleset, [Bool])] = try [
       (filter("drop", [udp.then(.match(.destinationPort, .port(6783)), .accept)]), [true]),
       (filter("drop", [some.then(all: ours).then(.accept)]), []),
       (filter("drop", [some.then(.accept)]), [false]),

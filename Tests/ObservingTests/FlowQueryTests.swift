@@ -41,5 +41,5 @@ struct FlowQueryTests {
     "port=65536", "port=/", "port=80/", "port=1/icmp", "name=", "count=0", "count=16385",
     "after=-1", "verdict=lost", "colour=red",
   ])
-  func refuses(_ text: String) { #expect(throws: RequestError.self) { try query(text) } }
+  func refuses(_ text: String) { #expect(throws: RequestValidationError.self) { try query(text) } }
 }

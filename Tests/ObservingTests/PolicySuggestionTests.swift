@@ -38,7 +38,7 @@ struct PolicySuggestionTests {
   private func policies(_ flows: [FlowReport]) throws -> [NetworkPolicy] {
     var suggestion = PolicySuggestion(directions: [.ingress, .egress])
     for flow in flows { suggestion.add(flow) }
-    return try PolicyFile.read(Array(suggestion.text.utf8), name: suggestion.text)
+    return try PolicyFileParser.read(Array(suggestion.text.utf8), name: suggestion.text)
   }
 
   private func admits(_ flow: FlowReport, _ policies: [NetworkPolicy]) -> Bool {

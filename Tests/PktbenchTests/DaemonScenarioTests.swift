@@ -27,7 +27,7 @@ extension LiveScenarioTests {
   }
 }
 
-@Suite struct MarkdownPageTests {
+@Suite struct MarkdownTableUpdaterTests {
   private var report: BenchmarkReport {
     var fast = BenchmarkResult(name: "encap", size: 64, ours: 2e6, unit: "frames/s", lost: 0)
     (fast.against, fast.theirs) = ("a|<b>", 1e6)
@@ -38,7 +38,7 @@ extension LiveScenarioTests {
   }
 
   private func filled(_ text: String) throws -> String {
-    try MarkdownPage(path: "page.md").filled(text, from: report)
+    try MarkdownTableUpdater(path: "page.md").filled(text, from: report)
   }
 
   @Test func onlyWhatIsBetweenTheMarkersIsWritten() throws {

@@ -131,7 +131,7 @@ struct PairedBenchmarkTests {
   func anInterruptionEndsIt() {
     let run = ScenarioRun()
     var count = 0
-    #expect(throws: Interruption.error) {
+    #expect(throws: RunCancellationFlag.error) {
       _ = try PairedBenchmark(subject: Self.subject, count: 5).measure(in: run) {
         count += 1
         run.interruption.request()
@@ -183,8 +183,8 @@ struct ScenarioRunTests {
     #expect(run.interruption.request() == false)
     #expect(run.interruption.request() == true)
     for _ in 0..<3 {
-      #expect(throws: Interruption.error) { try run.wait(seconds: 3600) }
+      #expect(throws: RunCancellationFlag.error) { try run.wait(seconds: 3600) }
     }
-    #expect(throws: Interruption.error) { try run.check() }
+    #expect(throws: RunCancellationFlag.error) { try run.check() }
   }
 }

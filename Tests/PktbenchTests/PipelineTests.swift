@@ -63,7 +63,7 @@ struct PipelineTests {
   func anInterruptionEndsARound() throws {
     let run = ScenarioRun()
     run.interruption.request()
-    #expect(throws: Interruption.error) { try PipelineScenario.measure(Self.tiny, in: run) }
+    #expect(throws: RunCancellationFlag.error) { try PipelineScenario.measure(Self.tiny, in: run) }
   }
 
   @Test("a switch takes the largest frame and the largest table that options allow")

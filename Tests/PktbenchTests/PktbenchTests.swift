@@ -10,8 +10,8 @@ import Testing
 enum PretendScenario: Scenario {
   static let description = ScenarioDescription(
     name: "pretend", abstract: "Measures nothing.", method: "No method.",
-    sizes: NumberSetting(range: 64...1500, fallback: [64, 512], unit: "bytes"),
-    entries: NumberSetting(range: 16...1024, fallback: [16], unit: "entries"),
+    sizes: NumericOptionSpec(range: 64...1500, fallback: [64, 512], unit: "bytes"),
+    entries: NumericOptionSpec(range: 16...1024, fallback: [16], unit: "entries"),
     competitors: ["kernel-bridge", "kernel-vxlan"], defaultCompetitors: ["kernel-vxlan"], pairs: 5,
     seconds: 0.5, needsRoot: false)
 

@@ -10,7 +10,7 @@ extension LiveScenarioTests {
   private func measures(_ count: Int, against: [String]) throws -> [String: BenchmarkResult] {
     let plan = ScenarioPlan(
       sizes: [64], entries: [count], against: against, pairs: 1, seconds: 1)
-    let measures = try PortsScenario.measure(plan, in: ScenarioRun())
+    let measures = try IdlePortsScenario.measure(plan, in: ScenarioRun())
     return Dictionary(uniqueKeysWithValues: measures.map { ($0.name, $0) })
   }
 
@@ -36,7 +36,7 @@ extension LiveScenarioTests {
     let run = ScenarioRun()
     let plan = ScenarioPlan(sizes: [64], entries: [8], against: [], pairs: 1, seconds: 0.01)
     run.interruption.request()
-    #expect(throws: Interruption.error) { try PortsScenario.measure(plan, in: run) }
+    #expect(throws: RunCancellationFlag.error) { try IdlePortsScenario.measure(plan, in: run) }
   }
 }
 

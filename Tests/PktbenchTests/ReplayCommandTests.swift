@@ -36,7 +36,7 @@ import Testing
       .udp(sourcePort: 1, destinationPort: 2, payload: Array(text.utf8))
   }
 
-  private let endpoint = ReplaySwitch.Endpoint(
+  private let endpoint = PcapReplaySwitch.Endpoint(
     address: IPv4Address(bits: 0xC000_0202), network: VirtualNetwork(bits: 42))
 
   private func outerFromEndpoint(_ inner: [UInt8]) -> [UInt8] {
@@ -80,7 +80,7 @@ import Testing
     try write([(1, unknown), (5, known), (9, toFar)], "a.pcap")
     try write([(3, answer)], "b.pcap")
     try write([(7, outerFromEndpoint(far))], "wire.pcap")
-    let result = try ReplaySwitch(
+    let result = try PcapReplaySwitch(
       .init(
         underlay: try files("wire.pcap,wire-out.pcap"),
         stations: [
@@ -97,7 +97,7 @@ import Testing
       let outer = wire[index].1
       let port = UInt16(outer[34]) << 8 | UInt16(outer[35])
       let built = FrameBuilder(
-        sourceMAC: ReplaySwitch.ownMAC, destinationMAC: ReplaySwitch.hopMAC,
+        sourceMAC: PcapReplaySwitch.ownMAC, destinationMAC: PcapReplaySwitch.hopMAC,
         source: IPv4Address(bits: 0xC000_0201), destination: endpoint.address
       ).vxlan(network: 42, inner: inner, sourcePort: port)
       #expect(outer == built)
@@ -109,7 +109,7 @@ import Testing
   @Test func dropsAreToldByReason() throws {
     defer { try? FileManager.default.removeItem(at: directory) }
     try write([(1, [1, 2, 3]), (2, frame(1, 2)), (3, frame(2, 1))], "a.pcap")
-    let result = try ReplaySwitch(.init(stations: [try files("a.pcap")])).run()
+    let result = try PcapReplaySwitch(.init(stations: [try files("a.pcap")])).run()
     #expect(
       result.text == """
         station 0: 3 received, 0 sent
@@ -136,8 +136,8 @@ import Testing
     var written: [Data] = []
     for _ in 0..<2 {
       let argument = "loss=10,duplication=10,reordering=20,corruption=5,truncation=5,seed=\(seed)"
-      let faults = try #require(ReplayFaults(argument: argument))
-      let result = try ReplaySwitch(
+      let faults = try #require(FaultInjectionArgument(argument: argument))
+      let result = try PcapReplaySwitch(
         .init(
           stations: [try files("a.pcap"), try files(",b.pcap")], faults: faults.settings)
       ).run()
@@ -154,7 +154,7 @@ import Testing
     let whole = try Data(contentsOf: URL(filePath: path("a.pcap")))
     try whole.dropLast().write(to: URL(filePath: path("a.pcap")))
     let error = #expect(throws: PcapError.self) {
-      _ = try ReplaySwitch(.init(stations: [try files("a.pcap")])).run()
+      _ = try PcapReplaySwitch(.init(stations: [try files("a.pcap")])).run()
     }
     #expect(error?.offset == UInt64(whole.count - 1) && error?.problem == .truncated(missing: 1))
   }
@@ -188,7 +188,7 @@ import Testing
     #expect(replay.station.map(\.input) == ["a", nil])
     #expect(replay.station.map(\.output) == ["b", "c"])
     #expect(replay.vtep.first?.endpoint.network == VirtualNetwork(bits: 42))
-    #expect(replay.fault?.settings == FaultSettings(seed: 7, loss: 15_000))
+    #expect(replay.fault?.settings == FaultInjectionRates(seed: 7, loss: 15_000))
     #expect(replay.address?.address == IPv4Address(bits: 0xC000_0209))
   }
 

@@ -125,7 +125,7 @@ struct ScenarioPlanTests {
   func missingOptionsAreRefused() {
     let description = ScenarioDescription(
       name: "plain", abstract: "", method: "",
-      sizes: NumberSetting(range: 1...2, fallback: [1], unit: "bytes"), entries: nil,
+      sizes: NumericOptionSpec(range: 1...2, fallback: [1], unit: "bytes"), entries: nil,
       competitors: [], defaultCompetitors: [], pairs: 1, seconds: 1, needsRoot: false)
     let requested = ScenarioRequest(entries: [16], against: ["kernel-vxlan"])
     #expect {

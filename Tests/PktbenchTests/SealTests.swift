@@ -52,7 +52,7 @@ struct SealTests {
   func anInterruptionEndsIt() throws {
     let run = ScenarioRun()
     run.interruption.request()
-    #expect(throws: Interruption.error) {
+    #expect(throws: RunCancellationFlag.error) {
       try CipherScenario.measure(Self.plan(sizes: [64], against: []), in: run)
     }
   }
@@ -63,7 +63,7 @@ struct SealTests {
       try CipherScenario.description.plan(for: ScenarioRequest(batches: [65], peers: [0]))
     }
     do throws(OptionProblems) {
-      _ = try TableScenario.description.plan(
+      _ = try MACLookupScenario.description.plan(
         for: ScenarioRequest(batches: [1], peers: [1], isEncrypted: true))
       Issue.record("a table has no batches")
     } catch {

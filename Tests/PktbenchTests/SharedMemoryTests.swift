@@ -55,12 +55,12 @@ private func slice(_ frames: Int, _ distances: Double...) -> LoadSample {
 
   @Test(
     arguments: [
-      ("memif", nil, SharedMemoryPorts(containers: .memif, underlay: .memif)),
-      ("dpdk", nil, SharedMemoryPorts(containers: .dpdk, underlay: .dpdk)),
-      ("memif", "dpdk", SharedMemoryPorts(containers: .memif, underlay: .dpdk)),
-    ] as [(String, String?, SharedMemoryPorts)])
+      ("memif", nil, BenchmarkHostPortKinds(containers: .memif, underlay: .memif)),
+      ("dpdk", nil, BenchmarkHostPortKinds(containers: .dpdk, underlay: .dpdk)),
+      ("memif", "dpdk", BenchmarkHostPortKinds(containers: .memif, underlay: .dpdk)),
+    ] as [(String, String?, BenchmarkHostPortKinds)])
   func theUnderlayIsAsThePortsUnlessItIsNamed(
-    ports: String, underlay: String?, kinds: SharedMemoryPorts
+    ports: String, underlay: String?, kinds: BenchmarkHostPortKinds
   ) throws {
     let plan = try plan(
       EncapScenario.self, "--ports \(ports)" + (underlay.map { " --underlay \($0)" } ?? ""))
@@ -74,8 +74,8 @@ private func slice(_ frames: Int, _ distances: Double...) -> LoadSample {
   func twoDistancesAreFoundOnAnyScale(scale: Double) {
     let near = (0..<30).map { (28 + Double($0 % 5)) * scale }
     let far = (0..<12).map { (70 + Double($0)) * scale }
-    #expect(ComparablePairs.limit(far + near) == 70 * scale)
-    #expect(ComparablePairs.limit(near + [400 * scale]) == nil)
+    #expect(CoreLatencyMatchedPairs.limit(far + near) == 70 * scale)
+    #expect(CoreLatencyMatchedPairs.limit(near + [400 * scale]) == nil)
   }
 
   @Test(arguments: [(768, false), (3072, true)])
@@ -96,7 +96,7 @@ private func slice(_ frames: Int, _ distances: Double...) -> LoadSample {
       LoadSamplePair(ours: [slice(6, 150, 150)], theirs: [slice(4, 150, 150), slice(8, 30, 30)]),
       LoadSamplePair(ours: [slice(16, 30, 30)], theirs: [slice(4, 150, 150)]),
     ]
-    let measures = try ComparablePairs.sorted(pairs).map {
+    let measures = try CoreLatencyMatchedPairs.sorted(pairs).map {
       try $0.measure(of: .init(name: "encap", against: "other"))
     }
     #expect(measures.map(\.cores?.place) == [.near, .far])
@@ -156,7 +156,7 @@ extension LiveScenarioTests {
   @Test func pacedFramesAreCountedAndTimedFromWhenTheyWereDue() throws {
     let run = ScenarioRun()
     defer { run.cleanUps.run() }
-    let bench = SharedMemoryBench(
+    let bench = SharedMemoryTestbedConfig(
       way: .encap, client: try .own(), cores: try BenchmarkCores.available(), run: run)
     let ours = try SharedMemoryWeft(
       "weft", program: DaemonPair.path(of: "weftd"), .init(), on: bench)
@@ -172,7 +172,7 @@ extension LiveScenarioTests {
   @Test func aSwitchThatDoesAnotherJobFailsTheProof() throws {
     let run = ScenarioRun()
     defer { run.cleanUps.run() }
-    let bench = SharedMemoryBench(
+    let bench = SharedMemoryTestbedConfig(
       way: .encap, client: try .own(), cores: try BenchmarkCores.available(), run: run)
     let ours = try SharedMemoryWeft(
       "weft", program: DaemonPair.path(of: "weftd"), .init(), on: bench)

@@ -16,7 +16,7 @@ struct TableTests {
 
   @Test("it looks up beside plain C, for every size of table")
   func itLooksUpBesidePlainC() throws {
-    let measures = try TableScenario.measure(Self.plan(against: ["c-probe"]), in: ScenarioRun())
+    let measures = try MACLookupScenario.measure(Self.plan(against: ["c-probe"]), in: ScenarioRun())
     #expect(measures.map(\.entries) == [16, 3000])
     for measure in measures {
       #expect(measure.name == "table.lookup" && measure.unit == "ns/key")
@@ -27,7 +27,7 @@ struct TableTests {
 
   @Test("without a competitor ours is measured alone")
   func oursIsMeasuredAlone() throws {
-    let measures = try TableScenario.measure(Self.plan(against: []), in: ScenarioRun())
+    let measures = try MACLookupScenario.measure(Self.plan(against: []), in: ScenarioRun())
     #expect(measures.allSatisfy { $0.theirs == nil && $0.range?.rounds == 2 })
   }
 
@@ -49,7 +49,7 @@ struct PublishTests {
 
   @Test("it measures both sides of a publication, and loses nothing")
   func itMeasuresBothSides() throws {
-    let measures = try PublishScenario.measure(
+    let measures = try SnapshotPublishScenario.measure(
       Self.plan(against: ["copy", "quiet"]), in: ScenarioRun())
     #expect(measures.map(\.name) == ["publish", "publish.cost"])
     #expect(measures.map(\.against) == ["copy", "quiet"])
@@ -63,7 +63,8 @@ struct PublishTests {
     for (against, names) in [
       (["copy"], ["publish"]), (["quiet"], ["publish.cost"]), ([], ["publish", "publish.cost"]),
     ] {
-      let measures = try PublishScenario.measure(Self.plan(against: against), in: ScenarioRun())
+      let measures = try SnapshotPublishScenario.measure(
+        Self.plan(against: against), in: ScenarioRun())
       #expect(measures.map(\.name) == names)
       #expect(measures.compactMap(\.against) == against)
     }
@@ -87,8 +88,8 @@ struct PublishTests {
   func anInterruptionEndsIt() throws {
     let run = ScenarioRun()
     run.interruption.request()
-    #expect(throws: Interruption.error) {
-      try PublishScenario.measure(Self.plan(against: ["copy"]), in: run)
+    #expect(throws: RunCancellationFlag.error) {
+      try SnapshotPublishScenario.measure(Self.plan(against: ["copy"]), in: run)
     }
   }
 }

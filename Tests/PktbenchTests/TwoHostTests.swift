@@ -143,12 +143,12 @@ extension LiveScenarioTests {
     var plan = try plan(scenario, seconds: name == "loss" ? 0.5 : 60)
     // Nor can a generator, so use the size that selects a stream where possible.
     plan.sizes = plan.sizes.suffix(1)
-    let interruption = Interruption()
+    let interruption = RunCancellationFlag()
     // Interrupt mid-measurement, shortly after the first progress message.
     let run = ScenarioRun(interruption: interruption) { _ in
       DispatchQueue.global().asyncAfter(deadline: .now() + 0.2) { interruption.request() }
     }
-    #expect(throws: Interruption.error) { _ = try scenario.measure(plan, in: run) }
+    #expect(throws: RunCancellationFlag.error) { _ = try scenario.measure(plan, in: run) }
     run.cleanUps.run()
     #expect(ThreadTimes.own().seconds(named: "weft-worker-") == nil, "no worker is left")
   }

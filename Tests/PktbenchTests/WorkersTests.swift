@@ -44,7 +44,7 @@ import Testing
   @Test func anInterruptionEndsBothThreads() throws {
     let run = ScenarioRun()
     run.interruption.request()
-    #expect(throws: Interruption.error) { try measures(against: [], in: run) }
+    #expect(throws: RunCancellationFlag.error) { try measures(against: [], in: run) }
   }
 
   @Test func theRateOfSeveralWorkersIsTheSumOfTheirs() {

@@ -45,7 +45,7 @@ import Testing
     let policy = try JSONCoding.decode(NetworkPolicy.self, from: Data(text.utf8))
     var compiler = PolicyCompiler(policies: [policy], workloads: NinePods.pods)
     #expect(compiler.filter(of: NinePods.pods[0]).ingress.map(\.admits) == [false])
-    #expect(throws: RequestError.self) { try policy.check() }
+    #expect(throws: RequestValidationError.self) { try policy.check() }
   }
 
   @Test func nodeOfALargeClusterGetsShortFilters() throws {

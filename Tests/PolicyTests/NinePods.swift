@@ -10,8 +10,8 @@ import TestSupport
 
 func address(_ text: String) -> IPv4Address { IPv4Address(text) ?? IPv4Address(bits: 0) }
 
-func policies(_ text: String) throws(RequestError) -> [NetworkPolicy] {
-  try PolicyFile.read(text.utf8, name: "p.yaml")
+func policies(_ text: String) throws(RequestValidationError) -> [NetworkPolicy] {
+  try PolicyFileParser.read(text.utf8, name: "p.yaml")
 }
 
 /// A policy test cluster: three pods in each of three namespaces, and three external addresses.
@@ -72,7 +72,7 @@ struct NinePods {
 
   /// Checks that the reference model, compiler and worker agree on all pairs in both families.
   /// Returns the allowed and denied counts.
-  func probe(_ ports: () -> [(PortTransport, UInt16)]) throws -> SIMD2<Int> {
+  func probe(_ ports: () -> [(PolicyPortProtocol, UInt16)]) throws -> SIMD2<Int> {
     var counts = SIMD2<Int>()
     let ingress = Self.addresses.map { specification.rules(of: $0, "Ingress") }
     for (from, client) in Self.addresses.enumerated() {

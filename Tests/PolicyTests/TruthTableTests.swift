@@ -63,7 +63,7 @@ let firstExample: String = """
 
   init() throws { wiring = try Wiring() }
 
-  private func both(_ ports: UInt16...) -> [(PortTransport, UInt16)] {
+  private func both(_ ports: UInt16...) -> [(PolicyPortProtocol, UInt16)] {
     ports.flatMap { [(.tcp, $0), (.udp, $0)] }
   }
 

@@ -38,7 +38,7 @@ final class Wiring {
 
   /// Returns whether a connection's first frame arrives. If so, expects the reply to arrive too.
   func connects(
-    _ client: Int, _ server: Int, _ transport: PortTransport, _ port: UInt16
+    _ client: Int, _ server: Int, _ transport: PolicyPortProtocol, _ port: UInt16
   ) throws -> Bool {
     guard isPod(client) || isPod(server) else { return true }
     clientPort += 1
@@ -54,7 +54,7 @@ final class Wiring {
   private func isPod(_ station: Int) -> Bool { station < NinePods.pods.count }
 
   private func passes(
-    _ from: (Int, UInt16), _ to: (Int, UInt16), _ transport: PortTransport, flags: UInt8
+    _ from: (Int, UInt16), _ to: (Int, UInt16), _ transport: PolicyPortProtocol, flags: UInt8
   ) throws -> Bool {
     let builder = FrameBuilder(
       sourceMAC: stationMAC(from.0), destinationMAC: stationMAC(to.0),

@@ -208,8 +208,8 @@ struct EndpointRemovalTests {
       address: address(host), network: Self.network, underlayPort: PortIndex(9))
   }
 
-  private func path(to host: Int) -> EndpointPath {
-    EndpointPath(
+  private func path(to host: Int) -> TunnelEndpointPath {
+    TunnelEndpointPath(
       sourceMAC: MACAddress(bits: 0x02_00_00_00_AA_01),
       destinationMAC: MACAddress(bits: 0x02_00_00_00_AA_02),
       source: UnderlayAddress(bits: 0xC000_02FE), destination: address(host),

@@ -48,8 +48,9 @@ import Testing
       let next = frontend(number, replicas, draw(60) == 0 ? .clientHash : .random)
       wanted[number] = draw(3) == 0 ? nil : next
       var anew = FrontendTableBuilder()
-      anew.track(Array(wanted.values), ReturnPaths(), at: 128, room: 1 << 20)
-      kept.track(Array(wanted.values), ReturnPaths(), at: 128 + step / 400 * 128, room: 1 << 20)
+      anew.track(Array(wanted.values), GatewayReturnPaths(), at: 128, room: 1 << 20)
+      kept.track(
+        Array(wanted.values), GatewayReturnPaths(), at: 128 + step / 400 * 128, room: 1 << 20)
       try #require(kept.keys == anew.keys && kept.words.count <= 2 * anew.words.count + 40)
       for key in (0..<90).map({ FilterTables.key(of: socket($0), transport: 6) }) + anew.keys {
         try #require(found(key, in: kept) == found(key, in: anew), "step \(step)")
@@ -59,10 +60,10 @@ import Testing
 
   @Test func changeOfOneFrontendWritesOnlyThatOne() {
     var (wanted, image) = ((0..<100).map { frontend($0, [200, 201]) }, FrontendTableBuilder())
-    image.track(wanted, ReturnPaths(), at: 128, room: 0)
+    image.track(wanted, GatewayReturnPaths(), at: 128, room: 0)
     let before = image.words
     wanted[50] = frontend(50, [202])
-    image.track(wanted, ReturnPaths(), at: 128, room: 0)
+    image.track(wanted, GatewayReturnPaths(), at: 128, room: 0)
     #expect(image.words == before + wanted[50].compiled.words)
   }
 }

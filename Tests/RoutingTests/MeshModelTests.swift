@@ -188,7 +188,7 @@ struct MeshModelTests {
     let snapshot = refresh()
     for (number, address) in addresses.enumerated() {
       let value = snapshot.sources.value(
-        for: SnapshotKey.neighbour(address, seed: snapshot.sources.seed))
+        for: SnapshotTableKey.neighbour(address, seed: snapshot.sources.seed))
       #expect((value != PagedTableReader.missing) == (number >= 200))
     }
     model.setNeighbours([:])
@@ -197,8 +197,8 @@ struct MeshModelTests {
   }
 }
 
-func path(to number: Int) -> EndpointPath {
-  EndpointPath(
+func path(to number: Int) -> TunnelEndpointPath {
+  TunnelEndpointPath(
     sourceMAC: MACAddress(bits: 0x02_00_00_00_AA_01),
     destinationMAC: MACAddress(bits: 0x02_00_00_00_BB_00 + UInt64(number)),
     source: UnderlayAddress(bits: 0xC000_02FE),

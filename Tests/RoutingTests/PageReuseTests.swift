@@ -174,7 +174,7 @@ struct PageReuseTests {
   private func compare(_ model: borrowing ForwardingModel, _ snapshot: ForwardingSnapshot) {
     let stations = model.stations(nowSeconds: 0)
     let found = stations.map { station -> Location? in
-      let value = snapshot.stations.value(for: SnapshotKey.station(station.mac))
+      let value = snapshot.stations.value(for: SnapshotTableKey.station(station.mac))
       return value == PagedTableReader.missing ? nil : MACTableEntry(value: value).location
     }
     #expect(found == stations.map(\.location))

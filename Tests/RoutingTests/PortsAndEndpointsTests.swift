@@ -9,7 +9,7 @@ import Testing
 import Wire
 
 struct PortsAndEndpointsTests {
-  private let path = EndpointPath(
+  private let path = TunnelEndpointPath(
     sourceMAC: MACAddress(bits: 0x02_00_00_00_AA_01),
     destinationMAC: MACAddress(bits: 0x02_00_00_00_AA_02),
     source: UnderlayAddress(bits: 0xC000_02FE), destination: UnderlayAddress(bits: 0xC000_0202),

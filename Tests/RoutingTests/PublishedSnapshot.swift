@@ -47,12 +47,12 @@ func endpoint(_ number: Int) -> Location { Location(EndpointIndex(UInt16(number)
 
 extension ForwardingSnapshot {
   func station(_ number: Int) -> MACTableEntry? {
-    let value = stations.value(for: SnapshotKey.station(stationMAC(number)))
+    let value = stations.value(for: SnapshotTableKey.station(stationMAC(number)))
     return value == PagedTableReader.missing ? nil : MACTableEntry(value: value)
   }
 
   func source(_ address: UnderlayAddress, _ network: VirtualNetwork) -> EndpointIndex? {
-    let value = sources.value(for: SnapshotKey.source(address, network, seed: sources.seed))
+    let value = sources.value(for: SnapshotTableKey.source(address, network, seed: sources.seed))
     return value == PagedTableReader.missing ? nil : EndpointIndex(UInt16(value))
   }
 

@@ -33,13 +33,13 @@ import Testing
   @Test func portIsClosedWithoutMemoryForItsRules() {
     var image = FilterTableBuilder()
     _ = image.memory(of: filters(1), at: [:], [], version: 1)
-    image.allocate = { $0 < 1000 ? try? WordMemory(count: $0) : nil }
+    image.allocate = { $0 < 1000 ? try? AtomicWordsMapping(count: $0) : nil }
     let same = image.memory(of: filters(1), at: [:], [], version: 2)
     #expect(same == nil && !image.isFallback, "the last image has these rules")
     let closed = image.memory(of: filters(2), at: [:], [], version: 3)
     #expect(closed != nil && image.isFallback)
     #expect(Array(image.numbers.keys) == ["no memory for rules"])
-    image.allocate = { try? WordMemory(count: $0) }
+    image.allocate = { try? AtomicWordsMapping(count: $0) }
     _ = image.memory(of: filters(2), at: [:], [], version: 4)
     #expect(Array(image.numbers.keys) == ["rest"] && !image.isFallback)
   }

@@ -192,7 +192,9 @@ private struct Mixture {
         sourceLocation: location)
       // In decryption tests only one of the two tables encrypts.
       let sealed = [self, other].map { $0.keys.counts(of: end.sealing) }
-      #expect(sealed[0] == sealed[1] || sealed[1] == KeyCounts(), comment, sourceLocation: location)
+      #expect(
+        sealed[0] == sealed[1] || sealed[1] == KeyUsageCounters(), comment, sourceLocation: location
+      )
     }
   }
 }

@@ -114,7 +114,7 @@ import Testing
       let (outcome, after) = ends.keys.seal(plain, key: ends.sealing)
       #expect(outcome == .malformed && after == plain)
     }
-    #expect(ends.keys.counts(of: ends.sealing) == KeyCounts())
+    #expect(ends.keys.counts(of: ends.sealing) == KeyUsageCounters())
     #expect(try ends.open(#require(ends.seal([]))).outcome == .done)
   }
 
@@ -157,7 +157,7 @@ import Testing
     let (outcome, after) = ends.keys.open(packet, key: place, formerKey: place)
     #expect(outcome == .keyMissing && after == packet)
     ends.keys.remove(place)
-    #expect(ends.keys.counts(of: place) == KeyCounts())
+    #expect(ends.keys.counts(of: place) == KeyUsageCounters())
     #expect(ends.open(packet).outcome == .done)
   }
 
@@ -186,7 +186,7 @@ import Testing
     ends.keys.remove(ends.opening)
     ends.keys.remove(ends.sealing)
     #expect(ends.seal([1]) == nil && ends.open(packet).outcome == .keyMissing)
-    #expect(ends.keys.counts(of: ends.opening) == KeyCounts())
+    #expect(ends.keys.counts(of: ends.opening) == KeyUsageCounters())
     let again = try PacketEnds(kind, keys: ends.keys)
     #expect([again.sealing, again.opening] == [ends.sealing, ends.opening])
     #expect(again.seal([1]) == packet && again.open(packet).outcome == .done)

@@ -109,7 +109,7 @@ import Testing
       #expect(nonce.open(packet).outcome == .notAuthentic)
       let identifier = try PacketEnds(kind, keys: ends.keys, identifier: 6)
       #expect(identifier.open(packet).outcome == .keyMissing)
-      #expect(identifier.keys.counts(of: identifier.opening) == KeyCounts())
+      #expect(identifier.keys.counts(of: identifier.opening) == KeyUsageCounters())
     }
     #expect(ends.open(packet).outcome == .done)
   }
@@ -131,7 +131,7 @@ import Testing
     let plain = kind.packet([1, 2, 3])
     let (sealing, after) = ends.keys.seal(plain, key: ends.opening)
     #expect(sealing == .keyMissing && after == plain)
-    #expect(ends.keys.counts(of: ends.opening) == KeyCounts())
+    #expect(ends.keys.counts(of: ends.opening) == KeyUsageCounters())
   }
 
   @Test(arguments: PacketKind.allCases, PacketKind.allCases)

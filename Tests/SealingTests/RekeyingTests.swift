@@ -52,7 +52,7 @@ import Testing
     let outcome = keys.open(packet, key: current.opening, formerKey: former.opening).outcome
     #expect(outcome == .notAuthentic)
     #expect(keys.counts(of: current.opening).notAuthentic == 1)
-    #expect(keys.counts(of: former.opening) == KeyCounts())
+    #expect(keys.counts(of: former.opening) == KeyUsageCounters())
   }
 
   /// A connection starts with secretbox, then switches to the negotiated suite.

@@ -7,10 +7,10 @@ import Mesh
 struct Directory {
   let shortID: ShortID?
   let broadcast: [PeerName]
-  let peers: [PeerName: MeshForwarding.Peer]
+  let peers: [PeerName: MeshForwardingState.Peer]
   let nextHops: [ShortID: PeerName?]
 
-  init(_ forwarding: MeshForwarding) {
+  init(_ forwarding: MeshForwardingState) {
     shortID = forwarding.shortID
     broadcast = forwarding.broadcast
     peers = Dictionary(forwarding.peers.map { ($0.name, $0) }, uniquingKeysWith: { one, _ in one })

@@ -117,7 +117,7 @@ extension World {
       give(.digest(channel, digest), to: number)
     case .heard(let message):
       guard let channel = NameGossipChannel(rawValue: message.channel.name) else { return }
-      let way: NameDeliveryMode = message.way == .broadcast ? .broadcast : .gossip
+      let way: NameGossipDeliveryMode = message.way == .broadcast ? .broadcast : .gossip
       do {
         let onward = try hosts[number].names?.handle(
           message.payload, on: channel, by: way, wallClock: wallClock)
@@ -136,7 +136,7 @@ extension World {
 
   /// Describes the first host whose DNS records have not converged, or returns nil.
   func disagreementOfNames(among numbers: [Int]) -> String? {
-    func live(_ number: Int) -> [NameEntry] {
+    func live(_ number: Int) -> [GossipedDNSRecord] {
       hosts[number].names?.entries.filter(\.isLive) ?? []
     }
     let all = Set(

@@ -83,7 +83,7 @@ import Testing
   }
 }
 
-extension MeshForwarding {
+extension MeshForwardingState {
   fileprivate func nextHop(to name: PeerName) -> PeerName? {
     peers.first { $0.name == name }?.nextHop
   }

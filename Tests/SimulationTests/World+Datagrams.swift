@@ -88,7 +88,7 @@ extension World {
   }
 }
 
-extension [MeshForwarding.Neighbour] {
+extension [MeshForwardingState.Neighbour] {
   /// Binary search; the array is sorted by name.
   func named(_ name: PeerName) -> Element? {
     var (low, high) = (0, count)

@@ -9,7 +9,7 @@ extension World {
   /// on every 64th event.
   func evaluate(
     _ number: Int, _ input: MeshInput, _ effects: [MeshEffect], clock: MeshInstant,
-    before: MeshForwarding
+    before: MeshForwardingState
   ) {
     judgeLinks(number, input, effects)
     judgeVersion(number)
@@ -73,10 +73,11 @@ extension World {
     expect(
       dialing <= DialScheduler.discoveredCountMax + machine.dialScheduler.targets.count, number,
       "few candidates")
-    expect(machine.seen.count <= SeenPayloads.countMax, number, "few payloads remembered")
+    expect(
+      machine.seen.count <= GossipDeduplicationCache.countMax, number, "few payloads remembered")
   }
 
-  private func judgeForwarding(_ number: Int, _ forwarding: MeshForwarding) {
+  private func judgeForwarding(_ number: Int, _ forwarding: MeshForwardingState) {
     let usable = Set(forwarding.neighbours.filter(\.isEstablished).map(\.name))
     let named = forwarding.peers.flatMap { $0.broadcast + [$0.nextHop].compactMap(\.self) }
     expect(
@@ -86,7 +87,7 @@ extension World {
   /// Every overlay switch must be logged. The initial choice is exempt because its message is
   /// rate-limited.
   private func judgeChoices(
-    _ number: Int, _ effects: [MeshEffect], before: MeshForwarding, after: MeshForwarding
+    _ number: Int, _ effects: [MeshEffect], before: MeshForwardingState, after: MeshForwardingState
   ) {
     let former = Dictionary(
       before.neighbours.map { ($0.connectionUID, $0.chosen) }, uniquingKeysWith: { one, _ in one })

@@ -25,7 +25,7 @@ extension World {
   }
 
   /// Checks that each encrypted link has one or two decryption keys and that SPIs are unique.
-  func judgeKeys(_ number: Int, _ forwarding: MeshForwarding) {
+  func judgeKeys(_ number: Int, _ forwarding: MeshForwardingState) {
     var identifiers: [UInt32] = []
     for neighbour in forwarding.neighbours {
       for link in [neighbour.fastdp, neighbour.sleeve].compactMap(\.self) {

@@ -150,7 +150,7 @@ final class World {
 
   func connect(_ number: Int, to others: [Int]) {
     let targets = others.map {
-      MeshTarget(
+      ConfiguredDialTarget(
         text: hosts[$0].address.address.description, addresses: [hosts[$0].address],
         hasPort: false)
     }

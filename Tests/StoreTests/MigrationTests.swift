@@ -25,17 +25,20 @@ import Testing
 
   private static let machine: IPv4Address = read("10.32.0.1")
   private static let second: [StoreChange] = [
-    .named(StoredName(hostname: "C1.weft.local.", container: "c1", address: machine)),
-    .named(StoredName(hostname: "db.weft.local.", container: "weave:extern", address: machine)),
-    .rule(StoredDNSRule(hostname: "db.weft.local.", address: nil, value: 2, since: 1_700_000_000)),
-    .rule(StoredDNSRule(hostname: "db.weft.local.", address: machine, value: 9, since: 0)),
+    .named(StoredDNSRecord(hostname: "C1.weft.local.", container: "c1", address: machine)),
+    .named(
+      StoredDNSRecord(hostname: "db.weft.local.", container: "weave:extern", address: machine)),
+    .rule(
+      StoredDNSBalancingRule(
+        hostname: "db.weft.local.", address: nil, value: 2, since: 1_700_000_000)),
+    .rule(StoredDNSBalancingRule(hostname: "db.weft.local.", address: machine, value: 9, since: 0)),
   ]
   private static let first: [StoreChange] = [
     .ring(key: "ring", Array("a ring".utf8)), .ring(key: "entry 10.32.0.0", [0, 255]),
     .held(read("10.32.0.1/12"), holder: "c1"),
     .held(read("10.32.0.2/12"), holder: "weft:expose"),
     .held(read("10.48.0.9/16"), holder: "10.48.0.9"),
-    .targets(StoredTargets(configured: ["host-b"], wanted: ["host-b", "10.9.0.2:6784"])),
+    .targets(StoredPeerTargets(configured: ["host-b"], wanted: ["host-b", "10.9.0.2:6784"])),
   ]
 
   /// A hypothetical future schema with an extra table.
@@ -56,18 +59,18 @@ import Testing
   @Test(arguments: 1...Schema.current.version)
   func storeOfEachVersionIsRead(_ version: Int) throws {
     try copyFixture(version)
-    let fresh = try StoreFile(path: directory("fresh.db"))
+    let fresh = try StoreDatabase(path: directory("fresh.db"))
     try fresh.write(Array(Self.stored[..<version].joined()))
     let expected = try fresh.contents()
     #expect(expected.held.count == 3 && expected.names.count == (version > 1 ? 2 : 0))
     #expect(expected.records.count == (version > 2 ? 1 : 0))
-    #expect(try StoreFile(path: directory()).contents() == expected)
+    #expect(try StoreDatabase(path: directory()).contents() == expected)
   }
 
   @Test func laterVersionIsAddedByAMigration() throws {
     try copyFixture(1)
-    let before = try StoreFile(path: directory()).contents()
-    #expect(try StoreFile(path: directory(), schema: later).contents() == before)
+    let before = try StoreDatabase(path: directory()).contents()
+    #expect(try StoreDatabase(path: directory(), schema: later).contents() == before)
     let database = try SQLiteConnection(path: directory())
     var names: [[SQLiteValue]] = []
     try database.rows(of: "SELECT hostname FROM holder_name ORDER BY address LIMIT 1") {
@@ -79,7 +82,7 @@ import Testing
 
   @Test func storeOfALaterVersionIsRefusedAndKept() throws {
     try copyFixture(1)
-    do { _ = try StoreFile(path: directory(), schema: later) }
+    do { _ = try StoreDatabase(path: directory(), schema: later) }
     let kept = try bytes(of: directory())
     let known = Schema.current.version
     #expect(refusal(directory()) == .newer(directory(), version: known + 1, known: known))
@@ -88,7 +91,7 @@ import Testing
 
   @Test func laterVersionThatIsOnlyInTheLogIsRefusedAndKept() throws {
     try copyFixture(1)
-    let store = try StoreFile(path: directory(), schema: later)
+    let store = try StoreDatabase(path: directory(), schema: later)
     // Copy the files while open, to simulate a crash.
     let crashed = directory("crashed.db")
     let files = try (bytes(of: directory()), bytes(of: directory("store.db-wal")))
@@ -98,7 +101,7 @@ import Testing
     #expect(refusal(crashed) == .newer(crashed, version: known + 1, known: known))
     #expect(try bytes(of: crashed) == files.0)
     #expect(try bytes(of: "\(crashed)-wal") == files.1)
-    #expect(try StoreFile(path: crashed, schema: later).contents() == store.contents())
+    #expect(try StoreDatabase(path: crashed, schema: later).contents() == store.contents())
   }
 
   @Test func migrationThatFailsChangesNothing() throws {
@@ -107,7 +110,7 @@ import Testing
     let broken = Schema(steps: later.steps + [["DROP TABLE ring_row", "DROP TABLE no_such_table"]])
     #expect(refusal(directory(), schema: broken) != nil)
     #expect(try bytes(of: directory()) == kept)
-    #expect(try StoreFile(path: directory()).contents().ring.count == 2)
+    #expect(try StoreDatabase(path: directory()).contents().ring.count == 2)
   }
 
   private func copyFixture(_ version: Int) throws {

@@ -59,7 +59,7 @@ import Testing
       if !isWriting { killThisProcess(after: delay) }
       try holdPairs(path: path, telling: told) { if isWriting { killThisProcess(after: delay) } }
     }
-    let held = try StoreFile(path: path).contents().held
+    let held = try StoreDatabase(path: path).contents().held
     let count = held.count / 2
     #expect(
       held == StoredAllocation.pairs(count, apart: pair),
@@ -84,7 +84,7 @@ private func killThisProcess(after delay: UInt32) {
 private func holdPairs(
   path: String, telling told: String, begun: @escaping @Sendable () -> Void
 ) throws {
-  let store = try StoreFile(path: path)
+  let store = try StoreDatabase(path: path)
   let first = try store.contents().held.count / 2
   let acknowledged = try FileHandle(forWritingTo: URL(filePath: told))
   try acknowledged.truncate(atOffset: UInt64(first))

@@ -43,7 +43,7 @@ import Testing
 
   @Test func lostSectorIsRefusedOrWasNotInUse() throws {
     let whole = try storedBytes()
-    let contents = try StoreFile(path: directory()).contents()
+    let contents = try StoreDatabase(path: directory()).contents()
     var refused = 0
     for start in stride(from: 0, to: whole.count, by: 512) {
       let path = directory("\(start).db")
@@ -51,7 +51,7 @@ import Testing
       torn.replaceSubrange(start..<start + 512, with: Data(count: 512))
       try write(torn, to: path)
       do throws(StoreError) {
-        let found = try StoreFile(path: path).contents()
+        let found = try StoreDatabase(path: path).contents()
         #expect(found == contents, "the sector at \(start)")
       } catch {
         refused += 1
@@ -63,7 +63,7 @@ import Testing
   }
 
   @Test func tornLogLosesWholeTransactionsFromItsEnd() throws {
-    let store = try StoreFile(path: directory())
+    let store = try StoreDatabase(path: directory())
     var ends: [Int] = []
     for index in 0..<12 {
       try store.write([.held(index), .held(1000 + index)])
@@ -78,8 +78,8 @@ import Testing
       try write(log.prefix(end) + Data(repeating: 0xA5, count: 5000), to: "\(path)-wal")
       let count = ends.count { $0 <= end }
       let expected = StoredAllocation.pairs(count, apart: 1000)
-      #expect(try StoreFile(path: path).contents().held == expected, "cut at \(end)")
-      #expect(try StoreFile(path: path).contents().held == expected, "cut at \(end), again")
+      #expect(try StoreDatabase(path: path).contents().held == expected, "cut at \(end)")
+      #expect(try StoreDatabase(path: path).contents().held == expected, "cut at \(end), again")
     }
   }
 
@@ -93,7 +93,7 @@ import Testing
   /// Returns a populated store file that includes a multi-page row.
   private func storedBytes() throws -> Data {
     let ring = (0..<9000).map { UInt8(truncatingIfNeeded: $0 | 1) }
-    try StoreFile(path: directory()).write(
+    try StoreDatabase(path: directory()).write(
       (0..<120).map { .held($0) } + [.ring(key: "short", [1]), .ring(key: "long", ring)])
     return try bytes(of: directory())
   }

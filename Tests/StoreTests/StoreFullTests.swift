@@ -18,15 +18,15 @@ import Testing
       try write(Data(count: 100 << 10), to: filler)
       var count = 0
       do {
-        let store = try StoreFile(path: path)
+        let store = try StoreDatabase(path: path)
         let error = fill(store, &count)
         guard error == .full(path), count > 10 else { throw TestFailure(description: "\(count)") }
         try require(store, holds: count)
       }
       // The WAL cannot be checkpointed now, so it is kept.
-      try require(StoreFile(path: path), holds: count)
+      try require(StoreDatabase(path: path), holds: count)
       try FileManager.default.removeItem(atPath: filler)
-      let store = try StoreFile(path: path)
+      let store = try StoreDatabase(path: path)
       try store.write([.held(count)])
       try require(store, holds: count + 1)
     }
@@ -43,7 +43,7 @@ import Testing
 }
 
 /// Stores addresses until a write fails.
-private func fill(_ store: StoreFile, _ count: inout Int) -> StoreError? {
+private func fill(_ store: StoreDatabase, _ count: inout Int) -> StoreError? {
   do throws(StoreError) {
     while count < 100_000 {
       try store.write([.held(count)])
@@ -53,7 +53,7 @@ private func fill(_ store: StoreFile, _ count: inout Int) -> StoreError? {
   } catch { return error }
 }
 
-private func require(_ store: StoreFile, holds count: Int) throws {
+private func require(_ store: StoreDatabase, holds count: Int) throws {
   let held = try store.contents().held
   guard held == (0..<count).map(StoredAllocation.init) else {
     throw TestFailure(description: "\(held.count) addresses are held, not \(count)")

@@ -32,10 +32,10 @@ import Testing
   @Test func linkIsFollowedAndTheLogIsBesideTheFile() throws {
     let manager = FileManager.default
     try manager.createDirectory(atPath: directory("disk"), withIntermediateDirectories: false)
-    try StoreFile(path: directory("disk/a.db")).write([.held(1)])
+    try StoreDatabase(path: directory("disk/a.db")).write([.held(1)])
     try manager.createSymbolicLink(atPath: directory(), withDestinationPath: "disk/a.db")
     try manager.createSymbolicLink(atPath: directory("other"), withDestinationPath: "disk")
-    let store = try StoreFile(path: directory())
+    let store = try StoreDatabase(path: directory())
     #expect(try store.contents().held == [StoredAllocation(1)])
     #expect(manager.fileExists(atPath: directory("disk/a.db-wal")))
     #expect(refusal(directory("other/a.db")) == .inUse(directory("other/a.db"), by: ownName))
@@ -56,8 +56,8 @@ import Testing
     let parts = "\(String(repeating: "a", count: 200))/"
     let path = directory(parts + String(repeating: "b", count: rest - parts.utf8.count))
     #expect(path.utf8.count == StoreLocation.pathMax)
-    try StoreFile(path: path).write([.held(1)])
-    #expect(try StoreFile(path: path).contents().held == [StoredAllocation(1)])
+    try StoreDatabase(path: path).write([.held(1)])
+    #expect(try StoreDatabase(path: path).contents().held == [StoredAllocation(1)])
     #expect(refusal("\(path)b") == .longPath("\(path)b"))
     let longer = directory(String(repeating: "c", count: 5000))
     #expect(refusal(longer) == .longPath(longer))
@@ -65,7 +65,7 @@ import Testing
   }
 
   @Test func secondDaemonIsToldWhoHasTheStore() async throws {
-    let store = try StoreFile(path: directory())
+    let store = try StoreDatabase(path: directory())
     try store.write([.held(1)])
     #expect(refusal(directory()) == .inUse(directory(), by: ownName))
     let path = directory()
@@ -80,7 +80,7 @@ import Testing
   }
 
   @Test func logWithoutItsStoreIsNoReasonForANewStore() throws {
-    let store = try StoreFile(path: directory())
+    let store = try StoreDatabase(path: directory())
     try store.write([.held(1)])
     try write(bytes(of: directory("store.db-wal")), to: directory("lost.db-wal"))
     #expect(
@@ -92,7 +92,7 @@ import Testing
   func readOnlyDiskIsNamed() async throws {
     let path = directory()
     let errors = try await withDisk(on: directory.path, size: 1 << 20) { [directory] in
-      try StoreFile(path: path).write([.held(1)])
+      try StoreDatabase(path: path).write([.held(1)])
       try makeReadOnly(directory.path)
       return [refusal(path), refusal(directory("new.db"))]
     }
@@ -105,21 +105,23 @@ import Testing
     let (closed, crashed) = (directory("a?b#c%41.db"), directory("crashed.db"))
     let found = try await withDisk(on: directory.path, size: 1 << 20) { [directory] in
       do {
-        let store = try StoreFile(path: closed)
+        let store = try StoreDatabase(path: closed)
         try store.write([.held(1), .held(2)])
         for ending in ["", "-wal"] { try write(bytes(of: closed + ending), to: crashed + ending) }
         withExtendedLifetime(store) {}
       }
       try makeReadOnly(directory.path)
-      #expect(throws: StoreError.self) { try StoreFile.contents(ofReadOnly: directory("none.db")) }
-      return try [closed, crashed].map { try StoreFile.contents(ofReadOnly: $0).held }
+      #expect(throws: StoreError.self) {
+        try StoreDatabase.contents(ofReadOnly: directory("none.db"))
+      }
+      return try [closed, crashed].map { try StoreDatabase.contents(ofReadOnly: $0).held }
     }
     #expect(found == Array(repeating: [StoredAllocation(1), StoredAllocation(2)], count: 2))
   }
 
   @Test(.enabled(if: isRoot, rootComment))
   func fileAndFolderOfSomebodyElseAreNamed() async throws {
-    try StoreFile(path: directory()).write([.held(1)])
+    try StoreDatabase(path: directory()).write([.held(1)])
     chmodding(directory.path, 0o755)
     let (path, new) = (directory(), directory("new.db"))
     let errors = try await asNobody { [refusal(path), refusal(new)] }
@@ -127,7 +129,7 @@ import Testing
     chmodding(path, 0o666)
     let error = try await asNobody { refusal(path) }
     guard case .readOnly(path, _)? = error else { return #expect(error == nil) }
-    #expect(try StoreFile(path: path).contents().held == [StoredAllocation(1)])
+    #expect(try StoreDatabase(path: path).contents().held == [StoredAllocation(1)])
   }
 
   @Test func errorsNameTheFileAndWhatToDo() {

@@ -30,7 +30,7 @@ import Testing
   }
 
   @Test func parallelSavesAreAllWrittenAndToldOnce() async throws {
-    let writer = StoreWriter(try StoreFile(path: directory()))
+    let writer = StoreWriter(try StoreDatabase(path: directory()))
     let log = Log()
     DispatchQueue.concurrentPerform(iterations: 8) { part in
       for index in 0..<250 {
@@ -46,12 +46,13 @@ import Testing
       #expect(own == own.sorted(), "told in the order of saving")
     }
     #expect(
-      try StoreFile(path: directory()).contents().held == (0..<2000).map { StoredAllocation($0) })
+      try StoreDatabase(path: directory()).contents().held
+        == (0..<2000).map { StoredAllocation($0) })
   }
 
   @Test func stateOfALargeClusterIsKept() throws {
     let (file, key) = (
-      try StoreFile(path: directory()), RecordKey(kind: "kubernetes", name: "state")
+      try StoreDatabase(path: directory()), RecordKey(kind: "kubernetes", name: "state")
     )
     let json = String(repeating: "1", count: 33 << 20)
     try file.write([.record(key, json: json)])
@@ -59,7 +60,7 @@ import Testing
   }
 
   @Test func savesThatWaitShareOneTransaction() throws {
-    let writer = StoreWriter(try StoreFile(path: directory()))
+    let writer = StoreWriter(try StoreDatabase(path: directory()))
     let gate = Gate(writer)
     let log = Log()
     let before = try bytes(of: directory("store.db-wal")).count
@@ -73,7 +74,7 @@ import Testing
   }
 
   @Test func refusedSavesLeaveTheOthersAlone() throws {
-    let writer = StoreWriter(try StoreFile(path: directory()), sizeMax: 1000)
+    let writer = StoreWriter(try StoreDatabase(path: directory()), sizeMax: 1000)
     let gate = Gate(writer)
     let log = Log()
     writer.save([.held(1)], then: log.entry(1))
@@ -87,13 +88,13 @@ import Testing
     #expect(log.names == [2, 3, 1, 4, 5])
     #expect(log.errors.suffix(4) == [.overloaded, nil, nil, .closed])
     #expect(
-      try StoreFile(path: directory()).contents().held == [
+      try StoreDatabase(path: directory()).contents().held == [
         StoredAllocation(1), StoredAllocation(4),
       ])
   }
 
   @Test func failureIsToldToAllThatItConcerns() throws {
-    let writer = StoreWriter(try StoreFile(path: directory()))
+    let writer = StoreWriter(try StoreDatabase(path: directory()))
     let log = Log()
     let gate = Gate(writer)
     writer.save([.held(1)], then: log.entry(1))
@@ -107,7 +108,7 @@ import Testing
 
   @Test func whatFailedIsWrittenLaterWithItsLastValue() throws {
     let (writer, key) = (
-      StoreWriter(try StoreFile(path: directory())), RecordKey(kind: "a", name: "b")
+      StoreWriter(try StoreDatabase(path: directory())), RecordKey(kind: "a", name: "b")
     )
     try FileManager.default.moveItem(atPath: directory(), toPath: directory("away"))
     for json in ["1", "2"] { writer.save([.record(key, json: json)], areLasting: true) { _ in } }
@@ -117,7 +118,7 @@ import Testing
     try FileManager.default.moveItem(atPath: directory("away"), toPath: directory())
     writer.close()
     #expect(writer.condition.failure == nil)
-    #expect(try StoreFile(path: directory()).contents().records == [key: "2"])
+    #expect(try StoreDatabase(path: directory()).contents().records == [key: "2"])
   }
 
   private func waitForAll(_ writer: StoreWriter) {

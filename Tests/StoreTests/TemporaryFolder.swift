@@ -57,7 +57,7 @@ extension IPv4Prefix {
 /// Returns the error from opening and reading a store, if any.
 func refusal(_ path: String, schema: Schema = .current) -> StoreError? {
   do throws(StoreError) {
-    _ = try StoreFile(path: path, schema: schema).contents()
+    _ = try StoreDatabase(path: path, schema: schema).contents()
     return nil
   } catch { return error }
 }

@@ -3,10 +3,10 @@
 public import Inet
 
 /// The cluster's prefix in tests, fd00:1:2:3:4:5::/96.
-public let testPrefix = ClusterPrefix(
+public let testPrefix = ContainerIPv6Prefix(
   of: IPv6Address(high: 0xFD00_0001_0002_0003, low: 0x4_0005 << 32))
 /// The prefix of external hosts in tests, 2001:db8::/96.
-public let outsidePrefix = ClusterPrefix(of: IPv6Address(high: 0x2001_0DB8 << 32, low: 0))
+public let outsidePrefix = ContainerIPv6Prefix(of: IPv6Address(high: 0x2001_0DB8 << 32, low: 0))
 
 /// Maps an IPv4 address to IPv6. Addresses from 128.0.0.0 up are external.
 public func inIPv6(_ address: IPv4Address) -> IPv6Address {

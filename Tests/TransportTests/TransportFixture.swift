@@ -14,7 +14,7 @@ import Testing
 
 /// A transport that records its events for tests to wait on.
 final class TransportFixture: Sendable {
-  let transport: SocketTransport
+  let transport: NIOMeshTransport
   let record: Record
   private let host: UnderlayAddress
 
@@ -32,7 +32,7 @@ final class TransportFixture: Sendable {
     let record = Record(consumes: consumes, reaction: reaction)
     self.record = record
     let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
-    transport = try SocketTransport(options: options, logger: logger) { record.add($0) }
+    transport = try NIOMeshTransport(options: options, logger: logger) { record.add($0) }
     record.attach(transport)
   }
 
@@ -75,7 +75,7 @@ final class Record: @unchecked Sendable {
   private let condition = NSCondition()
   private let consumes: Bool
   private let reaction: (@Sendable (Record, MeshInput) -> Void)?
-  private weak var transport: SocketTransport?
+  private weak var transport: NIOMeshTransport?
   private var held: [MeshInput] = []
   private var unconsumed: [SessionIdentifier: Int] = [:]
 
@@ -102,7 +102,7 @@ final class Record: @unchecked Sendable {
     self.reaction = reaction
   }
 
-  func attach(_ transport: SocketTransport) {
+  func attach(_ transport: NIOMeshTransport) {
     condition.withLock { self.transport = transport }
   }
 
@@ -110,7 +110,7 @@ final class Record: @unchecked Sendable {
 
   func read<Value>(_ body: (Story) -> Value) -> Value { condition.withLock { body(story) } }
 
-  func use(_ body: (SocketTransport) -> Void) {
+  func use(_ body: (NIOMeshTransport) -> Void) {
     if let transport = condition.withLock({ transport }) { body(transport) }
   }
 

@@ -75,7 +75,8 @@ struct CoalescedSegmentsTests {
     for length in 0...whole.count {
       for transport in 0..<130 {
         var bytes = Array(whole[..<length])
-        guard let layout = SegmentLayout(bytes.span, transport: transport, isUDP: isUDP) else {
+        guard let layout = OffloadHeaderOffsets(bytes.span, transport: transport, isUDP: isUDP)
+        else {
           continue
         }
         #expect(layout.headerLength <= length && (isIPv6 || transport == 34))

@@ -60,7 +60,7 @@ struct Fabric: ~Copyable {
   }
 
   /// Returns the path to the endpoint. If `keys` is given, adds a new ESP key for the path.
-  private static func path(sealsWith keys: FrameKeys?) throws -> EndpointPath {
+  private static func path(sealsWith keys: FrameKeys?) throws -> TunnelEndpointPath {
     guard let keys else { return FrameBytes.pathToEndpoint }
     guard let base = SessionKey(bytes: [UInt8](repeating: 1, count: 32)) else { throw Refused() }
     let key = FrameKey(

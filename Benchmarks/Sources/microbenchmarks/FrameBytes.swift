@@ -21,7 +21,7 @@ enum FrameBytes {
     MACAddress(bits: 0x0200_1000_0000 + UInt64(number))
   }
 
-  static let pathToEndpoint = EndpointPath(
+  static let pathToEndpoint = TunnelEndpointPath(
     sourceMAC: ownMAC, destinationMAC: hopMAC, source: .init(ownAddress),
     destination: .init(endpointAddress), destinationPort: 4789, network: network,
     innerLengthMax: 1514)

@@ -107,9 +107,9 @@ private final class StreamHost {
     guard let link = model.addLink(to: name, by: .sleeve, underlayPort: Fabric.underlay),
       let endpoint = model.addPeer(named: name, underlayPort: Fabric.underlay)
     else { throw Fabric.Refused() }
-    var path: EndpointPath = FrameBytes.pathToEndpoint
+    var path: TunnelEndpointPath = FrameBytes.pathToEndpoint
     (path.destinationPort, path.sealing) = (sleevePort, try addKey(to: peer, true, keys))
-    path.sleeve = EndpointPath.Sleeve(
+    path.sleeve = TunnelEndpointPath.Sleeve(
       sourcePort: sleevePort, datagramLengthMax: 1472, fragmentPort: Fabric.underlay,
       mayFragment: false)
     path.sleeve?.finishesChecksums = true

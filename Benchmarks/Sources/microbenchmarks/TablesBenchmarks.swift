@@ -49,7 +49,7 @@ private struct LookingUp: ~Copyable, Workload {
     snapshot = reader.refresh()
     keys = (0..<Self.count).map { index in
       let number = fabric.pair(of: index) + (areKeysKnown ? 0 : entries)
-      return SnapshotKey.station(FrameBytes.receiver(number))
+      return SnapshotTableKey.station(FrameBytes.receiver(number))
     }
     self.areKeysKnown = areKeysKnown
     self.fabric = fabric

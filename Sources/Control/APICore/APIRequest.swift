@@ -9,14 +9,14 @@ package enum API {}
 /// docs/reference/api.md is generated from `metadata`.
 package struct APIRequest<Input, Output>: Sendable {
   package let metadata: RequestMetadata
-  package let input: InputFormat<Input>
-  package let output: OutputFormat<Output>
+  package let input: APIRequestCodec<Input>
+  package let output: APIResponseCodec<Output>
   /// How long the daemon may deliberately wait. The client adds this time to its timeout.
   package let waitTime: @Sendable (Input) -> Duration
 
   package init(
-    _ method: RequestMetadata.Method, _ path: String, input: InputFormat<Input>,
-    output: OutputFormat<Output>, traits: [RequestMetadata.Trait] = [], summary: String,
+    _ method: RequestMetadata.Method, _ path: String, input: APIRequestCodec<Input>,
+    output: APIResponseCodec<Output>, traits: [RequestMetadata.Trait] = [], summary: String,
     bodyLengthMax: Int = 64 * 1024,
     waitTime: @escaping @Sendable (Input) -> Duration = { _ in .zero }
   ) {

@@ -31,9 +31,9 @@ package struct Bandwidth: Codable, Hashable, Sendable {
   }
 
   /// Throws if a rate is out of range.
-  package func check() throws(RequestError) {
+  package func check() throws(RequestValidationError) {
     for case let limit? in [ingress, egress] where !(1000...1_000_000_000_000_000 ~= limit.rate) {
-      throw RequestError(
+      throw RequestValidationError(
         "a rate of \(limit.rate) bit/s is out of range", field: "bandwidth", accepted: Self.accepted
       )
     }

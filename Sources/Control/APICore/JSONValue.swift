@@ -19,7 +19,7 @@ package enum JSONValue: Codable, Hashable, Sendable {
   package static let fileLengthMax: Int = 16 << 20
 
   /// Reads a JSON object from a file. A missing or blank file yields an empty object.
-  package init(file path: String) throws(RequestError) {
+  package init(file path: String) throws(RequestValidationError) {
     let real = URL(filePath: path).resolvingSymlinksInPath().path
     guard let facts = try? FileManager.default.attributesOfItem(atPath: real) else {
       self = .object([:])
@@ -29,7 +29,8 @@ package enum JSONValue: Codable, Hashable, Sendable {
       Int("\(facts[.size] ?? 0)") ?? 0 <= Self.fileLengthMax,
       let data = FileManager.default.contents(atPath: real)
     else {
-      throw RequestError("\(path) cannot be read", accepted: "a regular file of up to 16 MiB")
+      throw RequestValidationError(
+        "\(path) cannot be read", accepted: "a regular file of up to 16 MiB")
     }
     guard !data.allSatisfy({ $0 <= UInt8(ascii: " ") }) else {
       self = .object([:])
@@ -37,7 +38,7 @@ package enum JSONValue: Codable, Hashable, Sendable {
     }
     guard let value = try? JSONCoding.decode(Self.self, from: data), case .object = value else {
       let pasted = String(decoding: data, as: UTF8.self).contains { "\u{A0}“”".contains($0) }
-      throw RequestError(
+      throw RequestValidationError(
         "\(path) is not valid JSON"
           + (pasted ? ", and has no-break spaces or typographic quotes" : ""),
         accepted: "one object, without comments")

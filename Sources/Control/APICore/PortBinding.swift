@@ -86,16 +86,16 @@ package struct PortBinding: StrictRequest, Hashable {
   }
 
   /// Throws if the bindings exceed the limits, are invalid or overlap.
-  package static func check(_ bindings: [PortBinding]) throws(RequestError) {
+  package static func check(_ bindings: [PortBinding]) throws(RequestValidationError) {
     let total: Int = bindings.reduce(0) { $0 + Int($1.count) }
     guard bindings.count <= countMax, total <= portCountMax else {
-      throw RequestError(
+      throw RequestValidationError(
         "\(total) ports in \(bindings.count) ranges are to be published", field: "ports",
         accepted: accepted)
     }
     for (index, one) in bindings.enumerated() {
       guard let mistake = one.validationError(after: bindings[..<index]) else { continue }
-      throw RequestError(
+      throw RequestValidationError(
         "\(one) \(mistake)", field: "ports[\(index)]",
         accepted: "ports from 1 to 65535, each of the host's once, at one of its addresses or all")
     }

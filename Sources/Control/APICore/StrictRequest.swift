@@ -18,13 +18,13 @@ extension StrictRequest {
     fields.first { $0.name == name }?.accepted ?? "only the fields \(fieldNames)"
   }
 
-  /// Throws a `RequestError` for the alphabetically first unknown key.
+  /// Throws a `RequestValidationError` for the alphabetically first unknown key.
   package static func rejectUnknownFields(_ decoder: any Decoder) throws {
     let known = Set(fields.map(\.name))
     let given = try decoder.container(keyedBy: AnyKey.self).allKeys.map(\.stringValue)
     guard let unknown = given.filter({ !known.contains($0) }).min() else { return }
     let name = String(unknown.prefix(64))
-    throw RequestError(
+    throw RequestValidationError(
       "there is no field '\(name)'", field: name, accepted: "only the fields \(fieldNames)")
   }
 }
@@ -39,7 +39,7 @@ extension KeyedDecodingContainer {
       return try decodeIfPresent(type, forKey: key)
     } catch {
       let name = key.stringValue
-      throw RequestError(
+      throw RequestValidationError(
         "invalid value for '\(name)'", field: name, accepted: request.accepted(name))
     }
   }
@@ -59,15 +59,15 @@ private struct AnyKey: CodingKey {
   }
 }
 
-/// Decodes request bodies, converting decoding failures to `RequestError`.
+/// Decodes request bodies, converting decoding failures to `RequestValidationError`.
 enum RequestDecoder {
   /// Rejects unknown fields, wrong types and trailing data.
   static func decode<Request: StrictRequest>(
     _ type: Request.Type, from body: Data
-  ) throws(RequestError) -> Request {
+  ) throws(RequestValidationError) -> Request {
     do {
       return try JSONCoding.decode(type, from: body)
-    } catch let error as RequestError {
+    } catch let error as RequestValidationError {
       throw error
     } catch let error as DecodingError {
       throw validationError(error, in: type)
@@ -78,25 +78,27 @@ enum RequestDecoder {
 
   private static func validationError<Request: StrictRequest>(
     _ error: DecodingError, in type: Request.Type
-  ) -> RequestError {
+  ) -> RequestValidationError {
     switch error {
     case .keyNotFound(let key, _):
       let name = key.stringValue
-      return RequestError(
+      return RequestValidationError(
         "the field '\(name)' is missing", field: name, accepted: type.accepted(name))
     case .typeMismatch(_, let context), .valueNotFound(_, let context),
       .dataCorrupted(let context):
       guard let name = context.codingPath.first?.stringValue else { return notAnObject(type) }
       let field = fieldName(context.codingPath)
-      return RequestError(
+      return RequestValidationError(
         "invalid value for '\(field)'", field: field, accepted: type.accepted(name))
     @unknown default:
       return notAnObject(type)
     }
   }
 
-  private static func notAnObject<Request: StrictRequest>(_ type: Request.Type) -> RequestError {
-    RequestError(
+  private static func notAnObject<Request: StrictRequest>(
+    _ type: Request.Type
+  ) -> RequestValidationError {
+    RequestValidationError(
       "the body is not a JSON object", accepted: "a JSON object with the fields \(type.fieldNames)")
   }
 

@@ -130,7 +130,7 @@ struct BalancedServicePlan {
 }
 
 extension BalancedServiceReport {
-  /// The service's cost against `ServicePlan.entryCountMax`.
+  /// The service's cost against `ServiceFrontendPlan.entryCountMax`.
   var entryCount: Int { (service.ports.count + service.publish.count) * (1 + replicas.count) }
 }
 

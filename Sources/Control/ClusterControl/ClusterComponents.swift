@@ -17,8 +17,8 @@ package struct SavedCluster {
   var containerIdentities: [String: ContainerIdentity] = [:]
   /// The directions restricted by policy, keyed by MAC address.
   var restrictions: [String: [FilterDirection]] = [:]
-  var kubernetes: KubernetesObjects?
-  var records = KubernetesRecords()
+  var kubernetes: KubernetesObjectCache?
+  var records = KubernetesCachePersistence()
   /// The last stored value of `Tombstones.clock`.
   var clock: Int = 0
   /// The error from reading the store, if any.
@@ -31,7 +31,7 @@ package struct SavedCluster {
       .merging(try stored.records(.reportOnlyPolicy, from: path)) { first, _ in first }
     containerIdentities = try stored.records(.labels, from: path)
     restrictions = try stored.records(.restriction, from: path)
-    (kubernetes, records) = try KubernetesRecords.read(stored, from: path)
+    (kubernetes, records) = try KubernetesCachePersistence.read(stored, from: path)
     let clocks: [String: UInt32] = try stored.records(.clock, from: path)
     clock = Int(clocks[Self.clockName] ?? 0)
   }
@@ -49,7 +49,7 @@ package final class ClusterComponents {
   package let checks: HealthChecker
 
   package init(
-    _ options: ControlPlaneOptions, saved: SavedCluster, names: [StoredName],
+    _ options: ControlPlaneOptions, saved: SavedCluster, names: [StoredDNSRecord],
     _ dependencies: Dependencies
   ) {
     restrictions = FailClosedController(options, saved: saved, dependencies)

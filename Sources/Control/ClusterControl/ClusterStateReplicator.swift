@@ -59,13 +59,13 @@ package final class ClusterStateReplicator: Component {
   private var base = ClusterView()
   /// The last published view.
   private var view = ClusterView()
-  private var records: KubernetesRecords
+  private var records: KubernetesCachePersistence
   private var encoder = HostRecordEncoder()
   private var feed = KubernetesSyncState()
   private var pendingWork = UpdateSchedule()
 
   init(
-    _ options: ControlPlaneOptions, saved: SavedCluster, names: [StoredName],
+    _ options: ControlPlaneOptions, saved: SavedCluster, names: [StoredDNSRecord],
     _ dependencies: Dependencies
   ) {
     self.dependencies = dependencies
@@ -144,9 +144,9 @@ package final class ClusterStateReplicator: Component {
 
   /// Updates and persists the Kubernetes objects. Returns false if nothing changed.
   private func changeKubernetes(
-    _ outbox: inout EventOutbox, by change: (inout KubernetesObjects) -> Void
+    _ outbox: inout EventOutbox, by change: (inout KubernetesObjectCache) -> Void
   ) -> Bool {
-    var objects: KubernetesObjects = base.kubernetes ?? KubernetesObjects()
+    var objects: KubernetesObjectCache = base.kubernetes ?? KubernetesObjectCache()
     change(&objects)
     let changes: [StoreChange] = records.changes(for: objects)
     if !changes.isEmpty { outbox.save(changes) }
@@ -445,7 +445,7 @@ extension ClusterStateReplicator {
 
   package var currentView: ClusterView { view }
 
-  package var kubernetesNames: KubernetesNames { KubernetesNames(view) }
+  package var kubernetesNames: KubernetesNamesByAddress { KubernetesNamesByAddress(view) }
 
   /// The Kubernetes pod attached to a port, as `namespace/name`.
   package func pod(at port: PortIndex) -> String? {
@@ -513,7 +513,7 @@ extension ClusterStateReplicator {
   ) throws(ControlPlaneError) -> [String: String] {
     if isDockerEndpoint || ports.contains(where: { containerIdentity(at: $0).pod != nil }) {
       throw .request(
-        RequestError(
+        RequestValidationError(
           "that container's labels are managed by Docker or Kubernetes", field: "container",
           accepted: "them by `docker run --label`, `weft attach --label` or `kubectl label`"))
     }

@@ -76,7 +76,7 @@ package struct ClusterView: Equatable {
   package var reportOnlyPolicies: [NetworkPolicy] = []
   package var services = ShardedDictionary<String, BalancedService>()
   /// Nil outside of Kubernetes.
-  package var kubernetes: KubernetesObjects?
+  package var kubernetes: KubernetesObjectCache?
   /// This host's containers.
   package var ports: [PortIndex: ContainerRecord] = [:]
   /// Local ports that fail closed in the given directions because their rules are unknown.
@@ -85,7 +85,7 @@ package struct ClusterView: Equatable {
   var isOutdated: Bool = false
   var own = HostRecord()
   /// The IPv6 prefix of container addresses, or nil without IPv6.
-  package var prefix: ClusterPrefix?
+  package var prefix: ContainerIPv6Prefix?
   /// The DNS domain suffix, such as `.weave.local`.
   package var suffix: String = ""
   /// The hosts last passed to `indexContainers`.

@@ -25,9 +25,9 @@ extension PortFilter {
 
 /// Blocks the traffic of previously restricted containers while their policy rules are unknown.
 ///
-/// Each restricted direction is recorded twice: in `AltNameMarkers`, which last as long as the
-/// attachment, and in the store, after the policies and labels that cause it. A marker without a
-/// store record at startup means that the store was lost or replaced. That direction is then
+/// Each restricted direction is recorded twice: in `PolicyAltNameMarkers`, which last as long as
+/// the attachment, and in the store, after the policies and labels that cause it. A marker without
+/// a store record at startup means that the store was lost or replaced. That direction is then
 /// blocked until a policy restricts it again. This is safe because policies are additive: a subset
 /// never allows more than the full set.
 ///
@@ -48,7 +48,7 @@ package final class FailClosedController: Component {
     /// Whether Docker manages the container's labels.
     var isDockerEndpoint: Bool = false
     /// Nil until read from the kernel.
-    var marks: AltNameMarkers?
+    var marks: PolicyAltNameMarkers?
     var containerIdentity: ContainerIdentity?
     /// The directions whose rules the store has lost.
     var lost: Set<FilterDirection> = []
@@ -146,7 +146,8 @@ package final class FailClosedController: Component {
   }
 
   private func record(
-    _ identity: IsolationRules.Identity?, at port: PortIndex, _ outbox: inout EventOutbox
+    _ identity: IsolationRules.PermittedSourceAddresses?, at port: PortIndex,
+    _ outbox: inout EventOutbox
   ) {
     guard let identity else {
       guard let gone = subjects.removeValue(forKey: port) else { return }
@@ -236,7 +237,7 @@ package final class FailClosedController: Component {
     guard let name = subjects[port]?.hostEnd else { return }
     do {
       let link: Link? = try dependencies.host.link(named: name)
-      subjects[port]?.marks = link.map { AltNameMarkers($0.index, names: $0.otherNames) }
+      subjects[port]?.marks = link.map { PolicyAltNameMarkers($0.index, names: $0.otherNames) }
       subjects[port]?.failure = nil
     } catch {
       subjects[port]?.failure = error.description

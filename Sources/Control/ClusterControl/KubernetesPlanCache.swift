@@ -7,12 +7,12 @@ internal import Policy
 struct KubernetesPlanCache {
   /// By `namespace/name`.
   private var plans: [String: KubernetesServicePlan] = [:]
-  private var objects = KubernetesObjects()
+  private var objects = KubernetesObjectCache()
   private var containerEntries: ShardedDictionary<IPv4Address, ClusterView.ContainerEntry> =
     ShardedDictionary()
   private var node = KubernetesServicePlan.Node()
   private var gateway: MACAddress?
-  private var placeholders = PlaceholderAddresses()
+  private var placeholders = IPv4PlaceholdersForIPv6()
   /// The names of the Services that have an endpoint at an address.
   private var users: [IPv4Address: [String]] = [:]
 
@@ -22,7 +22,7 @@ struct KubernetesPlanCache {
     _ view: ClusterView, gateway: MACAddress?, localAddresses: Set<UnderlayAddress>
   ) -> Set<String> {
     var discarded: [String] = []
-    let new: KubernetesObjects = view.kubernetes ?? KubernetesObjects()
+    let new: KubernetesObjectCache = view.kubernetes ?? KubernetesObjectCache()
     let others: [IPv6Address] =
       view.prefix == nil ? [] : localAddresses.filter(\.isIPv6).map(\.mapped)
     let node = KubernetesServicePlan.Node(
@@ -30,12 +30,12 @@ struct KubernetesPlanCache {
       addresses: Set(localAddresses.compactMap(\.ipv4)), ipv6Addresses: Set(others),
       prefix: view.prefix)
     if node != self.node || gateway != self.gateway
-      || placeholders.addresses.count > PlaceholderAddresses.countMax
+      || placeholders.addresses.count > IPv4PlaceholdersForIPv6.countMax
     {
       discarded = objects.services.keys
       self = KubernetesPlanCache()
     }
-    let old: KubernetesObjects = objects
+    let old: KubernetesObjectCache = objects
     var names: Set<String> = Set(new.services.changes(since: old.services))
     for name in names { record(name, old.services[name], new.services[name], in: view.prefix) }
     if !users.isEmpty {
@@ -73,7 +73,8 @@ struct KubernetesPlanCache {
   }
 
   private mutating func record(
-    _ name: String, _ old: KubernetesService?, _ new: KubernetesService?, in prefix: ClusterPrefix?
+    _ name: String, _ old: KubernetesService?, _ new: KubernetesService?,
+    in prefix: ContainerIPv6Prefix?
   ) {
     let (before, now) = (
       old?.endpointAddresses(in: prefix) ?? [], new?.endpointAddresses(in: prefix) ?? []
@@ -100,7 +101,7 @@ struct KubernetesPlanCache {
 }
 
 extension KubernetesService {
-  fileprivate func endpointAddresses(in prefix: ClusterPrefix?) -> Set<IPv4Address> {
+  fileprivate func endpointAddresses(in prefix: ContainerIPv6Prefix?) -> Set<IPv4Address> {
     let others: [IPv6Address] = ipv6?.ports.flatMap(\.endpoints).compactMap(\.ipv6) ?? []
     return Set(ports.flatMap { $0.endpoints.map(\.address.address) })
       .union(others.compactMap { prefix?.embedded(in: $0) })

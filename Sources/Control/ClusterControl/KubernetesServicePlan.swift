@@ -17,7 +17,7 @@ struct KubernetesServicePlan {
     var addresses: Set<IPv4Address> = []
     var ipv6Addresses: Set<IPv6Address> = []
     /// The IPv6 prefix of pod addresses, or nil without IPv6.
-    var prefix: ClusterPrefix?
+    var prefix: ContainerIPv6Prefix?
   }
 
   private static let defaultAffinitySeconds: Int = 10_800
@@ -53,7 +53,7 @@ struct KubernetesServicePlan {
 
   /// Adds the Service's IPv6 frontends.
   mutating func addIPv6(
-    _ placeholders: inout PlaceholderAddresses, station: (IPv4Address) -> MACAddress?
+    _ placeholders: inout IPv4PlaceholdersForIPv6, station: (IPv4Address) -> MACAddress?
   ) {
     guard let prefix = node.prefix, let given: KubernetesService.IPv6Settings = service.ipv6,
       let part = placeholders.part(of: service, in: prefix)
@@ -173,7 +173,7 @@ extension KubernetesService.Port {
 }
 
 extension KubernetesService {
-  /// The Service's cost against `ServicePlan.entryCountMax`.
+  /// The Service's cost against `ServiceFrontendPlan.entryCountMax`.
   var entryCount: Int {
     Self.entryCount(of: ports, at: 1 + externalIPs.count + (restriction?.addresses.count ?? 0))
       + (ipv6.map {

@@ -11,12 +11,12 @@ package import Reports
 internal import Routing
 
 /// Computes the service frontends for the data plane and the firewall from the cluster view (see
-/// `ServicePlan`).
+/// `ServiceFrontendPlan`).
 package final class LoadBalancerController: Component {
   private var catalog = ServiceCatalog()
   private var gateway: MACAddress?
   private var localAddresses: Set<UnderlayAddress> = []
-  private var plan = ServicePlan()
+  private var plan = ServiceFrontendPlan()
   private var localPods: [IPv4Address] = []
   private var addresses: [String: IPv4Prefix] = [:]
   /// The names of the services that publish a port.
@@ -85,18 +85,22 @@ extension ClusterView {
 // MARK: - Capacity
 
 extension LoadBalancerController {
-  /// Throws if adding or replacing the service would exceed `ServicePlan.entryCountMax`.
+  /// Throws if adding or replacing the service would exceed `ServiceFrontendPlan.entryCountMax`.
   func checkEntries(of service: BalancedService) throws(ControlPlaneError) {
     let known: BalancedServiceReport? = catalog.reports[service.name]
     var next: BalancedService = service
     if let known { next.address = known.service.address }
     let (wanted, had) = (catalog.preview(next).entryCount, known?.entryCount ?? 0)
     let freed: Int = plan.omitted.contains(service.name) ? 0 : had
-    guard wanted > had, plan.entryCount - freed + wanted > ServicePlan.entryCountMax else { return }
+    guard wanted > had, plan.entryCount - freed + wanted > ServiceFrontendPlan.entryCountMax else {
+      return
+    }
     throw .serviceInTheWay(
-      "services are limited to \(ServicePlan.entryCountMax) ports and replicas in total, and "
-        + "\(service.name) would add \(wanted - freed) to \(plan.entryCount); reduce its ports or "
-        + "replicas, or remove another service")
+      """
+      services are limited to \(ServiceFrontendPlan.entryCountMax) ports and replicas in total, \
+      and \(service.name) would add \(wanted - freed) to \(plan.entryCount); reduce its ports or \
+      replicas, or remove another service
+      """)
   }
 }
 
@@ -113,7 +117,7 @@ extension LoadBalancerController {
 
   var frontends: [Frontend] { plan.frontends }
 
-  /// See `ServicePlan.stepCount`.
+  /// See `ServiceFrontendPlan.stepCount`.
   var stepCount: Int { plan.stepCount }
 
   /// Reports the services whose address is in none of their replicas' subnets.
@@ -143,8 +147,10 @@ extension LoadBalancerController {
     }
     let closed = "services are not published on this host; set firewall.enabled = true"
     let large: String? = plan.omitted.abridged.map {
-      "services are inactive on this host because the limit of \(ServicePlan.entryCountMax) ports "
-        + "and replicas is exceeded: \($0); remove some"
+      """
+      services are inactive on this host because the limit of \(ServiceFrontendPlan.entryCountMax) \
+      ports and replicas is exceeded: \($0); remove some
+      """
     }
     return (unexposed + rivals + [large, subnetProblem].compactMap(\.self)).sorted()
       + (hasFirewall || plan.hostFrontends.allSatisfy(\.isHostOnly) ? [] : [closed])
@@ -197,7 +203,7 @@ extension LoadBalancerController {
   }
 
   /// Throws if an export or import conflicts with the name or port of a load-balanced service.
-  package func checkRoom(for service: ServiceRequest) throws(ControlPlaneError) {
+  package func checkRoom(for service: PortForwardRequest) throws(ControlPlaneError) {
     for other in reports.map(\.service) where other.collides(with: service) {
       throw .serviceInTheWay(
         "the cluster-wide service \(other.name) already uses that name or port")

@@ -12,11 +12,11 @@ internal import Store
 
 /// This host's containers, with their names and labels.
 struct LocalContainers {
-  private var identities: [PortIndex: IsolationRules.Identity] = [:]
+  private var identities: [PortIndex: IsolationRules.PermittedSourceAddresses] = [:]
   private var containerIdentities: [PortIndex: ContainerIdentity] = [:]
   /// The persisted identities, keyed by MAC address.
   private var stored: [String: ContainerIdentity]
-  private var names: [IPv4Address: Set<StoredName>] = [:]
+  private var names: [IPv4Address: Set<StoredDNSRecord>] = [:]
   /// Whether all attachments from the previous run have been restored.
   private(set) var isComplete: Bool = false
   private(set) var members: [PortIndex: ContainerRecord] = [:]
@@ -25,7 +25,7 @@ struct LocalContainers {
   /// The DNS domain suffix, which records omit.
   private let suffix: String
 
-  init(containerIdentities: [String: ContainerIdentity], names: [StoredName], suffix: String) {
+  init(containerIdentities: [String: ContainerIdentity], names: [StoredDNSRecord], suffix: String) {
     self.suffix = suffix
     stored = containerIdentities
     for name in names { self.names[name.address, default: []].insert(name) }
@@ -36,7 +36,7 @@ struct LocalContainers {
   /// With `isGuarded`, a new container is persisted as unidentified, so it fails closed after a
   /// crash.
   mutating func record(
-    _ identity: IsolationRules.Identity?, at port: PortIndex, isGuarded: Bool,
+    _ identity: IsolationRules.PermittedSourceAddresses?, at port: PortIndex, isGuarded: Bool,
     _ outbox: inout EventOutbox
   ) -> Bool {
     guard identities[port] != identity else { return false }
@@ -51,8 +51,8 @@ struct LocalContainers {
   }
 
   /// Records the addition or removal of a local DNS name.
-  mutating func record(_ entry: NameEntry) {
-    let name = StoredName(
+  mutating func record(_ entry: GossipedDNSRecord) {
+    let name = StoredDNSRecord(
       hostname: entry.hostname, container: entry.container, address: entry.address)
     var known = names[entry.address] ?? []
     if entry.isLive { known.insert(name) } else { known.remove(name) }
@@ -83,7 +83,8 @@ struct LocalContainers {
   ///
   /// Not for new containers: the API server may still list their address under an earlier pod.
   mutating func recognise(
-    _ ports: some Sequence<PortIndex>, among objects: KubernetesObjects, _ outbox: inout EventOutbox
+    _ ports: some Sequence<PortIndex>, among objects: KubernetesObjectCache,
+    _ outbox: inout EventOutbox
   ) {
     for port in ports where containerIdentity(at: port).labels == nil {
       guard let address = identities[port]?.addresses.first?.address,

@@ -19,7 +19,7 @@ package final class PolicyController: Component {
   /// The local DNS port, or nil if DNS is disabled.
   private let namePort: UInt16?
   /// Kept separately, because the view is empty without policies or services.
-  private let prefix: ClusterPrefix?
+  private let prefix: ContainerIPv6Prefix?
   private var view = ClusterView()
   /// Empty while there is no policy.
   private var workloadTracker = WorkloadTracker()
@@ -27,7 +27,7 @@ package final class PolicyController: Component {
   /// The rule groups of `lastEmitted`.
   private var ruleGroups: Set<RuleGroup> = []
   /// Valid while the policies and pods stay the same.
-  private var selections: PolicyEvaluator.Selections = [:]
+  private var selections: ContainerFilterBuilder.Selections = [:]
   /// When each container was first blocked for having an unknown identity.
   private var unknown: [PortIndex: MeshInstant] = [:]
   /// The policies that exceed the rule capacity, as `namespace/name`.
@@ -42,8 +42,8 @@ package final class PolicyController: Component {
   }
 
   /// `view` may differ from the current view only in its policies.
-  private func evaluator(of view: ClusterView) -> PolicyEvaluator {
-    var evaluator = PolicyEvaluator(
+  private func evaluator(of view: ClusterView) -> ContainerFilterBuilder {
+    var evaluator = ContainerFilterBuilder(
       view, namePort: namePort, workloadIndex: isActive ? workloadTracker.workloadIndex : nil)
     (evaluator.compiler.limits, evaluator.compiler.prefix) = (limits, prefix)
     evaluator.compiler.earlier = ruleGroups
@@ -98,26 +98,26 @@ extension PolicyController {
   ///
   /// Other hosts' limits are not checked. If a limit is already exceeded, changes that make it no
   /// worse are accepted.
-  package func checkRoom(for new: [NetworkPolicy]) throws(RequestError) {
+  package func checkRoom(for new: [NetworkPolicy]) throws(RequestValidationError) {
     let names: Set<String> = Set(new.map(\.fullName))
     var next: ClusterView = view
     next.policies = view.policies.filter { !names.contains($0.fullName) } + new
-    var evaluator: PolicyEvaluator = evaluator(of: next)
+    var evaluator: ContainerFilterBuilder = evaluator(of: next)
     for policy in new where !evaluator.compiler.fits(policy) {
-      throw RequestError(
+      throw RequestValidationError(
         "\(policy.fullName) is too large",
         accepted: "at most \(limits.ruleCountMax) rules in each direction, expanding to at most "
           + "\(limits.policyEntryCountMax) entries with their address and port ranges")
     }
     _ = evaluator.filters()
     if let address = evaluator.compiler.overlong.subtracting(overlong).min() {
-      throw RequestError(
+      throw RequestValidationError(
         "the container \(address) would have too many rules",
         accepted:
           "at most \(limits.ruleCountMax) in each direction, across all policies that select it")
     }
     if let name = evaluator.compiler.omitted.subtracting(omitted).min() {
-      throw RequestError(
+      throw RequestValidationError(
         "the rules of \(name) would exceed this host's capacity",
         accepted:
           "at most \(limits.entryCountMax) rules, address ranges and port ranges, across all "
@@ -177,7 +177,7 @@ extension PolicyController {
   /// Evaluates the policies for each connection that a test request matches.
   func answers(
     to question: PolicyTestRequest, frontends: [Frontend]
-  ) throws(RequestError) -> [PolicyTestResult] {
+  ) throws(RequestValidationError) -> [PolicyTestResult] {
     let (transport, port) = try question.numbers()
     var evaluator = evaluator(of: view)
     evaluator.compiler.omitted = omitted
@@ -210,7 +210,7 @@ extension PolicyController {
       servers.contains(where: { evaluator.compiler.nodes[$0] != nil })
         || IPv6Address(question.to).flatMap({ evaluator.compiler.ipv6Nodes[$0] }) != nil
     {
-      throw RequestError(
+      throw RequestValidationError(
         "that is a node port, where policies apply to the connection to an endpoint", field: "to",
         accepted: "service/\(name), with the Service's own port")
     }
@@ -228,9 +228,9 @@ extension PolicyController {
     }
   }
 
-  private static func checkCounts(_ clients: Int, _ targets: Int) throws(RequestError) {
+  private static func checkCounts(_ clients: Int, _ targets: Int) throws(RequestValidationError) {
     guard 1...answerCountMax ~= clients * targets else {
-      throw RequestError(
+      throw RequestValidationError(
         targets == 0
           ? "the service has no replica at that port" : "these names match too many containers",
         accepted: "the address of a container")

@@ -18,7 +18,7 @@ package final class SourceIPPreserver: Component {
   private var subnets: [PortIndex: [IPv4Prefix]] = [:]
   /// The ports whose containers route all traffic through them.
   private var routed: Set<PortIndex> = []
-  private var paths = ReturnPaths()
+  private var paths = GatewayReturnPaths()
   private var servers: FirewallRules.NoSNATBackends?
 
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
@@ -42,7 +42,7 @@ package final class SourceIPPreserver: Component {
   }
 
   private func updateReturnPaths(_ outbox: inout EventOutbox) {
-    let found: ReturnPaths = view.map(returnPaths) ?? ReturnPaths()
+    let found: GatewayReturnPaths = view.map(returnPaths) ?? GatewayReturnPaths()
     if found != paths { outbox.send(.tables(.returnPaths(found))) }
     paths = found
   }
@@ -63,8 +63,8 @@ package final class SourceIPPreserver: Component {
     return found
   }
 
-  private func returnPaths(in view: ClusterView) -> ReturnPaths {
-    var paths = ReturnPaths()
+  private func returnPaths(in view: ClusterView) -> GatewayReturnPaths {
+    var paths = GatewayReturnPaths()
     for home in view.homes {
       if let mac = home.hostRecord.gateway { paths.gateways[mac] = home.hostRecord.addresses }
     }

@@ -33,7 +33,7 @@ struct WorkloadTracker {
       if let now { places[now, default: []].append(address) }
     }
     if let objects = new.kubernetes {
-      let earlier: KubernetesObjects = old.kubernetes ?? KubernetesObjects()
+      let earlier: KubernetesObjectCache = old.kubernetes ?? KubernetesObjectCache()
       for name in objects.namespaces.changes(since: earlier.namespaces) {
         workloadIndex.set(labels: objects.namespaces[name], of: name)
       }

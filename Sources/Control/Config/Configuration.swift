@@ -133,7 +133,7 @@ extension Configuration {
   private static func read(
     text: String, file: String, against machine: MachineFacts?,
     _ clusterSettings: (Mesh) throws -> [String: String] = { _ in [:] }
-  ) throws(ConfigurationErrors) -> (Configuration, ConfigurationIssues) {
+  ) throws(ConfigurationErrors) -> (Configuration, ConfigurationIssueCollector) {
     let root = try TOMLFile.members(of: text, file: file)
     var reader = ConfigurationReader(file: file, root: root)
     var configuration = reader.read()

@@ -7,12 +7,12 @@ import TOML
 /// An invalid value reads as its default, so that the rest of the file can still be checked. The
 /// result may be used only if there are no errors.
 struct ConfigurationReader {
-  var issues: ConfigurationIssues
+  var issues: ConfigurationIssueCollector
   private let file: String
   private let root: [String: TOMLNode]
 
   init(file: String, root: [String: TOMLNode]) {
-    issues = ConfigurationIssues(file: file)
+    issues = ConfigurationIssueCollector(file: file)
     self.file = file
     self.root = root
   }
@@ -111,7 +111,7 @@ struct ConfigurationReader {
   }
 
   private mutating func reportUnknownKeys(of section: SectionStorage, in name: String) {
-    let tables = ConfigurationTable.all
+    let tables = SectionDocumentation.all
     var known = tables.first { $0.name == name }?.keys.map(\.name) ?? []
     if name.isEmpty { known += tables.map(\.name).filter { !$0.isEmpty } }
     // Sort so that the error order is deterministic.
@@ -128,7 +128,7 @@ struct ConfigurationReader {
   /// Returns the most similar known key, preferring keys of the same section.
   private func suggestion(for key: String, among known: [String]) -> String? {
     if let nearest = nearestWord(to: key, among: known) { return nearest }
-    let everywhere = ConfigurationTable.all.flatMap(\.keys)
+    let everywhere = SectionDocumentation.all.flatMap(\.keys)
     guard let name = nearestWord(to: key, among: everywhere.map(\.name)) else { return nil }
     return everywhere.first { $0.name == name }?.dottedName
   }

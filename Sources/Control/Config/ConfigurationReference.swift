@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 /// The documentation of one key, derived from its `Setting`.
-package struct ConfigurationKey: Equatable, Sendable {
+package struct KeyDocumentation: Equatable, Sendable {
   /// How a changed value reaches a running weftd.
   package enum Effect: String, Sendable {
     case reload
@@ -22,23 +22,23 @@ package struct ConfigurationKey: Equatable, Sendable {
 }
 
 /// The documentation of one section, derived from its `SectionSchema`.
-package struct ConfigurationTable: Equatable, Sendable {
+package struct SectionDocumentation: Equatable, Sendable {
   package let name: String
   package let isRepeated: Bool
   /// Whether the presence of the section enables a feature.
   package let isSwitch: Bool
   package let meaning: String
-  package let keys: [ConfigurationKey]
+  package let keys: [KeyDocumentation]
 
   package var header: String { isRepeated ? "[[\(name)]]" : "[\(name)]" }
 
   package static let all: [Self] = ConfigurationSchema.sections.map { header, settings in
     let isRepeated: Bool = header.kind == .repeated
-    return ConfigurationTable(
+    return SectionDocumentation(
       name: header.name, isRepeated: isRepeated, isSwitch: header.kind == .featureSwitch,
       meaning: header.help,
       keys: settings.map {
-        ConfigurationKey(
+        KeyDocumentation(
           table: header.name, name: $0.name, type: $0.typeName, fallback: $0.defaultText,
           accepted: $0.accepted,
           takesEffect: isRepeated || $0.reload.isPossible ? .reload : .restart, meaning: $0.help)
@@ -50,10 +50,10 @@ package struct ConfigurationTable: Equatable, Sendable {
 package enum ConfigurationReference {
   /// The page `docs/reference/configuration.md`.
   package static var markdown: String {
-    introduction + ConfigurationTable.all.map(markdown(of:)).joined(separator: "\n")
+    introduction + SectionDocumentation.all.map(markdown(of:)).joined(separator: "\n")
   }
 
-  private static func markdown(of table: ConfigurationTable) -> String {
+  private static func markdown(of table: SectionDocumentation) -> String {
     let title = table.name.isEmpty ? "The top of the file" : "`\(table.header)`"
     let rows = table.keys.map { key in
       let fallback = key.fallback.map { key.hasDescriptiveDefault ? $0 : "`\($0)`" }
@@ -97,7 +97,7 @@ package enum ConfigurationReference {
     """
 }
 
-extension ConfigurationKey {
+extension KeyDocumentation {
   /// Whether the default is a description and not a value one could write.
   fileprivate var hasDescriptiveDefault: Bool {
     guard let fallback else { return false }

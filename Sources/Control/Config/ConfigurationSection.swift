@@ -107,7 +107,7 @@ package struct ConfigurationSection<Schema: SectionSchema>: Equatable, Sendable 
   }
 }
 
-extension ConfigurationIssues {
+extension ConfigurationIssueCollector {
   /// Reports a problem at the line of a key, or of its section if the key is absent.
   mutating func add<Schema, Value>(
     _ section: ConfigurationSection<Schema>, _ key: KeyPath<Schema, Setting<Value>>,

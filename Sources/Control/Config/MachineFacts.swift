@@ -81,13 +81,13 @@ package struct MasterInterface: Equatable, Sendable {
 extension Configuration {
   /// Throws an error listing every setting that cannot work on this host.
   package func validate(against machine: MachineFacts) throws(ConfigurationErrors) {
-    var issues = ConfigurationIssues(file: file)
+    var issues = ConfigurationIssueCollector(file: file)
     check(against: machine, into: &issues)
     if let errors = issues.errors() { throw errors }
   }
 
   /// Records the settings that cannot work on this host, skipping values that failed to parse.
-  func check(against machine: MachineFacts, into issues: inout ConfigurationIssues) {
+  func check(against machine: MachineFacts, into issues: inout ConfigurationIssueCollector) {
     // weftd creates the tap device itself.
     if let name = self.underlay.interface, !self.underlay.mode.isTapped {
       check(interface: name, against: machine, into: &issues)
@@ -110,7 +110,8 @@ extension Configuration {
   }
 
   private func check(
-    interface name: String, against machine: MachineFacts, into issues: inout ConfigurationIssues
+    interface name: String, against machine: MachineFacts,
+    into issues: inout ConfigurationIssueCollector
   ) {
     func add(_ message: String, accepted: String, _ weight: ConfigurationIssue.Severity = .mistake)
     {
@@ -148,7 +149,9 @@ extension Configuration {
 
   /// Reports a VXLAN port that is already bound, because our BPF program would steal that socket's
   /// packets. Applies only if a VTEP is configured.
-  private func checkPort(against machine: MachineFacts, into issues: inout ConfigurationIssues) {
+  private func checkPort(
+    against machine: MachineFacts, into issues: inout ConfigurationIssueCollector
+  ) {
     let underlay: Underlay = self.underlay
     guard !vteps.isEmpty, underlay.isValid(\.vxlanPort) else { return }
     // Without an underlay interface, a socket on any local address conflicts.
@@ -170,7 +173,9 @@ extension Configuration {
   }
 
   /// Reports a non-local listen address, an unavailable cipher and UDP ports that are in use.
-  private func checkMesh(against machine: MachineFacts, into issues: inout ConfigurationIssues) {
+  private func checkMesh(
+    against machine: MachineFacts, into issues: inout ConfigurationIssueCollector
+  ) {
     let mesh: Mesh = self.mesh
     let address = mesh.listenAddress
     let isOurs =
@@ -202,7 +207,7 @@ extension Configuration {
   }
 
   private func checkEndpoints(
-    against machine: MachineFacts, into issues: inout ConfigurationIssues
+    against machine: MachineFacts, into issues: inout ConfigurationIssueCollector
   ) {
     for (name, addresses) in machine.underlayAddresses.sorted(by: { $0.key < $1.key }) {
       for address in addresses {

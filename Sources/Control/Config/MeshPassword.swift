@@ -102,7 +102,7 @@ enum MeshPassword {
 
 extension Configuration.Mesh {
   mutating func readPasswords(
-    from environment: [String: String], into issues: inout ConfigurationIssues
+    from environment: [String: String], into issues: inout ConfigurationIssueCollector
   ) {
     let reading = MeshPassword.read(file: self.passwordFile, environment: environment)
     password = reading.value
@@ -123,7 +123,7 @@ extension Configuration.Mesh {
     }
   }
 
-  private mutating func readAcceptedPasswords(into issues: inout ConfigurationIssues) {
+  private mutating func readAcceptedPasswords(into issues: inout ConfigurationIssueCollector) {
     var known: [(name: String, password: Password)] = password.map { [("our own", $0)] } ?? []
     for path in self.acceptedPasswordFiles where path != self.passwordFile {
       let source: String = SafeQuoting.text(path)

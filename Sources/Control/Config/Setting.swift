@@ -10,13 +10,14 @@ package final class Setting<Value: Equatable & Sendable>: AnySetting {
   let reload: ReloadPolicy
   let ignoresFeature: Bool
   let help: String
-  private let type: ValueType<Value>
+  private let type: SettingValueSyntax<Value>
 
   var typeName: String { type.name }
   var accepted: String { type.accepted }
 
   private init(
-    name: String, type: ValueType<Value>, value: Value, text: String?, reload: ReloadPolicy,
+    name: String, type: SettingValueSyntax<Value>, value: Value, text: String?,
+    reload: ReloadPolicy,
     ignoresFeature: Bool = false, help: String
   ) {
     self.name = name
@@ -30,7 +31,7 @@ package final class Setting<Value: Equatable & Sendable>: AnySetting {
 
   /// A key with a default. The reference shows `shownAs`, if given, in place of the value.
   convenience init(
-    _ name: String, _ type: ValueType<Value>, default value: Value, shownAs: String? = nil,
+    _ name: String, _ type: SettingValueSyntax<Value>, default value: Value, shownAs: String? = nil,
     reload: ReloadPolicy = .never, help: String
   ) {
     self.init(
@@ -40,7 +41,8 @@ package final class Setting<Value: Equatable & Sendable>: AnySetting {
 
   /// A key that is nil if absent; `unset` describes the behaviour in that case.
   convenience init<Wrapped: Sendable>(
-    _ name: String, _ type: ValueType<Wrapped>, unset: String, reload: ReloadPolicy = .never,
+    _ name: String, _ type: SettingValueSyntax<Wrapped>, unset: String,
+    reload: ReloadPolicy = .never,
     ignoresFeature: Bool = false, help: String
   ) where Value == Wrapped? {
     self.init(
@@ -50,7 +52,7 @@ package final class Setting<Value: Equatable & Sendable>: AnySetting {
 
   /// A key whose absence is an error. The value is nil only after an error was reported.
   convenience init<Wrapped: Sendable>(
-    required name: String, _ type: ValueType<Wrapped>, help: String
+    required name: String, _ type: SettingValueSyntax<Wrapped>, help: String
   ) where Value == Wrapped? {
     self.init(name: name, type: type.optional, value: nil, text: nil, reload: .never, help: help)
   }

@@ -90,11 +90,11 @@ final class ConnectionLimiter: Sendable {
 
   private let state: Mutex<State> = Mutex(State())
   private let server: String
-  private let limitLog: ConnectionLimitLog
+  private let limitLog: RecentlyLimitedClients
   private let logger: Logger
 
   /// `server` is the listen path or address, used in messages.
-  init(at server: String, _ limitLog: ConnectionLimitLog, _ logger: Logger) {
+  init(at server: String, _ limitLog: RecentlyLimitedClients, _ logger: Logger) {
     self.server = server
     self.limitLog = limitLog
     self.logger = logger

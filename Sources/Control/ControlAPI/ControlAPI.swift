@@ -4,7 +4,7 @@
 //
 // An `APIRoute` pairs a declared `APIRequest` with its handler. The daemon, a `ControlService`,
 // supplies the routes of Weft's own requests; `WeaveAPI` and `HealthProbes` add theirs.
-// `ControlRoutes` finds a request's route by `PathPattern`, and turns a `ServiceError` into a
+// `APIRequestRouter` finds a request's route by `PathPattern`, and turns a `ServiceError` into a
 // response. `ControlServer` listens on the unix socket (`SocketFile`), `TCPAPIServer` on TCP, and
 // `WebUIServer` serves the live page; each runs an `HTTPServer`.
 //

@@ -16,7 +16,7 @@ package struct ControlServer: Sendable {
   private let logger: Logger
   private let onRunning: @Sendable () async -> Void
 
-  package var limitLog = ConnectionLimitLog()
+  package var limitLog = RecentlyLimitedClients()
   package var shutdown = ShutdownDeadline()
   /// Applies between and within requests, so it also bounds how long a stalled client can delay
   /// shutdown.
@@ -27,7 +27,7 @@ package struct ControlServer: Sendable {
     _ service: some ControlService, socketPath: String, logger: Logger,
     onRunning: @escaping @Sendable () async -> Void = {}
   ) {
-    route = ControlRoutes(service).handler
+    route = APIRequestRouter(service).handler
     self.socket = SocketFile(path: socketPath)
     self.logger = logger
     self.onRunning = onRunning
@@ -38,7 +38,7 @@ package struct ControlServer: Sendable {
     _ service: some ControlService, refusingChanges refusal: String, socketPath: String,
     logger: Logger
   ) {
-    let routes = ControlRoutes(service)
+    let routes = APIRequestRouter(service)
     route = { request in
       guard request.method != .GET else { return routes.handler(for: request) }
       return RequestHandler { _ in try .json(ErrorReport(error: refusal), status: 503) }

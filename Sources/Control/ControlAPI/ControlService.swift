@@ -72,7 +72,7 @@ package protocol ControlService: Sendable {
   func prime() async throws(ServiceError)
 
   /// Takes over the address ranges of a permanently removed peer, given by name or nickname.
-  func takeOver(_ peer: String) async throws(ServiceError) -> TakeoverReport
+  func takeOver(_ peer: String) async throws(ServiceError) -> RangeTakeoverReport
 
   /// Transfers this host's address ranges to another peer and stops allocating. Waits until at
   /// least one peer knows, then returns the recipient, or nil if there is no other peer.
@@ -82,7 +82,7 @@ package protocol ControlService: Sendable {
 
   /// Assigns overlay addresses and an optional DNS name to the host. The result includes addresses
   /// that were already assigned.
-  func expose(_ request: ExposeRequest) async throws(ServiceError) -> [IPv4Prefix]
+  func expose(_ request: ExposeHostRequest) async throws(ServiceError) -> [IPv4Prefix]
 
   // MARK: DNS
 
@@ -113,7 +113,7 @@ package protocol ServiceReporting: Sendable {
 /// The recorded flows, for the metrics and the live page.
 package protocol FlowMonitoringService: Sendable {
   /// Keeps flows recorded for `seconds` from now, and returns their summary.
-  func flowSummary(_ query: FlowQuery, recordingFor seconds: UInt64) async -> FlowPage
+  func flowSummary(_ query: FlowQuery, recordingFor seconds: UInt64) async -> FlowQueryResponse
   /// Totals over all recordings.
   func flowCounts() async -> FlowCounts
   /// Asks neighbours which of their links miss heartbeats. The replies appear in later mesh

@@ -38,7 +38,7 @@ package struct ServiceError: Error, Equatable, Sendable {
     self.accepted = accepted
   }
 
-  package init(_ error: RequestError) {
+  package init(_ error: RequestValidationError) {
     self.init(
       .invalidRequest, error.message, field: error.field, accepted: error.accepted)
   }
@@ -57,7 +57,7 @@ extension ServiceError: ServiceErrorConvertible {
   package var serviceError: ServiceError { self }
 }
 
-extension RequestError: ServiceErrorConvertible {
+extension RequestValidationError: ServiceErrorConvertible {
   package var serviceError: ServiceError { ServiceError(self) }
 }
 

@@ -8,16 +8,16 @@ import NIOHTTP1
 /// Serves the API over TCP: either the full API on loopback, or read-only status and metrics on any
 /// address.
 package struct TCPAPIServer: Sendable {
-  private let routes: ControlRoutes
+  private let routes: APIRequestRouter
   private let address: Inet.SocketAddress
   private let logger: Logger
-  package var limitLog = ConnectionLimitLog()
+  package var limitLog = RecentlyLimitedClients()
   package var shutdown = ShutdownDeadline()
 
   package init(
     _ service: some ControlService, at address: Inet.SocketAddress, isReadOnly: Bool, logger: Logger
   ) {
-    routes = ControlRoutes(service, isReadOnly: isReadOnly)
+    routes = APIRequestRouter(service, isReadOnly: isReadOnly)
     self.address = address
     self.logger = logger
   }

@@ -44,7 +44,7 @@ package struct WebUIServer: Sendable {
   private let access: WebUIAccess
   private let files: [String: (type: String, text: String)]
   private let logger: Logger
-  package var limitLog = ConnectionLimitLog()
+  package var limitLog = RecentlyLimitedClients()
   package var shutdown = ShutdownDeadline()
 
   /// `files` holds the static assets by URL path.

@@ -33,7 +33,7 @@ struct WebUIState: Encodable {
   let connections: [ConnectionReport]
   let containers: [Container]
   let services: [BalancedServiceReport]
-  let flows: FlowPage
+  let flows: FlowQueryResponse
 
   init(of service: any ControlService & ServiceReporting & FlowMonitoringService) async {
     await service.requestSilentLinks()

@@ -19,12 +19,12 @@ package struct Dependencies: Sendable {
   /// Unix time in seconds, for timestamps sent to peers. May jump.
   package let wallClock: @Sendable () -> Int
   /// The overlay's IPv6 prefix, or nil without IPv6.
-  package var prefix: ClusterPrefix?
+  package var prefix: ContainerIPv6Prefix?
 
   package init(
     host: any HostNetworking, engine: any ForwardingEngine, logger: Logger,
     clock: @escaping @Sendable () -> MeshInstant, wallClock: @escaping @Sendable () -> Int,
-    prefix: ClusterPrefix? = nil
+    prefix: ContainerIPv6Prefix? = nil
   ) {
     self.host = host
     self.engine = engine

@@ -24,7 +24,7 @@ package indirect enum Event {
   /// Netlink reported changes to the host's network.
   case hostChanged([NetworkEvent])
   /// Netlink reported changes in container namespaces.
-  case containersChanged(Set<ContainerEvent>)
+  case containersChanged(Set<ContainerNetlinkEvent>)
   /// Workers have queued MAC learning events or punted frames.
   case workersReported
   /// The result of `Effect.enforce`.

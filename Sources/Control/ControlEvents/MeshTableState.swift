@@ -22,12 +22,13 @@ package struct MeshTableState {
     package var name: Name
     package var shortID: ShortID?
     /// Nil if the neighbour is unreachable.
-    package var path: EndpointPath?
+    package var path: TunnelEndpointPath?
     /// Which packets are accepted on the link.
     package var receives: LinkReceiveState
 
     package init(
-      name: Name, shortID: ShortID? = nil, path: EndpointPath? = nil, receives: LinkReceiveState
+      name: Name, shortID: ShortID? = nil, path: TunnelEndpointPath? = nil,
+      receives: LinkReceiveState
     ) {
       self.name = name
       self.shortID = shortID
@@ -41,13 +42,13 @@ package struct MeshTableState {
     package var name: PeerName
     package var shortID: ShortID?
     /// The path to the next-hop neighbour, if any.
-    package var path: EndpointPath?
+    package var path: TunnelEndpointPath?
     /// The neighbours to which this peer's broadcasts are relayed.
     package var broadcast: [PeerName]
     /// Whether the mesh has a direct or relayed route to the peer.
     package var hasRoute: Bool
     package var isNeighbour: Bool
-    /// See `MeshForwarding.Neighbour`.
+    /// See `MeshForwardingState.Neighbour`.
     package var lacksGSO: Bool = false
     package var outlivesDaemon: Bool = false
     /// Whether the peer is absent but expected to rejoin shortly.
@@ -55,7 +56,8 @@ package struct MeshTableState {
     package var endToEnd = EndToEndState()
 
     package init(
-      name: PeerName, shortID: ShortID? = nil, path: EndpointPath? = nil, broadcast: [PeerName],
+      name: PeerName, shortID: ShortID? = nil, path: TunnelEndpointPath? = nil,
+      broadcast: [PeerName],
       hasRoute: Bool, isNeighbour: Bool, lacksGSO: Bool = false, outlivesDaemon: Bool = false,
       isAwaited: Bool = false
     ) {
@@ -122,7 +124,7 @@ package struct MeshTableState {
 }
 
 /// A statically configured VTEP and the path to it.
-package struct EndpointRoute {
+package struct StaticVTEPRoute {
   package struct Name: Hashable {
     package let address: UnderlayAddress
     package let network: VirtualNetwork
@@ -135,9 +137,9 @@ package struct EndpointRoute {
 
   package var name: Name
   /// Nil while the VTEP is unreachable.
-  package var path: EndpointPath?
+  package var path: TunnelEndpointPath?
 
-  package init(name: Name, path: EndpointPath? = nil) {
+  package init(name: Name, path: TunnelEndpointPath? = nil) {
     self.name = name
     self.path = path
   }

@@ -51,7 +51,7 @@ package indirect enum UnderlayRequest {
   /// Additional UDP ports on which peers' frames arrive.
   case meshPorts([UInt16])
   /// The inbound security associations whose ESP packets belong to Weft.
-  case encryptedPackets(Set<SecurityAssociation>)
+  case encryptedPackets(Set<InboundSAIdentifier>)
 }
 
 package indirect enum HostPortRequest {
@@ -119,7 +119,7 @@ package enum PeerPath: Sendable {
 
 package indirect enum ReplicatorRequest {
   /// Local DNS records were added or removed.
-  case named([NameEntry])
+  case named([GossipedDNSRecord])
   /// The results of all health checks that this host runs.
   case health(ReplicaHealth)
   /// The full state from the Kubernetes API server.
@@ -159,14 +159,14 @@ package indirect enum ForwardingRequest {
   /// Replaces the table of VLANs that have containers.
   case vlans(VLANTable)
   /// Replaces the static VTEPs and their paths.
-  case endpoints([EndpointRoute])
+  case endpoints([StaticVTEPRoute])
   case meshState(MeshTableState)
   /// The established connections of a container that is about to get its first filter.
   case running(PortIndex, [ExistingConnection])
   /// Replaces the data plane's service frontends.
   case frontends([Frontend])
   /// Replaces the gateways through which replies to external clients may return.
-  case returnPaths(ReturnPaths)
+  case returnPaths(GatewayReturnPaths)
   /// MAC table entries read from the old daemon's BPF maps.
   case stationsInherited([MACAddress: InheritedFastPathState.MACLocation])
   /// An ARP packet claimed an address of the container at `holder`.

@@ -54,7 +54,7 @@ package enum UnderlayPath: Equatable {
 }
 
 /// The UDP ports of the mesh.
-package enum MeshPorts {
+package enum MeshUDPPorts {
   /// Returns the VXLAN port that goes with a mesh port.
   package static func vxlan(_ port: UInt16) -> UInt16 { port &+ 1 }
 }
@@ -96,12 +96,12 @@ package enum FilterDirection: String, Codable, CaseIterable {
 
 /// The addresses and isolation setting of the container at a port.
 package struct AttachedContainer: Equatable {
-  package let identity: IsolationRules.Identity
+  package let identity: IsolationRules.PermittedSourceAddresses
   /// The isolation requested at attach time, or nil for the default.
   package let isIsolated: Bool?
 
   package init(mac: MACAddress, addresses: [IPv4Prefix], isIsolated: Bool?) {
-    identity = IsolationRules.Identity(mac: mac, addresses: addresses)
+    identity = IsolationRules.PermittedSourceAddresses(mac: mac, addresses: addresses)
     self.isIsolated = isIsolated
   }
 }
@@ -120,7 +120,7 @@ package struct AddressGrant: Equatable {
 
 extension BalancedService {
   /// Whether the service's name or a published port conflicts with an export or import.
-  package func collides(with other: ServiceRequest) -> Bool {
+  package func collides(with other: PortForwardRequest) -> Bool {
     name == other.name
       || publish.contains { $0.port == other.port && $0.isUDP == (other.transport == .udp) }
   }

@@ -8,7 +8,7 @@ internal import MeshControl
 package import Store
 
 /// The store writer and its error state.
-struct StoreState {
+struct StoreWriterState {
   /// Nil without a mesh, or if the store cannot be read.
   let writer: StoreWriter?
   /// IDs of the requests in `ControlPlane.waiting` that wait only for a disk write.

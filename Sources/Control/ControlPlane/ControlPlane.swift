@@ -28,9 +28,9 @@ package actor ControlPlane {
   nonisolated let executor: SerialQueueExecutor
   let dispatcher: Dispatcher
   let dependencies: Dependencies
-  var storeState: StoreState
+  var storeState: StoreWriterState
   private let beginning: StartupParameters
-  private var monitors: HostMonitors
+  private var monitors: HostNetlinkMonitors
   private var listening = EventSources()
   /// Nil if Weft does not manage the firewall.
   let packetFilter: (any PacketFilter)?
@@ -42,7 +42,7 @@ package actor ControlPlane {
   package internal(set) var isReset: Bool = false
   /// Requests waiting for an address allocation.
   var waiting: AllocationWaiters = [:]
-  var ports = ConfiguredPorts()
+  var ports = ConfiguredPortReconciler()
 
   /// The dispatch sources and listeners that wake the actor.
   private struct EventSources {
@@ -58,7 +58,7 @@ package actor ControlPlane {
     let openTransport: TransportFactory
     let time: MeshInstant
     /// The peer targets saved by the previous run.
-    let targets: StoredTargets
+    let targets: StoredPeerTargets
   }
 
   var startedAt: MeshInstant { beginning.time }
@@ -76,7 +76,7 @@ package actor ControlPlane {
     random: any RandomNumberGenerator & Sendable, openTransport: @escaping TransportFactory,
     clock: @escaping @Sendable () -> MeshInstant, wallClock: @escaping @Sendable () -> Int
   ) throws(ControlPlaneError) {
-    do { monitors = try HostMonitors() } catch { throw .host(error) }
+    do { monitors = try HostNetlinkMonitors() } catch { throw .host(error) }
     executor = SerialQueueExecutor(label: "weft.control")
     dependencies = Dependencies(
       host: host, engine: engine, logger: logger, clock: clock, wallClock: wallClock,
@@ -85,7 +85,7 @@ package actor ControlPlane {
     options.hasFirewall = packetFilter != nil
     self.packetFilter = packetFilter
     dispatcher = Dispatcher(options, model: model, saved: saved, random: random, dependencies)
-    storeState = StoreState(store)
+    storeState = StoreWriterState(store)
     beginning = StartupParameters(
       random: random, openTransport: openTransport, time: clock(), targets: saved.targets)
   }

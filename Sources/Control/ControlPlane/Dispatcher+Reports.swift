@@ -108,19 +108,19 @@ extension Dispatcher {
   }
 
   /// Display names for the indices in trace records.
-  var traceNames: TraceLabels {
-    var ports: [PortIndex: TraceLabels.Port] = [:]
+  var traceNames: TraceDisplayNames {
+    var ports: [PortIndex: TraceDisplayNames.Port] = [:]
     for port in ownPorts + containers.ports + vlans.ports {
-      ports[port] = TraceLabels.Port(
+      ports[port] = TraceDisplayNames.Port(
         interface: interfaceName(of: port), kind: port.kind,
         netns: containers.namespacePath(of: port), pod: pod(at: port))
     }
     let names = tables.names
     let bySleeve = peers?.peersBySleeve ?? []
-    return TraceLabels(
+    return TraceDisplayNames(
       ports: ports,
       endpoints: names.endpoints.mapValues { name in
-        TraceLabels.Endpoint(
+        TraceDisplayNames.Endpoint(
           address: name.address, network: name.network, port: endpoints.port(of: name) ?? 0)
       },
       peers: names.peers.mapValues(\.description),

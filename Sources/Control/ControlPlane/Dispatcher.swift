@@ -47,7 +47,7 @@ final class Dispatcher {
   let cluster: ClusterComponents
   /// Nil if Weft does not manage the firewall.
   private(set) var firewall: FirewallController?
-  let secondaryInterfaces: SecondaryInterfaces
+  let secondaryInterfaces: SecondaryInterfaceFirewall
   let tables: ForwardingController
 
   /// Creates the components. The host is not modified until `start`.
@@ -86,7 +86,7 @@ final class Dispatcher {
     if options.hasFirewall {
       firewall = FirewallController(saved: saved.firewall, options, dependencies)
     }
-    secondaryInterfaces = SecondaryInterfaces(dependencies)
+    secondaryInterfaces = SecondaryInterfaceFirewall(dependencies)
     tables = ForwardingController(model, dependencies)
   }
 
@@ -192,7 +192,7 @@ final class Dispatcher {
   /// An underlay that is not ready, as at boot, is picked up later. `targets` are the saved peer
   /// targets. During a handover, `predecessor` keeps forwarding meanwhile.
   func start(
-    after targets: StoredTargets, beside predecessor: (any DrainingDaemon)? = nil,
+    after targets: StoredPeerTargets, beside predecessor: (any DrainingDaemon)? = nil,
     random: any RandomNumberGenerator & Sendable,
     openTransport: (UnderlaySocketAddress) throws -> any MeshTransport
   ) throws(ControlPlaneError) {
@@ -254,7 +254,7 @@ final class Dispatcher {
   }
 
   /// Dials the configured and saved peer targets.
-  func joinMesh(after targets: StoredTargets) {
+  func joinMesh(after targets: StoredPeerTargets) {
     run { peers?.begin(after: targets, peers: savedPeers, at: dependencies.clock(), &$0) }
     run { members?.begin(&$0) }
   }

@@ -12,9 +12,9 @@ package import Store
 extension ControlPlane {
   /// The state persisted by the previous run.
   package struct SavedState: Sendable {
-    var addresses = SavedAddresses()
+    var addresses = SavedAllocatorState()
     /// The peers to dial.
-    var targets = StoredTargets(configured: [], wanted: [])
+    var targets = StoredPeerTargets(configured: [], wanted: [])
     var peers = SavedPeers()
     var names = SavedDNSState()
     /// Exports, imports, published ports and masquerade exemptions.
@@ -30,7 +30,7 @@ extension ControlPlane {
 
     /// Decodes the contents of the store at `path`.
     package init(_ stored: StoredState, from path: String) throws(StoreError) {
-      addresses = try SavedAddresses(stored, from: path)
+      addresses = try SavedAllocatorState(stored, from: path)
       targets = stored.targets
       peers = SavedPeers(stored, from: path)
       names = try SavedDNSState(stored, from: path)

@@ -11,7 +11,7 @@ package enum ControlPlaneError: Error, Equatable, CustomStringConvertible {
   /// The configuration requires AF_XDP, but the underlay does not support it.
   case underlayUnfit(String)
   /// The request is invalid.
-  case request(RequestError)
+  case request(RequestValidationError)
   case notAttached(String)
   case alreadyAttached(String)
   /// The address is already in use on the overlay.

@@ -36,7 +36,7 @@ package struct ControlPlaneOptions: Sendable {
     set { config.mesh.ifPresent = newValue }
   }
 
-  package var ipv6Prefix: ClusterPrefix? { config.ipam.ipv6Prefix }
+  package var ipv6Prefix: ContainerIPv6Prefix? { config.ipam.ipv6Prefix }
 
   /// Whether the kernel fast path is used, if the engine has one.
   package var isKernelCarrying: Bool { config.datapath == .automatic }

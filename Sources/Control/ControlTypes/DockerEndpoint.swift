@@ -25,7 +25,7 @@ package struct DockerEndpoint: Hashable, Sendable {
   }
 
   /// The name of the host-side veth.
-  package var hostEnd: String { AttachmentListing.hostEndName(number) }
+  package var hostEnd: String { RecoveredAttachments.hostEndName(number) }
 
   /// The name of the container-side veth until Docker renames it.
   package var containerEnd: String { prefixes.before + hostEnd.suffix(8) }

@@ -17,9 +17,9 @@ package protocol FastPathTable: Sendable {
   /// Updates the isolation rules. `before` must be the installed rules.
   func setIsolation(_ rules: IsolationRules, insteadOf before: IsolationRules)
   /// Updates the conntrack parameters. `before` must be the installed parameters.
-  func setTracking(_ terms: ConntrackParameters, insteadOf before: ConntrackParameters)
+  func setTracking(_ terms: BPFConntrackTableInfo, insteadOf before: BPFConntrackTableInfo)
   /// The memory of the conntrack table that the BPF programs read.
-  var connectionPlace: WordMemory.Backing { get }
+  var connectionPlace: AtomicWordsMapping.Backing { get }
   /// Enables kernel forwarding, or punts all frames to the workers.
   func setCarrying(_ isCarrying: Bool)
   /// Whether the workers send with UDP GSO.
@@ -51,7 +51,7 @@ package protocol FastPathTable: Sendable {
 /// An unencrypted VXLAN tunnel to another host, directly over the underlay.
 package struct FastPathTunnel: Equatable, Sendable {
   /// The transmit path, including its VNI.
-  package let outbound: EndpointPath
+  package let outbound: TunnelEndpointPath
   /// The VNI of received packets.
   package let arrivingNetwork: VirtualNetwork
   /// The local UDP port of received packets.
@@ -60,7 +60,7 @@ package struct FastPathTunnel: Equatable, Sendable {
   package var peer: PeerName?
 
   /// Returns nil if the path needs the workers.
-  package init?(_ path: EndpointPath?, arriving network: VirtualNetwork, at port: UInt16) {
+  package init?(_ path: TunnelEndpointPath?, arriving network: VirtualNetwork, at port: UInt16) {
     guard let path, path.underlayPort == .underlay, path.sealing == nil, path.sleeve == nil else {
       return nil
     }
@@ -81,7 +81,7 @@ package struct InheritedFastPathState: Sendable {
     package let network: VirtualNetwork
     /// The maximum inner frame length in bytes.
     package let frameLengthMax: Int
-    /// See `MeshForwarding.Neighbour`.
+    /// See `MeshForwardingState.Neighbour`.
     package let dropsECN: Bool
 
     package init(

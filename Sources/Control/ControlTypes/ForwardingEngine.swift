@@ -30,9 +30,9 @@ package protocol ForwardingEngine: Sendable {
   /// Frees a key slot. No snapshot in use may refer to it.
   func removeKey(_ place: UInt16)
   /// Returns a key's packet counters.
-  func counts(ofKey place: UInt16) -> KeyCounts
+  func counts(ofKey place: UInt16) -> KeyUsageCounters
   func openPort(_ request: PortRequest) throws(EngineFailure)
-  func openSockets(_ request: SocketPortRequest) throws(EngineFailure)
+  func openSockets(_ request: UDPUnderlayPortRequest) throws(EngineFailure)
   /// Adds a listening UDP port to an open socket port.
   func addUDPPort(_ udpPort: UInt16, port: PortIndex) throws(EngineFailure)
   func removeUDPPort(_ udpPort: UInt16, port: PortIndex) throws(EngineFailure)
@@ -43,10 +43,10 @@ package protocol ForwardingEngine: Sendable {
     _ addresses: [UnderlaySocketAddress], port: PortIndex) throws(EngineFailure)
   /// Replaces the security associations whose ESP packets the port receives.
   func setSecurityAssociations(
-    _ associations: Set<SecurityAssociation>, port: PortIndex
+    _ associations: Set<InboundSAIdentifier>, port: PortIndex
   ) throws(EngineFailure)
   /// Sets fault injection on an open port, or disables it if nil.
-  func setFaults(_ settings: FaultSettings?, port: PortIndex) throws(EngineFailure)
+  func setFaults(_ settings: FaultInjectionRates?, port: PortIndex) throws(EngineFailure)
   func status(of port: PortIndex) -> PortStatus?
   func workers() -> [WorkerStatus]
   /// Returns the data plane's memory use and limits.
@@ -60,7 +60,7 @@ package protocol ForwardingEngine: Sendable {
   var traceLostCount: UInt64 { get }
   func stopTrace()
   /// Replaces the flow monitoring and capture targets of the workers and the kernel.
-  func watch(_ watch: MonitorTargets) throws(EngineFailure)
+  func watch(_ watch: FlowAndCaptureSinks) throws(EngineFailure)
   /// The total number of captured frames lost because the kernel's ring was full.
   var captureLostCount: UInt64 { get }
   /// Stops the data plane and returns any teardown failures. With `keepsPrograms`, container ports

@@ -135,7 +135,7 @@ extension MeshSummaryReport {
 extension EncryptionReport {
   /// `counts` is the total over all keys that the connection has used.
   package init(
-    suite: CipherSuite, layout: FrameKey.Layout, keyAgeSeconds: Int, counts: KeyCounts
+    suite: CipherSuite, layout: FrameKey.Layout, keyAgeSeconds: Int, counts: KeyUsageCounters
   ) {
     self.init(
       suite: suite.name, packets: layout == .esp ? .esp : .sleeve, keyAgeSeconds: keyAgeSeconds,

@@ -6,7 +6,7 @@ package import Store
 
 /// The kinds of records in the store. The raw values are persisted.
 package enum StoreRecordKind: String, Sendable {
-  /// A `ServiceRequest`, keyed by name.
+  /// A `PortForwardRequest`, keyed by name.
   case service
   /// `false`, keyed by a host address that was exposed without masquerading.
   case masquerade
@@ -29,7 +29,7 @@ package enum StoreRecordKind: String, Sendable {
   case labels
   /// The directions in which the stored policies restrict a container, keyed by MAC address.
   case restriction
-  /// The head record of `KubernetesRecords`.
+  /// The head record of `KubernetesCachePersistence`.
   case kubernetes
   /// A `Workload`, keyed by `namespace/name`.
   case pod = "kubernetes pod"

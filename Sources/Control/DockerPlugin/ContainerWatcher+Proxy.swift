@@ -15,7 +15,7 @@ extension ContainerWatcher {
 
   /// An endpoint on the proxy's network between `CreateEndpoint` and `Join`.
   struct PendingEndpoint {
-    let endpoint: ProxyEndpoint
+    let endpoint: DockerProxyEndpointOptions
     /// The DNS servers from `--dns`.
     let servers: [IPv4Address]
     var addresses: [IPv4Prefix] = []
@@ -28,9 +28,12 @@ extension ContainerWatcher {
 
   /// Handles `CreateEndpoint` by allocating addresses. Returns nil if the endpoint was not created
   /// by the proxy.
-  func prepare(endpoint request: DockerRequest.Endpoint) async throws -> DockerResponse.Endpoint? {
+  func prepare(
+    endpoint request: DockerPluginRequest.Endpoint
+  ) async throws -> DockerPluginResponse.Endpoint? {
     let options: [String: JSONValue] = request.options ?? [:]
-    guard let endpoint = ProxyEndpoint(options: options.compactMapValues(\.string)) else {
+    guard let endpoint = DockerProxyEndpointOptions(options: options.compactMapValues(\.string))
+    else {
       return nil
     }
     guard arrivals.count < Self.pendingEndpointCountMax else {
@@ -75,13 +78,13 @@ extension ContainerWatcher {
 
   /// Handles `Join` by creating the interface and DNS records. Returns nil if the endpoint was not
   /// created by the proxy.
-  func join(_ request: DockerRequest.Endpoint) async throws -> DockerResponse.Join? {
+  func join(_ request: DockerPluginRequest.Endpoint) async throws -> DockerPluginResponse.Join? {
     guard let arrival = arrivals.removeValue(forKey: request.endpointID),
       let sandbox = request.sandboxKey
     else { return nil }
     let short: String = Self.short(arrival.endpoint.container)
     return try await inTurn(of: short) { () throws(ServiceError) in
-      var answer = DockerResponse.Join(
+      var answer = DockerPluginResponse.Join(
         InterfaceName: nil, StaticRoutes: [], DisableGatewayService: true)
       let exists: Bool = NamespaceSymlinks.exists(sandbox)
       // If this is skipped, the OCI hook or the post-start reconciliation attaches the container.
@@ -95,7 +98,7 @@ extension ContainerWatcher {
         }
         let made = try await plug(arrival, as: request.endpointID, into: sandbox, now: exists)
         if !exists {
-          answer = DockerResponse.Join(
+          answer = DockerPluginResponse.Join(
             InterfaceName: .init(SrcName: made.name, DstPrefix: made.prefix),
             StaticRoutes: routes(of: short), DisableGatewayService: true)
           Task { await self.track(move: made.name, of: arrival) }
@@ -108,7 +111,7 @@ extension ContainerWatcher {
   }
 
   /// Handles `DeleteEndpoint`, which may arrive without a `Join`.
-  func drop(endpoint request: DockerRequest.Endpoint) { arrivals[request.endpointID] = nil }
+  func drop(endpoint request: DockerPluginRequest.Endpoint) { arrivals[request.endpointID] = nil }
 
   private func plug(
     _ arrival: PendingEndpoint, as endpoint: String, into sandbox: String, now: Bool
@@ -126,13 +129,13 @@ extension ContainerWatcher {
   }
 
   /// Returns the static routes that Docker should add in the container.
-  private func routes(of short: String) -> [DockerResponse.Join.Route] {
+  private func routes(of short: String) -> [DockerPluginResponse.Join.Route] {
     let multicast: [String] = records[short]?.multicastRoute == false ? [] : ["224.0.0.0/4"]
     return (multicast + ["\(DNSStatusReport.resolverAddress)/32"]).map { .init(Destination: $0) }
   }
 
   private func name(_ arrival: PendingEndpoint, in sandbox: String) async {
-    let endpoint: ProxyEndpoint = arrival.endpoint
+    let endpoint: DockerProxyEndpointOptions = arrival.endpoint
     // The container may have been renamed since it was created.
     let last: [String] = known[Self.short(endpoint.container)]?.names.map(\.hostname) ?? []
     await register(
@@ -168,17 +171,18 @@ extension ContainerWatcher {
     }
     let addresses: [AddressArgument]? = try Self.wishes(in: container)
     if container.State.Pid > 0 || addresses == nil {
-      try await engine.disconnect(container.Id, from: ProxyEndpoint.network)
+      try await engine.disconnect(container.Id, from: DockerProxyEndpointOptions.network)
     }
     guard let addresses else { return true }
     // A container that has never run has no hosts file path yet.
     let path: String = copied.hosts.path.replacing(copied.container, with: container.Id)
-    let own = ProxyEndpoint(
+    let own = DockerProxyEndpointOptions(
       container: container.Id, addresses: addresses, name: container.name,
       hosts: DockerHostsFile(
         path: path, hostname: container.Config.Hostname, domain: container.Config.Domainname),
       isMoved: copied.isMoved)
-    try await engine.connect(container.Id, to: ProxyEndpoint.network, options: own.options)
+    try await engine.connect(
+      container.Id, to: DockerProxyEndpointOptions.network, options: own.options)
     return true
   }
 
@@ -208,7 +212,7 @@ extension ContainerWatcher {
     for (short, count) in absences where count % Self.absenceCountMax == 0 {
       guard let container = try? await engine.container(short), container.State.Pid == 0,
         container.State.Restarting != true,
-        container.NetworkSettings.Networks?[ProxyEndpoint.network] != nil
+        container.NetworkSettings.Networks?[DockerProxyEndpointOptions.network] != nil
       else { continue }
       // A later poll retries on failure.
       try? await inTurn(of: short) { () throws(ServiceError) in

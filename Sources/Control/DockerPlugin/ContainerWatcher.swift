@@ -28,16 +28,16 @@ package actor ContainerWatcher {
     var name: String?
   }
 
-  let service: any DockerService
+  let service: any DockerPluginBackend
   let engine: DockerEngineClient
   private let networks: NetworkDriver
-  private let resolver: DockerDNSSync
+  private let resolver: DockerDNSSettingsSync
   let fixed: StaticIPReservations
-  private let stopped: StoppedContainers
+  private let stopped: StoppedContainerRecovery
   let links: NamespaceSymlinks
   private let logger: Logger
   // Keyed by short container ID.
-  private(set) var records: [String: DockerRecords.Container]
+  private(set) var records: [String: SavedDockerPluginState.Container]
   var known: [String: ContainerState] = [:]
   /// The last error of each container whose reconciliation must be retried.
   private var failures: [String: String] = [:]
@@ -53,18 +53,18 @@ package actor ContainerWatcher {
 
   /// `settings` is the path of daemon.json, and `directory` contains weftd's API socket.
   package init(
-    _ service: any DockerService, _ driver: DockerDriver, called name: String,
-    records: DockerRecords,
+    _ service: any DockerPluginBackend, _ driver: DockerPluginDispatcher, called name: String,
+    records: SavedDockerPluginState,
     engineSocket: String, settings: String, directory: String, logger: Logger
   ) {
     self.service = service
     self.records = records.containers
     self.logger = logger
     networks = driver.networks
-    resolver = DockerDNSSync(service, settings: settings, engineSocket: engineSocket)
+    resolver = DockerDNSSettingsSync(service, settings: settings, engineSocket: engineSocket)
     engine = DockerEngineClient(socketPath: engineSocket)
     fixed = driver.fixed
-    stopped = StoppedContainers(engine, driver, called: name, logger: logger)
+    stopped = StoppedContainerRecovery(engine, driver, called: name, logger: logger)
     links = NamespaceSymlinks(directory: "\(directory)/\(DockerName.linkDirectory)")
   }
 
@@ -91,7 +91,7 @@ package actor ContainerWatcher {
 
   /// Runs periodic retries and cleanup every 5 s.
   private func checkEnvironment() async {
-    var swarm = SwarmAddressCollector()
+    var swarm = SwarmAddressReclaimer()
     while (try? await Task.sleep(for: .seconds(5))) != nil {
       for identifier in failures.keys { await reconcile(at: identifier) }
       await resolver.readSettings()
@@ -170,7 +170,8 @@ package actor ContainerWatcher {
   static func wishes(
     in container: DockerContainer
   ) throws(ServiceError) -> [AddressArgument]? {
-    let isOnProxyNetwork = container.NetworkSettings.Networks?[ProxyEndpoint.network] != nil
+    let isOnProxyNetwork =
+      container.NetworkSettings.Networks?[DockerProxyEndpointOptions.network] != nil
     let environment = (isOnProxyNetwork ? ["WEAVE_CIDR="] : []) + (container.Config.Env ?? [])
     do { return try DockerAttachRequest.addresses(in: environment) } catch {
       throw ServiceError(.invalidRequest, error.description)
@@ -272,7 +273,7 @@ package actor ContainerWatcher {
       }
     }
     var labels = (container.Config.Labels ?? [:]).merging(records[short]?.labels ?? [:]) { $1 }
-    labels[ProxyEndpoint.label] = nil
+    labels[DockerProxyEndpointOptions.label] = nil
     await service.introduce(
       [sandbox, links.path(short)].compactMap(\.self), labels: Labels.usable(labels))
   }
@@ -296,7 +297,7 @@ package actor ContainerWatcher {
   }
 
   func record(
-    _ record: DockerRecords.Container?, of short: String
+    _ record: SavedDockerPluginState.Container?, of short: String
   ) async throws(ServiceError) {
     guard records[short] != record else { return }
     try await service.step { () throws(ServiceError) in
@@ -397,7 +398,7 @@ extension ContainerWatcher {
             + " lists what it has, and `docker network disconnect` takes it off a network")
       }
       let left = held.filter { !meant.contains($0) }
-      var chosen = DockerRecords.Container(addresses: left)
+      var chosen = SavedDockerPluginState.Container(addresses: left)
       if !left.isEmpty {
         let isIsolated = await service.attachments().contains {
           $0.netns == path && $0.isolated == true

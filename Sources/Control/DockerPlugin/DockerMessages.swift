@@ -4,7 +4,7 @@ import Inet
 import Reports
 
 /// Request bodies of the Docker plugin protocol, reduced to the fields that Weft uses.
-enum DockerRequest {
+enum DockerPluginRequest {
   /// The body of `IpamDriver.RequestPool`.
   struct Pool: Decodable {
     let addressSpace: String?
@@ -102,7 +102,7 @@ enum DockerRequest {
 }
 
 /// Response bodies of the Docker plugin protocol.
-enum DockerResponse {
+enum DockerPluginResponse {
   struct Empty: Encodable {}
 
   /// The response to `Plugin.Activate`.

@@ -10,8 +10,8 @@ extension IPAMDriver {
   /// The ID of the single IPv6 pool.
   static let ipv6Pool: String = "ipv6"
 
-  private func prefix() async throws(ServiceError) -> ClusterPrefix {
-    guard let prefix: ClusterPrefix = await service.allocation()?.ipv6Prefix else {
+  private func prefix() async throws(ServiceError) -> ContainerIPv6Prefix {
+    guard let prefix: ContainerIPv6Prefix = await service.allocation()?.ipv6Prefix else {
       throw ServiceError(
         .invalidRequest, "IPv6 is not enabled in weftd: launch it with --ipv6 first")
     }
@@ -19,9 +19,9 @@ extension IPAMDriver {
   }
 
   /// Defaults to the whole cluster prefix, because the request does not identify its IPv4 subnet.
-  func ipv6Pool(_ request: DockerRequest.Pool) async throws -> DockerResponse.Pool {
-    let prefix: ClusterPrefix = try await prefix()
-    guard request.addressSpace != DockerResponse.AddressSpaces.global else {
+  func ipv6Pool(_ request: DockerPluginRequest.Pool) async throws -> DockerPluginResponse.Pool {
+    let prefix: ContainerIPv6Prefix = try await prefix()
+    guard request.addressSpace != DockerPluginResponse.AddressSpaces.global else {
       throw ServiceError(
         .invalidRequest, "omit --ipv6 for a swarm network: its containers get IPv6 anyway")
     }
@@ -35,19 +35,19 @@ extension IPAMDriver {
       }
       pool = "\(network.network)/\(network.length)"
     }
-    return DockerResponse.Pool(
+    return DockerPluginResponse.Pool(
       PoolID: Self.ipv6Pool, Pool: pool, Data: ["com.docker.network.gateway": pool])
   }
 
   /// Returns the IPv6 address derived from the endpoint's IPv4 address.
   func ipv6Address(
-    _ request: DockerRequest.Address, among networks: [IPv4Prefix]
-  ) async throws -> DockerResponse.Address {
-    let prefix: ClusterPrefix = try await prefix()
+    _ request: DockerPluginRequest.Address, among networks: [IPv4Prefix]
+  ) async throws -> DockerPluginResponse.Address {
+    let prefix: ContainerIPv6Prefix = try await prefix()
     let typed: IPv6Address? = request.address.flatMap { IPv6Address($0) }
     guard let mac: MACAddress = request.options?.mac.flatMap({ MACAddress($0) }) else {
       // A request without a MAC address is for the unused gateway or an auxiliary address.
-      return DockerResponse.Address(Address: "\(typed ?? prefix.base)/96")
+      return DockerPluginResponse.Address(Address: "\(typed ?? prefix.base)/96")
     }
     let holder: AddressOwnerReport? = await service.holders().first {
       $0.holder == AddressOwnerReport.docker(mac)
@@ -66,6 +66,6 @@ extension IPAMDriver {
         "the IPv6 address is derived from the IPv4 address, here \(address.address): use --ip, and "
           + "leave --ip6 out")
     }
-    return DockerResponse.Address(Address: "\(address)")
+    return DockerPluginResponse.Address(Address: "\(address)")
   }
 }

@@ -6,12 +6,12 @@ import Reports
 
 /// The Docker IPAM driver, which allocates addresses that are unique across the cluster.
 struct IPAMDriver: Sendable {
-  let service: any DockerService
+  let service: any DockerPluginBackend
   let fixed: StaticIPReservations
   private let random: @Sendable () -> UInt64
 
   init(
-    _ service: any DockerService, _ fixed: StaticIPReservations,
+    _ service: any DockerPluginBackend, _ fixed: StaticIPReservations,
     random: @escaping @Sendable () -> UInt64
   ) {
     self.service = service
@@ -22,14 +22,15 @@ struct IPAMDriver: Sendable {
   /// Handles `RequestPool`. Rejects a subnet that overlaps one of `networks` without being equal to
   /// it.
   func pool(
-    _ request: DockerRequest.Pool, in scope: DockerDriver.Scope, beside networks: [IPv4Prefix]
-  ) async throws -> DockerResponse.Pool {
+    _ request: DockerPluginRequest.Pool, in scope: DockerPluginDispatcher.Scope,
+    beside networks: [IPv4Prefix]
+  ) async throws -> DockerPluginResponse.Pool {
     if request.isIPv6 == true { return try await ipv6Pool(request) }
     guard let allocation = await service.allocation(), allocation.phase != .off else {
       throw ServiceError(
         .notFound, "weftd cannot allocate addresses; see `weft status ipam`")
     }
-    let isManager = request.addressSpace == DockerResponse.AddressSpaces.global
+    let isManager = request.addressSpace == DockerPluginResponse.AddressSpaces.global
     let named = try Self.subnet(request.pool)
     let subnet = named ?? allocation.defaultSubnet
     guard allocation.range.covers(subnet) else {
@@ -47,7 +48,7 @@ struct IPAMDriver: Sendable {
     // Without --subnet, Docker rejects a pool that overlaps a host route and retries forever.
     let isRouted: Bool = named == nil && !isManager ? await service.hasRoute(into: subnet) : false
     // Supply a dummy gateway so that Docker does not allocate one.
-    return DockerResponse.Pool(
+    return DockerPluginResponse.Pool(
       PoolID: pool.identifier, Pool: isRouted ? AddressPool.anySubnet : "\(subnet)",
       Data: ["com.docker.network.gateway": "\(subnet)"])
   }
@@ -66,8 +67,8 @@ struct IPAMDriver: Sendable {
 
   /// Handles `RequestAddress`: claims the requested address, or allocates one from the pool.
   func address(
-    _ request: DockerRequest.Address, among networks: [IPv4Prefix]
-  ) async throws -> DockerResponse.Address {
+    _ request: DockerPluginRequest.Address, among networks: [IPv4Prefix]
+  ) async throws -> DockerPluginResponse.Address {
     if request.poolID == Self.ipv6Pool { return try await ipv6Address(request, among: networks) }
     let pool = try AddressPool(identifier: request.poolID)
     let holder = request.options?.mac.flatMap { MACAddress($0) }.map(AddressOwnerReport.docker)
@@ -76,7 +77,7 @@ struct IPAMDriver: Sendable {
         throw ServiceError(.invalidRequest, "the address request has no owner")
       }
       let found = try await fixed.allocate(pool.range, for: holder)
-      return DockerResponse.Address(Address: "\(pool.prefix(of: found.address))")
+      return DockerPluginResponse.Address(Address: "\(pool.prefix(of: found.address))")
     }
     guard let address = IPv4Address(text), pool.subnet.contains(address) else {
       throw ServiceError(.invalidRequest, "'\(text)' is not an address within \(pool.subnet)")
@@ -91,13 +92,13 @@ struct IPAMDriver: Sendable {
         try await withAllocationTimeout { try await service.claim(wanted, for: keeper(pool)) }
       } catch let error as ServiceError where error.kind == .conflict || pool.asker == .manager {}
     }
-    return DockerResponse.Address(Address: "\(wanted)")
+    return DockerPluginResponse.Address(Address: "\(wanted)")
   }
 
   /// Returns the IPAM owner for an address requested without a container MAC address.
   private func keeper(_ pool: AddressPool) -> String {
     pool.asker == .manager
-      ? SwarmAddressCollector.holder(in: pool.subnet, number: random())
+      ? SwarmAddressReclaimer.holder(in: pool.subnet, number: random())
       : Self.keeper(of: pool.subnet)
   }
 
@@ -105,7 +106,7 @@ struct IPAMDriver: Sendable {
   static func keeper(of subnet: IPv4Prefix) -> String { "docker \(subnet)" }
 
   /// Handles `ReleaseAddress`. Docker may release the same address twice.
-  func release(_ request: DockerRequest.Address) async throws {
+  func release(_ request: DockerPluginRequest.Address) async throws {
     guard request.poolID != Self.ipv6Pool else { return }
     let pool = try AddressPool(identifier: request.poolID)
     guard pool.asker != .node, let address = request.address.flatMap({ IPv4Address($0) })
@@ -113,7 +114,7 @@ struct IPAMDriver: Sendable {
     let holder = await service.holders().first { $0.addresses.contains { $0.address == address } }
     guard let holder = holder?.holder else { return }
     if pool.asker == .manager {
-      guard SwarmAddressCollector.subnet(of: holder) == pool.subnet else { return }
+      guard SwarmAddressReclaimer.subnet(of: holder) == pool.subnet else { return }
     } else if holder != keeper(pool) {
       let used = await service.attachments().filter { $0.vlan == nil }.flatMap(\.addresses).map(
         \.address)

@@ -13,9 +13,9 @@ actor NetworkDriver {
     let mac: MACAddress
   }
 
-  private let service: any DockerService
+  private let service: any DockerPluginBackend
   private let logger: Logger
-  private var networks: [String: DockerRecords.Network]
+  private var networks: [String: SavedDockerPluginState.Network]
   private var interfaces: [String: Interface] = [:]
   /// The most recent deferred join. Deferred joins are chained so that they pick distinct interface
   /// names.
@@ -27,7 +27,10 @@ actor NetworkDriver {
   /// from 0.
   private static let ownNumberMin: Int = 100
 
-  init(_ service: any DockerService, networks: [String: DockerRecords.Network], logger: Logger) {
+  init(
+    _ service: any DockerPluginBackend, networks: [String: SavedDockerPluginState.Network],
+    logger: Logger
+  ) {
     self.service = service
     self.logger = logger
     self.networks = networks
@@ -59,29 +62,32 @@ actor NetworkDriver {
 
   /// Handles `AllocateNetwork` for a new Swarm network. Docker passes the returned options to the
   /// nodes.
-  func allocate(_ request: DockerRequest.SwarmNetwork) throws -> DockerResponse.Options {
+  func allocate(_ request: DockerPluginRequest.SwarmNetwork) throws -> DockerPluginResponse.Options
+  {
     if try VLAN(options: request.Options ?? [:]) == nil {
       _ = try NetworkOptions(request.Options ?? [:])
     }
-    return DockerResponse.Options(Options: request.Options ?? [:])
+    return DockerPluginResponse.Options(Options: request.Options ?? [:])
   }
 
-  func create(_ request: DockerRequest.Network, in scope: DockerDriver.Scope) async throws {
+  func create(
+    _ request: DockerPluginRequest.Network, in scope: DockerPluginDispatcher.Scope
+  ) async throws {
     guard
-      request.IPv6Data?.first?.AddressSpace ?? DockerResponse.AddressSpaces.local
-        == DockerResponse.AddressSpaces.local
+      request.IPv6Data?.first?.AddressSpace ?? DockerPluginResponse.AddressSpaces.local
+        == DockerPluginResponse.AddressSpaces.local
     else {
       throw ServiceError(
         .invalidRequest,
         "IPv6 addresses must be allocated by Weft: add --ipam-driver weft, or omit --ipv6")
     }
     // The proxy's network needs no record: each endpoint carries its own settings.
-    guard request.Options?.given?[ProxyEndpoint.networkOption] == nil else { return }
+    guard request.Options?.given?[DockerProxyEndpointOptions.networkOption] == nil else { return }
     guard let pools = request.IPv4Data, pools.count == 1,
       let subnet = IPv4Prefix(
         pools[0].Pool == AddressPool.anySubnet ? pools[0].Gateway ?? "" : pools[0].Pool)
     else { throw ServiceError(.invalidRequest, "a Weft network has exactly one IPv4 subnet") }
-    let hasOurAddresses = pools[0].AddressSpace == DockerResponse.AddressSpaces.local
+    let hasOurAddresses = pools[0].AddressSpace == DockerPluginResponse.AddressSpaces.local
     let vlan = try VLAN(options: request.Options?.given ?? [:])
     guard vlan == nil || !hasOurAddresses else {
       throw ServiceError(
@@ -106,7 +112,7 @@ actor NetworkDriver {
       logger.warning(
         "option ignored", metadata: ["network": "\(subnet)", "option": "\(option)"])
     }
-    var network = DockerRecords.Network(
+    var network = SavedDockerPluginState.Network(
       subnet: subnet, isInternal: request.Options?.isInternal ?? false,
       hasMulticast: options.hasMulticast,
       isSwarms: hasOurAddresses && scope == .global, isIsolated: options.isIsolated)
@@ -119,14 +125,16 @@ actor NetworkDriver {
     try await keep(network, as: request.NetworkID)
   }
 
-  private func keep(_ network: DockerRecords.Network?, as name: String) async throws(ServiceError) {
+  private func keep(
+    _ network: SavedDockerPluginState.Network?, as name: String
+  ) async throws(ServiceError) {
     try await service.step { () throws(ServiceError) in
       try await service.keep(network: network, as: name)
     }
     networks[name] = network
   }
 
-  func delete(network request: DockerRequest.Network) async throws {
+  func delete(network request: DockerPluginRequest.Network) async throws {
     try await forget(request.NetworkID)
   }
 
@@ -147,12 +155,16 @@ actor NetworkDriver {
 
   // MARK: Endpoints
 
-  func create(endpoint request: DockerRequest.Endpoint) throws -> DockerResponse.Endpoint {
+  func create(
+    endpoint request: DockerPluginRequest.Endpoint
+  ) throws -> DockerPluginResponse.Endpoint {
     guard let text = request.interface?.address, let address = IPv4Prefix(text) else {
       throw ServiceError(
         .invalidRequest,
-        "the endpoint has no IPv4 address; for the network \(ProxyEndpoint.network) run `eval "
-          + "$(weft env)` and omit --network")
+        """
+        the endpoint has no IPv4 address; for the network \(DockerProxyEndpointOptions.network) \
+        run `eval $(weft env)` and omit --network
+        """)
     }
     guard interfaces.count < Self.countMax else {
       throw ServiceError(
@@ -162,12 +174,13 @@ actor NetworkDriver {
     // Docker's scheme: 02:42 followed by the IPv4 address.
     let mac = given ?? MACAddress(bits: 0x0242_0000_0000 | UInt64(address.address.bits))
     interfaces[request.endpointID] = Interface(address: address, mac: mac)
-    return DockerResponse.Endpoint(Interface: given == nil ? .init(MacAddress: "\(mac)") : nil)
+    return DockerPluginResponse.Endpoint(
+      Interface: given == nil ? .init(MacAddress: "\(mac)") : nil)
   }
 
   func join(
-    _ request: DockerRequest.Endpoint, in scope: DockerDriver.Scope
-  ) async throws -> DockerResponse.Join {
+    _ request: DockerPluginRequest.Endpoint, in scope: DockerPluginDispatcher.Scope
+  ) async throws -> DockerPluginResponse.Join {
     guard let interface = interfaces[request.endpointID] else {
       throw ServiceError(
         .notFound,
@@ -208,7 +221,7 @@ actor NetworkDriver {
     let made = try await service.join(
       request.endpointID, wanted, isSwarms: network?.isSwarms ?? false, mtu: network?.mtu)
     guard wanted.interface == nil else { return .init(InterfaceName: nil, StaticRoutes: []) }
-    return DockerResponse.Join(
+    return DockerPluginResponse.Join(
       InterfaceName: .init(SrcName: made.name, DstPrefix: made.prefix),
       StaticRoutes: routes.map { .init(Destination: $0) })
   }
@@ -222,7 +235,8 @@ actor NetworkDriver {
   /// Defers a join until Docker has configured the peer of veth `hostEnd`, which would fail with an
   /// overlapping interface present.
   private func join(
-    _ request: DockerRequest.Endpoint, in scope: DockerDriver.Scope, after hostEnd: String
+    _ request: DockerPluginRequest.Endpoint, in scope: DockerPluginDispatcher.Scope,
+    after hostEnd: String
   ) async {
     while await service.attachments().contains(where: {
       $0.hostInterface == hostEnd && Self.isAwaitingDockerMove($0)
@@ -279,13 +293,14 @@ actor NetworkDriver {
 
   /// Joins a VLAN network, using the VLAN's gateway instead of Docker's gateway bridge.
   private func join(
-    _ request: DockerRequest.Endpoint, _ interface: Interface, on network: DockerRecords.Network
-  ) async throws -> DockerResponse.Join {
+    _ request: DockerPluginRequest.Endpoint, _ interface: Interface,
+    on network: SavedDockerPluginState.Network
+  ) async throws -> DockerPluginResponse.Join {
     var wanted = AttachRequest(
       netns: request.sandboxKey, addresses: [.address(interface.address)], mac: interface.mac)
     wanted.parent = network.vlan
     let made = try await service.join(request.endpointID, wanted, isSwarms: false, mtu: nil)
-    return DockerResponse.Join(
+    return DockerPluginResponse.Join(
       InterfaceName: .init(SrcName: made.name, DstPrefix: made.prefix), StaticRoutes: [],
       Gateway: network.gateway?.description ?? "", DisableGatewayService: true)
   }
@@ -294,7 +309,9 @@ actor NetworkDriver {
   ///
   /// Internal networks also need routes to the host's overlay addresses, which daemon.json may list
   /// as DNS servers.
-  private func routes(of network: DockerRecords.Network?) async throws(ServiceError) -> [String] {
+  private func routes(
+    of network: SavedDockerPluginState.Network?
+  ) async throws(ServiceError) -> [String] {
     let multicast = network?.hasMulticast ?? true ? ["224.0.0.0/4"] : []
     guard let own = await service.nameService()?.addresses else { return multicast }
     let usual = multicast + ["\(DNSStatusReport.resolverAddress)/32"]
@@ -304,14 +321,14 @@ actor NetworkDriver {
     {
       // The host needs a return route.
       try await service.step { () throws(ServiceError) in
-        _ = try await service.expose(ExposeRequest(addresses: [.subnet(network.subnet)]))
+        _ = try await service.expose(ExposeHostRequest(addresses: [.subnet(network.subnet)]))
       }
     }
     return usual
       + own.filter { !network.subnet.contains($0.address) }.map { "\($0.address)/32" }
   }
 
-  func delete(endpoint request: DockerRequest.Endpoint) async throws {
+  func delete(endpoint request: DockerPluginRequest.Endpoint) async throws {
     interfaces[request.endpointID] = nil
     try await service.leave(request.endpointID)
   }

@@ -10,13 +10,13 @@ actor StaticIPReservations {
   /// The IPAM owner of reserved addresses.
   static let holder: String = "docker, for stopped containers"
 
-  private let service: any DockerService
+  private let service: any DockerPluginBackend
   /// The static addresses of all containers, running or not.
   private var wanted: Set<IPv4Prefix> = []
   /// Addresses that are being transferred to a container.
   private var leaving: [IPv4Address] = []
 
-  init(_ service: any DockerService) { self.service = service }
+  init(_ service: any DockerPluginBackend) { self.service = service }
 
   /// Replaces the set of static addresses, reserving free ones and releasing obsolete reservations.
   func hold(_ addresses: Set<IPv4Prefix>) async {

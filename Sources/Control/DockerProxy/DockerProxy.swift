@@ -6,8 +6,9 @@
 // the child, a `ProxySession` forwards each direction through a `StreamRelay`. It parses only
 // message boundaries (`HTTPMessageHead`, `HTTPBodyParser`) and moves bodies with splice(2).
 //
-// Only container creation (`CreateRequest`) is modified: `CreateInterceptor` sets Weft's resolver
-// and connects the container to the `ProxyNetwork` before forwarding the response. Docker then
-// calls weftd's driver at each start, so the proxy is stateless and not needed for restarts.
+// Only container creation (`ContainerCreateRequest`) is modified: `ContainerCreateInterceptor` sets
+// Weft's resolver and connects the container to the `ProxyNetwork` before forwarding the response.
+// Docker then calls weftd's driver at each start, so the proxy is stateless and not needed for
+// restarts.
 //
 // The proxy runs in `weft`, not weftd, so that connections survive daemon restarts and upgrades.

@@ -54,7 +54,7 @@ struct HTTPBodyParser {
 }
 
 /// An HTTP message that is buffered completely before being forwarded.
-struct BufferedMessage {
+struct BufferedHTTPMessage {
   enum Progress { case incomplete, complete, malformed, tooLong }
 
   /// In bytes, including the head and chunk framing.

@@ -49,10 +49,10 @@ struct InspectRewriter {
     if let shown = settings["Networks"][primary]["IPAddress"].string,
       !own.flatMap(\.addresses).contains(where: { "\($0.address)" == shown })
     {
-      settings["Networks"][ProxyEndpoint.network] = .null
+      settings["Networks"][DockerProxyEndpointOptions.network] = .null
       putAddresses(into: &settings["Networks"][primary])
-    } else if settings["Networks"][ProxyEndpoint.network] != .null {
-      putAddresses(into: &settings["Networks"][ProxyEndpoint.network])
+    } else if settings["Networks"][DockerProxyEndpointOptions.network] != .null {
+      putAddresses(into: &settings["Networks"][DockerProxyEndpointOptions.network])
     }
     var rewritten: JSONValue = container
     rewritten["NetworkSettings"] = settings

@@ -3,11 +3,11 @@
 import Reports
 
 /// The Docker network through which proxy-created containers join the overlay. It has no subnet:
-/// the requested addresses are in each endpoint's options (`ProxyEndpoint`).
+/// the requested addresses are in each endpoint's options (`DockerProxyEndpointOptions`).
 package struct ProxyNetwork: Sendable {
   /// The label that caches Docker's data directory, because `/info` is slow.
   private static let rootLabel: String = "weft.data-root"
-  private static let path: String = "/networks/\(ProxyEndpoint.network)"
+  private static let path: String = "/networks/\(DockerProxyEndpointOptions.network)"
 
   private let docker: DockerClient
   private let driver: String
@@ -19,10 +19,10 @@ package struct ProxyNetwork: Sendable {
 
   /// Returns Docker's data directory; nil if the network does not exist.
   func dataRoot() throws(ProxyError) -> String? {
-    guard let network = try docker.network(ProxyEndpoint.network) else { return nil }
+    guard let network = try docker.network(DockerProxyEndpointOptions.network) else { return nil }
     guard let root = network.Labels?[Self.rootLabel] else {
       throw ProxyError(
-        409, "the proxy needs the name \(ProxyEndpoint.network): remove that network")
+        409, "the proxy needs the name \(DockerProxyEndpointOptions.network): remove that network")
     }
     return root
   }
@@ -44,15 +44,17 @@ package struct ProxyNetwork: Sendable {
   func create() throws(ProxyError) -> String {
     let root: String = try currentDataRoot()
     let network: JSONValue = .object([
-      "Name": .text(ProxyEndpoint.network), "CheckDuplicate": .flag(true), "Driver": .text(driver),
+      "Name": .text(DockerProxyEndpointOptions.network), "CheckDuplicate": .flag(true),
+      "Driver": .text(driver),
       "IPAM": .object(["Driver": .text("null")]), "EnableIPv6": .flag(false),
-      "Options": .object([ProxyEndpoint.networkOption: .text("true")]),
+      "Options": .object([DockerProxyEndpointOptions.networkOption: .text("true")]),
       "Labels": .object([Self.rootLabel: .text(root)]),
     ])
     do { _ = try docker.send("POST", "/networks/create", network) } catch {
       // Do not forward a 404: clients would treat it as a missing image and pull.
       throw ProxyError(
-        500, "Docker cannot create the network \(ProxyEndpoint.network): \(error.message)")
+        500,
+        "Docker cannot create the network \(DockerProxyEndpointOptions.network): \(error.message)")
     }
     return root
   }
@@ -62,7 +64,8 @@ package struct ProxyNetwork: Sendable {
     let endpoint: JSONValue = .object(["DriverOpts": .object(options.mapValues { .text($0) })])
     let order: JSONValue = .object(["Container": .text(container), "EndpointConfig": endpoint])
     do { _ = try docker.send("POST", "\(Self.path)/connect", order) } catch {
-      throw ProxyError(500, "the container cannot join \(ProxyEndpoint.network): \(error.message)")
+      throw ProxyError(
+        500, "the container cannot join \(DockerProxyEndpointOptions.network): \(error.message)")
     }
   }
 
@@ -74,7 +77,7 @@ package struct ProxyNetwork: Sendable {
       let facts: JSONValue? = try docker.get("/containers/\(container)/json")
       guard facts?["State"]["Running"] == .flag(false),
         case .object(let options)? =
-          facts?["NetworkSettings"]["Networks"][ProxyEndpoint.network]["DriverOpts"]
+          facts?["NetworkSettings"]["Networks"][DockerProxyEndpointOptions.network]["DriverOpts"]
       else { continue }
       // Replaces the endpoint that refers to the old network.
       try connect(container, options: options.compactMapValues(\.string))

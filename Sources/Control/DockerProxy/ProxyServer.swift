@@ -27,20 +27,20 @@ package struct ProxyServer {
   }
 
   /// Serves until the process is killed. The process must be single-threaded because it forks.
-  package mutating func run() throws(RequestError) -> Never {
+  package mutating func run() throws(RequestValidationError) -> Never {
     let (lock, listener): (Descriptor, Descriptor)
     do {
       lock = try Descriptor.locking("\(socketPath).lock", isWaiting: false)
       listener = try Descriptor.listening(at: socketPath)
     } catch {
-      throw RequestError(
+      throw RequestValidationError(
         "cannot listen at \(socketPath): "
           + (error.code == EWOULDBLOCK ? "another proxy is listening there" : "\(error)"),
         accepted: "another path, or run as root")
     }
     // splice(2) has no equivalent of MSG_NOSIGNAL.
     signal(SIGPIPE, SIG_IGN)
-    CreateRequest.warmUp()
+    ContainerCreateRequest.warmUp()
     while true {
       var wishes: [pollfd] = [pollfd(fd: listener.number, events: Int16(POLLIN), revents: 0)]
       Descriptor.wait(for: &wishes, milliseconds: sessions.isEmpty && refusals.isEmpty ? -1 : 2000)
@@ -59,7 +59,7 @@ package struct ProxyServer {
       defer { docker.close() }
       let child: Int32? = ChildProcesses.start {
         for one in own { one.close() }
-        let creation = CreateInterceptor(settings, lockPath: "\(socketPath).network.lock")
+        let creation = ContainerCreateInterceptor(settings, lockPath: "\(socketPath).network.lock")
         ProxySession(client: client, docker: docker, creation).run()
       }
       if let child { sessions.insert(child) }

@@ -11,7 +11,7 @@ final class ProxySession {
   private enum StreamState {
     case head
     case body(HTTPBodyParser)
-    case held(BufferedMessage)
+    case held(BufferedHTTPMessage)
   }
 
   /// A request whose response is not yet complete.
@@ -30,7 +30,7 @@ final class ProxySession {
 
   private let client: Descriptor
   private let docker: Descriptor
-  private let creation: CreateInterceptor
+  private let creation: ContainerCreateInterceptor
   private let requests: StreamRelay
   private let answers: StreamRelay
   private var request: StreamState = .head
@@ -42,7 +42,7 @@ final class ProxySession {
   private var hasClientGone: Bool = false
   private var hasDockerGone: Bool = false
 
-  init(client: Descriptor, docker: Descriptor, _ creation: CreateInterceptor) {
+  init(client: Descriptor, docker: Descriptor, _ creation: ContainerCreateInterceptor) {
     self.client = client
     self.docker = docker
     self.creation = creation
@@ -146,8 +146,8 @@ final class ProxySession {
       becomeOpaque()
       return true
     }
-    if CreateRequest.isOne(head) {
-      request = .held(BufferedMessage(head, length: length, frames))
+    if ContainerCreateRequest.isOne(head) {
+      request = .held(BufferedHTTPMessage(head, length: length, frames))
       if head.values(of: "expect").map({ $0.lowercased() }) == ["100-continue"] {
         answers.replace(0, by: Array("HTTP/1.1 100 Continue\r\n\r\n".utf8))
       }
@@ -160,9 +160,9 @@ final class ProxySession {
     return true
   }
 
-  private func create(_ message: BufferedMessage) {
+  private func create(_ message: BufferedHTTPMessage) {
     do {
-      let change: CreateInterceptor.RewrittenRequest? = try creation.change(message)
+      let change: ContainerCreateInterceptor.RewrittenRequest? = try creation.change(message)
       exchange = PendingRequest(method: message.head.method, isJoining: change?.isJoining == true)
       guard let change else { return requests.pass(message.length) }
       exchange?.warnings = change.warnings
@@ -198,14 +198,14 @@ final class ProxySession {
     return true
   }
 
-  private func forward(_ response: BufferedMessage, to request: PendingRequest) {
+  private func forward(_ response: BufferedHTTPMessage, to request: PendingRequest) {
     if request.isJoining {
       do { try creation.join(response) } catch { return end(with: error) }
     }
     let body: [UInt8]? =
       request.isInspecting
       ? InspectRewriter(daemonSocket: creation.settings.daemonSocket).rewrite(response.content)
-      : CreateInterceptor.adding(request.warnings, to: response.content)
+      : ContainerCreateInterceptor.adding(request.warnings, to: response.content)
     guard let body else { return answers.pass(response.length) }
     answers.replace(response.length, by: response.head.message(with: body))
   }
@@ -221,7 +221,7 @@ final class ProxySession {
     }
     isInterim = head.status < 200
     if exchange.needsResponse(withStatus: head.status) {
-      answer = .held(BufferedMessage(head, length: length, frames))
+      answer = .held(BufferedHTTPMessage(head, length: length, frames))
     } else {
       answer = .body(frames)
       answers.pass(length)

@@ -10,8 +10,8 @@ import Inet
 /// same UDP ports as the engine, bypass the host's firewall and routing, and receive only validated
 /// packets. The namespace is destroyed with the process.
 ///
-/// The `TunnelSockets` devices share the namespace and use the pair in the opposite direction. So
-/// do outgoing IPv6 GSO packets, to get their UDP checksums (`bpf/outer_ipv6.h`).
+/// The `VXLANOffloadSockets` devices share the namespace and use the pair in the opposite
+/// direction. So do outgoing IPv6 GSO packets, to get their UDP checksums (`bpf/outer_ipv6.h`).
 struct DecapDevice: Sendable {
   private final class PrivateNamespace: Sendable {
     let namespace: NetworkNamespace

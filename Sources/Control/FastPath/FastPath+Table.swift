@@ -51,9 +51,12 @@ extension FastPath: FastPathTable {
     }
   }
 
-  package var connectionPlace: WordMemory.Backing { .kernel(programs.connections.descriptor) }
+  package var connectionPlace: AtomicWordsMapping.Backing {
+    .kernel(programs.connections.descriptor)
+  }
 
-  package func setTracking(_ terms: ConntrackParameters, insteadOf before: ConntrackParameters) {
+  package func setTracking(_ terms: BPFConntrackTableInfo, insteadOf before: BPFConntrackTableInfo)
+  {
     for port in terms.ports.symmetricDifference(before.ports) {
       programs.filtered[UInt32(port.number)] = terms.ports.contains(port) ? 1 : 0
     }
@@ -92,7 +95,7 @@ extension FastPath: FastPathTable {
     let wantsTunnels: Bool =
       !terms.withLock { $0.isOff }
       && ports.withLock {
-        $0.isCarried(.underlay) && $0.frameLengthMax <= TunnelSockets.frameLengthMax
+        $0.isCarried(.underlay) && $0.frameLengthMax <= VXLANOffloadSockets.frameLengthMax
       }
     paths.withLock {
       $0.repair()
@@ -167,7 +170,7 @@ extension FastPath: FastPathTable {
 }
 
 extension cprograms_cluster_prefix {
-  fileprivate init(_ prefix: ClusterPrefix?) {
+  fileprivate init(_ prefix: ContainerIPv6Prefix?) {
     self.init(high: prefix?.base.high ?? 0, low: prefix?.base.low ?? 0)
   }
 }

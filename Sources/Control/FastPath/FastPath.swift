@@ -14,9 +14,9 @@ package import Watching
 // `FastPath` wraps the engine and intercepts its port operations. Each port gets one of the
 // `TCPrograms`, which sends the frames that it cannot forward to the `PuntPath`. `FastPathPorts`
 // and `FastPathTunnels` maintain the BPF maps, and `DecapDevice` strips outer headers.
-// `TunnelSockets` makes the kernel and NICs treat our UDP ports as VXLAN. `FastPath+Table` is the
-// interface for the control plane. The programs outlive the process, and `FastPath+Handover` takes
-// over from an old daemon through its `InheritedMaps`.
+// `VXLANOffloadSockets` makes the kernel and NICs treat our UDP ports as VXLAN. `FastPath+Table` is
+// the interface for the control plane. The programs outlive the process, and `FastPath+Handover`
+// takes over from an old daemon through its `InheritedMaps`.
 
 /// A forwarding engine that adds the tc BPF fast path to the userspace workers.
 package final class FastPath: ForwardingEngine {
@@ -52,7 +52,7 @@ package final class FastPath: ForwardingEngine {
   let ports: Mutex<FastPathPorts>
   let paths: Mutex<FastPathTunnels>
   let terms: Mutex<LeaseSettings>
-  let watched: Mutex<MonitorTargets> = Mutex(MonitorTargets())
+  let watched: Mutex<FlowAndCaptureSinks> = Mutex(FlowAndCaptureSinks())
   /// Whether the underlay uses AF_XDP instead of a tc program.
   let isUnderlayOnXDP: Bool
   /// Nil once the old daemon's filters have been replaced.
@@ -142,7 +142,7 @@ package final class FastPath: ForwardingEngine {
     return engine.closePort(port, keepsProgram: keepsProgram)
   }
 
-  package func openSockets(_ request: SocketPortRequest) throws(EngineFailure) {
+  package func openSockets(_ request: UDPUnderlayPortRequest) throws(EngineFailure) {
     try engine.openSockets(request)
     paths.withLock { $0.setSocketAddress(request.address) }
   }
@@ -153,7 +153,7 @@ package final class FastPath: ForwardingEngine {
   }
 
   package func setSecurityAssociations(
-    _ associations: Set<SecurityAssociation>, port: PortIndex
+    _ associations: Set<InboundSAIdentifier>, port: PortIndex
   ) throws(EngineFailure) {
     guard engine.status(of: port)?.mode == .segments else {
       return try engine.setSecurityAssociations(associations, port: port)
@@ -168,7 +168,7 @@ package final class FastPath: ForwardingEngine {
     paths.withLock { $0.setAddresses(addresses) }
   }
 
-  package func setFaults(_ settings: FaultSettings?, port: PortIndex) throws(EngineFailure) {
+  package func setFaults(_ settings: FaultInjectionRates?, port: PortIndex) throws(EngineFailure) {
     try engine.setFaults(settings, port: port)
     ports.withLock { $0.setCarried(settings == nil, port: port) }
   }
@@ -237,7 +237,7 @@ extension FastPath {
   package func order(_ orders: [ControlFrameRequest]) -> Bool { engine.order(orders) }
   package func addKey(_ key: FrameKey) -> UInt16? { engine.addKey(key) }
   package func removeKey(_ place: UInt16) { engine.removeKey(place) }
-  package func counts(ofKey place: UInt16) -> KeyCounts { engine.counts(ofKey: place) }
+  package func counts(ofKey place: UInt16) -> KeyUsageCounters { engine.counts(ofKey: place) }
   package func workers() -> [WorkerStatus] { engine.workers() }
   package func budget() -> MemoryBudget { engine.budget() }
 
@@ -248,7 +248,7 @@ extension FastPath {
 
 // Flow monitoring and packet capture in the kernel fast path (`bpf/watch.h`).
 extension FastPath {
-  package func watch(_ watch: MonitorTargets) throws(EngineFailure) {
+  package func watch(_ watch: FlowAndCaptureSinks) throws(EngineFailure) {
     // Update the kernel first, so that it stops recording old targets even if a later step fails.
     let isTaken: Bool = watched.withLock { before in
       defer { before = watch }

@@ -16,10 +16,10 @@ struct FastPathTunnels {
   private let programs: TCPrograms
   /// Nil until there is a tunnel, and while `problem` is set.
   private var decapDevice: DecapDevice?
-  private var tunnels: TunnelSockets
+  private var tunnels: VXLANOffloadSockets
   private var paths: [Location: FastPathTunnel] = [:]
   private var addresses: [UnderlaySocketAddress] = []
-  private var associations: Set<SecurityAssociation> = []
+  private var associations: Set<InboundSAIdentifier> = []
   /// Seconds until creating the decap device is retried.
   private var pauseSeconds: Int = 0
   /// The frames sent to and delivered by the decap device, as of the last check.
@@ -33,7 +33,7 @@ struct FastPathTunnels {
 
   init(_ programs: TCPrograms, _ engine: any PuntPathEngine) {
     self.programs = programs
-    tunnels = TunnelSockets(engine)
+    tunnels = VXLANOffloadSockets(engine)
   }
 
   /// The sorted remote addresses of the tunnels.
@@ -53,8 +53,8 @@ struct FastPathTunnels {
   }
 
   /// Replaces the security associations whose ESP packets are punted, adding before removing.
-  mutating func setAssociations(_ wanted: Set<SecurityAssociation>) {
-    func key(_ one: SecurityAssociation) -> cprograms_security_association {
+  mutating func setAssociations(_ wanted: Set<InboundSAIdentifier>) {
+    func key(_ one: InboundSAIdentifier) -> cprograms_security_association {
       .init(address: one.address.digest.bigEndian, identifier: one.identifier.bigEndian)
     }
     for one in wanted.subtracting(associations) { programs.associations[key(one)] = 1 }
@@ -146,7 +146,7 @@ struct FastPathTunnels {
   private mutating func configure() {
     do {
       // IPv6 stays disabled in the namespace until needed.
-      let ipv6: [EndpointPath] = paths.values.map(\.outbound).filter(\.destination.isIPv6)
+      let ipv6: [TunnelEndpointPath] = paths.values.map(\.outbound).filter(\.destination.isIPv6)
       let own: [UnderlayAddress] = addresses.map(\.address).filter { !$0.isIPv6 || !ipv6.isEmpty }
       try decapDevice?.receive(
         at: Set(own + ipv6.map(\.source)),

@@ -18,11 +18,11 @@ package final class InheritedMaps: Sendable {
   /// The old daemon's port indices and neighbours.
   let inheritance: InheritedFastPathState
 
-  private let lease: KernelMap<UInt32, cprograms_lease>
-  private let interfaces: KernelMap<UInt32, UInt32>
-  private let ports: KernelMap<UInt32, cprograms_port>
-  private let stations: KernelMap<UInt64, cprograms_station>
-  private let guesses: KernelMap<UInt64, cprograms_guess>
+  private let lease: BPFMapHandle<UInt32, cprograms_lease>
+  private let interfaces: BPFMapHandle<UInt32, UInt32>
+  private let ports: BPFMapHandle<UInt32, cprograms_port>
+  private let stations: BPFMapHandle<UInt64, cprograms_station>
+  private let guesses: BPFMapHandle<UInt64, cprograms_guess>
   /// The peer or VTEP at each remote location, keyed by `Location.bits`.
   private let hosts: [UInt32: InheritedFastPathState.MACLocation]
   private let descriptors: [Int32]
@@ -35,18 +35,18 @@ package final class InheritedMaps: Sendable {
       return nil
     }
     var opened: [Int32] = []
-    func open<Key, Value>(_ name: String) -> KernelMap<Key, Value>? {
-      let map: KernelMap<Key, Value>? = KernelMap(named: name, at: link.index.rawValue)
+    func open<Key, Value>(_ name: String) -> BPFMapHandle<Key, Value>? {
+      let map: BPFMapHandle<Key, Value>? = BPFMapHandle(named: name, at: link.index.rawValue)
       if let map { opened.append(map.descriptor) }
       return map
     }
-    guard let lease: KernelMap<UInt32, cprograms_lease> = open("lease_2"),
+    guard let lease: BPFMapHandle<UInt32, cprograms_lease> = open("lease_2"),
       alsoExpired || lease[0]?.end ?? 0 > DispatchTime.now().uptimeNanoseconds,
-      let interfaces: KernelMap<UInt32, UInt32> = open("interfaces"),
-      let ports: KernelMap<UInt32, cprograms_port> = open("ports"),
-      let stations: KernelMap<UInt64, cprograms_station> = open("stations"),
-      let guesses: KernelMap<UInt64, cprograms_guess> = open("guesses"),
-      let paths: KernelMap<UInt32, cprograms_path> = open("ways")
+      let interfaces: BPFMapHandle<UInt32, UInt32> = open("interfaces"),
+      let ports: BPFMapHandle<UInt32, cprograms_port> = open("ports"),
+      let stations: BPFMapHandle<UInt64, cprograms_station> = open("stations"),
+      let guesses: BPFMapHandle<UInt64, cprograms_guess> = open("guesses"),
+      let paths: BPFMapHandle<UInt32, cprograms_path> = open("ways")
     else {
       for descriptor in opened { Glibc.close(descriptor) }
       return nil
@@ -59,7 +59,7 @@ package final class InheritedMaps: Sendable {
     for (location, name) in peers { hosts[location.bits] = .peer(name) }
     found.peers = Array(peers.values)
     // Daemons without IPv6 support use the same layout version but lack this map.
-    let ipv6Paths: KernelMap<UInt32, cprograms_ipv6_path>? = KernelMap(
+    let ipv6Paths: BPFMapHandle<UInt32, cprograms_ipv6_path>? = BPFMapHandle(
       named: "ipv6_ways", at: link.index.rawValue)
     defer { if let ipv6Paths { Glibc.close(ipv6Paths.descriptor) } }
     let neighbours: [UInt32: InheritedFastPathState.Neighbour] = paths.entries.mapValues(

@@ -9,7 +9,7 @@ package protocol PuntPathEngine: ForwardingEngine {
   /// Makes the workers read the frames sent out of `interface`, whose skb mark identifies the port.
   /// Returns whether they accept UDP GSO packets.
   func openPuntPath(
-    at interface: Int32, underlay: PortIndex, backlogs: WordMemory
+    at interface: Int32, underlay: PortIndex, backlogs: AtomicWordsMapping
   ) throws(EngineFailure) -> Bool
   /// Closures that each close one punt socket. They may be called from any thread.
   var puntPathClosers: [@Sendable () -> Void] { get }
@@ -62,7 +62,7 @@ struct PuntPath: Sendable {
       takesUDP = try engine.openPuntPath(
         at: near.rawValue, underlay: .underlay, backlogs: programs.backlogs)
       let kept = Self.offloads.union(takesUDP ? ["tx-udp-segmentation"] : [])
-      try Offloads().disableOffloads(of: names.near) { kept.contains($0) }
+      try EthtoolOffloads().disableOffloads(of: names.near) { kept.contains($0) }
     } catch {
       Self.remove(named: names.near)
       throw EngineFailure("\(error)")

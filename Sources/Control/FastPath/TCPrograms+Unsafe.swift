@@ -10,7 +10,7 @@ import Tables
 /// The loaded programs and maps of `bpf/fastpath.bpf.c`.
 ///
 /// Sound: the BPF object is read-only after `init` and closed exactly once, in `deinit`. A
-/// `KernelMap` is created only after checking that the kernel's key and value sizes match its
+/// `BPFMapHandle` is created only after checking that the kernel's key and value sizes match its
 /// types.
 @safe
 package final class TCPrograms: @unchecked Sendable {
@@ -24,29 +24,29 @@ package final class TCPrograms: @unchecked Sendable {
   }
 
   private let object: OpaquePointer
-  let backlogs: WordMemory
+  let backlogs: AtomicWordsMapping
 
-  var interfaces: KernelMap<UInt32, UInt32> { map("interfaces") }
-  var ports: KernelMap<UInt32, cprograms_port> { map("ports") }
-  var stations: KernelMap<UInt64, cprograms_station> { map("stations") }
-  var paths: KernelMap<UInt32, cprograms_path> { map("ways") }
-  var sources: KernelMap<cprograms_source_key, cprograms_source> { map("sources") }
-  var ipv6Paths: KernelMap<UInt32, cprograms_ipv6_path> { map("ipv6_ways") }
-  var ipv6Sources: KernelMap<cprograms_ipv6_source_key, cprograms_source> { map("ipv6_sources") }
-  var addresses: KernelMap<cprograms_overlay_address, UInt32> { map("addresses") }
-  var associations: KernelMap<cprograms_security_association, UInt32> { map("associations") }
-  var tunnels: KernelMap<UInt32, cprograms_tunnel> { map("tunnels") }
-  var guards: KernelMap<UInt32, cprograms_guard> { map("guards") }
-  var isolationParameters: KernelMap<UInt32, cprograms_guard_terms> { map("guard_terms") }
-  var lease: KernelMap<UInt32, cprograms_lease> { map("lease_2") }
-  var tracking: KernelMap<UInt32, cprograms_tracking> { map("tracking") }
-  var filtered: KernelMap<UInt32, UInt32> { map("filtered") }
-  var targets: KernelMap<UInt64, UInt32> { map("targets") }
-  var connections: KernelMap<UInt32, cprograms_connection> { map("connections_1") }
+  var interfaces: BPFMapHandle<UInt32, UInt32> { map("interfaces") }
+  var ports: BPFMapHandle<UInt32, cprograms_port> { map("ports") }
+  var stations: BPFMapHandle<UInt64, cprograms_station> { map("stations") }
+  var paths: BPFMapHandle<UInt32, cprograms_path> { map("ways") }
+  var sources: BPFMapHandle<cprograms_source_key, cprograms_source> { map("sources") }
+  var ipv6Paths: BPFMapHandle<UInt32, cprograms_ipv6_path> { map("ipv6_ways") }
+  var ipv6Sources: BPFMapHandle<cprograms_ipv6_source_key, cprograms_source> { map("ipv6_sources") }
+  var addresses: BPFMapHandle<cprograms_overlay_address, UInt32> { map("addresses") }
+  var associations: BPFMapHandle<cprograms_security_association, UInt32> { map("associations") }
+  var tunnels: BPFMapHandle<UInt32, cprograms_tunnel> { map("tunnels") }
+  var guards: BPFMapHandle<UInt32, cprograms_guard> { map("guards") }
+  var isolationParameters: BPFMapHandle<UInt32, cprograms_guard_terms> { map("guard_terms") }
+  var lease: BPFMapHandle<UInt32, cprograms_lease> { map("lease_2") }
+  var tracking: BPFMapHandle<UInt32, cprograms_tracking> { map("tracking") }
+  var filtered: BPFMapHandle<UInt32, UInt32> { map("filtered") }
+  var targets: BPFMapHandle<UInt64, UInt32> { map("targets") }
+  var connections: BPFMapHandle<UInt32, cprograms_connection> { map("connections_1") }
   /// This and `captureRing` are maps of maps, written with the inner map's descriptor.
-  var flowTable: KernelMap<UInt32, UInt32> { map("flow_table") }
-  var captureRing: KernelMap<UInt32, UInt32> { map("capture_ring") }
-  var captureLosses: KernelMap<UInt32, UInt64> { map("capture_losses") }
+  var flowTable: BPFMapHandle<UInt32, UInt32> { map("flow_table") }
+  var captureRing: BPFMapHandle<UInt32, UInt32> { map("capture_ring") }
+  var captureLosses: BPFMapHandle<UInt32, UInt64> { map("capture_losses") }
   /// The descriptor of the capture parameter map, written by `CaptureBuffers`.
   var captureTerms: Int32 { unsafe bpf_object__find_map_fd_by_name(object, "capture_terms") }
 
@@ -87,12 +87,12 @@ package final class TCPrograms: @unchecked Sendable {
 
   deinit { unsafe bpf_object__close(object) }
 
-  func map<Key, Value>(_ name: String) -> KernelMap<Key, Value> {
+  func map<Key, Value>(_ name: String) -> BPFMapHandle<Key, Value> {
     let found = unsafe bpf_object__find_map_by_name(object, name)
     precondition(
       unsafe found != nil && bpf_map__key_size(found) == MemoryLayout<Key>.size
         && bpf_map__value_size(found) == MemoryLayout<Value>.size, "a map as bpf/ declares it")
-    return KernelMap(descriptor: unsafe bpf_map__fd(found))
+    return BPFMapHandle(descriptor: unsafe bpf_map__fd(found))
   }
 
   /// Returns a port's per-CPU counters, or an empty array on failure.
@@ -105,7 +105,7 @@ package final class TCPrograms: @unchecked Sendable {
 
   /// Reads an entry of a per-CPU map. The size of `Value` must be a multiple of 8 bytes.
   private func values<Value>(
-    of map: KernelMap<UInt32, Value>, at key: UInt32, zero: Value
+    of map: BPFMapHandle<UInt32, Value>, at key: UInt32, zero: Value
   ) -> [Value] {
     let count = Int(libbpf_num_possible_cpus())
     guard count > 0 else { return [] }
@@ -146,7 +146,7 @@ package final class TCPrograms: @unchecked Sendable {
 }
 
 /// A typed, non-owning handle to a BPF map. Valid until its `TCPrograms` or descriptor is closed.
-struct KernelMap<Key: BitwiseCopyable, Value: BitwiseCopyable> {
+struct BPFMapHandle<Key: BitwiseCopyable, Value: BitwiseCopyable> {
   let descriptor: Int32
 
   fileprivate init(descriptor: Int32) { self.descriptor = descriptor }
@@ -174,7 +174,7 @@ struct KernelMap<Key: BitwiseCopyable, Value: BitwiseCopyable> {
   }
 }
 
-extension KernelMap where Key: FixedWidthInteger {
+extension BPFMapHandle where Key: FixedWidthInteger {
   /// All entries. Those added or removed during the iteration may or may not be included.
   var entries: [Key: Value] {
     var (found, key): ([Key: Value], Key) = ([:], 0)

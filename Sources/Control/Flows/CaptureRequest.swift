@@ -49,9 +49,9 @@ package struct CaptureRequest: StrictRequest {
   }
 
   /// Validates the request without consulting host state.
-  package func check() throws(RequestError) {
-    func validationError(_ message: String, _ field: String) -> RequestError {
-      RequestError(message, field: field, accepted: Self.accepted(field))
+  package func check() throws(RequestValidationError) {
+    func validationError(_ message: String, _ field: String) -> RequestValidationError {
+      RequestValidationError(message, field: field, accepted: Self.accepted(field))
     }
     guard ports.count + peers.count <= Self.placeCountMax else {
       throw validationError("there are too many ports and peers", "ports")

@@ -5,22 +5,22 @@ package import FoundationEssentials
 package import Policy
 
 extension API {
-  package static let listFlows = APIRequest<FormParameters, FlowPage>(
+  package static let listFlows = APIRequest<FormParameters, FlowQueryResponse>(
     .get, "/flows", input: .flowQuery, output: .json, traits: [.cancellable],
     summary: """
       Returns `flows`, `next`, `lost`, `missed` and, while recording, `recording_seconds`. With \
       `after` set to an earlier `next`, waits up to 1 s for the following records.
       """)
 
-  package static let summarizeFlows = APIRequest<FormParameters, FlowPage>(
+  package static let summarizeFlows = APIRequest<FormParameters, FlowQueryResponse>(
     .get, "/flows/summary", input: .flowQuery, output: .json,
     summary: "Returns the flows in groups, as `weft flows --summary` does.")
 
-  package static let startRecording = APIRequest<Void, FlowPage>(
+  package static let startRecording = APIRequest<Void, FlowQueryResponse>(
     .put, "/flows/recording", input: .empty, output: .json,
     summary: "Records flows for an hour. Responds like `/flows`, without flows.")
 
-  package static let stopRecording = APIRequest<Void, FlowPage>(
+  package static let stopRecording = APIRequest<Void, FlowQueryResponse>(
     .delete, "/flows/recording", input: .empty, output: .json,
     summary: "Ends that recording early.")
 
@@ -52,14 +52,15 @@ extension API {
     summary: "Returns the next pcapng blocks, possibly none.")
 }
 
-extension InputFormat<FormParameters> {
+extension APIRequestCodec<FormParameters> {
   /// The parameters that `FlowQuery` parses.
   fileprivate static var flowQuery: Self {
     Self(
       parameters: FlowQuery.fields.map(\.name), encode: { RequestParts(query: $0.encoded) },
       decode: { parts in
         guard let parameters = FormParameters(encoded: parts.query) else {
-          throw RequestError("the parameters cannot be read", accepted: "URL-encoded form fields")
+          throw RequestValidationError(
+            "the parameters cannot be read", accepted: "URL-encoded form fields")
         }
         return parameters
       })

@@ -68,13 +68,13 @@ package struct FlowQuery: Equatable, Sendable {
 
   package init(count: Int, after: UInt64? = nil) { (self.count, self.after) = (count, after) }
 
-  package init(_ parameters: FormParameters) throws(RequestError) {
+  package init(_ parameters: FormParameters) throws(RequestValidationError) {
     guard parameters.pairs.count <= 64 else {
-      throw RequestError("there are too many conditions", accepted: "64 at most")
+      throw RequestValidationError("there are too many conditions", accepted: "64 at most")
     }
     for (name, value) in parameters.pairs where !take(value, as: name) {
       let accepted: String? = Self.fields.first { $0.name == name }?.accepted
-      throw RequestError(
+      throw RequestValidationError(
         "'\(TerminalSanitiser.line(String(value.prefix(64))))' cannot be a flow's \(name)",
         field: name,
         accepted: accepted ?? Self.fields.map(\.name).joined(separator: ", "))

@@ -172,7 +172,7 @@ package struct FlowCounts: Equatable, Sendable {
 }
 
 /// The response to a `FlowQuery`.
-package struct FlowPage: Codable, Equatable, Sendable {
+package struct FlowQueryResponse: Codable, Equatable, Sendable {
   /// Oldest first; in a summary, sorted by descending connection count.
   package var flows: [FlowReport] = []
   /// How long recording has been on; nil if it is off.

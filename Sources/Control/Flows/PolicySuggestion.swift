@@ -81,7 +81,7 @@ package struct PolicySuggestion {
     else { return failedCount &+= count }
     connectionCount &+= count
     if flow.midstream == true { guessed.formUnion([flow.client, flow.server].map(group)) }
-    let hasPorts: Bool = PortTransport(rawValue: flow.transport.uppercased()) != nil
+    let hasPorts: Bool = PolicyPortProtocol(rawValue: flow.transport.uppercased()) != nil
     let port: Port? = flow.serverPort.flatMap {
       hasPorts && $0 > 0 ? Port(transport: flow.transport.uppercased(), number: $0) : nil
     }

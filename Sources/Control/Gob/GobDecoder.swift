@@ -5,9 +5,9 @@
 /// Type definitions may arrive in any order before their first use, and type IDs are local to the
 /// stream. Decoding cannot continue after an error.
 public struct GobDecoder: Sendable {
-  private var input: GobInput
+  private var input: GobPrimitiveReader
   private let limits: GobLimits
-  private var definitions = GobDefinition.builtIn
+  private var definitions = GobTypeDefinition.builtIn
   private var definitionCount = 0
   private var valueCount = 0
   private var depth = 0
@@ -18,7 +18,7 @@ public struct GobDecoder: Sendable {
   public var offset: Int { input.position }
 
   public init(_ stream: [UInt8], limits: GobLimits = GobLimits()) {
-    input = GobInput(stream)
+    input = GobPrimitiveReader(stream)
     self.limits = limits
   }
 
@@ -75,7 +75,7 @@ public struct GobDecoder: Sendable {
   }
 
   private mutating func define(_ negated: Int64) throws(GobError) {
-    guard negated <= -GobDefinition.firstNumber, negated > Int64.min else {
+    guard negated <= -GobTypeDefinition.firstNumber, negated > Int64.min else {
       throw input.malformed("a definition of the type number \(negated.magnitude)")
     }
     guard definitions[-negated] == nil else {
@@ -86,8 +86,8 @@ public struct GobDecoder: Sendable {
       throw input.tooLarge("more than \(limits.definitionCount) definitions")
     }
     let offset = input.position
-    let body = try value(GobDefinition.describing)
-    definitions[-negated] = try GobDefinition(body.structure(at: offset))
+    let body = try value(GobTypeDefinition.describing)
+    definitions[-negated] = try GobTypeDefinition(body.structure(at: offset))
   }
 
   private mutating func value(_ type: Int64) throws(GobError) -> GobValue {
@@ -135,7 +135,7 @@ public struct GobDecoder: Sendable {
 
   /// Decodes a struct. Each field is preceded by its index delta; a delta of 0 ends the struct.
   private mutating func structure(
-    _ definitions: [GobDefinition.Field]
+    _ definitions: [GobTypeDefinition.Field]
   ) throws(GobError) -> GobStructure {
     var structure = GobStructure(fields: [], offset: input.position)
     var unused = definitions[...]
@@ -158,11 +158,11 @@ public struct GobDecoder: Sendable {
     return values
   }
 
-  private mutating func map(_ key: Int64, _ element: Int64) throws(GobError) -> [GobEntry] {
-    var entries: [GobEntry] = []
+  private mutating func map(_ key: Int64, _ element: Int64) throws(GobError) -> [GobMapEntry] {
+    var entries: [GobMapEntry] = []
     for _ in 0..<(try input.count(size: 2)) {
       let key = try value(key)
-      entries.append(GobEntry(key, try value(element)))
+      entries.append(GobMapEntry(key, try value(element)))
     }
     return entries
   }

@@ -13,7 +13,7 @@ public struct GobEncoder: Sendable {
 
   /// Starts a stream whose type IDs begin at `firstNumber`, which must be at least 64.
   public init(firstNumber: Int64 = 65) {
-    precondition(firstNumber >= GobDefinition.firstNumber, "a number that is free to use")
+    precondition(firstNumber >= GobTypeDefinition.firstNumber, "a number that is free to use")
     nextNumber = firstNumber
   }
 

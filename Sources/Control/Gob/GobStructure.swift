@@ -69,7 +69,7 @@ public struct GobStructure: Sendable {
   }
 
   /// Returns a map field, or nil if it was not transmitted, which differs from an empty map.
-  public func map(_ name: String) throws(GobError) -> [GobEntry]? {
+  public func map(_ name: String) throws(GobError) -> [GobMapEntry]? {
     try self[name]?.map(at: offset)
   }
 }

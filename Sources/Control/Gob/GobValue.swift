@@ -15,13 +15,13 @@ public enum GobValue: Sendable, Equatable {
   /// A slice or an array.
   case sequence([GobValue])
   /// A map's entries in stream order.
-  case map([GobEntry])
+  case map([GobMapEntry])
   /// A Go interface value. A nil interface has an empty type name.
   indirect case interface(typeName: String, GobValue?)
 }
 
 /// A key-value pair of a Go map.
-public struct GobEntry: Sendable, Equatable {
+public struct GobMapEntry: Sendable, Equatable {
   public var key: GobValue
   public var value: GobValue
 
@@ -68,7 +68,7 @@ extension GobValue {
     return value
   }
 
-  public func map(at offset: Int) throws(GobError) -> [GobEntry] {
+  public func map(at offset: Int) throws(GobError) -> [GobMapEntry] {
     guard case .map(let value) = self else { throw unexpected("a map", offset) }
     return value
   }

@@ -2,5 +2,5 @@
 
 // The control plane components that configure this host: `UnderlayController`,
 // `HostPortController`, `AttachmentController`, `VLANController`, `IsolationController`,
-// `FirewallController`, `SecondaryInterfaces`, and `ForwardingController`, which writes and
+// `FirewallController`, `SecondaryInterfaceFirewall`, and `ForwardingController`, which writes and
 // publishes the forwarding model.

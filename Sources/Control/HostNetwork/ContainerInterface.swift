@@ -24,7 +24,7 @@ package struct AttachSpecification: Hashable, Sendable {
   /// Whether the container runtime moves and configures the interface. Until then it stays down in
   /// the host namespace.
   package var isAwaited = false
-  /// Whether checksum and segmentation offloads stay enabled (see `Offloads`).
+  /// Whether checksum and segmentation offloads stay enabled (see `EthtoolOffloads`).
   package var keepsOffloads: Bool = false
   /// The most segments in a GSO packet of the container; nil for the kernel's default.
   package var gsoSegmentCountMax: Int?
@@ -42,7 +42,7 @@ package struct AttachSpecification: Hashable, Sendable {
   package var bandwidth: Bandwidth?
 
   /// The prefix from which IPv6 addresses are derived, or nil for IPv4 only.
-  package var ipv6: ClusterPrefix?
+  package var ipv6: ContainerIPv6Prefix?
 
   var hasNamespace: Bool { memif != namespacePath && !isDPDK }
 
@@ -142,7 +142,7 @@ package struct ContainerInterface: Hashable, Sendable {
   /// Sends gratuitous ARP, and its IPv6 equivalent, for the given addresses or all of the
   /// container's.
   package func announce(
-    _ prefixes: [IPv4Prefix]? = nil, alsoIn ipv6: ClusterPrefix? = nil
+    _ prefixes: [IPv4Prefix]? = nil, alsoIn ipv6: ContainerIPv6Prefix? = nil
   ) throws(HostNetworkError) {
     // On a shared-memory port only the client can send.
     guard record.isVeth else { return }
@@ -159,7 +159,7 @@ package struct ContainerInterface: Hashable, Sendable {
   }
 
   /// Derives the container's IPv6 addresses and default route from its IPv4 ones.
-  package func mirror(in prefix: ClusterPrefix) throws(HostNetworkError) {
+  package func mirror(in prefix: ContainerIPv6Prefix) throws(HostNetworkError) {
     guard record.isVeth, record.vlan == nil, !record.isAwaited else { return }
     let addresses: [IPv4Prefix] = record.addresses
     try inside { (netlink, link) throws(HostNetworkError) in
@@ -171,10 +171,10 @@ package struct ContainerInterface: Hashable, Sendable {
   }
 
   /// Disables the container's TX offloads, which a previous daemon may have left on (see
-  /// `Offloads`).
+  /// `EthtoolOffloads`).
   package func disableOffloads() throws(HostNetworkError) {
     try inside { (_, link) throws(HostNetworkError) in
-      try Offloads().disableOffloads(of: link.name)
+      try EthtoolOffloads().disableOffloads(of: link.name)
     }
   }
 

@@ -68,7 +68,7 @@ extension NetlinkSocket {
     of namespace: borrowing NetworkNamespace
   ) throws(HostNetworkError) -> Int32? {
     let call = "RTM_GETNSID"
-    var message = NetlinkMessage(type: RTM_GETNSID, header: rtgenmsg())
+    var message = NetlinkRequestBuilder(type: RTM_GETNSID, header: rtgenmsg())
     message.append(NETNSA_FD, UInt32(namespace.rawDescriptor))
     var number: Int32?
     try request(message, call: call, subject: namespace.path) {

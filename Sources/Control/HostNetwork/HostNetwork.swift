@@ -11,24 +11,24 @@
 // Reading order:
 // - `SystemError`, `HostNetworkError`: errors, with advice for the user.
 // - `FileDescriptor`, `NetworkNamespace`: owned descriptors, and running code in a namespace.
-// - `NetlinkMessage`, `NetlinkReply`, `NetlinkAttribute`: netlink encoding and parsing.
+// - `NetlinkRequestBuilder`, `NetlinkReply`, `NetlinkAttribute`: netlink encoding and parsing.
 // - `NetlinkSocket`: requests and dumps. Its extensions cover links (`Link`, `LinkChanges`,
 //   `VethOptions`), addresses (`InterfaceAddress`), routes (`Route`, `SocketRoute`), neighbours
 //   (`Neighbour`) and next hops (`NextHopState`).
-// - `Sysctl`, `Offloads`, `QueueCounter`: /proc/sys and ethtool.
+// - `Sysctl`, `EthtoolOffloads`, `ActiveQueueCountReader`: /proc/sys and ethtool.
 // - `GratuitousARP`, `ARPMonitor`: address announcement and conflict detection.
-// - `NetworkMonitor`, `NetworkEvent`, `ContainerMonitor`: change notifications.
-// - `AttachmentRecord`, `PreparedInterface`, `ContainerInterface`, `AttachmentListing`,
+// - `NetworkMonitor`, `NetworkEvent`, `ContainerNetlinkMonitor`: change notifications.
+// - `AttachmentRecord`, `PreparedInterface`, `ContainerInterface`, `RecoveredAttachments`,
 //   `HostVethPair`: the veth pairs of containers and the host.
 // - `MemifSocket`, `Tap`: memif listeners, and the host's interface to a userspace underlay.
 // - `TestFrameSender`: frames for the port self-test.
-// - `ContainerLinkState`, `ContainerRoutes`: a container's observed state.
+// - `ContainerLinkState`, `DefaultRouteRole`: a container's observed state.
 // - `IPsecPolicy`, `IPsecMonitor`, `PrecedingTCProgram`: third-party configuration that Weft would
 //   bypass or that runs before it.
 // - `FirewallRules`, `ServiceFrontend`, `PublishedPort`: Weft's nftables table. `PacketFilter`
 //   writes it with `NftablesUpdate`, verifies it with `NftablesSnapshot`, and deletes each stale
 //   `ConntrackFlow`.
-// - `SimulatedPacket`, `Ruleset`, `ThirdPartyFirewalls`: analysis of other firewalls.
+// - `SimulatedPacket`, `ThirdPartyRuleset`, `ThirdPartyFirewalls`: analysis of other firewalls.
 // - `ContainerFirewall`, `ContainerNetfilter`: the table for a container's secondary interfaces.
 //   `HostEndFirewall`, `HostEndNetfilter`: the same rules at the host's end of these interfaces.
 // - `VLANReceiveFilter`: a NIC's MAC and VLAN filters.

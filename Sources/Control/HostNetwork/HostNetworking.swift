@@ -64,7 +64,7 @@ package protocol HostNetworking: Sendable {
   /// Creates the interface that receives containers' DNS queries. Nil on a host without containers.
   func makeResolverInterface(
     at addresses: IPv4Prefix
-  ) throws(HostNetworkError) -> ResolverInterface?
+  ) throws(HostNetworkError) -> DNSMacvlanInterface?
   /// Adds or removes the route that delivers the resolver address locally. `link` is weft0.
   func setResolverRoute(
     to address: IPv4Address, on link: Link, exists: Bool) throws(HostNetworkError)
@@ -76,13 +76,13 @@ package protocol HostNetworking: Sendable {
   /// Returns the inode of the network namespace at a path. Throws if it is the host's own.
   func containerNamespace(at path: String) throws(HostNetworkError) -> UInt64
   /// Lists the existing attachments and the leftovers of interrupted ones.
-  func attachments() throws(HostNetworkError) -> AttachmentListing
+  func attachments() throws(HostNetworkError) -> RecoveredAttachments
   /// Deletes the leftovers of interrupted attaches and returns their names.
-  func removeUnfinished(of listing: AttachmentListing) throws(HostNetworkError) -> [String]
+  func removeUnfinished(of listing: RecoveredAttachments) throws(HostNetworkError) -> [String]
   /// Creates a container's veth pair with both ends down.
   func prepare(
     _ specification: AttachSpecification
-  ) throws(HostNetworkError) -> any PreparedContainer
+  ) throws(HostNetworkError) -> any PreparedContainerVeth
   /// Reads the state of a container's veth pair. Returns nil if it changed during the inspection.
   func inspect(_ interface: ContainerInterface) throws(HostNetworkError) -> ContainerLinkState?
   /// Completes an attachment after the runtime has moved its interface into the container.
@@ -93,7 +93,7 @@ package protocol HostNetworking: Sendable {
   func wasMoved(_ interface: ContainerInterface) throws(HostNetworkError) -> Bool
   /// Changes a container's interface and its record.
   func change(
-    _ interface: inout ContainerInterface, _ change: ContainerChange
+    _ interface: inout ContainerInterface, _ change: ContainerInterfaceChange
   ) throws(HostNetworkError)
   /// Sends gratuitous ARP for the given addresses, or all of the container's if nil.
   func announce(
@@ -104,7 +104,7 @@ package protocol HostNetworking: Sendable {
     of interface: ContainerInterface
   ) throws(HostNetworkError) -> [ExistingConnection]
   /// Returns the interface's role in the container's default routing.
-  func routes(of interface: ContainerInterface) throws(HostNetworkError) -> ContainerRoutes
+  func routes(of interface: ContainerInterface) throws(HostNetworkError) -> DefaultRouteRole
   /// Classifies the interfaces of a namespace other than loopback and those in `weft`.
   func secondaryLinks(
     inNamespace id: Int32, excluding weft: [InterfaceIndex]
@@ -129,14 +129,14 @@ package protocol HostNetworking: Sendable {
 }
 
 /// A change to a container's interface or its attachment record.
-package enum ContainerChange: Equatable, Sendable {
+package enum ContainerInterfaceChange: Equatable, Sendable {
   case add(IPv4Prefix)
   case remove(IPv4Prefix)
   /// Records that the interface was renamed in the container.
   case recordName(String)
   /// Records that addresses were removed externally.
   case recordLoss([IPv4Prefix])
-  /// Disables TX offloads (see `Offloads`).
+  /// Disables TX offloads (see `EthtoolOffloads`).
   case disableOffloads
   /// Adds a route through the interface.
   case route(IPv4Prefix)
@@ -145,7 +145,7 @@ package enum ContainerChange: Equatable, Sendable {
 }
 
 /// A container's veth pair that has been created but is still down.
-package protocol PreparedContainer: AnyObject {
+package protocol PreparedContainerVeth: AnyObject {
   var hostEnd: Link { get }
   /// Returns a sender of self-test frames from the container end, or nil if unsupported.
   func testFrameSender() throws(HostNetworkError) -> TestFrameSender?
@@ -173,18 +173,18 @@ package final class KernelHost: HostNetworking {
   private let netlink: Mutex<NetlinkSocket>
   /// Nil on a kernel without IPsec.
   private let xfrm: Mutex<NetlinkSocket?>
-  private let queueCounter: QueueCounter
-  private let ipv6: ClusterPrefix?
+  private let queueCounter: ActiveQueueCountReader
+  private let ipv6: ContainerIPv6Prefix?
 
   /// With an `ipv6` prefix, each overlay IPv4 address also gets a derived IPv6 address.
-  package init(ipv6: ClusterPrefix? = nil) throws(HostNetworkError) {
+  package init(ipv6: ContainerIPv6Prefix? = nil) throws(HostNetworkError) {
     self.ipv6 = ipv6
     if ipv6 != nil, try Sysctl("net/ipv6/conf/all/forwarding").value() == nil {
       throw .noIPv6
     }
     netlink = Mutex(try NetlinkSocket())
     xfrm = Mutex(try Self.openXfrm())
-    queueCounter = try QueueCounter()
+    queueCounter = try ActiveQueueCountReader()
   }
 
   private static func openXfrm() throws(HostNetworkError) -> NetlinkSocket? {
@@ -321,15 +321,15 @@ package final class KernelHost: HostNetworking {
 
   package func makeResolverInterface(
     at addresses: IPv4Prefix
-  ) throws(HostNetworkError) -> ResolverInterface? {
-    try ResolverInterface(addresses: addresses)
+  ) throws(HostNetworkError) -> DNSMacvlanInterface? {
+    try DNSMacvlanInterface(addresses: addresses)
   }
 
   package func setResolverRoute(
     to address: IPv4Address, on link: Link, exists: Bool
   ) throws(HostNetworkError) {
     try asking { (netlink) throws(HostNetworkError) in
-      try ResolverInterface.setHostRoute(to: address, on: link, exists: exists, &netlink)
+      try DNSMacvlanInterface.setHostRoute(to: address, on: link, exists: exists, &netlink)
     }
   }
 
@@ -345,22 +345,22 @@ package final class KernelHost: HostNetworking {
     return namespace.identity.inode
   }
 
-  package func attachments() throws(HostNetworkError) -> AttachmentListing {
-    try AttachmentListing.read()
+  package func attachments() throws(HostNetworkError) -> RecoveredAttachments {
+    try RecoveredAttachments.read()
   }
 
   package func removeUnfinished(
-    of listing: AttachmentListing
+    of listing: RecoveredAttachments
   ) throws(HostNetworkError) -> [String] {
     try listing.removeUnfinished()
   }
 
   package func prepare(
     _ specification: AttachSpecification
-  ) throws(HostNetworkError) -> any PreparedContainer {
+  ) throws(HostNetworkError) -> any PreparedContainerVeth {
     var specification: AttachSpecification = specification
     if specification.vlan == nil { specification.ipv6 = ipv6 }
-    return try KernelPreparedContainer(specification)
+    return try KernelPreparedContainerVeth(specification)
   }
 
   package func inspect(
@@ -378,7 +378,7 @@ package final class KernelHost: HostNetworking {
   }
 
   package func change(
-    _ interface: inout ContainerInterface, _ change: ContainerChange
+    _ interface: inout ContainerInterface, _ change: ContainerInterfaceChange
   ) throws(HostNetworkError) {
     switch change {
     case .add(let prefix): try interface.addAddress(prefix)
@@ -403,7 +403,7 @@ package final class KernelHost: HostNetworking {
 
   package func routes(
     of interface: ContainerInterface
-  ) throws(HostNetworkError) -> ContainerRoutes { try interface.routes() }
+  ) throws(HostNetworkError) -> DefaultRouteRole { try interface.routes() }
 
   package func secondaryLinks(
     inNamespace id: Int32, excluding weft: [InterfaceIndex]
@@ -436,7 +436,7 @@ package final class KernelHost: HostNetworking {
 }
 
 /// Boxes a noncopyable `PreparedInterface`, which can be finished or discarded once.
-private final class KernelPreparedContainer: PreparedContainer {
+private final class KernelPreparedContainerVeth: PreparedContainerVeth {
   let hostEnd: Link
   private var prepared: PreparedInterface?
 

@@ -14,7 +14,7 @@ package struct HostVethPair: Equatable, Sendable {
     package var mtu: Int
     /// The host end's MAC address. If nil, the existing one is kept or a stable one is derived.
     package var mac: MACAddress?
-    /// Whether checksum and segmentation offloads stay enabled (see `Offloads`).
+    /// Whether checksum and segmentation offloads stay enabled (see `EthtoolOffloads`).
     package var keepsOffloads: Bool = false
 
     package init(queueCount: Int, mtu: Int) {
@@ -118,10 +118,10 @@ package struct HostVethPair: Equatable, Sendable {
     if options.keepsOffloads, wasReused {
       // Undo the AF_XDP setup of a previous daemon.
       try netlink.removeProgram(of: switchEnd)
-      try Offloads().enableOffloads(at: options.name)
+      try EthtoolOffloads().enableOffloads(at: options.name)
     }
     // VLAN offloads stay off, because tagged frames always go to the workers.
-    try Offloads().disableOffloads(of: options.name) {
+    try EthtoolOffloads().disableOffloads(of: options.name) {
       options.keepsOffloads && !$0.contains("-vlan-")
     }
     var changes = LinkChanges()

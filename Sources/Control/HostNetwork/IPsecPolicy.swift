@@ -72,7 +72,7 @@ package struct IPsecPolicy: Equatable, Sendable {
 extension NetlinkSocket {
   /// Returns the IPsec policies in priority order. Requires an `xfrm` socket.
   mutating func ipsecPolicies() throws(HostNetworkError) -> [IPsecPolicy] {
-    let message = NetlinkMessage(type: 0x15, header: rtgenmsg())
+    let message = NetlinkRequestBuilder(type: 0x15, header: rtgenmsg())
     // The kernel dumps the newest first, but at equal priority the oldest wins.
     return try dump(message, call: IPsecPolicy.call) { (reply) throws(HostNetworkError) in
       try IPsecPolicy(reply)

@@ -29,7 +29,7 @@ extension [NetlinkAttribute] {
 }
 
 /// The netfilter netlink header (`nfgenmsg`).
-struct NetfilterHeader: NetlinkHeader {
+struct NetfilterHeader: NetlinkFamilyHeader {
   /// `AF_INET`, which is `NFPROTO_IPV4`.
   var family: UInt8 = 2
   var version: UInt8 = 0

@@ -25,7 +25,7 @@ package struct Link: Equatable, Sendable {
   package let isEthernet: Bool
   /// The link kind, such as `veth` or `bridge`. Nil for a physical interface.
   package var kind: String?
-  /// The number of allocated TX queues. `QueueCounter` reports the active ones.
+  /// The number of allocated TX queues. `ActiveQueueCountReader` reports the active ones.
   package var transmitQueueCount = 1
   /// The number of allocated RX queues.
   package var receiveQueueCount = 1

@@ -41,7 +41,7 @@ package struct NetlinkReply: Sendable {
   }
 
   /// Returns the family header, or nil if the payload is too short.
-  package func header<Header: NetlinkHeader>(_: Header.Type) -> Header? {
+  package func header<Header: NetlinkFamilyHeader>(_: Header.Type) -> Header? {
     guard payload.count >= MemoryLayout<Header>.size else { return nil }
     var header = Header()
     unsafe payload.withUnsafeBytes { source in
@@ -53,7 +53,7 @@ package struct NetlinkReply: Sendable {
   }
 
   /// Parses the attributes that follow the family header.
-  package func attributes<Header: NetlinkHeader>(
+  package func attributes<Header: NetlinkFamilyHeader>(
     after _: Header.Type, call: String
   ) throws(HostNetworkError) -> [NetlinkAttribute] {
     // Headers are padded to four bytes, as everything in netlink is.

@@ -40,7 +40,7 @@ extension NetlinkSocket {
     var header = ifaddrmsg()
     header.ifa_family = UInt8(AF_INET)
     header.ifa_index = UInt32(bitPattern: interface?.rawValue ?? 0)
-    var message = NetlinkMessage(type: RTM_GETADDR, header: header)
+    var message = NetlinkRequestBuilder(type: RTM_GETADDR, header: header)
     if let namespace { message.append(IFA_TARGET_NETNSID, UInt32(bitPattern: namespace)) }
     return try dump(message, call: "RTM_GETADDR") { (reply) throws(HostNetworkError) in
       guard Int(reply.type) == RTM_NEWADDR, let address = try InterfaceAddress(reply),
@@ -78,12 +78,12 @@ extension NetlinkSocket {
 
   private func addressMessage(
     _ type: Int, flags: Int32, _ prefix: IPv4Prefix, _ interface: InterfaceIndex
-  ) -> NetlinkMessage {
+  ) -> NetlinkRequestBuilder {
     var header = ifaddrmsg()
     header.ifa_family = UInt8(AF_INET)
     header.ifa_prefixlen = prefix.length
     header.ifa_index = UInt32(bitPattern: interface.rawValue)
-    var message = NetlinkMessage(type: type, flags: flags, header: header)
+    var message = NetlinkRequestBuilder(type: type, flags: flags, header: header)
     message.append(IFA_LOCAL, prefix.address)
     message.append(IFA_ADDRESS, prefix.address)
     return message

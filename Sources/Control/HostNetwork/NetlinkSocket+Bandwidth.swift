@@ -29,7 +29,7 @@ extension NetlinkSocket {
   private mutating func makeIFB(for link: Link) throws(HostNetworkError) -> Link {
     let name: String = "ifb-\(link.name.suffix(11))"
     if let old = try self.link(named: name), old.kind == "ifb" { _ = try deleteLink(old.index) }
-    var message = NetlinkMessage(
+    var message = NetlinkRequestBuilder(
       type: RTM_NEWLINK, flags: NLM_F_CREATE | NLM_F_EXCL, header: ifinfomsg())
     message.append(IFLA_IFNAME, name: name)
     message.append(IFLA_MTU, UInt32(link.mtu))
@@ -82,11 +82,12 @@ extension NetlinkSocket {
 
   private static func message(
     _ type: Int, _ kind: String, at link: Link, parent: UInt32, handle: UInt32, info: UInt32 = 0
-  ) -> NetlinkMessage {
+  ) -> NetlinkRequestBuilder {
     var header = tcmsg()
     (header.tcm_ifindex, header.tcm_parent) = (link.index.rawValue, parent)
     (header.tcm_handle, header.tcm_info) = (handle, info)
-    var message = NetlinkMessage(type: type, flags: NLM_F_CREATE | NLM_F_EXCL, header: header)
+    var message = NetlinkRequestBuilder(
+      type: type, flags: NLM_F_CREATE | NLM_F_EXCL, header: header)
     message.append(TCA_KIND, name: kind)
     return message
   }

@@ -8,14 +8,14 @@ extension NetlinkSocket {
   package mutating func setBridge(
     _ bridge: InterfaceIndex?, of port: Link
   ) throws(HostNetworkError) {
-    var message = NetlinkMessage(type: RTM_SETLINK, header: linkHeader(port.index))
+    var message = NetlinkRequestBuilder(type: RTM_SETLINK, header: linkHeader(port.index))
     message.append(IFLA_MASTER, UInt32(bitPattern: bridge?.rawValue ?? 0))
     try request(message, call: "RTM_SETLINK", subject: port.name)
   }
 
   /// Lets the bridge send frames back to the port that they came from.
   package mutating func allowHairpin(of port: Link) throws(HostNetworkError) {
-    var message = NetlinkMessage(type: RTM_NEWLINK, header: linkHeader(port.index))
+    var message = NetlinkRequestBuilder(type: RTM_NEWLINK, header: linkHeader(port.index))
     message.nest(IFLA_LINKINFO) { information in
       information.nest(IFLA_INFO_SLAVE_DATA) { $0.append(IFLA_BRPORT_MODE, UInt8(1)) }
     }
@@ -26,7 +26,7 @@ extension NetlinkSocket {
   package mutating func removeProgram(of link: Link) throws(HostNetworkError) {
     guard let program = link.program else { return }
     let mode: UInt32 = program.mode == .generic ? XDP_FLAGS_SKB_MODE : XDP_FLAGS_DRV_MODE
-    var message = NetlinkMessage(type: RTM_SETLINK, header: linkHeader(link.index))
+    var message = NetlinkRequestBuilder(type: RTM_SETLINK, header: linkHeader(link.index))
     message.nest(IFLA_XDP) { settings in
       settings.append(IFLA_XDP_FD, UInt32(bitPattern: -1))
       settings.append(IFLA_XDP_FLAGS, mode)

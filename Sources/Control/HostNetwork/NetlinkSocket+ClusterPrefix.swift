@@ -12,9 +12,11 @@ extension NetlinkSocket {
   /// Does nothing if the kernel has no IPv6 or the MTU is too small.
   @discardableResult
   mutating func mirror(
-    _ addresses: [IPv4Prefix], on link: Link, in prefix: ClusterPrefix
+    _ addresses: [IPv4Prefix], on link: Link, in prefix: ContainerIPv6Prefix
   ) throws(HostNetworkError) -> [IPv6Prefix] {
-    guard link.mtu >= ClusterPrefix.mtuMin, try Self.enableIPv6(on: link.name) else { return [] }
+    guard link.mtu >= ContainerIPv6Prefix.mtuMin, try Self.enableIPv6(on: link.name) else {
+      return []
+    }
     let wanted: [IPv6Prefix] = addresses.map(prefix.prefix)
     let present: [IPv6Prefix] = try overlayAddresses(of: link.index)
     for one in present where !wanted.contains(one) {
@@ -34,7 +36,7 @@ extension NetlinkSocket {
   /// Sets the interface's IPv6 default route to the address derived from `gateway`, or removes it
   /// if nil.
   mutating func mirror(
-    gateway: IPv4Address?, of addresses: [IPv4Prefix], on link: Link, in prefix: ClusterPrefix
+    gateway: IPv4Address?, of addresses: [IPv4Prefix], on link: Link, in prefix: ContainerIPv6Prefix
   ) throws(HostNetworkError) {
     guard try !overlayAddresses(of: link.index).isEmpty else { return }
     var header = rtmsg()
@@ -45,7 +47,7 @@ extension NetlinkSocket {
     if let gateway, !addresses.contains(where: { $0.contains(gateway) }) {
       header.rtm_flags = UInt32(RTNH_F_ONLINK)
     }
-    var message = NetlinkMessage(
+    var message = NetlinkRequestBuilder(
       type: gateway == nil ? RTM_DELROUTE : RTM_NEWROUTE,
       flags: gateway == nil ? 0 : NLM_F_CREATE | NLM_F_REPLACE, header: header)
     message.append(Int(RTA_OIF.rawValue), UInt32(bitPattern: link.index.rawValue))
@@ -92,7 +94,7 @@ extension NetlinkSocket {
     var header = ifaddrmsg()
     header.ifa_family = UInt8(AF_INET6)
     header.ifa_index = UInt32(bitPattern: interface?.rawValue ?? 0)
-    return try dump(NetlinkMessage(type: RTM_GETADDR, header: header), call: call) {
+    return try dump(NetlinkRequestBuilder(type: RTM_GETADDR, header: header), call: call) {
       (reply) throws(HostNetworkError) -> IPv6Prefix? in
       guard let found = reply.header(ifaddrmsg.self), found.ifa_family == header.ifa_family,
         interface == nil || found.ifa_index == header.ifa_index,
@@ -110,7 +112,7 @@ extension NetlinkSocket {
     header.ifa_prefixlen = address.length
     header.ifa_flags = exists ? UInt8(IFA_F_NODAD) : 0
     header.ifa_index = UInt32(bitPattern: interface.rawValue)
-    var message = NetlinkMessage(
+    var message = NetlinkRequestBuilder(
       type: exists ? RTM_NEWADDR : RTM_DELADDR, flags: exists ? NLM_F_CREATE | NLM_F_EXCL : 0,
       header: header)
     message.append(IFA_ADDRESS, bytes: address.address.bytes)
@@ -121,7 +123,7 @@ extension NetlinkSocket {
   }
 }
 
-extension ClusterPrefix {
+extension ContainerIPv6Prefix {
   /// The minimum link MTU for IPv6 (RFC 8200, section 5).
   package static var mtuMin: Int { 1280 }
 }

@@ -36,7 +36,7 @@ package struct LinkChanges: Equatable, Sendable {
 
 extension NetlinkSocket {
   package mutating func links() throws(HostNetworkError) -> [Link] {
-    let message = NetlinkMessage(type: RTM_GETLINK, header: ifinfomsg())
+    let message = NetlinkRequestBuilder(type: RTM_GETLINK, header: ifinfomsg())
     return try dump(message, call: "RTM_GETLINK") { (reply) throws(HostNetworkError) in
       Int(reply.type) == RTM_NEWLINK ? try Link(reply) : nil
     }
@@ -45,7 +45,7 @@ extension NetlinkSocket {
   /// Looks up an interface by name or altname.
   package mutating func link(named name: String) throws(HostNetworkError) -> Link? {
     try checkInterfaceName(name, lengthMax: altNameLengthMax)
-    var message = NetlinkMessage(type: RTM_GETLINK, header: ifinfomsg())
+    var message = NetlinkRequestBuilder(type: RTM_GETLINK, header: ifinfomsg())
     // Either attribute matches both kinds of name, but IFLA_IFNAME is truncated.
     let isLong = name.utf8.count > interfaceNameLengthMax
     message.append(isLong ? IFLA_ALT_IFNAME : IFLA_IFNAME, name: name)
@@ -53,7 +53,7 @@ extension NetlinkSocket {
   }
 
   package mutating func link(at index: InterfaceIndex) throws(HostNetworkError) -> Link? {
-    let message = NetlinkMessage(type: RTM_GETLINK, header: linkHeader(index))
+    let message = NetlinkRequestBuilder(type: RTM_GETLINK, header: linkHeader(index))
     return try link(message, subject: "interface \(index)")
   }
 
@@ -61,7 +61,7 @@ extension NetlinkSocket {
   package mutating func link(
     at index: InterfaceIndex, namespace: Int32
   ) throws(HostNetworkError) -> Link? {
-    var message = NetlinkMessage(type: RTM_GETLINK, header: linkHeader(index))
+    var message = NetlinkRequestBuilder(type: RTM_GETLINK, header: linkHeader(index))
     message.append(IFLA_TARGET_NETNSID, UInt32(bitPattern: namespace))
     do {
       return try link(message, subject: "interface \(index) of namespace \(namespace)")
@@ -89,7 +89,7 @@ extension NetlinkSocket {
     if let isARPOn = changes.isARPOn {
       header.setFlag(UInt32(IFF_NOARP), !isARPOn)
     }
-    var message = NetlinkMessage(type: RTM_SETLINK, header: header)
+    var message = NetlinkRequestBuilder(type: RTM_SETLINK, header: header)
     if let name = changes.name { message.append(IFLA_IFNAME, name: name) }
     if let mtu = changes.mtu { message.append(IFLA_MTU, UInt32(mtu)) }
     if let mac = changes.mac { message.append(IFLA_ADDRESS, mac) }
@@ -102,7 +102,7 @@ extension NetlinkSocket {
     _ name: String, isGiven: Bool, of index: InterfaceIndex
   ) throws(HostNetworkError) {
     guard let link = try link(at: index), link.otherNames.contains(name) != isGiven else { return }
-    var message = NetlinkMessage(
+    var message = NetlinkRequestBuilder(
       type: isGiven ? RTM_NEWLINKPROP : RTM_DELLINKPROP, header: linkHeader(index))
     message.nest(IFLA_PROP_LIST) { $0.append(IFLA_ALT_IFNAME, name: name) }
     try request(message, call: isGiven ? "RTM_NEWLINKPROP" : "RTM_DELLINKPROP", subject: link.name)
@@ -113,7 +113,7 @@ extension NetlinkSocket {
     var changes = LinkChanges()
     changes.isARPOn = false
     try change(link.index, changes)
-    var message = NetlinkMessage(type: RTM_SETLINK, header: linkHeader(link.index))
+    var message = NetlinkRequestBuilder(type: RTM_SETLINK, header: linkHeader(link.index))
     message.nest(IFLA_AF_SPEC) { families in
       families.nest(Int(AF_INET6)) { settings in
         settings.append(IFLA_INET6_ADDR_GEN_MODE, UInt8(IN6_ADDR_GEN_MODE_NONE.rawValue))
@@ -130,7 +130,7 @@ extension NetlinkSocket {
   /// Deletes an interface and any veth peer. Returns false if it does not exist.
   @discardableResult
   package mutating func deleteLink(_ index: InterfaceIndex) throws(HostNetworkError) -> Bool {
-    let message = NetlinkMessage(type: RTM_DELLINK, header: linkHeader(index))
+    let message = NetlinkRequestBuilder(type: RTM_DELLINK, header: linkHeader(index))
     do {
       try request(message, call: "RTM_DELLINK", subject: "interface \(index)")
       return true
@@ -140,7 +140,7 @@ extension NetlinkSocket {
   }
 
   private mutating func link(
-    _ message: NetlinkMessage, subject: String
+    _ message: NetlinkRequestBuilder, subject: String
   ) throws(HostNetworkError) -> Link? {
     var found: Link?
     do {

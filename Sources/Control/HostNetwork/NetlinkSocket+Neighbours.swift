@@ -83,7 +83,7 @@ extension Neighbour.State {
 extension NetlinkSocket {
   /// Returns the neighbour entries of all interfaces.
   package mutating func neighbours() throws(HostNetworkError) -> [Neighbour] {
-    let message = NetlinkMessage(type: RTM_GETNEIGH, header: ndmsg())
+    let message = NetlinkRequestBuilder(type: RTM_GETNEIGH, header: ndmsg())
     return try dump(message, call: "RTM_GETNEIGH") { (reply) throws(HostNetworkError) in
       Int(reply.type) == RTM_NEWNEIGH ? try Neighbour(reply) : nil
     }
@@ -179,12 +179,12 @@ extension NetlinkSocket {
   private func neighbourMessage(
     _ type: Int, flags: Int32 = 0, _ address: UnderlayAddress, _ interface: InterfaceIndex,
     use: Bool = false
-  ) -> NetlinkMessage {
+  ) -> NetlinkRequestBuilder {
     var header = ndmsg()
     header.ndm_flags = use ? UInt8(NTF_USE) : 0
     header.ndm_family = address.familyNumber
     header.ndm_ifindex = interface.rawValue
-    var message = NetlinkMessage(type: type, flags: flags, header: header)
+    var message = NetlinkRequestBuilder(type: type, flags: flags, header: header)
     message.append(NDA_DST, bytes: address.bytes)
     return message
   }

@@ -80,7 +80,7 @@ extension NetlinkSocket {
   ) throws(HostNetworkError) -> [Route] {
     var header = rtmsg()
     header.rtm_family = UInt8(AF_INET)
-    var message = NetlinkMessage(type: RTM_GETROUTE, header: header)
+    var message = NetlinkRequestBuilder(type: RTM_GETROUTE, header: header)
     if let interface {
       message.append(Int(RTA_OIF.rawValue), UInt32(bitPattern: interface.rawValue))
     }
@@ -117,7 +117,7 @@ extension NetlinkSocket {
     header.rtm_protocol = UInt8(RTPROT_STATIC)
     header.rtm_scope = UInt8(RT_SCOPE_HOST.rawValue)
     header.rtm_type = UInt8(RTN_LOCAL)
-    var message = NetlinkMessage(
+    var message = NetlinkRequestBuilder(
       type: exists ? RTM_NEWROUTE : RTM_DELROUTE, flags: exists ? NLM_F_CREATE | NLM_F_EXCL : 0,
       header: header)
     message.append(Int(RTA_DST.rawValue), addresses.network)
@@ -190,7 +190,7 @@ extension NetlinkSocket {
     header.rtm_family = UInt8(AF_INET)
     header.rtm_dst_len = 32
     header.rtm_flags = flags
-    var message = NetlinkMessage(type: RTM_GETROUTE, header: header)
+    var message = NetlinkRequestBuilder(type: RTM_GETROUTE, header: header)
     message.append(Int(RTA_DST.rawValue), address)
     if let interface {
       message.append(Int(RTA_OIF.rawValue), UInt32(bitPattern: interface.rawValue))
@@ -213,7 +213,7 @@ extension NetlinkSocket {
   mutating func setLoopbackRoute(
     to address: IPv4Address, from source: IPv4Address, exists: Bool
   ) throws(HostNetworkError) {
-    var message: NetlinkMessage = routeMessage(
+    var message: NetlinkRequestBuilder = routeMessage(
       exists ? RTM_NEWROUTE : RTM_DELROUTE, flags: exists ? NLM_F_CREATE | NLM_F_EXCL : 0,
       IPv4Prefix(address, clamping: 32), InterfaceIndex(rawValue: 1), nil)
     message.append(Int(RTA_PREFSRC.rawValue), source)
@@ -225,7 +225,7 @@ extension NetlinkSocket {
   private func routeMessage(
     _ type: Int, flags: Int32, _ destination: IPv4Prefix, _ interface: InterfaceIndex,
     _ gateway: IPv4Address?
-  ) -> NetlinkMessage {
+  ) -> NetlinkRequestBuilder {
     var header = rtmsg()
     header.rtm_family = UInt8(AF_INET)
     header.rtm_dst_len = destination.length
@@ -234,7 +234,7 @@ extension NetlinkSocket {
     let scope = gateway == nil ? RT_SCOPE_LINK : RT_SCOPE_UNIVERSE
     header.rtm_scope = UInt8(type == RTM_NEWROUTE ? scope.rawValue : RT_SCOPE_NOWHERE.rawValue)
     header.rtm_type = UInt8(type == RTM_NEWROUTE ? RTN_UNICAST : 0)
-    var message = NetlinkMessage(type: type, flags: flags, header: header)
+    var message = NetlinkRequestBuilder(type: type, flags: flags, header: header)
     message.append(Int(RTA_DST.rawValue), destination.network)
     message.append(Int(RTA_OIF.rawValue), UInt32(bitPattern: interface.rawValue))
     if let gateway { message.append(Int(RTA_GATEWAY.rawValue), gateway) }

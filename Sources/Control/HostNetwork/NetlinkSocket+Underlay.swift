@@ -71,7 +71,7 @@ extension NetlinkSocket {
   ) throws(HostNetworkError) -> UnderlayRoute? {
     var header = rtmsg()
     (header.rtm_family, header.rtm_dst_len, header.rtm_flags) = (address.familyNumber, 128, flags)
-    var message = NetlinkMessage(type: RTM_GETROUTE, header: header)
+    var message = NetlinkRequestBuilder(type: RTM_GETROUTE, header: header)
     message.append(Int(RTA_DST.rawValue), bytes: address.bytes)
     var found: UnderlayRoute?
     do {
@@ -105,7 +105,8 @@ extension NetlinkSocket {
     header.ifa_index = UInt32(bitPattern: interface?.rawValue ?? 0)
     // A kernel without IPv6 returns IPv4 addresses or an error.
     do {
-      return try dump(NetlinkMessage(type: RTM_GETADDR, header: header), call: "RTM_GETADDR") {
+      return try dump(NetlinkRequestBuilder(type: RTM_GETADDR, header: header), call: "RTM_GETADDR")
+      {
         (reply) throws(HostNetworkError) in try IPv6InterfaceAddress(reply)
       }.filter { interface ?? $0.interface == $0.interface && !$0.isDuplicate }
     } catch .system(let error) where [EOPNOTSUPP, EAFNOSUPPORT].contains(error.errno) {
@@ -123,7 +124,7 @@ extension NetlinkSocket {
     (header.ifa_flags, header.ifa_index) = (
       UInt8(IFA_F_NODAD), UInt32(bitPattern: interface.rawValue)
     )
-    var message = NetlinkMessage(
+    var message = NetlinkRequestBuilder(
       type: RTM_NEWADDR, flags: NLM_F_CREATE | NLM_F_EXCL, header: header)
     message.append(IFA_LOCAL, bytes: prefix.address.bytes)
     try request(message, call: "RTM_NEWADDR", subject: prefix.description)
@@ -134,7 +135,7 @@ extension NetlinkSocket {
     var header = rtmsg()
     (header.rtm_family, header.rtm_table) = (UInt8(AF_INET6), UInt8(RT_TABLE_MAIN.rawValue))
     (header.rtm_protocol, header.rtm_type) = (UInt8(RTPROT_STATIC), UInt8(RTN_UNICAST))
-    var message = NetlinkMessage(
+    var message = NetlinkRequestBuilder(
       type: RTM_NEWROUTE, flags: NLM_F_CREATE | NLM_F_REPLACE, header: header)
     message.append(Int(RTA_OIF.rawValue), UInt32(bitPattern: interface.rawValue))
     try request(message, call: "RTM_NEWROUTE", subject: "::/0")

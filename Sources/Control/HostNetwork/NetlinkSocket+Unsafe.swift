@@ -95,7 +95,7 @@ package struct NetlinkSocket: ~Copyable, @unchecked Sendable {
   ///
   /// `call` and `subject` describe the request in errors.
   package mutating func request(
-    _ message: consuming NetlinkMessage, call: String, subject: String,
+    _ message: consuming NetlinkRequestBuilder, call: String, subject: String,
     each: (NetlinkReply) throws(HostNetworkError) -> Void = { _ in }
   ) throws(HostNetworkError) {
     _ = try exchange(message, flags: NLM_F_ACK, call: call, subject: subject, each: each)
@@ -104,7 +104,7 @@ package struct NetlinkSocket: ~Copyable, @unchecked Sendable {
   /// Dumps a table, restarting if it changes meanwhile. Entries that `parse` maps to nil are
   /// omitted.
   package mutating func dump<Value>(
-    _ message: NetlinkMessage, call: String,
+    _ message: NetlinkRequestBuilder, call: String,
     parse: (NetlinkReply) throws(HostNetworkError) -> Value?
   ) throws(HostNetworkError) -> [Value] {
     for _ in 0..<Self.attemptCount {
@@ -187,7 +187,7 @@ package struct NetlinkSocket: ~Copyable, @unchecked Sendable {
 
   /// Returns false if the kernel says that the table changed while it was dumped.
   private mutating func exchange(
-    _ message: consuming NetlinkMessage, flags: Int32, call: String, subject: String,
+    _ message: consuming NetlinkRequestBuilder, flags: Int32, call: String, subject: String,
     each: (NetlinkReply) throws(HostNetworkError) -> Void
   ) throws(HostNetworkError) -> Bool {
     guard !message.isOverflowing else { throw .messageTooLong(call: call) }

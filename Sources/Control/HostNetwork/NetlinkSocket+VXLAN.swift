@@ -11,7 +11,7 @@ extension NetlinkSocket {
     named name: String, port: UInt16, home: Int32, above lower: InterfaceIndex? = nil
   ) throws(HostNetworkError) {
     try checkInterfaceName(name)
-    var message = NetlinkMessage(
+    var message = NetlinkRequestBuilder(
       type: RTM_NEWLINK, flags: NLM_F_CREATE | NLM_F_EXCL, header: ifinfomsg())
     message.append(IFLA_IFNAME, name: name)
     message.append(IFLA_NET_NS_FD, UInt32(home))
@@ -36,7 +36,7 @@ extension NetlinkSocket {
   /// With GRO disabled, a decapsulated packet's transport offset still points to the outer UDP
   /// header, and newer kernels refuse to forward such a GSO packet.
   package mutating func disableGROCoalescing(at link: Link) throws(HostNetworkError) {
-    var message = NetlinkMessage(type: RTM_SETLINK, header: linkHeader(link.index))
+    var message = NetlinkRequestBuilder(type: RTM_SETLINK, header: linkHeader(link.index))
     message.append(IFLA_GRO_MAX_SIZE, UInt32(1))
     try request(message, call: "RTM_SETLINK", subject: link.name)
   }

@@ -53,7 +53,7 @@ extension NetlinkSocket {
     _ options: VethOptions, peerNamespace: Int32?
   ) throws(HostNetworkError) -> Link {
     try options.check()
-    var message = NetlinkMessage(
+    var message = NetlinkRequestBuilder(
       type: RTM_NEWLINK, flags: NLM_F_CREATE | NLM_F_EXCL, header: ifinfomsg())
     message.appendEnd(options, name: options.name, mac: options.mac)
     message.nest(IFLA_LINKINFO) { information in
@@ -98,7 +98,7 @@ extension NetlinkSocket {
   }
 }
 
-extension NetlinkMessage {
+extension NetlinkRequestBuilder {
   fileprivate mutating func appendEnd(_ options: VethOptions, name: String, mac: MACAddress?) {
     append(IFLA_IFNAME, name: name)
     append(IFLA_MTU, UInt32(options.mtu))

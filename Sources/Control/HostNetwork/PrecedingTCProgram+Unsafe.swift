@@ -2,7 +2,7 @@
 
 internal import CLinux
 
-extension tcmsg: NetlinkHeader {}
+extension tcmsg: NetlinkFamilyHeader {}
 
 /// A tc filter or tcx program that runs before Weft's ingress filter.
 ///
@@ -52,8 +52,9 @@ package struct PrecedingTCProgram: Equatable, Sendable {
     (header.tcm_ifindex, header.tcm_parent) = (index.rawValue, 0xffff_fff2)
     let call = "RTM_GETTFILTER"
     // The kernel lists them in the order in which they run.
-    let filters = try netlink.dump(NetlinkMessage(type: RTM_GETTFILTER, header: header), call: call)
-    {
+    let filters = try netlink.dump(
+      NetlinkRequestBuilder(type: RTM_GETTFILTER, header: header), call: call
+    ) {
       (reply) throws(HostNetworkError) -> (priority: UInt32, handle: UInt32, kind: String)? in
       let attributes = try reply.attributes(after: tcmsg.self, call: call)
       guard let filter = reply.header(tcmsg.self), filter.tcm_handle != 0,

@@ -7,7 +7,7 @@ internal import Inet
 ///
 /// The caller opens the data plane port before `finish()` brings the ends up, so the host stack
 /// never receives the container's frames. The alias is written last: a pair without one is
-/// incomplete and is deleted by `AttachmentListing.removeUnfinished`.
+/// incomplete and is deleted by `RecoveredAttachments.removeUnfinished`.
 package struct PreparedInterface: ~Copyable {
   package let hostEnd: Link
   private let record: AttachmentRecord
@@ -107,7 +107,7 @@ package struct PreparedInterface: ~Copyable {
         try netlink.change(hostEnd.index, .up)
         try namespace.run { () throws(HostNetworkError) in
           // VLAN offloads stay off, because tagged frames always go to the workers.
-          try Offloads().disableOffloads(of: record.containerInterface) {
+          try EthtoolOffloads().disableOffloads(of: record.containerInterface) {
             specification.keepsOffloads && !$0.contains("-vlan-")
           }
           if !record.isAwaited { try Self.configureInside(record, specification) }

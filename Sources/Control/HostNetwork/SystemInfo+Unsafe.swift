@@ -34,9 +34,9 @@ package struct SystemInfo: Sendable {
     var netlink = try NetlinkSocket()
     links = try netlink.links()
     var counts: [String: Int] = [:]
-    let queues = try QueueCounter()
+    let queues = try ActiveQueueCountReader()
     // Skip container veths: they are never the underlay, and hundreds would delay startup.
-    for link in links where !AttachmentListing.isHostEndName(link.name) {
+    for link in links where !RecoveredAttachments.isHostEndName(link.name) {
       counts[link.name] = try? queues.counts(of: link).receive
     }
     queueCounts = counts

@@ -46,8 +46,8 @@ package final class VLANReceiveFilter {
   /// The kernel registers only VLANs that have an interface, so a helper interface is created and
   /// left down, unless the host already has one.
   package func admitTag() throws(HostNetworkError) {
-    guard try Offloads().isOn("rx-vlan-filter", at: parent.name) else { return }
-    var message = NetlinkMessage(
+    guard try EthtoolOffloads().isOn("rx-vlan-filter", at: parent.name) else { return }
+    var message = NetlinkRequestBuilder(
       type: RTM_NEWLINK, flags: NLM_F_CREATE | NLM_F_EXCL, header: ifinfomsg())
     message.append(IFLA_IFNAME, name: name)
     message.append(IFLA_LINK, UInt32(parent.index.rawValue))
@@ -69,7 +69,7 @@ package final class VLANReceiveFilter {
 
   /// Whether the NIC strips VLAN tags before XDP.
   package var hidesTags: Bool {
-    (try? Offloads().isOn("rx-vlan-hw-parse", at: parent.name)) == true
+    (try? EthtoolOffloads().isOn("rx-vlan-hw-parse", at: parent.name)) == true
   }
 
   private var name: String {

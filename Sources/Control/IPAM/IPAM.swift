@@ -4,9 +4,9 @@
 //
 // The allocation range is divided among the peers as a replicated ring. A host allocates from its
 // own ranges without coordination and asks peers for space when it runs out. `AddressAllocator`
-// turns requests, messages and time into `AllocatorEffect`s; `SavedAddresses` is its persistent
-// state and `AddressReport` its status. Ring/ has the ring and its merge, Election/ the initial
-// consensus, Space/ free and allocated addresses, and Messages/ the wire format.
+// turns requests, messages and time into `AllocatorEffect`s; `SavedAllocatorState` is its
+// persistent state and `AllocatorStatus` its status. Ring/ has the ring and its merge, Election/
+// the initial consensus, Space/ free and allocated addresses, and Messages/ the wire format.
 //
 // Addresses are unique because only a range's owner modifies it, and changes are durable before
 // they are sent. Three cases need extra care:

@@ -51,9 +51,9 @@ public enum MeshInput: Sendable {
   /// `nextDeadline` is reached.
   case deadline
   /// Adds peers to connect to, or replaces the list if `isReplacing`.
-  case connect([MeshTarget], isReplacing: Bool)
+  case connect([ConfiguredDialTarget], isReplacing: Bool)
   /// A target's hostname resolves differently. New addresses are dialled immediately.
-  case redirect(MeshTarget)
+  case redirect(ConfiguredDialTarget)
   /// A peer is running again; redial it immediately. A given address is treated as discovered.
   case peerIsBack(PeerName, at: UnderlaySocketAddress? = nil)
   /// Replaces the neighbours of an earlier run, whose addresses are treated as discovered.
@@ -61,11 +61,11 @@ public enum MeshInput: Sendable {
   /// Asks neighbours for their links with late heartbeats (`MeshReport.silentLinks`).
   case silentLinksWanted
   /// Stops dialling these targets, without closing existing connections.
-  case forget([MeshTarget])
+  case forget([ConfiguredDialTarget])
 }
 
 /// A peer address configured by the user.
-public struct MeshTarget: Hashable, Sendable {
+public struct ConfiguredDialTarget: Hashable, Sendable {
   /// `host` or `host:port`, as entered.
   public var text: String
   /// The resolved addresses; empty if resolution failed.

@@ -4,8 +4,9 @@
 //
 // - `UDPResponderLoop` runs on its own thread and answers UDP queries in batches from the latest
 //   table. It passes other queries on through the bounded `EventLoopHandoff`.
-// - A SwiftNIO event loop owns `EventLoopState`: `Listeners` binds sockets, `ConnectionTable`
-//   serves TCP clients, and `Forwarder` queries upstream servers.
+// - A SwiftNIO event loop owns `EventLoopState`: `DNSListenerManager` binds sockets,
+//   `DNSTCPConnectionTable` serves TCP clients, and `UpstreamDNSForwarder` queries upstream
+//   servers.
 // - The caller publishes tables, sets the listening addresses and reads `QueryCounters`.
 //
 // Every bounded resource has a quota per client address, and `QuotaViolationLog` records
@@ -28,7 +29,7 @@ public final class NameServer: Sendable {
   private let loop: any EventLoop
   private let side: NIOLoopBound<EventLoopState>
   private let port: UInt16
-  private let sockets: DatagramSockets
+  private let sockets: PolledUDPSocketSet
   private let tables: SharedNameTable
   private let tallies: [QueryCounters]
   private let quotaLog: QuotaViolationLog
@@ -45,7 +46,7 @@ public final class NameServer: Sendable {
     _ options: Options, table: NameTable, note: @escaping @Sendable (NameServerEvent) -> Void
   ) throws(NameServerError) {
     guard options.port > 0, options.upstreamPort > 0 else { throw .portMissing }
-    let sockets = try DatagramSockets()
+    let sockets = try PolledUDPSocketSet()
     let tables = SharedNameTable(table)
     let tallies = [QueryCounters(), QueryCounters()]
     let quotaLog = QuotaViolationLog(note)
@@ -158,18 +159,18 @@ public final class NameServer: Sendable {
 
 /// The server state confined to the event loop.
 final class EventLoopState {
-  let forwarder: Forwarder
-  let listeners: Listeners
-  private let connections: ConnectionTable
+  let forwarder: UpstreamDNSForwarder
+  let listeners: DNSListenerManager
+  private let connections: DNSTCPConnectionTable
 
   init(
-    _ options: NameServer.Options, _ loop: any EventLoop, _ sockets: DatagramSockets,
+    _ options: NameServer.Options, _ loop: any EventLoop, _ sockets: PolledUDPSocketSet,
     _ tables: SharedNameTable, _ tally: QueryCounters, _ quotaLog: QuotaViolationLog,
     _ note: @escaping @Sendable (NameServerEvent) -> Void
   ) {
-    forwarder = Forwarder(options, loop, sockets, tables, tally, quotaLog, note)
-    connections = ConnectionTable(options, loop, tables, tally, quotaLog, forwarder)
-    listeners = Listeners(options, loop, sockets, connections, note)
+    forwarder = UpstreamDNSForwarder(options, loop, sockets, tables, tally, quotaLog, note)
+    connections = DNSTCPConnectionTable(options, loop, tables, tally, quotaLog, forwarder)
+    listeners = DNSListenerManager(options, loop, sockets, connections, note)
   }
 
   func listen(at addresses: Set<IPv4Address>) {

@@ -69,9 +69,9 @@ extension NFTBatch {
 
   /// `numbers` are the expression's 32-bit attributes, by type.
   private mutating func emit(
-    _ name: String, _ numbers: KeyValuePairs<UInt8, UInt32>, _ others: [Attribute] = []
+    _ name: String, _ numbers: KeyValuePairs<UInt8, UInt32>, _ others: [NFTOutgoingAttribute] = []
   ) {
-    let attributes: [Attribute] = numbers.map { .number($0.key, $0.value) } + others
+    let attributes: [NFTOutgoingAttribute] = numbers.map { .number($0.key, $0.value) } + others
     expressions.append(.nested(1, [.text(1, name), .nested(2, attributes)]))
   }
 
@@ -97,7 +97,7 @@ extension NFTBatch {
       mask((~(low ^ high)).networkBytes(length))
       compare(comparison, start)
     default:
-      let ends: [Attribute] = [.data(3, start), .data(4, high.networkBytes(length))]
+      let ends: [NFTOutgoingAttribute] = [.data(3, start), .data(4, high.networkBytes(length))]
       emit("range", [1: Self.first, 2: comparison.rawValue], ends)
     }
   }
@@ -112,12 +112,12 @@ extension NFTBatch {
     emit("cmp", [1: Self.first, 2: comparison.rawValue], [.data(3, value)])
   }
 
-  private mutating func lookUp(_ set: [Attribute], negated: Bool = false) {
+  private mutating func lookUp(_ set: [NFTOutgoingAttribute], negated: Bool = false) {
     emit("lookup", [2: Self.first, 5: negated ? 1 : 0], set)
   }
 
   private mutating func mask(_ mask: [UInt8], xor: [UInt8]? = nil, in register: UInt32 = first) {
-    let operands: [Attribute] = [.data(4, mask), .data(5, xor ?? mask.map { _ in 0 })]
+    let operands: [NFTOutgoingAttribute] = [.data(4, mask), .data(5, xor ?? mask.map { _ in 0 })]
     emit("bitwise", [1: register, 2: register, 3: UInt32(mask.count)], operands)
   }
 
@@ -136,7 +136,7 @@ extension NFTBatch {
 
   private mutating func load(_ field: NFTField, into register: UInt32) {
     let length: Int = dataType(of: field).length
-    let original: [Attribute] = [.bytes(3, [0])]
+    let original: [NFTOutgoingAttribute] = [.bytes(3, [0])]
     switch field {
     case .inputIndex: load("meta", key: 4, into: register)
     case .outputIndex: load("meta", key: 5, into: register)
@@ -177,14 +177,14 @@ extension NFTBatch {
     emit("payload", [1: register, 2: header.rawValue, 3: offset, 4: UInt32(length)])
   }
 
-  private mutating func load(_ operand: NFTOperand, as field: NFTField, into register: UInt32) {
+  private mutating func load(_ operand: NFTNATOperand, as field: NFTField, into register: UInt32) {
     switch operand {
     case .value(let value):
       emit("immediate", [1: register], [.data(2, constant(value, for: field))])
     case .field(let source): load(source, into: register)
     case .map(let key, let elements):
       load(key, into: register)
-      let map: [Attribute] = anonymousSet(key: [key], kind: .map(to: field), elements)
+      let map: [NFTOutgoingAttribute] = anonymousSet(key: [key], kind: .map(to: field), elements)
       emit("lookup", [2: register, 3: register], map)
     }
   }
@@ -211,7 +211,9 @@ extension NFTBatch {
       isIPv6() ? [] : [.number(6, 1), .number(7, 10)])
   }
 
-  private mutating func translate(isDestination: Bool, to address: NFTOperand, port: NFTOperand?) {
+  private mutating func translate(
+    isDestination: Bool, to address: NFTNATOperand, port: NFTNATOperand?
+  ) {
     load(address, as: .destination, into: Self.first)
     if let port { load(port, as: .destinationPort, into: Self.second) }
     emit(

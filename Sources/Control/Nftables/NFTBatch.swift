@@ -23,7 +23,7 @@ package struct NFTBatch {
   /// The IP version of the current rule or set, or the table's family if none was given.
   var ipVersion: NFTFamily
   /// The expressions of the current rule.
-  var expressions: [Attribute] = []
+  var expressions: [NFTOutgoingAttribute] = []
   var failure: String?
   private let substitute: (NFTValue) -> NFTValue
   private var sequence: UInt32 = 0
@@ -85,7 +85,7 @@ package struct NFTBatch {
     case .addRule(let rule, let chain, let before, let comment):
       expressions = []
       for statement in rule.statements { compile(statement) }
-      var attributes: [Attribute] = [.text(2, chain), .nested(4, expressions)]
+      var attributes: [NFTOutgoingAttribute] = [.text(2, chain), .nested(4, expressions)]
       if let before { attributes.append(.bytes(6, before.networkBytes())) }
       if let comment { attributes.append(.userData(7, [Array(comment.utf8) + [0]])) }
       message(.newRule, flags: Self.create | (before == nil ? Self.append : 0), attributes)
@@ -94,13 +94,17 @@ package struct NFTBatch {
     }
   }
 
-  private mutating func message(_ type: Message, flags: UInt16 = 0, _ attributes: [Attribute]) {
+  private mutating func message(
+    _ type: Message, flags: UInt16 = 0, _ attributes: [NFTOutgoingAttribute]
+  ) {
     frame(
       type: 0xa00 | type.rawValue, flags: flags, header: [table.family.rawValue, 0, 0, 0],
       [.text(1, table.name)] + attributes)
   }
 
-  private mutating func frame(type: UInt16, flags: UInt16, header: [UInt8], _ body: [Attribute]) {
+  private mutating func frame(
+    type: UInt16, flags: UInt16, header: [UInt8], _ body: [NFTOutgoingAttribute]
+  ) {
     let start: Int = bytes.count
     bytes += [0, 0, 0, 0]
     // NLM_F_REQUEST is always set; the port ID is 0.
@@ -119,9 +123,9 @@ package struct NFTBatch {
   /// Adds a constant set that lives as long as the current rule; returns how a lookup names it.
   mutating func anonymousSet(
     key: [NFTField], kind: NFTSet.Kind, _ elements: [NFTElement]
-  ) -> [Attribute] {
+  ) -> [NFTOutgoingAttribute] {
     let set = NFTSet("__set%d", key: key, kind: kind)
-    let encoded: [Attribute] = encode(elements, of: set)
+    let encoded: [NFTOutgoingAttribute] = encode(elements, of: set)
     declare(set, anonymousCount: encoded.count)
     messages(.newElements, set: [.text(2, set.name), .number(4, lastSetID)], encoded)
     return [.text(1, set.name), .number(4, lastSetID)]
@@ -129,14 +133,14 @@ package struct NFTBatch {
 
   private mutating func declare(_ set: NFTSet, anonymousCount: Int? = nil) {
     (lastSetID, ipVersion) = (lastSetID + 1, set.ipVersion ?? ipVersion)
-    let key = DataType(concatenating: set.key.map { dataType(of: $0) })
-    var attributes: [Attribute] = [
+    let key = NFTDataType(concatenating: set.key.map { dataType(of: $0) })
+    var attributes: [NFTOutgoingAttribute] = [
       .text(2, set.name), .number(4, key.id), .number(5, UInt32(key.length)),
       .number(10, lastSetID),
     ]
     // nft needs the byte orders to list elements. Its other annotations are left out, because
     // they differ between versions and crash older ones.
-    var byteOrders: [DataType.ByteOrder] = [key.order]
+    var byteOrders: [NFTDataType.ByteOrder] = [key.order]
     var flags: UInt32 = 0
     switch set.kind {
     case .plain: break
@@ -146,7 +150,7 @@ package struct NFTBatch {
       flags = 0x08
       attributes.append(.number(6, 0xffff_ff00))
     case .map(let field):
-      let value: DataType = dataType(of: field)
+      let value: NFTDataType = dataType(of: field)
       flags = 0x08
       attributes += [.number(6, value.id), .number(7, UInt32(value.length))]
       byteOrders.append(value.order)
@@ -159,14 +163,16 @@ package struct NFTBatch {
     message(.newSet, flags: Self.create, attributes)
   }
 
-  private mutating func messages(_ type: Message, set: [Attribute], _ elements: [Attribute]) {
+  private mutating func messages(
+    _ type: Message, set: [NFTOutgoingAttribute], _ elements: [NFTOutgoingAttribute]
+  ) {
     for start in stride(from: 0, to: elements.count, by: Self.elementsPerMessage) {
       let part = Array(elements[start...].prefix(Self.elementsPerMessage))
       message(type, flags: type == .newElements ? Self.create : 0, set + [.nested(3, part)])
     }
   }
 
-  private mutating func encode(_ elements: [NFTElement], of set: NFTSet) -> [Attribute] {
+  private mutating func encode(_ elements: [NFTElement], of set: NFTSet) -> [NFTOutgoingAttribute] {
     ipVersion = set.ipVersion ?? ipVersion
     guard elements.allSatisfy({ $0.key.count == set.key.count }) else {
       failure = "each element of \(set.name) needs \(set.key.count) values"
@@ -181,7 +187,7 @@ package struct NFTBatch {
         key += constant(value, for: field)
         if set.key.count > 1 { key.padToWord() }
       }
-      var parts: [Attribute] = [.data(1, key)]
+      var parts: [NFTOutgoingAttribute] = [.data(1, key)]
       if let verdict = element.verdict { parts.append(.verdict(2, verdict)) }
       if let value = element.value, case .map(let field) = set.kind {
         parts.append(.data(2, constant(value, for: field)))
@@ -192,8 +198,10 @@ package struct NFTBatch {
 
   /// The kernel stores an interval as its first value, and the value after its last with an end
   /// flag. It rejects overlaps.
-  private mutating func intervals(_ values: [NFTValue], of field: NFTField) -> [Attribute] {
-    let type: DataType = dataType(of: field)
+  private mutating func intervals(
+    _ values: [NFTValue], of field: NFTField
+  ) -> [NFTOutgoingAttribute] {
+    let type: NFTDataType = dataType(of: field)
     let ranges: [ClosedRange<UInt128>] = values.map { bounds(of: $0, for: field) }
     var merged: [ClosedRange<UInt128>] = []
     for next in ranges.sorted(by: { $0.lowerBound < $1.lowerBound }) {
@@ -203,10 +211,10 @@ package struct NFTBatch {
         merged.append(next)
       }
     }
-    func element(_ key: UInt128, isEnd: Bool) -> Attribute {
+    func element(_ key: UInt128, isEnd: Bool) -> NFTOutgoingAttribute {
       .nested(1, [.data(1, key.networkBytes(type.length))] + (isEnd ? [.number(3, 1)] : []))
     }
-    var elements: [Attribute] = []
+    var elements: [NFTOutgoingAttribute] = []
     for range in merged {
       if elements.isEmpty, range.lowerBound > 0 { elements.append(element(0, isEnd: true)) }
       elements.append(element(range.lowerBound, isEnd: false))
@@ -222,21 +230,21 @@ package struct NFTBatch {
     return ipVersion == .ip6
   }
 
-  mutating func dataType(of field: NFTField) -> DataType {
+  mutating func dataType(of field: NFTField) -> NFTDataType {
     switch field {
-    case .inputInterface, .outputInterface: DataType(id: 41, length: 16, order: .host)
-    case .inputIndex, .outputIndex: DataType(id: 20, length: 4, order: .host)
+    case .inputInterface, .outputInterface: NFTDataType(id: 41, length: 16, order: .host)
+    case .inputIndex, .outputIndex: NFTDataType(id: 20, length: 4, order: .host)
     case .source, .destination, .originalDestination:
-      isIPv6() ? DataType(id: 8, length: 16) : DataType(id: 7, length: 4)
-    case .dscp: DataType(id: 36, length: isIPv6() ? 2 : 1)
-    case .transport: DataType(id: 12, length: 1)
-    case .sourcePort, .destinationPort, .originalPort: DataType(id: 13, length: 2)
-    case .icmpType: DataType(id: isIPv6() ? 29 : 14, length: 1)
-    case .tcpHandshakeFlags: DataType(id: 15, length: 1)
-    case .etherType: DataType(id: 10, length: 2)
-    case .sourceType, .destinationType: DataType(id: 38, length: 4, order: .host)
-    case .direction: DataType(id: 27, length: 1)
-    case .counter, .random, .hash: DataType(id: 4, length: 4, order: .host)
+      isIPv6() ? NFTDataType(id: 8, length: 16) : NFTDataType(id: 7, length: 4)
+    case .dscp: NFTDataType(id: 36, length: isIPv6() ? 2 : 1)
+    case .transport: NFTDataType(id: 12, length: 1)
+    case .sourcePort, .destinationPort, .originalPort: NFTDataType(id: 13, length: 2)
+    case .icmpType: NFTDataType(id: isIPv6() ? 29 : 14, length: 1)
+    case .tcpHandshakeFlags: NFTDataType(id: 15, length: 1)
+    case .etherType: NFTDataType(id: 10, length: 2)
+    case .sourceType, .destinationType: NFTDataType(id: 38, length: 4, order: .host)
+    case .direction: NFTDataType(id: 27, length: 1)
+    case .counter, .random, .hash: NFTDataType(id: 4, length: 4, order: .host)
     }
   }
 
@@ -248,7 +256,7 @@ package struct NFTBatch {
 
   /// The register contents that match a value, read as big-endian numbers.
   mutating func bounds(of value: NFTValue, for field: NFTField) -> ClosedRange<UInt128> {
-    let type: DataType = dataType(of: field)
+    let type: NFTDataType = dataType(of: field)
     var (low, span, length): (UInt128, UInt128, Int) = (0, 0, type.length)
     switch substitute(value) {
     case .number(let number):
@@ -283,7 +291,7 @@ package struct NFTBatch {
 }
 
 /// A data type of nft(8). The kernel stores `id` only so that nft can list a set.
-struct DataType {
+struct NFTDataType {
   enum ByteOrder: UInt32 { case mixed, host, network }
 
   var id: UInt32
@@ -295,8 +303,8 @@ struct DataType {
   var words: Int { (length + 3) / 4 }
 }
 
-extension DataType {
-  fileprivate init(concatenating parts: [DataType]) {
+extension NFTDataType {
+  fileprivate init(concatenating parts: [NFTDataType]) {
     self.init(id: 0, length: 0, order: .mixed)
     for part in parts { (id, length) = (id << 6 | part.id, length + 4 * part.words) }
     if parts.count == 1 { self = parts[0] }
@@ -304,9 +312,13 @@ extension DataType {
 }
 
 extension NFTChain.Kind {
-  fileprivate var attributes: [Attribute] {
-    func base(_ type: String, _ hook: NFTHook, _ priority: Int32, drops: Bool) -> [Attribute] {
-      let place: [Attribute] = [.number(1, hook.rawValue), .bytes(2, priority.networkBytes())]
+  fileprivate var attributes: [NFTOutgoingAttribute] {
+    func base(
+      _ type: String, _ hook: NFTHook, _ priority: Int32, drops: Bool
+    ) -> [NFTOutgoingAttribute] {
+      let place: [NFTOutgoingAttribute] = [
+        .number(1, hook.rawValue), .bytes(2, priority.networkBytes()),
+      ]
       return [.nested(4, place), .number(5, drops ? 0 : 1), .text(7, type)]
     }
     return switch self {

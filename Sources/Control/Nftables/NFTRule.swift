@@ -45,8 +45,8 @@ package enum NFTStatement: Equatable, Sendable {
   /// Rewrites `.sourcePort` or `.destinationPort` of UDP or TCP, without conntrack.
   case setPort(NFTField, UInt16, isUDP: Bool)
   case setDSCP(UInt8)
-  case snat(NFTOperand)
-  case dnat(NFTOperand, port: NFTOperand? = nil)
+  case snat(NFTNATOperand)
+  case dnat(NFTNATOperand, port: NFTNATOperand? = nil)
   case masquerade
   /// Answers with ICMP "port unreachable".
   case reject
@@ -83,7 +83,7 @@ package enum NFTConnectionState: UInt32, Sendable {
 }
 
 /// The source of an address or port for NAT.
-package enum NFTOperand: Equatable, Sendable {
+package enum NFTNATOperand: Equatable, Sendable {
   case value(NFTValue)
   case field(NFTField)
   case map(NFTField, [NFTElement])

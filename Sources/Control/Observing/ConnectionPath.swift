@@ -28,7 +28,8 @@ struct ConnectionPath {
     var container: IPv4Address? { isThisHost ? nil : party.address }
 
     init(
-      _ id: IPv4Address, at address: UnderlayAddress, _ labels: FlowLabels, _ local: LocalNetwork
+      _ id: IPv4Address, at address: UnderlayAddress, _ labels: FlowDisplayNames,
+      _ local: LocalNetwork
     ) {
       (party, self.address) = (labels.party(at: id), address)
       interfaces = local.interfaces(ofContainerAt: id)
@@ -43,7 +44,7 @@ struct ConnectionPath {
 
   let client: End
   let server: End
-  let labels: FlowLabels
+  let labels: FlowDisplayNames
   let local: LocalNetwork
 
   // MARK: Routes

@@ -13,7 +13,7 @@ struct ConnectionTracer {
 
   let control: ControlPlane
   let recorder: FlowRecorder
-  let labels: FlowLabels
+  let labels: FlowDisplayNames
   let local: LocalNetwork
   let connections: [ConnectionReport]
   let localPeer: PeerName?

@@ -11,12 +11,12 @@ extension ConnectivityDiagnosis {
   /// Diagnoses a connection, and starts flow recording so that a later diagnosis can see traffic.
   package init(
     _ question: PolicyTestRequest, control: ControlPlane, recorder: FlowRecorder
-  ) async throws(ObservingError) {
+  ) async throws(FlowOrCaptureError) {
     let (transport, port): (UInt8, UInt16)
     do { (transport, port) = try question.numbers() } catch { throw .control(.request(error)) }
     let wasRecording: Bool = await recorder.emptyPage.recordingSeconds != nil
     _ = try? await recorder.sendQuery(forSeconds: FlowRecorder.onDemandSeconds)
-    let labels: FlowLabels = await control.completeFlowLabels()
+    let labels: FlowDisplayNames = await control.completeFlowLabels()
     guard let mesh = await control.meshReport() else { throw .control(.noMesh) }
     var tracer = ConnectionTracer(
       control: control, recorder: recorder, labels: labels, local: await control.localNetwork(),

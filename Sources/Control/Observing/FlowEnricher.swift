@@ -21,7 +21,8 @@ final class FlowMetadata: Sendable {
   }
 }
 
-/// Annotates flows with endpoint identities and policy verdicts from one `FlowLabels` snapshot.
+/// Annotates flows with endpoint identities and policy verdicts from one `FlowDisplayNames`
+/// snapshot.
 struct FlowEnricher {
   private struct Key: Hashable {
     let client: IPv4Address
@@ -35,14 +36,14 @@ struct FlowEnricher {
   /// The maximum number of entries in each cache.
   private static let keptCountMax: Int = 8192
 
-  let flowLabels: FlowLabels
+  let flowLabels: FlowDisplayNames
   private var kinds: [Key: FlowMetadata] = [:]
   private var owners: [IPv4Address: FlowReport.Endpoint] = [:]
   /// Built lazily, because that is slow in a large cluster.
   private var inForce: FlowPolicyEvaluator?
   private var reportOnly: FlowPolicyEvaluator?
 
-  init(_ flowLabels: FlowLabels) { self.flowLabels = flowLabels }
+  init(_ flowLabels: FlowDisplayNames) { self.flowLabels = flowLabels }
 
   mutating func kind(of flow: Flow) -> FlowMetadata {
     let hasPorts: Bool = flow.hasPorts
@@ -110,7 +111,7 @@ struct FlowEnricher {
   }
 }
 
-extension FlowLabels {
+extension FlowDisplayNames {
   /// Identifies the container, pod or host that owns an address.
   func party(at address: IPv4Address) -> FlowReport.Endpoint {
     var party = FlowReport.Endpoint(address: address)

@@ -15,15 +15,15 @@ package actor FlowRecorder {
   private struct Recording {
     let table: FlowTable
     let began: UInt64
-    var journal: FlowJournal
+    var journal: RecentFlowBuffer
   }
 
   /// How long a CLI request keeps recording on.
   package static let onDemandSeconds: UInt64 = 3600
   private static let sweepPause: Duration = .milliseconds(200)
 
-  private let watch: MonitoringControl
-  private let clock: ObservingClock
+  private let watch: MonitorSettingsMerger
+  private let clock: MonitorTimestampClock
   private let seed: @Sendable () -> UInt64
   private let logger: Logger
   private var options: Configuration.Flows
@@ -44,7 +44,8 @@ package actor FlowRecorder {
   private var logged: [String: UInt64] = [:]
 
   package init(
-    _ options: Configuration.Flows, watch: MonitoringControl, clock: ObservingClock, logger: Logger,
+    _ options: Configuration.Flows, watch: MonitorSettingsMerger, clock: MonitorTimestampClock,
+    logger: Logger,
     seed: @escaping @Sendable () -> UInt64
   ) {
     self.options = options
@@ -105,7 +106,7 @@ package actor FlowRecorder {
     while isChanging, (try? await Task.sleep(for: .milliseconds(10))) != nil {}
   }
 
-  private func begin() async throws(ObservingError) {
+  private func begin() async throws(FlowOrCaptureError) {
     await awaitChange()
     guard recording == nil, !isChanging else { return }
     isChanging = true
@@ -115,9 +116,9 @@ package actor FlowRecorder {
         isForKernel: watch.control.watchers.hasKernel, seed: seed())
       let began: UInt64 = clock.now()
       try await watch.change { $0.flows = table }
-      let flowLabels: FlowLabels = await watch.control.completeFlowLabels()
+      let flowLabels: FlowDisplayNames = await watch.control.completeFlowLabels()
       recording = Recording(
-        table: table, began: began, journal: FlowJournal(flowLabels, from: nextNumber))
+        table: table, began: began, journal: RecentFlowBuffer(flowLabels, from: nextNumber))
       (written, failure) = ((nextNumber, 0), nil)
       logger.info("recording flows")
     } catch {
@@ -144,7 +145,7 @@ package actor FlowRecorder {
 
   private func sweep(isLast: Bool = false) async {
     guard recording != nil else { return }
-    let flowLabels: FlowLabels = await watch.control.flowLabels()
+    let flowLabels: FlowDisplayNames = await watch.control.flowLabels()
     let now: UInt64 = clock.now()
     recording?.journal.track(flowLabels, at: now)
     let found: [Flow] = recording?.table.sweep(at: now, isLast: isLast) ?? []
@@ -163,7 +164,7 @@ package actor FlowRecorder {
   /// Logs a report-only denial, at most once per 10 s for each of up to 20 rules.
   private func log(_ flow: FlowReport, at now: UInt64) {
     let rule: String = flow.rule ?? ""
-    logged = logged.filter { now < $0.value + 10 * ObservingClock.second }
+    logged = logged.filter { now < $0.value + 10 * MonitorTimestampClock.second }
     guard logged[rule] == nil, logged.count < 20 else { return }
     logged[rule] = now
     logger.notice(
@@ -195,32 +196,36 @@ package actor FlowRecorder {
   // MARK: Requests
 
   /// Keeps recording on for at least `seconds` from now.
-  package func sendQuery(forSeconds seconds: UInt64) async throws(ObservingError) -> FlowPage {
-    askedUntil = max(askedUntil, clock.now() + seconds * ObservingClock.second)
+  package func sendQuery(
+    forSeconds seconds: UInt64
+  ) async throws(FlowOrCaptureError) -> FlowQueryResponse {
+    askedUntil = max(askedUntil, clock.now() + seconds * MonitorTimestampClock.second)
     try await begin()
     return emptyPage
   }
 
   /// Cancels client-requested recording. Recording continues if the configuration or a policy needs
   /// it.
-  package func cancelOnDemandRecording() async -> FlowPage {
+  package func cancelOnDemandRecording() async -> FlowQueryResponse {
     askedUntil = 0
     if await !isWanted() { await end() }
     return emptyPage
   }
 
   /// A page with the cursor and recording status but no flows.
-  package var emptyPage: FlowPage {
-    var page = FlowPage()
+  package var emptyPage: FlowQueryResponse {
+    var page = FlowQueryResponse()
     page.next = recording?.journal.next ?? nextNumber
     page.lost = recording?.table.lostCount ?? 0
-    page.recordingSeconds = recording.map { (clock.now() - $0.began) / ObservingClock.second }
+    page.recordingSeconds = recording.map {
+      (clock.now() - $0.began) / MonitorTimestampClock.second
+    }
     return page
   }
 
   /// Returns the latest connections or, with `query.after`, the following records, waiting up to 1
   /// s for one.
-  package func page(_ query: FlowQuery) async -> FlowPage {
+  package func page(_ query: FlowQuery) async -> FlowQueryResponse {
     var found: (records: [FlowRecord], next: UInt64?, missed: UInt64) = ([], query.after, 0)
     if query.after == nil, let running = recording?.table.flows {
       found.records = recording?.journal.latest(query, running: running) ?? []
@@ -233,7 +238,7 @@ package actor FlowRecorder {
         break
       }
     }
-    var page: FlowPage = emptyPage
+    var page: FlowQueryResponse = emptyPage
     let offset: UInt64 = clock.offset
     page.flows = found.records.map { $0.report(offset: offset) }
     (page.next, page.missed) = (found.next ?? page.next, found.missed)
@@ -241,8 +246,8 @@ package actor FlowRecorder {
   }
 
   /// Returns the aggregated flows since recording began.
-  package func summary(_ query: FlowQuery) -> FlowPage {
-    var page: FlowPage = emptyPage
+  package func summary(_ query: FlowQuery) -> FlowQueryResponse {
+    var page: FlowQueryResponse = emptyPage
     guard let running = recording?.table.flows,
       let summary = recording?.journal.summary(running: running)
     else { return page }
@@ -252,9 +257,10 @@ package actor FlowRecorder {
 }
 
 extension Configuration.Flows {
-  fileprivate var flowFile: FlowFile? {
+  fileprivate var flowFile: RotatingFlowLogFile? {
     self.file.map {
-      FlowFile(path: $0, lengthMax: self.fileMebibytes << 20, keptCount: self.keptFileCount)
+      RotatingFlowLogFile(
+        path: $0, lengthMax: self.fileMebibytes << 20, keptCount: self.keptFileCount)
     }
   }
 }

@@ -2,13 +2,14 @@
 
 // Flow recording and packet capture (docs/how-to/observing.md).
 //
-// `FlowRecorder` sweeps the data plane's flow table into a `FlowJournal`, which keeps recent
+// `FlowRecorder` sweeps the data plane's flow table into a `RecentFlowBuffer`, which keeps recent
 // records in a `FairShareLog`. `FlowEnricher` adds endpoint identities and policy verdicts, and
-// `FlowFile` exports the records. `PacketCapturer` captures frames and encodes them with
+// `RotatingFlowLogFile` exports the records. `PacketCapturer` captures frames and encodes them with
 // `PcapngWriter`. Recorder and capturer configure the data plane through a shared
-// `MonitoringControl`. The module also builds a `ConnectivityDiagnosis` and embeds `WebUIAssets`.
+// `MonitorSettingsMerger`. The module also builds a `ConnectivityDiagnosis` and embeds
+// `WebUIAssets`.
 //
-// None of this runs on the control plane's queue, which only supplies `FlowLabels` snapshots.
+// None of this runs on the control plane's queue, which only supplies `FlowDisplayNames` snapshots.
 
 package import ControlPlane
 import Synchronization
@@ -16,14 +17,16 @@ import Watching
 
 /// Merges the flow recorder's and the packet capturer's settings and applies them to the data
 /// plane.
-package final class MonitoringControl: Sendable {
+package final class MonitorSettingsMerger: Sendable {
   let control: ControlPlane
-  fileprivate let wanted: Mutex<MonitorTargets> = Mutex(MonitorTargets())
+  fileprivate let wanted: Mutex<FlowAndCaptureSinks> = Mutex(FlowAndCaptureSinks())
 
   package init(_ control: ControlPlane) { self.control = control }
 
   /// Updates the monitoring targets and waits until the data plane uses them.
-  func change(_ change: @Sendable (inout MonitorTargets) -> Void) async throws(ControlPlaneError) {
+  func change(
+    _ change: @Sendable (inout FlowAndCaptureSinks) -> Void
+  ) async throws(ControlPlaneError) {
     wanted.withLock { change(&$0) }
     try await control.track(self)
   }
@@ -32,13 +35,13 @@ package final class MonitoringControl: Sendable {
 extension ControlPlane {
   /// Reads the targets on the control plane's queue, so that the later of two concurrent changes
   /// wins.
-  fileprivate func track(_ source: MonitoringControl) throws(ControlPlaneError) {
+  fileprivate func track(_ source: MonitorSettingsMerger) throws(ControlPlaneError) {
     try watch(source.wanted.withLock { $0 })
   }
 }
 
 /// A flow recording or packet capture failure.
-package enum ObservingError: Error, Sendable {
+package enum FlowOrCaptureError: Error, Sendable {
   case control(ControlPlaneError)
   /// Another capture is running.
   case conflict(String)
@@ -48,7 +51,7 @@ package enum ObservingError: Error, Sendable {
 }
 
 /// The monotonic and wall clocks used for timestamps, in nanoseconds.
-package struct ObservingClock: Sendable {
+package struct MonitorTimestampClock: Sendable {
   /// CLOCK_MONOTONIC, the data plane's clock.
   let now: @Sendable () -> UInt64
   /// Unix time.

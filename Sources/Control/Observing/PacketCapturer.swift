@@ -18,7 +18,7 @@ package actor PacketCapturer {
     /// Nil once all frames have been fetched.
     var buffers: CaptureBuffers?
     var writer: PcapngWriter
-    var flowLabels: FlowLabels
+    var flowLabels: FlowDisplayNames
     var locations: [Location?]
     /// Caches the pcapng interface ID of each port or peer until the flow labels change.
     var interfaces: [Location: UInt32] = [:]
@@ -38,23 +38,23 @@ package actor PacketCapturer {
   /// The time without a fetch after which a capture can be replaced (`contested`) or is discarded
   /// (`alone`).
   private static let timeout: (contested: UInt64, alone: UInt64) = (
-    3 * ObservingClock.second, 60 * ObservingClock.second
+    3 * MonitorTimestampClock.second, 60 * MonitorTimestampClock.second
   )
 
-  private let watch: MonitoringControl
-  private let clock: ObservingClock
+  private let watch: MonitorSettingsMerger
+  private let clock: MonitorTimestampClock
   private let logger: Logger
   private var session: Session?
 
-  package init(watch: MonitoringControl, clock: ObservingClock, logger: Logger) {
+  package init(watch: MonitorSettingsMerger, clock: MonitorTimestampClock, logger: Logger) {
     self.watch = watch
     self.clock = clock
     self.logger = logger
   }
 
   /// Starts a capture. The request must have passed `check()`.
-  package func begin(_ request: CaptureRequest) async throws(ObservingError) -> CaptureReport {
-    let flowLabels: FlowLabels = await watch.control.completeFlowLabels()
+  package func begin(_ request: CaptureRequest) async throws(FlowOrCaptureError) -> CaptureReport {
+    let flowLabels: FlowDisplayNames = await watch.control.completeFlowLabels()
     let now: UInt64 = clock.now()
     if let session, !session.report.ended, now < session.fetchedAt + Self.timeout.contested {
       throw .conflict("another capture is under way; stop it, or capture all ports in one")
@@ -99,7 +99,7 @@ package actor PacketCapturer {
   /// stops fetching.
   private func supervise(_ id: String) async {
     while (try? await Task.sleep(for: .milliseconds(250))) != nil {
-      let flowLabels: FlowLabels = await watch.control.flowLabels()
+      let flowLabels: FlowDisplayNames = await watch.control.flowLabels()
       guard let known = session, known.report.id == id, let buffers = known.buffers else { return }
       guard clock.now() < known.fetchedAt + Self.timeout.alone else { return await abandon(id) }
       guard !known.isStopped else { continue }
@@ -123,7 +123,7 @@ package actor PacketCapturer {
     try? await watch.change { if $0.capture === buffers { $0.capture = nil } }
   }
 
-  package func report(of id: String) throws(ObservingError) -> CaptureReport {
+  package func report(of id: String) throws(FlowOrCaptureError) -> CaptureReport {
     guard let report = session?.report, report.id == id else {
       throw .notFound(
         "there is no such capture: it was not fetched in time, or weftd has restarted")
@@ -132,7 +132,7 @@ package actor PacketCapturer {
   }
 
   /// Stops capturing. Buffered frames can still be fetched.
-  package func stop(_ id: String) async throws(ObservingError) -> CaptureReport {
+  package func stop(_ id: String) async throws(FlowOrCaptureError) -> CaptureReport {
     _ = try report(of: id)
     if session?.isStopped == false {
       await release(session?.buffers)
@@ -143,7 +143,7 @@ package actor PacketCapturer {
   }
 
   /// Returns the next complete pcapng blocks, or nothing after waiting 0.2 s.
-  package func fetch(_ id: String) async throws(ObservingError) -> [UInt8] {
+  package func fetch(_ id: String) async throws(FlowOrCaptureError) -> [UInt8] {
     for _ in 0..<20 {
       guard try !report(of: id).ended else { break }
       session?.fetchedAt = clock.now()
@@ -194,7 +194,7 @@ extension PacketCapturer.Session {
   }
 }
 
-extension FlowLabels {
+extension FlowDisplayNames {
   fileprivate func interface(at location: Location) -> PcapngWriter.Interface {
     let (name, description) = title(of: location)
     return PcapngWriter.Interface(name: name, description: description)
@@ -203,12 +203,14 @@ extension FlowLabels {
 
 extension CaptureRequest {
   /// Resolves the requested ports and peers. An empty result means capture everywhere.
-  fileprivate func locations(by flowLabels: FlowLabels) throws(RequestError) -> [Location] {
+  fileprivate func locations(
+    by flowLabels: FlowDisplayNames
+  ) throws(RequestValidationError) -> [Location] {
     var found: [Location] = []
     for port in ports { found += try flowLabels.locations(ofPort: port) }
     for peer in peers { found += try flowLabels.locations(ofPeer: peer) }
     guard found.count <= CaptureBuffers.locationCountMax else {
-      throw RequestError(
+      throw RequestValidationError(
         "these are \(found.count) ports and peers", field: "ports",
         accepted: "\(CaptureBuffers.locationCountMax) at most, or none for all")
     }
@@ -217,7 +219,7 @@ extension CaptureRequest {
 
   /// Resolves the requested ports and peers that still exist. Returns `[nil]`, which matches
   /// nothing, if all are gone.
-  fileprivate func presentLocations(by flowLabels: FlowLabels) -> [Location?] {
+  fileprivate func presentLocations(by flowLabels: FlowDisplayNames) -> [Location?] {
     let found: [Location] =
       ports.flatMap { (try? flowLabels.locations(ofPort: $0)) ?? [] }
       + peers.flatMap { (try? flowLabels.locations(ofPeer: $0)) ?? [] }

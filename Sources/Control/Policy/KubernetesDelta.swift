@@ -26,12 +26,13 @@ package struct KubernetesDelta: Codable, Equatable, Sendable {
   }
 
   /// Throws if a key is invalid or differs from its object's name.
-  package func check() throws(RequestError) {
+  package func check() throws(RequestValidationError) {
     let names: [(key: String, own: String?)] =
       pods.map { ($0, $1?.fullName) } + policies.map { ($0, $1?.fullName) }
       + services.map { ($0, $1?.name) } + namespaces.keys.map { ($0, nil) }
     guard names.allSatisfy({ $0.own ?? $0.key == $0.key }) else {
-      throw RequestError("an object's key does not match its name", accepted: "namespace/name")
+      throw RequestValidationError(
+        "an object's key does not match its name", accepted: "namespace/name")
     }
     try KubernetesState.check(names: names.map(\.key))
   }
@@ -42,15 +43,15 @@ extension KubernetesState {
   private static let nameLengthMax: Int = 512
 
   /// Throws if an object's name is empty or too long.
-  package func check() throws(RequestError) {
+  package func check() throws(RequestValidationError) {
     try Self.check(
       names: pods.map(\.fullName) + policies.map(\.fullName) + services.map(\.name)
         + Array(namespaces.keys))
   }
 
-  fileprivate static func check(names: [String]) throws(RequestError) {
+  fileprivate static func check(names: [String]) throws(RequestValidationError) {
     guard names.allSatisfy({ 1...nameLengthMax ~= $0.utf8.count }) else {
-      throw RequestError(
+      throw RequestValidationError(
         "an object's name is missing or too long", accepted: "1 to \(nameLengthMax) bytes")
     }
   }

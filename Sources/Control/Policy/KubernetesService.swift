@@ -5,7 +5,7 @@ package import Inet
 /// A Kubernetes Service with its endpoints.
 package struct KubernetesService: Codable, Equatable, Sendable {
   package struct Port: Codable, Equatable, Sendable {
-    package var transport: PortTransport
+    package var transport: PolicyPortProtocol
     /// The port on the cluster IP and the external IPs.
     package var port: UInt16
     /// The port on every node address.
@@ -14,7 +14,7 @@ package struct KubernetesService: Codable, Equatable, Sendable {
     package var endpoints: [Endpoint]
 
     package init(
-      transport: PortTransport, port: UInt16, nodePort: UInt16? = nil, endpoints: [Endpoint]
+      transport: PolicyPortProtocol, port: UInt16, nodePort: UInt16? = nil, endpoints: [Endpoint]
     ) {
       self.transport = transport
       self.port = port

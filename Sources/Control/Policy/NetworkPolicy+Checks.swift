@@ -8,43 +8,43 @@ import Inet
 extension NetworkPolicy {
   /// Validates and decodes a user-written policy. Errors name the field, such as
   /// `spec.ingress[0].from`. `apiVersion` and `kind` are optional.
-  package init(checking value: JSONValue) throws(RequestError) {
-    try PolicyField(value: value, path: "").checkPolicy()
+  package init(checking value: JSONValue) throws(RequestValidationError) {
+    try JSONValueWithPath(value: value, path: "").checkPolicy()
     guard let policy = try? JSONCoding.decode(Self.self, from: JSONCoding.compact(value)) else {
-      throw RequestError(
+      throw RequestValidationError(
         "this is not a policy", accepted: "a NetworkPolicy of networking.k8s.io/v1")
     }
     self = policy
   }
 
   /// Validates an already decoded policy.
-  package func check() throws(RequestError) {
+  package func check() throws(RequestValidationError) {
     _ = try Self(
       checking: (try? JSONCoding.decode(JSONValue.self, from: JSONCoding.compact(self))) ?? .null)
   }
 }
 
 /// A JSON value with its field path, for validation errors.
-private struct PolicyField {
+private struct JSONValueWithPath {
   let value: JSONValue
   let path: String
 
   var isGiven: Bool { value != .null }
-  var given: PolicyField? { isGiven ? self : nil }
+  var given: JSONValueWithPath? { isGiven ? self : nil }
 
-  subscript(key: String) -> PolicyField {
+  subscript(key: String) -> JSONValueWithPath {
     let isPlain = key.utf8.count <= 64 && key.utf8.allSatisfy { 97...122 ~= $0 | 0x20 }
     let step = isPlain ? key : String(key.cited.dropFirst().dropLast())
-    return PolicyField(value: value[key], path: path.isEmpty ? step : "\(path).\(step)")
+    return JSONValueWithPath(value: value[key], path: path.isEmpty ? step : "\(path).\(step)")
   }
 
-  func error(_ problem: String, _ accepted: String) -> RequestError {
-    RequestError(
+  func error(_ problem: String, _ accepted: String) -> RequestValidationError {
+    RequestValidationError(
       "\(path.isEmpty ? "the policy" : path) \(problem)", field: path.isEmpty ? nil : path,
       accepted: accepted)
   }
 
-  func unusable(_ accepted: String) -> RequestError {
+  func unusable(_ accepted: String) -> RequestValidationError {
     let what =
       switch value {
       case .null: "missing or empty"
@@ -59,7 +59,7 @@ private struct PolicyField {
   }
 
   /// Throws unless the value is a mapping with only these keys.
-  func expect(keys: [String], ignoring ignored: [String] = []) throws(RequestError) {
+  func expect(keys: [String], ignoring ignored: [String] = []) throws(RequestValidationError) {
     let names = keys.joined(separator: ", ")
     guard case .object(let members) = value else { throw unusable("a mapping with \(names)") }
     if let unknown = Set(members.keys).subtracting(keys + ignored).min() {
@@ -68,30 +68,30 @@ private struct PolicyField {
   }
 
   /// Throws unless the value is a string that satisfies `test`.
-  func expect(_ accepted: String, _ test: (String) -> Bool) throws(RequestError) {
+  func expect(_ accepted: String, _ test: (String) -> Bool) throws(RequestValidationError) {
     guard let text = value.string, test(text) else { throw unusable(accepted) }
   }
 
-  func expect(oneOf words: [String]) throws(RequestError) {
+  func expect(oneOf words: [String]) throws(RequestValidationError) {
     try expect(words.joined(separator: " or ")) { words.contains($0) }
   }
 
   /// Returns the list's items; empty if the field is absent.
-  func items() throws(RequestError) -> [PolicyField] {
+  func items() throws(RequestValidationError) -> [JSONValueWithPath] {
     guard isGiven else { return [] }
     guard case .list(let items) = value else { throw unusable("a list") }
-    return items.enumerated().map { PolicyField(value: $1, path: "\(path)[\($0)]") }
+    return items.enumerated().map { JSONValueWithPath(value: $1, path: "\(path)[\($0)]") }
   }
 }
 
-extension PolicyField {
+extension JSONValueWithPath {
   private static let otherMetadata: [String] = [
     "creationTimestamp", "deletionGracePeriodSeconds", "deletionTimestamp", "finalizers",
     "generateName", "generation", "managedFields", "ownerReferences", "resourceVersion",
     "selfLink", "uid",
   ]
 
-  fileprivate func checkPolicy() throws(RequestError) {
+  fileprivate func checkPolicy() throws(RequestValidationError) {
     try self["kind"].given?.expect(oneOf: ["NetworkPolicy"])
     try self["apiVersion"].given?.expect(oneOf: ["networking.k8s.io/v1"])
     try expect(keys: ["apiVersion", "kind", "metadata", "spec"], ignoring: ["status"])
@@ -116,14 +116,14 @@ extension PolicyField {
     }
   }
 
-  private func checkSelector(with extensions: [String]) throws(RequestError) {
+  private func checkSelector(with extensions: [String]) throws(RequestValidationError) {
     try expect(keys: ["matchLabels", "matchExpressions"] + extensions)
     if let labels = self["matchLabels"].given {
       guard case .object(let members) = labels.value else {
         throw labels.unusable("a mapping like {app: db}")
       }
       for key in members.keys.sorted() {
-        try PolicyField(value: .text(key), path: labels[key].path).checkLabel()
+        try JSONValueWithPath(value: .text(key), path: labels[key].path).checkLabel()
         try labels[key].checkLabelValue()
       }
     }
@@ -152,19 +152,19 @@ extension PolicyField {
     }
   }
 
-  private func checkLabel() throws(RequestError) {
+  private func checkLabel() throws(RequestValidationError) {
     try expect("a label like app or example.com/tier") { key in
       !key.isEmpty && key.lowercased().isWord(upTo: 317, with: "-._/")
     }
   }
 
-  private func checkLabelValue() throws(RequestError) {
+  private func checkLabelValue() throws(RequestValidationError) {
     try expect("up to 63 letters, digits and - . _, in quotes if it is a number, true or false") {
       $0.lowercased().isWord(upTo: 63, with: "-._")
     }
   }
 
-  private func checkPeer() throws(RequestError) {
+  private func checkPeer() throws(RequestValidationError) {
     try expect(keys: ["podSelector", "namespaceSelector", "ipBlock"])
     let (pods, namespaces) = (self["podSelector"], self["namespaceSelector"])
     let block = self["ipBlock"]
@@ -193,9 +193,9 @@ extension PolicyField {
     }
   }
 
-  private func checkPort() throws(RequestError) {
+  private func checkPort() throws(RequestValidationError) {
     try expect(keys: ["protocol", "port", "endPort"])
-    try self["protocol"].given?.expect(oneOf: PortTransport.allCases.map(\.rawValue))
+    try self["protocol"].given?.expect(oneOf: PolicyPortProtocol.allCases.map(\.rawValue))
     let (port, end) = (self["port"], self["endPort"])
     if case .integer(let first) = port.value, 1...65535 ~= first {
       if case .integer(let last) = end.value, first...65535 ~= last { return }

@@ -5,7 +5,7 @@ package import APICore
 /// A Kubernetes `networking.k8s.io/v1` NetworkPolicy, with the same JSON.
 ///
 /// Decoding is lenient for forward compatibility, and unknown values allow no traffic. Validate
-/// user input with `PolicyFile` or `init(checking:)`.
+/// user input with `PolicyFileParser` or `init(checking:)`.
 package struct NetworkPolicy: Codable, Hashable, Sendable {
   package struct Metadata: Codable, Hashable, Sendable {
     package var name: String
@@ -57,7 +57,9 @@ package struct NetworkPolicy: Codable, Hashable, Sendable {
     package var endPort: Int?
 
     /// The parsed protocol, or nil if it is unknown.
-    package var transport: PortTransport? { PortTransport(rawValue: self.protocol ?? "TCP") }
+    package var transport: PolicyPortProtocol? {
+      PolicyPortProtocol(rawValue: self.protocol ?? "TCP")
+    }
   }
 
   /// The direction of a connection, relative to the selected workload.

@@ -15,7 +15,7 @@ extension API {
   package static let applyPolicies = APIRequest<[NetworkPolicy], [PolicyReport]>(
     .post, "/policies", input: .policyFile, output: .json,
     summary: "Applies all policies of the YAML or JSON file in the body, or none. Returns them.",
-    bodyLengthMax: PolicyFile.lengthMax)
+    bodyLengthMax: PolicyFileParser.lengthMax)
 
   package static let removePolicy = APIRequest<String, PolicyReport>(
     .delete, "/policies/{namespace}/{name}", input: .policyName, output: .json,
@@ -25,7 +25,7 @@ extension API {
   package static let applyReportOnlyPolicies = APIRequest<[NetworkPolicy], [PolicyReport]>(
     .post, "/policies/report-only", input: .policyFile, output: .json,
     summary: "Applies policies that only report the connections they would refuse.",
-    bodyLengthMax: PolicyFile.lengthMax)
+    bodyLengthMax: PolicyFileParser.lengthMax)
 
   package static let removeReportOnlyPolicy = APIRequest<String, PolicyReport>(
     .delete, "/policies/report-only/{namespace}/{name}", input: .policyName, output: .json,
@@ -33,7 +33,7 @@ extension API {
 
   package static let setClusterState = APIRequest<KubernetesState, Void>(
     .put, "/kubernetes",
-    input: InputFormat(
+    input: APIRequestCodec(
       encode: { try RequestParts(json: $0) },
       decode: { parts in
         let state: KubernetesState = try parts.clusterBody(
@@ -48,7 +48,7 @@ extension API {
   /// `length` is not sent: the server sets it to the body's size in bytes.
   package static let changeClusterState = APIRequest<(change: KubernetesDelta, length: Int), Void>(
     .patch, "/kubernetes",
-    input: InputFormat(
+    input: APIRequestCodec(
       encode: { try RequestParts(json: $0.change) },
       decode: { parts in
         let change: KubernetesDelta = try parts.clusterBody(
@@ -68,15 +68,15 @@ extension API {
     summary: "Lists the Kubernetes Services, with the pods among their endpoints.")
 }
 
-extension InputFormat<[NetworkPolicy]> {
+extension APIRequestCodec<[NetworkPolicy]> {
   fileprivate static var policyFile: Self {
     Self(
       encode: { try RequestParts(json: $0) },
-      decode: { try PolicyFile.read($0.body, name: "the body") })
+      decode: { try PolicyFileParser.read($0.body, name: "the body") })
   }
 }
 
-extension InputFormat<String> {
+extension APIRequestCodec<String> {
   /// `namespace/name`. The client adds the default namespace to a bare name.
   fileprivate static var policyName: Self {
     Self(
@@ -89,9 +89,11 @@ extension InputFormat<String> {
 }
 
 extension RequestParts {
-  fileprivate func clusterBody<Body: Decodable>(or message: String) throws(RequestError) -> Body {
+  fileprivate func clusterBody<Body: Decodable>(
+    or message: String
+  ) throws(RequestValidationError) -> Body {
     guard let value = try? JSONCoding.decode(Body.self, from: body) else {
-      throw RequestError(message, accepted: "what weft-kube \(Version.text) sends")
+      throw RequestValidationError(message, accepted: "what weft-kube \(Version.text) sends")
     }
     return value
   }

@@ -21,7 +21,7 @@ package struct PolicyTestRequest: StrictRequest {
     self.port = port
   }
 
-  /// Throws `RequestError` for unknown keys.
+  /// Throws `RequestValidationError` for unknown keys.
   package init(from decoder: any Decoder) throws {
     try Self.rejectUnknownFields(decoder)
     let values = try decoder.container(keyedBy: CodingKeys.self)
@@ -31,12 +31,14 @@ package struct PolicyTestRequest: StrictRequest {
   }
 
   /// Parses `port` into an IP protocol number and a port number.
-  package func numbers() throws(RequestError) -> (transport: UInt8, port: UInt16) {
+  package func numbers() throws(RequestValidationError) -> (transport: UInt8, port: UInt16) {
     let parts = port.uppercased().split(separator: "/", maxSplits: 1).map(String.init)
     if parts == ["ICMP"] { return (1, 0) }
     guard let number = UInt16(parts.first ?? ""), number > 0,
-      let transport = parts.count == 2 ? PortTransport(rawValue: parts[1]) : .tcp
-    else { throw RequestError("invalid port", field: "port", accepted: Self.accepted("port")) }
+      let transport = parts.count == 2 ? PolicyPortProtocol(rawValue: parts[1]) : .tcp
+    else {
+      throw RequestValidationError("invalid port", field: "port", accepted: Self.accepted("port"))
+    }
     return (transport.number, number)
   }
 }

@@ -3,7 +3,7 @@
 package import Inet
 
 /// A transport protocol. Raw values are Kubernetes' spellings.
-package enum PortTransport: String, Codable, CaseIterable, Sendable {
+package enum PolicyPortProtocol: String, Codable, CaseIterable, Sendable {
   case tcp = "TCP"
   case udp = "UDP"
   case sctp = "SCTP"
@@ -23,10 +23,10 @@ package struct Workload: Codable, Hashable, Sendable {
   /// A named container port.
   package struct Port: Codable, Hashable, Sendable {
     package var name: String
-    package var transport: PortTransport
+    package var transport: PolicyPortProtocol
     package var port: UInt16
 
-    package init(name: String, transport: PortTransport = .tcp, port: UInt16) {
+    package init(name: String, transport: PolicyPortProtocol = .tcp, port: UInt16) {
       self.name = name
       self.transport = transport
       self.port = port

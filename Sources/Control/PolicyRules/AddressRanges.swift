@@ -95,7 +95,7 @@ extension IPv6Prefix {
   fileprivate var numbers: ClosedRange<UInt128> { network.number...network.number | ~mask.number }
 }
 
-extension ClusterPrefix {
+extension ContainerIPv6Prefix {
   /// Returns the IPv4 addresses whose IPv6 counterparts under this prefix lie in `ranges`.
   func embedded(in ranges: [ClosedRange<IPv6Address>]) -> AddressRanges {
     let all: ClosedRange<IPv6Address> = base...address(of: IPv4Address(bits: .max))

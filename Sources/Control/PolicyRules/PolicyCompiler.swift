@@ -48,7 +48,7 @@ package struct PolicyCompiler: Sendable {
   /// Maps each node's IPv6 address to its overlay source addresses, like `nodes`.
   package var ipv6Nodes: [IPv6Address: [IPv4Address]] = [:]
   /// The IPv6 prefix of workloads. If nil, IPv6 blocks match only off the overlay.
-  package var prefix: ClusterPrefix?
+  package var prefix: ContainerIPv6Prefix?
   /// Rule groups from earlier compilations, reused so that unchanged filters compare by identity.
   package var earlier: Set<RuleGroup> = []
   /// The policies that exceed the limits, as `namespace/name`. Filters compiled earlier may still
@@ -294,7 +294,7 @@ extension PolicyVerdict.DirectionVerdict {
 
   /// Evaluates rules for a connection with an IPv6 peer.
   package init(
-    by rules: some Sequence<FilterRule>, peer: IPv6Address, in prefix: ClusterPrefix,
+    by rules: some Sequence<FilterRule>, peer: IPv6Address, in prefix: ContainerIPv6Prefix,
     transport: UInt8, port: UInt16
   ) {
     let short: IPv4Address? = prefix.embedded(in: peer)

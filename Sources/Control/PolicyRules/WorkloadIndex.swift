@@ -137,7 +137,7 @@ package struct WorkloadIndex: Sendable {
   /// Resolves a named port among `peers` (nil for all), returning each port number with its
   /// addresses.
   func servers(
-    of name: String, _ transport: PortTransport, among peers: AddressRanges?
+    of name: String, _ transport: PolicyPortProtocol, among peers: AddressRanges?
   ) -> [(UInt16, AddressRanges)] {
     var found: [UInt16: AddressRanges] = [:]
     for address in byPortName[name] ?? [] where peers?.covers(address) != false {

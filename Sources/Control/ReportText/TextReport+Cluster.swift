@@ -6,7 +6,7 @@ package import Reports
 
 extension TextReport {
   /// `weft service ls`: one line for each service.
-  package static func text(ofServices reports: [ServiceReport]) -> String {
+  package static func text(ofServices reports: [PortForwardReport]) -> String {
     var table = TextTable(
       columns: ["NAME", "DIRECTION", "PORT", "TARGET", "LEADS TO"].map { ($0, .left) })
     for report in reports {

@@ -84,10 +84,12 @@ extension TextReport {
   /// `weft status ipam`: Weave Net's output, followed by problems and pending requests.
   package static func text(_ allocation: AllocationReport) -> String {
     var table = TextTable([.right, .left], separator: " ")
-    if allocation.phase != .ready { table.append(["Status:", WeaveText.phase(allocation)]) }
+    if allocation.phase != .ready {
+      table.append(["Status:", WeaveCompatibleRenderer.phase(allocation)])
+    }
     for problem in allocation.problems { table.append(["Problem:", problem]) }
     for waiting in allocation.waiting { table.append(["Waiting:", text(waiting)]) }
-    let (shares, rest) = (WeaveText.shares(allocation), lines(table.lines()))
+    let (shares, rest) = (WeaveCompatibleRenderer.shares(allocation), lines(table.lines()))
     return shares + (shares.isEmpty || rest.isEmpty ? "" : "\n") + rest
   }
 
@@ -111,7 +113,7 @@ extension TextReport {
     return [
       (
         "IPAM",
-        "\(allocation.range), \(WeaveText.phase(allocation))"
+        "\(allocation.range), \(WeaveCompatibleRenderer.phase(allocation))"
           + (isWhole ? "" : ", default subnet \(allocation.defaultSubnet)")
           + (allocation.ipv6Prefix.map { ", IPv6 in \($0)" } ?? "")
       ),
@@ -130,7 +132,7 @@ extension TextReport {
     var table = TextTable([.right, .left], separator: " ")
     if !names.isComplete { table.append(["Status:", "waiting for DNS records from other hosts"]) }
     for problem in names.problems { table.append(["Problem:", problem]) }
-    let (entries, rest) = (WeaveText.names(names), lines(table.lines()))
+    let (entries, rest) = (WeaveCompatibleRenderer.names(names), lines(table.lines()))
     return entries + (entries.isEmpty || rest.isEmpty ? "" : "\n") + rest
   }
 

@@ -6,7 +6,7 @@
 //
 // Each directory is a topic. Its `…API.swift` declares the requests; the other files hold their
 // bodies (`…Request`) and responses (`…Report`). A body's `check()` or `validated()` throws a
-// `RequestError` that names the invalid field and the accepted values.
+// `RequestValidationError` that names the invalid field and the accepted values.
 //
 // JSON conventions: keys are snake_case, addresses are strings, counters are integers since daemon
 // start, and nil is an omitted key. Encoding a report cannot fail, because percentages are clamped

@@ -4,16 +4,16 @@ public import Forwarding
 public import Inet
 
 /// The source address and VNI that identify a configured VTEP's packets.
-struct EndpointSource: Equatable {
+struct VTEPSourceKey: Equatable {
   let address: UnderlayAddress
   let network: VirtualNetwork
 }
 
 extension ForwardingModel {
   /// A configured VTEP, mesh peer or neighbour link, with its path.
-  struct Endpoint {
+  struct TunnelEndpointEntry {
     /// Set only for a configured VTEP.
-    let source: EndpointSource?
+    let source: VTEPSourceKey?
     let underlayPort: PortIndex
     var shortID: ShortID?
     /// For a peer, the neighbours to which its floods are relayed.
@@ -29,9 +29,9 @@ extension ForwardingModel {
     /// The snapshot lookup key; nil for a configured VTEP.
     var key: UInt64? {
       guard source == nil, name != .unknown else { return nil }
-      return link.map { SnapshotKey.link(name, $0) } ?? SnapshotKey.peer(name)
+      return link.map { SnapshotTableKey.link(name, $0) } ?? SnapshotTableKey.peer(name)
     }
-    var reached: EndpointPath?
+    var reached: TunnelEndpointPath?
     /// The underlay port that packets are sent through.
     var portInUse: PortIndex { reached?.underlayPort ?? underlayPort }
     /// Nil unless the endpoint has been removed.
@@ -54,7 +54,7 @@ extension ForwardingModel {
   public mutating func addEndpoint(
     address: UnderlayAddress, network: VirtualNetwork, underlayPort: PortIndex
   ) -> EndpointIndex? {
-    let source = EndpointSource(address: address, network: network)
+    let source = VTEPSourceKey(address: address, network: network)
     let leftover = leftoverSources.firstIndex(of: source)
     let keyPages =
       leftover == nil ? sourcePages.adding(to: sourceCount) : PageUsageEstimate.change
@@ -68,7 +68,7 @@ extension ForwardingModel {
       writer.setSource(address, network, endpoint: index)
     else { return nil }
     if let leftover { leftoverSources.remove(at: leftover) }
-    enter(Endpoint(source: source, underlayPort: underlayPort), at: index)
+    enter(TunnelEndpointEntry(source: source, underlayPort: underlayPort), at: index)
     sourcePages.track(count: sourceCount)
     isFloodPending = true
     return index
@@ -81,7 +81,7 @@ extension ForwardingModel {
   }
 
   /// Stores an endpoint at a free index and enables MAC learning on it.
-  mutating func enter(_ endpoint: Endpoint, at index: EndpointIndex) {
+  mutating func enter(_ endpoint: TunnelEndpointEntry, at index: EndpointIndex) {
     let place = Int(index.number)
     if place < endpoints.count { endpoints[place] = endpoint } else { endpoints.append(endpoint) }
     macTable.add(location(of: index))
@@ -94,7 +94,7 @@ extension ForwardingModel {
   }
 
   /// Sets an endpoint's path; nil if its next hop is unresolved.
-  public mutating func setEndpoint(_ endpoint: EndpointIndex, reached: EndpointPath?) {
+  public mutating func setEndpoint(_ endpoint: EndpointIndex, reached: TunnelEndpointPath?) {
     let index = Int(endpoint.number)
     precondition(exists(endpoint), "an endpoint that addEndpoint returned")
     guard endpoints[index].reached != reached else { return }
@@ -122,7 +122,7 @@ extension ForwardingModel {
     }
     if let key = endpoints[index].key { forget(key, of: endpoint) }
     for identifier in endpoints[index].reception.identifiers {
-      forget(SnapshotKey.security(identifier), of: endpoint)
+      forget(SnapshotTableKey.security(identifier), of: endpoint)
     }
     isFloodPending = true
     for mac in macTable.remove(location(of: endpoint)) { forget(mac) }
@@ -208,7 +208,9 @@ extension ForwardingModel {
   }
 
   /// Returns the VNI for an endpoint, or nil if a required short ID is missing.
-  private func network(of endpoint: Endpoint, _ path: EndpointPath) -> VirtualNetwork? {
+  private func network(
+    of endpoint: TunnelEndpointEntry, _ path: TunnelEndpointPath
+  ) -> VirtualNetwork? {
     guard endpoint.source == nil else { return path.network }
     if path.sleeve != nil { return VirtualNetwork(bits: 0) }
     guard let own = mesh.shortID, let peer = endpoint.shortID else { return nil }

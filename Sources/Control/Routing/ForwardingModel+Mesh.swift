@@ -6,7 +6,7 @@ internal import Tables
 
 extension ForwardingModel {
   /// The desired mesh state and the parts not yet written to the snapshot.
-  struct Mesh {
+  struct DesiredMeshState {
     var shortID: ShortID?
     /// The mesh's VXLAN port; 0 without a mesh.
     var port: UInt16 = 0
@@ -75,7 +75,7 @@ extension ForwardingModel {
   public mutating func addPeer(
     named name: PeerName = .unknown, underlayPort: PortIndex
   ) -> EndpointIndex? {
-    addNamed(Endpoint(source: nil, underlayPort: underlayPort, name: name))
+    addNamed(TunnelEndpointEntry(source: nil, underlayPort: underlayPort, name: name))
   }
 
   /// Adds an unresolved link to a neighbour as an endpoint. Links are used for control frames and
@@ -83,10 +83,11 @@ extension ForwardingModel {
   public mutating func addLink(
     to name: PeerName, by overlay: Overlay, underlayPort: PortIndex
   ) -> EndpointIndex? {
-    addNamed(Endpoint(source: nil, underlayPort: underlayPort, name: name, link: overlay))
+    addNamed(
+      TunnelEndpointEntry(source: nil, underlayPort: underlayPort, name: name, link: overlay))
   }
 
-  private mutating func addNamed(_ endpoint: Endpoint) -> EndpointIndex? {
+  private mutating func addNamed(_ endpoint: TunnelEndpointEntry) -> EndpointIndex? {
     let keyPages = endpoint.key == nil ? 0 : sourcePages.adding(to: sourceCount)
     guard let index = freeIndex, hasPages(keyPages + 1) else { return nil }
     isChanged = true
@@ -107,7 +108,8 @@ extension ForwardingModel {
   /// Updates a neighbour link. If `receives` is nil, the link accepts unencrypted packets whenever
   /// it has a path.
   public mutating func setLink(
-    _ link: EndpointIndex, shortID: ShortID?, path: EndpointPath?, receives: LinkReceiveState? = nil
+    _ link: EndpointIndex, shortID: ShortID?, path: TunnelEndpointPath?,
+    receives: LinkReceiveState? = nil
   ) {
     let receives = receives ?? LinkReceiveState(isReceiving: path != nil)
     precondition(
@@ -119,11 +121,11 @@ extension ForwardingModel {
     else { return }
     endpoints[index].reception = receives
     for identifier in Set(before.reception.identifiers).subtracting(receives.identifiers) {
-      forget(SnapshotKey.security(identifier), of: link)
+      forget(SnapshotTableKey.security(identifier), of: link)
     }
     for identifier in receives.identifiers {
-      mesh.names[SnapshotKey.security(identifier)] = link
-      mesh.pendingNames.insert(SnapshotKey.security(identifier))
+      mesh.names[SnapshotTableKey.security(identifier)] = link
+      mesh.pendingNames.insert(SnapshotTableKey.security(identifier))
     }
     endpoints[index].shortID = shortID
     endpoints[index].reached = path
@@ -143,7 +145,7 @@ extension ForwardingModel {
   /// The lowest index wins a duplicate short ID. Elements of `broadcast` that are not live peers
   /// are ignored.
   public mutating func setPeer(
-    _ peer: EndpointIndex, shortID: ShortID?, path: EndpointPath?, broadcast: [EndpointIndex]
+    _ peer: EndpointIndex, shortID: ShortID?, path: TunnelEndpointPath?, broadcast: [EndpointIndex]
   ) {
     precondition(exists(peer) && isPeer(peer), "a peer that addPeer returned")
     let index = Int(peer.number)

@@ -14,13 +14,13 @@ extension ForwardingModel {
     for (uplink, members) in table {
       for (place, member) in members.sorted(by: { $0.value.number < $1.value.number }).enumerated()
       {
-        wanted[SnapshotKey.uplink(of: member.value)] = uplink
-        wanted[SnapshotKey.member(member.key, of: uplink)] = member.value
-        wanted[SnapshotKey.member(at: UInt16(place), of: uplink)] = member.value
+        wanted[SnapshotTableKey.uplink(of: member.value)] = uplink
+        wanted[SnapshotTableKey.member(member.key, of: uplink)] = member.value
+        wanted[SnapshotTableKey.member(at: UInt16(place), of: uplink)] = member.value
       }
     }
     // VLAN keys share the lookup table of peer names.
-    for key in mesh.names.keys.filter(SnapshotKey.isOfVLAN) + wanted.keys {
+    for key in mesh.names.keys.filter(SnapshotTableKey.isOfVLAN) + wanted.keys {
       let value = wanted[key].map { EndpointIndex($0.number) }
       guard mesh.names[key] != value else { continue }
       mesh.names[key] = value

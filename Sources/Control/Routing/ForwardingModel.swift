@@ -63,15 +63,15 @@ public struct ForwardingModel: ~Copyable {
   /// All ports, and whether each receives floods.
   private var ports: [PortIndex: Bool] = [:]
   /// Indexed by `EndpointIndex`, including removed endpoints.
-  var endpoints: [Endpoint] = []
+  var endpoints: [TunnelEndpointEntry] = []
   var sourcePages = PageUsageEstimate()
   /// Whether the snapshot's flood lists are dirty.
   var isFloodPending = false
   /// The endpoints whose snapshot records are dirty.
   var pendingEndpoints: Set<EndpointIndex> = []
   /// Sources of removed endpoints that are still in the snapshot.
-  var leftoverSources: [EndpointSource] = []
-  var mesh = Mesh()
+  var leftoverSources: [VTEPSourceKey] = []
+  var mesh = DesiredMeshState()
   /// Port isolation rules not yet written to the snapshot.
   var pendingGuards: CompiledIsolationRules?
 

@@ -6,7 +6,7 @@ public import Inet
 /// The anti-spoofing and subnet isolation rules enforced by workers and the BPF fast path.
 public struct IsolationRules: Equatable, Sendable {
   /// The source addresses permitted on an isolated port.
-  public struct Identity: Equatable, Sendable {
+  public struct PermittedSourceAddresses: Equatable, Sendable {
     public let mac: MACAddress
     public let addresses: [IPv4Prefix]
 
@@ -17,13 +17,13 @@ public struct IsolationRules: Equatable, Sendable {
   }
 
   /// The isolated ports.
-  public var ports: [PortIndex: Identity] = [:]
+  public var ports: [PortIndex: PermittedSourceAddresses] = [:]
   /// Senders in these subnets can reach only containers that share a subnet with them.
   public var subnets: [IPv4Prefix] = []
   /// The IPv6 source prefixes permitted in addition to the MAC-derived link-local address.
   public var ipv6Prefixes: [IPv6Subnet] = []
   /// The IPv6 prefix of containers; nil without IPv6.
-  public var prefix: ClusterPrefix?
+  public var prefix: ContainerIPv6Prefix?
   /// The EtherTypes permitted in addition to IPv4, ARP and IPv6; nil permits all.
   public var etherTypes: [UInt16]?
   /// The port whose frames may reach all isolated ports.
@@ -54,7 +54,7 @@ final class CompiledIsolationRules {
     for number in 0...last {
       var entry = PortIsolation()
       if let identity = rules.ports[PortIndex(number)] {
-        entry.station = SnapshotKey.station(identity.mac)
+        entry.station = SnapshotTableKey.station(identity.mac)
         entry.addresses = list(identity.addresses.map(Self.pattern))
         if let first = identity.addresses.first {
           (entry.address, entry.mask) = (first.address.bits, first.mask)
@@ -67,9 +67,9 @@ final class CompiledIsolationRules {
   /// An upper bound on the snapshot pages needed; a page holds over 128 records of either kind.
   var pageCount: Int { (guards.count + patterns.count) / 128 + 2 }
 
-  private func list(_ more: [BitPattern]) -> PatternList {
+  private func list(_ more: [BitPattern]) -> BitPatternRange {
     patterns += more
-    return PatternList((patterns.count - more.count)..<patterns.count)
+    return BitPatternRange((patterns.count - more.count)..<patterns.count)
   }
 
   private static func pattern(_ prefix: IPv4Prefix) -> BitPattern {

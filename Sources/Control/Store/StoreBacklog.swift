@@ -10,7 +10,7 @@ public struct StoreBacklog: Sendable {
     case ring(String)
     case address(IPv4Address)
     case targets
-    case name(StoredName)
+    case name(StoredDNSRecord)
     case rule(String, IPv4Address?)
     case record(RecordKey)
   }

@@ -11,13 +11,13 @@ public enum StoreChange: Equatable, Sendable {
   /// Deletes an address allocation, if present.
   case released(IPv4Address)
   /// Replaces the list of peers to connect to.
-  case targets(StoredTargets)
+  case targets(StoredPeerTargets)
   /// Adds a local DNS record.
-  case named(StoredName)
+  case named(StoredDNSRecord)
   /// Deletes a local DNS record, if present.
-  case unnamed(StoredName)
+  case unnamed(StoredDNSRecord)
   /// Sets a DNS name's balancing policy or an address's weight.
-  case rule(StoredDNSRule)
+  case rule(StoredDNSBalancingRule)
   /// Deletes a DNS balancing rule.
   case noRule(hostname: String, address: IPv4Address?)
   /// Stores a JSON record; nil deletes it.
@@ -38,7 +38,7 @@ public struct RecordKey: Hashable, Sendable {
 }
 
 /// The persisted peer addresses that the mesh connects to.
-public struct StoredTargets: Equatable, Sendable {
+public struct StoredPeerTargets: Equatable, Sendable {
   /// The peer list from the configuration file when this was saved.
   public let configured: [String]
   /// The effective peer list, including changes made at run time.
@@ -57,11 +57,11 @@ public struct StoredState: Equatable, Sendable {
   /// The allocations, sorted by address.
   public var held: [StoredAllocation] = []
   /// The peers to connect to; empty if never saved.
-  public var targets = StoredTargets(configured: [], wanted: [])
+  public var targets = StoredPeerTargets(configured: [], wanted: [])
   /// The local DNS records, sorted.
-  public var names: [StoredName] = []
+  public var names: [StoredDNSRecord] = []
   /// The DNS balancing rules, sorted.
-  public var rules: [StoredDNSRule] = []
+  public var rules: [StoredDNSBalancingRule] = []
   /// The JSON of all records.
   public var records: [RecordKey: String] = [:]
 

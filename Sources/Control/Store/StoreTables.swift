@@ -102,7 +102,7 @@ extension SQLiteConnection {
       }
       targets[list, default: []].append(target)
     }
-    state.targets = StoredTargets(configured: targets[1] ?? [], wanted: targets[0] ?? [])
+    state.targets = StoredPeerTargets(configured: targets[1] ?? [], wanted: targets[0] ?? [])
     try readNames(into: &state)
     try rows(of: "SELECT kind, name, json FROM record") { row throws(SQLiteFailure) in
       guard case .text(let kind) = row[0], case .text(let name) = row[1],
@@ -122,7 +122,7 @@ extension SQLiteConnection {
         case .integer(let number) = row[2], let bits = UInt32(exactly: number)
       else { throw .damage("an invalid container name") }
       state.names.append(
-        StoredName(hostname: hostname, container: container, address: IPv4Address(bits: bits)))
+        StoredDNSRecord(hostname: hostname, container: container, address: IPv4Address(bits: bits)))
     }
     try rows(
       of: "SELECT hostname, address, value, since FROM balancing_rule ORDER BY hostname, address"
@@ -132,7 +132,7 @@ extension SQLiteConnection {
         let value = UInt16(exactly: value), number == -1 || UInt32(exactly: number) != nil
       else { throw .damage("an invalid DNS balancing rule") }
       state.rules.append(
-        StoredDNSRule(
+        StoredDNSBalancingRule(
           hostname: hostname, address: UInt32(exactly: number).map { IPv4Address(bits: $0) },
           value: value, since: since))
     }

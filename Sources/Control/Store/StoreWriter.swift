@@ -39,7 +39,7 @@ public final class StoreWriter: Sendable {
   }
 
   private enum FileState {
-    case open(StoreFile)
+    case open(StoreDatabase)
     /// A store that was unwritable at startup, with the contents read then.
     case awaited(String, StoredState)
     case closed
@@ -51,7 +51,7 @@ public final class StoreWriter: Sendable {
   private let sizeMax: Int
 
   /// Takes ownership of a store. `sizeMax` bounds the approximate size of queued saves in bytes.
-  public init(_ file: sending StoreFile, sizeMax: Int = 64 << 20) {
+  public init(_ file: sending StoreDatabase, sizeMax: Int = 64 << 20) {
     place = Mutex(.open(file))
     self.sizeMax = sizeMax
   }
@@ -59,7 +59,7 @@ public final class StoreWriter: Sendable {
   /// Opens and reads a store, even if its disk is currently read-only or full.
   public static func open(path: String) throws(StoreError) -> (StoreWriter, StoredState) {
     do throws(StoreError) {
-      let file = try StoreFile(path: path)
+      let file = try StoreDatabase(path: path)
       let contents: StoredState = try file.contents()
       return (StoreWriter(file), contents)
     } catch {
@@ -68,7 +68,7 @@ public final class StoreWriter: Sendable {
       default: throw error
       }
       let contents: StoredState =
-        FileSystem.isMissing(path) ? StoredState() : try StoreFile.contents(ofReadOnly: path)
+        FileSystem.isMissing(path) ? StoredState() : try StoreDatabase.contents(ofReadOnly: path)
       return (StoreWriter(awaiting: path, contents: contents, failure: error), contents)
     }
   }
@@ -165,7 +165,7 @@ public final class StoreWriter: Sendable {
         try file.write(changes)
         return !changes.isEmpty
       case .awaited(let path, let known):
-        let file = try StoreFile(path: path)
+        let file = try StoreDatabase(path: path)
         guard try file.contents() == known else { throw .exchanged(path) }
         try file.write(changes)
         place = .open(file)

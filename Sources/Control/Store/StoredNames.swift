@@ -3,7 +3,7 @@
 public import Inet
 
 /// A persisted DNS record of a local container.
-public struct StoredName: Hashable, Sendable {
+public struct StoredDNSRecord: Hashable, Sendable {
   /// The fully qualified name with a trailing dot.
   public let hostname: String
   public let container: String
@@ -17,7 +17,7 @@ public struct StoredName: Hashable, Sendable {
 }
 
 /// A persisted balancing policy of a DNS name, or weight of one of its addresses.
-public struct StoredDNSRule: Hashable, Sendable {
+public struct StoredDNSBalancingRule: Hashable, Sendable {
   /// The fully qualified name with a trailing dot.
   public let hostname: String
   /// The weighted address, or nil if the rule is the name's policy.

@@ -53,7 +53,7 @@ extension ConfigurationErrors: CustomStringConvertible {
 }
 
 /// Collects issues up to a limit, because a 1 MiB file can contain hundreds of thousands of errors.
-package struct ConfigurationIssues {
+package struct ConfigurationIssueCollector {
   static let countMax = 200
 
   let file: String

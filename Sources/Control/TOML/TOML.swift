@@ -4,5 +4,5 @@
 // pktbench's scenario files.
 //
 // `TOMLFile` reads a file and `TOMLParser` turns the text into `TOMLNode`s. Callers collect the
-// problems that they find in `ConfigurationIssues`; `SafeQuoting` and `nearestWord` format
+// problems that they find in `ConfigurationIssueCollector`; `SafeQuoting` and `nearestWord` format
 // messages.

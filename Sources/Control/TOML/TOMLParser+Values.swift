@@ -32,7 +32,7 @@ extension TOMLParser {
   private mutating func inlineTable() throws(TOMLSyntaxError) -> TOMLNode.Content {
     try descend()
     defer { depth -= 1 }
-    let section = TOMLSection(line: line, origin: .header)
+    let section = TOMLTableBuilder(line: line, origin: .header)
     skipBlank()
     if take("}") { return section.node.content }
     while true {

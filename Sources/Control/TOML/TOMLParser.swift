@@ -24,7 +24,7 @@ struct TOMLParser {
 
   /// Returns the root table.
   mutating func parse() throws(TOMLSyntaxError) -> [String: TOMLNode] {
-    let root = TOMLSection(line: 1, origin: .header)
+    let root = TOMLTableBuilder(line: 1, origin: .header)
     var section = root
     try skipLines()
     while peek != nil {
@@ -41,7 +41,8 @@ struct TOMLParser {
   }
 
   /// Reads the rest of `[a.b]` or `[[a.b]]`, and returns the section that it opens.
-  private mutating func header(_ root: TOMLSection) throws(TOMLSyntaxError) -> TOMLSection {
+  private mutating func header(_ root: TOMLTableBuilder) throws(TOMLSyntaxError) -> TOMLTableBuilder
+  {
     let isRepeated = take("[")
     let start = line
     skipBlank()
@@ -59,7 +60,7 @@ struct TOMLParser {
   }
 
   /// Reads `a.b = value`.
-  mutating func pair(in table: TOMLSection) throws(TOMLSyntaxError) {
+  mutating func pair(in table: TOMLTableBuilder) throws(TOMLSyntaxError) {
     let start = line
     var parts = try keys()
     skipBlank()
@@ -76,13 +77,13 @@ struct TOMLParser {
   }
 
   private func unlessTaken(
-    _ section: TOMLSection?, _ name: String, in parent: TOMLSection
-  ) throws(TOMLSyntaxError) -> TOMLSection {
+    _ section: TOMLTableBuilder?, _ name: String, in parent: TOMLTableBuilder
+  ) throws(TOMLSyntaxError) -> TOMLTableBuilder {
     guard let section else { throw alreadyThere(name, in: parent) }
     return section
   }
 
-  private func alreadyThere(_ name: String, in section: TOMLSection) -> TOMLSyntaxError {
+  private func alreadyThere(_ name: String, in section: TOMLTableBuilder) -> TOMLSyntaxError {
     let first = section.members[name]?.line ?? line
     return failure("\(SafeQuoting.key(name)) is already there, in line \(first)")
   }

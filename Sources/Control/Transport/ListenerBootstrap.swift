@@ -18,7 +18,7 @@ struct ListenerBootstrap {
   let options: TransportOptions
   let logger: Logger
   let loop: any EventLoop
-  let counter: TransportCounter
+  let counter: TransportCountsStorage
   let closing: ClosingSessions
   let receive: @Sendable (MeshInput) -> Void
 
@@ -73,7 +73,7 @@ struct ListenerBootstrap {
       // At boot the address may not be assigned yet.
       .serverChannelOption(.ipOption(.init(rawValue: IP_FREEBIND)), value: 1)
       .serverChannelInitializer { channel in
-        SessionOptions.discardAtClose(channel).flatMapThrowing {
+        MeshTCPSocketOptions.discardAtClose(channel).flatMapThrowing {
           try channel.pipeline.syncOperations.addHandler(
             AcceptRateLimiter(table: table.value, logger: logger))
         }
@@ -81,14 +81,15 @@ struct ListenerBootstrap {
       .childChannelOption(.autoRead, value: false)
       .childChannelOption(.maxMessagesPerRead, value: 1)
       .childChannelOption(
-        .recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: SessionOptions.readLength)
+        .recvAllocator,
+        value: FixedSizeRecvByteBufferAllocator(capacity: MeshTCPSocketOptions.readLength)
       )
       .childChannelInitializer { channel in
         channel.eventLoop.makeCompletedFuture {
           try channel.pipeline.syncOperations.addHandler(table.value.makeAccepted())
         }
       }
-    for (option, value) in SessionOptions.sockets(options) {
+    for (option, value) in MeshTCPSocketOptions.sockets(options) {
       bootstrap = bootstrap.serverChannelOption(option, value: value)
     }
     return bootstrap

@@ -2,7 +2,7 @@
 
 // The mesh's TCP sessions and ICMP listener, plus health checks. The data plane handles UDP.
 //
-// `SocketTransport` implements `MeshTransport` with SwiftNIO, configured by `TransportOptions` and
+// `NIOMeshTransport` implements `MeshTransport` with SwiftNIO, configured by `TransportOptions` and
 // reporting `TransportCounts`. In Sessions/, `SessionTable` owns a `SessionHandler` and
 // `SendBuffer` per connection, and `AcceptRateLimiter` paces new ones. `PathMTUWatcher` emits
 // `PacketTooBigReport`s. `HealthProbe` checks service replicas, and `HealthServer` answers load

@@ -62,7 +62,7 @@ package struct TransportCounts: Sendable, Equatable {
 }
 
 /// Thread-safe storage for `TransportCounts`.
-final class TransportCounter: Sendable {
+final class TransportCountsStorage: Sendable {
   private let counts = Mutex(TransportCounts())
 
   var now: TransportCounts { counts.withLock { $0 } }

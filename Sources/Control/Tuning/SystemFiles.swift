@@ -29,7 +29,7 @@ package struct SystemFiles {
   }
 
   /// Returns a file's lines, split into whitespace-separated fields.
-  package func lines(of path: String) -> [[String]] { KernelProbes.lines(of: root + path) }
+  package func lines(of path: String) -> [[String]] { KernelFeatureProbes.lines(of: root + path) }
 
   /// Returns a file's first field.
   package func word(_ path: String) -> String? { lines(of: path).first?.first }

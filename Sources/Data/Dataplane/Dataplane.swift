@@ -9,11 +9,11 @@
 // spinning and sleeping.
 //
 // Drivers/ has a directory for each port type, with a `WorkerQueue` for I/O and a `PortDevice` for
-// setup and teardown. `QueueDriver` lists the drivers. Offload/ implements GSO and GRO.
+// setup and teardown. `QueueDriverDispatch` lists the drivers. Offload/ implements GSO and GRO.
 //
 // A stage owns its state and has no access to the worker; shared state is in `StageResources`.
 // Output/ is the last stage: flooding, MTU handling, sleeve packing and encryption.
 //
-// Faults/ injects faults. Handoff/ passes frames between workers. `ActiveObserver` feeds Tracing/
-// (packet traces) and Monitoring/ (flows and captures). `Engine` owns the workers and ports and is
-// the entry point for the control plane.
+// Faults/ injects faults. Handoff/ passes frames between workers. `TraceAndMonitorObserver` feeds
+// Tracing/ (packet traces) and Monitoring/ (flows and captures). `Engine` owns the workers and
+// ports and is the entry point for the control plane.

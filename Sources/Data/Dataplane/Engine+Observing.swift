@@ -40,7 +40,7 @@ extension Engine {
   /// Replaces the flow monitoring and capture settings of all workers.
   ///
   /// An unresponsive worker applies them when it resumes.
-  public func watch(_ watch: MonitorTargets) throws(EngineFailure) {
+  public func watch(_ watch: FlowAndCaptureSinks) throws(EngineFailure) {
     var failure: EngineFailure?
     for (index, host) in hosts.enumerated() {
       host.ends.watch.post(watch, for: index)

@@ -64,7 +64,7 @@ extension Engine {
   /// New associations are installed before old ones are removed, and are active on return. Throws
   /// unless the port is an open underlay that can receive ESP, which UDP sockets cannot.
   public func setSecurityAssociations(
-    _ associations: Set<SecurityAssociation>, port: PortIndex
+    _ associations: Set<InboundSAIdentifier>, port: PortIndex
   ) throws(EngineFailure) {
     guard let device = device(of: port) else { throw .noProgramForESP(port) }
     try device.setSecurityAssociations(associations)
@@ -75,7 +75,7 @@ extension Engine {
   ///
   /// Frames currently held back are released. Does nothing if the port is not open.
   public func setFaults(
-    _ settings: FaultSettings?, port: PortIndex
+    _ settings: FaultInjectionRates?, port: PortIndex
   ) throws(EngineFailure) {
     try device(of: port)?.port.setFaults(settings)
   }

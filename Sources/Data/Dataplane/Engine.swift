@@ -48,7 +48,7 @@ public final class Engine: Sendable {
   /// `clearLearnEventFD()`.
   public let learnEventFD: CInt
   let ports = Mutex<[PortIndex: any PortDevice]>([:])
-  let puntPath: Mutex<OpenPuntPath> = Mutex(OpenPuntPath())
+  let puntPath: Mutex<PuntPathResources> = Mutex(PuntPathResources())
   private let isStopped = Mutex(false)
 
   /// Maps memory and starts the workers. A snapshot must already be published.
@@ -140,7 +140,7 @@ public final class Engine: Sendable {
   public func removeKey(_ place: UInt16) { keys.remove(place) }
 
   /// Returns the usage counters of a key.
-  public func counts(ofKey place: UInt16) -> KeyCounts { keys.counts(of: place) }
+  public func counts(ofKey place: UInt16) -> KeyUsageCounters { keys.counts(of: place) }
 
   // MARK: Shutdown
 

@@ -11,7 +11,7 @@ internal import XDP
 
 /// How one worker's chunks (4 KiB packet buffers) are divided between fill rings, the current batch
 /// and the free list.
-public struct FrameBudget: Sendable, Equatable {
+public struct PacketBufferBudget: Sendable, Equatable {
   public var chunkCount: Int
   public var underlayQueueCount: Int
   /// The worker's access port queues.
@@ -66,7 +66,7 @@ public struct FrameBudget: Sendable, Equatable {
   public var onFillRings: Int {
     var free = chunkCount - underlayChunkCount
     for _ in 0..<stationQueueCount {
-      free = max(0, free - FrameBudget.stationFill(free: free, of: chunkCount))
+      free = max(0, free - PacketBufferBudget.stationFill(free: free, of: chunkCount))
     }
     return chunkCount - free
   }
@@ -74,8 +74,8 @@ public struct FrameBudget: Sendable, Equatable {
   private var underlayChunkCount: Int {
     let each: Int =
       isZeroCopy
-      ? FrameBudget.zeroCopyShare(queueCount: underlayQueueCount, of: chunkCount)
-      : FrameBudget.underlayFill(queueCount: underlayQueueCount, of: chunkCount)
+      ? PacketBufferBudget.zeroCopyShare(queueCount: underlayQueueCount, of: chunkCount)
+      : PacketBufferBudget.underlayFill(queueCount: underlayQueueCount, of: chunkCount)
     return min(chunkCount, underlayQueueCount * each + longFrameFill)
   }
 
@@ -83,15 +83,15 @@ public struct FrameBudget: Sendable, Equatable {
   public static func floor(of all: Int) -> Int { max(2 * Batch.capacity, all / 16) }
 
   /// Whether at least `floor(of:)` chunks remain free.
-  public var isSound: Bool { left >= FrameBudget.floor(of: chunkCount) }
+  public var isSound: Bool { left >= PacketBufferBudget.floor(of: chunkCount) }
 
   /// How many more access port queues fit the budget.
   public var stationQueuesLeft: Int {
     var free = chunkCount - onFillRings - inBatch
     var count = 0
     while count < PortTable.capacity {
-      free -= FrameBudget.stationFill(free: max(0, free + inBatch), of: chunkCount)
-      guard free >= FrameBudget.floor(of: chunkCount) else { break }
+      free -= PacketBufferBudget.stationFill(free: max(0, free + inBatch), of: chunkCount)
+      guard free >= PacketBufferBudget.floor(of: chunkCount) else { break }
       count += 1
     }
     return count
@@ -190,7 +190,7 @@ extension MemoryBudget.Process {
     counterBytes = workerCount * wholePages(words * 8)
     let slotBytes =
       MemoryLayout<PortQueue>.stride + 3 * MemoryLayout<UInt16>.stride
-      + MemoryLayout<FaultInjector>.stride + MemoryLayout<FaultSettings>.stride
+      + MemoryLayout<FaultInjector>.stride + MemoryLayout<FaultInjectionRates>.stride
     tableBytes = workerCount * (PortTable.capacity * slotBytes + (Int(UInt16.max) + 1) * 2)
     handOverBytes = workerCount > 1 ? HandoffMemory.length(workerCount: workerCount) : 0
     self.snapshotBytes = snapshotBytes
@@ -200,7 +200,7 @@ extension MemoryBudget.Process {
 /// The engine's current memory use and remaining capacity.
 public struct EngineMemoryBudget: Sendable, Equatable {
   /// The chunk budget of the worker with the most queues.
-  public var frames: FrameBudget
+  public var frames: PacketBufferBudget
   public var kernel: KernelMemoryBudget
   public var process: MemoryBudget.Process
   /// Free `PortTable` slots of the worker with the most queues.
@@ -224,7 +224,7 @@ public struct EngineMemoryBudget: Sendable, Equatable {
     let first = { (kind: PortKind) in
       ports.filter { $0.kind == kind }.reduce(0) { $0 + ($1.queueCount + workers - 1) / workers }
     }
-    frames = FrameBudget(
+    frames = PacketBufferBudget(
       chunkCount: options.frameCount, underlayQueueCount: first(.underlay),
       stationQueueCount: first(.station), longFrameFill: longFrameFill)
     kernel = KernelMemoryBudget(

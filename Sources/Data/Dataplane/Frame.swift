@@ -77,7 +77,7 @@ public struct Batch: ~Copyable {
   public var encryptedCount = 0
   /// The outer source of frames from mesh peers. The UDP port is set only for sleeve datagrams and
   /// heartbeats.
-  var senders = OuterSources()
+  var senders = OuterSourceAddresses()
   /// A bitmap of the rows for this host that came through a relay, until `EndToEndStage` has run.
   var indirectRows: UInt64 = 0
   /// A bitmap of the rows whose outer ECN mark has not been propagated yet.
@@ -85,8 +85,8 @@ public struct Batch: ~Copyable {
   /// The outer traffic class of the `markedRows`.
   var outerClasses = [64 of UInt8](repeating: 0)
   /// The security association of each ESP packet.
-  var associations = [64 of SecurityAssociation](
-    repeating: SecurityAssociation(address: .any, identifier: 0))
+  var associations = [64 of InboundSAIdentifier](
+    repeating: InboundSAIdentifier(address: .any, identifier: 0))
   /// The ingress link of each sleeve datagram or heartbeat.
   var links = [64 of EndpointIndex](repeating: EndpointIndex(0))
   /// MAC table keys of the source addresses.
@@ -136,7 +136,7 @@ public struct Batch: ~Copyable {
 /// The outer source address and UDP port of each row of a batch.
 ///
 /// The getters are mutating, because the compiler otherwise copies both arrays for each read.
-struct OuterSources: ~Copyable {
+struct OuterSourceAddresses: ~Copyable {
   /// An IPv4 address, which takes a single store. A value above 32 bits means that `ipv6` is used.
   private var words = [64 of UInt64](repeating: 0)
   private var ipv6 = [64 of IPv6Address](repeating: .unspecified)

@@ -37,7 +37,7 @@ public struct FrameMemory: ~Copyable {
     self.memory = memory
     unsafe base = memory.base
     chunkCount = memory.length / UMEM.chunkLength
-    fillFloor = FrameBudget.floor(of: chunkCount)
+    fillFloor = PacketBufferBudget.floor(of: chunkCount)
     unsafe free = .allocate(capacity: chunkCount)
     unsafe owner = .allocate(capacity: chunkCount)
     unsafe successors = .allocate(capacity: chunkCount)

@@ -22,7 +22,7 @@ final class OpenPort: Sendable {
     var redirected: Set<Int> = []
     /// The counters of removed queues, indexed by `PortCounter`.
     var counted: [UInt64] = PortCounter.allCases.map { _ in 0 }
-    var faults: FaultSettings?
+    var faults: FaultInjectionRates?
     var modeSource: XDPModeSelection
     /// Once set, the port index may already belong to another port.
     var isStopped: Bool = false
@@ -153,8 +153,8 @@ final class OpenPort: Sendable {
   }
 
   /// Enables fault injection, or disables it with nil.
-  func setFaults(_ settings: FaultSettings?) throws(EngineFailure) {
-    let asked = settings ?? FaultSettings(seed: 0)
+  func setFaults(_ settings: FaultInjectionRates?) throws(EngineFailure) {
+    let asked = settings ?? FaultInjectionRates(seed: 0)
     try state.withLock { state throws(EngineFailure) in
       guard !asked.isNone || state.faults != nil else { return }
       // Record before enabling and clear after disabling, so that a partial failure is never
@@ -165,7 +165,7 @@ final class OpenPort: Sendable {
     }
   }
 
-  private func apply(_ faults: FaultSettings, to queue: Queue) throws(EngineFailure) {
+  private func apply(_ faults: FaultInjectionRates, to queue: Queue) throws(EngineFailure) {
     let host = pool.hosts[queue.worker]
     // A worker with a pending command may still be reading the settings.
     guard host.hasAnswered else { throw .workerUnresponsive(queue.worker) }

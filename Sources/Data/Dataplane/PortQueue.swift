@@ -16,7 +16,7 @@ public struct PortQueue: ~Copyable {
   }
 
   // Hot: touched for every batch.
-  let driver: QueueDriver
+  let driver: QueueDriverDispatch
   /// Whether the queue is polled in every iteration rather than watched with epoll.
   var isPolled: Bool = false
   /// Whether the queue will be flushed at the end of the iteration.
@@ -34,14 +34,15 @@ public struct PortQueue: ~Copyable {
   let frameLengthMax: UInt32
   /// Frames shorter than this fit both one chunk and the port's MTU.
   private let runLimit: UInt32
-  let losses: LossCounter
+  let losses: DriverDropCounter
 
   // Cold.
   let capabilities: QueueCapabilities
   let hostRole: HostRole
 
   init(
-    _ driver: QueueDriver, _ capabilities: QueueCapabilities, port: PortIndex, kind: PortKind,
+    _ driver: QueueDriverDispatch, _ capabilities: QueueCapabilities, port: PortIndex,
+    kind: PortKind,
     vlanRole: VLANRole = .outside, hostRole: HostRole = .none, slot: UInt16,
     of ends: WorkerResources
   ) {
@@ -54,7 +55,7 @@ public struct PortQueue: ~Copyable {
     isIntercepted = hostRole != .none
     frameLengthMax = UInt32(capabilities.frameLengthMax)
     runLimit = min(frameLengthMax, Frame.singleBufferLengthMax) + 1
-    losses = LossCounter(worker: ends.counters, port: ends.portCounters(slot: slot))
+    losses = DriverDropCounter(worker: ends.counters, port: ends.portCounters(slot: slot))
   }
 
   @inline(__always)

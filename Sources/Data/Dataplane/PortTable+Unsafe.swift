@@ -55,7 +55,7 @@ public final class PortTable: @unchecked Sendable {
   private let transmit: UnsafeMutablePointer<UInt16>
   // Indexed by slot, and touched only if faults are enabled. See Faults/.
   let injectors: UnsafeMutablePointer<FaultInjector>
-  let faultSettings: UnsafeMutablePointer<FaultSettings>
+  let faultSettings: UnsafeMutablePointer<FaultInjectionRates>
 
   public init() {
     unsafe queues = .allocate(capacity: PortTable.capacity)
@@ -266,9 +266,9 @@ extension PortTable {
 
   func hostRole(of slot: UInt16) -> PortQueue.HostRole { unsafe queues[Int(slot)].hostRole }
 
-  func driver(of slot: UInt16) -> QueueDriver { unsafe queues[Int(slot)].driver }
+  func driver(of slot: UInt16) -> QueueDriverDispatch { unsafe queues[Int(slot)].driver }
 
-  func losses(of slot: UInt16) -> LossCounter { unsafe queues[Int(slot)].losses }
+  func losses(of slot: UInt16) -> DriverDropCounter { unsafe queues[Int(slot)].losses }
 
   /// Receives a batch from an active slot. Worker thread only.
   @inline(__always)

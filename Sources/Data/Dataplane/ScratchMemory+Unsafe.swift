@@ -73,7 +73,7 @@ struct ScratchMemory: ~Copyable {
   /// Decrypts a packet through this buffer. On success both the frame and the buffer hold the
   /// plaintext.
   mutating func open(
-    _ packet: Frame, in memory: inout FrameMemory, _ link: DecryptionKeys, of keys: FrameKeys
+    _ packet: Frame, in memory: inout FrameMemory, _ link: ReceiveKeyIndices, of keys: FrameKeys
   ) -> CryptoBatch.Outcome {
     var bytes = mutableBytes(0..<Int(packet.length))
     memory.read(packet, from: 0, into: &bytes)

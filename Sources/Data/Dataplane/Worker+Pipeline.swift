@@ -55,7 +55,7 @@ extension Worker {
     if tracer.isArmed, let offload = batch.takeOffload() {
       return forwardSegments(offload, slot, snapshot: snapshot)
     }
-    forwardBatch(slot, ActiveObserver.self, snapshot: snapshot)
+    forwardBatch(slot, TraceAndMonitorObserver.self, snapshot: snapshot)
   }
 
   @inline(always)
@@ -203,7 +203,7 @@ extension Worker {
   private mutating func decryptCoalesced(_ slot: UInt16, snapshot: ForwardingSnapshot) {
     guard let offload = batch.takeOffload() else { return }
     let packet: Frame = batch.frames[0]
-    guard var joined = GROPacket(packet, offload, &io, snapshot: snapshot) else {
+    guard var joined = SleeveGROCursor(packet, offload, &io, snapshot: snapshot) else {
       return forwardSegments(offload, slot, snapshot: snapshot)
     }
     while joined.openNext(&decrypt) {
@@ -231,9 +231,9 @@ extension Worker {
     guard batch.count > 0 else { return }
     if batch.indirectRows != 0 { output.endToEnd.decrypt(&batch, &io, snapshot: snapshot) }
     if isObserved {
-      ActiveObserver.observe(.received(slot: slot), in: &self, snapshot)
-      decide(.outside, isFromUnderlay: true, ActiveObserver.self, snapshot: snapshot)
-      deliver(isFromUnderlay: true, ActiveObserver.self, snapshot: snapshot)
+      TraceAndMonitorObserver.observe(.received(slot: slot), in: &self, snapshot)
+      decide(.outside, isFromUnderlay: true, TraceAndMonitorObserver.self, snapshot: snapshot)
+      deliver(isFromUnderlay: true, TraceAndMonitorObserver.self, snapshot: snapshot)
     } else {
       decide(.outside, isFromUnderlay: true, NoOpObserver.self, snapshot: snapshot)
       deliver(isFromUnderlay: true, NoOpObserver.self, snapshot: snapshot)
@@ -263,7 +263,7 @@ extension Worker {
     }
     switch io.ports.hostRole(of: slot) {
     case .none: break
-    case .tapped: TapStage.process(&batch, &io, snapshot: snapshot)
+    case .tapped: HostTrafficStage.process(&batch, &io, snapshot: snapshot)
     case .tap:
       for row in batch.rows { io.send(batch.frames[row], to: io.ports.port(of: slot)) }
       return

@@ -17,7 +17,7 @@ public struct Worker: ~Copyable {
 
   // The stages that have state. `Worker+Pipeline.swift` calls them; none of them sees the worker.
   var decrypt: DecryptStage
-  var unpack = UnpackStage()
+  var unpack = SleeveUnpackStage()
   var hints: LearnEventSender
   var filter = FilterStage()
   var finish = ChecksumStage()
@@ -40,7 +40,7 @@ public struct Worker: ~Copyable {
   /// The number of commands executed, which the engine polls.
   private let commandsDone: CounterBlock
   /// Counts punted frames from ports that are not open.
-  private let strayLosses: LossCounter
+  private let strayLosses: DriverDropCounter
   /// Signalled after new learning events. -1 in tests that poll the ring.
   private let learnEventFD: CInt
 
@@ -64,7 +64,7 @@ public struct Worker: ~Copyable {
     tracer = Tracer(desk: ends.trace, worker: index)
     commands = ends.commands.consumerHalf()
     commandsDone = ends.commandsDone
-    strayLosses = LossCounter(worker: ends.counters, port: ends.strayCounters)
+    strayLosses = DriverDropCounter(worker: ends.counters, port: ends.strayCounters)
     self.learnEventFD = learnEventFD
     reader.goOnline()
   }

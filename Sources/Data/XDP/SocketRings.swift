@@ -42,7 +42,7 @@ public struct SocketRings: ~Copyable {
 }
 
 /// The kernel ends of the four AF_XDP rings, for simulating the kernel.
-public struct KernelRings: ~Copyable {
+public struct KernelSideXDPRings: ~Copyable {
   public var fill: ConsumerRing<UInt64>
   public var receive: ProducerRing<XDPDescriptor>
   public var transmit: ConsumerRing<XDPDescriptor>
@@ -50,7 +50,7 @@ public struct KernelRings: ~Copyable {
 }
 
 /// Simulated AF_XDP rings in process memory, for tests and benchmarks.
-public final class MemoryRings: Sendable {
+public final class SimulatedXDPRings: Sendable {
   private let fill: RingMemory<UInt64>
   private let receive: RingMemory<XDPDescriptor>
   private let transmit: RingMemory<XDPDescriptor>
@@ -72,8 +72,8 @@ public final class MemoryRings: Sendable {
   }
 
   /// Returns the kernel ends. Call only once; this object must outlive them.
-  public func kernelHalf() -> KernelRings {
-    KernelRings(
+  public func kernelHalf() -> KernelSideXDPRings {
+    KernelSideXDPRings(
       fill: fill.consumerHalf(), receive: receive.producerHalf(),
       transmit: transmit.consumerHalf(), completion: completion.producerHalf())
   }

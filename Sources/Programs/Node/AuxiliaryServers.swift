@@ -12,7 +12,7 @@ internal import Synchronization
 
 /// The daemon's services besides the API socket: the Docker plugin, TCP servers and flow recorder.
 struct AuxiliaryServers {
-  let service: ControlPlaneService
+  let service: ControlPlaneAPIAdapter
   /// The services to run for the daemon's lifetime.
   private(set) var all: [ServiceRunner.Service] = []
   let shutdown = ShutdownDeadline()
@@ -21,14 +21,14 @@ struct AuxiliaryServers {
     _ configuration: Configuration, _ control: ControlPlane, _ found: Daemon.StartupResults,
     logger: Logger
   ) {
-    let watch = MonitoringControl(control)
-    let clock: ObservingClock = ObservingClock {
+    let watch = MonitorSettingsMerger(control)
+    let clock: MonitorTimestampClock = MonitorTimestampClock {
       UInt64(max(0, Date().timeIntervalSince1970) * 1e9)
     }
     let recorder: FlowRecorder = FlowRecorder(
       configuration.flows, watch: watch, clock: clock, logger: logger
     ) { UInt64.random(in: .min ... .max) }
-    var service = ControlPlaneService(
+    var service = ControlPlaneAPIAdapter(
       control: control, recorder: recorder,
       capturer: PacketCapturer(watch: watch, clock: clock, logger: logger),
       fastPathBlocker: found.fastPathBlocker)
@@ -41,7 +41,7 @@ struct AuxiliaryServers {
     if let docker = configuration.docker.ifPresent {
       let directory = configuration.api.socket.split(separator: "/").dropLast().map { "/\($0)" }
         .joined()
-      var driver = DockerDriver(service, records: found.records, logger: logger) {
+      var driver = DockerPluginDispatcher(service, records: found.records, logger: logger) {
         UInt64.random(in: .min ... .max)
       }
       let name = docker.plugin.split(separator: "/").last?.dropLast(".sock".count) ?? ""
@@ -52,7 +52,7 @@ struct AuxiliaryServers {
       service.docker = (watch, docker.settingsFile)
       servers.append(
         ("docker.engine", { _ in await watch.run() }))
-      let sockets: [(String, String, DockerDriver.Scope)] = [
+      let sockets: [(String, String, DockerPluginDispatcher.Scope)] = [
         ("docker.plugin", docker.plugin, .local),
         ("api.socket", "\(directory)/swarm.sock", .global),
       ]
@@ -99,7 +99,7 @@ private struct AuxiliaryServer: Sendable {
 
   /// The configuration key of the listen address.
   let key: String
-  let outages: ServerOutages
+  let outages: AuxiliaryServerErrors
   let logger: Logger
   let serve: Run
 
@@ -120,7 +120,7 @@ private struct AuxiliaryServer: Sendable {
 }
 
 /// The current errors of the auxiliary servers, for the status report.
-final class ServerOutages: Sendable {
+final class AuxiliaryServerErrors: Sendable {
   private let reasons: Mutex<[String: String]> = Mutex([:])
 
   var problems: [String] { reasons.withLock { $0.values.sorted() } }

@@ -32,7 +32,7 @@ package struct Daemon: Sendable {
   package static var version: String { Version.text }
 
   private let configuration: Configuration
-  private let file: ConfigurationFile
+  private let file: ConfigurationLoader
   private let cores: [Int]
   private let coresLeft: [Int]
   private let routes: [IPv4Prefix]
@@ -47,7 +47,7 @@ package struct Daemon: Sendable {
   ///
   /// `file` is reread on SIGHUP, and `threshold` controls the level of `logger`.
   package init(
-    configuration: Configuration, file: ConfigurationFile, machine: SystemInfo, logger: Logger,
+    configuration: Configuration, file: ConfigurationLoader, machine: SystemInfo, logger: Logger,
     threshold: LogThreshold
   ) {
     self.configuration = configuration
@@ -192,7 +192,7 @@ package struct Daemon: Sendable {
       + " container; raise the limit (LimitNOFILE= in its unit, ulimit -n)"
   }
 
-  private func reloader(_ service: ControlPlaneService) -> ConfigurationReloader {
+  private func reloader(_ service: ControlPlaneAPIAdapter) -> ConfigurationReloader {
     ConfigurationReloader(
       configuration: configuration, logger: logger, threshold: threshold,
       read: { [file] (running) throws(DaemonError) in
@@ -215,7 +215,7 @@ package struct Daemon: Sendable {
 
   /// Start-up state needed by the auxiliary servers.
   struct StartupResults {
-    var records = DockerRecords()
+    var records = SavedDockerPluginState()
     /// Why the configured kernel fast path is unavailable.
     var fastPathBlocker: String?
     var hostProblems: HostProblemMonitor?
@@ -308,7 +308,7 @@ package struct Daemon: Sendable {
   /// An unwritable store is still read, so that policies stay in force, and writes are retried. An
   /// unreadable store disables allocation and records the reason in `options`.
   private func openStore(
-    for options: inout ControlPlaneOptions, _ records: inout DockerRecords
+    for options: inout ControlPlaneOptions, _ records: inout SavedDockerPluginState
   ) -> (writer: StoreWriter?, contents: ControlPlane.SavedState) {
     guard options.mesh != nil else { return (nil, ControlPlane.SavedState()) }
     let path = configuration.storePath
@@ -318,8 +318,9 @@ package struct Daemon: Sendable {
       records.networks = try stored.records(.dockerNetwork, from: path)
       records.containers = try stored.records(.dockerContainer, from: path)
       if configuration.mesh.name == nil, let derived = options.mesh?.name {
-        let known: [String: MachineIdentity] = try stored.records(.identity, from: path)
-        options.mesh?.name = keepName(derived, after: known[MachineIdentity.recordName], in: writer)
+        let known: [String: PersistedPeerName] = try stored.records(.identity, from: path)
+        options.mesh?.name = keepName(
+          derived, after: known[PersistedPeerName.recordName], in: writer)
       }
       return (writer, contents)
     } catch {
@@ -333,9 +334,9 @@ package struct Daemon: Sendable {
 
   /// Chooses and persists the peer name when the configuration has none.
   private func keepName(
-    _ derived: PeerName, after known: MachineIdentity?, in writer: StoreWriter
+    _ derived: PeerName, after known: PersistedPeerName?, in writer: StoreWriter
   ) -> PeerName {
-    let identity: MachineIdentity = Daemon.identity(called: derived).succeeding(known)
+    let identity: PersistedPeerName = Daemon.identity(called: derived).succeeding(known)
     if let known, known.name != identity.name {
       logger.warning(
         "the store belongs to another machine; this host uses a different peer name",
@@ -412,10 +413,10 @@ extension Daemon {
   }
 
   /// Returns this machine's current hardware identity with the given peer name.
-  static func identity(called name: PeerName) -> MachineIdentity {
+  static func identity(called name: PeerName) -> PersistedPeerName {
     var links: [HostNetwork.Link] = []
     if var netlink = try? NetlinkSocket() { links = (try? netlink.links()) ?? [] }
-    return MachineIdentity(
+    return PersistedPeerName(
       name: name, board: DefaultPeerName.board(),
       cards: StableMACAddress.cards(among: links, without: ""))
   }
@@ -444,7 +445,7 @@ extension Daemon {
       let wanted = (connectionCountMax > 0 ? connectionCountMax : 4096) + handshakeSessionAllowance
       options.acceptedSessionsMax = max(options.acceptedSessionsMax, wanted)
       options.dialedSessionsMax = max(options.dialedSessionsMax, wanted)
-      return try SocketTransport(options: options, logger: logger, receive: receive)
+      return try NIOMeshTransport(options: options, logger: logger, receive: receive)
     }
   }
 }

@@ -26,7 +26,7 @@ enum HandoverMessage: String {
   static func path(beside socket: String) -> String { socket + ".handover" }
 }
 
-extension MessageSocket {
+extension DescriptorPassingSocket {
   /// Returns false if the peer has disconnected.
   @discardableResult
   func sendMessage(_ word: HandoverMessage) -> Bool { send(word.rawValue) }
@@ -66,8 +66,8 @@ extension MessageSocket {
 extension DNSSockets {
   var descriptors: [Int32] { ofHost + ofResolver + [namespace].compactMap(\.self) }
 
-  /// Decodes a message from `MessageSocket.send(_:)`.
-  init(_ message: MessageSocket.Message) {
+  /// Decodes a message from `DescriptorPassingSocket.send(_:)`.
+  init(_ message: DescriptorPassingSocket.Message) {
     self.init()
     let words: [String] = message.text.split(separator: " ").map(String.init)
     var rest: ArraySlice<Int32> = message.descriptors[...]

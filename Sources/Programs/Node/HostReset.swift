@@ -24,7 +24,7 @@ package enum HostReset {
       throw .unreachable(path, "it belongs to a former cluster and cannot be renamed")
     }
     let local = stored.records.filter { localKinds.map(\.rawValue).contains($0.key.kind) }
-    try StoreFile(path: file).write(local.map { .record($0, json: $1) })
+    try StoreDatabase(path: file).write(local.map { .record($0, json: $1) })
     return try StoreWriter.open(path: path)
   }
 

@@ -10,7 +10,7 @@ struct InterimAPI: Sendable {
   /// Longer than a normal handover step, which clients wait out by reconnecting.
   private static let delay: Duration = .seconds(5)
 
-  let service: ControlPlaneService
+  let service: ControlPlaneAPIAdapter
   let socket: String
   let logger: Logger
 

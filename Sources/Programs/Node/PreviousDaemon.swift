@@ -35,7 +35,7 @@ package struct PreviousDaemon: Sendable {
   /// not visible.
   package static func serving(at socket: String) throws(DaemonError) -> PreviousDaemon? {
     guard DaemonLock.isTaken else { return nil }
-    guard let process = MessageSocket.listener(at: socket) else {
+    guard let process = DescriptorPassingSocket.listener(at: socket) else {
       throw DaemonError(
         .unavailable,
         "--rolling: a weftd is running on this host but is not reachable at \(socket); retry when "
@@ -50,12 +50,14 @@ package struct PreviousDaemon: Sendable {
     let stays: String = "so the running weftd is not replaced"
     for port in HostFacts(configuration: configuration).ports {
       guard let socket = port.socket(at: configuration.mesh.listenAddress),
-        let owner = Processes.owner(ofSocket: socket), Processes.name(of: owner) != "weftd"
+        let owner = ProcessLookup.owner(ofSocket: socket), ProcessLookup.name(of: owner) != "weftd"
       else { continue }
       throw DaemonError(
         .unavailable,
-        "\(port) is in use by \(Processes.name(of: owner)), process \(owner), \(stays); stop that "
-          + "process, or configure another port")
+        """
+        \(port) is in use by \(ProcessLookup.name(of: owner)), process \(owner), \(stays); stop \
+        that process, or configure another port
+        """)
     }
     let directory: String = URL(filePath: configuration.api.socket).deletingLastPathComponent().path
     guard !FileManager.default.fileExists(atPath: directory) else { return }
@@ -88,7 +90,8 @@ package struct PreviousDaemon: Sendable {
   /// An older version without a handover socket is stopped with SIGTERM.
   func relieve(at socket: String, canOverlap: Bool) throws(DaemonError) -> (any DrainingDaemon)? {
     SystemdNotifier.notify("MAINPID=\(getpid())")
-    let connection: MessageSocket? = MessageSocket.connect(to: HandoverMessage.path(beside: socket))
+    let connection: DescriptorPassingSocket? = DescriptorPassingSocket.connect(
+      to: HandoverMessage.path(beside: socket))
     var tries: Int = Self.stopSecondsMax * 500
     if let connection, connection.peer == process,
       connection.sendMessage(canOverlap ? .retire : .stop)
@@ -118,7 +121,7 @@ package struct PreviousDaemon: Sendable {
 private struct DrainingDaemonClient: DrainingDaemon {
   private static let responseSecondsMax: Int32 = 10
 
-  let connection: MessageSocket
+  let connection: DescriptorPassingSocket
   let peers: [Location: PeerName]
 
   func endSessions() {

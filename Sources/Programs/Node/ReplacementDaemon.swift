@@ -10,13 +10,13 @@ internal import Synchronization
 /// Waits for a new weftd to request a handover.
 final class HandoverListener: Sendable {
   private let path: String
-  private let listener: MessageSocket
+  private let listener: DescriptorPassingSocket
   private let found: Mutex<ReplacementDaemon?> = Mutex(nil)
 
   /// `socket` is the API socket's path.
   init(beside socket: String) throws(HostNetworkError) {
     path = HandoverMessage.path(beside: socket)
-    listener = try MessageSocket.listen(at: path)
+    listener = try DescriptorPassingSocket.listen(at: path)
   }
 
   func run() async {
@@ -52,7 +52,7 @@ struct ReplacementDaemon: Sendable {
   /// The timeout for each handover step, during which the API accepts no changes.
   private static let stepSecondsMax: Int32 = 30
 
-  fileprivate let connection: MessageSocket
+  fileprivate let connection: DescriptorPassingSocket
   /// Whether the new daemon can start while the old workers are running.
   fileprivate let allowsOverlap: Bool
 

@@ -7,7 +7,7 @@
 //
 // - Command/ parses options into a `ScenarioPlan`.
 // - Framework/ runs it (`ScenarioRunner`), alternates Weft and the competitor (`PairedBenchmark`),
-//   and cleans up on ^C (`Interruption`).
+//   and cleans up on ^C (`RunCancellationFlag`).
 // - Results/ and Page/ store and render a `BenchmarkReport`; Machine/ describes the host.
 // - Pipeline/, Table/, Publish/ and Sealing/ hold the scenarios that need no network.
 // - Live/ holds the scenarios that use the kernel, on testbeds from Laboratory/.

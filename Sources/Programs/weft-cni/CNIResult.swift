@@ -33,7 +33,8 @@ struct CNIResult: Codable {
   /// Builds the `ips` list for a CNI version, appending the derived IPv6 addresses if `ipv6` is
   /// set.
   static func addresses(
-    _ prefixes: [IPv4Prefix], gateway: IPv4Address?, alsoIn ipv6: ClusterPrefix?, interface: Int?,
+    _ prefixes: [IPv4Prefix], gateway: IPv4Address?, alsoIn ipv6: ContainerIPv6Prefix?,
+    interface: Int?,
     for version: String
   ) -> [Address] {
     let first: [Address] = prefixes.map { prefix in

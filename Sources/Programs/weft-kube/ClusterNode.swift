@@ -75,7 +75,7 @@ extension ClusterNode: WatchableResource {
       && ["amd64", "arm64"].contains(labels["kubernetes.io/arch"] ?? "")
     let condition = object.status?.conditions?.first { $0.type == "NetworkUnavailable" }
     // A condition cleared by another network plugin says nothing about Weft.
-    let isOurs: Bool = condition?.reason == NetworkCondition.Verdict.up.rawValue
+    let isOurs: Bool = condition?.reason == NodeNetworkCondition.Verdict.up.rawValue
     isNetworkUnavailable =
       condition?.status == "True" ? true : condition?.status == "False" && isOurs ? false : nil
   }

@@ -23,7 +23,7 @@ struct DaemonConfigFile {
     let range = try settings.value("WEFT_RANGE", "a network like 10.32.0.0/12", Settings.network)
     set("ipam", "range", text: range ?? "10.32.0.0/12")
     let prefix = try settings.value("WEFT_IPV6_PREFIX", "a network like fd00:1::/96, or auto") {
-      $0 == "auto" || ClusterPrefix($0) != nil ? $0 : nil
+      $0 == "auto" || ContainerIPv6Prefix($0) != nil ? $0 : nil
     }
     set("ipam", "ipv6_prefix", text: prefix)
     set("ipam", "host_count", number: try settings.number("WEFT_HOST_COUNT", in: 1...4096))

@@ -74,7 +74,7 @@ struct KubernetesClient {
   }
 
   /// Sets a node's `NetworkUnavailable` condition, or deletes it if `verdict` is nil.
-  func set(_ verdict: NetworkCondition.Verdict?, of node: String) throws(KubeError) {
+  func set(_ verdict: NodeNetworkCondition.Verdict?, of node: String) throws(KubeError) {
     let now: String = Date().ISO8601Format()
     let fields: String? = verdict.map {
       """

@@ -30,7 +30,7 @@ struct NodeReconciler {
   private let server: KubernetesClient
   private let client: ControlClient
   private var departures: DeletedNodeTracker
-  private var condition: NetworkCondition
+  private var condition: NodeNetworkCondition
   /// The end of the API server's `Retry-After` period.
   private var quietUntil: ContinuousClock.Instant?
   private var nodes: [String: ClusterNode] = [:]
@@ -50,7 +50,7 @@ struct NodeReconciler {
     self.server = server
     self.client = client
     departures = DeletedNodeTracker(of: cluster, seenFrom: options.node, grace: options.grace)
-    condition = NetworkCondition(of: cluster, seenFrom: options.node)
+    condition = NodeNetworkCondition(of: cluster, seenFrom: options.node)
   }
 
   /// Runs a reconciliation round if one is due.
@@ -127,7 +127,7 @@ struct NodeReconciler {
   /// own.
   private mutating func expose() throws {
     guard !isExposed else { return }
-    let addresses = try client.call(API.expose, ExposeRequest(addresses: [])).addresses
+    let addresses = try client.call(API.expose, ExposeHostRequest(addresses: [])).addresses
     isExposed = true
     Log.info("this node has \(addresses.map(\.description).joined(separator: " "))")
   }

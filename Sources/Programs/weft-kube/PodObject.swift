@@ -82,7 +82,8 @@ struct PodObject: WatchableResource {
       names: [metadata.name], namespace: metadata.namespace ?? "", labels: metadata.labels ?? [:],
       addresses: (status?.podIPs ?? []).compactMap { IPv4Address($0.ip ?? "") },
       ports: ports.compactMap { port in
-        guard let name = port.name, let transport = PortTransport(rawValue: port.protocol ?? "TCP")
+        guard let name = port.name,
+          let transport = PolicyPortProtocol(rawValue: port.protocol ?? "TCP")
         else { return nil }
         return Workload.Port(name: name, transport: transport, port: port.containerPort)
       })

@@ -14,7 +14,7 @@ struct ServiceObject: WatchableResource {
     let nodePort: UInt16?
 
     var number: UInt16? { port.flatMap { $0 > 0 ? UInt16(exactly: $0) : nil } }
-    var transport: PortTransport? { PortTransport(rawValue: self.protocol ?? "TCP") }
+    var transport: PolicyPortProtocol? { PolicyPortProtocol(rawValue: self.protocol ?? "TCP") }
   }
 
   struct Spec: Decodable, Equatable {

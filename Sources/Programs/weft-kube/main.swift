@@ -9,8 +9,8 @@
 //
 // Before weftd starts, `DaemonConfigFile` and `CNIInstaller` prepare the host. `NodeReconciler`
 // then maintains weftd's peers, reclaims addresses (`DeletedNodeTracker`) and updates node
-// conditions (`NetworkCondition`). `ClusterStateSender` sends `ClusterCache` changes to weftd while
-// holding the `NodeLeaderLock`. `NodeUninstaller` removes Weft.
+// conditions (`NodeNetworkCondition`). `ClusterStateSender` sends `ClusterCache` changes to weftd
+// while holding the `NodeLeaderLock`. `NodeUninstaller` removes Weft.
 
 import Glibc
 

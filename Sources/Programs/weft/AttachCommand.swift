@@ -154,7 +154,7 @@ struct AttachCommand: ParsableCommand {
       valueName: "address"))
   var words: [String] = []
 
-  @OptionGroup var connection: ConnectionOptions
+  @OptionGroup var connection: APIClientOptions
 
   private var writesHosts: Bool { rewriteHosts || !addedHosts.isEmpty }
   private var chosenNames: [String]? { withoutDns ? [] : names.isEmpty ? nil : names }
@@ -204,7 +204,7 @@ struct AttachCommand: ParsableCommand {
       throw ValidationError("weftd does not serve DNS on a VLAN: omit --resolver")
     }
     try ArgumentParsers.check(request.validated)
-    if resolver || writesHosts { try ContainerFiles.check(namespace) }
+    if resolver || writesHosts { try ContainerEtcFiles.check(namespace) }
   }
 
   func run() throws {
@@ -223,7 +223,7 @@ struct AttachCommand: ParsableCommand {
       }
     }
     try connection.show(report, as: TextReport.text(attached:))
-    let files = ContainerFiles(pid: report.pid ?? namespace.pid, netns: namespace.netns)
+    let files = ContainerEtcFiles(pid: report.pid ?? namespace.pid, netns: namespace.netns)
     if let server {
       let servers = server.containerNameservers.map { "nameserver \($0)\n" }
       // A search domain turns short names into FQDNs, which resolve across all subnets.

@@ -25,7 +25,7 @@ struct DNSArgsCommand: ParsableCommand {
         77    permission denied on weftd's socket
       """)
 
-  @OptionGroup var daemon: SocketOptions
+  @OptionGroup var daemon: DaemonSocketOptions
 
   func run() throws {
     let names = try daemon.withClient { client throws(ControlClientError) -> DNSStatusReport? in

@@ -43,7 +43,7 @@ struct DNSBalanceCommand: ParsableCommand {
     transform: Self.weight)
   var weights: [Weight] = []
 
-  @OptionGroup var daemon: SocketOptions
+  @OptionGroup var daemon: DaemonSocketOptions
 
   struct Weight: Sendable {
     let address: IPv4Address

@@ -49,7 +49,7 @@ struct DetachCommand: ParsableCommand {
       valueName: "address"))
   var words: [String] = []
 
-  @OptionGroup var connection: ConnectionOptions
+  @OptionGroup var connection: APIClientOptions
 
   /// Returns nil unless the arguments name a Docker container.
   private func dockerRequest() throws -> DockerAttachRequest? {

@@ -48,10 +48,10 @@ struct ExposeCommand: ParsableCommand {
     help: "Preserve the source address of forwarded packets; both sides need routes via this host.")
   var withoutMasquerade: Bool = false
 
-  @OptionGroup var connection: ConnectionOptions
+  @OptionGroup var connection: APIClientOptions
 
-  private var request: ExposeRequest {
-    ExposeRequest(addresses: addresses, hostname: hostname, masquerade: !withoutMasquerade)
+  private var request: ExposeHostRequest {
+    ExposeHostRequest(addresses: addresses, hostname: hostname, masquerade: !withoutMasquerade)
   }
 
   func validate() throws {

@@ -35,9 +35,11 @@ struct HideCommand: ParsableCommand {
       valueName: "address"), transform: ArgumentParsers.heldOrSubnet)
   var addresses: [AddressArgument] = []
 
-  @OptionGroup var connection: ConnectionOptions
+  @OptionGroup var connection: APIClientOptions
 
-  private var request: HideRequest { HideRequest(addresses: addresses.compactMap(\.certain)) }
+  private var request: UnexposeHostRequest {
+    UnexposeHostRequest(addresses: addresses.compactMap(\.certain))
+  }
 
   func validate() throws {
     try ArgumentParsers.check(request.check)
@@ -77,7 +79,8 @@ struct HideCommand: ParsableCommand {
     guard !meant.isEmpty else {
       return AddressOwnerReport(holder: AddressOwnerReport.host, addresses: [])
     }
-    var report: AddressOwnerReport = try client.call(API.hide, HideRequest(addresses: meant))
+    var report: AddressOwnerReport = try client.call(
+      API.hide, UnexposeHostRequest(addresses: meant))
     report.addresses = addresses.ordering(report.addresses, defaultSubnet: usual)
     return report
   }

@@ -8,7 +8,7 @@ import Reports
 /// Sound: `read` receives a buffer with its length, and strings are used only during the call.
 enum InputFile {
   /// Reads to EOF, or until more than `limit` bytes are read. `-` means standard input.
-  static func bytes(_ path: String, limit: Int) throws(RequestError) -> [UInt8] {
+  static func bytes(_ path: String, limit: Int) throws(RequestValidationError) -> [UInt8] {
     let descriptor = unsafe path == "-" ? dup(STDIN_FILENO) : open(path, O_RDONLY)
     guard descriptor >= 0 else { throw failure(path) }
     defer { close(descriptor) }
@@ -23,9 +23,9 @@ enum InputFile {
     return bytes
   }
 
-  private static func failure(_ path: String) -> RequestError {
+  private static func failure(_ path: String) -> RequestValidationError {
     let reason = unsafe String(cString: strerror(errno))
-    return RequestError(
+    return RequestValidationError(
       "\(path) cannot be read (\(reason))", accepted: "a file, or - for standard input")
   }
 }

@@ -28,7 +28,7 @@ struct LabelCommand: ParsableCommand {
   @Argument(help: "KEY=VALUE sets a label, KEY- removes it.")
   var changes: [String] = []
 
-  @OptionGroup var connection: ConnectionOptions
+  @OptionGroup var connection: APIClientOptions
 
   func run() throws {
     let removals = changes.filter { $0.hasSuffix("-") && !$0.contains("=") }

@@ -28,8 +28,8 @@ struct DNSAddCommand: ParsableCommand {
       """,
     helpNames: .long)
 
-  @OptionGroup var names: NameOptions
-  @OptionGroup var daemon: SocketOptions
+  @OptionGroup var names: DNSRecordArguments
+  @OptionGroup var daemon: DaemonSocketOptions
 
   func validate() throws {
     guard names.hostname != nil || names.request.container != nil else {
@@ -64,8 +64,8 @@ struct DNSRemoveCommand: ParsableCommand {
       """,
     helpNames: .long)
 
-  @OptionGroup var names: NameOptions
-  @OptionGroup var daemon: SocketOptions
+  @OptionGroup var names: DNSRecordArguments
+  @OptionGroup var daemon: DaemonSocketOptions
 
   func run() throws {
     let report = try daemon.call(API.removeNames, names.request)
@@ -99,7 +99,7 @@ struct DNSLookupCommand: ParsableCommand {
   @Argument(help: ArgumentHelp("A name, with or without the domain, or an address."))
   var name: String
 
-  @OptionGroup var daemon: SocketOptions
+  @OptionGroup var daemon: DaemonSocketOptions
 
   func validate() throws {
     guard !name.isEmpty else { throw ValidationError("the name is empty: give one like c1") }
@@ -112,7 +112,7 @@ struct DNSLookupCommand: ParsableCommand {
 }
 
 /// Weave Net's DNS record arguments: `[<ip> ...] [<container>] [-h <name>]`.
-struct NameOptions: ParsableArguments {
+struct DNSRecordArguments: ParsableArguments {
   @Argument(
     help: ArgumentHelp(
       "Addresses, followed by a container ID or a network namespace name.",

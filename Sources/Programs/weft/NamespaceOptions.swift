@@ -83,8 +83,8 @@ enum ArgumentParsers {
     return mac
   }
 
-  /// Converts a `RequestError` to a usage error.
-  static func check<Value>(_ validated: () throws(RequestError) -> Value) throws {
+  /// Converts a `RequestValidationError` to a usage error.
+  static func check<Value>(_ validated: () throws(RequestValidationError) -> Value) throws {
     do {
       _ = try validated()
     } catch {

@@ -37,7 +37,7 @@ struct ConnectCommand: ParsableCommand {
       valueName: "peer"))
   var peers: [String]
 
-  @OptionGroup var daemon: SocketOptions
+  @OptionGroup var daemon: DaemonSocketOptions
 
   private var request: ConnectRequest { ConnectRequest(targets: peers, isReplacing: replace) }
 
@@ -75,7 +75,7 @@ struct ForgetCommand: ParsableCommand {
   @Argument(help: ArgumentHelp("Peers, as listed by 'weft status targets'.", valueName: "peer"))
   var peers: [String]
 
-  @OptionGroup var daemon: SocketOptions
+  @OptionGroup var daemon: DaemonSocketOptions
 
   private var request: ForgetRequest { ForgetRequest(targets: peers) }
 
@@ -113,7 +113,7 @@ struct RemovePeerCommand: ParsableCommand {
   @Argument(help: ArgumentHelp("Hosts, by peer name or nickname.", valueName: "peer"))
   var peers: [String]
 
-  @OptionGroup var daemon: SocketOptions
+  @OptionGroup var daemon: DaemonSocketOptions
 
   func validate() throws {
     guard !peers.contains("") else {

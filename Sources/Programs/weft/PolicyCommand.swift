@@ -40,17 +40,17 @@ struct PolicyCommand: ParsableCommand {
       help: "Do not enforce; 'weft flows --verdict would-refuse' shows what would be denied.")
     var reportOnly: Bool = false
 
-    @OptionGroup var connection: ConnectionOptions
+    @OptionGroup var connection: APIClientOptions
 
     func run() throws {
       var policies: [NetworkPolicy] = []
-      do throws(RequestError) {
+      do throws(RequestValidationError) {
         for file in files {
-          let bytes = try InputFile.bytes(file, limit: PolicyFile.lengthMax)
+          let bytes = try InputFile.bytes(file, limit: PolicyFileParser.lengthMax)
           let known = Set(policies.map(\.fullName))
-          let more = try PolicyFile.read(bytes, name: file)
+          let more = try PolicyFileParser.read(bytes, name: file)
           for one in more where known.contains(one.fullName) {
-            throw RequestError(
+            throw RequestValidationError(
               "\(file): \(one.fullName) is in an earlier file", accepted: "each its own name")
           }
           policies += more
@@ -69,7 +69,7 @@ struct PolicyCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
       commandName: "ls", abstract: "List all policies, including those from Kubernetes.")
 
-    @OptionGroup var connection: ConnectionOptions
+    @OptionGroup var connection: APIClientOptions
 
     func run() throws {
       try connection.show(API.listPolicies, as: { TextReport.text(ofPolicies: $0) })
@@ -86,7 +86,7 @@ struct PolicyCommand: ParsableCommand {
     @Flag(help: "Remove the report-only policy of this name instead of the enforced one.")
     var reportOnly: Bool = false
 
-    @OptionGroup var connection: ConnectionOptions
+    @OptionGroup var connection: APIClientOptions
 
     func run() throws {
       try connection.show(
@@ -108,7 +108,7 @@ struct PolicyCommand: ParsableCommand {
     @Argument(help: "The destination port, like 80, 53/udp, 9/sctp or icmp.")
     var port: String
 
-    @OptionGroup var connection: ConnectionOptions
+    @OptionGroup var connection: APIClientOptions
 
     func run() throws {
       let question = PolicyTestRequest(from: from, to: to, port: port)

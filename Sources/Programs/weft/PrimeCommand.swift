@@ -24,7 +24,7 @@ struct PrimeCommand: ParsableCommand {
         77    permission denied on weftd's socket
       """)
 
-  @OptionGroup var daemon: SocketOptions
+  @OptionGroup var daemon: DaemonSocketOptions
 
   func run() throws {
     try daemon.call(API.prime)

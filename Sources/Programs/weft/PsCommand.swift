@@ -46,12 +46,12 @@ struct PsCommand: ParsableCommand {
     help: "Show Docker's names. The default, unless selected containers are printed to a script.")
   var names: Bool?
 
-  @OptionGroup var connection: ConnectionOptions
+  @OptionGroup var connection: APIClientOptions
 
   func run() throws {
     try connection.show(
       connection.daemon.withClient(listed),
-      as: { WeaveCompatibility.isUsed ? WeaveText.containers($0) : text($0) })
+      as: { WeaveCompatibility.isUsed ? WeaveCompatibleRenderer.containers($0) : text($0) })
   }
 
   private func text(_ attachments: [AttachmentReport]) -> String {

@@ -35,7 +35,7 @@ struct ReportCommand: ParsableCommand {
   @Flag(help: "Print JSON (the default).")
   var json = false
 
-  @OptionGroup var daemon: SocketOptions
+  @OptionGroup var daemon: DaemonSocketOptions
 
   func run() throws {
     let report = try daemon.call(API.report, format.map { [$0] } ?? [])

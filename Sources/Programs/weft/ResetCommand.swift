@@ -35,7 +35,7 @@ struct ResetCommand: ParsableCommand {
   @Flag(help: "Detach all containers, and give up the ranges even if no peer takes them.")
   var force = false
 
-  @OptionGroup var connection: ConnectionOptions
+  @OptionGroup var connection: APIClientOptions
 
   func run() throws {
     let status = try connection.daemon.call(API.status)

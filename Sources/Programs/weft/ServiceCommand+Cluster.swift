@@ -42,7 +42,7 @@ extension ServiceCommand {
     @Option(help: "Consecutive failed checks before a replica is excluded (default: 2).")
     var failures: UInt16?
 
-    @OptionGroup var connection: ConnectionOptions
+    @OptionGroup var connection: APIClientOptions
 
     /// Applies the options to `before` and sends the result to weftd.
     func send(_ before: BalancedService, isNew: Bool) throws {
@@ -108,7 +108,7 @@ extension ServiceCommand {
 
   /// Local, cluster-wide and Kubernetes services, encoded as one JSON array.
   struct Listing: Encodable {
-    private let own: [ServiceReport]
+    private let own: [PortForwardReport]
     private var balanced: [BalancedServiceReport] = []
     private var kubernetes: [KubernetesServiceReport] = []
 

@@ -42,12 +42,12 @@ struct ServiceCommand: ParsableCommand {
     @Argument(
       help: ArgumentHelp("The target to forward to.", valueName: "host:port"),
       transform: { text in
-        guard let target = ServiceTarget(rawValue: text) else {
-          throw ValidationError("give \(ServiceTarget.accepted)")
+        guard let target = PortForwardDestination(rawValue: text) else {
+          throw ValidationError("give \(PortForwardDestination.accepted)")
         }
         return target
       })
-    var target: ServiceTarget
+    var target: PortForwardDestination
   }
 
   /// The options of `export` and `import`.
@@ -60,10 +60,10 @@ struct ServiceCommand: ParsableCommand {
     @Flag(help: "Use UDP instead of TCP.")
     var udp: Bool = false
 
-    @OptionGroup var connection: ConnectionOptions
+    @OptionGroup var connection: APIClientOptions
 
-    func add(_ direction: ServiceRequest.Direction) throws {
-      let request = ServiceRequest(
+    func add(_ direction: PortForwardRequest.Direction) throws {
+      let request = PortForwardRequest(
         name: binding.name, direction: direction, transport: udp ? .udp : .tcp,
         port: port ?? binding.target.port, target: binding.target)
       try ArgumentParsers.check(request.check)
@@ -99,7 +99,7 @@ struct ServiceCommand: ParsableCommand {
       abstract: "Change a service's target; existing connections are not affected.")
 
     @OptionGroup var binding: Binding
-    @OptionGroup var connection: ConnectionOptions
+    @OptionGroup var connection: APIClientOptions
 
     func run() throws {
       try connection.show(
@@ -114,7 +114,7 @@ struct ServiceCommand: ParsableCommand {
     @Argument(help: "The service name.")
     var name: String
 
-    @OptionGroup var connection: ConnectionOptions
+    @OptionGroup var connection: APIClientOptions
 
     func run() throws {
       if try connection.daemon.withClient(Listing.init).isBalanced(name) {
@@ -129,7 +129,7 @@ struct ServiceCommand: ParsableCommand {
       commandName: "ls",
       abstract: "List local, cluster-wide and Kubernetes services.")
 
-    @OptionGroup var connection: ConnectionOptions
+    @OptionGroup var connection: APIClientOptions
 
     func run() throws {
       try connection.show(connection.daemon.withClient(Listing.init), as: \.text)

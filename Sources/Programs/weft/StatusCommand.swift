@@ -76,14 +76,14 @@ struct StatusCommand: ParsableCommand {
   @Argument(help: "Show only this section.")
   var topic: Topic?
 
-  @OptionGroup var connection: ConnectionOptions
+  @OptionGroup var connection: APIClientOptions
 
   func run() throws {
     switch topic {
     case .macs: try connection.show(API.listMACs) { TextReport.text($0) }
-    case .peers: try show(API.listPeers, as: WeaveText.peers)
+    case .peers: try show(API.listPeers, as: WeaveCompatibleRenderer.peers)
     case .connections: try show(API.listConnections) { TextReport.text($0) }
-    case .targets: try show(API.listTargets, as: WeaveText.targets)
+    case .targets: try show(API.listTargets, as: WeaveCompatibleRenderer.targets)
     case .ipam: try show(API.allocation) { TextReport.text($0) }
     case .dns: try show(API.names) { TextReport.text($0) }
     case nil: try show(API.status) { TextReport.text($0) }
@@ -102,8 +102,8 @@ struct StatusCommand: ParsableCommand {
     }
     guard topic == nil else { return print(text, terminator: "") }
     print("\n\(text)")
-    if ProxyService.isRunning {
-      print("        Service: proxy\n        Address: \(ProxyService.address)\n")
+    if DockerProxyLauncher.isRunning {
+      print("        Service: proxy\n        Address: \(DockerProxyLauncher.address)\n")
     }
   }
 }

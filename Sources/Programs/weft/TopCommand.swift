@@ -32,7 +32,7 @@ struct TopCommand: ParsableCommand {
   @Option(name: [.customShort("n"), .long], help: "Exit after this many updates.")
   var count: Int?
 
-  @OptionGroup var daemon: SocketOptions
+  @OptionGroup var daemon: DaemonSocketOptions
 
   func validate() throws {
     guard 0.1...3600 ~= seconds, count ?? 1 > 0 else {

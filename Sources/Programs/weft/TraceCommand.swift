@@ -68,7 +68,7 @@ struct TraceCommand: ParsableCommand {
   @Option(help: ArgumentHelp("The timeout in seconds, 1 to 60.", valueName: "n"))
   var seconds = TraceRequest.defaultSeconds
 
-  @OptionGroup var connection: ConnectionOptions
+  @OptionGroup var connection: APIClientOptions
 
   private var request: TraceRequest {
     TraceRequest(count: count, port: port, mac: mac, seconds: seconds)

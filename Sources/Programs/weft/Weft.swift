@@ -5,10 +5,10 @@ import Reports
 
 // The command-line client. Most commands send one request to weftd and print the response.
 //
-// `Weft` lists the commands, which share `ConnectionOptions`, `NamespaceOptions` and `NameOptions`.
-// `ErrorReporter` maps API errors to messages and exit codes. `Docker/` has the proxy and OCI
-// runtime wrapper, `Launch/` starts weftd, `Membership/` invites and removes hosts, `Netavark/` is
-// the Podman plugin, and `Observing/` has flows and captures.
+// `Weft` lists the commands, which share `APIClientOptions`, `NamespaceOptions` and
+// `DNSRecordArguments`. `ErrorReporter` maps API errors to messages and exit codes. `Docker/` has
+// the proxy and OCI runtime wrapper, `Launch/` starts weftd, `Membership/` invites and removes
+// hosts, `Netavark/` is the Podman plugin, and `Observing/` has flows and captures.
 //
 // Start-up time matters, so `TidyTests` restricts this target's dependencies.
 
@@ -77,7 +77,7 @@ struct Weft: ParsableCommand {
     switch words.first {
     case OCIRuntimeWrapper.command: OCIRuntimeWrapper.run(Array(words.dropFirst()))
     case OCIRuntimeWrapper.hookCommand: OCIRuntimeWrapper.runHook(Array(words.dropFirst()))
-    case "config" where words.count == 1: return ShellEnvironment.showOption()
+    case "config" where words.count == 1: return DockerProxyShellCommands.showOption()
     // These commands have no side effects, so skip them if the output pipe is closed.
     case "ps", "status", "report": StandardOutput.exitIfPipeClosed()
     default:

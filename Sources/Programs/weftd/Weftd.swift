@@ -155,10 +155,10 @@ struct Weftd: ParsableCommand {
 
   private func load(
     _ path: String, waits: Bool
-  ) throws(DaemonError) -> (Configuration, ConfigurationFile, SystemInfo) {
+  ) throws(DaemonError) -> (Configuration, ConfigurationLoader, SystemInfo) {
     let machine: SystemInfo
     do { machine = try SystemInfo() } catch { throw DaemonError(.failed, error.description) }
-    let file = ConfigurationFile(path: path, machine: machine)
+    let file = ConfigurationLoader(path: path, machine: machine)
     return (try file.read(isServed: DaemonLock.isTaken, waits: waits), file, machine)
   }
 

@@ -51,7 +51,7 @@ public struct EndpointRecord: BitwiseCopyable, Sendable {
   /// How encrypted sleeve datagrams to the next hop are spread over lanes.
   public var lanes: LanePlan = .single
   /// The outer addresses, if the template is IPv6.
-  public var ipv6 = IPv6AddressPair(source: .unspecified, destination: .unspecified)
+  public var ipv6 = OuterIPv6Addresses(source: .unspecified, destination: .unspecified)
 
   /// The longest inner frame that needs no underlay fragmentation, for any overlay.
   @inlinable
@@ -110,7 +110,7 @@ public struct EndpointRecord: BitwiseCopyable, Sendable {
 }
 
 /// Keys of the snapshot's tables; none is ever 0.
-public enum SnapshotKey {
+public enum SnapshotTableKey {
   /// The MAC table key for an address.
   @inlinable
   @inline(__always)

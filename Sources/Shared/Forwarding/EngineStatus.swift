@@ -31,7 +31,7 @@ public struct PortStatus: Sendable, Equatable {
   public var counters: [UInt64]
   public var kernelDrops: KernelDrops
   /// Nil unless fault injection is enabled.
-  public var faults: FaultSettings?
+  public var faults: FaultInjectionRates?
   /// False while the port has no carrier, for example before a memif client connects.
   public var isLinkUp: Bool = true
   /// The MAC address of a kernel-bypass NIC.
@@ -40,7 +40,7 @@ public struct PortStatus: Sendable, Equatable {
   public init(
     mode: PortMode, reason: String, programIdentifier: UInt32, zeroCopy: Bool, queueCount: Int,
     counters: [UInt64] = PortCounter.allCases.map { _ in 0 },
-    kernelDrops: KernelDrops = KernelDrops(), faults: FaultSettings? = nil
+    kernelDrops: KernelDrops = KernelDrops(), faults: FaultInjectionRates? = nil
   ) {
     self.mode = mode
     self.reason = reason

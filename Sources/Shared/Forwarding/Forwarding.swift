@@ -9,11 +9,11 @@
 // `EndpointRecord`). `PeerEntry` maps a short ID to its endpoint.
 //
 // Workers execute `WorkerCommand`s and report `MACLearnEvent`s, `TraceRecord`s and counters
-// (`WorkerCounter`, `DropReason`). `FaultSettings` configures fault injection.
+// (`WorkerCounter`, `DropReason`). `FaultInjectionRates` configures fault injection.
 //
 // `FilterTables` holds policies and frontends. Allowed connections go into the `ConntrackTable`,
 // which all workers write. `ConntrackQuotas` and `PuntBacklogs` limit each container's use of that
 // table and of the punt path.
 //
-// The engine opens ports from a `PortRequest` or `SocketPortRequest`, and reports `PortStatus`,
-// `WorkerStatus`, `MemoryBudget` and `EngineFailure`.
+// The engine opens ports from a `PortRequest` or `UDPUnderlayPortRequest`, and reports
+// `PortStatus`, `WorkerStatus`, `MemoryBudget` and `EngineFailure`.

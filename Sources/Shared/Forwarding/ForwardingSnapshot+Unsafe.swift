@@ -7,10 +7,10 @@ public import Tables
 public struct SnapshotRoot: BitwiseCopyable, Sendable {
   /// Counts publications, from 1.
   public var generation: UInt64
-  /// The MAC table, from `SnapshotKey.station` to `MACTableEntry`.
+  /// The MAC table, from `SnapshotTableKey.station` to `MACTableEntry`.
   public var stations: PagedTableHeader
   /// The source table, which identifies endpoints, neighbours, links and VLAN ports by the other
-  /// `SnapshotKey`s.
+  /// `SnapshotTableKey`s.
   public var sources: PagedTableHeader
   /// `EndpointRecord`s.
   public var endpoints: PagedArrayHeader
@@ -86,7 +86,7 @@ public struct ForwardingSnapshot: BitwiseCopyable {
       base: base, header: field(SnapshotRoot.Offset.stations), witness: witness)
   }
 
-  /// The table that identifies the sender of an outer packet. See `SnapshotKey`.
+  /// The table that identifies the sender of an outer packet. See `SnapshotTableKey`.
   @inlinable
   public var sources: PagedTableReader {
     unsafe PagedTableReader(
@@ -124,7 +124,7 @@ public struct ForwardingSnapshot: BitwiseCopyable {
     unsafe PagedArrayReader(base: base, header: field(SnapshotRoot.Offset.guards), witness: witness)
   }
 
-  /// The array that `PatternList`s index.
+  /// The array that `BitPatternRange`s index.
   @inlinable
   public var patterns: PagedArrayReader<BitPattern> {
     unsafe PagedArrayReader(
@@ -179,18 +179,18 @@ public struct ForwardingSnapshot: BitwiseCopyable {
 
   /// Returns a peer's endpoint, or nil if the peer is unknown.
   @inlinable
-  public func peer(named name: PeerName) -> EndpointIndex? { find(SnapshotKey.peer(name)) }
+  public func peer(named name: PeerName) -> EndpointIndex? { find(SnapshotTableKey.peer(name)) }
 
   /// Returns the endpoint of the direct link to a neighbour, if any.
   @inlinable
   public func link(to name: PeerName, by overlay: Overlay) -> EndpointIndex? {
-    find(SnapshotKey.link(name, overlay))
+    find(SnapshotTableKey.link(name, overlay))
   }
 
   /// Returns the endpoint of the link with this inbound ESP SPI, if any.
   @inlinable
   public func link(ofSecurity identifier: UInt32) -> EndpointIndex? {
-    find(SnapshotKey.security(identifier))
+    find(SnapshotTableKey.security(identifier))
   }
 
   @inlinable

@@ -4,14 +4,14 @@ public import Inet
 
 /// The addresses that an isolated port may use. 24 bytes in the snapshot.
 public struct PortIsolation: BitwiseCopyable, Sendable, Equatable {
-  /// The container's MAC address as a `SnapshotKey.station`, or 0 if the port is not isolated.
+  /// The container's MAC address as a `SnapshotTableKey.station`, or 0 if the port is not isolated.
   public var station: UInt64 = 0
   /// The container's first address, checked first to avoid scanning `addresses`.
   public var address: UInt32 = .max
   /// The netmask of `address`.
   public var mask: UInt32 = .max
   /// All the container's addresses, each with its netmask.
-  public var addresses = PatternList()
+  public var addresses = BitPatternRange()
 
   public init() {}
 }
@@ -32,7 +32,7 @@ public struct BitPattern: BitwiseCopyable, Sendable, Equatable {
 }
 
 /// A contiguous range of a snapshot's `patterns`.
-public struct PatternList: BitwiseCopyable, Sendable, Equatable {
+public struct BitPatternRange: BitwiseCopyable, Sendable, Equatable {
   @usableFromInline let start: UInt32
   @usableFromInline let end: UInt32
 
@@ -49,18 +49,18 @@ public struct PatternList: BitwiseCopyable, Sendable, Equatable {
 /// Settings shared by all isolated ports.
 public struct IsolationParameters: BitwiseCopyable, Sendable, Equatable {
   /// The isolated subnets. Their senders reach only ports in the same subnet.
-  public var subnets = PatternList()
+  public var subnets = BitPatternRange()
   /// The high 64 bits of IPv6 source addresses allowed besides the link-local address.
-  public var ipv6Prefixes = PatternList()
+  public var ipv6Prefixes = BitPatternRange()
   /// The IPv6 prefix of containers. If nil, subnet isolation does not apply to IPv6.
-  public var prefix: ClusterPrefix?
+  public var prefix: ContainerIPv6Prefix?
   /// The EtherTypes allowed besides IPv4, ARP and IPv6.
-  public var etherTypes = PatternList()
+  public var etherTypes = BitPatternRange()
   /// The host's port, which may reach every port because it is the gateway and DNS server of all
   /// subnets.
   public var gateway = Location(bits: .max)
   /// The host's addresses with their netmasks, if its subnets are nested.
-  public var gatewayAddresses = PatternList()
+  public var gatewayAddresses = BitPatternRange()
 
   public init() {}
 }

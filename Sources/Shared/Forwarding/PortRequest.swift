@@ -43,7 +43,7 @@ public struct PortRequest: Sendable {
   /// For the underlay: the local addresses and UDP ports of overlay traffic.
   public var overlayAddresses: [UnderlaySocketAddress]
   /// For the underlay: the initial inbound ESP associations.
-  public var securityAssociations: Set<SecurityAssociation>
+  public var securityAssociations: Set<InboundSAIdentifier>
   /// How to select the XDP mode if the engine's options leave it open.
   public var modeSource: XDPModeSelection
   /// Whether a previous attempt failed, which shortens the wait for busy queues.
@@ -65,7 +65,7 @@ public struct PortRequest: Sendable {
     port: PortIndex, kind: PortKind, interface: String, interfaceIndex: UInt32,
     queues: QueueCounts, recount: @escaping @Sendable () -> QueueCounts? = { nil },
     frameLengthMax: Int, overlayAddresses: [UnderlaySocketAddress] = [],
-    securityAssociations: Set<SecurityAssociation> = [], modeSource: XDPModeSelection = .driver,
+    securityAssociations: Set<InboundSAIdentifier> = [], modeSource: XDPModeSelection = .driver,
     isRetry: Bool = false, needsNative: Bool = false
   ) {
     self.port = port
@@ -84,7 +84,7 @@ public struct PortRequest: Sendable {
 }
 
 /// The parameters for opening an underlay port backed by kernel UDP sockets.
-public struct SocketPortRequest: Sendable {
+public struct UDPUnderlayPortRequest: Sendable {
   public var port: PortIndex
   /// The bind address. 0.0.0.0 means any IPv4 or IPv6 address.
   public var address: UnderlayAddress
@@ -111,7 +111,7 @@ public struct QueueCounts: Equatable, Sendable {
 }
 
 /// Identifies inbound ESP packets by destination address and SPI (RFC 4301, section 4.1).
-public struct SecurityAssociation: Hashable, Sendable, BitwiseCopyable {
+public struct InboundSAIdentifier: Hashable, Sendable, BitwiseCopyable {
   /// The outer destination address.
   public var address: UnderlayAddress
   /// The security parameters index (SPI), which the receiver chose.
@@ -124,7 +124,7 @@ public struct SecurityAssociation: Hashable, Sendable, BitwiseCopyable {
   }
 }
 
-extension SecurityAssociation: CustomStringConvertible {
+extension InboundSAIdentifier: CustomStringConvertible {
   public var description: String {
     let digits = String(identifier, radix: 16)
     return "\(address) 0x\(String(repeating: "0", count: 8 - digits.count))\(digits)"

@@ -17,18 +17,18 @@ public struct PuntBacklogs: BitwiseCopyable, Sendable {
   private static var sentMarkCount: Int { 8192 }
   private static var blockLength: Int { (portCount + 1) * stride + sentMarkCount }
 
-  private let words: SharedWords
+  private let words: SharedAtomicWords
   private let start: Int
 
-  public init(_ words: SharedWords, worker: Int = 0) {
+  public init(_ words: SharedAtomicWords, worker: Int = 0) {
     (self.words, start) = (words, worker * Self.blockLength)
   }
 
   /// Maps the blocks, and tells the tc programs their number.
   public static func memory(
-    in place: WordMemory.Backing, workerCount: Int
-  ) throws(MemoryError) -> WordMemory {
-    let memory = try WordMemory(count: blockLength * workerCount, in: place)
+    in place: AtomicWordsMapping.Backing, workerCount: Int
+  ) throws(MemoryError) -> AtomicWordsMapping {
+    let memory = try AtomicWordsMapping(count: blockLength * workerCount, in: place)
     memory.words[blockLength - stride] = UInt64(workerCount)
     return memory
   }

@@ -21,7 +21,7 @@ public final class SnapshotMemory: @unchecked Sendable {
   /// External memory that snapshots refer to, each with the first generation that no longer does.
   ///
   /// Only the writer accesses this. It is stored here because workers may outlive the writer.
-  var externalMemory: [(memory: WordMemory, end: UInt64)] = []
+  var externalMemory: [(memory: AtomicWordsMapping, end: UInt64)] = []
 
   public static var workerCountMax: Int { 63 }
 

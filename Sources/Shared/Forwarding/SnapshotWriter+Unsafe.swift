@@ -84,17 +84,17 @@ public struct SnapshotWriter: ~Copyable {
 
   /// Inserts or updates a MAC table entry.
   public mutating func setStation(_ mac: MACAddress, _ station: MACTableEntry) -> Bool {
-    stations.store(station.value, for: SnapshotKey.station(mac), arena: &arena)
+    stations.store(station.value, for: SnapshotTableKey.station(mac), arena: &arena)
   }
 
   /// Removes a MAC table entry. Returns false if it does not exist.
   public mutating func removeStation(_ mac: MACAddress) -> Bool {
-    stations.remove(SnapshotKey.station(mac), arena: &arena)
+    stations.remove(SnapshotTableKey.station(mac), arena: &arena)
   }
 
   /// Looks up a MAC address in the pending snapshot.
   public func station(_ mac: MACAddress) -> MACTableEntry? {
-    stations.value(for: SnapshotKey.station(mac), in: arena).map { MACTableEntry(value: $0) }
+    stations.value(for: SnapshotTableKey.station(mac), in: arena).map { MACTableEntry(value: $0) }
   }
 
   /// Maps an outer source address and VNI to an endpoint.
@@ -102,13 +102,15 @@ public struct SnapshotWriter: ~Copyable {
     _ address: UnderlayAddress, _ network: VirtualNetwork, endpoint: EndpointIndex
   ) -> Bool {
     sources.store(
-      UInt64(endpoint.number), for: SnapshotKey.source(address, network, seed: sources.header.seed),
+      UInt64(endpoint.number),
+      for: SnapshotTableKey.source(address, network, seed: sources.header.seed),
       arena: &arena)
   }
 
   /// Removes a `setSource` mapping. Returns false if it does not exist.
   public mutating func removeSource(_ address: UnderlayAddress, _ network: VirtualNetwork) -> Bool {
-    sources.remove(SnapshotKey.source(address, network, seed: sources.header.seed), arena: &arena)
+    sources.remove(
+      SnapshotTableKey.source(address, network, seed: sources.header.seed), arena: &arena)
   }
 
   /// Stores an endpoint record. New indices must be consecutive, starting at 0.
@@ -134,7 +136,9 @@ public struct SnapshotWriter: ~Copyable {
   }
 
   /// Sets the memory of the `FilterTables` and `ConntrackTable`, or disables filtering with nil.
-  public mutating func setFilter(_ new: (image: WordMemory, connections: WordMemory)?) {
+  public mutating func setFilter(
+    _ new: (image: AtomicWordsMapping, connections: AtomicWordsMapping)?
+  ) {
     let pending = arena.pending
     memory.externalMemory = memory.externalMemory.map { ($0.memory, min($0.end, pending)) }
     isolation.filter = new.map {
@@ -151,11 +155,11 @@ public struct SnapshotWriter: ~Copyable {
   /// Accepts mesh packets from `address`, only in ESP if `isEncrypted`.
   public mutating func setNeighbour(_ address: UnderlayAddress, isEncrypted: Bool = false) -> Bool {
     sources.store(
-      isEncrypted ? 1 : 0, for: SnapshotKey.neighbour(address, seed: sources.header.seed),
+      isEncrypted ? 1 : 0, for: SnapshotTableKey.neighbour(address, seed: sources.header.seed),
       arena: &arena)
   }
 
-  /// Maps a `SnapshotKey.peer`, `.link` or `.security` key to an endpoint.
+  /// Maps a `SnapshotTableKey.peer`, `.link` or `.security` key to an endpoint.
   public mutating func setNamed(_ key: UInt64, endpoint: EndpointIndex) -> Bool {
     sources.store(UInt64(endpoint.number), for: key, arena: &arena)
   }
@@ -167,7 +171,7 @@ public struct SnapshotWriter: ~Copyable {
 
   /// Returns false if `address` is not a neighbour.
   public mutating func removeNeighbour(_ address: UnderlayAddress) -> Bool {
-    sources.remove(SnapshotKey.neighbour(address, seed: sources.header.seed), arena: &arena)
+    sources.remove(SnapshotTableKey.neighbour(address, seed: sources.header.seed), arena: &arena)
   }
 
   /// Replaces the peer table, indexed by short ID, and its relay lists. Copies only changed pages.

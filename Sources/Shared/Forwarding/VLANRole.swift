@@ -22,7 +22,7 @@ extension PortIndex {
 }
 
 /// Keys of the source table that describe VLANs; all their values are ports.
-extension SnapshotKey {
+extension SnapshotTableKey {
   /// The key for a member port's uplink.
   @inlinable
   public static func uplink(of member: PortIndex) -> UInt64 { 8 << 56 | UInt64(member.number) }

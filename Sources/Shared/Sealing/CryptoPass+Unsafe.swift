@@ -8,10 +8,10 @@
 struct CryptoPass {
   private let table: KeyTable
   private let memory: UnsafeMutableRawBufferPointer
-  private let scratch: PacketScratch
+  private let scratch: CipherScratchMemory
 
   @inline(__always)
-  init(_ table: KeyTable, _ memory: UnsafeMutableRawBufferPointer, _ scratch: PacketScratch) {
+  init(_ table: KeyTable, _ memory: UnsafeMutableRawBufferPointer, _ scratch: CipherScratchMemory) {
     unsafe self.table = table
     unsafe self.memory = memory
     unsafe self.scratch = scratch
@@ -145,10 +145,10 @@ struct CryptoPass {
   private func sequence(of packet: CryptoBatch.Packet, _ key: KeyAttributes) -> PacketSequence {
     let bits = unsafe UInt64(
       bigEndian: address(of: packet).loadUnaligned(
-        fromByteOffset: PacketLayout.numberOffset, as: UInt64.self))
+        fromByteOffset: EncryptedPacketLayout.numberOffset, as: UInt64.self))
     return key.sequence(
-      lane: UInt8(truncatingIfNeeded: bits >> PacketLayout.laneShift),
-      isFragmentable: bits & PacketLayout.unfragmentableBit == 0)
+      lane: UInt8(truncatingIfNeeded: bits >> EncryptedPacketLayout.laneShift),
+      isFragmentable: bits & EncryptedPacketLayout.unfragmentableBit == 0)
   }
 
   /// Returns whether `key` is a receive key and the packet is long enough for its layout.
@@ -167,8 +167,9 @@ struct CryptoPass {
     }
     let number = unsafe UInt64(
       bigEndian: address.loadUnaligned(
-        fromByteOffset: PacketLayout.numberOffset, as: UInt64.self))
-    let identifier = number >> PacketLayout.identifierShift & PacketLayout.identifierMask
+        fromByteOffset: EncryptedPacketLayout.numberOffset, as: UInt64.self))
+    let identifier =
+      number >> EncryptedPacketLayout.identifierShift & EncryptedPacketLayout.identifierMask
     return identifier == UInt64(key.identifier)
   }
 

@@ -23,7 +23,8 @@ public struct DatagramEncryptor: ~Copyable {
   @_lifetime(datagram: copy datagram)
   public mutating func seal(_ text: Span<UInt8>, into datagram: inout MutableSpan<UInt8>) -> Bool {
     let count: Int = datagram.count
-    guard number < end, !text.isEmpty, count == text.count &+ PacketLayout.sleeveOverhead else {
+    guard number < end, !text.isEmpty, count == text.count &+ EncryptedPacketLayout.sleeveOverhead
+    else {
       return false
     }
     let (slot, attributes, number): (KeySlot, KeyAttributes, UInt64) = (slot, attributes, number)
@@ -33,7 +34,7 @@ public struct DatagramEncryptor: ~Copyable {
       unsafe datagram.withUnsafeMutableBytes { packet in
         let (from, into) =
           unsafe (source.baseAddress.unsafelyUnwrapped, packet.baseAddress.unsafelyUnwrapped)
-        unsafe PacketScratch.withScratch(hasKeystream: attributes.isSecretbox) { scratch in
+        unsafe CipherScratchMemory.withScratch(hasKeystream: attributes.isSecretbox) { scratch in
           unsafe PacketCipher(slot, attributes, sequence, scratch)
             .seal(from: from, into: into, count: count, number: number)
         }

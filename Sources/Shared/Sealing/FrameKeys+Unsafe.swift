@@ -89,7 +89,9 @@ public final class FrameKeys: @unchecked Sendable {
   }
 
   /// Returns a key's counters, or zeros for an unused index.
-  public func counts(of place: UInt16) -> KeyCounts { slot(at: place)?.counts ?? KeyCounts() }
+  public func counts(of place: UInt16) -> KeyUsageCounters {
+    slot(at: place)?.counts ?? KeyUsageCounters()
+  }
 
   /// Returns nil if the index is out of range. The slot may be unused.
   func slot(at place: UInt16) -> KeySlot? {
@@ -107,7 +109,7 @@ public final class FrameKeys: @unchecked Sendable {
   public func seal(_ batch: inout CryptoBatch, in memory: inout MutableSpan<UInt8>) {
     guard let table else { return refuse(&batch) }
     unsafe memory.withUnsafeMutableBytes { bytes in
-      unsafe PacketScratch.withScratch { scratch in
+      unsafe CipherScratchMemory.withScratch { scratch in
         unsafe CryptoPass(table, bytes, scratch).seal(&batch)
       }
     }
@@ -121,7 +123,7 @@ public final class FrameKeys: @unchecked Sendable {
   public func open(_ batch: inout CryptoBatch, in memory: inout MutableSpan<UInt8>) {
     guard let table else { return refuse(&batch) }
     unsafe memory.withUnsafeMutableBytes { bytes in
-      unsafe PacketScratch.withScratch { scratch in
+      unsafe CipherScratchMemory.withScratch { scratch in
         unsafe CryptoPass(table, bytes, scratch).open(&batch)
       }
     }

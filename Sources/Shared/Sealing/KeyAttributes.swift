@@ -16,7 +16,7 @@ struct KeyAttributes: BitwiseCopyable, Equatable {
   init(bits: UInt64) { self.bits = bits }
 
   init(_ key: FrameKey) {
-    let mask = key.layout == .esp ? UInt64(UInt32.max) : PacketLayout.identifierMask
+    let mask = key.layout == .esp ? UInt64(UInt32.max) : EncryptedPacketLayout.identifierMask
     bits =
       KeyAttributes.useBit
       | (key.isEncrypting ? KeyAttributes.sealingBit : 0)
@@ -60,7 +60,9 @@ struct KeyAttributes: BitwiseCopyable, Equatable {
 
   /// The combined length of header and tag.
   @inline(__always)
-  var overhead: Int { isESP ? PacketLayout.espOverhead : PacketLayout.sleeveOverhead }
+  var overhead: Int {
+    isESP ? EncryptedPacketLayout.espOverhead : EncryptedPacketLayout.sleeveOverhead
+  }
 
   /// Returns the sequence that numbers a packet. Only DF sleeve datagrams with a key identifier
   /// have lanes.
@@ -73,34 +75,35 @@ struct KeyAttributes: BitwiseCopyable, Equatable {
   /// The exclusive upper bound on sequence numbers.
   @inline(__always)
   var numberLimit: UInt64 {
-    isESP || isSecretbox ? SharedReplayWindow.numberLimit : PacketLayout.countLimit
+    isESP || isSecretbox ? SharedReplayWindow.numberLimit : EncryptedPacketLayout.countLimit
   }
 }
 
 /// Identifies one of a key's sequences of packet numbers, each with a counter and a replay window.
 struct PacketSequence: BitwiseCopyable, Equatable {
-  /// The lane of DF packets, or `PacketLayout.laneCount` for fragmentable datagrams.
+  /// The lane of DF packets, or `EncryptedPacketLayout.laneCount` for fragmentable datagrams.
   let index: UInt8
 
-  static var count: Int { PacketLayout.laneCount + 1 }
+  static var count: Int { EncryptedPacketLayout.laneCount + 1 }
   static var fragmentable: PacketSequence { PacketSequence(index: .max) }
 
   @inline(__always)
-  init(index: UInt8) { self.index = min(index, UInt8(PacketLayout.laneCount)) }
+  init(index: UInt8) { self.index = min(index, UInt8(EncryptedPacketLayout.laneCount)) }
 
   @inline(__always)
-  init(lane: UInt8) { index = lane & UInt8(PacketLayout.laneCount - 1) }
+  init(lane: UInt8) { index = lane & UInt8(EncryptedPacketLayout.laneCount - 1) }
 
   /// The bits of the sleeve sequence field that make the nonces of different sequences distinct.
   @inline(__always)
   var fieldBits: UInt64 {
     self == .fragmentable
-      ? 0 : PacketLayout.unfragmentableBit | UInt64(index) << PacketLayout.laneShift
+      ? 0
+      : EncryptedPacketLayout.unfragmentableBit | UInt64(index) << EncryptedPacketLayout.laneShift
   }
 }
 
 /// Field offsets and sizes of encrypted packets.
-enum PacketLayout {
+enum EncryptedPacketLayout {
   /// The length of the sender name that starts a sleeve datagram.
   static let nameLength = 6
   /// The offset of the sleeve sequence field.
@@ -159,7 +162,7 @@ enum ExtendedSequenceNumber {
 }
 
 /// The usage counters of a key.
-public struct KeyCounts: Sendable, Equatable {
+public struct KeyUsageCounters: Sendable, Equatable {
   /// Packets encrypted.
   public var sealed: UInt64 = 0
   /// Packets decrypted successfully.
@@ -173,7 +176,7 @@ public struct KeyCounts: Sendable, Equatable {
 
   public init() {}
 
-  public mutating func add(_ other: KeyCounts) {
+  public mutating func add(_ other: KeyUsageCounters) {
     sealed &+= other.sealed
     opened &+= other.opened
     notAuthentic &+= other.notAuthentic

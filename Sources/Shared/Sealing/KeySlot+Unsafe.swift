@@ -54,7 +54,9 @@ struct KeySlot: BitwiseCopyable {
   /// One window each for lane 0 and fragmentable datagrams. ESP uses only the first.
   static let windowsLength = 2 * SharedReplayWindow.length
   /// The windows of the other lanes, in whole pages that are committed on first use.
-  static var laneWindowsLength: Int { PacketLayout.laneCount * SharedReplayWindow.shortLength }
+  static var laneWindowsLength: Int {
+    EncryptedPacketLayout.laneCount * SharedReplayWindow.shortLength
+  }
 
   private static let saltOffset = 8
   private static let keyOffset = 64
@@ -220,9 +222,9 @@ struct KeySlot: BitwiseCopyable {
   }
 
   /// All zero for an unused slot.
-  var counts: KeyCounts {
+  var counts: KeyUsageCounters {
     let attributes = attributes
-    var counts = KeyCounts()
+    var counts = KeyUsageCounters()
     guard attributes.isInUse else { return counts }
     for index in 0..<PacketSequence.count {
       let sequence = PacketSequence(index: UInt8(index))

@@ -15,12 +15,12 @@ struct PacketCipher {
   private let slot: KeySlot
   private let attributes: KeyAttributes
   private let sequence: PacketSequence
-  private let scratch: PacketScratch
+  private let scratch: CipherScratchMemory
 
   @inline(__always)
   init(
     _ slot: KeySlot, _ attributes: KeyAttributes, _ sequence: PacketSequence,
-    _ scratch: PacketScratch
+    _ scratch: CipherScratchMemory
   ) {
     unsafe self.slot = slot
     unsafe self.attributes = attributes
@@ -47,8 +47,8 @@ struct PacketCipher {
     from source: UnsafeRawPointer, into packet: UnsafeMutableRawPointer, count: Int, number: UInt64
   ) {
     guard unsafe attributes.suite == .aes256gcm else {
-      unsafe (packet + PacketLayout.sleeveOverhead)
-        .copyMemory(from: source, byteCount: count &- PacketLayout.sleeveOverhead)
+      unsafe (packet + EncryptedPacketLayout.sleeveOverhead)
+        .copyMemory(from: source, byteCount: count &- EncryptedPacketLayout.sleeveOverhead)
       return unsafe sealSleeve(packet, count: count, number: number)
     }
     let bits: UInt64 = unsafe write(number, into: packet)
@@ -66,9 +66,9 @@ struct PacketCipher {
     // The identifier of secretbox is 0.
     let identifier = unsafe UInt64(attributes.identifier)
     let bits =
-      unsafe number | identifier << PacketLayout.identifierShift | sequence.fieldBits
+      unsafe number | identifier << EncryptedPacketLayout.identifierShift | sequence.fieldBits
     unsafe packet.storeBytes(
-      of: bits.bigEndian, toByteOffset: PacketLayout.numberOffset, as: UInt64.self)
+      of: bits.bigEndian, toByteOffset: EncryptedPacketLayout.numberOffset, as: UInt64.self)
     return bits
   }
 
@@ -90,9 +90,9 @@ struct PacketCipher {
     unsafe packet.storeBytes(of: identifier.bigEndian, as: UInt32.self)
     unsafe packet.storeBytes(
       of: UInt32(truncatingIfNeeded: number).bigEndian,
-      toByteOffset: PacketLayout.lowHalfOffset, as: UInt32.self)
+      toByteOffset: EncryptedPacketLayout.lowHalfOffset, as: UInt32.self)
     unsafe packet.storeBytes(
-      of: number.bigEndian, toByteOffset: PacketLayout.vectorOffset, as: UInt64.self)
+      of: number.bigEndian, toByteOffset: EncryptedPacketLayout.vectorOffset, as: UInt64.self)
     unsafe seal(espParts(packet, count: count, number))
   }
 
@@ -122,17 +122,17 @@ struct PacketCipher {
     }
     let bits = unsafe UInt64(
       bigEndian: packet.loadUnaligned(
-        fromByteOffset: PacketLayout.numberOffset, as: UInt64.self))
+        fromByteOffset: EncryptedPacketLayout.numberOffset, as: UInt64.self))
     if unsafe attributes.isSecretbox {
       let box = unsafe SecretBoxPacket(packet, count: count, key: slot.key, scratch)
-      let number = bits & ~PacketLayout.unfragmentableBit
+      let number = bits & ~EncryptedPacketLayout.unfragmentableBit
       guard unsafe box.isAuthentic() else { return .notAuthentic }
       guard unsafe accept(number, &newest) else { return .replayed }
       unsafe box.decrypt()
       return .done
     }
     guard unsafe open(sleeveParts(packet, count: count, bits)) else { return .notAuthentic }
-    let number = bits & PacketLayout.countMask
+    let number = bits & EncryptedPacketLayout.countMask
     return unsafe accept(number, &newest) ? .done : .replayed
   }
 
@@ -142,7 +142,7 @@ struct PacketCipher {
   ) -> CryptoBatch.Outcome {
     let low = unsafe UInt32(
       bigEndian: packet.loadUnaligned(
-        fromByteOffset: PacketLayout.lowHalfOffset, as: UInt32.self))
+        fromByteOffset: EncryptedPacketLayout.lowHalfOffset, as: UInt32.self))
     let number = ExtendedSequenceNumber.full(low: low, newest: newest)
     guard unsafe open(espParts(packet, count: count, number)) else { return .notAuthentic }
     // Sequence numbers start at 1 (RFC 4303, 2.2).
@@ -189,9 +189,10 @@ struct PacketCipher {
     let bytes = unsafe packet.assumingMemoryBound(to: UInt8.self)
     return unsafe AEADInputs(
       nonce: nonce(bits.bigEndian), associated: bytes,
-      associatedLength: UInt64(PacketLayout.nameLength),
-      text: bytes + PacketLayout.sleeveOverhead,
-      length: UInt64(count - PacketLayout.sleeveOverhead), tag: bytes + PacketLayout.tagOffset)
+      associatedLength: UInt64(EncryptedPacketLayout.nameLength),
+      text: bytes + EncryptedPacketLayout.sleeveOverhead,
+      length: UInt64(count - EncryptedPacketLayout.sleeveOverhead),
+      tag: bytes + EncryptedPacketLayout.tagOffset)
   }
 
   @inline(__always)
@@ -200,16 +201,16 @@ struct PacketCipher {
   ) -> AEADInputs {
     let bytes = unsafe packet.assumingMemoryBound(to: UInt8.self)
     let vector = unsafe packet.loadUnaligned(
-      fromByteOffset: PacketLayout.vectorOffset, as: UInt64.self)
+      fromByteOffset: EncryptedPacketLayout.vectorOffset, as: UInt64.self)
     // The associated data is the SPI and the full 64-bit sequence number (RFC 4106, 5).
     let associated = unsafe scratch.associated
     unsafe associated.storeBytes(of: attributes.identifier.bigEndian, as: UInt32.self)
     unsafe associated.storeBytes(of: number.bigEndian, toByteOffset: 4, as: UInt64.self)
     return unsafe AEADInputs(
       nonce: nonce(vector), associated: associated.assumingMemoryBound(to: UInt8.self),
-      associatedLength: 12, text: bytes + PacketLayout.espTextOffset,
-      length: UInt64(count - PacketLayout.espOverhead),
-      tag: bytes + (count - PacketLayout.tagLength))
+      associatedLength: 12, text: bytes + EncryptedPacketLayout.espTextOffset,
+      length: UInt64(count - EncryptedPacketLayout.espOverhead),
+      tag: bytes + (count - EncryptedPacketLayout.tagLength))
   }
 
   /// Appends eight bytes in wire order to the salt already in the scratch.

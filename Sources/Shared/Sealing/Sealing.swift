@@ -9,8 +9,8 @@
 // all workers, encrypts and decrypts a `CryptoBatch` in place; `DatagramEncryptor` encrypts out of
 // place. Both use:
 //
-// - `KeyTable`: an array of `KeySlot`s, each with `KeyAttributes`, the key, `KeyCounts` and
+// - `KeyTable`: an array of `KeySlot`s, each with `KeyAttributes`, the key, `KeyUsageCounters` and
 //   `SharedReplayWindow`s.
 // - `CryptoPass`: processes a batch, grouped by key with `PacketGrouper`.
-// - `PacketCipher`: processes one packet according to `PacketLayout`, using `SecretBoxPacket`,
-//   `ExtendedSequenceNumber` and `PacketScratch`.
+// - `PacketCipher`: processes one packet according to `EncryptedPacketLayout`, using
+//   `SecretBoxPacket`, `ExtendedSequenceNumber` and `CipherScratchMemory`.

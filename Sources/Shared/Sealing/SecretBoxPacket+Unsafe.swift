@@ -25,10 +25,10 @@ struct SecretBoxPacket {
   @inline(__always)
   init(
     _ address: UnsafeMutableRawPointer, count: Int, key: UnsafePointer<UInt8>,
-    _ scratch: PacketScratch
+    _ scratch: CipherScratchMemory
   ) {
     unsafe bytes = address.assumingMemoryBound(to: UInt8.self)
-    unsafe textCount = count - PacketLayout.sleeveOverhead
+    unsafe textCount = count - EncryptedPacketLayout.sleeveOverhead
     unsafe self.key = key
     unsafe run = scratch.run
   }
@@ -40,16 +40,20 @@ struct SecretBoxPacket {
 
   /// The last 8 bytes of the nonce.
   @inline(__always)
-  private var number: UnsafeMutablePointer<UInt8> { unsafe bytes + PacketLayout.numberOffset }
+  private var number: UnsafeMutablePointer<UInt8> {
+    unsafe bytes + EncryptedPacketLayout.numberOffset
+  }
   @inline(__always)
-  private var tag: UnsafeMutablePointer<UInt8> { unsafe bytes + PacketLayout.tagOffset }
+  private var tag: UnsafeMutablePointer<UInt8> { unsafe bytes + EncryptedPacketLayout.tagOffset }
   @inline(__always)
-  private var text: UnsafeMutablePointer<UInt8> { unsafe bytes + PacketLayout.sleeveOverhead }
+  private var text: UnsafeMutablePointer<UInt8> {
+    unsafe bytes + EncryptedPacketLayout.sleeveOverhead
+  }
 
   /// The number of payload bytes covered by the first keystream run.
   @inline(__always)
   private var headCount: Int {
-    unsafe min(textCount, PacketScratch.runLength - SecretBoxPacket.macKeyLength)
+    unsafe min(textCount, CipherScratchMemory.runLength - SecretBoxPacket.macKeyLength)
   }
 
   /// Encrypts the payload and writes the tag. The sequence field must be set.
@@ -99,7 +103,7 @@ struct SecretBoxPacket {
   /// scratch.
   @inline(__always)
   private func cryptTail() {
-    let runLength = unsafe PacketScratch.runLength
+    let runLength = unsafe CipherScratchMemory.runLength
     let tailCount = unsafe textCount - headCount
     guard tailCount > 0 else { return }
     let tail = unsafe text + headCount
@@ -118,7 +122,7 @@ struct SecretBoxPacket {
   /// XORs the keystream from `block` into `count` bytes, rounded up to half a run.
   @inline(__always)
   private func crypt(_ bytes: UnsafeMutablePointer<UInt8>, count: Int, block: Int) {
-    let half = unsafe PacketScratch.runLength / 2
+    let half = unsafe CipherScratchMemory.runLength / 2
     let rounded = (count + half - 1) & ~(half - 1)
     _ = unsafe crypto_stream_salsa20_xor_ic(
       bytes, bytes, UInt64(rounded), number, UInt64(block), key)

@@ -6,7 +6,8 @@ internal import Synchronization
 
 /// Passes flow monitoring and capture settings to one worker.
 ///
-/// The engine posts a `MonitorTargets` and sends a command, and the worker then reads its `Slot`.
+/// The engine posts a `FlowAndCaptureSinks` and sends a command, and the worker then reads its
+/// `Slot`.
 ///
 /// Proof of safety: the slot lives as long as this object, which the worker's owner retains. Posted
 /// targets are retained until `releasePreviousTargets`, which is called only after the worker has
@@ -22,7 +23,7 @@ public final class CaptureControl: Sendable {
   }
 
   public let slot: Slot
-  private let kept: Mutex<[MonitorTargets]> = Mutex([])
+  private let kept: Mutex<[FlowAndCaptureSinks]> = Mutex([])
 
   public init() {
     let place = UnsafeMutablePointer<MonitorHandles>.allocate(capacity: 1)
@@ -33,7 +34,7 @@ public final class CaptureControl: Sendable {
   deinit { unsafe UnsafeMutablePointer<MonitorHandles>(bitPattern: slot.address)?.deallocate() }
 
   /// Stages the settings that the worker applies on its next `watch` command.
-  public func post(_ watch: MonitorTargets, for worker: Int) {
+  public func post(_ watch: FlowAndCaptureSinks, for worker: Int) {
     kept.withLock { $0.append(watch) }
     var handles = MonitorHandles()
     handles.table = watch.flows?.address ?? 0
@@ -47,7 +48,7 @@ public final class CaptureControl: Sendable {
   public func releasePreviousTargets() { kept.withLock { $0 = Array($0.suffix(1)) } }
 }
 
-/// One worker's unowned pointers into a `MonitorTargets`.
+/// One worker's unowned pointers into a `FlowAndCaptureSinks`.
 public struct MonitorHandles: BitwiseCopyable, Sendable {
   fileprivate var table: UInt = 0
   fileprivate var terms: UInt = 0

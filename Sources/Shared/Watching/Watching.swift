@@ -3,12 +3,12 @@
 // The state shared by both planes for flow monitoring and packet capture
 // (docs/how-to/observing.md).
 //
-// `MonitorTargets` holds a `FlowTable`, in which workers and the kernel count each `Flow`, and
+// `FlowAndCaptureSinks` holds a `FlowTable`, in which workers and the kernel count each `Flow`, and
 // `CaptureBuffers`, which deliver each `CapturedFrame`. A worker receives them as `MonitorHandles`
 // through its `CaptureControl`. Tables and buffers exist only while in use.
 
 /// The destinations for flow statistics and captured frames.
-public struct MonitorTargets: Sendable {
+public struct FlowAndCaptureSinks: Sendable {
   /// Nil disables flow monitoring.
   public var flows: FlowTable?
   /// Nil disables packet capture.

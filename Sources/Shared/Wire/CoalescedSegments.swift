@@ -5,7 +5,7 @@
 /// They share a flow, headers and payload size, though the last may be shorter. The caller must
 /// verify TCP and UDP checksums, which are lost by coalescing.
 public struct CoalescedSegments: BitwiseCopyable, Sendable {
-  public let layout: SegmentLayout
+  public let layout: OffloadHeaderOffsets
   /// The payload length of every segment but the last.
   public let size: Int
   public private(set) var count: Int = 1
@@ -25,7 +25,8 @@ public struct CoalescedSegments: BitwiseCopyable, Sendable {
   ///
   /// With `passesPush`, PSH does not end the run and moves to its last segment.
   public init?(_ first: Span<UInt8>, passesPush: Bool = false) {
-    guard first.count > Self.sizeMin, first[0] & 1 == 0, let layout = SegmentLayout(plain: first)
+    guard first.count > Self.sizeMin, first[0] & 1 == 0,
+      let layout = OffloadHeaderOffsets(plain: first)
     else { return nil }
     if !layout.isUDP {
       let flags: UInt8 = first[layout.transport &+ TCPLayout.flags]
@@ -49,7 +50,7 @@ public struct CoalescedSegments: BitwiseCopyable, Sendable {
 
   @inline(__always)
   private func continued(
-    by next: Span<UInt8>, after first: Span<UInt8>, _ layout: SegmentLayout
+    by next: Span<UInt8>, after first: Span<UInt8>, _ layout: OffloadHeaderOffsets
   ) -> CoalescedSegments? {
     let length = next.count &- layout.headerLength
     guard count < Self.countMax, lastFlags & ~(passesPush ? TCPLayout.push : 0) == 0,

@@ -54,7 +54,7 @@ public struct ParsedESP: Hashable, Sendable, BitwiseCopyable {
     source = packet.source
     destination = packet.destination
     self.identifier = identifier
-    offset = IPv6AddressPair.headerLength
+    offset = OuterIPv6Addresses.headerLength
     length = packet.payloadLength
   }
 

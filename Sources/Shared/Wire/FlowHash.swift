@@ -2,7 +2,7 @@
 
 /// Offsets in the parts of inner packets that only the flow hash reads.
 @usableFromInline
-enum FlowLayout {
+enum FlowHashFieldOffsets {
   /// IPv4 source and destination together, eight bytes.
   @usableFromInline static let ipv4Addresses = 12
   /// The next header of IPv6 (RFC 8200, section 3).
@@ -109,7 +109,7 @@ struct FlowHashInput {
 
   mutating func addIPv4(_ packet: Span<UInt8>) {
     guard let header = IPv4Header(packet) else { return }
-    addresses = packet.loadUInt64(at: FlowLayout.ipv4Addresses).byteSwapped
+    addresses = packet.loadUInt64(at: FlowHashFieldOffsets.ipv4Addresses).byteSwapped
     protocolNumber = header.protocolNumber
     guard !header.isFragment else { return }
     addPorts(
@@ -117,8 +117,8 @@ struct FlowHashInput {
   }
 
   mutating func addIPv6(_ packet: Span<UInt8>) {
-    guard packet.count >= FlowLayout.ipv6Length, packet[0] >> 4 == 6 else { return }
-    let first = FlowLayout.ipv6Addresses
+    guard packet.count >= FlowHashFieldOffsets.ipv6Length, packet[0] >> 4 == 6 else { return }
+    let first = FlowHashFieldOffsets.ipv6Addresses
     addresses =
       mix(
         packet.loadUInt64(at: first),
@@ -127,12 +127,14 @@ struct FlowHashInput {
         packet.loadUInt64(at: first &+ 16) ^ FlowHashConstants.transport,
         packet.loadUInt64(at: first &+ 24) ^ FlowHashConstants.moreAddresses)
     // A fragment's next header is the fragment header, 44, and not that of its transport.
-    protocolNumber = packet[FlowLayout.ipv6NextHeader]
-    addPorts(packet.extracting(droppingFirst: FlowLayout.ipv6Length))
+    protocolNumber = packet[FlowHashFieldOffsets.ipv6NextHeader]
+    addPorts(packet.extracting(droppingFirst: FlowHashFieldOffsets.ipv6Length))
   }
 
   mutating func addPorts(_ payload: Span<UInt8>) {
-    guard hasPorts(protocolNumber), payload.count >= FlowLayout.portsLength else { return }
+    guard hasPorts(protocolNumber), payload.count >= FlowHashFieldOffsets.portsLength else {
+      return
+    }
     ports = payload.loadUInt32(at: 0).byteSwapped
   }
 }

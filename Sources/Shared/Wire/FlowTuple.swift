@@ -4,13 +4,14 @@ public import Inet
 
 /// A packet's 5-tuple and the other header fields that connection tracking needs.
 ///
-/// For IPv6 the protocol is an `IPv6Transport` and the addresses are conntrack's 32-bit forms.
+/// For IPv6 the protocol is an `IPv6ConntrackProtocol` and the addresses are conntrack's 32-bit
+/// forms.
 public struct FlowTuple: BitwiseCopyable, Sendable {
   /// The offset of the IP header in the frame.
   public let start: Int
   /// The offset of the transport header.
   public let payload: Int
-  /// The IPv4 protocol number, or an `IPv6Transport` value.
+  /// The IPv4 protocol number, or an `IPv6ConntrackProtocol` value.
   public let transport: UInt8
   /// The fragment identification.
   public let identification: UInt32
@@ -48,7 +49,7 @@ public struct FlowTuple: BitwiseCopyable, Sendable {
     destination = SocketAddress(frame.loadIPv4Address(at: start &+ IPv4Layout.destination), port: 0)
     let (isTCP, isICMP) = (transport == IPProtocol.tcp, transport == IPProtocol.icmp)
     guard !isLater, isTCP || isICMP || transport == IPProtocol.udp || transport == 132 else {
-      if IPv6Transport.includes(transport) { return nil }
+      if IPv6ConntrackProtocol.includes(transport) { return nil }
       return
     }
     // Use the IP length, so that padding cannot be mistaken for a header (RFC 1858, section 3).
@@ -73,16 +74,18 @@ public struct FlowTuple: BitwiseCopyable, Sendable {
   ) {
     guard !packet.isRouted else { return nil }
     (self.start, payload) = (start, packet.payload)
-    (transport, identification) = (IPv6Transport.of(packet.transport), packet.identification ?? 0)
+    (transport, identification) = (
+      IPv6ConntrackProtocol.of(packet.transport), packet.identification ?? 0
+    )
     (hasMore, isLater) = (packet.hasMore, packet.isLater)
     var ports: (UInt16, UInt16) = (UInt16(packet.transport), UInt16(packet.transport))
-    if !isLater, transport != IPv6Transport.other {
-      let hasFlags: Bool = transport == IPv6Transport.tcp && !isQuoted
+    if !isLater, transport != IPv6ConntrackProtocol.other {
+      let hasFlags: Bool = transport == IPv6ConntrackProtocol.tcp && !isQuoted
       guard payload &+ (hasFlags ? 20 : 8) <= packet.end else { return nil }
       ports = (frame.loadUInt16(at: payload), frame.loadUInt16(at: payload &+ 2))
       if hasFlags { tcpFlags = frame[payload &+ 13] }
       isOpening = tcpFlags & 0x12 == 2
-      if transport == IPv6Transport.icmp {
+      if transport == IPv6ConntrackProtocol.icmp {
         let (type, echo): (UInt8, UInt16) = (frame[payload], frame.loadUInt16(at: payload &+ 4))
         (isOpening, isError) = (type == 128, type < 128)
         ports = type == 128 ? (echo, ~echo) : type == 129 ? (~echo, echo) : (0, 0)
@@ -92,12 +95,14 @@ public struct FlowTuple: BitwiseCopyable, Sendable {
     destination = SocketAddress(addresses.destination, port: ports.1)
   }
 
-  public var isIPv6: Bool { IPv6Transport.includes(transport) }
+  public var isIPv6: Bool { IPv6ConntrackProtocol.includes(transport) }
 
-  public var isTCP: Bool { transport == IPProtocol.tcp || transport == IPv6Transport.tcp }
+  public var isTCP: Bool { transport == IPProtocol.tcp || transport == IPv6ConntrackProtocol.tcp }
 
   /// Whether this is ICMP or ICMPv6.
-  public var isICMP: Bool { transport == IPProtocol.icmp || transport == IPv6Transport.icmp }
+  public var isICMP: Bool {
+    transport == IPProtocol.icmp || transport == IPv6ConntrackProtocol.icmp
+  }
 
   /// Applies NAT to an IPv6 packet and updates its checksum. Returns the checksum delta of the
   /// addresses.
@@ -111,7 +116,7 @@ public struct FlowTuple: BitwiseCopyable, Sendable {
       Self.replace(&frame, at: start &+ IPv6Layout.source, new.address)
       &+ Self.replace(&frame, at: start &+ IPv6Layout.destination, other.address)
     var change: UInt64 = addresses
-    let isUDP: Bool = transport == IPv6Transport.udp
+    let isUDP: Bool = transport == IPv6ConntrackProtocol.udp
     if !isLater, isTCP || isUDP {
       change &+= Self.replace(&frame, at: payload, UInt32(new.port) << 16 | UInt32(other.port))
     }

@@ -30,7 +30,7 @@ public struct IPv4Fragmentation: Sendable {
   public init?(
     _ frame: Span<UInt8>, frameLength: Int? = nil, mtu: Int, identification: UInt16 = 0
   ) {
-    let packet = InnerPacket(frame, frameLength: frameLength ?? frame.count)
+    let packet = InnerPacketMTUInfo(frame, frameLength: frameLength ?? frame.count)
     guard packet.kind == .fragmentable else { return nil }
     offset = packet.offset
     headerLength = packet.offset &+ packet.headerLength

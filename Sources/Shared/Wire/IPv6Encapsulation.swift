@@ -7,7 +7,7 @@ public import Inet
 ///
 /// The headers are 20 bytes longer than for IPv4, with no extension headers and normally a flow
 /// label of 0.
-public struct IPv6AddressPair: BitwiseCopyable, Sendable, Hashable {
+public struct OuterIPv6Addresses: BitwiseCopyable, Sendable, Hashable {
   public let source: IPv6Address
   public let destination: IPv6Address
 

@@ -22,7 +22,7 @@ public struct ParsedIPv6: Hashable, Sendable, BitwiseCopyable {
   /// Parses an untagged frame of `frameLength` bytes that starts with `head`. Returns nil unless it
   /// is valid IPv6.
   public init?(_ head: Span<UInt8>, frameLength: Int) {
-    guard head.count >= IPv6AddressPair.headerLength,
+    guard head.count >= OuterIPv6Addresses.headerLength,
       head.loadUInt16(at: 12) == EtherType.ipv6.rawValue,
       head[14] >> 4 == 6
     else { return nil }
@@ -34,7 +34,7 @@ public struct ParsedIPv6: Hashable, Sendable, BitwiseCopyable {
     trafficClass = UInt8(truncatingIfNeeded: head.loadUInt16(at: 14) >> 4)
     payloadLength = Int(head.loadUInt16(at: 18))
     // An IPv4-mapped source could impersonate an IPv4 host (RFC 4942, section 2.2).
-    guard source.isIPv6, payloadLength <= frameLength &- IPv6AddressPair.headerLength else {
+    guard source.isIPv6, payloadLength <= frameLength &- OuterIPv6Addresses.headerLength else {
       return nil
     }
   }

@@ -30,7 +30,8 @@ private struct IPv6Halves {
 /// Senders never reduce their path MTU below that minimum (RFC 8201, section 4).
 @_lifetime(answer: copy answer)
 func writeError(
-  to bytes: Span<UInt8>, _ packet: InnerPacket, mtu told: Int, _ answer: inout MutableSpan<UInt8>
+  to bytes: Span<UInt8>, _ packet: InnerPacketMTUInfo, mtu told: Int,
+  _ answer: inout MutableSpan<UInt8>
 ) -> Int? {
   let headers = IPv6Layout.length &+ ICMPLayout.length
   // Nested, because the variadic `min` allocates an array.
@@ -65,7 +66,7 @@ func writeError(
 }
 
 /// Returns whether an ICMPv6 error is permitted for a packet. False if in doubt.
-private func mayBeAnsweredIPv6(_ bytes: Span<UInt8>, _ packet: InnerPacket) -> Bool {
+private func mayBeAnsweredIPv6(_ bytes: Span<UInt8>, _ packet: InnerPacketMTUInfo) -> Bool {
   guard IPv6Halves(bytes, at: IPv6Layout.source).isUnicast,
     IPv6Halves(bytes, at: IPv6Layout.destination).isUnicast
   else { return false }

@@ -21,7 +21,7 @@ public func writePacketTooBig(
   to frame: Span<UInt8>, frameLength: Int? = nil, mtu: Int,
   into answer: inout MutableSpan<UInt8>
 ) -> Int? {
-  let packet = InnerPacket(frame, frameLength: frameLength ?? frame.count)
+  let packet = InnerPacketMTUInfo(frame, frameLength: frameLength ?? frame.count)
   let room = packet.room(at: mtu)
   guard packet.kind != .other, packet.length > room, !packet.isForGroup,
     frame.loadMACAddress(at: EthernetLayout.source).isStation
@@ -43,7 +43,7 @@ public func writePacketTooBig(
 public func writePortUnreachable(
   to frame: Span<UInt8>, frameLength: Int, into answer: inout MutableSpan<UInt8>
 ) -> Int? {
-  let packet = InnerPacket(frame, frameLength: frameLength)
+  let packet = InnerPacketMTUInfo(frame, frameLength: frameLength)
   guard packet.kind != .other, !packet.isForGroup else { return nil }
   let bytes = frame.extracting(droppingFirst: packet.offset)
   let length: Int? =
@@ -82,7 +82,7 @@ enum ICMPLayout {
 }
 
 /// Returns whether an ICMP error is permitted for an IPv4 packet.
-private func mayBeAnswered(_ bytes: Span<UInt8>, _ packet: InnerPacket) -> Bool {
+private func mayBeAnswered(_ bytes: Span<UInt8>, _ packet: InnerPacketMTUInfo) -> Bool {
   let flags = bytes.loadUInt16(at: IPv4Layout.flagsAndOffset)
   guard flags & IPv4Layout.offsetMask == 0,
     bytes.loadIPv4Address(at: IPv4Layout.source).isUnicast,
@@ -102,7 +102,8 @@ private func mayBeAnswered(_ bytes: Span<UInt8>, _ packet: InnerPacket) -> Bool 
 /// header and 8 more bytes.
 @_lifetime(answer: copy answer)
 private func writeUnreachable(
-  to bytes: Span<UInt8>, _ packet: InnerPacket, _ mtu: Int, _ answer: inout MutableSpan<UInt8>
+  to bytes: Span<UInt8>, _ packet: InnerPacketMTUInfo, _ mtu: Int,
+  _ answer: inout MutableSpan<UInt8>
 ) -> Int? {
   let quotedLength = min(packet.headerLength &+ 8, packet.length)
   let headers = IPv4Layout.minimumLength &+ ICMPLayout.length

@@ -20,7 +20,7 @@ public struct PartialChecksum: Sendable, Equatable {
   /// Returns nil unless the frame is TCP or UDP and its checksum field equals the pseudo-header
   /// sum. `frame` may be a prefix of `frameLength` bytes.
   public init?(_ frame: Span<UInt8>, frameLength: Int? = nil) {
-    let packet = InnerPacket(frame, frameLength: frameLength ?? frame.count)
+    let packet = InnerPacketMTUInfo(frame, frameLength: frameLength ?? frame.count)
     let header = packet.offset
     let protocolNumber: UInt8
     switch packet.kind {
@@ -48,7 +48,7 @@ public struct PartialChecksum: Sendable, Equatable {
   }
 
   /// Returns the range of the source and destination IP addresses.
-  static func addresses(of packet: InnerPacket) -> Range<Int> {
+  static func addresses(of packet: InnerPacketMTUInfo) -> Range<Int> {
     let isIPv6 = packet.kind == .ipv6
     let start = packet.offset &+ (isIPv6 ? IPv6Layout.source : IPv4Layout.source)
     return start..<(packet.offset &+ (isIPv6 ? IPv6Layout.length : IPv4Layout.minimumLength))

@@ -57,7 +57,7 @@ extension HeaderWords {
 public func clampSegmentSize(
   of frame: inout MutableSpan<UInt8>, frameLength: Int? = nil, mtu: Int
 ) -> Bool {
-  let packet = InnerPacket(frame.span, frameLength: frameLength ?? frame.count)
+  let packet = InnerPacketMTUInfo(frame.span, frameLength: frameLength ?? frame.count)
   guard let start = synHeaderOffset(of: frame.span, packet) else { return false }
   let end = min(packet.offset &+ packet.length, frame.count)
   let overhead = packet.headerLength &+ TCPLayout.length
@@ -81,7 +81,7 @@ public func clampSegmentSize(
 }
 
 /// Returns the offset of the TCP header if the packet is a SYN.
-private func synHeaderOffset(of frame: Span<UInt8>, _ packet: InnerPacket) -> Int? {
+private func synHeaderOffset(of frame: Span<UInt8>, _ packet: InnerPacketMTUInfo) -> Int? {
   let protocolNumber: UInt8
   switch packet.kind {
   case .fragmentable, .unfragmentable:

@@ -79,7 +79,7 @@ public struct VXLANTemplate: BitwiseCopyable, Sendable, Hashable {
 
   /// Builds an IPv6 template. It does not store the addresses; `ends` writes the headers.
   public init(
-    sourceMAC: MACAddress, destinationMAC: MACAddress, ends: IPv6AddressPair,
+    sourceMAC: MACAddress, destinationMAC: MACAddress, ends: OuterIPv6Addresses,
     destinationPort: UInt16,
     network: VirtualNetwork, copied: TrafficClass.CopiedBits = .nothing
   ) {
@@ -97,7 +97,7 @@ public struct VXLANTemplate: BitwiseCopyable, Sendable, Hashable {
       + InternetChecksum.sum(span.span.extracting(droppingFirst: OuterHeaderLayout.udp))
     self.init(
       headers: span.span, sum: sum, copiedClass: copied.bits,
-      extraLength: UInt8(IPv6AddressPair.extraLength))
+      extraLength: UInt8(OuterIPv6Addresses.extraLength))
   }
 
   /// Takes 56 bytes, of which 50 are the headers.
@@ -116,7 +116,7 @@ public struct VXLANTemplate: BitwiseCopyable, Sendable, Hashable {
     self.extraLength = extraLength
   }
 
-  /// Whether the headers must be written by an `IPv6AddressPair`.
+  /// Whether the headers must be written by an `OuterIPv6Addresses`.
   @inlinable public var isIPv6: Bool { extraLength != 0 }
 
   @inlinable public var network: VirtualNetwork {

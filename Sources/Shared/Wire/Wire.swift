@@ -16,11 +16,12 @@
 // - `VXLANHeader`, `VXLANWriter`, `VXLANFields`.
 // - `VXLANTemplate`, `parseVXLAN`: encapsulation and decapsulation on the hot path.
 // - `ESPEncapsulation`, `parseESP`, `ParsedESP`: VXLAN in ESP.
-// - `IPv6AddressPair`, `ParsedIPv6`: outer headers for an IPv6 underlay.
+// - `OuterIPv6Addresses`, `ParsedIPv6`: outer headers for an IPv6 underlay.
 // - `SleeveHeader`, `SleeveEncryptedHeader`, `SleeveFields`, `SleeveRecordHeader`,
 //   `SleeveRecordFields`, `SleeveRecords`, `SleeveSequence`, `SleeveControlFrame`,
 //   `SleeveEncapsulation`: Weave Net's sleeve protocol.
-// - `InnerPacket`, `writePacketTooBig`, `IPv4Fragmentation`, `clampSegmentSize`: MTU handling.
+// - `InnerPacketMTUInfo`, `writePacketTooBig`, `IPv4Fragmentation`, `clampSegmentSize`: MTU
+//   handling.
 // - `PartialChecksum`: checksums left to offload.
-// - `SegmentLayout`, `CoalescedSegments`: GSO and GRO.
+// - `OffloadHeaderOffsets`, `CoalescedSegments`: GSO and GRO.
 // - `flowHash`, `outerSourcePort`: entropy for underlay ECMP.

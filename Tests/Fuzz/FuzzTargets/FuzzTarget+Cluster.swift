@@ -12,11 +12,13 @@ extension FuzzTarget {
   /// Checks that a policy file yields a printable error or survives a JSON round trip.
   static func policy(_ bytes: [UInt8]) throws {
     var view = ClusterView()
-    do throws(RequestError) { view.policies = try PolicyFile.read(bytes, name: "file") } catch {
+    do throws(RequestValidationError) {
+      view.policies = try PolicyFileParser.read(bytes, name: "file")
+    } catch {
       return try hold(
         error.description.utf8.allSatisfy { 0x20...0x7E ~= $0 }, "a message can be printed")
     }
-    let again = try PolicyFile.read(ReplicatedRecord.body(view.policies).utf8, name: "body")
+    let again = try PolicyFileParser.read(ReplicatedRecord.body(view.policies).utf8, name: "body")
     try hold(again == view.policies, "policies are the same in JSON")
     try track(view)
   }
@@ -59,14 +61,14 @@ extension FuzzTarget {
     view.own = HostRecord(addresses: [IPv4Address(bits: 0x0A20_0001)], members: [db])
     view.indexContainers(
       view.homes + [.init(hostRecord: view.own, isLocal: true, isReachable: true)])
-    var evaluator = PolicyEvaluator(view, namePort: 53)
+    var evaluator = ContainerFilterBuilder(view, namePort: 53)
     for one in view.containerEntries {
       let filter = evaluator.filter(of: one.member, host: one.home.addresses)
       for case let last? in [Array(filter.ingress).last, Array(filter.egress).last] {
         try hold(last == FilterRule(last.name, admits: false), "what is not admitted is refused")
       }
     }
-    var (catalog, plan) = (ServiceCatalog(), ServicePlan())
+    var (catalog, plan) = (ServiceCatalog(), ServiceFrontendPlan())
     let names = catalog.track(view)
     plan.update(names, in: catalog, gateway: MACAddress(bits: 4))
     let frontends = plan.frontends

@@ -76,7 +76,7 @@ extension FuzzTarget {
     var reading = Reading(bytes)
     let (flags, offset, damage) = (reading.byte(), reading.byte(), reading.byte())
     let introduction = reading.bytes(Int(reading.byte()))
-    let (rest, features) = (reading.bytes(bytes.count), FeatureMap(["Name": "peer"]))
+    let (rest, features) = (reading.bytes(bytes.count), HandshakeFeatureMap(["Name": "peer"]))
     var options = SessionCodec.Options(
       isOutbound: flags & 1 == 0, password: nil, keyPair: noiseKeys[0])
     options.identity = MeshIdentity(key: noiseKeys[1], credential: [], judge: FixedJudge())

@@ -55,8 +55,9 @@ extension FuzzTarget {
   }
 
   static func nftables(_ bytes: [UInt8]) throws {
-    func blockers(_ bytes: [UInt8]) -> [Ruleset.BlockingChain]? {
-      guard let ruleset = try? Ruleset(messages: NetlinkReply.parse(bytes, call: "fuzz")) else {
+    func blockers(_ bytes: [UInt8]) -> [ThirdPartyRuleset.BlockingChain]? {
+      guard let ruleset = try? ThirdPartyRuleset(messages: NetlinkReply.parse(bytes, call: "fuzz"))
+      else {
         return nil
       }
       return [SimulatedPacket.Direction.input, .forward, .output].flatMap {

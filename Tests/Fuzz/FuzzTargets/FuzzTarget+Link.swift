@@ -7,7 +7,7 @@ extension FuzzTarget {
   // Generating a key pair for each input would dominate the run time.
   private static let keyPair = KeyPair(privateKey: [UInt8](repeating: 1, count: 32))
   private static let password = Password(Array("fuzz".utf8))
-  private static let features = FeatureMap(["Name": "02:00:00:00:00:0a"])
+  private static let features = HandshakeFeatureMap(["Name": "02:00:00:00:00:0a"])
 
   /// Fuzzes `SessionCodec`. The first byte selects password use and direction, the second the read
   /// size.

@@ -70,9 +70,9 @@ extension FuzzTarget {
   }
 
   private static func features(_ bytes: [UInt8]) throws {
-    guard let map = try? FeatureMap(gob: bytes) else { return }
-    try hold(map.entries.count <= FeatureMap.countMax, "\(map.entries.count) features")
-    try hold((try? FeatureMap(gob: map.gob)) == map, "features read again")
+    guard let map = try? HandshakeFeatureMap(gob: bytes) else { return }
+    try hold(map.entries.count <= HandshakeFeatureMap.countMax, "\(map.entries.count) features")
+    try hold((try? HandshakeFeatureMap(gob: map.gob)) == map, "features read again")
     guard let features = try? HandshakeFeatures(map) else { return }
     try hold(features.name != .unknown && features.uid != 0, "\(features)")
     try hold((try? HandshakeFeatures(features.map)) == features, "\(features)")

@@ -181,7 +181,7 @@ private struct WorkerPlay {
     let rates = (0..<5).map { _ in UInt32(input.byte()) * 3000 }
     let chosen = Int(kind >> 3) & 3
     bridge.setFaults(
-      FaultSettings(
+      FaultInjectionRates(
         seed: 1, loss: rates[0], duplication: rates[1], reordering: rates[2],
         corruption: rates[3], truncation: rates[4]),
       chosen < 2 ? port(chosen) : MemorySwitch.underlay)

@@ -12,12 +12,12 @@ private let b = PeerName(bits: 0x0200_0000_000B)
 /// A single host that owns the whole allocation range.
 private struct Lone {
   var allocator: AddressAllocator
-  var disk = SavedAddresses()
+  var disk = SavedAllocatorState()
   private var next: UInt64 = 0
 
   init(
     _ range: String = "10.32.0.0/24", subnet: String? = nil, name: PeerName = a,
-    saved: SavedAddresses = SavedAddresses(), at now: Duration = .zero
+    saved: SavedAllocatorState = SavedAllocatorState(), at now: Duration = .zero
   ) {
     disk = saved
     allocator = AddressAllocator(

@@ -193,7 +193,7 @@ import Testing
     let c = PeerName(bits: 0x0200_0000_000C)
     var allocator = AddressAllocator(
       .init(range: .of("10.32.0.0/12"), start: .consensus(peerCount: 3)), name: c, uid: 7,
-      nickname: "hostC", saved: SavedAddresses(), random: SeededGenerator(seed: 1), now: .zero)
+      nickname: "hostC", saved: SavedAllocatorState(), random: SeededGenerator(seed: 1), now: .zero)
     allocator.peersFound([PeerName(bits: 0x0200_0000_000A), PeerName(bits: 0x0200_0000_000B)])
     for (way, source, payload) in try Self.messages() {
       try allocator.handle(payload, way, from: source, at: .seconds(1))

@@ -89,7 +89,7 @@ import Testing
     try world.allocate(2, "late")
     for _ in 0..<100 {
       world.packets.removeAll {
-        $0.to == 1 && ($0.way != .unicast || $0.payload.first == UnicastKind.state.rawValue)
+        $0.to == 1 && ($0.way != .unicast || $0.payload.first == IPAMUnicastKind.state.rawValue)
       }
       if !world.packets.isEmpty { try world.deliver(0) }
     }

@@ -176,7 +176,7 @@ struct Episode {
     try world.crash(host)
     // Without reachable peers, the handover completes immediately.
     if allocator.isHandedOver, !allocator.hasRing || isRingKnown(besides: host) {
-      world.hosts[host].disk = SavedAddresses()
+      world.hosts[host].disk = SavedAllocatorState()
       world.hosts[host].isLate = allocator.hasRing
     }
     try world.start(host)

@@ -26,7 +26,7 @@ struct Packet {
 struct Host {
   let name: PeerName
   var allocator: AddressAllocator?
-  var disk = SavedAddresses()
+  var disk = SavedAllocatorState()
   /// Whether the host joined after the ring was created, and so starts as an observer.
   var isLate = false
   /// Whether the host is permanently down.

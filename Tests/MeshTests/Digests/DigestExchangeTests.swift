@@ -86,7 +86,7 @@ import Testing
 
   @Test mutating func neighbourThatDoesNotAnswerIsPassedOver() throws {
     let links = [join(2), join(3)]
-    let version = PeerVersion(name: MachineNetwork.name(9), uid: 9, version: 4)
+    let version = PeerDescriptionVersion(name: MachineNetwork.name(9), uid: 9, version: 4)
     for link in links {
       try say(.total(Tally.channel, 77, wantsAnswer: false), on: link)
       try say(.versions([version]), on: link)
@@ -136,6 +136,6 @@ import Testing
     #expect(bench.takeHeard(on: link).isEmpty)
     bench.give(.congested(link, false))
     let first = try DigestMessage(bench.takeHeard(on: link).first?.payload ?? [])
-    #expect(first == .changes([PeerDelta(peer: bench.machine.topology.own)]))
+    #expect(first == .changes([PeerDescriptionDelta(peer: bench.machine.topology.own)]))
   }
 }

@@ -16,11 +16,16 @@ import Testing
   private static var messages: [DigestMessage] {
     var digest = GossipDigest()
     for bucket: UInt8 in [0, 7, 255] { digest.insert(.max - 1, into: bucket) }
-    let change = PeerDelta(
+    let change = PeerDescriptionDelta(
       peer: peer(2, with: [1, 5]), base: 290, removed: [peer(3, with: []).name])
     return [
-      .changes([change, PeerDelta(peer: PeerDescription(placeholderFor: MachineNetwork.name(9)))]),
-      .versions([PeerVersion(of: peer(1, with: [])), PeerVersion(of: peer(2, with: []))]),
+      .changes([
+        change, PeerDescriptionDelta(peer: PeerDescription(placeholderFor: MachineNetwork.name(9))),
+      ]),
+      .versions([
+        PeerDescriptionVersion(of: peer(1, with: [])),
+        PeerDescriptionVersion(of: peer(2, with: [])),
+      ]),
       .wanted([MachineNetwork.name(1), MachineNetwork.name(200)]),
       .total(.topology, 5, wantsAnswer: true), .total(GossipChannel("x"), .max, wantsAnswer: false),
       .pull(GossipChannel("x"), digest), .pulled(GossipChannel("x"), 1 << 63),
@@ -35,7 +40,7 @@ import Testing
 
   /// The encoding and hashes must stay compatible across versions.
   @Test func bytesAndHashesStayWhatTheyAre() {
-    let versions = DigestMessage.versions([PeerVersion(of: Self.peer(1, with: []))])
+    let versions = DigestMessage.versions([PeerDescriptionVersion(of: Self.peer(1, with: []))])
     #expect(
       versions.bytes == [1, 2, 0, 0, 0, 0, 1] + [UInt8](repeating: 255, count: 8) + [172, 2])
     var hash = GossipHash()
@@ -46,7 +51,8 @@ import Testing
 
   @Test func namesOutOfOrderAreRefused() {
     for numbers: [UInt8] in [[2, 1], [2, 2]] {
-      let bytes = DigestMessage.changes([PeerDelta(peer: Self.peer(3, with: numbers))]).bytes
+      let bytes = DigestMessage.changes([PeerDescriptionDelta(peer: Self.peer(3, with: numbers))])
+        .bytes
       #expect(throws: GossipError.self) { try DigestMessage(bytes) }
     }
   }

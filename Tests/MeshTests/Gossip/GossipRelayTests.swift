@@ -236,14 +236,14 @@ import Testing
   }
 
   @Test func memoryOfPayloadsIsBounded() {
-    var seen = SeenPayloads()
+    var seen = GossipDeduplicationCache()
     let start = MeshInstant(nanoseconds: 0)
     for number in 0..<20_000 {
       let payload = text(number)
       let isNew = seen.insert(payload, channel: "x", now: start)
       #expect(isNew)
     }
-    #expect(seen.count == SeenPayloads.countMax)
+    #expect(seen.count == GossipDeduplicationCache.countMax)
     let isNewAgain = seen.insert(text(19_999), channel: "x", now: start)
     let isNewLater = seen.insert([], channel: "x", now: start.advanced(by: .seconds(30)))
     #expect(!isNewAgain && isNewLater)

@@ -14,7 +14,7 @@ import Testing
   }
 
   @Test func payloadIsKnownForAGossipInterval() {
-    var seen = SeenPayloads()
+    var seen = GossipDeduplicationCache()
     func isKnown(_ channel: String, _ seconds: Int) -> Bool {
       seen.contains(payload, channel: channel, now: moment(seconds))
     }

@@ -73,7 +73,7 @@ import Testing
   /// Needs the Debian package `python3-dissononce`.
   @Test(arguments: [true, false], [true, false])
   func dissononceIsAPeer(isOutbound: Bool, hasPassword: Bool) throws {
-    let features = FeatureMap(["Name": "02:00:00:00:00:02"])
+    let features = HandshakeFeatureMap(["Name": "02:00:00:00:00:02"])
     let (peer, input, output) = (Process(), Pipe(), Pipe())
     peer.executableURL = URL(filePath: "/usr/bin/python3")
     peer.arguments = [
@@ -88,7 +88,7 @@ import Testing
     var options = SessionCodec.Options(
       isOutbound: isOutbound, password: hasPassword ? Password([1]) : nil, keyPair: Self.key(9))
     (options.identity, options.name) = (identity, MachineNetwork.name(1))
-    var codec = SessionCodec(options, features: FeatureMap([:]))
+    var codec = SessionCodec(options, features: HandshakeFeatureMap([:]))
     let message = (0..<70_000).map { UInt8(truncatingIfNeeded: $0) }
     var (unsent, events) = (codec.start(), [SessionCodec.Event]())
     while events.count < 2 {

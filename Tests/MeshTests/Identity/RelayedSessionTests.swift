@@ -24,7 +24,7 @@ import Testing
     return network
   }
 
-  private func keys(_ network: MachineNetwork, at number: UInt8) -> MeshForwarding.EndToEnd? {
+  private func keys(_ network: MachineNetwork, at number: UInt8) -> MeshForwardingState.EndToEnd? {
     network.read(number)?.endToEnd[MachineNetwork.name(4 - number)]
   }
 

@@ -106,7 +106,7 @@ import Testing
     map.entries["WeftSuites"] = String(repeating: "a ", count: 128)
     #expect(try HandshakeFeatures(map).suites?.count == 128)
     map.entries["WeftSuites"]? += "a"
-    #expect(throws: FeatureError(key: "WeftSuites", problem: "is longer than 256 bytes")) {
+    #expect(throws: HandshakeFeatureError(key: "WeftSuites", problem: "is longer than 256 bytes")) {
       try HandshakeFeatures(map)
     }
   }

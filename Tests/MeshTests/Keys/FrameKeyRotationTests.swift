@@ -23,7 +23,7 @@ import Testing
     var exchange = FrameKeyRotation(
       .aes256gcm, layout: .esp, terms: terms, base: try #require(testKey), own: dialler,
       remote: dialled)
-    let offer = KeyOffer(nonce: Array(0x40...0x5F), identifier: 0x1234_5678, generation: 0)
+    let offer = FrameKeyOffer(nonce: Array(0x40...0x5F), identifier: 0x1234_5678, generation: 0)
     #expect(exchange.receiveOffer(offer.bytes[...], now: moment(.zero)) == [])
     let key = try #require(exchange.security.sealing)
     let expected: [UInt8] = [
@@ -171,7 +171,7 @@ import Testing
     #expect(exchange.advance(now: moment(.seconds(90_000))).isEmpty)
     #expect(exchange.receiveConfirmation(bytes[32..<36], now: moment(.zero)) == nil)
     // The generation byte, which Weave leaves zero, is ignored.
-    let offer = KeyOffer(nonce: Array(0..<32), identifier: 256, generation: 9)
+    let offer = FrameKeyOffer(nonce: Array(0..<32), identifier: 256, generation: 9)
     #expect(exchange.receiveOffer(offer.bytes[...], now: moment(.zero)) == [])
     #expect(exchange.canSend)
   }
@@ -219,7 +219,7 @@ import Testing
     let key = try #require(SessionKey(bytes: Array(1...32)))
     let before = pair.ends[0].security
     func offer(_ byte: UInt8, _ generation: UInt8) -> ArraySlice<UInt8> {
-      KeyOffer(
+      FrameKeyOffer(
         nonce: [UInt8](repeating: byte, count: 32), identifier: 5, generation: generation
       ).bytes[...]
     }

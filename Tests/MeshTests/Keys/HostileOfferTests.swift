@@ -15,7 +15,7 @@ import Testing
   }
 
   private func offer(_ byte: UInt8, _ identifier: UInt32 = 0x1_0000) -> [UInt8] {
-    KeyOffer(nonce: [UInt8](repeating: byte, count: 32), identifier: identifier, generation: 0)
+    FrameKeyOffer(nonce: [UInt8](repeating: byte, count: 32), identifier: identifier, generation: 0)
       .bytes
   }
 
@@ -32,12 +32,12 @@ import Testing
   @Test func offerIsReadAsItIsWritten() throws {
     for seed in fixedSeeds {
       var generator = SeededGenerator(seed: seed)
-      let offer = KeyOffer(
+      let offer = FrameKeyOffer(
         nonce: generator.bytes(32), identifier: UInt32(truncatingIfNeeded: generator.next()),
         generation: UInt8(truncatingIfNeeded: generator.next()))
-      #expect(KeyOffer(offer.bytes[...]) == offer, "\(generator)")
+      #expect(FrameKeyOffer(offer.bytes[...]) == offer, "\(generator)")
       let other = generator.bytes(64)
-      #expect(KeyOffer(other[...])?.bytes.prefix(37) == other.prefix(37), "\(generator)")
+      #expect(FrameKeyOffer(other[...])?.bytes.prefix(37) == other.prefix(37), "\(generator)")
     }
   }
 
@@ -91,7 +91,7 @@ import Testing
     var takenCount = 0
     for number in 0..<1000 {
       let nonce = [UInt8](repeating: 0, count: 24) + UInt64(number).bigEndianBytes
-      let offer = KeyOffer(nonce: nonce, identifier: UInt32(number & 0x7F), generation: 0)
+      let offer = FrameKeyOffer(nonce: nonce, identifier: UInt32(number & 0x7F), generation: 0)
       let now = moment(.milliseconds(number))
       if exchange.receiveOffer(offer.bytes[...], now: now) != nil { takenCount += 1 }
     }

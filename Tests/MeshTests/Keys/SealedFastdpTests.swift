@@ -20,7 +20,7 @@ import Testing
 
   private func offer(_ byte: UInt8) -> [UInt8] {
     [0, 1]
-      + KeyOffer(
+      + FrameKeyOffer(
         nonce: [UInt8](repeating: byte, count: 32), identifier: 0xABCD_0000 + UInt32(byte),
         generation: 0
       ).bytes

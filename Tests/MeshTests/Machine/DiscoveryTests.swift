@@ -153,7 +153,7 @@ import Testing
   @Test func nameWithoutAddressIsShownAsFailed() {
     var network = MachineNetwork(seed: 8)
     network.add(1)
-    let target = MeshTarget(text: "nowhere", addresses: [], hasPort: false)
+    let target = ConfiguredDialTarget(text: "nowhere", addresses: [], hasPort: false)
     network.give(.connect([target], isReplacing: false), to: 1)
     #expect(network.report(1).targets == ["nowhere"])
     #expect(network.report(1).connections.map(\.address) == ["nowhere"])

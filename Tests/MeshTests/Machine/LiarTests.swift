@@ -97,7 +97,7 @@ import Testing
     var topology = Topology(own: described(peer(1)))
     topology.addConnection(to: described(peer(2)), address: "", isOutbound: true)
     topology.setEstablished(true, with: peer(2))
-    var routes = MeshRoutes(topology)
+    var routes = MeshRouteCache(topology)
     let start = MeshInstant(nanoseconds: 1)
     #expect(try pause(&routes, topology, start) == .milliseconds(100))
     // A ring in which each peer connects to its 60 nearest neighbours.
@@ -120,7 +120,7 @@ import Testing
   /// Computes all routes, including broadcast routes, and returns the delay until the next
   /// computation.
   private func pause(
-    _ routes: inout MeshRoutes, _ topology: Topology, _ start: MeshInstant
+    _ routes: inout MeshRouteCache, _ topology: Topology, _ start: MeshInstant
   ) throws -> Duration {
     routes.calculate(topology, now: start)
     for name in topology.peers.keys.sorted() { _ = routes.established.broadcast(from: name) }

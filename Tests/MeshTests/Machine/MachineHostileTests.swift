@@ -45,7 +45,7 @@ import Testing
     case 9: return .underlayMTU(random.number(below: 3000))
     case 10: return .overlayMTU(random.number(below: 100_000))
     case 11:
-      let target = MeshTarget(
+      let target = ConfiguredDialTarget(
         text: "\(random.number(below: 5))", addresses: [address], hasPort: random.next() % 2 == 0)
       return random.next() % 2 == 0
         ? .connect([target], isReplacing: random.number(below: 9) == 0) : .forget([target])

@@ -21,7 +21,7 @@ struct MachineNetwork {
     var outcomes: [AuthenticationOutcome] = []
     var forgotten: [PeerName] = []
     /// Forwarding states and when the data plane applies each, oldest first.
-    var readings: [(at: MeshInstant, forwarding: MeshForwarding)] = []
+    var readings: [(at: MeshInstant, forwarding: MeshForwardingState)] = []
     /// When the data plane has installed all pending keys.
     var keysReadAt = MeshInstant(nanoseconds: 0)
     var dials: [(at: MeshInstant, address: UnderlaySocketAddress)] = []
@@ -64,9 +64,9 @@ struct MachineNetwork {
     UnderlaySocketAddress(UnderlayAddress(bits: 0x0A00_0000 + UInt32(number)), port: port)
   }
 
-  static func target(_ number: UInt8, hasPort: Bool = false) -> MeshTarget {
+  static func target(_ number: UInt8, hasPort: Bool = false) -> ConfiguredDialTarget {
     let address = address(number)
-    return MeshTarget(
+    return ConfiguredDialTarget(
       text: hasPort ? address.description : address.address.description, addresses: [address],
       hasPort: hasPort)
   }
@@ -150,7 +150,7 @@ struct MachineNetwork {
   }
 
   /// Returns the forwarding state currently applied by a host's data plane.
-  func read(_ number: UInt8) -> MeshForwarding? {
+  func read(_ number: UInt8) -> MeshForwardingState? {
     hosts[number]?.readings.last { $0.at <= now }?.forwarding
   }
 
@@ -236,7 +236,7 @@ struct MachineNetwork {
     for effect in effects { execute(effect, of: number) }
   }
 
-  private func checkForwarding(_ forwarding: MeshForwarding) {
+  private func checkForwarding(_ forwarding: MeshForwardingState) {
     let usable = Set(forwarding.neighbours.filter(\.isEstablished).map(\.name))
     let named = forwarding.peers.flatMap { $0.broadcast + [$0.nextHop].compactMap(\.self) }
     #expect(usable.isSuperset(of: named + forwarding.broadcast), "\(random)")
@@ -350,7 +350,7 @@ struct MachineNetwork {
   }
 }
 
-extension MeshForwarding {
+extension MeshForwardingState {
   func link(to number: UInt8, _ overlay: OverlayKind) -> Neighbour.Link? {
     let neighbour = neighbours.first { $0.name == MachineNetwork.name(number) }
     return overlay == .fastdp ? neighbour?.fastdp : neighbour?.sleeve

@@ -21,7 +21,7 @@ import Testing
 
   private func neighbour(
     of number: UInt8, _ network: MachineNetwork
-  ) throws -> MeshForwarding.Neighbour {
+  ) throws -> MeshForwardingState.Neighbour {
     try #require(network.hosts[number]?.machine.forwarding.neighbours.first)
   }
 

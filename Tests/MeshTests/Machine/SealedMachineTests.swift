@@ -25,8 +25,8 @@ import Testing
   private func offer(_ tag: UInt8, _ identifier: UInt32, nonce: UInt8 = 1) -> [UInt8] {
     let nonce = [UInt8](repeating: nonce, count: 32)
     return tag == 1
-      ? [0, 1] + KeyOffer(nonce: nonce, identifier: identifier, generation: 0).bytes
-      : [1, tag] + KeyOffer(nonce: nonce, identifier: identifier, generation: 0).bytes
+      ? [0, 1] + FrameKeyOffer(nonce: nonce, identifier: identifier, generation: 0).bytes
+      : [1, tag] + FrameKeyOffer(nonce: nonce, identifier: identifier, generation: 0).bytes
   }
 
   @Test func weaveGetsOneOfferForVXLANAndNothingThatItDoesNotKnow() throws {
@@ -237,7 +237,7 @@ private struct Handshake {
   /// The offset of the byte to corrupt in the encrypted features.
   var tamperedByte: Int?
   /// The features received from the state machine.
-  var features: FeatureMap?
+  var features: HandshakeFeatureMap?
   /// The state machine's effects after receiving the features. `offerIndices` locates the key
   /// offers.
   var effects: [MeshEffect] = []

@@ -18,26 +18,26 @@ import Testing
   ]
 
   @Test func featuresAreTexts() throws {
-    #expect(Self.features.map == FeatureMap(Self.entries))
-    #expect(try HandshakeFeatures(FeatureMap(Self.entries)) == Self.features)
+    #expect(Self.features.map == HandshakeFeatureMap(Self.entries))
+    #expect(try HandshakeFeatures(HandshakeFeatureMap(Self.entries)) == Self.features)
   }
 
   @Test func whatAnOldPeerLeavesOutIsAbsent() throws {
     let old = Self.entries.filter {
       ["PeerNameFlavour", "Name", "NickName", "UID", "ConnID"].contains($0.key)
     }
-    let features = try HandshakeFeatures(FeatureMap(old))
+    let features = try HandshakeFeatures(HandshakeFeatureMap(old))
     #expect(features.shortID == nil && features.overlays == nil && !features.isTrusting)
     #expect(features.extensions.isEmpty)
-    #expect(features.map == FeatureMap(old.merging(["Trusted": "false"]) { $1 }))
+    #expect(features.map == HandshakeFeatureMap(old.merging(["Trusted": "false"]) { $1 }))
   }
 
   @Test(arguments: ["PeerNameFlavour", "Name", "NickName", "UID", "ConnID"])
   func aRequiredKeyThatIsMissingIsNamed(key: String) {
     var entries = Self.entries
     entries[key] = nil
-    #expect(throws: FeatureError(key: key, problem: "is missing")) {
-      try HandshakeFeatures(FeatureMap(entries))
+    #expect(throws: HandshakeFeatureError(key: key, problem: "is missing")) {
+      try HandshakeFeatures(HandshakeFeatureMap(entries))
     }
   }
 
@@ -52,9 +52,9 @@ import Testing
     var entries = Self.entries
     entries[key] = value
     #expect {
-      try HandshakeFeatures(FeatureMap(entries))
+      try HandshakeFeatures(HandshakeFeatureMap(entries))
     } throws: { error in
-      (error as? FeatureError)?.key == key
+      (error as? HandshakeFeatureError)?.key == key
     }
   }
 
@@ -62,11 +62,11 @@ import Testing
     var entries = Self.entries
     for word in ["1", "t", "T", "true", "True", "TRUE"] {
       entries["Trusted"] = word
-      #expect(try HandshakeFeatures(FeatureMap(entries)).isTrusting, "\(word)")
+      #expect(try HandshakeFeatures(HandshakeFeatureMap(entries)).isTrusting, "\(word)")
     }
     for word in ["0", "f", "F", "false", "False", "FALSE"] {
       entries["Trusted"] = word
-      #expect(try !HandshakeFeatures(FeatureMap(entries)).isTrusting, "\(word)")
+      #expect(try !HandshakeFeatures(HandshakeFeatureMap(entries)).isTrusting, "\(word)")
     }
   }
 
@@ -75,35 +75,35 @@ import Testing
     entries["Overlays"] = " sleeve  awsvpc "
     entries["Weft"] = ""
     entries["Unheard"] = "of"
-    let features = try HandshakeFeatures(FeatureMap(entries))
+    let features = try HandshakeFeatures(HandshakeFeatureMap(entries))
     #expect(features.overlays == ["sleeve", "awsvpc"])
     #expect(features.extensions.isEmpty)
     entries["Overlays"] = ""
-    #expect(try HandshakeFeatures(FeatureMap(entries)).overlays == [])
+    #expect(try HandshakeFeatures(HandshakeFeatureMap(entries)).overlays == [])
   }
 
   @Test func theFirstFrameHasItsKeysInOrder() throws {
-    let bytes = FeatureMap(["b": "2", "a": "1"]).gob
+    let bytes = HandshakeFeatureMap(["b": "2", "a": "1"]).gob
     let expected = "0e ff81 04 01 02 ff82 00 01 0c 01 0c 00 00 0c ff82 00 02 0161 0131 0162 0132"
     #expect(bytes == hexadecimal(expected))
-    #expect(try FeatureMap(gob: bytes) == FeatureMap(["a": "1", "b": "2"]))
-    #expect(try FeatureMap(gob: FeatureMap([:]).gob) == FeatureMap([:]))
+    #expect(try HandshakeFeatureMap(gob: bytes) == HandshakeFeatureMap(["a": "1", "b": "2"]))
+    #expect(try HandshakeFeatureMap(gob: HandshakeFeatureMap([:]).gob) == HandshakeFeatureMap([:]))
   }
 
   @Test func moreThan256FeaturesAreRefused() {
     func map(_ count: Int) -> [UInt8] {
-      FeatureMap(Dictionary(uniqueKeysWithValues: (0..<count).map { ("\($0)", "") })).gob
+      HandshakeFeatureMap(Dictionary(uniqueKeysWithValues: (0..<count).map { ("\($0)", "") })).gob
     }
-    #expect(throws: Never.self) { try FeatureMap(gob: map(256)) }
-    #expect(throws: GobError.self) { try FeatureMap(gob: map(257)) }
-    #expect(throws: GobError.self) { try FeatureMap(gob: map(100_000)) }
+    #expect(throws: Never.self) { try HandshakeFeatureMap(gob: map(256)) }
+    #expect(throws: GobError.self) { try HandshakeFeatureMap(gob: map(257)) }
+    #expect(throws: GobError.self) { try HandshakeFeatureMap(gob: map(100_000)) }
   }
 
   @Test func everyTruncationOfTheFirstFrameIsRefused() {
     let bytes = Self.features.map.gob
     for length in 0..<bytes.count {
       #expect(throws: GobError.self, "\(length) bytes") {
-        try FeatureMap(gob: Array(bytes[..<length]))
+        try HandshakeFeatureMap(gob: Array(bytes[..<length]))
       }
     }
   }

@@ -24,8 +24,8 @@ import Testing
   }
 
   private func tryAll(_ bytes: [UInt8], _ comment: String) {
-    if let map = try? FeatureMap(gob: bytes) {
-      #expect((try? FeatureMap(gob: map.gob)) == map, "\(comment)")
+    if let map = try? HandshakeFeatureMap(gob: bytes) {
+      #expect((try? HandshakeFeatureMap(gob: map.gob)) == map, "\(comment)")
       if let features = try? HandshakeFeatures(map) {
         #expect((try? HandshakeFeatures(features.map)) == features, "\(comment)")
       }

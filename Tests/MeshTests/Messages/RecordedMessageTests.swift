@@ -29,14 +29,14 @@ import Testing
       ("hostB", 0x0200_0000_000B), ("hostA", 0x0200_0000_000A),
     ]
     for (frames, end) in zip(try Self.frames(), ends) {
-      let map = try FeatureMap(gob: #require(frames.first))
+      let map = try HandshakeFeatureMap(gob: #require(frames.first))
       let features = try HandshakeFeatures(map)
       #expect(features.name == PeerName(bits: end.bits))
       #expect(features.nickname == end.nickname)
       #expect(features.overlays == ["sleeve"] && features.extensions.isEmpty)
       #expect(features.shortID != nil && !features.isTrusting)
       #expect(features.map == map)
-      #expect(try FeatureMap(gob: map.gob) == map)
+      #expect(try HandshakeFeatureMap(gob: map.gob) == map)
     }
   }
 

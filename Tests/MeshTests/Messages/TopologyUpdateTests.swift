@@ -109,7 +109,7 @@ import Testing
     encoder.encode(
       .structure(
         GobStructure([
-          "Colour": .map([GobEntry(.string("red"), .float(0.5))]), "UID": .uint(7),
+          "Colour": .map([GobMapEntry(.string("red"), .float(0.5))]), "UID": .uint(7),
           "NameByte": .bytes(Self.a.octets),
         ])), as: type)
     encoder.encode(.sequence([]), as: .sequence(element: type))

@@ -44,7 +44,7 @@ struct LanePortTests {
       pair.run(until: .seconds(seconds))
       #expect(isOpen == (lane == nil))
     }
-    #expect(pair.controls[1].count { $0[1] == OverlaySubTag.lanePortsOpen } == 1)
+    #expect(pair.controls[1].count { $0[1] == OverlayControlMessageType.lanePortsOpen } == 1)
   }
 
   @Test(arguments: [(nil, .aes256gcm), (2, .secretbox), (1, .aes256gcm)] as [(Int?, CipherSuite)])

@@ -70,7 +70,7 @@ private func session(
         SecretBox.open(frame, nonce: nonce + octets(UInt64(counter), 8), key: key))
     }
   }
-  let features = try HandshakeFeatures(FeatureMap(gob: #require(frames.first)))
+  let features = try HandshakeFeatures(HandshakeFeatureMap(gob: #require(frames.first)))
   let controls = frames.dropFirst().filter { $0.first == 7 }.map { Array($0.dropFirst()) }
   return (features, controls)
 }

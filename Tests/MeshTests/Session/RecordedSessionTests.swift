@@ -16,7 +16,8 @@ import Testing
     let expected = try recorded.bodies(isFromClient: !isClient)
     for seed in fixedSeeds {
       var random = SeededGenerator(seed: seed)
-      var link = SessionCodec(recorded.options(isClient: isClient), features: FeatureMap([:]))
+      var link = SessionCodec(
+        recorded.options(isClient: isClient), features: HandshakeFeatureMap([:]))
       var events: [SessionCodec.Event] = []
       for piece in session.pieces where piece.isFromClient != isClient {
         var rest = piece.bytes[...]
@@ -28,7 +29,7 @@ import Testing
       }
       #expect(link.sessionKey == recorded.key, "\(random)")
       #expect(link.bufferedCount == 0, "\(random)")
-      let features = try FeatureMap(gob: #require(expected.first))
+      let features = try HandshakeFeatureMap(gob: #require(expected.first))
       #expect(features.entries["NickName"] == (isClient ? "hostA" : "hostB"))
       let messages = try expected.dropFirst().map { body in
         let tag = try #require(body.first.flatMap(MessageTag.init))
@@ -45,7 +46,7 @@ import Testing
     let own = isClient ? session.clientBytes : session.serverBytes
     let other = isClient ? session.serverBytes : session.clientBytes
     let bodies = try recorded.bodies(isFromClient: isClient)
-    var link = SessionStream(
+    var link = SessionFramer(
       recorded.options(isClient: isClient), features: try #require(bodies.first))
     var said = link.start + (try link.receive(other)).reply
     for body in bodies.dropFirst() { said += try link.seal(body) }
@@ -62,7 +63,7 @@ import Testing
   @Test func wrongPasswordDoesNotOpenTheRecording() throws {
     var options = RecordedSession.encrypted.options(isClient: false)
     options.password = Password(Array("pb-test-passwort".utf8))
-    var link = SessionCodec(options, features: FeatureMap([:]))
+    var link = SessionCodec(options, features: HandshakeFeatureMap([:]))
     let session = try RecordedSession.encrypted.captured()
     #expect(throws: SessionError.notAuthentic(isFirst: true)) {
       try link.receive(session.clientBytes)
@@ -72,10 +73,11 @@ import Testing
   // MARK: Protocol 1 (rejected, but with the same keys and encryption)
 
   /// Splits a protocol 1 stream into its unencrypted features and encrypted messages.
-  private static func protocol1(_ stream: [UInt8]) throws -> (FeatureMap, boxes: [[UInt8]]) {
+  private static func protocol1(_ stream: [UInt8]) throws -> (HandshakeFeatureMap, boxes: [[UInt8]])
+  {
     var decoder = GobDecoder(Array(stream.dropFirst(7)))
     let pairs = try #require(try decoder.next()).map(at: 0)
-    var features = FeatureMap([:])
+    var features = HandshakeFeatureMap([:])
     for pair in pairs {
       features.entries[try pair.key.string(at: 0)] = try pair.value.string(at: 0)
     }
@@ -110,7 +112,7 @@ import Testing
     let session = try RecordedSession.encryptedProtocol1.captured()
     for (isClient, bytes) in [(true, session.serverBytes), (false, session.clientBytes)] {
       let options = RecordedSession.encryptedProtocol1.options(isClient: isClient)
-      var link = SessionCodec(options, features: FeatureMap([:]))
+      var link = SessionCodec(options, features: HandshakeFeatureMap([:]))
       let versions = (minimum: bytes[5], maximum: bytes[6])
       guard versions.maximum < 2 else { continue }
       #expect(throws: SessionError.version(minimum: versions.minimum, maximum: versions.maximum)) {

@@ -7,7 +7,7 @@ import Testing
 @testable import Mesh
 
 @Suite struct SessionCodecTests {
-  private static let features = FeatureMap(["Name": "02:00:00:00:00:0a", "NickName": "a"])
+  private static let features = HandshakeFeatureMap(["Name": "02:00:00:00:00:0a", "NickName": "a"])
   private static let header = Array("weave".utf8) + [2, 2, 0]
 
   private static func link(_ password: String?, isOutbound: Bool) -> SessionCodec {

@@ -41,7 +41,7 @@ import Testing
       options.featureLengthMax = 100
       options.messageLengthMax = 400
       let bytes = Self.stream(&random, hasPassword ? other : nil)
-      let isRefused = Self.feed(bytes, SessionStream(options, features: [1]), &random)
+      let isRefused = Self.feed(bytes, SessionFramer(options, features: [1]), &random)
       if isRefused { refusals += 1 }
     }
     #expect(refusals > Self.streamCount / 8 && refusals < Self.streamCount, "\(random)")
@@ -49,7 +49,7 @@ import Testing
 
   /// Feeds a stream in random chunks and returns whether it was rejected.
   private static func feed(
-    _ bytes: [UInt8], _ session: SessionStream, _ random: inout SeededGenerator
+    _ bytes: [UInt8], _ session: SessionFramer, _ random: inout SeededGenerator
   ) -> Bool {
     var session = session
     var rest = bytes[...]
@@ -86,7 +86,7 @@ import Testing
   }
 
   @Test func declaredLengthTakesNoMemory() throws {
-    var buffer = SessionBuffer()
+    var buffer = SessionReceiveBuffer()
     buffer.append([0, 0xA0, 0, 0])
     #expect(buffer.take(4 + 10 * 1024 * 1024) == nil)
     #expect(buffer.capacity < 64)
@@ -94,7 +94,7 @@ import Testing
 
   @Test func bufferMovesAByteABoundedNumberOfTimes() throws {
     // A frame that arrives byte by byte is never moved, and is freed once consumed.
-    var buffer = SessionBuffer()
+    var buffer = SessionReceiveBuffer()
     var isEarly = false
     for index in 0..<100_000 {
       if buffer.take(100_000) != nil { isEarly = true }

@@ -8,7 +8,7 @@ import TestSupport
 /// Two ends of a session, connected by a byte stream that splits data at random points.
 struct SessionPair {
   struct End {
-    var session: SessionStream
+    var session: SessionFramer
     var bodies: [[UInt8]] = []
     /// Bytes in flight to this end.
     var wire: [UInt8] = []
@@ -19,7 +19,7 @@ struct SessionPair {
   var acceptor: End
   var random: SeededGenerator
 
-  init(_ dialler: SessionStream, _ acceptor: SessionStream, _ random: SeededGenerator) {
+  init(_ dialler: SessionFramer, _ acceptor: SessionFramer, _ random: SeededGenerator) {
     self.dialler = End(session: dialler)
     self.acceptor = End(session: acceptor)
     self.random = random
@@ -67,14 +67,14 @@ extension SessionPair.End {
   }
 }
 
-extension SessionStream {
+extension SessionFramer {
   /// Creates a session with a random key pair.
   static func made(
     isOutbound: Bool, _ password: String?, _ features: String, _ random: inout SeededGenerator
-  ) -> SessionStream {
+  ) -> SessionFramer {
     let options = SessionCodec.Options(
       isOutbound: isOutbound, password: password.map { Password(Array($0.utf8)) },
       keyPair: KeyPair(random: &random))
-    return SessionStream(options, features: Array(features.utf8))
+    return SessionFramer(options, features: Array(features.utf8))
   }
 }

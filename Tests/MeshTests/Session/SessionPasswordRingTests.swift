@@ -18,9 +18,9 @@ import Testing
 
   private static func session(
     _ ring: PasswordRing?, _ keyPair: KeyPair, isOutbound: Bool
-  ) -> SessionStream {
+  ) -> SessionFramer {
     let options = SessionCodec.Options(isOutbound: isOutbound, passwords: ring, keyPair: keyPair)
-    return SessionStream(options, features: Array((isOutbound ? "dialler" : "acceptor").utf8))
+    return SessionFramer(options, features: Array((isOutbound ? "dialler" : "acceptor").utf8))
   }
 
   // MARK: Password compatibility
@@ -130,7 +130,7 @@ import Testing
     let password = try #require(recorded.password)
     options.passwords = PasswordRing(
       Password([1]), others: [Password([2]), Password([3]), password])
-    var link = SessionStream(options, features: [])
+    var link = SessionFramer(options, features: [])
     let captured = try recorded.captured()
     let bytes = isClient ? captured.serverBytes : captured.clientBytes
     #expect(try link.receive(bytes).bodies == recorded.bodies(isFromClient: !isClient))

@@ -9,7 +9,7 @@ import Testing
 @Suite struct SessionRefusalTests {
   private static let header = Array("weave".utf8) + [1, 2]
 
-  private static func session(_ password: String?) -> SessionStream {
+  private static func session(_ password: String?) -> SessionFramer {
     var random = SeededGenerator(seed: 5)
     return .made(isOutbound: false, password, "us", &random)
   }

@@ -7,12 +7,12 @@ import Testing
 
 @Suite struct ConfigurationMistakeTests {
   @Test func everyKeyHasItsListOfWrongValues() {
-    let keys = ConfigurationTable.all.flatMap(\.keys).map(\.dottedName)
+    let keys = SectionDocumentation.all.flatMap(\.keys).map(\.dottedName)
     #expect(wrongValuesByKey.keys.sorted() == keys.sorted(), "WrongValues.swift lists them")
   }
 
-  @Test(arguments: ConfigurationTable.all.flatMap(\.keys))
-  func keyRefusesEveryWrongKindOfValue(_ key: ConfigurationKey) {
+  @Test(arguments: SectionDocumentation.all.flatMap(\.keys))
+  func keyRefusesEveryWrongKindOfValue(_ key: KeyDocumentation) {
     for value in valuesOfWrongType(for: key) + (wrongValuesByKey[key.dottedName] ?? []) {
       let (text, line) = file(having: key).settingValue(of: key, to: value.written)
       let found = issues(in: text)
@@ -27,8 +27,8 @@ import Testing
     }
   }
 
-  @Test(arguments: ConfigurationTable.all.flatMap(\.keys))
-  func numberWithAUnitAndNoQuotesIsExplained(_ key: ConfigurationKey) {
+  @Test(arguments: SectionDocumentation.all.flatMap(\.keys))
+  func numberWithAUnitAndNoQuotesIsExplained(_ key: KeyDocumentation) {
     for word in ["1450B", "16Ki", "1s", "0.5s", "10%", "spin", "eth0", "1_", "+-1"] {
       let (text, line) = file(having: key).settingValue(of: key, to: word)
       let found = issues(in: text)
@@ -38,16 +38,16 @@ import Testing
     }
   }
 
-  @Test(arguments: ConfigurationTable.all.flatMap(\.keys))
-  func keyThatStandsTwiceIsASyntaxErrorAtTheSecond(_ key: ConfigurationKey) {
+  @Test(arguments: SectionDocumentation.all.flatMap(\.keys))
+  func keyThatStandsTwiceIsASyntaxErrorAtTheSecond(_ key: KeyDocumentation) {
     let (text, line) = file(having: key).settingValue(of: key, to: "1\n\(key.name) = 1")
     let found = issues(in: text)
     #expect(found.count == 1 && found.first?.line == line + 1, "\(found)")
     #expect(found.first?.message.contains(key.name) == true, "\(found)")
   }
 
-  @Test(arguments: ConfigurationTable.all.flatMap(\.keys))
-  func keyWrittenAsASectionIsRefused(_ key: ConfigurationKey) {
+  @Test(arguments: SectionDocumentation.all.flatMap(\.keys))
+  func keyWrittenAsASectionIsRefused(_ key: KeyDocumentation) {
     let header = key.dottedName
     for (section, found) in [("[\(header)]", "is a section"), ("[[\(header)]]", "is a list")] {
       // Labels are a section.
@@ -63,8 +63,8 @@ import Testing
     }
   }
 
-  @Test(arguments: ConfigurationTable.all.filter { !$0.name.isEmpty })
-  func sectionOfTheWrongKindIsRefused(_ table: ConfigurationTable) {
+  @Test(arguments: SectionDocumentation.all.filter { !$0.name.isEmpty })
+  func sectionOfTheWrongKindIsRefused(_ table: SectionDocumentation) {
     let required = "[underlay]\ninterface = \"eth0\"\n"
     let rest = table.name == "underlay" ? "" : required
     let accepted =
@@ -83,8 +83,8 @@ import Testing
     #expect(issue?.accepted.contains(table.header) == true, "\(found)")
   }
 
-  @Test(arguments: ConfigurationTable.all.flatMap(\.keys))
-  func misspeltKeyIsReportedWithTheNearestOne(_ key: ConfigurationKey) {
+  @Test(arguments: SectionDocumentation.all.flatMap(\.keys))
+  func misspeltKeyIsReportedWithTheNearestOne(_ key: KeyDocumentation) {
     var misspelt = key.name
     misspelt.insert("x", at: misspelt.index(after: misspelt.startIndex))
     let found = mistakes(
@@ -102,7 +102,7 @@ import Testing
   @Test func oneMistakeInEveryKeyIsReportedAtOnceByLine() {
     var text = completeFile
     var expected: [String] = []
-    for key in ConfigurationTable.all.flatMap(\.keys) where file(having: key) == completeFile {
+    for key in SectionDocumentation.all.flatMap(\.keys) where file(having: key) == completeFile {
       let (changed, line) = text.settingValue(of: key, to: "{ wrong = true }")
       text = changed
       expected.append("x.toml:\(line): \(key.dottedName): is a section, not ")
@@ -148,13 +148,13 @@ import Testing
   @Test func aFileFullOfMistakesGivesABoundedReport() {
     let text = (0..<5000).map { "k\($0) = 1\n" }.joined()
     let found = mistakes(in: text)
-    #expect(found.count == ConfigurationIssues.countMax + 1)
+    #expect(found.count == ConfigurationIssueCollector.countMax + 1)
     #expect(found.last == "x.toml: 4800 more problems are not shown")
   }
 }
 
 /// Returns a valid configuration that sets `key`.
-private func file(having key: ConfigurationKey) -> String {
+private func file(having key: KeyDocumentation) -> String {
   if membershipKeys.contains(key.dottedName) {
     return fileWithKeys
   }
@@ -172,8 +172,8 @@ private func issues(in text: String) -> [ConfigurationIssue] {
 }
 
 /// Returns a dummy key of the given type.
-private func anyKey(of table: ConfigurationTable, type: String) -> ConfigurationKey {
-  ConfigurationKey(
+private func anyKey(of table: SectionDocumentation, type: String) -> KeyDocumentation {
+  KeyDocumentation(
     table: table.name, name: "any", type: type, fallback: nil, accepted: "",
     takesEffect: .restart, meaning: "")
 }
@@ -181,7 +181,7 @@ private func anyKey(of table: ConfigurationTable, type: String) -> Configuration
 extension String {
   /// Replaces the key's first value in its section. Returns the new text and the line number.
   fileprivate func settingValue(
-    of key: ConfigurationKey, to value: String
+    of key: KeyDocumentation, to value: String
   ) -> (text: String, line: Int) {
     var lines = split(separator: "\n", omittingEmptySubsequences: false).map(String.init)
     let section = lines.firstIndex { $0 == "[\(key.table)]" || $0 == "[[\(key.table)]]" } ?? 0
@@ -192,7 +192,7 @@ extension String {
     return (lines.joined(separator: "\n"), index + 1)
   }
 
-  fileprivate func removing(_ key: ConfigurationKey) -> String {
+  fileprivate func removing(_ key: KeyDocumentation) -> String {
     split(separator: "\n", omittingEmptySubsequences: false)
       .filter { !$0.hasPrefix("\(key.name) = ") }.joined(separator: "\n")
   }

@@ -9,15 +9,15 @@ import Testing
 
 @Suite struct ConfigurationPlaceTests {
   /// The units in which a reload reports changes: single keys and whole repeated sections.
-  private let places: [(name: String, takesEffect: ConfigurationKey.Effect)] =
-    ConfigurationTable.all.flatMap { table in
+  private let places: [(name: String, takesEffect: KeyDocumentation.Effect)] =
+    SectionDocumentation.all.flatMap { table in
       table.isRepeated
         ? [(table.name, .reload)] : table.keys.map { ($0.dottedName, $0.takesEffect) }
     }
 
   /// Values are stored by name, so two declarations with one name would share a value.
   @Test func everyKeyHasItsPlace() {
-    let names = ConfigurationTable.all.flatMap { [$0.name] + $0.keys.map(\.dottedName) }
+    let names = SectionDocumentation.all.flatMap { [$0.name] + $0.keys.map(\.dottedName) }
     #expect(Set(names).count == names.count)
   }
 

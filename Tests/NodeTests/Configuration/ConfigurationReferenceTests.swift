@@ -23,7 +23,7 @@ import Testing
 
   @Test func referenceNamesEveryKeyWithWhatItAccepts() {
     let text = ConfigurationReference.markdown
-    for key in ConfigurationTable.all.flatMap(\.keys) {
+    for key in SectionDocumentation.all.flatMap(\.keys) {
       #expect(text.contains(key.name) && text.contains(key.accepted))
       #expect(text.contains(key.meaning) && text.contains(key.fallback ?? "required"))
     }
@@ -32,7 +32,7 @@ import Testing
   @Test func defaultsInTheReferenceAreTheOnesThatHold() throws {
     // Setting a default explicitly must change nothing.
     let bare = "[underlay]\ninterface = \"eth0\"\n"
-    for table in ConfigurationTable.all where !table.isRepeated {
+    for table in SectionDocumentation.all where !table.isRepeated {
       let section = table.isSwitch ? "[\(table.name)]\n" : ""
       let expected = try Configuration.parse(text: bare + section, file: "x.toml")
       for key in table.keys {
@@ -55,7 +55,7 @@ import Testing
   }
 
   @Test func meaningsAreSentences() {
-    for meaning in ConfigurationTable.all.flatMap({ [$0.meaning] + $0.keys.map(\.meaning) }) {
+    for meaning in SectionDocumentation.all.flatMap({ [$0.meaning] + $0.keys.map(\.meaning) }) {
       #expect(meaning.hasSuffix(".") && meaning.first?.isUppercase == true, "\(meaning)")
     }
   }

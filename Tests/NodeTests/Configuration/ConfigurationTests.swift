@@ -85,7 +85,7 @@ import Testing
     #expect(configuration.ipam.seed == [PeerName(bits: 0x0200_0000_000B)])
     #expect(configuration.ipam.isObserver == true)
     #expect(configuration.ipam.takeoverHours == 48)
-    #expect(configuration.ipam.ipv6 == ClusterPrefix("fd00:7::/96").map { .prefix($0) })
+    #expect(configuration.ipam.ipv6 == ContainerIPv6Prefix("fd00:7::/96").map { .prefix($0) })
     #expect(configuration.storePath == "/var/lib/other.db")
     #expect(
       configuration.vteps == [
@@ -99,15 +99,16 @@ import Testing
       configuration.faults == [
         FaultInjectionRule(
           interface: "weft0",
-          settings: FaultSettings(
+          settings: FaultInjectionRates(
             seed: 7, loss: 100_000, duplication: 5000, reordering: 1, corruption: 1_000_000,
             truncation: 333_333)),
-        FaultInjectionRule(interface: "containers", settings: FaultSettings(seed: 1, loss: 20_000)),
+        FaultInjectionRule(
+          interface: "containers", settings: FaultInjectionRates(seed: 1, loss: 20_000)),
       ])
   }
 
   @Test func theSampleFilesHoldEveryKey() {
-    let keys = ConfigurationTable.all.flatMap(\.keys)
+    let keys = SectionDocumentation.all.flatMap(\.keys)
     for key in keys {
       #expect(
         (completeFile + fileWithPorts + fileWithDPDK + fileWithKeys).contains("\(key.name) = "),

@@ -264,7 +264,7 @@ let wrongValuesByKey: [String: [WrongValue]] = [
 ]
 
 /// Returns sample values of each TOML type that `key` does not accept.
-func valuesOfWrongType(for key: ConfigurationKey) -> [WrongValue] {
+func valuesOfWrongType(for key: KeyDocumentation) -> [WrongValue] {
   let all: [(type: String, values: [WrongValue])] = [
     ("text", [.init("\"\\t\"", "\"\\t\""), .init("''", "\"\""), .init("\"x\"", "\"x\"")]),
     ("number", [.init("0", "0"), .init("-1", "-1"), .init("0x7fffffffffffffff", "9223")]),

@@ -31,7 +31,7 @@ final class ReachabilityChecker {
     var isReply = false
   }
 
-  let ipv6Prefix: ClusterPrefix
+  let ipv6Prefix: ContainerIPv6Prefix
   private static let prefixBytes = hexadecimal("fd00 0077 0000 0000 0000 0000")
   /// Frames for a service are recognised by their IP address.
   private static let serviceMAC = MACAddress(bits: 0x0200_0D00_0000)
@@ -42,7 +42,7 @@ final class ReachabilityChecker {
   private var firstSerial = 0
 
   init(_ world: HostWorld) throws {
-    ipv6Prefix = try #require(ClusterPrefix("fd00:77::/96"))
+    ipv6Prefix = try #require(ContainerIPv6Prefix("fd00:77::/96"))
     self.world = world
     world.witness = { [unowned self] in receive($1, at: $0) }
   }

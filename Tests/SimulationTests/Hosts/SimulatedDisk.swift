@@ -25,7 +25,7 @@ struct SimulatedDisk {
   var condition = Condition.sound
   private var state = StoredState()
   private var held: [IPv4Address: Store.StoredAllocation] = [:]
-  private var names: Set<StoredName> = []
+  private var names: Set<StoredDNSRecord> = []
 
   /// Whether a starting daemon can open the store.
   var opens: Bool { condition != .unreachable }
@@ -63,8 +63,8 @@ struct SimulatedDisk {
   }
 }
 
-/// A threadless substitute for `StoreWriter` and `StoreState`. Saves are ordered; failed lasting
-/// saves are retried before the next save or on a timer.
+/// A threadless substitute for `StoreWriter` and `StoreWriterState`. Saves are ordered; failed
+/// lasting saves are retried before the next save or on a timer.
 struct SimulatedWriter {
   var isOpen = true
   fileprivate var backlog = StoreBacklog()

@@ -147,7 +147,7 @@ final class SimulatedEngine: IdleEngine, @unchecked Sendable {
   func order(_ controlRequests: [ControlFrameRequest]) -> Bool { workers[0].order(controlRequests) }
   func addKey(_ key: FrameKey) -> UInt16? { keys.add(key) }
   func removeKey(_ place: UInt16) { keys.remove(place) }
-  func counts(ofKey place: UInt16) -> KeyCounts { keys.counts(of: place) }
+  func counts(ofKey place: UInt16) -> KeyUsageCounters { keys.counts(of: place) }
 
   func openPort(_ request: PortRequest) throws(EngineFailure) {
     let port = Port(
@@ -158,7 +158,7 @@ final class SimulatedEngine: IdleEngine, @unchecked Sendable {
     if request.kind == .underlay { overlayPorts = Set(request.overlayAddresses.map(\.port)) }
   }
 
-  func openSockets(_ request: SocketPortRequest) throws(EngineFailure) {
+  func openSockets(_ request: UDPUnderlayPortRequest) throws(EngineFailure) {
     try open(
       request.port, Port(interface: 0, queueCount: workerCount), kind: .underlay,
       frameLengthMax: frameLengthMax)

@@ -79,15 +79,15 @@ final class SimulatedHost: IdleHost, @unchecked Sendable {
     return 4_026_532_000 + UInt64(container)
   }
 
-  func attachments() throws(HostNetworkError) -> AttachmentListing {
+  func attachments() throws(HostNetworkError) -> RecoveredAttachments {
     var links: [Link] = []
     for (_, pair) in pairs.sorted(by: { $0.key < $1.key }) { links.append(try pair.hostEnd.link) }
-    return AttachmentListing(links)
+    return RecoveredAttachments(links)
   }
 
   func prepare(
     _ specification: AttachSpecification
-  ) throws(HostNetworkError) -> any PreparedContainer {
+  ) throws(HostNetworkError) -> any PreparedContainerVeth {
     let path = specification.namespacePath
     let inode = try containerNamespace(at: path)
     guard let container = containers.first(where: { Self.path(of: $0) == path }),
@@ -210,7 +210,7 @@ final class SimulatedHost: IdleHost, @unchecked Sendable {
 }
 
 /// A container's veth pair before it is brought up.
-private final class PlayedPreparation: PreparedContainer {
+private final class PlayedPreparation: PreparedContainerVeth {
   let hostEnd: Link
   private let host: SimulatedHost
 

@@ -27,7 +27,7 @@ struct SimulatedInterface {
       header.ifi_index = index
       header.ifi_type = 1
       header.ifi_flags = isUp ? 0x1_0001 : 0
-      var message = NetlinkMessage(type: RTM_NEWLINK, header: header)
+      var message = NetlinkRequestBuilder(type: RTM_NEWLINK, header: header)
       message.append(IFLA_IFNAME, name: name)
       message.append(IFLA_ADDRESS, mac)
       message.append(IFLA_MTU, UInt32(mtu))

@@ -140,7 +140,7 @@ extension SocketTests {
         writers.append(writer)
       }
       second.wait { $0.sessionsAccepted == before + 16 }
-      let most = (256 << 10) + SessionOptions.readLength
+      let most = (256 << 10) + MeshTCPSocketOptions.readLength
       let piece = stream(64 << 10)
       // Saturate all writers while the existing session stays active.
       for round in 1...200 {

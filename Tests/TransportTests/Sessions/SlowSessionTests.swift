@@ -9,7 +9,7 @@ import Testing
 extension SocketTests {
   /// A slow reader stalls only its own session.
   @Suite struct SlowSessionTests {
-    private static let readMost = (256 << 10) + SessionOptions.readLength
+    private static let readMost = (256 << 10) + MeshTCPSocketOptions.readLength
 
     @Test func slowConsumerHoldsTheSenderBackAndLosesNothing() throws {
       let length = 10 << 20

@@ -8,12 +8,12 @@ import XDP
 
 extension OuterFrame {
   /// The association that the tests set.
-  static let association = SecurityAssociation(
+  static let association = InboundSAIdentifier(
     address: .init(ours.address), identifier: 0x5EA1_0C0D)
 
   /// An ESP packet. Its header has the size of UDP's, with the SPI in place of the ports.
   static func sealed(
-    _ association: SecurityAssociation = association, payload: [UInt8]? = nil
+    _ association: InboundSAIdentifier = association, payload: [UInt8]? = nil
   ) -> OuterFrame {
     var frame = OuterFrame()
     frame.protocolNumber = 50

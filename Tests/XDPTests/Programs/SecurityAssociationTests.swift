@@ -18,7 +18,7 @@ import XDP
   }
 
   @Test func descriptionsNameAddressAndIdentifier() {
-    let association = SecurityAssociation(
+    let association = InboundSAIdentifier(
       address: .init(OuterFrame.ours.address), identifier: 0xBEEF)
     #expect(association.description == "192.0.2.1 0x0000beef")
     let error = ProgramError.tooManySecurityAssociations(count: 8193, capacity: 8192)
@@ -29,10 +29,10 @@ import XDP
 @Suite(.enabled(if: isRoot, rootComment)) struct SecurityAssociationTests {
   private let capacity = XDPProgram.securityAssociationCapacity
 
-  private func associations(_ first: UInt32, _ count: Int) -> Set<SecurityAssociation> {
+  private func associations(_ first: UInt32, _ count: Int) -> Set<InboundSAIdentifier> {
     Set(
       (0..<UInt32(count)).map {
-        SecurityAssociation(address: .init(OuterFrame.ours.address), identifier: first &+ $0)
+        InboundSAIdentifier(address: .init(OuterFrame.ours.address), identifier: first &+ $0)
       })
   }
 
@@ -41,7 +41,7 @@ import XDP
     let all = associations(1, capacity)
     let others = associations(.max - UInt32(capacity), capacity)
     let mixed = associations(5000, capacity)
-    let elsewhere = SecurityAssociation(
+    let elsewhere = InboundSAIdentifier(
       address: .init(OuterFrame.ours.address.neighbour), identifier: 1)
     for wanted in [[elsewhere], all, others, all, mixed, [], associations(7, 3), []] {
       try program.setSecurityAssociations(wanted)
@@ -138,14 +138,14 @@ private final class AssociationChain: Sendable {
   init(_ program: consuming XDPProgram) { self.program = program }
 
   /// The association that the observer checks at this step.
-  func association(_ step: UInt32) -> SecurityAssociation {
-    SecurityAssociation(address: .init(OuterFrame.ours.address), identifier: step << 16)
+  func association(_ step: UInt32) -> InboundSAIdentifier {
+    InboundSAIdentifier(address: .init(OuterFrame.ours.address), identifier: step << 16)
   }
 
   /// Sets a step's association and a hundred others, none of which is in any other step.
   func set(_ step: UInt32) throws {
     let others = (1...100).map {
-      SecurityAssociation(
+      InboundSAIdentifier(
         address: .init(OuterFrame.ours.address), identifier: step << 16 | UInt32($0))
     }
     try program.setSecurityAssociations(Set(others + [association(step)]))

@@ -12,7 +12,7 @@ import XDP
   func portWithoutAKernelEchoes(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     let memory = try MappedMemory(length: 64 * UMEM.chunkLength, name: "weft-test")
-    let rings = try MemoryRings(capacity: 16)
+    let rings = try SimulatedXDPRings(capacity: 16)
     var port = EchoPort(rings: rings.socketHalf(), chunks: 0..<32)
     var kernel = PlayedKernel(rings: rings.kernelHalf(), memory: memory)
     for round in 0..<40 {
@@ -35,7 +35,7 @@ import XDP
 
   @Test func kernelWithoutChunksDropsAndSaysSo() throws {
     let memory = try MappedMemory(length: 64 * UMEM.chunkLength, name: "weft-test")
-    let rings = try MemoryRings(capacity: 16)
+    let rings = try SimulatedXDPRings(capacity: 16)
     var port = EchoPort(rings: rings.socketHalf(), chunks: 0..<2)
     var kernel = PlayedKernel(rings: rings.kernelHalf(), memory: memory)
     port.fill()
@@ -142,10 +142,10 @@ private struct EchoPort: ~Copyable {
 
 /// Simulates the kernel side of the rings: fill to RX, TX to completion.
 private struct PlayedKernel: ~Copyable {
-  private var rings: KernelRings
+  private var rings: KernelSideXDPRings
   private let memory: MappedMemory
 
-  init(rings: consuming KernelRings, memory: MappedMemory) {
+  init(rings: consuming KernelSideXDPRings, memory: MappedMemory) {
     self.rings = rings
     self.memory = memory
   }

@@ -22,7 +22,7 @@ struct EngineSecurityTests {
   }
 
   private func request(
-    _ kind: PortKind = .underlay, _ associations: Set<SecurityAssociation> = []
+    _ kind: PortKind = .underlay, _ associations: Set<InboundSAIdentifier> = []
   ) throws -> PortRequest {
     PortRequest(
       port: port, kind: kind, interface: "left", interfaceIndex: try interfaceIndex("left"),
@@ -35,7 +35,7 @@ struct EngineSecurityTests {
     engine.status(of: port)?.counters[PortCounter.receivedFrames.rawValue] ?? 0
   }
 
-  private func associations(_ engine: Engine) throws -> Set<SecurityAssociation>? {
+  private func associations(_ engine: Engine) throws -> Set<InboundSAIdentifier>? {
     try (engine.device(of: port) as? AFXDPDevice)?.program.program.securityAssociations()
   }
 
@@ -97,7 +97,7 @@ struct EngineSecurityTests {
       let engine = try engine()
       defer { engine.stop() }
       let refusal = EngineFailure.noProgramForESP(port)
-      let change = { (associations: Set<SecurityAssociation>) in
+      let change = { (associations: Set<InboundSAIdentifier>) in
         try engine.setSecurityAssociations(associations, port: port)
       }
       #expect(throws: refusal, "no port") { try change([OuterFrame.association]) }
@@ -105,7 +105,7 @@ struct EngineSecurityTests {
       #expect(throws: refusal, "a station's port") { try change([OuterFrame.association]) }
       #expect(engine.closePort(port) == [])
       try engine.openSockets(
-        SocketPortRequest(port: port, address: .any, udpPorts: [6783]))
+        UDPUnderlayPortRequest(port: port, address: .any, udpPorts: [6783]))
       #expect(throws: refusal, "a port of sockets") { try change([]) }
       #expect(engine.closePort(port) == [])
       #expect(throws: refusal, "a closed port") { try change([]) }
@@ -124,7 +124,7 @@ struct EngineSecurityTests {
       let capacity = XDPProgram.securityAssociationCapacity
       let tooMany = Set(
         (0...UInt32(capacity)).map {
-          SecurityAssociation(address: .init(OuterFrame.ours.address), identifier: $0)
+          InboundSAIdentifier(address: .init(OuterFrame.ours.address), identifier: $0)
         })
       let refusal = EngineFailure.program(
         .tooManySecurityAssociations(count: capacity + 1, capacity: capacity))

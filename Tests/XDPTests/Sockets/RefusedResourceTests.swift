@@ -130,7 +130,7 @@ private func openEverything(_ snapshot: SnapshotMemory, _ index: UInt32) -> Engi
       engine.closePort(port.port)
     }
     try engine.openSockets(
-      SocketPortRequest(
+      UDPUnderlayPortRequest(
         port: PortIndex(2), address: UnderlayAddress(bits: 0x7F00_0001), udpPorts: [4789, 6784]))
     return nil
   } catch {

@@ -93,7 +93,7 @@ import XDP
   func changesNeverInterruptAnAssociationThatStays(requested: XDPMode) async throws {
     let shared = try SharedProgram()
     let fleeting = (1...50).map {
-      SecurityAssociation(address: .init(OuterFrame.ours.address), identifier: UInt32($0))
+      InboundSAIdentifier(address: .init(OuterFrame.ours.address), identifier: UInt32($0))
     }
     async let changes = onOwnThread {
       var count = 0

@@ -26,8 +26,8 @@ struct SocketPortEngineTests {
       snapshot: memory)
   }
 
-  private func request(_ udpPorts: [UInt16]) -> SocketPortRequest {
-    SocketPortRequest(port: port, address: UnderlayAddress.any, udpPorts: udpPorts)
+  private func request(_ udpPorts: [UInt16]) -> UDPUnderlayPortRequest {
+    UDPUnderlayPortRequest(port: port, address: UnderlayAddress.any, udpPorts: udpPorts)
   }
 
   private func received(_ engine: Engine) -> UInt64 {

@@ -48,7 +48,7 @@ struct WithoutPiecesTests {
       #expect(engine.frameLengthMax == 3840 && engine.underlayFrameLengthMax == 3520)
       try engine.openPort(try request())
       try engine.openSockets(
-        SocketPortRequest(
+        UDPUnderlayPortRequest(
           port: sockets, address: .any, udpPorts: [OuterFrame.ours.port]))
       let sender = try FrameSender("right")
       let lengths = [60, 3518, 3519, 3520, 3521, 3839, 3840, 3841, 9014]

@@ -97,7 +97,8 @@ struct cprograms_guard {
   struct cprograms_patterns addresses;
 };
 
-/// The containers' IPv6 prefix (`ClusterPrefix`) in host byte order, or zero if there is none.
+/// The containers' IPv6 prefix (`ContainerIPv6Prefix`) in host byte order, or zero if there is
+/// none.
 struct cprograms_cluster_prefix {
   __u64 high;
   __u64 low;
@@ -155,7 +156,7 @@ struct cprograms_ipv6_path {
   __u32 zero;
 };
 
-/// `RestartSignal` values, sent in a heartbeat's connection ID field.
+/// `GracefulRestartMessage` values, sent in a heartbeat's connection ID field.
 #define CPROGRAMS_PROBE 0x7765667400000001ull
 #define CPROGRAMS_BEACON 0x7765667400000002ull
 #define CPROGRAMS_ANSWER 0x7765667400000003ull
@@ -276,7 +277,7 @@ struct cprograms_connection {
 /// The size of `targets`, the map of service frontends and replicas, keyed as in `FilterTables`.
 #define CPROGRAMS_TARGET_COUNT 65536
 
-/// The global conntrack settings (`ConntrackParameters`): the only value of `tracking`.
+/// The global conntrack settings (`BPFConntrackTableInfo`): the only value of `tracking`.
 struct cprograms_tracking {
   /// The hash seed, or 0 while conntrack is disabled.
   __u64 seed;

@@ -17,7 +17,7 @@ package final class IPAMSchema: SectionSchema {
 
   package enum IPv6PrefixSetting: Hashable, Sendable {
     case automatic
-    case prefix(ClusterPrefix)
+    case prefix(ContainerIPv6Prefix)
   }
 
   /// Weave Net's default, 10.32.0.0/12.
@@ -76,7 +76,7 @@ package final class IPAMSchema: SectionSchema {
     "ipv6_prefix",
     .text("\"auto\", or a network of 96 bits or fewer like \"fd00:1::/64\"") { text in
       if text == "auto" { return .good(.automatic) }
-      return ClusterPrefix(text).map { .good(.prefix($0)) } ?? .bad("is not such a network")
+      return ContainerIPv6Prefix(text).map { .good(.prefix($0)) } ?? .bad("is not such a network")
     }, unset: "no IPv6", ignoresFeature: true,
     help: """
       Also gives each container an IPv6 address: the first 96 bits of this prefix, followed by its \
@@ -142,11 +142,11 @@ extension ConfigurationSection<IPAMSchema> {
   }
 
   /// The prefix of containers' IPv6 addresses; nil if IPv6 is off.
-  package var ipv6Prefix: ClusterPrefix? {
+  package var ipv6Prefix: ContainerIPv6Prefix? {
     switch self.ipv6 {
     case nil: nil
     case .prefix(let prefix)?: prefix
-    case .automatic?: ClusterPrefix(derivedFrom: network)
+    case .automatic?: ContainerIPv6Prefix(derivedFrom: network)
     }
   }
 
@@ -158,7 +158,7 @@ extension ConfigurationSection<IPAMSchema> {
     }
   }
 
-  func check(into issues: inout ConfigurationIssues) {
+  func check(into issues: inout ConfigurationIssueCollector) {
     let whole: IPv4Prefix = network
     guard isValid(\.range), let subnet = self.defaultSubnet,
       !whole.contains(subnet.network) || subnet.length < whole.length

@@ -124,7 +124,7 @@ extension Configuration {
   }
 }
 
-extension ValueType<SocketAddress> {
+extension SettingValueSyntax<SocketAddress> {
   fileprivate static func listenAddress(examplePort port: UInt16) -> Self {
     .text(
       "an address of this host with a port like \"192.0.2.1:\(port)\", or \"0.0.0.0:\(port)\"",

@@ -62,7 +62,7 @@ package final class UnderlaySchema: SectionSchema {
         return .bad("is not an address with a length")
       }
       let isHost: Bool =
-        prefix.ipv4.map { (try? AddressList.sorted([.address($0)])) != nil }
+        prefix.ipv4.map { (try? AddressListValidator.sorted([.address($0)])) != nil }
         ?? prefix.address.isUnicast
       return isHost ? .good(prefix) : .bad("is not the address of a host")
     }, unset: "none",
@@ -171,7 +171,7 @@ extension Configuration {
 
 extension Configuration.Underlay {
   /// Checks the keys that depend on the mode, and gives a tap device its default name.
-  mutating func resolveMode(into issues: inout ConfigurationIssues) {
+  mutating func resolveMode(into issues: inout ConfigurationIssueCollector) {
     let mode: UnderlayMode = self.mode
     if mode == .xdp, line(of: \.interface) == nil {
       issues.add(
@@ -194,7 +194,7 @@ extension Configuration.Underlay {
 
   private func restrict<Value>(
     _ key: KeyPath<UnderlaySchema, Setting<Value>>, to modes: [UnderlayMode], isRequired: Bool,
-    into issues: inout ConfigurationIssues
+    into issues: inout ConfigurationIssueCollector
   ) {
     let mode: UnderlayMode = self.mode
     if line(of: key) != nil, isValid(key), !modes.contains(mode) {

@@ -54,9 +54,9 @@ package struct FaultInjectionRule: Sendable, Hashable {
 
   /// The underlay's interface, `weft0`, or `containers`.
   package var interface: String
-  package var settings: FaultSettings
+  package var settings: FaultInjectionRates
 
-  package init(interface: String, settings: FaultSettings) {
+  package init(interface: String, settings: FaultInjectionRates) {
     self.interface = interface
     self.settings = settings
   }
@@ -64,8 +64,10 @@ package struct FaultInjectionRule: Sendable, Hashable {
 
 extension FaultInjectionReport {
   /// Converts the rates from parts per million to percent.
-  package init(_ settings: FaultSettings) {
-    func percent(_ rate: UInt32) -> Double { Double(rate) * 100 / Double(FaultSettings.scale) }
+  package init(_ settings: FaultInjectionRates) {
+    func percent(_ rate: UInt32) -> Double {
+      Double(rate) * 100 / Double(FaultInjectionRates.scale)
+    }
     self.init(
       seed: settings.seed, loss: percent(settings.loss),
       duplication: percent(settings.duplication), reordering: percent(settings.reordering),
@@ -75,7 +77,7 @@ extension FaultInjectionReport {
 
 extension Configuration {
   mutating func addFaults(
-    _ sections: [ConfigurationSection<FaultSchema>], into issues: inout ConfigurationIssues
+    _ sections: [ConfigurationSection<FaultSchema>], into issues: inout ConfigurationIssueCollector
   ) {
     let underlay: Underlay = self.underlay
     let interface: String? = underlay.line(of: \.interface) == nil ? nil : underlay.interface
@@ -91,7 +93,7 @@ extension Configuration {
           section, \.interface, "\(SafeQuoting.text(name)) has faults already, from line \(first)",
           accepted: "each interface once")
       }
-      let settings = FaultSettings(
+      let settings = FaultInjectionRates(
         seed: section.seed, loss: section.loss, duplication: section.duplication,
         reordering: section.reordering, corruption: section.corruption,
         truncation: section.truncation)
@@ -100,9 +102,9 @@ extension Configuration {
   }
 }
 
-extension ValueType<UInt32> {
+extension SettingValueSyntax<UInt32> {
   /// A percentage, converted to parts per million.
-  fileprivate static let percentage: Self = ValueType(
+  fileprivate static let percentage: Self = SettingValueSyntax(
     name: "percentage", accepted: "a number of percent from 0 to 100, like 10 or 0.5"
   ) { node in
     let percent: Double
@@ -114,7 +116,7 @@ extension ValueType<UInt32> {
     if percent.isNaN { return .bad("is not a number") }
     if percent < 0 { return .bad("\(percent) is too small") }
     if percent > 100 { return .bad("\(percent) is too large") }
-    let share = percent * Double(FaultSettings.scale / 100)
+    let share = percent * Double(FaultInjectionRates.scale / 100)
     guard percent == 0 || share >= 1 else { return .bad("\(percent) is less than 0.0001") }
     return .good(UInt32(share.rounded()))
   }

@@ -213,7 +213,9 @@ extension Configuration.Mesh {
     set { storage.secrets[schema.acceptedPasswordFiles.name] = newValue }
   }
 
-  func check(beside underlay: Configuration.Underlay, into issues: inout ConfigurationIssues) {
+  func check(
+    beside underlay: Configuration.Underlay, into issues: inout ConfigurationIssueCollector
+  ) {
     if let own = self.passwordFile, self.acceptedPasswordFiles.contains(own) {
       issues.add(
         self, \.acceptedPasswordFiles, element: .text(own),

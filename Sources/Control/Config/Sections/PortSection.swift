@@ -92,8 +92,8 @@ package final class PortSchema: SectionSchema {
     help: "The host interface that carries the VLAN.")
 }
 
-extension ValueType<[String: String]> {
-  fileprivate static let labels: Self = ValueType(
+extension SettingValueSyntax<[String: String]> {
+  fileprivate static let labels: Self = SettingValueSyntax(
     name: "table of texts",
     accepted: "up to \(Labels.countMax) labels like { app = \"web\" } or [\"app=web\"]"
   ) { node in
@@ -111,7 +111,7 @@ extension ValueType<[String: String]> {
       }
       words.append(prefix + text)
     }
-    do throws(RequestError) { return .good(try Labels.read(words)) } catch {
+    do throws(RequestValidationError) { return .good(try Labels.read(words)) } catch {
       return .bad(error.message)
     }
   }
@@ -120,7 +120,7 @@ extension ValueType<[String: String]> {
 extension Configuration {
   /// Adds the ports that are valid and do not conflict with the underlay or an earlier port.
   mutating func addPorts(
-    _ sections: [ConfigurationSection<PortSchema>], into issues: inout ConfigurationIssues
+    _ sections: [ConfigurationSection<PortSchema>], into issues: inout ConfigurationIssueCollector
   ) {
     // Maps each exclusive resource to the line of the port that uses it; 0 for the underlay.
     var taken: [String: Int] = [:]
@@ -129,18 +129,18 @@ extension Configuration {
     var deviceCount: Int = self.underlay.dpdk == nil ? 0 : 1
     for section in sections {
       let request: AttachRequest = Self.request(of: section)
-      do throws(RequestError) {
+      do throws(RequestValidationError) {
         for claim in try Self.claims(of: request, hasMesh: hasMesh) {
           guard let first = taken.updateValue(section.storage.line ?? 0, forKey: claim) else {
             continue
           }
-          throw RequestError(
+          throw RequestValidationError(
             "\(claim) is already there\(first > 0 ? ", in line \(first)" : ", in [underlay]")",
             accepted: "each interface, device, socket, address and MAC address once")
         }
         deviceCount += request.dpdk == nil ? 0 : 1
         guard request.dpdk == nil || deviceCount <= DPDKDevice.countMax else {
-          throw RequestError(
+          throw RequestValidationError(
             "is device number \(deviceCount) of DPDK", field: "dpdk",
             accepted: "\(DPDKDevice.countMax) with the underlay's; memif has no such limit")
         }
@@ -176,24 +176,24 @@ extension Configuration {
   /// is invalid.
   private static func claims(
     of request: AttachRequest, hasMesh: Bool
-  ) throws(RequestError) -> [String] {
+  ) throws(RequestValidationError) -> [String] {
     guard request.netns != nil || request.memif != nil || request.dpdk != nil else {
-      throw RequestError(
+      throw RequestValidationError(
         "has no location", accepted: "netns, memif, both of them, or dpdk")
     }
     let valid: AttachRequest.Validated = try request.validated()
     guard hasMesh || valid.subnets.isEmpty else {
-      throw RequestError(
+      throw RequestValidationError(
         "address allocation needs a [mesh] section", field: "address",
         accepted: "an address like \"10.32.0.5/12\"")
     }
     guard valid.memif == nil || valid.gateway == nil && request.multicastRoute == nil else {
-      throw RequestError(
+      throw RequestValidationError(
         "a memif client has its own routes", field: "memif",
         accepted: "neither gateway nor multicast_route beside it")
     }
     guard valid.dpdk == nil || valid.gateway == nil && request.multicastRoute == nil else {
-      throw RequestError(
+      throw RequestValidationError(
         "the host behind a device has its own routes", field: "dpdk",
         accepted: "neither gateway nor multicast_route beside it")
     }

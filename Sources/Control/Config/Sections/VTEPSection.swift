@@ -39,7 +39,7 @@ extension Configuration {
   }
 
   mutating func addVTEPs(
-    _ sections: [ConfigurationSection<VTEPSchema>], into issues: inout ConfigurationIssues
+    _ sections: [ConfigurationSection<VTEPSchema>], into issues: inout ConfigurationIssueCollector
   ) {
     var firstLines: [UnderlayAddress: [UInt32: Int]] = [:]
     for section in sections {

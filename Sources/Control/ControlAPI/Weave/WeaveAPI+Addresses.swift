@@ -18,7 +18,7 @@ extension WeaveAPI {
     .on(API.release) { try await $0.release(nil, of: $1, or: "Delete: no addresses for \($1)") },
     .negotiated(API.listAddressesInSubnet, text: line) { api, path in
       _ = try await api.allocation()
-      return try await api.held(by: path[0], in: PathSegments.subnet(path[1], path[2]))
+      return try await api.held(by: path[0], in: URLPathAddressParser.subnet(path[1], path[2]))
     },
     .negotiated(API.allocateInSubnet, text: line) {
       [try await $0.allocate($1.prefix, for: $1.id)]
@@ -32,7 +32,7 @@ extension WeaveAPI {
         address, of: parts[0],
         or: "Unable to free: Free: address \(address) not found for \(parts[0])")
     },
-    .negotiated(API.allocation, text: WeaveText.shares) { api, _ in
+    .negotiated(API.allocation, text: WeaveCompatibleRenderer.shares) { api, _ in
       guard let allocation = await api.service.allocation() else { throw await api.noAllocation() }
       return allocation
     },
@@ -124,7 +124,7 @@ extension WeaveAPI {
     guard let skips = Self.flags[flag] else {
       throw ServiceError(.invalidRequest, "unable to parse skipNAT option: \(flag)")
     }
-    let request = ExposeRequest(addresses: [.address(address)], masquerade: !skips)
+    let request = ExposeHostRequest(addresses: [.address(address)], masquerade: !skips)
     try request.check()
     do { _ = try await service.expose(request) } catch {
       throw ServiceError(error.kind, "unable to expose: \(error.message)")

@@ -7,7 +7,7 @@ import Reports
 
 extension WeaveAPI {
   static let nameRoutes: [APIRoute<Self>] = [
-    .negotiated(API.names, text: WeaveText.names) { api, _ in try await api.names() },
+    .negotiated(API.names, text: WeaveCompatibleRenderer.names) { api, _ in try await api.names() },
     .on(API.listRecords) { api, _ in
       let entries: [DNSEntryReport] = try await api.names(withRemoved: true).entries ?? []
       return try JSONCoding.compact(entries.map(WeaveDNSEntry.init))
@@ -42,7 +42,7 @@ extension WeaveAPI {
   /// Adds a DNS record. As in Weave Net, a name outside the domain is silently ignored.
   private func add(path: [String], form: FormParameters) async throws {
     let domain: String = try await overview().domain.lowercased()
-    let address: IPv4Address = try PathSegments.address(path[1])
+    let address: IPv4Address = try URLPathAddressParser.address(path[1])
     let hostname: String = form.values(of: "fqdn").last ?? ""
     let full: String = hostname.hasSuffix(".") ? hostname : "\(hostname)."
     guard full.lowercased().hasSuffix(".\(domain)") else { return }

@@ -19,7 +19,7 @@ struct WeaveAPI: Sendable {
       if wantsJSON { return try .json(status) }
       guard let mesh = await api.service.meshReport() else { return .text(TextReport.text(status)) }
       let report = WeaveRouterReport(mesh, status: status, macs: [], now: api.now())
-      return .text(WeaveText.status(report, version: status.version))
+      return .text(WeaveCompatibleRenderer.status(report, version: status.version))
     },
     .custom(API.listConnections) { api, _, wantsJSON in
       let mesh: MeshReport = try await api.mesh()
@@ -28,12 +28,13 @@ struct WeaveAPI: Sendable {
       }
       let report = WeaveRouterReport(
         mesh, status: await api.service.status(), macs: [], now: api.now())
-      return .text(WeaveText.connections(report))
+      return .text(WeaveCompatibleRenderer.connections(report))
     },
-    .negotiated(API.listPeers, text: WeaveText.peers) { api, _ in
+    .negotiated(API.listPeers, text: WeaveCompatibleRenderer.peers) { api, _ in
       MeshPeerReport.all(in: try await api.mesh())
     },
-    .negotiated(API.listTargets, text: WeaveText.targets) { api, _ in try await api.mesh().targets
+    .negotiated(API.listTargets, text: WeaveCompatibleRenderer.targets) { api, _ in
+      try await api.mesh().targets
     },
     .custom(API.report) { try await $0.report(formats: $1, wantsJSON: $2) },
     .on(API.connect) { try await $0.service.connect($1) },

@@ -82,11 +82,11 @@ struct WeaveRouterReport: Sendable {
       guard let peer = connection.peer else { return "" }
       let known = nickname(of: peer)
       let nickname = known.isEmpty ? connection.nickname : known
-      let carrier = WeaveText.padded(connection.overlay ?? "none", to: 6)
+      let carrier = WeaveCompatibleRenderer.padded(connection.overlay ?? "none", to: 6)
       let text = "\(carrier) \(peer)(\(nickname))"
       guard mesh.isEncrypted else { return text }
       let sealing = isEncrypted(connection) ? "encrypted" : "unencrypted"
-      return "\(WeaveText.padded(sealing, to: 11)) \(text)"
+      return "\(WeaveCompatibleRenderer.padded(sealing, to: 11)) \(text)"
     case .failed: return "\(connection.problem), retry: \(retryTime(of: connection))"
     case .waiting: return "until: \(retryTime(of: connection))"
     case .retrying: return connection.problem

@@ -25,13 +25,13 @@ extension ControlPlane {
   }
 
   /// Replaces the data plane's flow monitoring and capture targets.
-  package func watch(_ watch: MonitorTargets) throws(ControlPlaneError) {
+  package func watch(_ watch: FlowAndCaptureSinks) throws(ControlPlaneError) {
     guard !isStopping else { throw .stopping }
     do { try dependencies.engine.watch(watch) } catch { throw .engine(error) }
   }
 
   /// Returns the current labels for flows. Each call keeps hosts announcing their containers.
-  package func flowLabels() -> FlowLabels {
+  package func flowLabels() -> FlowDisplayNames {
     send(.directory(.membersWanted))
     let view: ClusterView = dispatcher.cluster.directory.currentView
     let located: [EndpointIndex: PeerName] = dispatcher.tables.names.peers
@@ -40,14 +40,14 @@ extension ControlPlane {
       nicknames[peer] = dispatcher.peers?.nickname(of: peer)
     }
     let options: ControlPlaneOptions = dispatcher.options
-    return FlowLabels(
+    return FlowDisplayNames(
       view: view, names: dispatcher.traceNames, namePort: options.names?.config.port,
       peers: located,
       nicknames: nicknames, hostName: options.mesh?.nickname ?? options.hostName)
   }
 
   /// Like `flowLabels()`, but first gives other hosts time to announce their containers.
-  package func completeFlowLabels() async -> FlowLabels {
+  package func completeFlowLabels() async -> FlowDisplayNames {
     try? await activateReplication()
     return flowLabels()
   }

@@ -134,17 +134,19 @@ extension ControlPlane {
 
   /// Assigns overlay addresses and an optional DNS name to the host. Returns the requested
   /// addresses, including any that it already had.
-  package func expose(_ request: ExposeRequest) async throws(ControlPlaneError) -> [IPv4Prefix] {
+  package func expose(_ request: ExposeHostRequest) async throws(ControlPlaneError) -> [IPv4Prefix]
+  {
     let exposed: [IPv4Prefix] = try await assignHostAddresses(request)
     return try await keep { exposed }
   }
 
   /// Like `expose(_:)`, without waiting for the disk.
-  func assignHostAddresses(_ request: ExposeRequest) async throws(ControlPlaneError) -> [IPv4Prefix]
-  {
+  func assignHostAddresses(
+    _ request: ExposeHostRequest
+  ) async throws(ControlPlaneError) -> [IPv4Prefix] {
     let (arguments, hostname) = (request.addresses, request.hostname)
     let wanted: (addresses: [IPv4Prefix], subnets: [IPv4Prefix?])
-    do { wanted = try AddressList.sorted(arguments) } catch { throw .request(error) }
+    do { wanted = try AddressListValidator.sorted(arguments) } catch { throw .request(error) }
     if let hostname { try dispatcher.checkNames([hostname]) }
     let exposed = try await use(
       wanted.addresses, wanted.subnets, for: AddressOwnerReport.host,
@@ -152,7 +154,7 @@ extension ControlPlane {
     ) { (addresses, found) throws(ControlPlaneError) in
       defer { self.settle() }
       try self.dispatcher.expose(addresses)
-      return AddressList.arranged(wanted.addresses, found, as: arguments)
+      return AddressListValidator.arranged(wanted.addresses, found, as: arguments)
     }
     if let isOn = request.masquerade, dispatcher.firewall != nil {
       try await changeFirewall { firewall, outbox in
@@ -280,13 +282,13 @@ extension ControlPlane {
   }
 
   /// Takes over the address ranges of a permanently removed peer, given its name or nickname.
-  package func takeOver(_ peer: String) throws(ControlPlaneError) -> TakeoverReport {
+  package func takeOver(_ peer: String) throws(ControlPlaneError) -> RangeTakeoverReport {
     defer { settle() }
     let (name, count) = try dispatcher.withAddresses {
       (addresses, now, outbox) throws(ControlPlaneError) in
       try addresses.takeOver(peer, at: now, &outbox)
     }
-    return TakeoverReport(peer: dispatcher.reference(to: name), count: count)
+    return RangeTakeoverReport(peer: dispatcher.reference(to: name), count: count)
   }
 
   /// Returns the IPAM status, or nil if IPAM is not configured.

@@ -99,7 +99,9 @@ extension ControlPlane {
     await kubernetesNames().services
   }
 
-  private func kubernetesNames() -> KubernetesNames { dispatcher.cluster.directory.kubernetesNames }
+  private func kubernetesNames() -> KubernetesNamesByAddress {
+    dispatcher.cluster.directory.kubernetesNames
+  }
 
   /// Waits up to 10 s until the firewall stops masquerading external clients of a new pod. Until
   /// then policies would mistake them for the node.
@@ -159,7 +161,9 @@ extension ControlPlane {
 
   private func create(_ service: BalancedService) async throws(ControlPlaneError) {
     var wanted: (addresses: [IPv4Prefix], subnets: [IPv4Prefix?])
-    do { wanted = try AddressList.sorted([service.address]) } catch { throw .request(error) }
+    do { wanted = try AddressListValidator.sorted([service.address]) } catch {
+      throw .request(error)
+    }
     if service.address == .defaultSubnet, let settings = dispatcher.options.allocation?.settings,
       let subnet: IPv4Prefix = try dispatcher.cluster.balancer.subnet(
         for: service, defaultSubnet: settings.defaultSubnet, range: settings.range)
@@ -189,7 +193,8 @@ extension ControlPlane {
   /// Assigns the host an address in a service's subnet. The status reports it as missing until
   /// then.
   func expose(forServicesIn subnet: IPv4Prefix) async {
-    do { _ = try await assignHostAddresses(ExposeRequest(addresses: [.subnet(subnet)])) } catch {
+    do { _ = try await assignHostAddresses(ExposeHostRequest(addresses: [.subnet(subnet)])) } catch
+    {
       dependencies.logger.warning("not exposed", metadata: ["problem": "\(error)"])
     }
   }
@@ -285,7 +290,8 @@ extension AttachmentController {
     guard let path = found.first else { throw .notAttached(String(text.prefix(128))) }
     guard Set(found).count == 1 else {
       throw .request(
-        RequestError("the name \(text) is ambiguous", field: "container", accepted: "an address"))
+        RequestValidationError(
+          "the name \(text) is ambiguous", field: "container", accepted: "an address"))
     }
     return ports.filter { namespacePath(of: $0) == path && all[$0]?.vlan == nil }
   }

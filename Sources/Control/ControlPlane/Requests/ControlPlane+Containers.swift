@@ -51,7 +51,7 @@ extension ControlPlane {
         defer { self.settle() }
         do throws(ControlPlaneError) {
           var report = try self.dispatcher.attach(wanted, allocated: allocated, isRetry: trial > 0)
-          report.granted = AddressList.arranged(valid.addresses, allocated, as: asked)
+          report.granted = AddressListValidator.arranged(valid.addresses, allocated, as: asked)
           return report
         } catch {
           switch error {

@@ -12,16 +12,18 @@ package import Reports
 // Exported and imported services. Changes are persisted and installed in the firewall before
 // returning.
 extension ControlPlane {
-  package func serviceReports() -> [ServiceReport] { dispatcher.firewall?.services ?? [] }
+  package func serviceReports() -> [PortForwardReport] { dispatcher.firewall?.services ?? [] }
 
   /// Forwards a host port to a target. Assigns the host an overlay address if it has none.
-  package func add(_ request: ServiceRequest) async throws(ControlPlaneError) -> ServiceReport {
+  package func add(
+    _ request: PortForwardRequest
+  ) async throws(ControlPlaneError) -> PortForwardReport {
     let service = try await resolved(request)
     try requireFirewall().check(service)
     try dispatcher.cluster.balancer.checkRoom(for: service)
     try checkPortUnbound(port: service.port, isUDP: service.transport == .udp)
     if dispatcher.hostPort.exposedAddresses.isEmpty {
-      _ = try await assignHostAddresses(ExposeRequest())
+      _ = try await assignHostAddresses(ExposeHostRequest())
     }
     try await changeFirewall { (firewall, outbox) throws(ControlPlaneError) in
       try firewall.check(service)
@@ -34,8 +36,8 @@ extension ControlPlane {
 
   /// Redirects a service's new connections to another target. Existing connections are unaffected.
   package func bind(
-    _ name: String, to target: ServiceTarget
-  ) async throws(ControlPlaneError) -> ServiceReport {
+    _ name: String, to target: PortForwardDestination
+  ) async throws(ControlPlaneError) -> PortForwardReport {
     var request = try service(called: name).service
     request.target = target
     let target = try await resolved(request).target
@@ -48,7 +50,7 @@ extension ControlPlane {
   }
 
   /// Removes an export or import and returns it.
-  package func removeService(_ name: String) async throws(ControlPlaneError) -> ServiceReport {
+  package func removeService(_ name: String) async throws(ControlPlaneError) -> PortForwardReport {
     let report = try service(called: name)
     try await changeFirewall { firewall, outbox in firewall.set(nil, called: name, &outbox) }
     if report.service.direction == .import, dispatcher.names != nil {
@@ -59,12 +61,12 @@ extension ControlPlane {
     return report
   }
 
-  private func service(called name: String) throws(ControlPlaneError) -> ServiceReport {
+  private func service(called name: String) throws(ControlPlaneError) -> PortForwardReport {
     guard let firewall = dispatcher.firewall else { throw .noService(name) }
     return try firewall.service(called: name)
   }
 
-  private func working(_ name: String) throws(ControlPlaneError) -> ServiceReport {
+  private func working(_ name: String) throws(ControlPlaneError) -> PortForwardReport {
     try dispatcher.firewall?.checkWorks(for: name)
     return try service(called: name)
   }
@@ -77,8 +79,9 @@ extension ControlPlane {
   }
 
   /// Resolves an import's target once. An export keeps the name and follows DNS changes.
-  private func resolved(_ request: ServiceRequest) async throws(ControlPlaneError) -> ServiceRequest
-  {
+  private func resolved(
+    _ request: PortForwardRequest
+  ) async throws(ControlPlaneError) -> PortForwardRequest {
     let name = request.target.host
     guard IPv4Address(name) == nil else { return request }
     guard request.direction == .import else {
@@ -90,9 +93,9 @@ extension ControlPlane {
     }
     guard let address = addresses.compactMap(\.ipv4).first(where: \.isUnicast) else {
       throw .request(
-        RequestError(
+        RequestValidationError(
           "\(name) does not resolve to the address of another machine", field: "target",
-          accepted: ServiceTarget.accepted))
+          accepted: PortForwardDestination.accepted))
     }
     var service = request
     service.target.host = "\(address)"

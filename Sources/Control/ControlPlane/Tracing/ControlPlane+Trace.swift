@@ -17,7 +17,7 @@ extension ControlPlane {
     guard !isTracing else { throw .tracing }
     let port: PortIndex?
     do {
-      port = try order.port.map { (name) throws(RequestError) in
+      port = try order.port.map { (name) throws(RequestValidationError) in
         try dispatcher.traceNames.port(named: name)
       }
     } catch {

@@ -7,7 +7,7 @@ internal import Reports
 internal import Wire
 
 /// A snapshot of the display names for the indices in trace records.
-struct TraceLabels: Sendable {
+struct TraceDisplayNames: Sendable {
   struct Port: Sendable, Equatable {
     var interface: String
     var kind: PortReport.Kind
@@ -31,13 +31,13 @@ struct TraceLabels: Sendable {
   var sleevePeers: Set<EndpointIndex> = []
   /// The names of deny rules, keyed by ID.
   var rules: [UInt16: String] = [:]
-  var kubernetes = KubernetesNames()
+  var kubernetes = KubernetesNamesByAddress()
 
   /// Formats a port as `weft-1a2b (c1)`, or by number if it no longer exists.
   func text(_ port: PortIndex) -> String {
     guard let named = ports[port] else { return "port \(port.number)" }
     if let pod = named.pod { return "\(named.interface) (\(pod))" }
-    return TraceLabels.text(named.interface, named.kind, named.netns)
+    return TraceDisplayNames.text(named.interface, named.kind, named.netns)
   }
 
   /// Returns an uplink's VLAN ID, or nil for other ports.
@@ -68,7 +68,7 @@ struct TraceLabels: Sendable {
 /// Renders a trace record as readable pipeline steps.
 struct TraceFormatter {
   let record: TraceRecord
-  let names: TraceLabels
+  let names: TraceDisplayNames
 
   /// Builds the report for a frame received `milliseconds` after the trace started.
   func frame(milliseconds: Double) -> TraceReport.Frame {

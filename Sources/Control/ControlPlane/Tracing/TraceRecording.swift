@@ -19,7 +19,7 @@ struct TraceRecording {
 
   var isComplete: Bool { frames.count >= count }
 
-  mutating func add(_ record: TraceRecord, names: TraceLabels) {
+  mutating func add(_ record: TraceRecord, names: TraceDisplayNames) {
     let story = TraceFormatter(record: record, names: names)
     frames.append((record.ticks, story.frame(milliseconds: 0)))
   }
@@ -45,9 +45,9 @@ struct TraceRecording {
   }
 }
 
-extension TraceLabels {
+extension TraceDisplayNames {
   /// Resolves an interface name, pod name, or namespace name or path to a port.
-  func port(named name: String) throws(RequestError) -> PortIndex {
+  func port(named name: String) throws(RequestValidationError) -> PortIndex {
     let exact = ports.filter { $0.value.interface == name }
     let matching =
       exact.isEmpty
@@ -61,7 +61,7 @@ extension TraceLabels {
     let shown = all.prefix(8).joined(separator: ", ")
     let mistake =
       matching.isEmpty ? "there is no port '\(name)'" : "'\(name)' has several ports"
-    throw RequestError(
+    throw RequestValidationError(
       mistake, field: "port",
       accepted: "one of the interfaces \(shown)\(all.count > 8 ? " and others" : "")")
   }

@@ -7,7 +7,7 @@ import Inet
 struct NameGossipMessage {
   /// The sender's clock in Unix seconds.
   var timestamp: Int64
-  var entries: [NameEntry]
+  var entries: [GossipedDNSRecord]
 
   /// The approximate size at which messages are split, well below the peers' 10 MiB limit.
   static let sizeMax = 1 << 20
@@ -37,7 +37,7 @@ struct NameGossipMessage {
     return encoder.bytes.dropLast(4)
   }()
 
-  init(timestamp: Int64, entries: [NameEntry]) {
+  init(timestamp: Int64, entries: [GossipedDNSRecord]) {
     self.timestamp = timestamp
     self.entries = entries
   }
@@ -63,7 +63,7 @@ struct NameGossipMessage {
         throw GobError(.malformed("an address or a peer that is too large"), offset: entry.offset)
       }
       entries.append(
-        NameEntry(
+        GossipedDNSRecord(
           hostname: try entry.string("Hostname"), container: try entry.string("ContainerID"),
           origin: PeerName(bits: origin), address: IPv4Address(bits: bits),
           version: try entry.int("Version"), tombstone: try entry.int("Tombstone")))
@@ -75,7 +75,7 @@ struct NameGossipMessage {
   /// Entries are sorted as Weave Net requires, and deduplicated case-insensitively because a
   /// duplicate key crashes Weave Net.
   static func gobs(
-    _ entries: [NameEntry], timestamp: Int64, areUnique: Bool = false
+    _ entries: [GossipedDNSRecord], timestamp: Int64, areUnique: Bool = false
   ) -> [[UInt8]] {
     var gobs: [[UInt8]] = []
     var body: [UInt8] = []
@@ -111,23 +111,23 @@ struct NameGossipMessage {
   }
 
   /// Sorts entries with unique keys, unless they are already sorted.
-  private static func ordered(_ entries: [NameEntry]) -> [NameEntry] {
-    let isInOrder = zip(entries, entries.dropFirst()).allSatisfy(NameEntry.precedes)
-    return isInOrder ? entries : entries.sorted(by: NameEntry.precedes)
+  private static func ordered(_ entries: [GossipedDNSRecord]) -> [GossipedDNSRecord] {
+    let isInOrder = zip(entries, entries.dropFirst()).allSatisfy(GossipedDNSRecord.precedes)
+    return isInOrder ? entries : entries.sorted(by: GossipedDNSRecord.precedes)
   }
 
   /// Returns the entries deduplicated and sorted for sending.
-  private static func prepared(_ entries: [NameEntry]) -> [NameEntry] {
+  private static func prepared(_ entries: [GossipedDNSRecord]) -> [GossipedDNSRecord] {
     // Fast path: strictly sorted lower-case entries contain no duplicates.
     let isFine =
-      zip(entries, entries.dropFirst()).allSatisfy(NameEntry.precedes)
+      zip(entries, entries.dropFirst()).allSatisfy(GossipedDNSRecord.precedes)
       && !entries.contains { $0.hostname.utf8.contains { 65...90 ~= $0 } }
-    return isFine ? entries : chosen(entries).sorted(by: NameEntry.precedes)
+    return isFine ? entries : chosen(entries).sorted(by: GossipedDNSRecord.precedes)
   }
 
   /// Returns the newest entry for each key.
-  private static func chosen(_ entries: [NameEntry]) -> some Collection<NameEntry> {
-    var chosen: [NameEntry: NameEntry] = [:]
+  private static func chosen(_ entries: [GossipedDNSRecord]) -> some Collection<GossipedDNSRecord> {
+    var chosen: [GossipedDNSRecord: GossipedDNSRecord] = [:]
     for entry in entries {
       let isLatest = chosen[entry.key].map { $0.isOlder(than: entry) } ?? true
       if isLatest { chosen[entry.key] = entry }
@@ -138,7 +138,7 @@ struct NameGossipMessage {
 
 extension [UInt8] {
   /// Appends a gob-encoded entry, omitting zero fields.
-  fileprivate mutating func append(_ entry: NameEntry) {
+  fileprivate mutating func append(_ entry: GossipedDNSRecord) {
     var previous: UInt8 = 0
     func delta(_ field: UInt8) -> UInt8 {
       defer { previous = field }

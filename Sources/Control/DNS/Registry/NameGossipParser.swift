@@ -104,7 +104,7 @@ struct NameGossipParser {
     return nil
   }
 
-  private mutating func entry() -> NameEntry? {
+  private mutating func entry() -> GossipedDNSRecord? {
     var container = ""
     var hostname = ""
     var numbers: (origin: UInt64, address: UInt64) = (0, 0)
@@ -117,7 +117,7 @@ struct NameGossipParser {
         guard let bits = UInt32(exactly: numbers.address), numbers.origin >> 48 == 0 else {
           return nil
         }
-        return NameEntry(
+        return GossipedDNSRecord(
           hostname: hostname, container: container, origin: PeerName(bits: numbers.origin),
           address: IPv4Address(bits: bits), version: changes.version, tombstone: changes.tombstone)
       case (_, 1): guard text(&container) else { return nil }

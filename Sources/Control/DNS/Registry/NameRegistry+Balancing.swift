@@ -20,8 +20,8 @@ extension NameRegistry {
 
   /// A rule name prefix that marks the rule's addresses as visible to all networks.
   ///
-  /// `NameEntry` has no field for this. Hostnames contain no spaces, so older peers relay such a
-  /// rule without applying it.
+  /// `GossipedDNSRecord` has no field for this. Hostnames contain no spaces, so older peers relay
+  /// such a rule without applying it.
   static let allNetworksPrefix: String = "all "
 
   /// Sets whether a short name resolves to `address` from all networks or only from its own.

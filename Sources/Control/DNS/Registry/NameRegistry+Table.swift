@@ -5,7 +5,7 @@ import Inet
 // Entry changes are collected and then applied to the lookup table in one batch.
 extension NameRegistry {
   /// Inserts or replaces an entry and updates the indexes.
-  mutating func put(_ entry: NameEntry) {
+  mutating func put(_ entry: GossipedDNSRecord) {
     let hostname = entry.hostname.lowerCasedName
     let former = entriesOfName[hostname, default: []].put(entry)
     changeCount += 1
@@ -19,7 +19,7 @@ extension NameRegistry {
   }
 
   /// Updates counts and indexes after an entry became live or was deleted.
-  private mutating func record(_ entry: NameEntry, _ hostname: String) {
+  private mutating func record(_ entry: GossipedDNSRecord, _ hostname: String) {
     liveCount += entry.isLive ? 1 : -1
     if entry.origin == name { ownCount += entry.isLive ? 1 : -1 }
     changedNames.insert(hostname)
@@ -32,7 +32,7 @@ extension NameRegistry {
   }
 
   /// Removes matching entries without leaving tombstones.
-  mutating func drop(where isGone: (NameEntry) -> Bool) {
+  mutating func drop(where isGone: (GossipedDNSRecord) -> Bool) {
     let hostnames = entriesOfName.compactMap { $1.contains(where: isGone) ? $0 : nil }
     for hostname in hostnames {
       let entries = entriesOfName[hostname, default: []]
@@ -114,9 +114,10 @@ extension NameRegistry {
     for entry in entriesOfName[hostname, default: []] where entry.isLive {
       let isLocal = entry.origin == name
       let scope: NameAddress.Scope =
-        entry.container == NameEntry.outsideContainer
+        entry.container == GossipedDNSRecord.outsideContainer
         ? .outside
-        : NameEntry.hostContainers.contains(entry.container) || common?[entry.address] != nil
+        : GossipedDNSRecord.hostContainers.contains(entry.container)
+          || common?[entry.address] != nil
           ? .common : .network
       if !places.isEmpty, let place = places[entry.address] {
         if scope.rawValue > addresses[place].scope.rawValue { addresses[place].scope = scope }
@@ -150,7 +151,7 @@ extension NameRegistry {
 extension NameTable {
   /// Whether the name has address records, as opposed to being an empty non-terminal.
   fileprivate func hasAddresses(_ name: DomainName) -> Bool {
-    names.find(NameKey(name))?.kind == .addresses
+    names.find(PackedDomainName(name))?.kind == .addresses
   }
 }
 

@@ -37,11 +37,11 @@ public struct NameRegistry: Sendable {
   /// The known peers. Only their entries are merged.
   private var peers: Set<PeerName> = []
   /// Entries that arrived before their origin appeared in the topology.
-  private var early: [NameEntry] = []
+  private var early: [GossipedDNSRecord] = []
   /// Whether the saved state was lost, so that this host recovers its entries from peers.
   private let hasLostState: Bool
   /// All entries, keyed by lower-case name.
-  var entriesOfName: [String: [NameEntry]] = [:]
+  var entriesOfName: [String: [GossipedDNSRecord]] = [:]
   var entriesOfHost: [PeerName: HostEntries] = [:]
   /// The sorted, lower-case live names of each address.
   var namesOfAddress: [IPv4Address: [String]] = [:]
@@ -54,8 +54,8 @@ public struct NameRegistry: Sendable {
   /// The number of descendants of each domain name.
   var countBelow: [DomainName: Int] = [:]
   /// The keys of changed local entries that have not been broadcast yet.
-  private var unannounced: Set<NameEntry> = []
-  var balancing: BalancingRegistry
+  private var unannounced: Set<GossipedDNSRecord> = []
+  var balancing: DNSBalancingRegistry
   /// Changes not yet applied to `table`.
   var changedNames: Set<String> = []
   var changedAddresses: Set<IPv4Address> = []
@@ -75,7 +75,8 @@ public struct NameRegistry: Sendable {
   /// Restores this host's live entries from `saved`. Pass `hasLostState` if the saved state was
   /// unreadable, to recover them from peers.
   public init(
-    name: PeerName, zone: DNSZone = DNSZone(), saved: [NameEntry] = [], hasLostState: Bool = false,
+    name: PeerName, zone: DNSZone = DNSZone(), saved: [GossipedDNSRecord] = [],
+    hasLostState: Bool = false,
     countMax: Int = NameRegistry.defaultCountMax, random: any RandomNumberGenerator & Sendable
   ) {
     var random = random
@@ -83,7 +84,7 @@ public struct NameRegistry: Sendable {
     self.countMax = countMax
     self.hasLostState = hasLostState
     table = NameTable(zone, seed: random.next())
-    balancing = BalancingRegistry(name: name)
+    balancing = DNSBalancingRegistry(name: name)
     for entry in saved where entry.origin == name && entry.isLive && entry.isUsable {
       put(entry)
     }
@@ -97,8 +98,8 @@ public struct NameRegistry: Sendable {
   }
 
   /// All entries including tombstones, sorted by lower-case name.
-  public var entries: [NameEntry] {
-    var entries: [NameEntry] = []
+  public var entries: [GossipedDNSRecord] {
+    var entries: [GossipedDNSRecord] = []
     entries.reserveCapacity(count)
     for name in entriesOfName.keys.sorted() { entries += entriesOfName[name, default: []] }
     return entries
@@ -108,18 +109,18 @@ public struct NameRegistry: Sendable {
   public var changeCountOfHost: [PeerName: UInt64] { entriesOfHost.mapValues(\.changeCount) }
 
   /// Returns a host's entries including tombstones, unordered.
-  public func entries(ofHost host: PeerName) -> [NameEntry] {
-    var entries: [NameEntry] = []
+  public func entries(ofHost host: PeerName) -> [GossipedDNSRecord] {
+    var entries: [GossipedDNSRecord] = []
     for name in entriesOfHost[host]?.names ?? [] {
       // Iterate by index to avoid copying other hosts' entries.
-      let all: [NameEntry] = entriesOfName[name, default: []]
+      let all: [GossipedDNSRecord] = entriesOfName[name, default: []]
       for index in all.indices where all[index].origin == host { entries.append(all[index]) }
     }
     return entries
   }
 
   /// Returns the live entries of a hostname, ignoring case.
-  public func entries(of hostname: String) -> [NameEntry] {
+  public func entries(of hostname: String) -> [GossipedDNSRecord] {
     entriesOfName[hostname.withFinalDot.lowerCasedName, default: []].filter(\.isLive)
   }
 
@@ -154,16 +155,16 @@ public struct NameRegistry: Sendable {
     _ hostname: String, _ address: IPv4Address, for container: String
   ) throws(NameRegistryError) -> Bool {
     let hostname = try fullName(hostname)
-    guard !container.isEmpty, container.utf8.count <= NameEntry.containerLengthMax,
+    guard !container.isEmpty, container.utf8.count <= GossipedDNSRecord.containerLengthMax,
       container.utf8.allSatisfy({ $0 < 0x80 })
     else { throw .container(container) }
     guard DomainName(hostname)?.isWithin(table.zone.domain) == true else { return false }
-    let entry = NameEntry(
+    let entry = GossipedDNSRecord(
       hostname: hostname, container: container, origin: name, address: address)
     if var former = entriesOfName[hostname.lowerCasedName]?.entry(like: entry) {
       guard !former.isLive else { return true }
       // Keep the original case: Weave Net's keys are case-sensitive.
-      former.version = NameEntry.version(after: former.version)
+      former.version = GossipedDNSRecord.version(after: former.version)
       former.tombstone = 0
       change(former)
     } else {
@@ -196,7 +197,7 @@ public struct NameRegistry: Sendable {
   /// Validates a hostname and returns it with a trailing dot.
   public func fullName(_ hostname: String) throws(NameRegistryError) -> String {
     let full = hostname.withFinalDot
-    let entry = NameEntry(
+    let entry = GossipedDNSRecord(
       hostname: full, container: "", origin: name, address: IPv4Address(bits: 0))
     guard full != ".", entry.isUsable, DomainName(full) != nil else { throw .hostname(hostname) }
     return full
@@ -222,7 +223,7 @@ public struct NameRegistry: Sendable {
         && entry.container == container ?? entry.container
         && entry.address == address ?? entry.address
       {
-        entry.version = NameEntry.version(after: entry.version)
+        entry.version = GossipedDNSRecord.version(after: entry.version)
         entry.tombstone = max(1, wallClock)
         change(entry)
         removedCount += 1
@@ -233,7 +234,7 @@ public struct NameRegistry: Sendable {
   }
 
   /// Stores a local entry and queues it for broadcast.
-  private mutating func change(_ entry: NameEntry) {
+  private mutating func change(_ entry: GossipedDNSRecord) {
     put(entry)
     unannounced.insert(entry.key)
   }
@@ -268,7 +269,7 @@ public struct NameRegistry: Sendable {
     refreshTable()
   }
 
-  private static func isExpired(_ entry: NameEntry, _ wallClock: Int64) -> Bool {
+  private static func isExpired(_ entry: GossipedDNSRecord, _ wallClock: Int64) -> Bool {
     !entry.isLive && entry.tombstone < wallClock - tombstoneTime
   }
 
@@ -278,7 +279,8 @@ public struct NameRegistry: Sendable {
   ///
   /// - Throws: on a decoding error or excessive clock skew; the caller must close the connection.
   public mutating func handle(
-    _ payload: [UInt8], on channel: NameGossipChannel, by way: NameDeliveryMode, wallClock: Int64
+    _ payload: [UInt8], on channel: NameGossipChannel, by way: NameGossipDeliveryMode,
+    wallClock: Int64
   ) throws(NameRegistryError) -> [[UInt8]] {
     guard channel == .names else {
       let (onward, names) = try balancing.handle(payload, from: peers)
@@ -294,7 +296,7 @@ public struct NameRegistry: Sendable {
     guard !difference.overflow,
       difference.partialValue.magnitude <= NameRegistry.clockDifferenceMax.magnitude
     else { throw .clock(difference.overflow ? message.timestamp : difference.partialValue) }
-    var onward: [NameEntry] = []
+    var onward: [GossipedDNSRecord] = []
     for entry in message.entries {
       guard let isNew = handle(entry, wallClock), isNew || way == .broadcast else { continue }
       onward.append(entry)
@@ -304,7 +306,7 @@ public struct NameRegistry: Sendable {
   }
 
   /// Merges an entry. Returns whether it was new, or nil if it must not be relayed.
-  private mutating func handle(_ entry: NameEntry, _ wallClock: Int64) -> Bool? {
+  private mutating func handle(_ entry: GossipedDNSRecord, _ wallClock: Int64) -> Bool? {
     guard entry.origin == name || peers.contains(entry.origin) else {
       if entry.isUsable, early.count < NameRegistry.earlyCountMax { early.append(entry) }
       return nil
@@ -327,7 +329,7 @@ public struct NameRegistry: Sendable {
   }
 
   /// Whether the total, per-name and per-address limits allow another entry.
-  private func hasRoom(for entry: NameEntry) -> Bool {
+  private func hasRoom(for entry: GossipedDNSRecord) -> Bool {
     let hostname = entry.hostname.lowerCasedName
     return count < countMax
       && entriesOfName[hostname]?.count ?? 0 < NameRegistry.entriesPerKeyMax
@@ -336,7 +338,7 @@ public struct NameRegistry: Sendable {
 
   /// Stores a remote entry if it is newer than ours, and returns whether it was stored.
   @discardableResult
-  private mutating func merge(_ entry: NameEntry) -> Bool {
+  private mutating func merge(_ entry: GossipedDNSRecord) -> Bool {
     let former = entriesOfName[entry.hostname.lowerCasedName]?.entry(like: entry)
     if let former, !former.isOlder(than: entry) { return false }
     guard former != nil || hasRoom(for: entry) else { return false }
@@ -346,18 +348,18 @@ public struct NameRegistry: Sendable {
 
   /// Handles gossip about this host's own entries, superseding versions from before a restart.
   private mutating func correct(
-    _ entry: NameEntry, _ former: NameEntry?, _ wallClock: Int64
+    _ entry: GossipedDNSRecord, _ former: GossipedDNSRecord?, _ wallClock: Int64
   ) -> Bool? {
     if var former {
       guard
         former.version < entry.version
           || former.version == entry.version && former.tombstone != entry.tombstone
       else { return false }
-      former.version = NameEntry.version(after: entry.version)
+      former.version = GossipedDNSRecord.version(after: entry.version)
       change(former)
     } else if entry.isLive, !hasLostState {
       var removed = entry
-      removed.version = NameEntry.version(after: entry.version)
+      removed.version = GossipedDNSRecord.version(after: entry.version)
       removed.tombstone = max(1, wallClock)
       change(removed)
     } else {
@@ -379,7 +381,7 @@ public struct NameRegistry: Sendable {
   }
 
   /// Encodes entries with unique keys as gossip payloads.
-  public static func messages(_ entries: [NameEntry], wallClock: Int64) -> [[UInt8]] {
+  public static func messages(_ entries: [GossipedDNSRecord], wallClock: Int64) -> [[UInt8]] {
     NameGossipMessage.gobs(entries, timestamp: wallClock, areUnique: true)
   }
 
@@ -406,5 +408,5 @@ public struct NameRegistry: Sendable {
 public struct NameUpdates: Sendable {
   public let gossipPayloads: [NameGossipPayload]
   /// The current values of the changed entries.
-  public let entries: [NameEntry]
+  public let entries: [GossipedDNSRecord]
 }

@@ -25,8 +25,10 @@ public enum NameRegistryError: Error, Equatable, Sendable, CustomStringConvertib
       "'\(text)' is not a valid hostname: use dot-separated labels of 1 to 63 characters, like "
         + "c1.weave.local"
     case .container(let text):
-      "'\(text)' is not a valid container ID: use 1 to \(NameEntry.containerLengthMax) ASCII "
-        + "characters"
+      """
+      '\(text)' is not a valid container ID: use 1 to \(GossipedDNSRecord.containerLengthMax) \
+      ASCII characters
+      """
     case .full(let count):
       "the limit of \(count) DNS names is reached: remove some first"
     }
@@ -53,7 +55,7 @@ public struct NameGossipPayload: Hashable, Sendable {
 }
 
 /// How a DNS gossip message was delivered, which determines what is relayed.
-public enum NameDeliveryMode: Sendable {
+public enum NameGossipDeliveryMode: Sendable {
   /// Sent by a neighbour; only new entries are relayed.
   case gossip
   /// Sent to all peers; all valid entries are relayed.

@@ -14,7 +14,7 @@ public struct DNSClientProfile: Hashable, Sendable {
   /// Whether queries outside the zone are forwarded upstream rather than refused.
   public var isForwarded: Bool = true
   /// The client's upstream servers; empty means the host's.
-  public var servers: [ServerAddress] = []
+  public var servers: [UpstreamServerAddress] = []
 
   public init(networks: [IPv4Prefix] = [], seesAllNetworks: Bool = false) {
     self.networks = networks

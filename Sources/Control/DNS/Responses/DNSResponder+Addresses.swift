@@ -3,7 +3,7 @@
 // Addresses are ordered in place in the response buffer, without allocating.
 extension DNSResponder {
   mutating func addAddresses(
-    _ record: PackedRecord, _ selection: AddressSelection, _ zone: DNSZone,
+    _ record: PackedRecord, _ selection: ClientVisibleAddresses, _ zone: DNSZone,
     to draft: inout ResponseBuilder, _ memory: inout MutableSpan<UInt8>
   ) {
     draft.beginAddresses(zone.timeToLive, in: selection.isIPv6 ? zone.ipv6Prefix : nil)
@@ -29,7 +29,7 @@ extension DNSResponder {
 
   /// Returns the record index of the `number`th selected address, wrapping around.
   private func place(
-    _ number: UInt32, of record: PackedRecord, _ selection: AddressSelection
+    _ number: UInt32, of record: PackedRecord, _ selection: ClientVisibleAddresses
   ) -> Int {
     let count: Int = (0..<record.count).count { selection.contains($0, of: record) }
     var rest: Int = Int(number) % max(1, count)
@@ -43,7 +43,7 @@ extension DNSResponder {
   /// Writes the addresses in uniformly random order, by an inside-out Fisher-Yates shuffle that
   /// becomes reservoir sampling once the response is full.
   private mutating func shuffle(
-    _ record: PackedRecord, _ selection: AddressSelection, localOnly: Bool,
+    _ record: PackedRecord, _ selection: ClientVisibleAddresses, localOnly: Bool,
     to draft: inout ResponseBuilder, _ memory: inout MutableSpan<UInt8>
   ) {
     var seen: UInt32 = 0
@@ -63,7 +63,8 @@ extension DNSResponder {
   }
 
   /// Returns the index of an address chosen at random in proportion to its weight.
-  private mutating func choice(of record: PackedRecord, _ selection: AddressSelection) -> Int {
+  private mutating func choice(of record: PackedRecord, _ selection: ClientVisibleAddresses) -> Int
+  {
     var total: UInt32 = 0
     for index in 0..<record.count where selection.contains(index, of: record) {
       total += record.weight(index)

@@ -15,11 +15,11 @@ public enum QueryOutcome: Sendable, Equatable {
 /// Answers DNS queries from a `NameTable`. Use one per thread; answering for a name does not
 /// allocate.
 ///
-/// It serves names in the zone, unqualified names on the client's networks (`AddressSelection`),
-/// and PTR queries for named addresses and the zone's ranges. Single-label hostnames are not
-/// forwarded. Names have only A records, plus AAAA with an IPv6 prefix; other types get NODATA.
-/// Unknown names get NXDOMAIN, or SERVFAIL while the table is incomplete, so that clients retry
-/// without negative caching or a timeout.
+/// It serves names in the zone, unqualified names on the client's networks
+/// (`ClientVisibleAddresses`), and PTR queries for named addresses and the zone's ranges.
+/// Single-label hostnames are not forwarded. Names have only A records, plus AAAA with an IPv6
+/// prefix; other types get NODATA. Unknown names get NXDOMAIN, or SERVFAIL while the table is
+/// incomplete, so that clients retry without negative caching or a timeout.
 ///
 /// For containers, `db.dns.podman` means `db`. Podman searches that domain first, so short names
 /// resolve before the host's search domains are tried.
@@ -31,7 +31,7 @@ public struct DNSResponder: Sendable {
   /// most paths (RFC 9715).
   public let udpSizeMax: UInt16
   var random: ShuffleGenerator
-  private var name = NameKey()
+  private var name = PackedDomainName()
   private let podmanDomain = DomainName(
     wire: [3] + Array("dns".utf8) + [6] + Array("podman".utf8) + [0])
   /// Round-robin counters, indexed by part of the name's hash.
@@ -60,11 +60,11 @@ public struct DNSResponder: Sendable {
     }
     let client: DNSClientProfile = table.clients[source]
     let isPodmans: Bool = !client.networks.isEmpty && name.remove(podmanDomain)
-    var form: AddressSelection.QueryNameForm = isPodmans ? .dotted : .full
+    var form: ClientVisibleAddresses.QueryNameForm = isPodmans ? .dotted : .full
     if question.labelCount == (isPodmans ? 3 : 1) { form = .short }
     if form != .full { name.append(table.zone.domain) }
     let embedded: IPv4Address? = table.zone.embeddedAddress(of: question, query)
-    if let embedded { name = NameKey(DomainName(reverse: embedded)) }
+    if let embedded { name = PackedDomainName(DomainName(reverse: embedded)) }
     var draft = ResponseBuilder(
       question, sizeMax: min(question.sizeMax(transport, udpSizeMax: Int(udpSizeMax)), memory.count)
     )
@@ -75,7 +75,7 @@ public struct DNSResponder: Sendable {
       case (.addresses, .a), (.addresses, .any):
         addAddresses(record, selection, table.zone, to: &draft, &memory)
       case (.addresses, .aaaa) where table.zone.ipv6Prefix != nil:
-        guard let rest: AddressSelection = selection.forIPv6(of: record) else {
+        guard let rest: ClientVisibleAddresses = selection.forIPv6(of: record) else {
           draft.addAuthority(query, question, table, &memory)
           break
         }
@@ -100,10 +100,10 @@ public struct DNSResponder: Sendable {
 
   /// Looks up the query name and selects the addresses visible to the client.
   private mutating func find(
-    _ type: RecordType, as asked: AddressSelection.QueryNameForm, in table: NameTable,
+    _ type: RecordType, as asked: ClientVisibleAddresses.QueryNameForm, in table: NameTable,
     for client: DNSClientProfile
-  ) -> (PackedRecord, AddressSelection)? {
-    var form: AddressSelection.QueryNameForm = asked
+  ) -> (PackedRecord, ClientVisibleAddresses)? {
+    var form: ClientVisibleAddresses.QueryNameForm = asked
     var record: PackedRecord? = table.find(name)
     // Aliases shadow only address queries; MX, TXT and others still go upstream.
     if record == nil, form == .full, !client.networks.isEmpty,
@@ -112,7 +112,7 @@ public struct DNSResponder: Sendable {
     {
       (form, record) = (.bare, table.find(name))
     }
-    guard let record, let selection = AddressSelection(of: record, askedAs: form, by: client)
+    guard let record, let selection = ClientVisibleAddresses(of: record, askedAs: form, by: client)
     else { return nil }
     return (record, selection)
   }

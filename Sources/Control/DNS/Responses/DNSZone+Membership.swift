@@ -29,7 +29,9 @@ extension DNSZone {
   /// Returns the IPv4 address embedded in an `ip6.arpa` name under the cluster prefix (RFC 3596,
   /// section 2.5).
   func embeddedAddress(of question: borrowing ParsedQuery, _ query: Span<UInt8>) -> IPv4Address? {
-    guard question.labelCount == 34, let prefix: ClusterPrefix = ipv6Prefix else { return nil }
+    guard question.labelCount == 34, let prefix: ContainerIPv6Prefix = ipv6Prefix else {
+      return nil
+    }
     var reader = DNSReader(query, at: 12)
     guard let name: DomainName = try? reader.name() else { return nil }
     let labels: [String] = name.labels.map { String(decoding: $0.map(lowerCased), as: UTF8.self) }

@@ -8,7 +8,7 @@ public struct DNSZone: Hashable, Sendable {
   /// The container address ranges. PTR queries within them are never forwarded.
   public var ranges: [IPv4Prefix]
   /// The IPv6 prefix of container addresses, or nil without IPv6.
-  public var ipv6Prefix: ClusterPrefix?
+  public var ipv6Prefix: ContainerIPv6Prefix?
   /// The TTL of records, in seconds.
   public var timeToLive: UInt32
   /// The TTL of negative responses, in seconds.
@@ -56,20 +56,20 @@ public struct NameTable: Sendable {
   static let addressesMax = 4000
 
   mutating func set(_ name: DomainName, to record: NameRecord?) {
-    names.set(NameKey(name), to: record)
+    names.set(PackedDomainName(name), to: record)
     serial &+= 1
   }
 
   mutating func set(_ address: IPv4Address, to name: DomainName?) {
-    pointers.set(NameKey(DomainName(reverse: address)), to: name.map { .pointer($0) })
+    pointers.set(PackedDomainName(DomainName(reverse: address)), to: name.map { .pointer($0) })
     serial &+= 1
   }
 
-  func find(_ key: NameKey) -> PackedRecord? { names.find(key) ?? pointers.find(key) }
+  func find(_ key: PackedDomainName) -> PackedRecord? { names.find(key) ?? pointers.find(key) }
 
   /// Returns a name's addresses, or nil if the name does not exist.
   public func addresses(of name: DomainName) -> [IPv4Address]? {
-    guard let record = names.find(NameKey(name)) else { return nil }
+    guard let record = names.find(PackedDomainName(name)) else { return nil }
     guard record.kind == .addresses else { return [] }
     return (record.first..<record.first + record.count).map {
       IPv4Address(bits: UInt32(truncatingIfNeeded: record.words[$0]))
@@ -77,7 +77,8 @@ public struct NameTable: Sendable {
   }
 
   public func name(of address: IPv4Address) -> DomainName? {
-    guard let record = pointers.find(NameKey(DomainName(reverse: address))), record.kind == .pointer
+    guard let record = pointers.find(PackedDomainName(DomainName(reverse: address))),
+      record.kind == .pointer
     else { return nil }
     return DomainName(
       wire: (0..<record.targetLength).map {

@@ -12,7 +12,7 @@ struct PackedNameTable: Sendable {
   /// Creates an empty table with a secret hash seed.
   init(seed: UInt64) { self.seed = seed }
 
-  func find(_ key: NameKey) -> PackedRecord? {
+  func find(_ key: PackedDomainName) -> PackedRecord? {
     let hash = key.hash(seed: seed)
     let page = Int(hash & 255)
     guard let slot = pages[page].slot(of: key, hash) else { return nil }
@@ -20,7 +20,7 @@ struct PackedNameTable: Sendable {
   }
 
   /// Inserts or replaces a name's record; nil removes it.
-  mutating func set(_ key: NameKey, to record: NameRecord?) {
+  mutating func set(_ key: PackedDomainName, to record: NameRecord?) {
     let hash = key.hash(seed: seed)
     count += pages[Int(hash & 255)].set(key, hash, to: record)
   }
@@ -49,7 +49,7 @@ struct NameTablePage: Sendable {
   private var wastedCount = 0
 
   /// Returns the word offset of a name's slot.
-  func slot(of key: NameKey, _ hash: UInt64) -> Int? {
+  func slot(of key: PackedDomainName, _ hash: UInt64) -> Int? {
     var slot = Int(hash >> 32) & (slotCount - 1)
     while true {
       let start = slot * NameTablePage.slotSize
@@ -60,7 +60,7 @@ struct NameTablePage: Sendable {
     }
   }
 
-  private func hasName(_ key: NameKey, _ start: Int, _ head: UInt64) -> Bool {
+  private func hasName(_ key: PackedDomainName, _ start: Int, _ head: UInt64) -> Bool {
     let count = key.wordCount
     guard head != NameTablePage.removed, Int(head & 0xFF) == count else { return false }
     let first = count > NameTablePage.nameSizeMax ? Int(words[start + 7]) : start + 2
@@ -76,7 +76,7 @@ struct NameTablePage: Sendable {
   }
 
   /// Inserts, replaces or removes a record and returns the change in the record count.
-  mutating func set(_ key: NameKey, _ hash: UInt64, to record: NameRecord?) -> Int {
+  mutating func set(_ key: PackedDomainName, _ hash: UInt64, to record: NameRecord?) -> Int {
     let former = slot(of: key, hash)
     if let former { wastedCount += NameTablePage.outsideCount(words[former]) }
     defer { tidy() }

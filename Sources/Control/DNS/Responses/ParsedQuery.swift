@@ -16,7 +16,7 @@ struct ParsedQuery {
 
   /// Parses a query with exactly one question (RFC 9619) and no answer or authority records. Stores
   /// the query name in `name`.
-  init(_ bytes: Span<UInt8>, name: inout NameKey) throws(DNSError) {
+  init(_ bytes: Span<UInt8>, name: inout PackedDomainName) throws(DNSError) {
     guard bytes.count >= 12 else { throw DNSError(.short, offset: bytes.count) }
     var reader = DNSReader(bytes, at: 2)
     let word = try reader.uint16()

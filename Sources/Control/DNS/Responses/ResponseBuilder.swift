@@ -20,7 +20,7 @@ struct ResponseBuilder {
   private var detail: ExtendedError?
   private var timeToLive: UInt32 = 0
   /// The IPv6 prefix prepended to each address in an AAAA response.
-  private var prefix: ClusterPrefix?
+  private var prefix: ContainerIPv6Prefix?
   var code = ResponseCode.noError
 
   /// The size of an A or AAAA record with a compressed name, in bytes.
@@ -45,7 +45,7 @@ struct ResponseBuilder {
 
   // MARK: Records
 
-  mutating func beginAddresses(_ timeToLive: UInt32, in prefix: ClusterPrefix?) {
+  mutating func beginAddresses(_ timeToLive: UInt32, in prefix: ContainerIPv6Prefix?) {
     (self.timeToLive, self.prefix) = (timeToLive, prefix)
   }
 

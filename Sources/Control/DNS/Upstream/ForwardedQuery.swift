@@ -24,7 +24,7 @@ public struct ForwardedQuery: Sendable, Equatable {
     _ query: Span<UInt8>, over transport: DNSTransport, udpSizeMax: UInt16 = 1232
   ) throws(DNSError) {
     // `ParsedQuery` does the validation.
-    var name = NameKey()
+    var name = PackedDomainName()
     let parsed = try ParsedQuery(query, name: &name)
     let message = try DNSMessage.read(query).0
     guard let question = message.questions.first else {

@@ -32,11 +32,11 @@ package final class AttachmentController: Component {
   private var conflicts = AddressConflicts()
   /// Errors from deleting the veth pairs of detached containers.
   private var refusals: [PortIndex: HostNetworkError] = [:]
-  private var losses = LossCounts()
+  private var losses = ExternalRemovalCounts()
   private var firstFilters = ExistingConnectionScanner()
 
   /// Attachments and addresses removed externally since startup.
-  private struct LossCounts {
+  private struct ExternalRemovalCounts {
     var attachments: UInt64 = 0
     var addresses: UInt64 = 0
   }
@@ -107,7 +107,7 @@ package final class AttachmentController: Component {
   /// Refreshes a container's routes. If its namespace path is gone, they count as empty.
   private func readRoutes(_ port: PortIndex, _ outbox: inout EventOutbox) {
     guard let attachment = attachments[port], attachment.departure == nil else { return }
-    let routes = (try? dependencies.host.routes(of: attachment.interface)) ?? ContainerRoutes()
+    let routes = (try? dependencies.host.routes(of: attachment.interface)) ?? DefaultRouteRole()
     attachments[port]?.routes = routes
     if routes.gateway != attachment.routes.gateway { attachment.mirror(dependencies) }
     guard routes.isSoleEgress != attachment.routes.isSoleEgress else { return }
@@ -121,7 +121,7 @@ package final class AttachmentController: Component {
   /// Throws if they cannot be listed, because continuing would discard their labels and addresses.
   package func takeOver(_ outbox: inout EventOutbox) throws(ControlPlaneError) {
     let logger = dependencies.logger
-    let listing: AttachmentListing
+    let listing: RecoveredAttachments
     do { listing = try dependencies.host.attachments() } catch { throw .host(error) }
     do {
       for name in try dependencies.host.removeUnfinished(of: listing) {

@@ -157,7 +157,7 @@ extension [PortIndex: ContainerAttachment] {
     return values.filter { $0.interface.hostEndIndex == changed }.map(\.port)
   }
 
-  package func ports(concernedBy event: ContainerEvent) -> [PortIndex] {
+  package func ports(concernedBy event: ContainerNetlinkEvent) -> [PortIndex] {
     if case .rerouted = event { return [] }
     guard case .changed(let index, let namespace) = event else { return Array(keys) }
     let peer = ContainerInterface.Peer(index: index, namespace: namespace)
@@ -167,7 +167,7 @@ extension [PortIndex: ContainerAttachment] {
 
   /// Returns the ports whose routes may have changed. A link that goes down loses its routes
   /// without a route notification.
-  package func ports(reroutedBy event: ContainerEvent) -> [PortIndex] {
+  package func ports(reroutedBy event: ContainerNetlinkEvent) -> [PortIndex] {
     guard case .rerouted(let namespace) = event else { return ports(concernedBy: event) }
     return values.filter { $0.interface.peer?.namespace == namespace }.map(\.port)
   }

@@ -53,7 +53,7 @@ package struct ContainerAttachment {
   var mtu = 0
   /// The MTU that the data plane enforces.
   var servedMTU = 0
-  var routes = ContainerRoutes()
+  var routes = DefaultRouteRole()
   /// The number of addresses removed externally.
   private(set) var lostCount = 0
   /// The earliest time, in seconds, to reopen the port for another MTU change.
@@ -294,9 +294,9 @@ package struct ContainerAttachment {
   }
 
   /// Returns the report with IPv6 addresses, if the MTU is large enough for IPv6.
-  package func report(in prefix: ClusterPrefix?) -> AttachmentReport {
+  package func report(in prefix: ContainerIPv6Prefix?) -> AttachmentReport {
     var report: AttachmentReport = report
-    if vlan == nil, mtu >= ClusterPrefix.mtuMin { report.mirror(in: prefix) }
+    if vlan == nil, mtu >= ContainerIPv6Prefix.mtuMin { report.mirror(in: prefix) }
     return report
   }
 

@@ -173,7 +173,7 @@ package final class HostPortController: Component {
       ? exposed : exposed.filter { one in prefixes.contains { $0.address == one.address } }
     guard !hidden.isEmpty || prefixes.isEmpty else {
       throw .request(
-        RequestError(
+        RequestValidationError(
           "\(prefixes[0].address) was not given to this host by `weft expose`",
           accepted: "an exposed address, or none for all"))
     }
@@ -256,9 +256,11 @@ extension HostPortController {
 
   /// A status message if IPv6 is configured but the overlay MTU is too small for it.
   package var ipv6Problem: String? {
-    guard dependencies.prefix != nil, 1..<ClusterPrefix.mtuMin ~= overlayMTU else { return nil }
+    guard dependencies.prefix != nil, 1..<ContainerIPv6Prefix.mtuMin ~= overlayMTU else {
+      return nil
+    }
     return
-      "IPv6 is disabled for containers: it needs an MTU of \(ClusterPrefix.mtuMin), and the "
+      "IPv6 is disabled for containers: it needs an MTU of \(ContainerIPv6Prefix.mtuMin), and the "
       + "overlay has \(overlayMTU); raise overlay.mtu or remove ipam.ipv6_prefix"
   }
 

@@ -27,14 +27,14 @@ package struct InterfaceFactory {
   private static func segmentsPerMessage(mtu: Int) -> Int {
     // The sender's name, the sequence field and the tag take 30 bytes.
     let size: Int = 30 + SleeveRecordHeader.length + EthernetHeader.length + mtu
-    let room: Int = Int(UInt16.max) - SleeveEncapsulation.length - IPv6AddressPair.extraLength
+    let room: Int = Int(UInt16.max) - SleeveEncapsulation.length - OuterIPv6Addresses.extraLength
     return max(1, min(room / size, CoalescedSegments.countMax))
   }
 
   /// A veth pair that is still down, with its open port or memif socket.
   package struct PendingInterface {
     package let port: PortIndex
-    fileprivate let container: any PreparedContainer
+    fileprivate let container: any PreparedContainerVeth
     fileprivate let mtu: Int
     package let mac: MACAddress
     /// Nil for a veth.
@@ -59,7 +59,7 @@ package struct InterfaceFactory {
     var specification = AttachSpecification(
       namespacePath: request.namespace.networkNamespacePath, addresses: request.addresses,
       mtu: mtu, queueCount: min(dependencies.engine.workerCount, queueCountMax),
-      hostEnd: AttachmentListing.hostEndName(UInt32.random(in: .min ... .max, using: &random)))
+      hostEnd: RecoveredAttachments.hostEndName(UInt32.random(in: .min ... .max, using: &random)))
     specification.mac = mac
     specification.vlan = request.vlan
     specification.gateway = request.gateway
@@ -82,7 +82,7 @@ package struct InterfaceFactory {
       return try prepare(specification, at: port, mac: mac, socket: name)
     }
     if request.dpdk != nil { (specification.isDPDK, specification.queueCount) = (true, 1) }
-    let container: any PreparedContainer
+    let container: any PreparedContainerVeth
     do { container = try dependencies.host.prepare(specification) } catch { throw .host(error) }
     if let device = request.dpdk {
       return PendingInterface(port: port, container: container, mtu: mtu, mac: mac, device: device)

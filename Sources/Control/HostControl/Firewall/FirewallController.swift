@@ -14,7 +14,7 @@ package import Store
 
 /// The firewall settings that persist across restarts.
 package struct SavedFirewall {
-  var services: [String: ServiceRequest] = [:]
+  var services: [String: PortForwardRequest] = [:]
   /// Keyed by host address. The default is to masquerade.
   var masquerades: [String: Bool] = [:]
   /// Keyed by container MAC address.
@@ -40,7 +40,7 @@ package final class FirewallController: Component {
   private let logger: Logger
   private let nameServer: FirewallRules.DNSListener?
   private let keepsSource: Bool
-  private let prefix: ClusterPrefix?
+  private let prefix: ContainerIPv6Prefix?
   private var configuredHostRules: HostRules
   /// Additional UDP ports used by peers.
   private var meshPorts: [UInt16] = []
@@ -206,7 +206,7 @@ package final class FirewallController: Component {
   }
 
   /// Throws if a service conflicts with another or exceeds the limit. An identical one is accepted.
-  package func check(_ service: ServiceRequest) throws(ControlPlaneError) {
+  package func check(_ service: PortForwardRequest) throws(ControlPlaneError) {
     guard wanted.services[service.name] != service else { return }
     guard wanted.services[service.name] == nil else {
       throw .serviceInTheWay(
@@ -220,8 +220,9 @@ package final class FirewallController: Component {
       throw .serviceInTheWay(
         "the service \(rival.name) has port \(service.port); choose another port")
     }
-    guard wanted.services.count < ServiceRequest.countMax else {
-      throw .serviceInTheWay("this host has \(ServiceRequest.countMax) services; remove one first")
+    guard wanted.services.count < PortForwardRequest.countMax else {
+      throw .serviceInTheWay(
+        "this host has \(PortForwardRequest.countMax) services; remove one first")
     }
     try published.check([PortBinding(service)], for: nil)
   }
@@ -244,7 +245,8 @@ package final class FirewallController: Component {
   }
 
   /// Sets a service, or removes it if nil, effective at the next sync.
-  package func set(_ service: ServiceRequest?, called name: String, _ outbox: inout EventOutbox) {
+  package func set(_ service: PortForwardRequest?, called name: String, _ outbox: inout EventOutbox)
+  {
     wanted.services[name] = service
     outbox.save([StoreChange(.service, name, service)])
     requestTargets(&outbox)
@@ -299,10 +301,10 @@ extension FirewallController {
   }
 
   /// All exports and imports, sorted by name.
-  package var services: [ServiceReport] {
+  package var services: [PortForwardReport] {
     wanted.services.values.sorted { $0.name < $1.name }.map { service in
       let host = service.target.host
-      return ServiceReport(
+      return PortForwardReport(
         service, addresses: IPv4Address(host).map { [$0] } ?? targets[host] ?? [])
     }
   }
@@ -332,7 +334,7 @@ extension FirewallController {
     services.map(\.service).filter { $0.direction == .import }.map(\.name)
   }
 
-  package func service(called name: String) throws(ControlPlaneError) -> ServiceReport {
+  package func service(called name: String) throws(ControlPlaneError) -> PortForwardReport {
     guard let report = services.first(where: { $0.service.name == name }) else {
       throw .noService(name)
     }

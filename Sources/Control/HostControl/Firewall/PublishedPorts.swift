@@ -128,7 +128,7 @@ package struct PublishedPorts {
 
 extension PortBinding {
   /// The binding occupied by an export or import.
-  init(_ service: ServiceRequest) {
+  init(_ service: PortForwardRequest) {
     self.init(
       hostPort: service.port, port: service.target.port,
       transport: service.transport == .udp ? .udp : .tcp)

@@ -18,7 +18,7 @@ package final class IsolationController: Component {
   private var options: Configuration.Isolation
   /// The IPAM range, or nil if it may overlap another network.
   private let range: IPv4Prefix?
-  private let prefix: ClusterPrefix?
+  private let prefix: ContainerIPv6Prefix?
   private var occupants: [PortIndex: AttachedContainer] = [:]
   private var hostAddresses: [IPv4Prefix] = []
   private var lastEmitted = IsolationRules()

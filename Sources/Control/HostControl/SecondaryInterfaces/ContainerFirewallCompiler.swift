@@ -51,7 +51,9 @@ struct ContainerFirewallCompiler {
       if !filter.egress.isEmpty { firewall.egress.append([dnsToHost] + rules(filter.egress)) }
     }
     // A container with one exempt port receives from every subnet on the overlay, too.
-    let isolated: [IsolationRules.Identity] = ports.compactMap { isolation.ports[$0] }
+    let isolated: [IsolationRules.PermittedSourceAddresses] = ports.compactMap {
+      isolation.ports[$0]
+    }
     if isolated.count == ports.count {
       firewall.blockedSources = addresses(
         outside: isolated.flatMap(\.addresses).map { IPv4Prefix($0.network, clamping: $0.length) })

@@ -21,12 +21,14 @@ struct FastPathTableWriter {
   /// MAC entries withheld from the kernel until a snapshot contains them.
   private var pending: [MACAddress: Location] = [:]
   private var isolation = IsolationRules()
-  private var tracking = ConntrackParameters()
+  private var tracking = BPFConntrackTableInfo()
 
   init(_ table: any FastPathTable) { self.table = table }
 
   /// Stages the tunnels to static VTEPs.
-  mutating func track(_ routes: [EndpointRoute], at indices: [EndpointRoute.Name: EndpointIndex]) {
+  mutating func track(
+    _ routes: [StaticVTEPRoute], at indices: [StaticVTEPRoute.Name: EndpointIndex]
+  ) {
     toEndpoints = [:]
     arePathsPending = true
     for route in routes {
@@ -67,7 +69,7 @@ struct FastPathTableWriter {
 
   /// Applies the next snapshot's conntrack parameters, which makes workers re-evaluate each
   /// connection.
-  mutating func track(_ terms: ConntrackParameters) {
+  mutating func track(_ terms: BPFConntrackTableInfo) {
     guard terms.version != tracking.version else { return }
     table.setTracking(terms, insteadOf: tracking)
     tracking = terms

@@ -21,7 +21,7 @@ package final class ForwardingController: Component {
   /// Whether the latest snapshot contains all changes to the model.
   private var isPublished = true
   private var lastSnapshot: (generation: UInt64, at: MeshInstant)?
-  private var endpoints: [EndpointRoute.Name: EndpointIndex] = [:]
+  private var endpoints: [StaticVTEPRoute.Name: EndpointIndex] = [:]
   private var peers: [PeerName: EndpointIndex] = [:]
   private var links: [MeshTableState.Link.Name: EndpointIndex] = [:]
   /// Retried every second.
@@ -36,7 +36,7 @@ package final class ForwardingController: Component {
 
   /// Desired state that did not fit in the tables.
   private struct DeferredUpdates {
-    var endpoints: [EndpointRoute]?
+    var endpoints: [StaticVTEPRoute]?
     var meshState: MeshTableState?
   }
 
@@ -148,7 +148,7 @@ package final class ForwardingController: Component {
         case .port(let port): Location(port)
         case .peer(let name): peers[name].map { Location(peer: $0) }
         case .endpoint(let address, let network):
-          endpoints[EndpointRoute.Name(address: address, network: network)].map { Location($0) }
+          endpoints[StaticVTEPRoute.Name(address: address, network: network)].map { Location($0) }
         }
       guard let location else { continue }
       model.learn(MACLearnEvent(mac: mac.bits, location: location), nowSeconds: now.seconds)
@@ -190,7 +190,7 @@ package final class ForwardingController: Component {
 
   // MARK: Static VTEPs
 
-  private func track(_ routes: [EndpointRoute], at now: MeshInstant) {
+  private func track(_ routes: [StaticVTEPRoute], at now: MeshInstant) {
     recoverIndices(at: now)
     let wanted = Set(routes.map(\.name))
     for (name, index) in endpoints where !wanted.contains(name) {
@@ -215,7 +215,7 @@ package final class ForwardingController: Component {
     kernel?.track(routes, at: endpoints)
   }
 
-  private func recordRefusal(of name: EndpointRoute.Name) {
+  private func recordRefusal(of name: StaticVTEPRoute.Name) {
     dependencies.logger.error(
       "endpoint not added",
       metadata: [
@@ -302,7 +302,7 @@ package final class ForwardingController: Component {
 extension ForwardingController {
   /// Resolves the endpoint indices in MAC entries and trace records.
   package struct EndpointLookup {
-    package var endpoints: [EndpointIndex: EndpointRoute.Name]
+    package var endpoints: [EndpointIndex: StaticVTEPRoute.Name]
     package var peers: [EndpointIndex: PeerName]
   }
 
@@ -337,8 +337,8 @@ extension ForwardingController {
     model.location(of: station)
   }
 
-  package func report(of workers: [WorkerStatus], at now: MeshInstant) -> TableReport {
-    var report = TableReport()
+  package func report(of workers: [WorkerStatus], at now: MeshInstant) -> ForwardingTablesReport {
+    var report = ForwardingTablesReport()
     report.snapshots = model.generation
     report.ageSeconds = UInt64(clamping: lastSnapshot?.at.duration(to: now).components.seconds ?? 0)
     report.hintsLost = workers.reduce(0) { $0 + $1.counters[WorkerCounter.hintsLost.rawValue] }

@@ -30,7 +30,7 @@ struct UDPSockets {
     guard !wanted.isEmpty else { return nil }
     do {
       try dependencies.engine.openSockets(
-        SocketPortRequest(port: .sockets, address: address, udpPorts: wanted))
+        UDPUnderlayPortRequest(port: .sockets, address: address, udpPorts: wanted))
     } catch {
       throw .engine(error)
     }

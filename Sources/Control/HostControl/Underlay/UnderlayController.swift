@@ -18,7 +18,7 @@ package final class UnderlayController: Component {
   private var settings: UnderlaySettings
   private var interface: UnderlayInterface
   private var sockets: UDPSockets
-  private var ways: NextHops
+  private var ways: NextHopCache
   /// Additional UDP ports used by peers.
   private var meshPorts: [UInt16] = []
   /// The UDP ports last passed to the interface and the path MTU watcher.
@@ -32,7 +32,7 @@ package final class UnderlayController: Component {
     reportedPorts = settings.udpPorts(besides: [])
     interface = UnderlayInterface(settings, ports: reportedPorts, dependencies)
     sockets = UDPSockets(at: settings.socketAddress, dependencies)
-    ways = NextHops(dependencies)
+    ways = NextHopCache(dependencies)
     faults = PortFaultInjection(options.config.faults, dependencies)
   }
 

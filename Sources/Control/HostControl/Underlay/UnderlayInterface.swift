@@ -35,7 +35,7 @@ struct UnderlayInterface {
   /// Why tunnel packets are received through kernel sockets although the port is open, if they are.
   private var receptionBlocker: String?
   /// The inbound security associations.
-  private var encryptedPackets: Set<SecurityAssociation> = []
+  private var encryptedPackets: Set<InboundSAIdentifier> = []
   /// Whether the port's BPF program has the current security associations.
   private(set) var areAssociationsInstalled = true
   /// The tap that represents a memif or DPDK underlay to the kernel.
@@ -361,7 +361,7 @@ struct UnderlayInterface {
   }
 
   /// Replaces the inbound security associations.
-  mutating func setEncryptedPackets(_ associations: Set<SecurityAssociation>) {
+  mutating func setEncryptedPackets(_ associations: Set<InboundSAIdentifier>) {
     encryptedPackets = associations
     emitEncryptedPackets()
   }
@@ -458,7 +458,7 @@ extension UnderlayInterface {
       } else {
         settings.interface == nil ? .up : .missing
       }
-    let direct: UnderlayReport.Method =
+    let direct: UnderlayReport.UnderlayIOMethod =
       settings.tapped != nil
       ? settings.mode == .dpdk ? .dpdk : .memif : status?.mode == .segments ? .segments : .xdp
     var report = UnderlayReport(

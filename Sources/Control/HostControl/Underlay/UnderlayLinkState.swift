@@ -55,7 +55,7 @@ struct UnderlayLinkState: Equatable {
         owner?.problem(of: name)
           ?? "\(name) has no address; add one so that other hosts can reach it")
     }
-    let extra: Int = isIPv6 ? IPv6AddressPair.extraLength : 0
+    let extra: Int = isIPv6 ? OuterIPv6Addresses.extraLength : 0
     let room = UnderlayLinkState.room(in: mtu - extra, isEncrypted: isEncrypted)
     if room < overlayMTU {
       let enough = overlayMTU + extra + UnderlayLinkState.outerLength(isEncrypted: isEncrypted)
@@ -77,7 +77,7 @@ struct UnderlayLinkState: Equatable {
     if let wanted { return max(0, min(wanted, frameLengthMax - headerLength)) }
     return room(
       in: min(mtu ?? defaultMTU, frameLengthMax - headerLength - tagLength)
-        - (isIPv6 ? IPv6AddressPair.extraLength : 0), isEncrypted: isEncrypted)
+        - (isIPv6 ? OuterIPv6Addresses.extraLength : 0), isEncrypted: isEncrypted)
   }
 
   /// Returns an underlay MTU minus the tunnel overhead, at least 0.

@@ -54,7 +54,7 @@ struct UnderlaySettings {
   /// Returns the local UDP ports for tunnel packets, followed by `others`. VXLAN is sent from the
   /// first.
   func udpPorts(besides others: [UInt16]) -> [UInt16] {
-    var ports = meshPort.map { [MeshPorts.vxlan($0), $0] } ?? []
+    var ports = meshPort.map { [MeshUDPPorts.vxlan($0), $0] } ?? []
     // Without static VTEPs, leave the standard VXLAN port to other software.
     if !endpointPorts.isEmpty { ports.append(vxlanPort) }
     return ports + others

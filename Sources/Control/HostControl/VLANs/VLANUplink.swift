@@ -39,7 +39,8 @@ struct VLANUplink {
   static func parent(of vlan: VLAN, _ dependencies: Dependencies) throws(ControlPlaneError) -> Link
   {
     func refusal(_ text: String) -> ControlPlaneError {
-      .request(RequestError(text, field: "parent", accepted: AttachRequest.accepted("parent")))
+      .request(
+        RequestValidationError(text, field: "parent", accepted: AttachRequest.accepted("parent")))
     }
     let link: Link?
     do { link = try dependencies.host.link(named: vlan.parent) } catch { throw .host(error) }

@@ -63,7 +63,7 @@ struct ConntrackFlow {
   ) throws(HostNetworkError) {
     let header = NetfilterHeader(isIPv6: shorten != nil)
     var netlink = try NetlinkSocket(family: .netfilter)
-    var listing = NetlinkMessage(type: 0x101, header: header)
+    var listing = NetlinkRequestBuilder(type: 0x101, header: header)
     // Have the kernel dump only UDP entries (CTA_FILTER).
     listing.nest(1) { $0.nest(2) { $0.append(1, UInt8(IPPROTO_UDP)) } }
     listing.nest(25) { $0.append(1, UInt32(1 << 3)) }
@@ -71,7 +71,7 @@ struct ConntrackFlow {
       try ConntrackFlow(reply, shorten).flatMap { isStale($0) ? $0 : nil }
     }
     for flow in stale {
-      var deletion = NetlinkMessage(type: 0x102, header: header)
+      var deletion = NetlinkRequestBuilder(type: 0x102, header: header)
       for part in flow.identity {
         deletion.append(part.type == 1 ? 0x8001 : part.type, bytes: Array(part.payload))
       }
@@ -86,13 +86,13 @@ struct ConntrackFlow {
 }
 
 /// Identifies the UDP flows whose NAT no longer matches the current rules.
-struct StaleFlows {
+struct StaleNATFlowMatcher {
   /// The parts of the firewall rules that affect UDP NAT.
   struct Translations: Equatable {
     /// Keyed by original destination. 0.0.0.0 matches any host address.
     fileprivate var hostFrontends: [SocketAddress: ServiceFrontend] = [:]
     fileprivate let exposures: [FirewallRules.ExposedAddress]
-    fileprivate let prefix: ClusterPrefix?
+    fileprivate let prefix: ContainerIPv6Prefix?
 
     init(_ rules: FirewallRules) {
       (exposures, prefix) = (rules.exposures, rules.prefix)
@@ -122,7 +122,7 @@ struct StaleFlows {
   ) -> ConntrackFlow.IPv6Mapping {
     let named = rules.flatMap(\.hostFrontends.values).flatMap { $0.ipv6 ?? [:] }.map { ($1, $0) }
     let known: [IPv6Address: IPv4Address] = Dictionary(named) { $1 }
-    let prefix: ClusterPrefix? = rules.compactMap(\.prefix).last
+    let prefix: ContainerIPv6Prefix? = rules.compactMap(\.prefix).last
     return { address in
       prefix?.embedded(in: address) ?? known[address]
         ?? (own.contains(address) ? localIPv6Placeholder : .defaultRouteProbe)

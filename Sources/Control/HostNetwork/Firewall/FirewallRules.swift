@@ -81,7 +81,7 @@ package struct FirewallRules: Equatable, Sendable {
   /// The resolver address used by containers on Docker bridges, if any. Needs no table of its own.
   package var bridgesResolver: IPv4Address?
   /// The overlay's IPv6 prefix, or nil without IPv6.
-  package var prefix: ClusterPrefix?
+  package var prefix: ContainerIPv6Prefix?
   package var host = HostRules()
   var dockerBridges: [String] = []
 
@@ -315,7 +315,7 @@ extension FirewallRules {
       let turns: [NFTElement] = one.targets.enumerated().map {
         NFTElement([.number(UInt32($0))], value: .address($1))
       }
-      let target: NFTOperand = .map(.counter(modulus: UInt32(turns.count)), turns)
+      let target: NFTNATOperand = .map(.counter(modulus: UInt32(turns.count)), turns)
       return (one.isForOverlay ? toOwn : NFTRule.toHost).then(
         one.transport, .match(.destinationPort, .port(one.port)),
         .dnat(target, port: .value(.port(one.targetPort))))

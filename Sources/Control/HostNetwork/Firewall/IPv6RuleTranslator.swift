@@ -7,12 +7,12 @@ internal import Nftables
 /// Maps the addresses in table `ip weft` to their counterparts in `ip6 weft`, so that rules are
 /// written once for both families.
 struct IPv6RuleTranslator {
-  private let prefix: ClusterPrefix
+  private let prefix: ContainerIPv6Prefix
   /// The real addresses of the placeholders for addresses outside the prefix.
   private let outside: [IPv4Address: IPv6Address]
 
   /// Creates a translator for all addresses in `rules`.
-  init(_ prefix: ClusterPrefix, for rules: [FirewallRules]) {
+  init(_ prefix: ContainerIPv6Prefix, for rules: [FirewallRules]) {
     self.prefix = prefix
     var outside: [IPv4Address: IPv6Address] = [:]
     for one in rules.flatMap(\.hostFrontends) { outside.merge(one.ipv6 ?? [:]) { $1 } }

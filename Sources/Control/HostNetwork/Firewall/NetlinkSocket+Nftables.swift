@@ -80,7 +80,7 @@ extension NetlinkSocket {
     let call: String = "NFT_MSG_GETGEN"
     var number: UInt64?
     try request(
-      NetlinkMessage(type: 0xa10, header: NetfilterHeader()), call: call, subject: "nftables"
+      NetlinkRequestBuilder(type: 0xa10, header: NetfilterHeader()), call: call, subject: "nftables"
     ) { (reply) throws(HostNetworkError) in
       number = try reply.attributes(after: NetfilterHeader.self, call: call)[type: 1]?.bigEndian
     }
@@ -92,7 +92,7 @@ extension NetlinkSocket {
     _ query: NftablesQuery, parse: (NftablesObject) -> Value?
   ) throws(HostNetworkError) -> [Value] {
     let header = NetfilterHeader(family: query.table?.family.rawValue ?? 0)
-    var message = NetlinkMessage(type: Int(query.kind.rawValue) + 1, header: header)
+    var message = NetlinkRequestBuilder(type: Int(query.kind.rawValue) + 1, header: header)
     if let table = query.table { message.append(1, name: table.name) }
     if let set = query.set { message.append(2, name: set) }
     var (attempt, length): (UInt32, Int) = (0, 0)

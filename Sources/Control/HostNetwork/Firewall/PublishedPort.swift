@@ -94,7 +94,7 @@ extension PublishedPort {
     return .ports(binding.hostPort...max(binding.hostPort, last))
   }
 
-  private var targetPort: NFTOperand? {
+  private var targetPort: NFTNATOperand? {
     guard binding.hostPort != binding.port else { return nil }
     guard binding.count > 1 else { return .value(.port(binding.port)) }
     // nftables cannot add an offset to a port.

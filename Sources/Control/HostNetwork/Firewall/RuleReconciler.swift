@@ -13,9 +13,9 @@ struct RuleReconciler {
   /// The installed rules, and the table's digest once it has been read back.
   private var written: (rules: FirewallRules, digest: Int?)?
   /// Other software's tables, and the generation at which they were read and ours was verified.
-  private var seen: (generation: UInt64, ruleset: Ruleset)?
+  private var seen: (generation: UInt64, ruleset: ThirdPartyRuleset)?
   /// The NAT rules that all UDP conntrack entries are known to match.
-  private var followed: StaleFlows.Translations?
+  private var followed: StaleNATFlowMatcher.Translations?
   /// Whether `followed` corresponds to `written`.
   private var isFollowed: Bool = false
   private let isIPv6: Bool
@@ -108,7 +108,7 @@ struct RuleReconciler {
     (written, isFollowed) = (nil, false)
     var count: UInt64 = 0
     // Removing the table needs no real prefix.
-    let prefix: ClusterPrefix = rules.prefix ?? ClusterPrefix(of: .unspecified)
+    let prefix: ContainerIPv6Prefix = rules.prefix ?? ContainerIPv6Prefix(of: .unspecified)
     let wording =
       isIPv6 ? IPv6RuleTranslator(prefix, for: [before, rules].compactMap(\.self)) : nil
     let table: NFTTable = FirewallRules.table(isIPv6: isIPv6)
@@ -140,7 +140,7 @@ struct RuleReconciler {
   private mutating func deleteStaleFlows(
     to rules: FirewallRules, _ netlink: inout NetlinkSocket
   ) -> String? {
-    let wanted = StaleFlows.Translations(rules)
+    let wanted = StaleNATFlowMatcher.Translations(rules)
     isFollowed = wanted == followed || followed == nil && rules.isEmpty
     guard !isFollowed else { return nil }
     do throws(HostNetworkError) {
@@ -148,11 +148,14 @@ struct RuleReconciler {
       var shorten: ConntrackFlow.IPv6Mapping?
       if isIPv6 {
         let own: Set<IPv6Address> = Set(try netlink.ipv6Addresses(of: nil).map(\.address))
-        shorten = StaleFlows.shortening(for: [followed, wanted].compactMap(\.self), own: own)
-        local = Set(rules.exposures.map(\.prefix.address) + [StaleFlows.localIPv6Placeholder])
+        shorten = StaleNATFlowMatcher.shortening(
+          for: [followed, wanted].compactMap(\.self), own: own)
+        local = Set(
+          rules.exposures.map(\.prefix.address) + [StaleNATFlowMatcher.localIPv6Placeholder])
       }
       try ConntrackFlow.delete(
-        shortening: shorten, where: StaleFlows(before: followed, now: wanted, local: local).contains
+        shortening: shorten,
+        where: StaleNATFlowMatcher(before: followed, now: wanted, local: local).contains
       )
       (followed, isFollowed) = (wanted, true)
       return nil
@@ -169,15 +172,15 @@ struct RuleReconciler {
   private mutating func admit(
     _ others: ThirdPartyFirewalls, in generation: UInt64?, _ filter: inout NetlinkSocket
   ) throws(HostNetworkError) -> [String] {
-    var ruleset: Ruleset
-    if let seen { ruleset = seen.ruleset } else { ruleset = try Ruleset.nftables() }
+    var ruleset: ThirdPartyRuleset
+    if let seen { ruleset = seen.ruleset } else { ruleset = try ThirdPartyRuleset.nftables() }
     let commands = others.commands(for: ruleset)
     if !commands.isEmpty {
       try filter.commit(commands, to: NFTTable(isIPv6 ? .ip6 : .ip, "filter"))
-      ruleset = try Ruleset.nftables()
+      ruleset = try ThirdPartyRuleset.nftables()
     }
     seen = generation.map { ($0, ruleset) }
-    ruleset.tables += Ruleset.Table.legacy()
+    ruleset.tables += ThirdPartyRuleset.Table.legacy()
     return others.blockers(in: ruleset)
   }
 }

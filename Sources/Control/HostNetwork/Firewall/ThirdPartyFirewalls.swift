@@ -33,7 +33,7 @@ package struct ThirdPartyFirewalls {
   // MARK: Weft's accept rules
 
   /// Returns the commands that sync Weft's rules in the `filter` table; empty if up to date.
-  func commands(for ruleset: Ruleset) -> [NFTCommand] {
+  func commands(for ruleset: ThirdPartyRuleset) -> [NFTCommand] {
     guard
       let table = ruleset.tables.first(where: {
         $0.family == (isIPv6 ? "ip6" : "ip") && $0.name == "filter"
@@ -58,7 +58,7 @@ package struct ThirdPartyFirewalls {
   /// A catch-all drop in `DOCKER-USER` ends the operator's allow list for containers, so Weft's
   /// rules stay after it.
   private static func commands(
-    for wanted: [AcceptRule], in chain: String, of table: Ruleset.Table
+    for wanted: [AcceptRule], in chain: String, of table: ThirdPartyRuleset.Table
   ) -> [NFTCommand] {
     let present = table.chains[chain] ?? []
     let end = present.firstIndex { rule in
@@ -148,7 +148,7 @@ package struct ThirdPartyFirewalls {
   }
 
   /// Returns a status message, with a fix, for each firewall that drops required traffic.
-  func blockers(in ruleset: Ruleset) -> [String] {
+  func blockers(in ruleset: ThirdPartyRuleset) -> [String] {
     var needs: [(packet: SimulatedPacket, title: String)] = needs
     for place in needs.indices where isIPv6 {
       // Only IPv4 address matches are parsed.
@@ -162,7 +162,7 @@ package struct ThirdPartyFirewalls {
   /// Returns messages about firewalls that drop DNS queries, when Weft does not manage the
   /// firewall.
   package static func blockers(
-    to server: FirewallRules.DNSListener, in ruleset: Ruleset
+    to server: FirewallRules.DNSListener, in ruleset: ThirdPartyRuleset
   ) -> [String] {
     guard var netlink = try? NetlinkSocket(), let links = try? netlink.links(),
       let own = links.first(where: { $0.name == interface }),
@@ -176,7 +176,7 @@ package struct ThirdPartyFirewalls {
   }
 
   private static func blockers(
-    to needs: [(packet: SimulatedPacket, title: String)], in ruleset: Ruleset
+    to needs: [(packet: SimulatedPacket, title: String)], in ruleset: ThirdPartyRuleset
   ) -> [String] {
     let found = needs.flatMap { need in
       ruleset.blockers(to: need.packet).filter(\.isCertain).map { (need: need, blocker: $0) }

@@ -76,14 +76,14 @@ extension ChainRule.Action {
 
 // Parses legacy iptables (linux/netfilter_ipv4/ip_tables.h). A table is one array of rules, with
 // chains and jump targets given as byte offsets.
-extension Ruleset.Table {
+extension ThirdPartyRuleset.Table {
   static let hooks: [String] = ["prerouting", "input", "forward", "output", "postrouting"]
   /// The sizes of `ipt_entry` and of a match or target header.
   private static let headerLengths: (rule: Int, part: Int) = (112, 32)
 
   /// Reads the loaded tables except `nat`. Querying any other table would load its module.
-  static func legacy() -> [Ruleset.Table] {
-    KernelProbes.lines(of: "/proc/thread-self/net/ip_tables_names").joined().sorted()
+  static func legacy() -> [ThirdPartyRuleset.Table] {
+    KernelFeatureProbes.lines(of: "/proc/thread-self/net/ip_tables_names").joined().sorted()
       .filter { $0 != "nat" }.compactMap { name in
         Netfilter.legacyTable(name).map { Self(legacy: name, $0.rules[...], starts: $0.starts) }
       }
@@ -115,7 +115,7 @@ extension Ruleset.Table {
     for hook in starts.keys.sorted().map({ Self.hooks[$0] }) {
       // A policy is its chain's last rule.
       let drops = chains[hook.uppercased()]?.popLast()?.action == .refuse
-      bases.append(Ruleset.BaseChain(name: hook.uppercased(), hook: hook, drops: drops))
+      bases.append(ThirdPartyRuleset.BaseChain(name: hook.uppercased(), hook: hook, drops: drops))
     }
   }
 

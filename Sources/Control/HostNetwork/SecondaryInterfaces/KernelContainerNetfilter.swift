@@ -16,7 +16,7 @@ final class KernelContainerNetfilter: ContainerNetfilter, Sendable {
   }
 
   func install(_ firewall: ContainerFirewall) throws(HostNetworkError) {
-    let contents: [NFTCommand] = firewall.isEmpty ? [] : TableBuilder(firewall).commands
+    let contents: [NFTCommand] = firewall.isEmpty ? [] : ContainerNftTableBuilder(firewall).commands
     try socket.withLock { (socket) throws(HostNetworkError) in
       // A dump is much cheaper than a transaction that deletes.
       let query = NftablesQuery(kind: .table, table: Self.table)
@@ -30,7 +30,7 @@ final class KernelContainerNetfilter: ContainerNetfilter, Sendable {
 ///
 /// Conntrack only tells which end opened a connection. Every packet is matched against the rules,
 /// so a policy change also stops established connections, as it does on the overlay.
-private struct TableBuilder {
+private struct ContainerNftTableBuilder {
   private var builder = PolicyTableBuilder()
 
   var commands: [NFTCommand] { builder.commands }

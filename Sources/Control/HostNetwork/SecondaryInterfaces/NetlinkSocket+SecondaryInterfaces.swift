@@ -34,7 +34,7 @@ extension NetlinkSocket {
   mutating func secondaryLinks(
     inNamespace id: Int32, excluding weft: [InterfaceIndex]
   ) throws(HostNetworkError) -> SecondaryLinks {
-    var request = NetlinkMessage(type: RTM_GETLINK, header: ifinfomsg())
+    var request = NetlinkRequestBuilder(type: RTM_GETLINK, header: ifinfomsg())
     request.append(IFLA_TARGET_NETNSID, UInt32(bitPattern: id))
     let links: [Link] = try dump(request, call: "RTM_GETLINK") { (reply) throws(HostNetworkError) in
       Int(reply.type) == RTM_NEWLINK ? try Link(reply) : nil
@@ -89,7 +89,7 @@ extension NetlinkSocket {
   ) throws(HostNetworkError) -> [UnderlayAddress] {
     var header = ifaddrmsg()
     header.ifa_family = UInt8(family)
-    var request = NetlinkMessage(type: RTM_GETADDR, header: header)
+    var request = NetlinkRequestBuilder(type: RTM_GETADDR, header: header)
     request.append(IFA_TARGET_NETNSID, UInt32(bitPattern: id))
     return try dump(request, call: "RTM_GETADDR") { (reply) throws(HostNetworkError) in
       guard let header = reply.header(ifaddrmsg.self), indices.contains(header.ifa_index) else {

@@ -33,7 +33,7 @@ public struct AddressAllocator: Sendable {
     didSet { isSpaceCurrent = false }
   }
   /// Peers whose ring cannot be merged with ours.
-  var incompatiblePeers: [PeerName: IncompatiblePeer] = [:]
+  var incompatiblePeers: [PeerName: PeerWithIncompatibleRing] = [:]
 
   // MARK: Local allocations
 
@@ -47,11 +47,11 @@ public struct AddressAllocator: Sendable {
   /// The undisputed ranges that we own, allocated or free.
   var usable: [AddressRange] = []
   /// The unallocated part of `usable`.
-  var free = FreeSpace()
+  var free = FreeAddressRanges()
 
   // MARK: Pending requests
 
-  var requests = RequestQueue()
+  var requests = AddressRequestQueue()
   /// For each range, the peers with an unanswered request for space.
   var asked: [AddressRange: Set<PeerName>] = [:]
   /// For each range, the peers that refused space since the last `retry` or idle period.
@@ -79,7 +79,7 @@ public struct AddressAllocator: Sendable {
 
   // MARK: Pending effects
 
-  var outbox = PendingEffects()
+  var outbox = PendingAllocatorEffects()
   var savedRing: AddressRing
   /// The peer name under which the ring was saved.
   var savedOwner: PeerName?
@@ -107,7 +107,7 @@ public struct AddressAllocator: Sendable {
   /// If the allocation range changed, the saved ring is discarded but allocations are kept. If the
   /// peer name changed, the old name's ranges are taken over.
   public init(
-    _ settings: Settings, name: PeerName, uid: UInt64, nickname: String, saved: SavedAddresses,
+    _ settings: Settings, name: PeerName, uid: UInt64, nickname: String, saved: SavedAllocatorState,
     random: any RandomNumberGenerator & Sendable, now: Duration
   ) {
     self.settings = settings
@@ -122,18 +122,19 @@ public struct AddressAllocator: Sendable {
     allocations.allocationRange = allocationRange
     for held in saved.held.values { allocations.insert(held) }
     let earlierName = restore(saved)
-    begin(uid: uid, vote: saved.allocationRange == nil ? saved.rows[RingChange.voteKey] : nil)
+    begin(
+      uid: uid, vote: saved.allocationRange == nil ? saved.rows[PersistedRingChange.voteKey] : nil)
     if let earlierName, earlierName != name { takeOverRanges(earlierName) }
     (isRingSaved, isSpaceCurrent) = (false, false)
     settle()
   }
 
   /// Restores the saved ring and returns the peer name that it was saved under.
-  private mutating func restore(_ saved: SavedAddresses) -> PeerName? {
+  private mutating func restore(_ saved: SavedAllocatorState) -> PeerName? {
     for case .peer(let peer, let nickname) in saved.rows.values where peer != name {
       peers[peer] = KnownPeer(nickname: nickname, wasHere: true, goneSince: now)
     }
-    guard let row = saved.rows[RingChange.ringKey] else { return nil }
+    guard let row = saved.rows[PersistedRingChange.ringKey] else { return nil }
     guard case .ring(let owner, allocationRange, let seeds) = row else {
       for (key, row) in saved.rows where row.isOfRing {
         outbox.saves.append(.ring(.init(key, nil)))
@@ -154,7 +155,7 @@ public struct AddressAllocator: Sendable {
     return owner
   }
 
-  private mutating func begin(uid: UInt64, vote: RingRow?) {
+  private mutating func begin(uid: UInt64, vote: PersistedRingRow?) {
     guard ring.isEmpty else { return }
     switch settings.start {
     case .observer: break
@@ -195,7 +196,7 @@ public struct AddressAllocator: Sendable {
   }
 }
 
-extension RingRow {
+extension PersistedRingRow {
   /// Whether the row must be deleted when its ring is discarded.
   fileprivate var isOfRing: Bool {
     if case .peer = self { false } else { true }

@@ -6,7 +6,7 @@ internal import Inet
 extension AddressAllocator {
   enum Outcome {
     case done(Result<IPv4Prefix, AddressError>)
-    case wait(WaitReason)
+    case wait(AllocationWaitReason)
   }
 
   mutating func attempt(_ request: inout AddressRequest) -> Outcome {
@@ -76,7 +76,7 @@ extension AddressAllocator {
 
   /// Returns the reason that allocation is suspended, if any. Starts an election if there is no
   /// ring.
-  mutating func blocker() -> WaitReason? {
+  mutating func blocker() -> AllocationWaitReason? {
     if ring.isEmpty {
       elect()
       updateSpace()
@@ -91,7 +91,7 @@ extension AddressAllocator {
 
   /// Requests space from random peers, weighted by their free space; from several if many requests
   /// are pending. Unresponsive peers come last.
-  private mutating func seekSpace(_ range: AddressRange) -> WaitReason {
+  private mutating func seekSpace(_ range: AddressRange) -> AllocationWaitReason {
     let donors = ring.donors(of: range, except: name).sorted { $0.key < $1.key }
     var asked = asked[range] ?? []
     let tried = asked.union(refused[range] ?? [])
@@ -116,7 +116,7 @@ extension AddressAllocator {
   }
 
   /// Returns the pending takeover or ownership conflict that blocks part of `range`, if any.
-  private func doubt(about range: AddressRange) -> WaitReason? {
+  private func doubt(about range: AddressRange) -> AllocationWaitReason? {
     for (peer, takeover) in takeovers.sorted(by: { $0.key < $1.key })
     where !takeover.ranges.intersecting([range]).isEmpty {
       return .takeover(from: peer, awaiting: takeover.awaits.sorted())

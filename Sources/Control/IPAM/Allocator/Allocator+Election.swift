@@ -29,7 +29,8 @@ extension AddressAllocator {
     while election.decide() {}
     self.election = election
     if let vote = election.vote, vote != before || isProposed {
-      outbox.saves.append(.ring(RingChange(RingChange.voteKey, .vote(election.me, vote))))
+      outbox.saves.append(
+        .ring(PersistedRingChange(PersistedRingChange.voteKey, .vote(election.me, vote))))
       outbox.isNew = true
     }
     guard let peers = election.result else { return }

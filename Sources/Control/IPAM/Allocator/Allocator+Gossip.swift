@@ -13,7 +13,7 @@ struct OwnershipConflict: Sendable, Equatable {
 }
 
 /// A peer with a ring that cannot be merged with ours.
-struct IncompatiblePeer: Sendable, Equatable {
+struct PeerWithIncompatibleRing: Sendable, Equatable {
   let allocationRange: AddressRange
   let seeds: [PeerName]
   let since: Duration
@@ -34,7 +34,7 @@ extension AddressAllocator {
     if way == .unicast {
       silent.remove(source)
       // Ignore empty messages and unknown kinds.
-      guard let kind = payload.first.flatMap(UnicastKind.init) else { return }
+      guard let kind = payload.first.flatMap(IPAMUnicastKind.init) else { return }
       let gob = Array(payload.dropFirst())
       switch kind {
       case .request: donate(try AddressRange(gob: gob), to: source)
@@ -108,7 +108,7 @@ extension AddressAllocator {
       && (ours != others
         ? ours < others
         : !ring.seeds.map(\.bits).lexicographicallyPrecedes(theirs.seeds.map(\.bits)))
-    incompatiblePeers[source] = IncompatiblePeer(
+    incompatiblePeers[source] = PeerWithIncompatibleRing(
       allocationRange: theirs.allocationRange, seeds: theirs.seeds,
       since: incompatiblePeers[source]?.since ?? now,
       isStronger: isStronger)

@@ -13,13 +13,13 @@ struct AddressRequest: Sendable {
   let holder: String
   let wish: RequestedAddress
   let since: Duration
-  var reason = WaitReason.ring(known: 0, quorum: 0)
+  var reason = AllocationWaitReason.ring(known: 0, quorum: 0)
   /// How many times the owner of the claimed address was unreachable.
   var failures = 0
 }
 
 /// The reason an address request cannot be served yet.
-public enum WaitReason: Hashable, Sendable, Codable {
+public enum AllocationWaitReason: Hashable, Sendable, Codable {
   /// There is no consensus on the ring yet. `quorum` is 0 on an observer.
   case ring(known: Int, quorum: Int)
   /// This host has restarted and is waiting for a peer to confirm its ranges.
@@ -41,7 +41,7 @@ public enum WaitReason: Hashable, Sendable, Codable {
 }
 
 /// Pending address requests in arrival order.
-struct RequestQueue: Sendable {
+struct AddressRequestQueue: Sendable {
   private var requests: [UInt64: AddressRequest] = [:]
   private var order: [UInt64] = []
 
@@ -155,7 +155,7 @@ extension AddressAllocator {
   /// Retries all pending requests, skipping subnets for which one has just failed.
   mutating func serve() {
     guard !requests.isEmpty else { return }
-    var fruitless: [AddressRequest.RequestedAddress: WaitReason] = [:]
+    var fruitless: [AddressRequest.RequestedAddress: AllocationWaitReason] = [:]
     for number in requests.numbers {
       guard var request = requests[number] else { continue }
       if let reason = fruitless[request.wish] {

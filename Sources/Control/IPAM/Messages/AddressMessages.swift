@@ -12,7 +12,7 @@ public enum GossipDeliveryMode: Sendable, Hashable {
 }
 
 /// The first byte of an IPAM unicast. Weave Net routers tolerate no other values.
-enum UnicastKind: UInt8 {
+enum IPAMUnicastKind: UInt8 {
   /// A request for address space within a range.
   case request = 0
   /// The sender's full IPAM state.
@@ -36,7 +36,7 @@ extension AddressRange {
   private static let type = GobType.structure(
     name: "Range", fields: [GobField("Start", .uint), GobField("End", .uint)])
 
-  /// The gob encoding, as sent after a `UnicastKind` byte.
+  /// The gob encoding, as sent after a `IPAMUnicastKind` byte.
   var gob: [UInt8] {
     var encoder = GobEncoder()
     encoder.encode(

@@ -94,8 +94,9 @@ extension IPAMGossipState {
 
   // MARK: Votes
 
-  private static func votes(_ entries: [GobEntry]) throws(AddressError) -> [PaxosNodeID: PaxosVote]
-  {
+  private static func votes(
+    _ entries: [GobMapEntry]
+  ) throws(AddressError) -> [PaxosNodeID: PaxosVote] {
     guard entries.count <= IPAMMessageLimits.electorCount else {
       throw .malformed("the votes of \(entries.count) peers")
     }

@@ -12,14 +12,14 @@ extension IPAMGossipState {
         name: "Nicknames",
         value: .map(
           nicknames.sorted { $0.key < $1.key }.map {
-            GobEntry(.uint($0.key.bits), .string($0.value))
+            GobMapEntry(.uint($0.key.bits), .string($0.value))
           })),
     ]
     if let ring {
       fields.append(.init(name: "Ring", value: Self.encoded(ring, from: name)))
     } else if let votes {
       let entries = votes.sorted { $0.key < $1.key }.map {
-        GobEntry(Self.encoded($0.key), Self.encoded($0.value))
+        GobMapEntry(Self.encoded($0.key), Self.encoded($0.value))
       }
       fields.append(.init(name: "Paxos", value: .map(entries)))
     }

@@ -12,7 +12,7 @@ public struct WeaveDatabase: Sendable, Equatable {
   /// The IPAM allocation range, or nil without a ring.
   public private(set) var range: IPv4Prefix?
   /// The address ring, converted to Weft's persistent rows.
-  public private(set) var ring: [RingChange] = []
+  public private(set) var ring: [PersistedRingChange] = []
   /// Allocations that do not belong to containers, with their holder IDs.
   public private(set) var reserved: [IPv4Prefix: String] = [:]
 
@@ -43,12 +43,14 @@ public struct WeaveDatabase: Sendable, Equatable {
     }
     range = network
     guard let name, !saved.isEmpty else { return }
-    let head: RingRow = .ring(
+    let head: PersistedRingRow = .ring(
       owner: name, allocationRange: saved.allocationRange, seeds: saved.seeds)
-    ring = [RingChange(RingChange.ringKey, head)] + saved.entries.map(RingChange.entry)
+    ring =
+      [PersistedRingChange(PersistedRingChange.ringKey, head)]
+      + saved.entries.map(PersistedRingChange.entry)
   }
 
-  private mutating func take(_ entry: GobEntry) throws {
+  private mutating func take(_ entry: GobMapEntry) throws {
     let holding: GobStructure = try entry.value.structure(at: 0)
     guard try !holding.bool("IsContainer") else { return }
     for value in try holding.sequence("Cidrs") {

@@ -6,9 +6,9 @@ import Inet
 /// support it (docs/internals/wire.md). Lists are strictly sorted by peer name.
 enum DigestMessage: Sendable, Equatable {
   /// Full or incremental peer descriptions.
-  case changes([PeerDelta])
+  case changes([PeerDescriptionDelta])
   /// Advertises the versions of the peer descriptions that the sender has.
-  case versions([PeerVersion])
+  case versions([PeerDescriptionVersion])
   /// Requests peer descriptions; the response is `changes`.
   case wanted([PeerName])
   /// The sender's digest total. With `wantsAnswer`, a receiver whose total differs replies.
@@ -98,7 +98,7 @@ enum DigestMessage: Sendable, Equatable {
 }
 
 /// The flag bits of an encoded connection.
-private enum ConnectionBit {
+private enum EncodedConnectionFlag {
   static let outbound: UInt8 = 1
   static let established: UInt8 = 2
 }
@@ -125,14 +125,14 @@ extension [UInt8] {
     append(contentsOf: text.utf8)
   }
 
-  fileprivate mutating func put(_ version: PeerVersion) {
+  fileprivate mutating func put(_ version: PeerDescriptionVersion) {
     put(version.name.bits, length: 6)
     put(version.uid, length: 8)
     put(short: version.version)
   }
 
-  fileprivate mutating func put(_ change: PeerDelta) {
-    put(PeerVersion(of: change.peer))
+  fileprivate mutating func put(_ change: PeerDescriptionDelta) {
+    put(PeerDescriptionVersion(of: change.peer))
     put(short: change.base)
     put(change.peer.shortID.map { UInt64($0.number) } ?? 0xFFFF, length: 2)
     put(text: change.peer.nickname)
@@ -140,8 +140,8 @@ extension [UInt8] {
     for one in change.peer.connections {
       put(one.peer.bits, length: 6)
       append(
-        (one.isOutbound ? ConnectionBit.outbound : 0)
-          | (one.isEstablished ? ConnectionBit.established : 0))
+        (one.isOutbound ? EncodedConnectionFlag.outbound : 0)
+          | (one.isEstablished ? EncodedConnectionFlag.established : 0))
       put(text: one.address)
     }
     put(short: UInt64(change.removed.count))
@@ -191,11 +191,11 @@ private struct DigestReader {
 
   mutating func name() throws(GossipError) -> PeerName { PeerName(bits: try number(length: 6)) }
 
-  mutating func version() throws(GossipError) -> PeerVersion {
-    PeerVersion(name: try name(), uid: try number(length: 8), version: try short())
+  mutating func version() throws(GossipError) -> PeerDescriptionVersion {
+    PeerDescriptionVersion(name: try name(), uid: try number(length: 8), version: try short())
   }
 
-  mutating func change() throws(GossipError) -> PeerDelta {
+  mutating func change() throws(GossipError) -> PeerDescriptionDelta {
     var peer: PeerDescription = try version().outline
     let base: UInt64 = try short()
     peer.shortID = ShortID(try number(length: 2))
@@ -203,13 +203,13 @@ private struct DigestReader {
     peer.connections = try list(\.peer, count: try short()) { one throws(GossipError) in
       let (name, bits): (PeerName, UInt8) = (try one.name(), try one.byte())
       return PeerDescription.Connection(
-        peer: name, address: try one.text(), isOutbound: bits & ConnectionBit.outbound != 0,
-        isEstablished: bits & ConnectionBit.established != 0)
+        peer: name, address: try one.text(), isOutbound: bits & EncodedConnectionFlag.outbound != 0,
+        isEstablished: bits & EncodedConnectionFlag.established != 0)
     }
     let removed: [PeerName] = try list(\.self, count: try short()) { one throws(GossipError) in
       try one.name()
     }
-    return PeerDelta(peer: peer, base: base, removed: removed)
+    return PeerDescriptionDelta(peer: peer, base: base, removed: removed)
   }
 
   /// Reads `count` items, or all remaining ones, and checks that they are sorted by peer name.

@@ -7,7 +7,7 @@ import Inet
 extension MeshStateMachine {
   // MARK: Receiving
 
-  mutating func handle(_ changes: [PeerDelta], from neighbour: PeerName) {
+  mutating func handle(_ changes: [PeerDescriptionDelta], from neighbour: PeerName) {
     var described: [PeerDescription] = []
     var offers: [PendingPeerFetches.Offer] = []
     for change in changes {
@@ -17,7 +17,7 @@ extension MeshStateMachine {
       if let whole = change.applied(to: topology.peers[name]) {
         described.append(whole)
       } else {
-        offers.append(.init(version: PeerVersion(of: change.peer), neighbour: neighbour))
+        offers.append(.init(version: PeerDescriptionVersion(of: change.peer), neighbour: neighbour))
       }
     }
     if !described.isEmpty {
@@ -26,13 +26,13 @@ extension MeshStateMachine {
       // A neighbour that mentions an unknown peer probably has its description.
       offers += merge.found.sorted().map {
         PendingPeerFetches.Offer(
-          version: PeerVersion(name: $0, uid: 0, version: 1), neighbour: neighbour)
+          version: PeerDescriptionVersion(name: $0, uid: 0, version: 1), neighbour: neighbour)
       }
     }
     sendQuery(for: offers)
   }
 
-  mutating func handle(_ versions: [PeerVersion], from neighbour: PeerName) {
+  mutating func handle(_ versions: [PeerDescriptionVersion], from neighbour: PeerName) {
     if let earlier = versions.first(where: { $0.name == options.name && $0.uid != options.uid }) {
       _ = merge(TopologyUpdate(peers: [earlier.outline]))
     }
@@ -64,7 +64,7 @@ extension MeshStateMachine {
         topology.peers[$0] ?? PeerDescription(placeholderFor: $0)
       }
       for part in TopologyUpdate(peers: peers).parts(lengthMax: TopologyUpdate.defaultLengthMax) {
-        send(.changes(part.peers.map { PeerDelta(peer: $0) }), to: [neighbour])
+        send(.changes(part.peers.map { PeerDescriptionDelta(peer: $0) }), to: [neighbour])
       }
     }
   }
@@ -81,12 +81,12 @@ extension MeshStateMachine {
   mutating func offerVersions(of names: Set<PeerName>, to neighbour: PeerName) {
     let session: SessionIdentifier? = sessionOfPeer[neighbour]
     let uid: UInt64? = session.flatMap { connections[$0]?.peering?.features.uid }
-    let versions: [PeerVersion] = names.compactMap { name in
+    let versions: [PeerDescriptionVersion] = names.compactMap { name in
       guard name != options.name, let peer = topology.peers[name], peer.version > 0,
         name != neighbour || peer.uid != uid,
         !compares(.topology, with: name) || peer.connection(with: neighbour) == nil
       else { return nil }
-      return PeerVersion(of: peer)
+      return PeerDescriptionVersion(of: peer)
     }
     guard !versions.isEmpty else { return }
     send(.versions(versions.sorted { $0.name < $1.name }), to: [neighbour])

@@ -38,7 +38,7 @@ extension MeshStateMachine {
       exchanges[channel]?.offer(to: neighbour, wantsAnswer: false)
       return
     }
-    send(.changes([PeerDelta(peer: topology.own)]), to: [neighbour])
+    send(.changes([PeerDescriptionDelta(peer: topology.own)]), to: [neighbour])
     send(.versions(topology.versions), to: [neighbour])
   }
 
@@ -89,8 +89,8 @@ extension MeshStateMachine {
     let bytes: [UInt8] = message.bytes
     var withoutIPv6: [UInt8]?
     if case .changes(let changes) = message, !neighbours.allSatisfy({ readsIPv6($0) }) {
-      let all: [PeerDelta] = changes.map {
-        PeerDelta(peer: $0.peer.withoutIPv6, base: $0.base, removed: $0.removed)
+      let all: [PeerDescriptionDelta] = changes.map {
+        PeerDescriptionDelta(peer: $0.peer.withoutIPv6, base: $0.base, removed: $0.removed)
       }
       withoutIPv6 = DigestMessage.changes(all).bytes
     }

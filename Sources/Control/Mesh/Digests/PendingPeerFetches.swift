@@ -9,7 +9,7 @@ import Inet
 struct PendingPeerFetches: Sendable {
   /// A peer description version advertised by a neighbour.
   struct Offer: Sendable {
-    let version: PeerVersion
+    let version: PeerDescriptionVersion
     let neighbour: PeerName
   }
 

@@ -80,7 +80,7 @@ extension MeshStateMachine {
         ? nil : "the peer calls itself \(features.name), but its certificate is for \(peer.name)"
     }
     // Version 2 does not authenticate the header, but does authenticate the features.
-    if connection.codec.offersNoise, features.highestVersion ?? 0 >= SessionStream.noiseVersion {
+    if connection.codec.offersNoise, features.highestVersion ?? 0 >= SessionFramer.noiseVersion {
       return "both hosts have keys, but the protocol version was lowered in transit; check for "
         + "middleboxes between the two hosts"
     }

@@ -113,7 +113,7 @@ struct FrameKeyRotation: Sendable {
   /// Installs the transmit key offered by the peer. Returns nil if the offer is invalid or
   /// rate-limited.
   mutating func receiveOffer(_ bytes: ArraySlice<UInt8>, now: MeshInstant) -> [Message]? {
-    guard let offer = KeyOffer(bytes), isUsable(offer.identifier), offers.take(now: now),
+    guard let offer = FrameKeyOffer(bytes), isUsable(offer.identifier), offers.take(now: now),
       // Reinstalling a key would reuse its sequence numbers.
       !nonces.contains(offer.nonce), let base = base(of: offer)
     else { return nil }
@@ -143,7 +143,7 @@ struct FrameKeyRotation: Sendable {
   }
 
   /// Returns the session key for an offer's generation, or nil if it is unknown.
-  private func base(of offer: KeyOffer) -> SessionKey? {
+  private func base(of offer: FrameKeyOffer) -> SessionKey? {
     guard terms.isRenewable else { return bases.first?.key }
     return bases.first { $0.generation == offer.generation }?.key
   }
@@ -168,7 +168,7 @@ struct FrameKeyRotation: Sendable {
   private mutating func offer(now: MeshInstant) -> Message {
     let base = bases[0]
     let nonce = terms.seed.authenticator(of: [layout.rawValue] + offerCount.bigEndianBytes)
-    let offer = KeyOffer(nonce: nonce, identifier: identifier, generation: base.generation)
+    let offer = FrameKeyOffer(nonce: nonce, identifier: identifier, generation: base.generation)
     offerCount += 1
     let key = FrameKey(
       suite, layout: layout, isEncrypting: false, identifier: offer.identifier, from: base.key,
@@ -195,11 +195,13 @@ extension [FrameKeyRotation.Message] {
   /// Converts the messages to overlay effects, adding the overlay index and sub-tag.
   func effects(_ overlay: OverlayKind, index: UInt8) -> [OverlayEffect] {
     let offerTag =
-      overlay == .fastdp ? OverlaySubTag.fastdpSecurity : OverlaySubTag.sleeveSecurity
+      overlay == .fastdp
+      ? OverlayControlMessageType.fastdpSecurity : OverlayControlMessageType.sleeveSecurity
     return map { message in
       switch message {
       case .offer(let data): .keyControl([index, offerTag] + data)
-      case .confirmation(let data): .keyControl([index, OverlaySubTag.keyConfirmed] + data)
+      case .confirmation(let data):
+        .keyControl([index, OverlayControlMessageType.keyConfirmed] + data)
       case .unconfirmed: .keyUnconfirmed(overlay)
       }
     }

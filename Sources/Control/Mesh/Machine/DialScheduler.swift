@@ -55,7 +55,7 @@ struct DialScheduler: Sendable {
   /// The default port for targets.
   private let port: UInt16
   /// The configured targets, in the user's order.
-  private(set) var targets: [MeshTarget] = []
+  private(set) var targets: [ConfiguredDialTarget] = []
   /// The state of every configured or discovered address.
   private(set) var candidates: [UnderlaySocketAddress: Candidate] = [:]
 
@@ -64,7 +64,7 @@ struct DialScheduler: Sendable {
   // MARK: Configured targets
 
   /// Adds or replaces targets and schedules them for immediate dialling.
-  mutating func connect(_ new: [MeshTarget], isReplacing: Bool, now: MeshInstant) {
+  mutating func connect(_ new: [ConfiguredDialTarget], isReplacing: Bool, now: MeshInstant) {
     if isReplacing {
       let texts = Set(new.map(\.text))
       targets.removeAll { !texts.contains($0.text) }
@@ -81,7 +81,7 @@ struct DialScheduler: Sendable {
   }
 
   /// Updates a target's resolved addresses. Unchanged addresses keep their backoff.
-  mutating func redirect(_ target: MeshTarget, now: MeshInstant) {
+  mutating func redirect(_ target: ConfiguredDialTarget, now: MeshInstant) {
     guard let index = targets.firstIndex(where: { $0.text == target.text }) else { return }
     let before = addresses(of: targets[index])
     targets[index] = target
@@ -91,13 +91,13 @@ struct DialScheduler: Sendable {
   }
 
   /// Removes targets.
-  mutating func forget(_ old: [MeshTarget]) {
+  mutating func forget(_ old: [ConfiguredDialTarget]) {
     let texts = Set(old.map(\.text))
     targets.removeAll { texts.contains($0.text) }
   }
 
   /// Returns a target's addresses with the default port applied.
-  func addresses(of target: MeshTarget) -> [UnderlaySocketAddress] {
+  func addresses(of target: ConfiguredDialTarget) -> [UnderlaySocketAddress] {
     target.hasPort
       ? target.addresses : target.addresses.map { UnderlaySocketAddress($0.address, port: port) }
   }

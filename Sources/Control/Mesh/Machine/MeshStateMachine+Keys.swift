@@ -103,7 +103,7 @@ extension MeshStateMachine {
     for (session, payload) in held {
       let peer = connections[session]?.peering?.features.name
       // Only offers must keep waiting; confirmations are safe to send.
-      if payload[1] != OverlaySubTag.keyConfirmed, peer.map(except.contains) == true {
+      if payload[1] != OverlayControlMessageType.keyConfirmed, peer.map(except.contains) == true {
         heldKeyControls.append((session, payload))
       } else {
         send(.overlayControl, payload, on: session)

@@ -38,7 +38,7 @@ extension MeshStateMachine {
   private func timeout(for neighbour: HandshakeFeatures?) -> Duration {
     guard let neighbour else { return MeshTiming.nameConflictRemoteTimeout }
     let hasFastHeartbeats =
-      options.hasFastHeartbeats && neighbour.extensions.contains(FeatureFlag.lively)
+      options.hasFastHeartbeats && neighbour.extensions.contains(HandshakeFeatureFlag.lively)
     return hasFastHeartbeats ? MeshTiming.nameConflictFastTimeout : MeshTiming.nameConflict
   }
 

@@ -10,7 +10,7 @@ extension MeshStateMachine {
   }
 
   /// Validates the peer's handshake features, then admits, holds or closes the session.
-  mutating func register(_ map: FeatureMap, on session: SessionIdentifier) {
+  mutating func register(_ map: HandshakeFeatureMap, on session: SessionIdentifier) {
     guard let connection = connections[session], connection.peering == nil else { return }
     do throws(RegistrationError) {
       let features = try check(map, connection)
@@ -53,10 +53,10 @@ extension MeshStateMachine {
 
   /// Parses the handshake features and checks that the peer is acceptable.
   private func check(
-    _ map: FeatureMap, _ connection: MeshConnection
+    _ map: HandshakeFeatureMap, _ connection: MeshConnection
   ) throws(RegistrationError) -> HandshakeFeatures {
     let features: HandshakeFeatures
-    do throws(FeatureError) { features = try HandshakeFeatures(map) } catch {
+    do throws(HandshakeFeatureError) { features = try HandshakeFeatures(map) } catch {
       throw RegistrationError(.features, error.description)
     }
     if let problem: String = objection(to: features, connection) {
@@ -97,10 +97,10 @@ extension MeshStateMachine {
     overlayOptions.port = options.port
     overlayOptions.overlayMTU = options.overlayMTU
     overlayOptions.hasFastHeartbeats =
-      options.hasFastHeartbeats && features.extensions.contains(FeatureFlag.lively)
+      options.hasFastHeartbeats && features.extensions.contains(HandshakeFeatureFlag.lively)
     overlayOptions.isQuiet =
       overlayOptions.hasFastHeartbeats && options.hasDigests
-      && features.extensions.contains(FeatureFlag.quiet)
+      && features.extensions.contains(HandshakeFeatureFlag.quiet)
     if options.workerCount != nil { overlayOptions.remoteWorkerCount = features.workerCount }
     overlayOptions.hasShortIDs = features.shortID != nil
     let overlay: OverlaySelector

@@ -41,8 +41,10 @@ extension MeshStateMachine {
   /// A warning if any neighbour uses a different IPv6 prefix for containers.
   private var prefixProblem: String? {
     let others: [String] = connections.values.compactMap(\.peering?.features).compactMap { one in
-      let word: String? = one.extensions.first { $0.hasPrefix(FeatureFlag.prefix) }
-      let theirs = word.flatMap { ClusterPrefix(String($0.dropFirst(FeatureFlag.prefix.count))) }
+      let word: String? = one.extensions.first { $0.hasPrefix(HandshakeFeatureFlag.prefix) }
+      let theirs = word.flatMap {
+        ContainerIPv6Prefix(String($0.dropFirst(HandshakeFeatureFlag.prefix.count)))
+      }
       return theirs == options.prefix
         ? nil : "\(one.name)(\(one.nickname.humanReadable)) has \(theirs?.description ?? "none")"
     }

@@ -86,20 +86,24 @@ extension MeshStateMachine {
       shortID: topology.own.shortID, isTrusting: isTrusting,
       overlays: OverlayKind.allCases.filter(options.overlays.contains).map(\.rawValue),
       extensions: options.hasFastHeartbeats
-        ? [FeatureFlag.lively, FeatureFlag.ecn, FeatureFlag.ipv6] : [])
-    if options.hasSegments { features.extensions += [FeatureFlag.segments, FeatureFlag.checksums] }
+        ? [HandshakeFeatureFlag.lively, HandshakeFeatureFlag.ecn, HandshakeFeatureFlag.ipv6] : [])
+    if options.hasSegments {
+      features.extensions += [HandshakeFeatureFlag.segments, HandshakeFeatureFlag.checksums]
+    }
     if let count = options.workerCount {
-      features.extensions.append("\(FeatureFlag.lanes)\(count)")
+      features.extensions.append("\(HandshakeFeatureFlag.lanes)\(count)")
     }
-    if options.outlivesDaemon { features.extensions.append(FeatureFlag.restart) }
+    if options.outlivesDaemon { features.extensions.append(HandshakeFeatureFlag.restart) }
     if options.hasFastHeartbeats, options.hasDigests {
-      features.extensions.append(FeatureFlag.quiet)
+      features.extensions.append(HandshakeFeatureFlag.quiet)
     }
-    if let prefix = options.prefix { features.extensions.append("\(FeatureFlag.prefix)\(prefix)") }
+    if let prefix = options.prefix {
+      features.extensions.append("\(HandshakeFeatureFlag.prefix)\(prefix)")
+    }
     features.digests = digestedChannels.map(\.name).sorted()
     if options.passwords != nil || hasIdentity {
       features.highestVersion =
-        hasIdentity ? SessionStream.noiseVersion : SessionStream.weaveVersion
+        hasIdentity ? SessionFramer.noiseVersion : SessionFramer.weaveVersion
       features.suites = options.suites.isEmpty ? nil : options.suites.map(\.name)
       features.canReauthenticate = true
     }

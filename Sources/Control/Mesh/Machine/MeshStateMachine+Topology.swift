@@ -31,7 +31,7 @@ extension MeshStateMachine {
     if isOwnChanged { topologyChanged(about: [], isUrgent: true) }
     guard !forgotten.isEmpty else { return }
     for name in forgotten { departures[name] = nil }
-    topologyChannel.merged = SeenPayloads()
+    topologyChannel.merged = GossipDeduplicationCache()
     routes.invalidate(now: now, fastConvergence: fastInterval)
     ownerEffects.append(.peersForgotten(forgotten.sorted()))
   }
@@ -51,7 +51,7 @@ extension MeshStateMachine {
   /// Updates only the stale links in `forwarding`. The costly full rebuild runs only if the set of
   /// established neighbours changed.
   mutating func renewLinks() {
-    var changed: [(index: Int, neighbour: MeshForwarding.Neighbour)] = []
+    var changed: [(index: Int, neighbour: MeshForwardingState.Neighbour)] = []
     for now in staleLinks.compactMap({ neighbour($0) }) {
       guard let index = forwarding.neighbours.firstIndex(where: { $0.name == now.name }),
         forwarding.neighbours[index].isEstablished == now.isEstablished
@@ -69,7 +69,7 @@ extension MeshStateMachine {
     let neighbours = currentNeighbours()
     staleLinks = []
     let usable = Set(neighbours.filter(\.isEstablished).map(\.name))
-    var peers: [MeshForwarding.Peer] = []
+    var peers: [MeshForwardingState.Peer] = []
     for (name, peer) in topology.peers.sorted(by: { $0.key < $1.key }) where name != options.name {
       guard !isRemoved(name) else { continue }
       let hop = routes.established.unicast[name].flatMap { usable.contains($0) ? $0 : nil }
@@ -78,11 +78,11 @@ extension MeshStateMachine {
       let broadcast =
         hop != nil ? routes.established.broadcast(from: name).filter { usable.contains($0) } : []
       peers.append(
-        MeshForwarding.Peer(name: name, shortID: shortID, nextHop: hop, broadcast: broadcast))
+        MeshForwardingState.Peer(name: name, shortID: shortID, nextHop: hop, broadcast: broadcast))
     }
     let own = routes.established.broadcast(from: options.name).filter { usable.contains($0) }
     let shortID = topology.own.shortID.flatMap { topology.owner(of: $0) == options.name ? $0 : nil }
-    var renewed = MeshForwarding(
+    var renewed = MeshForwardingState(
       shortID: shortID, neighbours: neighbours, peers: peers, broadcast: own)
     renewed.endToEnd = forwarding.endToEnd
     guard renewed != forwarding else { return }
@@ -91,8 +91,8 @@ extension MeshStateMachine {
   }
 
   /// Returns all neighbours sorted by name, rebuilding only those in `staleLinks`.
-  private func currentNeighbours() -> [MeshForwarding.Neighbour] {
-    var known: ArraySlice<MeshForwarding.Neighbour> = forwarding.neighbours[...]
+  private func currentNeighbours() -> [MeshForwardingState.Neighbour] {
+    var known: ArraySlice<MeshForwardingState.Neighbour> = forwarding.neighbours[...]
     return sessionOfPeer.sorted { $0.key < $1.key }.compactMap { name, session in
       known = known.drop { $0.name < name }
       return known.first?.name == name && !staleLinks.contains(session)
@@ -100,20 +100,21 @@ extension MeshStateMachine {
     }
   }
 
-  private func neighbour(_ session: SessionIdentifier) -> MeshForwarding.Neighbour? {
+  private func neighbour(_ session: SessionIdentifier) -> MeshForwardingState.Neighbour? {
     guard let connection = connections[session], let peering = connection.peering else {
       return nil
     }
     let overlay = peering.overlay
     let words = peering.features.extensions
-    var neighbour = MeshForwarding.Neighbour(
+    var neighbour = MeshForwardingState.Neighbour(
       name: peering.features.name, connectionUID: peering.uid, local: connection.local,
       isEncrypted: overlay.key != nil, fastdp: overlay.fastdpLink,
       sleeve: overlay.sleeveLink, chosen: overlay.chosen,
-      lacksGSO: !words.isEmpty && !words.contains(FeatureFlag.segments),
-      dropsECN: !words.isEmpty && !words.contains(FeatureFlag.ecn),
-      finishesChecksums: words.contains(FeatureFlag.checksums))
-    neighbour.outlivesDaemon = options.outlivesDaemon && words.contains(FeatureFlag.restart)
+      lacksGSO: !words.isEmpty && !words.contains(HandshakeFeatureFlag.segments),
+      dropsECN: !words.isEmpty && !words.contains(HandshakeFeatureFlag.ecn),
+      finishesChecksums: words.contains(HandshakeFeatureFlag.checksums))
+    neighbour.outlivesDaemon =
+      options.outlivesDaemon && words.contains(HandshakeFeatureFlag.restart)
     return neighbour
   }
 

@@ -64,7 +64,7 @@ public struct MeshStateMachine: Sendable {
     /// Whether to advertise that the kernel fast path keeps forwarding while the daemon is down.
     public var outlivesDaemon: Bool = false
     /// The IPv6 prefix of container addresses, which all peers must share; nil without IPv6.
-    public var prefix: ClusterPrefix?
+    public var prefix: ContainerIPv6Prefix?
     /// Whether to accept IPv6 sessions even on a dual-stack host with no password or IPv6 prefix.
     public var acceptsIPv6: Bool = true
     /// The initial short ID; nil picks a random one.
@@ -78,7 +78,7 @@ public struct MeshStateMachine: Sendable {
   }
 
   /// The current links and routes for the data plane.
-  public internal(set) var forwarding: MeshForwarding
+  public internal(set) var forwarding: MeshForwardingState
 
   var options: Options
   var random: any RandomNumberGenerator & Sendable
@@ -106,8 +106,8 @@ public struct MeshStateMachine: Sendable {
   var joining = FastConvergenceWindow()
   /// Whether gossip has mentioned a previous run of this peer.
   var isRestarted = false
-  var routes: MeshRoutes
-  var topologyChannel = TopologyChannel()
+  var routes: MeshRouteCache
+  var topologyChannel = TopologyGossipScheduler()
   var wantedPeers = PendingPeerFetches()
   /// The anti-entropy state of each channel with digest support.
   var exchanges: [GossipChannel: DigestExchange] = [:]
@@ -115,7 +115,7 @@ public struct MeshStateMachine: Sendable {
   var comparedChannels: [PeerName: Set<GossipChannel>] = [:]
   var longGossip = LargeGossipLimiter()
   /// Duplicate suppression for channels that are only relayed.
-  var seen = SeenPayloads()
+  var seen = GossipDeduplicationCache()
   var dialScheduler: DialScheduler
   /// The time of the next connection attempt, if scheduled.
   var dialAt: MeshInstant?
@@ -162,9 +162,9 @@ public struct MeshStateMachine: Sendable {
     }
     self.random = random
     topology = Topology(own: own)
-    routes = MeshRoutes(topology)
+    routes = MeshRouteCache(topology)
     dialScheduler = DialScheduler(port: options.port)
-    forwarding = MeshForwarding(shortID: shortID, neighbours: [], peers: [], broadcast: [])
+    forwarding = MeshForwardingState(shortID: shortID, neighbours: [], peers: [], broadcast: [])
   }
 
   /// Processes one input and returns the effects to perform, in order.

@@ -15,7 +15,7 @@ public struct HandshakeFeatures: Sendable, Equatable {
   public var isTrusting: Bool
   /// The supported overlays in order of preference; nil for very old peers.
   public var overlays: [String]?
-  /// The `FeatureFlag`s of a Weft peer.
+  /// The `HandshakeFeatureFlag`s of a Weft peer.
   public var extensions: [String]
   /// The supported `CipherSuite` names in order of preference; nil for Weave Net or without
   /// encryption.
@@ -42,33 +42,36 @@ public struct HandshakeFeatures: Sendable, Equatable {
   }
 
   /// Parses a peer's features, ignoring unknown keys.
-  public init(_ map: FeatureMap) throws(FeatureError) {
-    let reader = FeatureReader(entries: map.entries)
+  public init(_ map: HandshakeFeatureMap) throws(HandshakeFeatureError) {
+    let reader = HandshakeFeatureReader(entries: map.entries)
     try reader.checkFlavour()
     name = try reader.name()
     nickname = try reader.text(.nickname)
     uid = try reader.number(.uid)
-    guard uid != 0 else { throw FeatureError(.uid, "is 0, which is reserved for unknown peers") }
+    guard uid != 0 else {
+      throw HandshakeFeatureError(.uid, "is 0, which is reserved for unknown peers")
+    }
     connectionID = try reader.number(.connectionID)
     shortID = try reader.shortID()
     isTrusting = try reader.truth(.isTrusting)
     overlays = reader.words(.overlays)
     extensions = reader.words(.extensions) ?? []
     suites = try reader.suites()
-    canReauthenticate = map.entries[FeatureKey.keys.rawValue] == FeatureReader.keys
+    canReauthenticate =
+      map.entries[HandshakeFeatureKey.keys.rawValue] == HandshakeFeatureReader.keys
     digests = reader.words(.digests) ?? []
-    highestVersion = map.entries[FeatureKey.highestVersion.rawValue].flatMap { UInt8($0) }
+    highestVersion = map.entries[HandshakeFeatureKey.highestVersion.rawValue].flatMap { UInt8($0) }
   }
 
   /// The number of the peer's workers; nil if the peer does not support lanes.
   var workerCount: Int? {
-    let flag: String? = extensions.first { $0.hasPrefix(FeatureFlag.lanes) }
-    return flag.flatMap { UInt16($0.dropFirst(FeatureFlag.lanes.count)) }.map { Int($0) }
+    let flag: String? = extensions.first { $0.hasPrefix(HandshakeFeatureFlag.lanes) }
+    return flag.flatMap { UInt16($0.dropFirst(HandshakeFeatureFlag.lanes.count)) }.map { Int($0) }
   }
 
-  public var map: FeatureMap {
-    var entries: [FeatureKey: String] = [
-      .flavour: FeatureReader.flavour,
+  public var map: HandshakeFeatureMap {
+    var entries: [HandshakeFeatureKey: String] = [
+      .flavour: HandshakeFeatureReader.flavour,
       .name: name.description,
       .nickname: nickname,
       .uid: String(uid),
@@ -79,23 +82,23 @@ public struct HandshakeFeatures: Sendable, Equatable {
     entries[.overlays] = overlays?.joined(separator: " ")
     entries[.suites] = suites?.joined(separator: " ")
     entries[.highestVersion] = highestVersion.map { String($0) }
-    if canReauthenticate { entries[.keys] = FeatureReader.keys }
+    if canReauthenticate { entries[.keys] = HandshakeFeatureReader.keys }
     if !digests.isEmpty { entries[.digests] = digests.joined(separator: " ") }
     if !extensions.isEmpty { entries[.extensions] = extensions.joined(separator: " ") }
     let pairs = entries.map { ($0.key.rawValue, $0.value) }
-    return FeatureMap(Dictionary(pairs, uniquingKeysWith: { first, _ in first }))
+    return HandshakeFeatureMap(Dictionary(pairs, uniquingKeysWith: { first, _ in first }))
   }
 }
 
 /// The capability flags in the handshake key `Weft`.
-enum FeatureFlag {
+enum HandshakeFeatureFlag {
   /// Overlay heartbeats every 2 s with an 8 s timeout, which is reported to the peer. Both ends
   /// must set it.
   static let lively = "lively"
   /// Short VXLAN heartbeats, and TCP heartbeats that announce their interval. Both ends must set
   /// it.
   static let quiet: String = "quiet"
-  /// Followed by the sender's IPv6 `ClusterPrefix`.
+  /// Followed by the sender's IPv6 `ContainerIPv6Prefix`.
   static let prefix: String = "prefix="
   /// The sender's ports accept GSO packets.
   static let segments: String = "segments"
@@ -113,7 +116,7 @@ enum FeatureFlag {
 }
 
 /// A missing or invalid handshake feature.
-public struct FeatureError: Error, Equatable, Sendable, CustomStringConvertible {
+public struct HandshakeFeatureError: Error, Equatable, Sendable, CustomStringConvertible {
   public var key: String
   public var problem: String
 

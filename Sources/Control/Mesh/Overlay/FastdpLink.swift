@@ -6,8 +6,9 @@ import Sealing
 /// The VXLAN (fastdp) overlay of one connection.
 ///
 /// MTU-sized heartbeats validate the path, so there is no MTU search; in larger meshes most are
-/// short (`HeartbeatLengths`). The remote address comes from the TCP session and then follows the
-/// source of heartbeats. Encryption uses ESP, which sends nothing until the peer has offered a key.
+/// short (`HeartbeatSizeSelector`). The remote address comes from the TCP session and then follows
+/// the source of heartbeats. Encryption uses ESP, which sends nothing until the peer has offered a
+/// key.
 struct FastdpLink: Sendable {
   /// The size of the outer IPv4, UDP and VXLAN headers.
   static let overhead = 36
@@ -27,7 +28,7 @@ struct FastdpLink: Sendable {
   private var pathMTU: Int?
   private var exchange: FrameKeyRotation?
   private var isConfirmed = false
-  private var lengths = HeartbeatLengths()
+  private var lengths = HeartbeatSizeSelector()
   private var changes = TokenBucket(countMax: 1, pause: .seconds(1))
 
   /// This overlay's index in control messages.
@@ -81,9 +82,9 @@ struct FastdpLink: Sendable {
   }
 
   /// The link state for the data plane, or nil if VXLAN is disabled.
-  var link: MeshForwarding.Neighbour.Link? {
+  var link: MeshForwardingState.Neighbour.Link? {
     guard refusal == nil else { return nil }
-    return MeshForwarding.Neighbour.Link(
+    return MeshForwardingState.Neighbour.Link(
       remote: remote, localPort: localPort, isWorking: heartbeatMonitor.isWorking,
       frameLengthMax: frameLengthMax, datagramLengthMax: 0, mayFragment: false,
       probeLengthMax: max(0, ownLengthMax), security: exchange?.security)
@@ -131,22 +132,23 @@ struct FastdpLink: Sendable {
     }
     let isAwaited: Bool = lengths.handle(isShort: isShort)
     return heartbeatMonitor.handle(now: now) || isAwaited
-      ? [.control([index, OverlaySubTag.fastdpAcknowledged])] : []
+      ? [.control([index, OverlayControlMessageType.fastdpAcknowledged])] : []
   }
 
   /// Handles a control message without its index byte. Returns nil if it is invalid.
   mutating func receiveControl(_ payload: ArraySlice<UInt8>, now: MeshInstant) -> [OverlayEffect]? {
     guard let subTag = payload.first else { return nil }
     switch subTag {
-    case _ where refusal != nil: return subTag <= OverlaySubTag.fastdpSecurity ? [] : nil
-    case OverlaySubTag.fastdpSecurity: return takeOffer(payload.dropFirst(), now: now)
-    case OverlaySubTag.keyConfirmed:
+    case _ where refusal != nil:
+      return subTag <= OverlayControlMessageType.fastdpSecurity ? [] : nil
+    case OverlayControlMessageType.fastdpSecurity: return takeOffer(payload.dropFirst(), now: now)
+    case OverlayControlMessageType.keyConfirmed:
       return exchange?.receiveConfirmation(payload.dropFirst(), now: now).map(send)
-    case OverlaySubTag.fastdpAcknowledged:
+    case OverlayControlMessageType.fastdpAcknowledged:
       guard heartbeatMonitor.acknowledge(now: now) else { return nil }
       lengths.prove(now: now)
       return []
-    case OverlaySubTag.retracted where options.hasFastHeartbeats:
+    case OverlayControlMessageType.retracted where options.hasFastHeartbeats:
       heartbeatMonitor.retract(now: now)
       return []
     default: return nil
@@ -158,7 +160,7 @@ struct FastdpLink: Sendable {
     var effects: [OverlayEffect] = []
     if (report?.expiry).isDue(now) { report = nil }
     if heartbeatMonitor.expire(now: now), options.hasFastHeartbeats {
-      effects.append(.control([index, OverlaySubTag.retracted]))
+      effects.append(.control([index, OverlayControlMessageType.retracted]))
     }
     if heartbeatMonitor.beatAt.isDue(now) { effects += heartbeat(now: now) }
     return effects + send(exchange?.advance(now: now))
@@ -225,7 +227,9 @@ struct FastdpLink: Sendable {
     guard exchange != nil else { return nil }
     guard let answer = exchange?.receiveOffer(offer, now: now) else {
       // Weave Net also disables the overlay in this case.
-      guard options.terms?.isRenewable == false, offer.count != KeyOffer.length else { return nil }
+      guard options.terms?.isRenewable == false, offer.count != FrameKeyOffer.length else {
+        return nil
+      }
       refusal = "the peer offered a key for fastdp of \(offer.count) bytes instead of 64"
       return []
     }

@@ -86,10 +86,10 @@ public enum OverlayEffect: Sendable, Equatable {
 
 /// The message type that follows the overlay index in a control message. Weft extensions are sent
 /// only to peers that advertise them.
-enum OverlaySubTag {
+enum OverlayControlMessageType {
   /// VXLAN: a heartbeat arrived.
   static let fastdpAcknowledged: UInt8 = 0
-  /// VXLAN: a key for ESP (`KeyOffer`).
+  /// VXLAN: a key for ESP (`FrameKeyOffer`).
   static let fastdpSecurity: UInt8 = 1
   /// Sleeve: a heartbeat arrived.
   static let sleeveAcknowledged: UInt8 = 1
@@ -99,7 +99,7 @@ enum OverlaySubTag {
   static let lengthVerified: UInt8 = 3
   /// Weft, both overlays: heartbeats have stopped arriving.
   static let retracted: UInt8 = 0x80
-  /// Weft, sleeve: a key (`KeyOffer`).
+  /// Weft, sleeve: a key (`FrameKeyOffer`).
   static let sleeveSecurity: UInt8 = 0x81
   /// Weft, both overlays: the sender has switched to the given key ID.
   static let keyConfirmed: UInt8 = 0x82

@@ -54,8 +54,8 @@ public struct OverlaySelector: Sendable {
   /// The active overlay, or the preferred one until one works.
   public var best: OverlayKind { chosen ?? (fastdpLink == nil ? .sleeve : .fastdp) }
   /// The VXLAN link; nil if not negotiated or disabled.
-  public var fastdpLink: MeshForwarding.Neighbour.Link? { fastdp?.link }
-  public var sleeveLink: MeshForwarding.Neighbour.Link? { sleeve?.link }
+  public var fastdpLink: MeshForwardingState.Neighbour.Link? { fastdp?.link }
+  public var sleeveLink: MeshForwardingState.Neighbour.Link? { sleeve?.link }
   /// The session key; nil if frames are not encrypted.
   public var key: SessionKey? { options.key }
 

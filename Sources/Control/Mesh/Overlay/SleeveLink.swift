@@ -13,7 +13,7 @@ import Wire
 struct SleeveLink: Sendable {
   private let options: OverlaySelector.Options
   private var search: PathMTUSearch
-  private var fragmentation = FragmentationTest()
+  private var fragmentation = FragmentDeliveryProber()
   private var lanePorts = LanePortMonitor()
   private var exchange: FrameKeyRotation?
   /// The secretbox keys, which use the session key without a key exchange.
@@ -77,8 +77,8 @@ struct SleeveLink: Sendable {
   var pathMTU: Int { search.mtu + search.overhead }
 
   /// The link state for the data plane.
-  var link: MeshForwarding.Neighbour.Link {
-    MeshForwarding.Neighbour.Link(
+  var link: MeshForwardingState.Neighbour.Link {
+    MeshForwardingState.Neighbour.Link(
       remote: remote, localPort: options.port, isWorking: heartbeatMonitor.isWorking,
       frameLengthMax: mtu + EthernetHeader.length,
       datagramLengthMax: max(
@@ -112,7 +112,7 @@ struct SleeveLink: Sendable {
     case .heartbeat(let uid, _)
     where lanes != nil && uid ^ ~options.connectionUID < UInt64(LanePortMonitor.laneCount):
       let isOpen: Bool = lanePorts.receiveProbe(lane: UInt8(uid ^ ~options.connectionUID))
-      return isOpen ? [.control([index, OverlaySubTag.lanePortsOpen])] : []
+      return isOpen ? [.control([index, OverlayControlMessageType.lanePortsOpen])] : []
     case .heartbeat(let connectionUID, _):
       guard connectionUID == options.connectionUID,
         special.source.address.family == options.remoteAddress.address.family
@@ -121,12 +121,14 @@ struct SleeveLink: Sendable {
         return []
       }
       return takeHeartbeat(from: special.source, now: now)
-    case .fragmentationTest: return answer(OverlaySubTag.fragmentationReceived, now: now)
+    case .fragmentationTest:
+      return answer(OverlayControlMessageType.fragmentationReceived, now: now)
     case .lengthTest:
       let length = UInt16(
         clamping: max(special.frameLength, EthernetHeader.length) - EthernetHeader.length)
       return answer(
-        OverlaySubTag.lengthVerified, [UInt8(length >> 8), UInt8(length & 0xFF)], now: now)
+        OverlayControlMessageType.lengthVerified, [UInt8(length >> 8), UInt8(length & 0xFF)],
+        now: now)
     case .damagedFragmentationTest:
       counts.malformed += 1
       return []
@@ -136,25 +138,25 @@ struct SleeveLink: Sendable {
   /// Handles a control message without its index byte. Returns nil if it is invalid.
   mutating func receiveControl(_ payload: ArraySlice<UInt8>, now: MeshInstant) -> [OverlayEffect]? {
     switch payload.first {
-    case OverlaySubTag.sleeveAcknowledged:
+    case OverlayControlMessageType.sleeveAcknowledged:
       guard heartbeatMonitor.acknowledge(now: now) else { return nil }
       return test(now: now)
-    case OverlaySubTag.fragmentationReceived:
+    case OverlayControlMessageType.fragmentationReceived:
       fragmentation.verified()
       return []
-    case OverlaySubTag.lengthVerified:
+    case OverlayControlMessageType.lengthVerified:
       let data = payload.dropFirst()
       guard data.count >= 2 else { return nil }
       let length = data.prefix(2).reduce(0) { $0 << 8 | Int($1) }
       return lengthTest(search.verified(length, now: now))
-    case OverlaySubTag.sleeveSecurity: return takeOffer(payload.dropFirst(), now: now)
-    case OverlaySubTag.keyConfirmed:
+    case OverlayControlMessageType.sleeveSecurity: return takeOffer(payload.dropFirst(), now: now)
+    case OverlayControlMessageType.keyConfirmed:
       return exchange?.receiveConfirmation(payload.dropFirst(), now: now).map(send)
-    case OverlaySubTag.lanePortsOpen, OverlaySubTag.lanePortsBlocked:
+    case OverlayControlMessageType.lanePortsOpen, OverlayControlMessageType.lanePortsBlocked:
       guard lanes != nil else { return nil }
-      lanePorts.arePortsOpen = payload.first == OverlaySubTag.lanePortsOpen
+      lanePorts.arePortsOpen = payload.first == OverlayControlMessageType.lanePortsOpen
       return []
-    case OverlaySubTag.retracted where options.hasFastHeartbeats:
+    case OverlayControlMessageType.retracted where options.hasFastHeartbeats:
       heartbeatMonitor.retract(now: now)
       rest()
       return []
@@ -177,7 +179,9 @@ struct SleeveLink: Sendable {
     var effects: [OverlayEffect] = []
     if heartbeatMonitor.expire(now: now) {
       rest()
-      if options.hasFastHeartbeats { effects.append(.control([index, OverlaySubTag.retracted])) }
+      if options.hasFastHeartbeats {
+        effects.append(.control([index, OverlayControlMessageType.retracted]))
+      }
     }
     if heartbeatMonitor.beatAt.isDue(now) { effects += heartbeat(now: now) }
     if isSpare { fragmentation.stop() }
@@ -226,11 +230,11 @@ struct SleeveLink: Sendable {
       if changes.take(now: now) { remote = address } else { counts.unfollowedAddresses += 1 }
     }
     if lanePorts.receiveHeartbeat() {
-      effects.append(.control([index, OverlaySubTag.lanePortsBlocked]))
+      effects.append(.control([index, OverlayControlMessageType.lanePortsBlocked]))
     }
     let isWorking = heartbeatMonitor.isWorking
     if heartbeatMonitor.handle(now: now) {
-      effects.append(.control([index, OverlaySubTag.sleeveAcknowledged]))
+      effects.append(.control([index, OverlayControlMessageType.sleeveAcknowledged]))
     }
     return isWorking ? effects : effects + test(now: now)
   }
@@ -283,7 +287,7 @@ struct SleeveLink: Sendable {
   }
 
   private var fragmentationTest: OverlayEffect {
-    probe(FragmentationTest.frameLength, isFragmentable: true)
+    probe(FragmentDeliveryProber.frameLength, isFragmentable: true)
   }
 
   private func lengthTest(_ length: Int?) -> [OverlayEffect] {

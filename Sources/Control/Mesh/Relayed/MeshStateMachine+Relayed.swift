@@ -19,9 +19,9 @@ extension MeshStateMachine {
   private var acceptsKeylessPeers: Bool { options.passwords != nil || !requiresEncryption }
 
   /// Returns `forwarding.endToEnd` for any name, including a peer that has left the topology.
-  public func endToEnd(with name: PeerName) -> MeshForwarding.EndToEnd {
+  public func endToEnd(with name: PeerName) -> MeshForwardingState.EndToEnd {
     forwarding.endToEnd[name]
-      ?? MeshForwarding.EndToEnd(
+      ?? MeshForwardingState.EndToEnd(
         isRequired: !acceptsKeylessPeers || standing(of: name) != .unknown, openings: [])
   }
 
@@ -34,7 +34,7 @@ extension MeshStateMachine {
     let limits: [PeerName: Int] = forwarding.neighbours.reduce(into: [:]) { limits, one in
       limits[one.name] = (one.chosen == .fastdp ? one.fastdp : one.sleeve)?.frameLengthMax
     }
-    var all: [PeerName: MeshForwarding.EndToEnd] = [:]
+    var all: [PeerName: MeshForwardingState.EndToEnd] = [:]
     for route in hasIdentity ? forwarding.peers : [] {
       let name: PeerName = route.name
       let isRelayed: Bool = route.nextHop != nil && route.nextHop != name
@@ -45,7 +45,7 @@ extension MeshStateMachine {
       }
       let isRequired: Bool = requiresEndToEnd(name, hasKey: hasKey, former)
       let peer: RelayedPeer? = relayed.peers[name]
-      all[name] = MeshForwarding.EndToEnd(
+      all[name] = MeshForwardingState.EndToEnd(
         isRequired: isRequired,
         sealing: peer?.current?.sealing, openings: peer?.openings ?? [],
         remoteFrameLengthMax: peer?.current?.remoteFrameLengthMax.map(Int.init))

@@ -54,13 +54,13 @@ public struct SessionCodec: Sendable {
   /// A decoded message from the peer.
   public enum Event: Sendable, Equatable {
     /// The peer's handshake features; always the first event.
-    case features(FeatureMap)
+    case features(HandshakeFeatureMap)
     case message(MessageTag, payload: [UInt8])
     /// A message with an unknown tag, which should be ignored.
     case unknownMessage(tag: UInt8)
   }
 
-  private var stream: SessionStream
+  private var stream: SessionFramer
 
   /// The session key, derived from the Noise handshake or the initiator's primary password.
   ///
@@ -87,8 +87,8 @@ public struct SessionCodec: Sendable {
   mutating func setJudge(_ judge: any PeerJudge) { stream.identity?.judge = judge }
 
   /// Creates a session that announces `features`. Send the result of `start` first.
-  public init(_ options: Options, features: FeatureMap) {
-    stream = SessionStream(options, features: features.gob)
+  public init(_ options: Options, features: HandshakeFeatureMap) {
+    stream = SessionFramer(options, features: features.gob)
   }
 
   /// Returns the protocol header and, with a password, our public key.
@@ -99,7 +99,7 @@ public struct SessionCodec: Sendable {
   /// - Throws: a permanent error; the caller must close the connection. Events decoded earlier in
   ///   the same call are discarded.
   public mutating func receive(_ bytes: [UInt8]) throws(SessionError) -> DecodeResult {
-    var features: FeatureMap?
+    var features: HandshakeFeatureMap?
     let taken = try stream.receive(bytes) { body throws(SessionError) in
       features = try SessionCodec.features(body)
     }
@@ -120,9 +120,9 @@ public struct SessionCodec: Sendable {
     try stream.seal([tag.rawValue] + payload)
   }
 
-  private static func features(_ body: [UInt8]) throws(SessionError) -> FeatureMap {
+  private static func features(_ body: [UInt8]) throws(SessionError) -> HandshakeFeatureMap {
     do {
-      return try FeatureMap(gob: body)
+      return try HandshakeFeatureMap(gob: body)
     } catch {
       throw .features("\(error)")
     }

@@ -53,7 +53,7 @@ public struct Routes: Sendable {
 
 /// Cached routes. Gossip routes are recomputed on demand; frame routes normally at most every 100
 /// ms, and less often in a large topology.
-struct MeshRoutes: Sendable {
+struct MeshRouteCache: Sendable {
   /// The routes for gossip.
   var all: Routes
   /// The routes for frames.

@@ -27,10 +27,10 @@ package final class DNSController: Component {
   private var condition = DNSServerStatus()
   private var exchange: InitialSyncTimer
   private var namedContainers = NamedContainers()
-  private var resolverClients: ResolverClients
+  private var resolverClients: DNSClientProfileBuilder
   /// The last profiles from `resolverClients`.
   private var clients = DNSClientProfiles()
-  private var places: ResolverBindings
+  private var places: ResolverAddressBinder
   private var common: Set<GlobalDNSName> = []
   private var clockSkew = ClockSkewTracker()
   /// The host's own addresses on the overlay.
@@ -47,13 +47,13 @@ package final class DNSController: Component {
   ) {
     self.dependencies = dependencies
     self.options = options
-    resolverClients = ResolverClients(
+    resolverClients = DNSClientProfileBuilder(
       options, defaultSubnet: defaultSubnet, saved: saved.resolvers, host: dependencies.host)
-    places = ResolverBindings(dependencies)
+    places = ResolverAddressBinder(dependencies)
     registry = NameRegistry(
       name: name, zone: options.zone,
       saved: saved.names.map {
-        NameEntry(
+        GossipedDNSRecord(
           hostname: $0.hostname, container: $0.container, origin: name, address: $0.address)
       }, hasLostState: !saved.isKnown, random: random)
     let now = dependencies.clock().time
@@ -66,7 +66,7 @@ package final class DNSController: Component {
     }
   }
 
-  private func restore(_ rule: StoredDNSRule) {
+  private func restore(_ rule: StoredDNSBalancingRule) {
     do throws(NameRegistryError) {
       if let address = rule.address {
         try registry.setWeight(
@@ -348,7 +348,7 @@ package final class DNSController: Component {
       if name.labels.count == 1, !text.hasSuffix(".") { return "\(text).\(domain)" }
       guard name.isWithin(domain), name != domain else {
         throw .request(
-          RequestError(
+          RequestValidationError(
             "'\(text)' is not within \(domain)", field: "hostname",
             accepted: "a name like c1, or c1.\(domain)"))
       }
@@ -358,7 +358,7 @@ package final class DNSController: Component {
 
   /// Resolves a user-supplied container name to its ID. Nil stands for an external machine.
   package func container(called text: String?) -> String {
-    text.map(namedContainers.container(called:)) ?? NameEntry.outsideContainer
+    text.map(namedContainers.container(called:)) ?? GossipedDNSRecord.outsideContainer
   }
 
   /// Returns the container ID under which an attachment's records are stored.
@@ -413,7 +413,7 @@ package final class DNSController: Component {
   package func add(
     _ hostname: String, _ addresses: [IPv4Address], for container: String, isCommon: Bool,
     _ outbox: inout EventOutbox
-  ) throws(ControlPlaneError) -> [NameEntry] {
+  ) throws(ControlPlaneError) -> [GossipedDNSRecord] {
     defer { settle(&outbox) }
     // Docker's start event arrives with a delay, and the container may have exited since.
     guard !DockerName.isIdentifier(container) || addresses.allSatisfy(namedContainers.hasAddress)
@@ -423,7 +423,9 @@ package final class DNSController: Component {
     do throws(NameRegistryError) {
       for address in addresses { try registry.add(hostname, address, for: container) }
       // Names of external machines and of the host are implicitly global.
-      if isCommon, container != NameEntry.outsideContainer, container != AddressOwnerReport.host {
+      if isCommon, container != GossipedDNSRecord.outsideContainer,
+        container != AddressOwnerReport.host
+      {
         for entry in registry.entries(of: hostname) where addresses.contains(entry.address) {
           try setCommon(true, GlobalDNSName(entry), &outbox)
         }
@@ -458,14 +460,15 @@ package final class DNSController: Component {
         try registry.setBalancing(balancing, of: hostname, wallClock: since)
         changes.append(
           .rule(
-            StoredDNSRule(
+            StoredDNSBalancingRule(
               hostname: hostname, address: nil, value: balancing.number, since: since)))
       }
       for (address, weight) in weights.sorted(by: { $0.key.bits < $1.key.bits }) {
         try registry.setWeight(weight, of: hostname, at: address, wallClock: since)
         changes.append(
           .rule(
-            StoredDNSRule(hostname: hostname, address: address, value: weight, since: since)))
+            StoredDNSBalancingRule(
+              hostname: hostname, address: address, value: weight, since: since)))
       }
     } catch {
       throw .name(error)
@@ -478,7 +481,7 @@ package final class DNSController: Component {
 
 extension DNSController {
   /// All records, including tombstones.
-  var entries: [NameEntry] { registry.entries }
+  var entries: [GossipedDNSRecord] { registry.entries }
 
   /// Performs a forward or reverse lookup in the overlay's DNS table.
   package func lookUp(_ text: String) -> [String] {
@@ -556,7 +559,7 @@ extension DNSController {
   /// Adds DNS records for a container or an external machine.
   package func add(
     _ request: DNSRecordRequest, isCommon: Bool, _ outbox: inout EventOutbox
-  ) throws(ControlPlaneError) -> [NameEntry] {
+  ) throws(ControlPlaneError) -> [GossipedDNSRecord] {
     let container = self.container(called: request.container)
     let typed = request.hostname ?? request.container.map(ContainerNamespace.label) ?? ""
     let hostname = try self.hostnames([typed])[0]
@@ -564,7 +567,8 @@ extension DNSController {
       request.addresses.isEmpty ? self.addresses(of: container) : request.addresses
     guard !addresses.isEmpty else {
       throw request.container.map { .notAttached($0) }
-        ?? .request(RequestError("the name has no target", accepted: "addresses or a container"))
+        ?? .request(
+          RequestValidationError("the name has no target", accepted: "addresses or a container"))
     }
     return try self.add(hostname, addresses, for: container, isCommon: isCommon, &outbox)
   }
@@ -601,7 +605,7 @@ extension DNSController {
 }
 
 extension DNSEntryReport {
-  package init(_ entry: NameEntry, origin: PeerReference) {
+  package init(_ entry: GossipedDNSRecord, origin: PeerReference) {
     self.init(
       hostname: entry.hostname, address: entry.address, container: entry.container,
       origin: origin, version: entry.version, removedAt: entry.tombstone)

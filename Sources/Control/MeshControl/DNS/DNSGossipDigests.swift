@@ -80,12 +80,12 @@ struct DNSGossipDigests {
   /// Returns as many of the hosts' records as fit one response, wrapping around from the bookmark.
   private mutating func answer(
     _ puller: PeerName, _ hosts: [PeerName], _ registry: NameRegistry
-  ) -> [NameEntry] {
+  ) -> [GossipedDNSRecord] {
     let mark: (host: PeerName, index: Int) = bookmarks.removeValue(forKey: puller) ?? (.unknown, 0)
     let after: [PeerName] = hosts.filter { $0 >= mark.host }
-    var (lastEmitted, room): ([NameEntry], Int) = ([], Self.responseLengthMax)
+    var (lastEmitted, room): ([GossipedDNSRecord], Int) = ([], Self.responseLengthMax)
     for (place, host) in (after + hosts.filter { $0 <= mark.host }).enumerated() {
-      let entries: [NameEntry] = registry.entries(ofHost: host)
+      let entries: [GossipedDNSRecord] = registry.entries(ofHost: host)
       for index in entries.indices
       where host != mark.host || (index >= mark.index) == (place < after.count) {
         // The numeric fields of a record take up to 32 bytes.
@@ -113,7 +113,7 @@ struct DNSGossipDigests {
   }
 
   /// Hashes a record, ignoring the case of its hostname.
-  private static func hash(of entry: NameEntry) -> GossipHash {
+  private static func hash(of entry: GossipedDNSRecord) -> GossipHash {
     var hash = GossipHash()
     hash.add(bytes: entry.hostname.utf8.lazy.map { 65...90 ~= $0 ? $0 + 32 : $0 })
     hash.add(bytes: entry.container.utf8)

@@ -17,7 +17,7 @@ struct DNSServerStatus {
   /// The sorted listening addresses.
   private(set) var addresses: [IPv4Address] = []
   /// The upstream servers. Empty until the first query is forwarded.
-  private(set) var servers: [ServerAddress] = []
+  private(set) var servers: [UpstreamServerAddress] = []
 
   /// Discards the state of listening addresses that are not in `wanted`.
   mutating func expect(_ wanted: Set<IPv4Address>) {

@@ -22,7 +22,7 @@ struct NamedContainers {
     if let known = present[report.hostInterface]?.container { return known }
     let holder = AddressLeases.holder(netns: report.netns, interface: report.interface)
     let isPlain = holder.utf8.allSatisfy { 0x20..<0x7F ~= $0 }
-    return isPlain && holder.utf8.count <= NameEntry.containerLengthMax
+    return isPlain && holder.utf8.count <= GossipedDNSRecord.containerLengthMax
       ? holder : "/\(report.hostInterface)"
   }
 

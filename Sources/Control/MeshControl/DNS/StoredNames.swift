@@ -9,9 +9,9 @@ package import Store
 /// The DNS state loaded from the store at startup.
 package struct SavedDNSState {
   /// The records of local containers and external machines.
-  package var names: [StoredName] = []
+  package var names: [StoredDNSRecord] = []
   /// Load-balancing policies and weights.
-  var rules: [StoredDNSRule] = []
+  var rules: [StoredDNSBalancingRule] = []
   /// The names visible on all networks, keyed by `GlobalDNSName.key`.
   var common: [String: GlobalDNSName] = [:]
   /// Per-container resolver options, keyed by MAC address.
@@ -34,15 +34,17 @@ struct GlobalDNSName: Codable, Hashable {
   let hostname: String
   let address: IPv4Address
 
-  init(_ entry: NameEntry) { (hostname, address) = (entry.hostname.lowercased(), entry.address) }
+  init(_ entry: GossipedDNSRecord) {
+    (hostname, address) = (entry.hostname.lowercased(), entry.address)
+  }
 
   var key: String { "\(hostname) \(address)" }
 }
 
 extension StoreChange {
   /// Stores a local DNS record, or deletes it if the entry is a tombstone.
-  package init(_ entry: NameEntry) {
-    let name = StoredName(
+  package init(_ entry: GossipedDNSRecord) {
+    let name = StoredDNSRecord(
       hostname: entry.hostname, container: entry.container, address: entry.address)
     self = entry.isLive ? .named(name) : .unnamed(name)
   }

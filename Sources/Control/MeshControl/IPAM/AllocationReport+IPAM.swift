@@ -6,7 +6,7 @@ internal import Inet
 internal import Reports
 
 extension AllocationReport {
-  init(_ report: AddressReport) {
+  init(_ report: AllocatorStatus) {
     self.init(
       phase: Phase(report.phase), range: report.range, defaultSubnet: report.defaultSubnet,
       consensus: report.consensus.map { Consensus(known: $0.knownCount, quorum: $0.quorum) },
@@ -28,7 +28,7 @@ extension AllocationReport {
 }
 
 extension AllocationReport.OwnedRange {
-  fileprivate init(_ entry: AddressReport.Entry) {
+  fileprivate init(_ entry: AllocatorStatus.Entry) {
     self.init(
       first: IPv4Address(bits: entry.range.start), size: UInt64(entry.range.count),
       owner: PeerReference(name: entry.peer, nickname: entry.nickname),
@@ -37,7 +37,7 @@ extension AllocationReport.OwnedRange {
 }
 
 extension AllocationReport.Phase {
-  fileprivate init(_ phase: AddressReport.Phase) {
+  fileprivate init(_ phase: AllocatorStatus.Phase) {
     self =
       switch phase {
       case .idle: .idle

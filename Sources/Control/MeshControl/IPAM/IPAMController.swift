@@ -12,7 +12,7 @@ internal import Store
 /// Allocates cluster-unique IP addresses and tracks their owners.
 ///
 /// It feeds events to `AddressAllocator`, which coordinates with other hosts, and withholds the
-/// results until they are durable (`PendingWrites`). A container keeps its addresses while
+/// results until they are durable (`AllocatorWriteBarrier`). A container keeps its addresses while
 /// attached, and for a grace period after it exits (`AddressLeases`).
 package final class IPAMController: Component {
   /// Weave Net's channel name, so that its routers share the same ring.
@@ -21,7 +21,7 @@ package final class IPAMController: Component {
 
   private let dependencies: Dependencies
   private var allocator: AddressAllocator
-  private var pendingWrites = PendingWrites()
+  private var pendingWrites = AllocatorWriteBarrier()
   private var leases: AddressLeases
   /// Pending requests, keyed by request ID.
   private var orders: [UInt64: PendingAllocation] = [:]
@@ -50,7 +50,7 @@ package final class IPAMController: Component {
   /// Restores the saved IPAM state for the peer `name`.
   package init(
     _ options: AllocationOptions, name: PeerName, nickname: String,
-    saved: SavedAddresses, random: any RandomNumberGenerator & Sendable,
+    saved: SavedAllocatorState, random: any RandomNumberGenerator & Sendable,
     _ dependencies: Dependencies
   ) {
     self.dependencies = dependencies
@@ -202,7 +202,7 @@ package final class IPAMController: Component {
   }
 
   private func execute(
-    _ deed: PendingWrites.DeferredEffect, at now: MeshInstant, _ outbox: inout EventOutbox
+    _ deed: AllocatorWriteBarrier.DeferredEffect, at now: MeshInstant, _ outbox: inout EventOutbox
   ) {
     switch deed {
     case .sendGossip(let payload, let audience):
@@ -483,7 +483,7 @@ extension IPAMController {
   package static func check(holder: String) throws(ControlPlaneError) {
     guard 1...StoreChange.holderLengthMax ~= holder.utf8.count else {
       throw .request(
-        RequestError(
+        RequestValidationError(
           "the address owner's name is \(holder.utf8.count) bytes long",
           accepted: "1 to \(StoreChange.holderLengthMax) bytes"))
     }

@@ -9,7 +9,7 @@ package import Store
 // Persistence of the allocator's state. Ring rows are JSON, whose format is pinned by a test.
 
 extension StoreChange {
-  package init(_ change: AddressChange) {
+  package init(_ change: AllocatorStateChange) {
     switch change {
     case .held(let prefix, let holder): self = .held(prefix, holder: holder)
     case .released(let address): self = .released(address)
@@ -22,13 +22,13 @@ extension StoreChange {
   }
 }
 
-extension SavedAddresses {
+extension SavedAllocatorState {
   /// Loads the stored IPAM state. An undecodable row throws rather than resetting the ring.
   package init(_ stored: StoredState, from path: String) throws(StoreError) {
     self.init()
     for (key, bytes) in stored.ring {
       do {
-        rows[key] = try JSONCoding.decode(RingRow.self, from: .init(bytes))
+        rows[key] = try JSONCoding.decode(PersistedRingRow.self, from: .init(bytes))
       } catch {
         throw .damaged(path, "row \"\(key)\" of the ring cannot be read")
       }

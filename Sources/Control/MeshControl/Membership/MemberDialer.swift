@@ -16,24 +16,24 @@ struct MemberDialer {
   /// How long this host has waited for any member's verdict. A member that is reachable only
   /// through hosts without keys gives none, and must be dialled.
   var unansweredSeconds: Int = 0
-  private var targets: [MeshTarget] = []
+  private var targets: [ConfiguredDialTarget] = []
   /// Advances with each repetition, so that a large cluster's members all get a turn.
   private var offset: Int = 0
 
   /// Returns the changes to the mesh's targets. `isRepeating` also resets their backoff.
   mutating func inputs(for contacts: [Contact], isRepeating: Bool) -> [MeshInput] {
-    let all: [MeshTarget] = contacts.compactMap { contact in
+    let all: [ConfiguredDialTarget] = contacts.compactMap { contact in
       let isNeeded: Bool = !reachable.contains(contact.name) || unansweredSeconds > 3
       guard isNeeded, let address = contact.socketAddress else { return nil }
       // The suffix keeps the target apart from a configured target with the same address.
-      return MeshTarget(text: "\(address) (member)", addresses: [address], hasPort: true)
+      return ConfiguredDialTarget(text: "\(address) (member)", addresses: [address], hasPort: true)
     }
     if isRepeating { offset += Self.targetCountMax }
-    let wanted: [MeshTarget] = all.indices.prefix(Self.targetCountMax).map {
+    let wanted: [ConfiguredDialTarget] = all.indices.prefix(Self.targetCountMax).map {
       all[($0 + offset) % all.count]
     }
-    let dropped: [MeshTarget] = targets.filter { !wanted.contains($0) }
-    let added: [MeshTarget] = wanted.filter { isRepeating || !targets.contains($0) }
+    let dropped: [ConfiguredDialTarget] = targets.filter { !wanted.contains($0) }
+    let added: [ConfiguredDialTarget] = wanted.filter { isRepeating || !targets.contains($0) }
     targets = wanted
     return (dropped.isEmpty ? [] : [.forget(dropped)])
       + (added.isEmpty ? [] : [.connect(added, isReplacing: false)])

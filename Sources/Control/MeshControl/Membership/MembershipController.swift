@@ -253,7 +253,7 @@ package final class MembershipController: Component {
     let added: [SignedRecord] = roster.merge(records ?? [])
     guard records?.allSatisfy(roster.contains) == true else {
       throw .request(
-        RequestError(
+        RequestValidationError(
           "the records are not valid in this cluster", field: "records",
           accepted: "records that the cluster's current root key has signed"))
     }

@@ -34,13 +34,14 @@ struct CrashGateways {
   private var exchanges: [PeerName: Exchange] = [:]
 
   /// Records a neighbour's announcement. Call `track` afterwards.
-  mutating func record(_ announcement: Announcement, from neighbour: MeshForwarding.Neighbour) {
+  mutating func record(_ announcement: Announcement, from neighbour: MeshForwardingState.Neighbour)
+  {
     var exchange: Exchange = exchange(with: neighbour)
     exchange.received = announcement
     exchanges[neighbour.name] = exchange
   }
 
-  private func exchange(with neighbour: MeshForwarding.Neighbour) -> Exchange {
+  private func exchange(with neighbour: MeshForwardingState.Neighbour) -> Exchange {
     exchanges[neighbour.name].flatMap { $0.connectionUID == neighbour.connectionUID ? $0 : nil }
       ?? Exchange(connectionUID: neighbour.connectionUID)
   }
@@ -49,7 +50,7 @@ struct CrashGateways {
   ///
   /// `forwarding` includes the retained paths; `neighbours` are only those with a session.
   mutating func track(
-    _ forwarding: MeshForwarding, neighbours: [MeshForwarding.Neighbour], own: PeerName,
+    _ forwarding: MeshForwardingState, neighbours: [MeshForwardingState.Neighbour], own: PeerName,
     crashed: [PeerName: ShortID]
   ) -> [(neighbour: PeerName, announcement: Announcement)] {
     guard !crashed.isEmpty || !exchanges.isEmpty else { return [] }
@@ -85,16 +86,16 @@ struct CrashGateways {
   }
 
   /// Returns the forwarding state with the routes through gateways and the clients' floods added.
-  func added(to forwarding: MeshForwarding) -> MeshForwarding {
+  func added(to forwarding: MeshForwardingState) -> MeshForwardingState {
     guard !routes.isEmpty || !clients.isEmpty else { return forwarding }
-    var all: MeshForwarding = forwarding
+    var all: MeshForwardingState = forwarding
     all.peers.removeAll { routes[$0.name] != nil }
     for (index, name) in all.peers.map(\.name).enumerated() {
       all.peers[index].broadcast +=
         clients[name] ?? clients.filter { $0.value.contains(name) }.keys.sorted()
     }
     all.peers += routes.sorted { $0.key < $1.key }.map {
-      MeshForwarding.Peer(name: $0, shortID: $1.shortID, nextHop: $1.gateway, broadcast: [])
+      MeshForwardingState.Peer(name: $0, shortID: $1.shortID, nextHop: $1.gateway, broadcast: [])
     }
     return all
   }

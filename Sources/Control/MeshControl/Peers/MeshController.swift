@@ -26,7 +26,7 @@ package final class MeshController: Component {
   private var targets: PeerTargets
   /// Nil without discovery, and once another daemon has the store.
   private var remembered: RememberedPeers?
-  private var keys: LinkKeys
+  private var keys: LinkKeyInstaller
   private var restarting: RestartingNeighbours
   private var gateways = CrashGateways()
   /// Peers unknown to the state machine that were reported in `Event.peersRestarting`.
@@ -42,8 +42,8 @@ package final class MeshController: Component {
     var hosts: Set<UnderlayAddress> = []
     var ports: [UInt16] = []
     var peerPaths: [PeerName: PeerPath]?
-    var encryptedPackets: Set<SecurityAssociation> = []
-    var targets = StoredTargets(configured: [], wanted: [])
+    var encryptedPackets: Set<InboundSAIdentifier> = []
+    var targets = StoredPeerTargets(configured: [], wanted: [])
     var savedPeers = SavedPeers()
     var formerPeers: [PeerName: UnderlaySocketAddress] = [:]
   }
@@ -63,7 +63,7 @@ package final class MeshController: Component {
     self.copiesDSCP = copiesDSCP
     self.options = options
     targets = PeerTargets(defaultPort: options.port, dependencies.logger)
-    keys = LinkKeys(dependencies)
+    keys = LinkKeyInstaller(dependencies)
     lastEmitted.facts = facts
     var random = random
     let uid = UInt64.random(in: 1 ... .max, using: &random)
@@ -99,7 +99,8 @@ package final class MeshController: Component {
 
   /// Dials the stored peer targets, or the configured ones if the configuration has changed.
   package func begin(
-    after stored: StoredTargets, peers: SavedPeers, at now: MeshInstant, _ outbox: inout EventOutbox
+    after stored: StoredPeerTargets, peers: SavedPeers, at now: MeshInstant,
+    _ outbox: inout EventOutbox
   ) {
     syncForwarding(&outbox)
     let isSame = stored.configured == options.targets
@@ -123,11 +124,11 @@ package final class MeshController: Component {
   package func retire() {
     transport.stopListening()
     remembered = nil
-    let neighbours: [MeshForwarding.Neighbour] = machine.forwarding.neighbours.filter(
+    let neighbours: [MeshForwardingState.Neighbour] = machine.forwarding.neighbours.filter(
       \.outlivesDaemon)
     send(
       neighbours.flatMap { one in
-        one.overlays.map { RestartSignal.upgrade.probe(for: one.name, by: $0) }
+        one.overlays.map { GracefulRestartMessage.upgrade.probe(for: one.name, by: $0) }
       })
   }
 
@@ -155,7 +156,7 @@ package final class MeshController: Component {
   private func recordTargets(at now: MeshInstant, _ outbox: inout EventOutbox) {
     remembered?.setTargets(self.targets.texts)
     syncRememberedPeers(at: now, &outbox)
-    let targets = StoredTargets(configured: options.targets, wanted: targets.texts)
+    let targets = StoredPeerTargets(configured: options.targets, wanted: targets.texts)
     guard targets != lastEmitted.targets else { return }
     lastEmitted.targets = targets
     outbox.save([.targets(targets)])
@@ -375,7 +376,7 @@ package final class MeshController: Component {
     dependencies.engine.takeControlFrames { frames.append(OverlayControlFrame($0)) }
     for frame in frames {
       if case .heartbeat(let number, _) = frame.content,
-        let signal = RestartSignal(rawValue: number)
+        let signal = GracefulRestartMessage(rawValue: number)
       {
         if signal == .upgrade,
           let one = machine.forwarding.neighbours.first(where: { $0.name == frame.peer })
@@ -423,10 +424,10 @@ package final class MeshController: Component {
 
   /// Updates the routes through gateways, and tells the replicator which peers have a path.
   private func syncPeerPaths(_ outbox: inout EventOutbox) {
-    let known: MeshForwarding = machine.forwarding
+    let known: MeshForwardingState = machine.forwarding
     let previous: Set<PeerName> = Set(gateways.routes.keys)
     // With host keys, relayed frames are encrypted end to end, which no kernel can do.
-    let neighbours: [MeshForwarding.Neighbour] = machine.hasIdentity ? [] : known.neighbours
+    let neighbours: [MeshForwardingState.Neighbour] = machine.hasIdentity ? [] : known.neighbours
     let announcements = gateways.track(
       restarting.added(to: known), neighbours: neighbours, own: options.name ?? .unknown,
       crashed: restarting.crashed)
@@ -446,7 +447,7 @@ package final class MeshController: Component {
   // MARK: Data plane state
 
   /// The state machine's routes and neighbours, plus the paths to restarting hosts.
-  private var forwarding: MeshForwarding {
+  private var forwarding: MeshForwardingState {
     gateways.added(to: restarting.added(to: machine.forwarding))
   }
 
@@ -465,7 +466,7 @@ package final class MeshController: Component {
     emit(otherPorts, as: \.ports, &outbox) { .meshPorts($0) }
     let encryptedPackets = neighbours.flatMap { neighbour in
       (neighbour.fastdp?.security?.openings ?? []).map {
-        SecurityAssociation(address: neighbour.local.address, identifier: $0.identifier)
+        InboundSAIdentifier(address: neighbour.local.address, identifier: $0.identifier)
       }
     }
     emit(Set(encryptedPackets), as: \.encryptedPackets, &outbox) { .encryptedPackets($0) }
@@ -473,7 +474,7 @@ package final class MeshController: Component {
   }
 
   /// Whether an unencrypted path to a disconnected neighbour must not be retained.
-  private func isForbidden(_ neighbour: MeshForwarding.Neighbour) -> Bool {
+  private func isForbidden(_ neighbour: MeshForwardingState.Neighbour) -> Bool {
     guard !machine.isRemoved(neighbour.name), let remote = neighbour.fastdp?.remote else {
       return true
     }
@@ -501,8 +502,8 @@ package final class MeshController: Component {
     outbox.send(.tables(.meshState(meshState)))
   }
 
-  private var paths: NeighbourPaths {
-    NeighbourPaths(
+  private var paths: NeighbourPathBuilder {
+    NeighbourPathBuilder(
       ways: ways, places: keys.numbers, sleevePort: options.port,
       sendsUDPGSO: dependencies.engine.kernelTable?.sendsUDPGSO == true, copiesDSCP: copiesDSCP,
       workerCount: dependencies.engine.workerCount)
@@ -513,7 +514,7 @@ package final class MeshController: Component {
   /// Limited to four, and sorted so that the selection is stable.
   private var otherPorts: [UInt16] {
     let ports = Set(forwarding.neighbours.compactMap(\.fastdp?.localPort))
-    let others: Set<UInt16> = [0, MeshPorts.vxlan(options.port), options.port, vxlanPort]
+    let others: Set<UInt16> = [0, MeshUDPPorts.vxlan(options.port), options.port, vxlanPort]
     return Array(ports.subtracting(others).sorted().prefix(4))
   }
 
@@ -607,7 +608,7 @@ extension MeshController {
 
   /// Fills in a connection's overlay and underlay, or the reason why it cannot forward.
   private func describeFrames(
-    to neighbour: MeshForwarding.Neighbour, _ paths: NeighbourPaths,
+    to neighbour: MeshForwardingState.Neighbour, _ paths: NeighbourPathBuilder,
     in connection: inout MeshReport.Connection
   ) {
     let carrier = paths.carrier(of: neighbour)

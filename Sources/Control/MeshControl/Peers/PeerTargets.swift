@@ -95,7 +95,8 @@ struct PeerTargets {
     let answer = names.answered(name, found.addresses, now: now)
     var outcome = Outcome()
     if texts.contains(name) {
-      let target = MeshTarget(text: name, addresses: answer.addresses, hasPort: found.hasPort)
+      let target = ConfiguredDialTarget(
+        text: name, addresses: answer.addresses, hasPort: found.hasPort)
       outcome.inputs = track(target, answer, at: now)
     } else {
       // The target was removed during the lookup.
@@ -113,7 +114,7 @@ struct PeerTargets {
   }
 
   private mutating func track(
-    _ target: MeshTarget, _ answer: PeerHostnameCache.LookupResult, at now: MeshInstant
+    _ target: ConfiguredDialTarget, _ answer: PeerHostnameCache.LookupResult, at now: MeshInstant
   ) -> [MeshInput] {
     let name: Logger.Metadata = ["name": "\(target.text)"]
     guard !target.addresses.isEmpty else {
@@ -132,10 +133,10 @@ struct PeerTargets {
     return answer.isNew ? [.redirect(target)] : []
   }
 
-  private func target(_ text: String, addresses: [UnderlayAddress]?) -> MeshTarget {
+  private func target(_ text: String, addresses: [UnderlayAddress]?) -> ConfiguredDialTarget {
     let parsed = PeerTarget(text)
     let found = addresses ?? parsed.flatMap { UnderlayAddress($0.host) }.map { [$0] } ?? []
-    return MeshTarget(
+    return ConfiguredDialTarget(
       text: text,
       addresses: found.map { UnderlaySocketAddress($0, port: parsed?.port ?? defaultPort) },
       hasPort: parsed?.port != nil)

@@ -6,7 +6,7 @@ internal import Inet
 internal import Mesh
 
 /// A graceful restart message, sent in a heartbeat's connection ID field (docs/internals/wire.md).
-enum RestartSignal: UInt64 {
+enum GracefulRestartMessage: UInt64 {
   /// Asks whether the receiver's kernel is forwarding without a daemon.
   case probe = 0x7765_6674_0000_0001
   /// A probe from a daemon that knows of a restart and is retaining its path to the receiver.
@@ -34,7 +34,7 @@ enum RestartSignal: UInt64 {
 struct RestartingNeighbours {
   /// A neighbour's last connected state.
   private struct ConnectedPath {
-    var neighbour: MeshForwarding.Neighbour
+    var neighbour: MeshForwardingState.Neighbour
     let shortID: ShortID
   }
 
@@ -86,10 +86,10 @@ struct RestartingNeighbours {
   ) {
     self.timeout = timeout
     for one in neighbours {
-      let link = MeshForwarding.Neighbour.Link(
+      let link = MeshForwardingState.Neighbour.Link(
         remote: one.remote, localPort: one.local.port, isWorking: true,
         frameLengthMax: one.frameLengthMax, datagramLengthMax: 0, mayFragment: false)
-      var neighbour = MeshForwarding.Neighbour(
+      var neighbour = MeshForwardingState.Neighbour(
         name: one.name, connectionUID: 0, local: one.local, isEncrypted: false, fastdp: link,
         sleeve: nil, chosen: .fastdp, dropsECN: one.dropsECN)
       neighbour.outlivesDaemon = true
@@ -145,13 +145,13 @@ struct RestartingNeighbours {
   }
 
   /// The retained neighbours, sorted by name.
-  var neighbours: [MeshForwarding.Neighbour] {
+  var neighbours: [MeshForwardingState.Neighbour] {
     kept.sorted { $0.key < $1.key }.map(\.value.path.neighbour)
   }
 
   /// The heartbeats that tell connected neighbours not to retain their paths to this host.
   var goodbyes: [OverlayProbe] {
-    connected.keys.sorted().map { RestartSignal.goodbye.probe(for: $0) }
+    connected.keys.sorted().map { GracefulRestartMessage.goodbye.probe(for: $0) }
   }
 
   private mutating func keep(_ path: ConnectedPath, isConfirmed: Bool, at now: MeshInstant) {
@@ -162,7 +162,7 @@ struct RestartingNeighbours {
 
   /// Retains the working paths of connections that just ended, and drops those of peers that have
   /// reconnected or changed.
-  mutating func track(_ forwarding: MeshForwarding, at now: MeshInstant) {
+  mutating func track(_ forwarding: MeshForwardingState, at now: MeshInstant) {
     let neighbours = Dictionary(forwarding.neighbours.map { ($0.name, $0) }) { $1 }
     let peers = Dictionary(forwarding.peers.map { ($0.name, $0) }) { $1 }
     for (name, path) in connected
@@ -199,38 +199,41 @@ struct RestartingNeighbours {
   }
 
   /// Returns the state machine's forwarding state with the retained paths added.
-  func added(to forwarding: MeshForwarding) -> MeshForwarding {
+  func added(to forwarding: MeshForwardingState) -> MeshForwardingState {
     guard !kept.isEmpty else { return forwarding }
-    var all: MeshForwarding = forwarding
+    var all: MeshForwardingState = forwarding
     let pending = Dictionary(forwarding.neighbours.map { ($0.name, $0) }) { $1 }
     all.neighbours.removeAll { contains($0.name) }
     all.peers.removeAll { contains($0.name) }
     all.broadcast.removeAll(where: contains)
     for (name, one) in kept.sorted(by: { $0.key < $1.key }) {
       // A new connection verifies its overlays while traffic continues on the retained path.
-      var neighbour: MeshForwarding.Neighbour = pending[name] ?? one.path.neighbour
+      var neighbour: MeshForwardingState.Neighbour = pending[name] ?? one.path.neighbour
       neighbour.fastdp?.isWorking = true
       neighbour.fastdp?.frameLengthMax = one.path.neighbour.fastdp?.frameLengthMax ?? 0
       neighbour.chosen = .fastdp
       if pending[name] == nil { neighbour.sleeve = nil }
       all.neighbours.append(neighbour)
       all.peers.append(
-        MeshForwarding.Peer(name: name, shortID: one.path.shortID, nextHop: name, broadcast: []))
+        MeshForwardingState.Peer(
+          name: name, shortID: one.path.shortID, nextHop: name, broadcast: []))
       all.broadcast.append(name)
     }
     return all
   }
 
-  mutating func dropPaths(where isForbidden: (MeshForwarding.Neighbour) -> Bool) {
+  mutating func dropPaths(where isForbidden: (MeshForwardingState.Neighbour) -> Bool) {
     kept = kept.filter { !isForbidden($0.value.path.neighbour) }
   }
 
-  mutating func expectUpgrade(of neighbour: MeshForwarding.Neighbour) {
+  mutating func expectUpgrade(of neighbour: MeshForwardingState.Neighbour) {
     upgrading[neighbour.name] = neighbour.connectionUID
   }
 
   /// Handles a restart signal. Returns whether a retained path was dropped or a crash was found.
-  mutating func handle(_ signal: RestartSignal, from peer: PeerName, at now: MeshInstant) -> Bool {
+  mutating func handle(
+    _ signal: GracefulRestartMessage, from peer: PeerName, at now: MeshInstant
+  ) -> Bool {
     let isCrashNew: Bool = signal == .answer && kept[peer]?.hasCrashed == false
     switch signal {
     case .probe, .upgrade: return false
@@ -260,7 +263,7 @@ struct RestartingNeighbours {
     for name in Array(kept.keys) { kept[name]?.unansweredCount += 1 }
     deadline = kept.isEmpty && awaited.isEmpty ? nil : now.advanced(by: Self.pause)
     let probes: [OverlayProbe] = kept.sorted { $0.key < $1.key }.map { name, one in
-      (one.isConfirmed ? RestartSignal.beacon : .probe).probe(for: name)
+      (one.isConfirmed ? GracefulRestartMessage.beacon : .probe).probe(for: name)
     }
     return (kept.count + awaited.count < count, probes)
   }

@@ -13,13 +13,13 @@ internal import Wire
 
 /// Manages the statically configured VTEPs and the underlay path to each.
 package final class VTEPController: Component {
-  private struct Endpoint {
+  private struct ConfiguredVTEP {
     var options: Configuration.VTEP
     var way: UnderlayPath
   }
 
   private let logger: Logger
-  private var endpoints: [Endpoint] = []
+  private var endpoints: [ConfiguredVTEP] = []
   private var copiesDSCP: Bool = false
 
   package init(_ dependencies: Dependencies) { logger = dependencies.logger }
@@ -46,7 +46,7 @@ package final class VTEPController: Component {
       logger.info("endpoint removed", metadata: endpoint.options.metadata)
     }
     endpoints = wanted.map {
-      Endpoint(options: $0, way: before[$0.name] ?? .none(because: "not resolved yet"))
+      ConfiguredVTEP(options: $0, way: before[$0.name] ?? .none(because: "not resolved yet"))
     }
     outbox.send(.underlay(.reach(Set(wanted.map(\.address)), for: .endpoint)))
     emitRoutes(&outbox)
@@ -70,12 +70,12 @@ package final class VTEPController: Component {
       var path = endpoint.way.path(
         to: UnderlaySocketAddress(options.address, port: options.port), network: options.network)
       path?.copiedClass = TrafficClass.CopiedBits(ecn: true, dscp: copiesDSCP)
-      return EndpointRoute(name: options.name, path: path)
+      return StaticVTEPRoute(name: options.name, path: path)
     }
     outbox.send(.tables(.endpoints(routes)))
   }
 
-  private func log(_ endpoint: Endpoint) {
+  private func log(_ endpoint: ConfiguredVTEP) {
     var metadata = endpoint.options.metadata
     metadata["state"] = "\(endpoint.way.isOpen ? "resolved" : "unresolved")"
     metadata["reason"] = "\(endpoint.way.reason)"
@@ -109,14 +109,14 @@ extension VTEPController {
     }
   }
 
-  package func port(of name: EndpointRoute.Name) -> UInt16? {
+  package func port(of name: StaticVTEPRoute.Name) -> UInt16? {
     endpoints.first { $0.options.name == name }?.options.port
   }
 }
 
 extension Configuration.VTEP {
-  fileprivate var name: EndpointRoute.Name {
-    EndpointRoute.Name(address: address, network: network)
+  fileprivate var name: StaticVTEPRoute.Name {
+    StaticVTEPRoute.Name(address: address, network: network)
   }
 
   fileprivate var metadata: Logger.Metadata {
@@ -142,7 +142,7 @@ extension UnderlayPath {
   func path(
     to remote: UnderlaySocketAddress, from local: UnderlayAddress = UnderlayAddress.any,
     network: VirtualNetwork, innerLengthMax: Int = .max
-  ) -> EndpointPath? {
+  ) -> TunnelEndpointPath? {
     let macs: (source: MACAddress, destination: MACAddress)
     let source: UnderlayAddress
     let mtu: Int
@@ -153,7 +153,7 @@ extension UnderlayPath {
       (macs, source, mtu) = ((.zero, .zero), route.sourceAddress, route.mtu)
     case .none: return nil
     }
-    var path = EndpointPath(
+    var path = TunnelEndpointPath(
       sourceMAC: macs.source, destinationMAC: macs.destination,
       source: local.isAny ? source : local, destination: remote.address,
       destinationPort: remote.port, network: network,

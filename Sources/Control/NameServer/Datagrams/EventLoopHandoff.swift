@@ -6,16 +6,16 @@ internal import NIOCore
 internal import Synchronization
 
 /// The socket and addresses needed to reply to a UDP query.
-struct DatagramClient: Sendable {
+struct UDPReplyDestination: Sendable {
   let socket: DatagramSocket
   let remote: Inet.SocketAddress
   let local: IPv4Address
 }
 
 /// A datagram that the responder thread passes to the event loop.
-enum HandoffMessage: Sendable {
+enum HandedOffDatagram: Sendable {
   /// A query to forward upstream.
-  case query([UInt8], DatagramClient)
+  case query([UInt8], UDPReplyDestination)
   /// An upstream response, not yet validated.
   case answer([UInt8], from: UpstreamAddress, to: UInt16)
 }
@@ -27,14 +27,14 @@ final class EventLoopHandoff: Sendable {
     var queries = FairShareQuota<IPv4Address>(count: 4096)
     var answers = FairShareQuota<UInt128>(count: 4096)
 
-    mutating func take(for arrival: HandoffMessage) -> Bool {
+    mutating func take(for arrival: HandedOffDatagram) -> Bool {
       switch arrival {
       case .query(_, let client): queries.take(for: client.remote.address)
       case .answer(_, let server, _): answers.take(for: server.bits)
       }
     }
 
-    mutating func release(of arrival: HandoffMessage) {
+    mutating func release(of arrival: HandedOffDatagram) {
       switch arrival {
       case .query(_, let client): queries.release(of: client.remote.address)
       case .answer(_, let server, _): answers.release(of: server.bits)
@@ -54,9 +54,9 @@ final class EventLoopHandoff: Sendable {
   }
 
   /// Queues the messages that are within their sender's quota. Returns the number dropped.
-  func give(_ arrivals: [HandoffMessage]) -> Int {
+  func give(_ arrivals: [HandedOffDatagram]) -> Int {
     var hog: IPv4Address?
-    let taken: [HandoffMessage] = room.withLock { room in
+    let taken: [HandedOffDatagram] = room.withLock { room in
       arrivals.filter { arrival in
         if room.take(for: arrival) { return true }
         if case .query(_, let client) = arrival, room.queries.isHolding(client.remote.address) {

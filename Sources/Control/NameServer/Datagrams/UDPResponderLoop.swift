@@ -9,7 +9,7 @@ struct UDPResponderLoop: ~Copyable {
   /// The maximum number of batches read from one socket per turn.
   private static let batchesMax = 8
 
-  private let sockets: DatagramSockets
+  private let sockets: PolledUDPSocketSet
   private let tally: QueryCounters
   private let handOver: EventLoopHandoff
   private let quotaLog: QuotaViolationLog
@@ -18,7 +18,7 @@ struct UDPResponderLoop: ~Copyable {
   private var received = ReceivedDatagrams()
   private var answers = OutgoingDatagrams()
   /// Messages to pass to the event loop.
-  private var arrivals: [HandoffMessage] = []
+  private var arrivals: [HandedOffDatagram] = []
   /// The buffer for upstream responses, above our advertised EDNS size of 1232 bytes.
   private var answerSpace = [UInt8](repeating: 0, count: 1536)
   private var busy = HeavyHitterDetector()
@@ -28,7 +28,7 @@ struct UDPResponderLoop: ~Copyable {
   private var droppedCount: UInt64 = 0
 
   init(
-    _ sockets: DatagramSockets, _ tables: SharedNameTable, _ tally: QueryCounters,
+    _ sockets: PolledUDPSocketSet, _ tables: SharedNameTable, _ tally: QueryCounters,
     _ handOver: EventLoopHandoff,
     _ quotaLog: QuotaViolationLog
   ) {
@@ -39,7 +39,7 @@ struct UDPResponderLoop: ~Copyable {
     self.tables = SharedNameTable.Reader(tables)
   }
 
-  /// Runs until `DatagramSockets.stop` is called.
+  /// Runs until `PolledUDPSocketSet.stop` is called.
   mutating func run() {
     while let current = sockets.takeCurrent() {
       var poll = SocketPoll(event: sockets.event, current)
@@ -113,7 +113,8 @@ struct UDPResponderLoop: ~Copyable {
       tally.count(type, code, over: .udp)
     case .forward:
       arrivals.append(
-        .query(received.copy(index), DatagramClient(socket: socket, remote: source, local: local)))
+        .query(
+          received.copy(index), UDPReplyDestination(socket: socket, remote: source, local: local)))
     case .silence: tally.count(.malformed)
     }
   }

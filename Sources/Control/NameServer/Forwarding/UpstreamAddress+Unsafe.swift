@@ -19,14 +19,14 @@ struct UpstreamAddress: Hashable, Sendable {
   let port: UInt16
 
   /// Returns nil if the interface of a link-local address does not exist.
-  init?(_ server: ServerAddress, port: UInt16) {
+  init?(_ server: UpstreamServerAddress, port: UInt16) {
     let index: UInt32? = server.zone.map { UInt32($0) ?? (unsafe if_nametoindex($0)) }
     guard index != 0 else { return nil }
     (bits, scope, self.port) = (server.bits, index ?? 0, port)
   }
 
   init(_ address: Inet.SocketAddress) {
-    (bits, scope, port) = (ServerAddress(address.address).bits, 0, address.port)
+    (bits, scope, port) = (UpstreamServerAddress(address.address).bits, 0, address.port)
   }
 
   init(_ name: sockaddr_in6) {
@@ -38,7 +38,7 @@ struct UpstreamAddress: Hashable, Sendable {
   }
 
   var ipv4: Inet.SocketAddress? {
-    ServerAddress(bits: bits).ipv4.map { Inet.SocketAddress($0, port: port) }
+    UpstreamServerAddress(bits: bits).ipv4.map { Inet.SocketAddress($0, port: port) }
   }
 
   var name: sockaddr_in6 {

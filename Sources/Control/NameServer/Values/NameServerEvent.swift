@@ -10,7 +10,7 @@ public enum NameServerEvent: Sendable, Equatable, CustomStringConvertible {
   /// Binding failed and will be retried.
   case listenFailure(SocketAddress, reason: String)
   /// The list of upstream servers changed.
-  case servers([ServerAddress])
+  case servers([UpstreamServerAddress])
   /// `resolv.conf` is unreadable or has an unusable entry.
   case resolverFile(String)
   /// A socket for upstream queries could not be opened.

@@ -3,11 +3,11 @@
 package import Inet
 
 extension API {
-  package static let expose = APIRequest<ExposeRequest, AddressOwnerReport>(
+  package static let expose = APIRequest<ExposeHostRequest, AddressOwnerReport>(
     .post, "/expose", input: .json { try $0.check() }, output: .json, traits: [.cancellable],
     summary: "Gives the host addresses on the overlay, and returns them.")
 
-  package static let hide = APIRequest<HideRequest, AddressOwnerReport>(
+  package static let hide = APIRequest<UnexposeHostRequest, AddressOwnerReport>(
     .delete, "/expose", input: .json { try $0.check() }, output: .json,
     summary: "Removes the given addresses, or all, from the host, and returns them.")
 
@@ -34,13 +34,15 @@ extension API {
 
   package static let allocateInSubnet = APIRequest<OwnerAndPrefix, [IPv4Prefix]>(
     .post, "/ip/{id}/{ip}/{prefixlen}",
-    input: .ownerAndPrefix(PathSegments.subnet).ignoring(["check-alive"]), output: .json,
+    input: .ownerAndPrefix(URLPathAddressParser.subnet).ignoring(["check-alive"]), output: .json,
     traits: [.weave, .cancellable],
     summary: "Returns an owner's address in a subnet, allocating one if needed.")
 
   package static let claim = APIRequest<OwnerAndPrefix, Void>(
     .put, "/ip/{id}/{ip}/{prefixlen}",
-    input: .ownerAndPrefix(PathSegments.prefix).ignoring(["check-alive", "noErrorOnUnknown"]),
+    input: .ownerAndPrefix(URLPathAddressParser.prefix).ignoring([
+      "check-alive", "noErrorOnUnknown",
+    ]),
     output: .status(204), traits: [.weave, .cancellable],
     summary: "Assigns a specific address to an owner.")
 
@@ -67,23 +69,23 @@ extension API {
 
   package static let leave = APIRequest<Bool, LeaveReport>(
     .delete, "/peer",
-    input: InputFormat(
+    input: APIRequestCodec(
       parameters: ["force"], encode: { RequestParts(query: $0 ? "force=true" : "") },
       decode: { FormParameters(encoded: $0.query)?.values(of: "force").last == "true" }),
     output: .json, traits: [.weave, .cancellable],
     summary: "Hands this host's ranges to a peer; `?force=true` detaches all containers first.")
 
-  package static let takeOver = APIRequest<String, TakeoverReport>(
+  package static let takeOver = APIRequest<String, RangeTakeoverReport>(
     .delete, "/peer/{peer}", input: .path, output: .json, traits: [.weave, .cancellable],
     summary: "Takes over the ranges of a host that is permanently gone.")
 
   package static let exposeAddress = APIRequest<(IPv4Prefix, FormParameters), Void>(
     .post, "/expose/{ip}/{prefixlen}",
-    input: InputFormat<IPv4Prefix>(
+    input: APIRequestCodec<IPv4Prefix>(
       encode: { RequestParts(path: ["\($0.address)", "\($0.length)"]) },
       decode: { parts in
         do throws(ErrorReport) {
-          return try PathSegments.prefix(parts.path[0], parts.path[1])
+          return try URLPathAddressParser.prefix(parts.path[0], parts.path[1])
         } catch {
           throw ErrorReport(error: "unable to parse ip addr: \(error.error)")
         }
@@ -95,7 +97,7 @@ extension API {
 
 package typealias OwnerAndPrefix = (id: String, prefix: IPv4Prefix)
 
-extension InputFormat<OwnerAndPrefix> {
+extension APIRequestCodec<OwnerAndPrefix> {
   fileprivate static func ownerAndPrefix(
     _ parse: @escaping @Sendable (String, String) throws -> IPv4Prefix
   ) -> Self {
@@ -124,7 +126,7 @@ package struct AddressOwners: Codable, Sendable {
 }
 
 /// Parses addresses in request paths, with Weave Net's error messages.
-package enum PathSegments {
+package enum URLPathAddressParser {
   package static func address(_ text: String) throws(ErrorReport) -> IPv4Address {
     guard let address = IPv4Address(text) else {
       throw ErrorReport(error: "invalid IP address: \(text)")

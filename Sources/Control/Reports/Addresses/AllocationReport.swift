@@ -117,7 +117,7 @@ package struct AllocationReport: Codable, Sendable, Equatable {
   /// Used by requests that specify no subnet.
   package var defaultSubnet: IPv4Prefix
   /// The prefix of container IPv6 addresses; nil if IPv6 is disabled.
-  package var ipv6Prefix: ClusterPrefix?
+  package var ipv6Prefix: ContainerIPv6Prefix?
   /// Nil unless the initial consensus is in progress.
   package var consensus: Consensus?
   /// The ring entries in address order; empty before the initial consensus.
@@ -195,7 +195,7 @@ package struct AddressOwnerReport: Codable, Sendable, Equatable {
 }
 
 /// The result of taking over a removed peer's address ranges.
-package struct TakeoverReport: Codable, Sendable, Equatable {
+package struct RangeTakeoverReport: Codable, Sendable, Equatable {
   package var peer: PeerReference
   /// The number of addresses taken over.
   package var count: UInt64

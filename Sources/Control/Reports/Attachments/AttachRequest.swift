@@ -170,48 +170,48 @@ extension AttachRequest {
   }
 
   /// Validates the request without consulting host state.
-  package func validated() throws(RequestError) -> Validated {
+  package func validated() throws(RequestValidationError) -> Validated {
     let namespace = try validatedNamespace()
     guard addresses.count <= Self.addressCountMax else {
-      throw RequestError(
+      throw RequestValidationError(
         "\(addresses.count) addresses are given", field: "addresses",
         accepted: Self.accepted("addresses"))
     }
-    let (typed, subnets) = try AddressList.sorted(addresses)
+    let (typed, subnets) = try AddressListValidator.sorted(addresses)
     if let mac, !mac.isStation {
-      throw RequestError(
+      throw RequestValidationError(
         "\(mac) is not a unicast MAC address", field: "mac",
         accepted: Self.accepted("mac"))
     }
     if let interface, !InterfaceName.isValid(interface) {
-      throw RequestError(
+      throw RequestValidationError(
         "invalid interface name", field: "interface",
         accepted: Self.accepted("interface"))
     }
     let wait = waitSeconds ?? Self.defaultWaitSeconds
     guard 1...Self.waitSecondsMax ~= wait else {
-      throw RequestError(
+      throw RequestValidationError(
         "a timeout of \(wait) seconds is out of range", field: "wait_seconds",
         accepted: Self.accepted("wait_seconds"))
     }
     guard names?.count ?? 0 <= Self.nameCountMax else {
-      throw RequestError(
+      throw RequestValidationError(
         "\(names?.count ?? 0) names are given", field: "names", accepted: Self.accepted("names"))
     }
     try resolver?.check()
     try Labels.check(labels ?? [:])
     if let pod, pod.utf8.count > 317 || !pod.contains("/") {
-      throw RequestError("invalid pod name", field: "pod", accepted: Self.accepted("pod"))
+      throw RequestValidationError("invalid pod name", field: "pod", accepted: Self.accepted("pod"))
     }
     if let gateway, !gateway.isUnicast {
-      throw RequestError(
+      throw RequestValidationError(
         "\(gateway) is not a valid gateway address", field: "gateway",
         accepted: Self.accepted("gateway"))
     }
     try PortBinding.check(ports ?? [])
     try bandwidth?.check()
     guard bandwidth == nil || memif == nil && dpdk == nil else {
-      throw RequestError(
+      throw RequestValidationError(
         "bandwidth limits need a veth", field: "bandwidth", accepted: "either memif or bandwidth")
     }
     let vlan = try validatedVLAN()
@@ -225,10 +225,10 @@ extension AttachRequest {
   }
 
   /// Returns the target namespace, or the path that identifies a standalone memif or DPDK port.
-  private func validatedNamespace() throws(RequestError) -> ContainerNamespace {
+  private func validatedNamespace() throws(RequestValidationError) -> ContainerNamespace {
     if let dpdk {
       guard netns == nil, memif == nil, interface == nil, vlan == nil, parent == nil else {
-        throw RequestError(
+        throw RequestValidationError(
           "a DPDK device is a standalone overlay port", field: "dpdk",
           accepted: "none of netns, memif, interface, vlan and parent beside it")
       }
@@ -237,11 +237,11 @@ extension AttachRequest {
     guard let memif else { return try ContainerNamespace(netns: netns, pid: pid, of: Self.self) }
     let hasNamespace = netns != nil || pid != nil
     if let problem = MemifName.problem(of: memif, hasNamespace: hasNamespace) {
-      throw RequestError(
+      throw RequestValidationError(
         "the socket's name \(problem)", field: "memif", accepted: Self.accepted("memif"))
     }
     guard vlan == nil, parent == nil else {
-      throw RequestError(
+      throw RequestValidationError(
         "a memif port is on the overlay", field: "vlan", accepted: "either memif or a VLAN")
     }
     guard hasNamespace else { return .path(memif) }
@@ -249,31 +249,31 @@ extension AttachRequest {
   }
 
   /// Returns the requested VLAN, if any. Throws if it is combined with overlay-only options.
-  package func validatedVLAN() throws(RequestError) -> VLAN? {
+  package func validatedVLAN() throws(RequestValidationError) -> VLAN? {
     guard vlan != nil || parent != nil else { return nil }
     // Accept Docker's macvlan syntax (eth1.100), which may exceed the interface name limit.
     let joined = vlan == nil ? parent.flatMap { VLAN($0) } : nil
     guard let parent, InterfaceName.isValid(joined?.parent ?? parent) else {
-      throw RequestError(
+      throw RequestValidationError(
         "the VLAN has no usable parent", field: "parent", accepted: Self.accepted("parent"))
     }
     guard let found = vlan.map({ VLAN(Int($0), on: parent) }) ?? joined else {
-      throw RequestError(
+      throw RequestValidationError(
         vlan.map { "there is no VLAN \($0)" } ?? "\(parent) is given without a VLAN",
         field: "vlan", accepted: Self.accepted("vlan"))
     }
     guard addresses.allSatisfy({ if case .address = $0 { true } else { false } }) else {
-      throw RequestError(
+      throw RequestValidationError(
         "Weft does not allocate VLAN addresses", field: "addresses",
         accepted: "one like 192.168.100.7/24, or none for a DHCP client")
     }
     guard names?.isEmpty ?? true, labels?.isEmpty ?? true, pod == nil, isolated != true else {
-      throw RequestError(
+      throw RequestValidationError(
         "names, labels and isolation apply only to the overlay", accepted: "none of them for a VLAN"
       )
     }
     guard ports?.isEmpty ?? true else {
-      throw RequestError(
+      throw RequestValidationError(
         "published ports apply only to the overlay", field: "ports", accepted: "none for a VLAN")
     }
     return found
@@ -281,7 +281,7 @@ extension AttachRequest {
 }
 
 /// Validation and ordering of a request's address list.
-package enum AddressList {
+package enum AddressListValidator {
   /// Merges static (`typed`) and allocated (`found`) addresses into the order of the arguments.
   package static func arranged(
     _ typed: [IPv4Prefix], _ found: [IPv4Prefix], as arguments: [AddressArgument]
@@ -299,7 +299,7 @@ package enum AddressList {
   /// yields the default subnet (nil).
   package static func sorted(
     _ arguments: [AddressArgument]
-  ) throws(RequestError) -> (addresses: [IPv4Prefix], subnets: [IPv4Prefix?]) {
+  ) throws(RequestValidationError) -> (addresses: [IPv4Prefix], subnets: [IPv4Prefix?]) {
     var (addresses, subnets): ([IPv4Prefix], [IPv4Prefix?]) = ([], [])
     for (index, argument) in arguments.enumerated() {
       switch argument {
@@ -309,7 +309,7 @@ package enum AddressList {
       case .defaultSubnet: if !subnets.contains(nil) { subnets.append(nil) }
       case .subnet(let subnet):
         if let problem = AddressArgument.problem(ofSubnet: subnet) {
-          throw RequestError(
+          throw RequestValidationError(
             "\(subnet) \(problem)", field: "addresses[\(index)]",
             accepted: "a subnet like net:10.40.0.0/24")
         }
@@ -320,7 +320,7 @@ package enum AddressList {
   }
 
   /// Throws for the first duplicate or invalid host address.
-  static func check(_ addresses: [IPv4Prefix]) throws(RequestError) {
+  static func check(_ addresses: [IPv4Prefix]) throws(RequestValidationError) {
     for (index, prefix) in addresses.enumerated() {
       try check(prefix, at: index, after: addresses[..<index])
     }
@@ -328,9 +328,9 @@ package enum AddressList {
 
   private static func check(
     _ prefix: IPv4Prefix, at index: Int, after earlier: ArraySlice<IPv4Prefix>
-  ) throws(RequestError) {
+  ) throws(RequestValidationError) {
     guard let mistake = validationError(prefix, after: earlier) else { return }
-    throw RequestError(
+    throw RequestValidationError(
       "\(prefix) \(mistake)", field: "addresses[\(index)]",
       accepted: "a host's unicast address with a prefix length of 1 to 32 like 10.32.0.1/12")
   }

@@ -75,12 +75,12 @@ package struct AttachmentReport: Codable, Sendable, Equatable {
   package var identifier: String { pod ?? container ?? ContainerNamespace.label(netns) }
 
   /// The cluster prefix of `ipv6Addresses`, if any.
-  package var ipv6Prefix: ClusterPrefix? {
-    ipv6Addresses?.first.map { ClusterPrefix(of: $0.address) }
+  package var ipv6Prefix: ContainerIPv6Prefix? {
+    ipv6Addresses?.first.map { ContainerIPv6Prefix(of: $0.address) }
   }
 
   /// Derives `ipv6Addresses` from the IPv4 addresses.
-  package mutating func mirror(in prefix: ClusterPrefix?) {
+  package mutating func mirror(in prefix: ContainerIPv6Prefix?) {
     ipv6Addresses = prefix.map { addresses.map($0.prefix) }
   }
 

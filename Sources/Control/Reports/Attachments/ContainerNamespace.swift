@@ -13,31 +13,31 @@ package enum ContainerNamespace: Hashable, Sendable {
   /// Throws unless exactly one of `netns` and `pid` is given and valid.
   init<Request: StrictRequest>(
     netns: String?, pid: Int32?, of request: Request.Type
-  ) throws(RequestError) {
+  ) throws(RequestValidationError) {
     switch (netns, pid) {
     case (let path?, nil):
       try Self.check(path: path, accepted: Request.accepted("netns"))
       self = .path(path)
     case (nil, let pid?):
       guard pid > 0 else {
-        throw RequestError(
+        throw RequestValidationError(
           "\(pid) is not a process id", field: "pid", accepted: Request.accepted("pid"))
       }
       self = .process(pid)
     case (nil, nil):
-      throw RequestError(
+      throw RequestValidationError(
         "the request names no network namespace", field: "netns", accepted: "either netns or pid")
     case (_?, _?):
-      throw RequestError(
+      throw RequestValidationError(
         "the request names both netns and pid", field: "pid", accepted: "either netns or pid")
     }
   }
 
-  private static func check(path: String, accepted: String) throws(RequestError) {
+  private static func check(path: String, accepted: String) throws(RequestValidationError) {
     guard path.utf8.first == UInt8(ascii: "/"), path.utf8.count <= pathLengthMax,
       path.utf8.allSatisfy({ $0 != 0 })
     else {
-      throw RequestError(
+      throw RequestValidationError(
         "the namespace is not an absolute path", field: "netns", accepted: accepted)
     }
   }

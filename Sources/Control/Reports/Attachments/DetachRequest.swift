@@ -84,20 +84,20 @@ extension DetachRequest {
   }
 
   /// Validates the request without consulting host state.
-  package func validated() throws(RequestError) -> Validated {
+  package func validated() throws(RequestValidationError) -> Validated {
     let hasNamespace = netns != nil || pid != nil
     if let memif, let problem = MemifName.problem(of: memif, hasNamespace: hasNamespace) {
-      throw RequestError(
+      throw RequestValidationError(
         "the socket's name \(problem)", field: "memif", accepted: Self.accepted("memif"))
     }
     let namespace = try ContainerNamespace(
       netns: hasNamespace ? netns : memif, pid: pid, of: Self.self)
     guard arguments.count <= AttachRequest.addressCountMax else {
-      throw RequestError(
+      throw RequestValidationError(
         "\(arguments.count) addresses are given", field: "addresses",
         accepted: Self.accepted("addresses"))
     }
-    try AddressList.check(addresses)
+    try AddressListValidator.check(addresses)
     return Validated(namespace: namespace, addresses: addresses, interface: interface)
   }
 }

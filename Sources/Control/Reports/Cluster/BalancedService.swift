@@ -46,7 +46,7 @@ package struct BalancedService: StrictRequest {
   private static let countMax: Int = 64
 
   package static let fields: [(name: String, accepted: String)] = [
-    ("name", ServiceRequest.accepted("name")),
+    ("name", PortForwardRequest.accepted("name")),
     ("address", "one in the subnet of its replicas like 10.32.9.1/12, or net:10.40.0.0/24"),
     ("ports", "1 to \(countMax) different ports like 80, 80:8080 or 53/udp"),
     ("replicas", "up to \(countMax) like web, app=web,tier=a or 10.32.0.7, with a weight web@3"),
@@ -89,12 +89,14 @@ package struct BalancedService: StrictRequest {
     ports.first { $0.port == published.target && $0.isUDP == published.isUDP }
   }
 
-  package func validate() throws(RequestError) {
-    func demand(_ holds: Bool, _ field: String, _ mistake: String) throws(RequestError) {
-      if !holds { throw RequestError(mistake, field: field, accepted: Self.accepted(field)) }
+  package func validate() throws(RequestValidationError) {
+    func demand(_ holds: Bool, _ field: String, _ mistake: String) throws(RequestValidationError) {
+      if !holds {
+        throw RequestValidationError(mistake, field: field, accepted: Self.accepted(field))
+      }
     }
-    try ServiceRequest.check(name: name)
-    _ = try AddressList.sorted([address])
+    try PortForwardRequest.check(name: name)
+    _ = try AddressListValidator.sorted([address])
     try demand(prefix?.length ?? 0 <= 30, "address", "\(address) has no room for replicas")
     try demand(!ports.isEmpty, "ports", "the service has no port")
     try demand(replicas.count <= Self.countMax, "replicas", "too many replicas are named")

@@ -1,27 +1,31 @@
 // SPDX-License-Identifier: Apache-2.0
 
 extension API {
-  package static let listServices = APIRequest<Void, [ServiceReport]>(
+  package static let listServices = APIRequest<Void, [PortForwardReport]>(
     .get, "/services", input: .empty, output: .json,
     summary: "Lists this host's exports and imports.")
 
-  package static let addService = APIRequest<ServiceRequest, ServiceReport>(
+  package static let addService = APIRequest<PortForwardRequest, PortForwardReport>(
     .post, "/services", input: .json { try $0.check() }, output: .json, traits: [.cancellable],
     summary: """
       Adds an `export` or `import` of a `tcp` or `udp` port, with a target like `db:5432`. Returns \
       the service.
       """)
 
-  package static let bindService = APIRequest<(name: String, target: ServiceTarget), ServiceReport>(
+  package static let bindService = APIRequest<
+    (name: String, target: PortForwardDestination), PortForwardReport
+  >(
     .put, "/services/{name}",
-    input: InputFormat(
-      fields: BindRequest.fields.map(\.name),
-      encode: { try RequestParts(path: [$0.name], json: BindRequest(target: $0.target)) },
-      decode: { ($0.path[0], try $0.json(BindRequest.self).target) }),
+    input: APIRequestCodec(
+      fields: PortForwardRetargetRequest.fields.map(\.name),
+      encode: {
+        try RequestParts(path: [$0.name], json: PortForwardRetargetRequest(target: $0.target))
+      },
+      decode: { ($0.path[0], try $0.json(PortForwardRetargetRequest.self).target) }),
     output: .json,
     summary: "Sends new connections to another target. Returns the service.")
 
-  package static let removeService = APIRequest<String, ServiceReport>(
+  package static let removeService = APIRequest<String, PortForwardReport>(
     .delete, "/services/{name}", input: .path, output: .json,
     summary: "Removes an export or import, and returns it.")
 

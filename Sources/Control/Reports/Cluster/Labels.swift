@@ -20,9 +20,10 @@ package enum Labels {
   }
 
   /// Throws if there are too many labels or one is invalid.
-  package static func check(_ labels: [String: String]) throws(RequestError) {
+  package static func check(_ labels: [String: String]) throws(RequestValidationError) {
     guard labels.count <= countMax else {
-      throw RequestError("there are \(labels.count) labels", field: "labels", accepted: accepted)
+      throw RequestValidationError(
+        "there are \(labels.count) labels", field: "labels", accepted: accepted)
     }
     for (key, value) in labels where !isValid(key, value) {
       throw validationError("\(key)=\(value)")
@@ -30,8 +31,9 @@ package enum Labels {
   }
 
   /// Parses arguments like `app=web`.
-  package static func read(_ words: [some StringProtocol]) throws(RequestError) -> [String: String]
-  {
+  package static func read(
+    _ words: [some StringProtocol]
+  ) throws(RequestValidationError) -> [String: String] {
     var labels: [String: String] = [:]
     for word in words {
       guard let sign = word.firstIndex(of: "=") else { throw validationError(String(word)) }
@@ -48,9 +50,10 @@ package enum Labels {
     return valid.filter { keys.contains($0.key) }
   }
 
-  private static func validationError(_ text: String) -> RequestError {
+  private static func validationError(_ text: String) -> RequestValidationError {
     let shown = text.unicodeScalars.prefix(128).map { $0.escaped(asASCII: true) }.joined()
-    return RequestError("'\(shown)' is not a valid label", field: "labels", accepted: accepted)
+    return RequestValidationError(
+      "'\(shown)' is not a valid label", field: "labels", accepted: accepted)
   }
 }
 

@@ -56,32 +56,34 @@ package struct DockerAttachRequest: StrictRequest {
     hosts = try values.decodeIfPresent([String].self, forKey: .hosts)
   }
 
-  package func check() throws(RequestError) {
+  package func check() throws(RequestValidationError) {
     guard pid == nil ? DockerName.isName(container) : DockerName.isIdentifier(container) else {
-      throw RequestError(
+      throw RequestValidationError(
         "invalid Docker container name", field: "container",
         accepted: Self.accepted("container"))
     }
     let lines: [String] = hosts ?? []
     guard lines.count <= 256, lines.allSatisfy({ $0.utf8.count <= 512 && !$0.utf8.contains(10) })
     else {
-      throw RequestError("invalid hosts entries", field: "hosts", accepted: Self.accepted("hosts"))
+      throw RequestValidationError(
+        "invalid hosts entries", field: "hosts", accepted: Self.accepted("hosts"))
     }
     try Labels.check(labels ?? [:])
     _ = try AttachRequest(pid: pid ?? 1, addresses: addresses, names: names).validated()
   }
 
   /// Parses `WEAVE_CIDR` from a container's environment. Returns nil if it is absent or `none`.
-  package static func addresses(in environment: [String]) throws(RequestError) -> [AddressArgument]?
-  {
+  package static func addresses(
+    in environment: [String]
+  ) throws(RequestValidationError) -> [AddressArgument]? {
     let start = "WEAVE_CIDR="
     guard let entry = environment.last(where: { $0.hasPrefix(start) }) else { return nil }
     let words = entry.dropFirst(start.count).split(whereSeparator: \.isWhitespace)
     guard words != ["none"] else { return nil }
     guard !words.isEmpty else { return [.defaultSubnet] }
-    return try words.map { (word) throws(RequestError) in
+    return try words.map { (word) throws(RequestValidationError) in
       guard let argument = AddressArgument(String(word)) else {
-        throw RequestError(
+        throw RequestValidationError(
           "WEAVE_CIDR has '\(TextTable.printable(String(word.prefix(64))))'",
           accepted: "\(AddressArgument.accepted), or none")
       }

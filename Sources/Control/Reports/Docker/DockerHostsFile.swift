@@ -38,7 +38,7 @@ package struct DockerHostsFile: Equatable, Sendable {
   /// Rewrites the file in place, unless it is a user's bind mount. `root` is prepended to the path.
   package func rewrite(
     for container: String, _ addresses: [IPv4Address], more: [String] = [], below root: String = ""
-  ) throws(RequestError) {
+  ) throws(RequestValidationError) {
     guard path.hasSuffix("/containers/\(container)/hosts"), !hostname.isEmpty, !addresses.isEmpty
     else { return }
     let file = URL(filePath: root + path)
@@ -49,7 +49,7 @@ package struct DockerHostsFile: Equatable, Sendable {
       let new: String = text(old, addresses, more: more)
       if new != old { try Data(new.utf8).write(to: file) }
     } catch {
-      throw RequestError("\(path) cannot be written", accepted: "weftd access to it")
+      throw RequestValidationError("\(path) cannot be written", accepted: "weftd access to it")
     }
   }
 }

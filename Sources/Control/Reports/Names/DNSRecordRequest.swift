@@ -40,18 +40,18 @@ package struct DNSRecordRequest: StrictRequest {
     addresses = try container.decodeIfPresent([IPv4Address].self, forKey: .addresses) ?? []
   }
 
-  package func check() throws(RequestError) {
+  package func check() throws(RequestValidationError) {
     guard hostname != nil || container != nil || !addresses.isEmpty else {
-      throw RequestError(
+      throw RequestValidationError(
         "the request is empty", accepted: "a hostname, a container or addresses")
     }
     guard addresses.count <= Self.countMax else {
-      throw RequestError(
+      throw RequestValidationError(
         "\(addresses.count) addresses are given", field: "addresses",
         accepted: Self.accepted("addresses"))
     }
     if let address = addresses.first(where: { !$0.isUnicast }) {
-      throw RequestError(
+      throw RequestValidationError(
         "\(address) is not a unicast address", field: "addresses",
         accepted: Self.accepted("addresses"))
     }
@@ -119,7 +119,7 @@ package struct DNSBalanceRequest: StrictRequest {
     hostname = try container.decode(String.self, forKey: .hostname)
     if let word = try container.decodeIfPresent(String.self, forKey: .balancing) {
       guard let balancing = DNSBalancingMode(rawValue: word) else {
-        throw RequestError(
+        throw RequestValidationError(
           "unknown balancing mode '\(word.prefix(64))'", field: "balancing",
           accepted: Self.accepted("balancing"))
       }
@@ -129,7 +129,7 @@ package struct DNSBalanceRequest: StrictRequest {
     let typed = try container.decodeIfPresent([String: Int64].self, forKey: .weights) ?? [:]
     for (text, number) in typed {
       guard let address = IPv4Address(text), let weight = UInt16(exactly: number) else {
-        throw RequestError(
+        throw RequestValidationError(
           "'\(text.prefix(64))' with \(number) is not a valid weight for an address",
           field: "weights",
           accepted: Self.accepted("weights"))
@@ -138,16 +138,17 @@ package struct DNSBalanceRequest: StrictRequest {
     }
   }
 
-  package func check() throws(RequestError) {
+  package func check() throws(RequestValidationError) {
     guard !hostname.isEmpty else {
-      throw RequestError(
+      throw RequestValidationError(
         "the name is empty", field: "hostname", accepted: Self.accepted("hostname"))
     }
     guard balancing != nil || !weights.isEmpty else {
-      throw RequestError("nothing is to be changed", accepted: "a balancing mode or weights")
+      throw RequestValidationError(
+        "nothing is to be changed", accepted: "a balancing mode or weights")
     }
     guard weights.count <= DNSRecordRequest.countMax else {
-      throw RequestError(
+      throw RequestValidationError(
         "\(weights.count) weights are given", field: "weights",
         accepted: Self.accepted("weights"))
     }

@@ -29,7 +29,7 @@ extension API {
     summary: "Lists the DNS records, including recently removed ones, always as JSON.")
 
   package static let addRecord = APIRequest<([String], FormParameters), Void>(
-    .put, "/name/{container}/{ip}", input: InputFormat.segments.form(["fqdn", "check-alive"]),
+    .put, "/name/{container}/{ip}", input: APIRequestCodec.segments.form(["fqdn", "check-alive"]),
     output: .status(204), traits: [.weave],
     summary: "Adds a DNS record. A name outside the domain is silently ignored.")
 
@@ -37,20 +37,22 @@ extension API {
     ((String, IPv4Address?), FormParameters), Void
   >(
     .delete, "/name/{container}/{ip}",
-    input: InputFormat<(String, IPv4Address?)>(
+    input: APIRequestCodec<(String, IPv4Address?)>(
       encode: { RequestParts(path: [$0.0, $0.1?.description ?? "*"]) },
-      decode: { ($0.path[0], $0.path[1] == "*" ? nil : try PathSegments.address($0.path[1])) }
+      decode: {
+        ($0.path[0], $0.path[1] == "*" ? nil : try URLPathAddressParser.address($0.path[1]))
+      }
     ).form(["fqdn"]),
     output: .status(204), traits: [.weave],
     summary: "Removes a container's DNS records for an address; `*` matches any value.")
 
   package static let removeContainerRecords = APIRequest<(String, FormParameters), Void>(
-    .delete, "/name/{container}", input: InputFormat.path.form(["fqdn"]), output: .status(204),
+    .delete, "/name/{container}", input: APIRequestCodec.path.form(["fqdn"]), output: .status(204),
     traits: [.weave],
     summary: "Removes a container's DNS records.")
 
   package static let removeRecords = APIRequest<(Void, FormParameters), Void>(
-    .delete, "/name", input: InputFormat.empty.form(["fqdn"]), output: .status(204),
+    .delete, "/name", input: APIRequestCodec.empty.form(["fqdn"]), output: .status(204),
     traits: [.weave],
     summary: "Removes this host's DNS records for `fqdn`, or all.")
 

@@ -36,9 +36,9 @@ package struct ResolverOptions: StrictRequest, Hashable {
     servers = try container.decodeIfPresent([IPv4Address].self, forKey: .servers) ?? []
   }
 
-  package func check() throws(RequestError) {
+  package func check() throws(RequestValidationError) {
     guard servers.count <= Self.serverCountMax, servers.allSatisfy(\.isUnicast) else {
-      throw RequestError(
+      throw RequestValidationError(
         "invalid DNS servers", field: "resolver.servers",
         accepted: Self.accepted("servers"))
     }

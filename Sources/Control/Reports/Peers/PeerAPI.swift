@@ -15,7 +15,7 @@ extension API {
 
   package static let connect = APIRequest<ConnectRequest, Void>(
     .post, "/connect",
-    input: InputFormat.empty.form(
+    input: APIRequestCodec.empty.form(
       ["peer", "replace"],
       encode: { (request: ConnectRequest) in
         let replace: [(String, String)] = request.isReplacing ? [("replace", "true")] : []
@@ -32,7 +32,7 @@ extension API {
 
   package static let forget = APIRequest<ForgetRequest, Void>(
     .post, "/forget",
-    input: InputFormat.empty.form(
+    input: APIRequestCodec.empty.form(
       ["peer"], encode: { RequestParts(form: $0.targets.map { ("peer", $0) }) },
       decode: { _, form in
         let request = ForgetRequest(targets: form.values(of: "peer"))
@@ -56,8 +56,8 @@ package struct ConnectRequest: Sendable, Equatable {
   }
 
   /// Validates the targets. The list may be empty only when replacing.
-  package func check() throws(RequestError) {
-    try PeerList.check(targets, mayBeEmpty: isReplacing)
+  package func check() throws(RequestValidationError) {
+    try PeerTargetListValidator.check(targets, mayBeEmpty: isReplacing)
   }
 }
 
@@ -70,20 +70,20 @@ package struct ForgetRequest: Sendable, Equatable {
     self.targets = targets
   }
 
-  package func check() throws(RequestError) {
-    try PeerList.check(targets, mayBeEmpty: false)
+  package func check() throws(RequestValidationError) {
+    try PeerTargetListValidator.check(targets, mayBeEmpty: false)
   }
 }
 
 /// Validation of peer target lists.
-private enum PeerList {
-  static func check(_ targets: [String], mayBeEmpty: Bool) throws(RequestError) {
+private enum PeerTargetListValidator {
+  static func check(_ targets: [String], mayBeEmpty: Bool) throws(RequestValidationError) {
     guard mayBeEmpty || !targets.isEmpty else {
-      throw RequestError("no peer is named", field: "peer", accepted: PeerTarget.accepted)
+      throw RequestValidationError("no peer is named", field: "peer", accepted: PeerTarget.accepted)
     }
     for target in targets where PeerTarget(target) == nil {
       // The message matches Weave Net's.
-      throw RequestError(
+      throw RequestValidationError(
         "invalid peer name \(quoted(target)), should be host[:port]", field: "peer",
         accepted: PeerTarget.accepted)
     }

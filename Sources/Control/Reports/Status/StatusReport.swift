@@ -18,7 +18,7 @@ package struct StatusReport: Codable, Sendable, Equatable {
   package var endpoints: [VTEPReport]
   package var macs: MACCountReport
   /// Nil from older daemons.
-  package var tables: TableReport?
+  package var tables: ForwardingTablesReport?
   /// Connection tracking; nil if no policy or service needs it on this host.
   package var filter: ConntrackReport?
   package var budget: MemoryBudgetReport
@@ -138,7 +138,7 @@ package struct ResourceLossReport: Codable, Sendable, Equatable {
 }
 
 /// The forwarding tables that workers and the kernel read.
-package struct TableReport: Codable, Sendable, Equatable {
+package struct ForwardingTablesReport: Codable, Sendable, Equatable {
   /// The number of forwarding snapshots published.
   package var snapshots: UInt64 = 0
   /// The age of the latest snapshot. Snapshots are published only on change.

@@ -46,7 +46,7 @@ package struct TraceRequest: StrictRequest {
     try Self.rejectUnknownFields(decoder)
     let container = try decoder.container(keyedBy: CodingKeys.self)
     guard let count = try container.decodeNumber(Int.self, forKey: .count, of: Self.self) else {
-      throw RequestError(
+      throw RequestValidationError(
         "the field 'count' is missing", field: "count", accepted: Self.accepted("count"))
     }
     self.count = count
@@ -68,22 +68,23 @@ extension TraceRequest {
   }
 
   /// Validates the request without consulting host state.
-  package func validated() throws(RequestError) -> Validated {
+  package func validated() throws(RequestValidationError) -> Validated {
     guard Self.countRange.contains(count) else {
-      throw RequestError(
+      throw RequestValidationError(
         "\(count) frames cannot be traced at once", field: "count",
         accepted: Self.accepted("count"))
     }
     if let port, !(1...ContainerNamespace.pathLengthMax ~= port.utf8.count) {
-      throw RequestError("the port has no name", field: "port", accepted: Self.accepted("port"))
+      throw RequestValidationError(
+        "the port has no name", field: "port", accepted: Self.accepted("port"))
     }
     if let mac, !mac.isStation {
-      throw RequestError(
+      throw RequestValidationError(
         "\(mac) is not a unicast MAC address", field: "mac", accepted: Self.accepted("mac"))
     }
     let seconds = seconds ?? Self.defaultSeconds
     guard Self.secondsRange.contains(seconds) else {
-      throw RequestError(
+      throw RequestValidationError(
         "a trace cannot last \(seconds) s", field: "seconds", accepted: Self.accepted("seconds"))
     }
     return Validated(count: count, port: port, mac: mac, seconds: seconds)

@@ -15,7 +15,7 @@ package struct UnderlayReport: Codable, Sendable, Equatable {
   }
 
   /// The underlay's packet I/O mechanism.
-  package enum Method: String, Codable, Sendable {
+  package enum UnderlayIOMethod: String, Codable, Sendable {
     /// AF_XDP, bypassing the kernel network stack.
     case xdp
     /// Kernel UDP sockets.
@@ -30,7 +30,7 @@ package struct UnderlayReport: Codable, Sendable, Equatable {
 
   /// The interface's name; nil if none is configured.
   package var interface: String?
-  package var method: Method
+  package var method: UnderlayIOMethod
   /// Why UDP sockets are used; empty with AF_XDP.
   package var methodReason: String
   /// How the XDP program is attached; nil if there is none.
@@ -48,7 +48,8 @@ package struct UnderlayReport: Codable, Sendable, Equatable {
   package var state: State
 
   package init(
-    interface: String?, method: Method = .xdp, methodReason: String = "", mode: PortIOMode?,
+    interface: String?, method: UnderlayIOMethod = .xdp, methodReason: String = "",
+    mode: PortIOMode?,
     reason: String = "", zeroCopy: Bool = false, mtu: UInt32, addresses: [IPv4Prefix],
     vxlanPort: UInt16, state: State
   ) {

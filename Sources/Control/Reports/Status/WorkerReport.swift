@@ -3,7 +3,7 @@
 /// The status of one data plane worker thread.
 package struct WorkerReport: Codable, Sendable, Equatable {
   /// What a worker does when there are no frames.
-  package enum Idle: String, Codable, Sendable {
+  package enum WorkerIdleStrategy: String, Codable, Sendable {
     /// Busy-polls briefly, then sleeps.
     case adaptive
     /// Always busy-polls.
@@ -20,7 +20,7 @@ package struct WorkerReport: Codable, Sendable, Equatable {
   package var index: UInt32
   /// The CPU that the worker is pinned to.
   package var core: UInt32
-  package var idle: Idle
+  package var idle: WorkerIdleStrategy
   package var state: State
   /// The number of loop iterations since start-up.
   package var breaths: UInt64
@@ -35,7 +35,8 @@ package struct WorkerReport: Codable, Sendable, Equatable {
   package var frames: FrameAccountingReport
 
   package init(
-    index: UInt32, core: UInt32, idle: Idle, state: State, breaths: UInt64, idleBreaths: UInt64,
+    index: UInt32, core: UInt32, idle: WorkerIdleStrategy, state: State, breaths: UInt64,
+    idleBreaths: UInt64,
     loadPercent: Double, framesFree: UInt64, framesTotal: UInt64,
     frames: FrameAccountingReport = FrameAccountingReport()
   ) {

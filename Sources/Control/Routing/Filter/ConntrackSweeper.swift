@@ -27,7 +27,8 @@ struct ConntrackSweeper {
 
   /// Scans the whole table. `seconds` is the time since the last call.
   mutating func sweep(
-    _ table: ConntrackTable, seconds: Int32, occupants: [PortIndex: IsolationRules.Identity]
+    _ table: ConntrackTable, seconds: Int32,
+    occupants: [PortIndex: IsolationRules.PermittedSourceAddresses]
   ) {
     if idleSeconds.isEmpty { idleSeconds = Array(repeating: 0, count: ConntrackTable.slotCount) }
     let shares: ConntrackQuotas = table.shares
@@ -81,7 +82,7 @@ struct ConntrackSweeper {
   }
 
   private static func ports(
-    of occupants: [PortIndex: IsolationRules.Identity]
+    of occupants: [PortIndex: IsolationRules.PermittedSourceAddresses]
   ) -> [IPv4Address: PortIndex] {
     let pairs = occupants.flatMap { port, one in one.addresses.map { ($0.address, port) } }
     return Dictionary(pairs) { $0.number < $1.number ? $0 : $1 }
@@ -89,7 +90,7 @@ struct ConntrackSweeper {
 
   private static func problem(
     of account: UInt16, with sample: ConntrackEntry, _ shares: ConntrackQuotas,
-    _ occupants: [PortIndex: IsolationRules.Identity]
+    _ occupants: [PortIndex: IsolationRules.PermittedSourceAddresses]
   ) -> String {
     // Identify the container by port, as it can spoof its address.
     let sender = occupants.first { ChargedAccounts(openedAt: $0.key).opener == account }?.value
@@ -130,8 +131,8 @@ struct ConntrackSweeper {
     of one: ConntrackEntry, marks: UInt64, _ shares: ConntrackQuotas
   ) -> Int32 {
     if one.key.transport == ConnectionKey.affinity { return Int32(clamping: one.receiver.bits) }
-    if one.key.transport == IPv6Transport.alias { return 2 }
-    if one.key.transport == IPv6Transport.fragments { return 1 }
+    if one.key.transport == IPv6ConntrackProtocol.alias { return 2 }
+    if one.key.transport == IPv6ConntrackProtocol.fragments { return 1 }
     let holder: ChargedAccounts = shares.holder(of: one.slot)
     let hasMany: Bool =
       shares.count(of: holder.opener) > crowdedCount

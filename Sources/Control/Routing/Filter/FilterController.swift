@@ -5,7 +5,7 @@ public import Inet
 internal import Tables
 
 /// The parameters that the BPF fast path needs to use the conntrack table.
-public struct ConntrackParameters: Equatable, Sendable {
+public struct BPFConntrackTableInfo: Equatable, Sendable {
   /// The conntrack table's hash seed.
   public internal(set) var seed: UInt64 = 0
   /// The version of the filter rules.
@@ -16,7 +16,7 @@ public struct ConntrackParameters: Equatable, Sendable {
   public internal(set) var targets: Set<UInt64> = []
 
   /// The IPv6 prefix of containers; nil if IPv6 is not tracked.
-  public internal(set) var prefix: ClusterPrefix?
+  public internal(set) var prefix: ContainerIPv6Prefix?
 
   public init() {}
 }
@@ -35,9 +35,9 @@ public final class FilterController {
   }
 
   /// The conntrack table's backing memory. Entries left there by the old daemon are kept.
-  public var place: WordMemory.Backing = .process
+  public var place: AtomicWordsMapping.Backing = .process
   /// The fast path parameters for the most recently compiled rules.
-  public private(set) var terms = ConntrackParameters()
+  public private(set) var terms = BPFConntrackTableInfo()
   /// The number of conntrack entries after the last sweep.
   public var entryCount: Int { sweeper.entryCount }
   /// Warnings about conntrack quotas that were exhausted at the last sweep.
@@ -52,10 +52,10 @@ public final class FilterController {
 
   private let seed: UInt64
   var image = FilterTableBuilder()
-  private var memory: WordMemory?
+  private var memory: AtomicWordsMapping?
   /// A private fallback table, which takes only address space until used.
-  private var spare: WordMemory? = try? ConntrackTable.memory()
-  private var occupants: [PortIndex: IsolationRules.Identity] = [:]
+  private var spare: AtomicWordsMapping? = try? ConntrackTable.memory()
+  private var occupants: [PortIndex: IsolationRules.PermittedSourceAddresses] = [:]
   private var sweeper = ConntrackSweeper()
   /// Existing connections to insert when the rules are next compiled.
   private var running: [PortIndex: [ExistingConnection]] = [:]
@@ -68,12 +68,12 @@ public final class FilterController {
   }
 
   /// Sets the IPv6 prefix for the next commit; nil disables IPv6 tracking.
-  public func setPrefix(_ prefix: ClusterPrefix?) {
+  public func setPrefix(_ prefix: ContainerIPv6Prefix?) {
     if prefix != image.prefix { (image.prefix, isPending) = (prefix, true) }
   }
 
   /// Sets the return paths for the next commit.
-  public func setReturnPaths(_ paths: ReturnPaths) {
+  public func setReturnPaths(_ paths: GatewayReturnPaths) {
     if paths != image.returnPaths { (image.returnPaths, isPending) = (paths, true) }
   }
 
@@ -84,7 +84,7 @@ public final class FilterController {
 
   /// Sets the container behind a port, and deletes the connections of addresses that it no longer
   /// has.
-  public func setOccupant(_ new: IsolationRules.Identity?, of port: PortIndex) {
+  public func setOccupant(_ new: IsolationRules.PermittedSourceAddresses?, of port: PortIndex) {
     let old = occupants[port]
     occupants[port] = new
     if old?.mac != new?.mac, filters[port] != nil { isPending = true }
@@ -108,7 +108,7 @@ public final class FilterController {
   /// Puts filters and frontends into the next snapshot; they stay pending if there is no memory.
   func write(to writer: inout SnapshotWriter) {
     guard isActive else {
-      (terms, isPending) = (ConntrackParameters(), false)
+      (terms, isPending) = (BPFConntrackTableInfo(), false)
       image.clear()
       return writer.setFilter(nil)
     }
@@ -140,7 +140,7 @@ public final class FilterController {
     (terms.ports, terms.targets) = (Set(filters.keys), image.targets.keys)
   }
 
-  private func openTable() -> WordMemory? {
+  private func openTable() -> AtomicWordsMapping? {
     do { memory = try ConntrackTable.memory(in: place) } catch {
       // Rules need a table, so fall back to a private one. The fast path then misses and punts all
       // frames of filtered ports to the workers.
@@ -223,7 +223,7 @@ public final class FilterController {
     let key = ConnectionKey(
       local: SocketAddress(local, port: one.key.local.port),
       remote: SocketAddress(remote, port: one.key.remote.port),
-      transport: IPv6Transport.of(one.key.transport))
+      transport: IPv6ConntrackProtocol.of(one.key.transport))
     return ExistingConnection(key, isOpenedHere: one.isOpenedHere)
   }
 }

@@ -7,7 +7,7 @@ internal import Inet
 /// Maglev tables are stored once.
 struct FilterTableBuilder {
   /// The sections of an image, concatenated only when copied to shared memory.
-  private struct PendingWords {
+  private struct FilterImageSections {
     var head: [UInt64]
     var pieces: [[UInt64]] = []
     var count: Int
@@ -26,11 +26,11 @@ struct FilterTableBuilder {
   /// The total size limit of Maglev tables in words: 32 MiB.
   var maglevWordCountMax: Int = 4 << 20
   /// Allocates an image of the given number of words.
-  var allocate: (Int) -> WordMemory? = { try? WordMemory(count: $0) }
+  var allocate: (Int) -> AtomicWordsMapping? = { try? AtomicWordsMapping(count: $0) }
 
-  var returnPaths = ReturnPaths()
+  var returnPaths = GatewayReturnPaths()
   /// The IPv6 prefix of containers; nil without IPv6.
-  var prefix: ClusterPrefix?
+  var prefix: ContainerIPv6Prefix?
 
   /// The ID of each deny rule, by name. Missing rules use `sharedNumber`.
   private(set) var numbers: [String: UInt16] = [:]
@@ -52,7 +52,7 @@ struct FilterTableBuilder {
   mutating func memory(
     of filters: [PortIndex: PortFilter], at stations: [PortIndex: MACAddress], _ wanted: [Frontend],
     version: UInt64
-  ) -> WordMemory? {
+  ) -> AtomicWordsMapping? {
     // Round up, so that the frontend section rarely moves.
     let headLength: Int =
       FilterTables.HeaderOffset.ports.rawValue + Self.portCount(for: filters) * 2
@@ -87,7 +87,7 @@ struct FilterTableBuilder {
 
   private mutating func write(
     _ filters: [PortIndex: PortFilter], _ stations: [PortIndex: MACAddress], _ version: UInt64
-  ) -> WordMemory? {
+  ) -> AtomicWordsMapping? {
     let portCount: Int = Self.portCount(for: filters)
     var head = [UInt64](repeating: 0, count: targets.start)
     head[FilterTables.HeaderOffset.version.rawValue] = version
@@ -98,7 +98,7 @@ struct FilterTableBuilder {
       head[FilterTables.HeaderOffset.ports.rawValue + Int(port.number) * 2 + 1] =
         stations[port]?.bits ?? 0
     }
-    var draft = PendingWords(head: head, count: head.count)
+    var draft = FilterImageSections(head: head, count: head.count)
     _ = draft.append(targets.words)
     if !targets.keys.isEmpty {
       let place: Int = draft.append(targets.slots)
@@ -108,7 +108,7 @@ struct FilterTableBuilder {
     }
     append(filters, to: &draft)
     guard let memory = allocate(draft.count) else { return nil }
-    let words: SharedWords = memory.words
+    let words: SharedAtomicWords = memory.words
     var place: Int = 0
     for piece in [draft.head] + draft.pieces {
       for (index, word) in piece.enumerated() { words[place + index] = word }
@@ -121,7 +121,9 @@ struct FilterTableBuilder {
 
   // MARK: Rules
 
-  private mutating func append(_ filters: [PortIndex: PortFilter], to draft: inout PendingWords) {
+  private mutating func append(
+    _ filters: [PortIndex: PortFilter], to draft: inout FilterImageSections
+  ) {
     let lists: Set<RuleList> = Set(filters.values.flatMap { [$0.ingress, $0.egress] })
     let runs: [[RuleGroup]] = Self.runs(of: lists)
     number(Set(runs.joined().flatMap { $0.rules.filter { !$0.admits }.map(\.name) }))
@@ -134,7 +136,8 @@ struct FilterTableBuilder {
     classifiers = [:]
     for run in runs {
       let rules: [FilterRule] = run.flatMap(\.rules)
-      let compiled: [UInt64] = known[run] ?? Classifier(rules, decision: decision).words
+      let compiled: [UInt64] =
+        known[run] ?? BitVectorRuleClassifier(rules, decision: decision).words
       classifiers[run] = compiled
       let other: UInt64? = rules.first { $0.peers == nil && $0.ports == nil }.map(decision)
       starts[run[0]] = (draft.append(compiled), other)

@@ -7,7 +7,7 @@ extension Frontend {
   /// The protocol, encoded as in `ConnectionKey.transport`.
   var transport: UInt8 {
     let number: UInt8 = isUDP ? 17 : 6
-    return ipv6 == nil ? number : IPv6Transport.of(number)
+    return ipv6 == nil ? number : IPv6ConntrackProtocol.of(number)
   }
 
   /// Replaces external IPv6 addresses with their 32-bit conntrack aliases. Returns nil if `shorten`

@@ -22,7 +22,7 @@ struct FrontendTableBuilder {
   private var tracked: [Frontend] = []
   /// The offset of each frontend's round-robin counter.
   private var counters: [UInt64: Int] = [:]
-  private var paths = ReturnPaths()
+  private var paths = GatewayReturnPaths()
   /// The word range of each frontend or return path in the image.
   private var places: [UInt64: Range<Int>] = [:]
   /// Reference counts of the replica and ARP keys, which have no record.
@@ -38,7 +38,7 @@ struct FrontendTableBuilder {
 
   /// Updates the section, located at `start`, to these frontends and paths. Maglev tables may use
   /// `room` words.
-  mutating func track(_ wanted: [Frontend], _ paths: ReturnPaths, at start: Int, room: Int) {
+  mutating func track(_ wanted: [Frontend], _ paths: GatewayReturnPaths, at start: Int, room: Int) {
     if start != self.start || !update(to: wanted, room: room) {
       let old: FrontendTableBuilder = self
       self = FrontendTableBuilder()

@@ -43,7 +43,7 @@ extension PacketTooBigReport {
     else { return nil }
     let pathMTU = Int(message.loadUInt16(at: ICMPLayout.nextHopMTU))
     guard
-      let quoted = QuotedDatagram(
+      let quoted = ICMPQuotedHeaders(
         message.extracting(droppingFirst: ICMPLayout.quote), sender: outer.destination),
       quoted.sourcePort.map(ports.contains) ?? true || ports.contains(quoted.destination.port),
       pathMTU >= Self.pathMTUMin, pathMTU < quoted.totalLength
@@ -77,7 +77,7 @@ extension PacketTooBigReport {
 }
 
 /// The IPv4 and UDP headers quoted in an ICMP error.
-private struct QuotedDatagram {
+private struct ICMPQuotedHeaders {
   let totalLength: Int
   /// Nil for ESP.
   let sourcePort: UInt16?

@@ -10,7 +10,7 @@ internal import Synchronization
 /// session emits no further events.
 final class SessionTable {
   let options: TransportOptions
-  let counter: TransportCounter
+  let counter: TransportCountsStorage
   /// See `MeshTransport.setLimitsBySource`.
   var throttle: HandshakeThrottle?
   /// With `throttle`, the accepted sessions that the mesh has not answered, even if closed since.
@@ -25,7 +25,7 @@ final class SessionTable {
   private var unsentLength = 0
 
   init(
-    options: TransportOptions, counter: TransportCounter, loop: any EventLoop,
+    options: TransportOptions, counter: TransportCountsStorage, loop: any EventLoop,
     closing: ClosingSessions, deliver: @escaping @Sendable (MeshInput) -> Void
   ) {
     self.options = options
@@ -87,14 +87,15 @@ final class SessionTable {
       .channelOption(.autoRead, value: false)
       .channelOption(.maxMessagesPerRead, value: 1)
       .channelOption(
-        .recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: SessionOptions.readLength)
+        .recvAllocator,
+        value: FixedSizeRecvByteBufferAllocator(capacity: MeshTCPSocketOptions.readLength)
       )
       .channelInitializer { channel in
-        SessionOptions.discardAtClose(channel).flatMapThrowing {
+        MeshTCPSocketOptions.discardAtClose(channel).flatMapThrowing {
           try channel.pipeline.syncOperations.addHandler(bound.value)
         }
       }
-    for (option, value) in SessionOptions.sockets(options) {
+    for (option, value) in MeshTCPSocketOptions.sockets(options) {
       bootstrap = bootstrap.channelOption(option, value: value)
     }
     if remote.address.isIPv6 {

@@ -17,7 +17,7 @@ protocol PortDevice: AnyObject, Sendable {
   func setOverlayAddresses(_ addresses: [UnderlaySocketAddress]) throws(EngineFailure)
 
   /// Sets the ESP associations to receive. Throws if the driver cannot receive ESP.
-  func setSecurityAssociations(_ associations: Set<SecurityAssociation>) throws(EngineFailure)
+  func setSecurityAssociations(_ associations: Set<InboundSAIdentifier>) throws(EngineFailure)
 
   /// Closes the port, continuing past failures, and returns them.
   ///
@@ -28,7 +28,7 @@ protocol PortDevice: AnyObject, Sendable {
 extension PortDevice {
   func setOverlayAddresses(_ addresses: [UnderlaySocketAddress]) throws(EngineFailure) {}
 
-  func setSecurityAssociations(_ associations: Set<SecurityAssociation>) throws(EngineFailure) {
+  func setSecurityAssociations(_ associations: Set<InboundSAIdentifier>) throws(EngineFailure) {
     throw .noProgramForESP(port.request.port)
   }
 
@@ -37,7 +37,7 @@ extension PortDevice {
 
 /// Owns a queue's resources until its worker has released the queue.
 protocol QueueOwner: AnyObject, Sendable {
-  var driver: QueueDriver { get }
+  var driver: QueueDriverDispatch { get }
   var capabilities: QueueCapabilities { get }
   /// Frames of this queue that the kernel dropped.
   var kernelDrops: KernelDrops { get }

@@ -6,14 +6,14 @@ internal import Telemetry
 /// The worker side of a driver: one queue of one port.
 ///
 /// All methods are on the hot path. Only the queue's worker calls them, always through
-/// `QueueDriver`.
+/// `QueueDriverDispatch`.
 protocol WorkerQueue: ~Copyable {
   /// Replaces the batch's contents with received frames, whose chunks the worker then owns. Receive
   /// drops are counted in `losses`.
   ///
   /// Returns the byte count, or nil if nothing arrived and no `flush` is needed.
   mutating func receive(
-    into batch: inout Batch, memory: inout FrameMemory, losses: LossCounter
+    into batch: inout Batch, memory: inout FrameMemory, losses: DriverDropCounter
   ) -> UInt64?
 
   /// Takes ownership of as many frames of the run as fit.
@@ -87,7 +87,7 @@ struct FlushResult: BitwiseCopyable {
 }
 
 /// Counts frames that a driver drops before they enter the pipeline.
-struct LossCounter {
+struct DriverDropCounter {
   let worker: CounterBlock
   let port: CounterBlock
 

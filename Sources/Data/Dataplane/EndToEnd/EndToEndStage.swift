@@ -149,7 +149,7 @@ struct EndToEndStage: ~Copyable {
       }
       let datagram: Frame = frame.dropping(Self.datagramOffset)
       if frame.isChained {
-        let outcome = io.scratch.open(datagram, in: &io.memory, DecryptionKeys(record), of: keys)
+        let outcome = io.scratch.open(datagram, in: &io.memory, ReceiveKeyIndices(record), of: keys)
         Self.finish(row, outcome, &batch)
       } else {
         var packet: CryptoBatch.Packet = Self.packet(datagram, key: record.opening)

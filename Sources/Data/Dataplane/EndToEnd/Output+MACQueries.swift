@@ -110,7 +110,7 @@ extension FrameMemory {
 extension ForwardingSnapshot {
   @inline(__always)
   fileprivate func location(of mac: MACAddress) -> Location? {
-    let value: UInt64 = stations.value(for: SnapshotKey.station(mac))
+    let value: UInt64 = stations.value(for: SnapshotTableKey.station(mac))
     return value == PagedTableReader.missing ? nil : MACTableEntry(value: value).location
   }
 

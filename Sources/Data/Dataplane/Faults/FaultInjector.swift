@@ -16,7 +16,7 @@ struct FaultInjector: BitwiseCopyable {
     var arrivals: UInt32
   }
 
-  private var settings: FaultSettings
+  private var settings: FaultInjectionRates
   private var random: FaultRandomGenerator
   private var arrived = [64 of Frame](repeating: Frame(address: 0, length: 0))
   private var arrivedCount = 0
@@ -33,7 +33,7 @@ struct FaultInjector: BitwiseCopyable {
   /// Idle iterations after which held frames are released.
   static var idleIterationsMax: Int { 256 }
 
-  init(_ settings: FaultSettings) {
+  init(_ settings: FaultInjectionRates) {
     self.settings = settings
     random = FaultRandomGenerator(seed: settings.seed)
   }
@@ -42,7 +42,7 @@ struct FaultInjector: BitwiseCopyable {
   var isDone: Bool { settings.isNone && heldCount == 0 }
 
   /// Applies new settings and reseeds the generator. Held frames are kept.
-  mutating func change(to settings: FaultSettings) {
+  mutating func change(to settings: FaultInjectionRates) {
     self.settings = settings
     random = FaultRandomGenerator(seed: settings.seed)
   }
@@ -170,10 +170,10 @@ struct FaultRandomGenerator: BitwiseCopyable {
     UInt32(truncatingIfNeeded: ((next() >> 32) &* UInt64(bound)) >> 32)
   }
 
-  /// Returns true with probability `rate / FaultSettings.scale`. A rate of 0 does not advance the
+  /// Returns true with probability `rate / scale`. A rate of 0 does not advance the
   /// state.
   @inline(__always)
   mutating func happens(_ rate: UInt32) -> Bool {
-    rate > 0 && number(below: FaultSettings.scale) < rate
+    rate > 0 && number(below: FaultInjectionRates.scale) < rate
   }
 }

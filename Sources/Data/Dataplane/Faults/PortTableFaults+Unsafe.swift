@@ -18,7 +18,7 @@ extension PortTable {
   }
 
   /// Called by the engine to stage settings, which the `setFaults` command then activates.
-  public func setFaults(_ settings: FaultSettings, slot: UInt16) {
+  public func setFaults(_ settings: FaultInjectionRates, slot: UInt16) {
     precondition(slot < PortTable.capacity, "a slot of the table")
     unsafe (faultSettings + Int(slot)).initialize(to: settings)
   }

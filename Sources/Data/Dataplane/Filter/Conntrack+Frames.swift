@@ -149,7 +149,7 @@ extension Conntrack {
     return key(
       from: SocketAddress(ends.source.address, port: number),
       to: SocketAddress(ends.destination.address, port: rest),
-      ends.isIPv6 ? IPv6Transport.fragments : ConnectionKey.fragments)
+      ends.isIPv6 ? IPv6ConntrackProtocol.fragments : ConnectionKey.fragments)
   }
 
   /// Adds an entry so that later fragments, which have no ports, are treated like the first.

@@ -11,7 +11,7 @@ extension Conntrack {
   @inline(never)
   func passIPv6(_ frame: Frame, _ memory: inout FrameMemory, isFlooded: Bool) -> Verdict? {
     let start: Int = EthernetHeader.length
-    guard let prefix: ClusterPrefix = tables.prefix,
+    guard let prefix: ContainerIPv6Prefix = tables.prefix,
       let packet = IPv6HeaderChain(memory.bytes(of: frame), at: start)
     else { return evaluateStateless(nil) }
     if let message = NDPMessage(packet, in: memory.bytes(of: frame)) {
@@ -54,14 +54,14 @@ extension Conntrack {
     guard bytes.loadUInt16(at: 12) == 0x86DD else {
       return FlowTuple(bytes, at: start, isQuoted: isQuoted)
     }
-    guard let prefix: ClusterPrefix = tables.prefix,
+    guard let prefix: ContainerIPv6Prefix = tables.prefix,
       let packet = IPv6HeaderChain(bytes, at: start)
     else { return nil }
     return ends(of: packet, in: bytes, at: start, prefix, isQuoted: isQuoted)
   }
 
   private func ends(
-    of packet: IPv6HeaderChain, in bytes: Span<UInt8>, at start: Int, _ prefix: ClusterPrefix,
+    of packet: IPv6HeaderChain, in bytes: Span<UInt8>, at start: Int, _ prefix: ContainerIPv6Prefix,
     isQuoted: Bool = false
   ) -> FlowTuple? {
     let source: IPv4Address = connections.shorten(packet.source, prefix)
@@ -70,7 +70,7 @@ extension Conntrack {
   }
 
   /// Allocates 32-bit aliases for both addresses. Returns false if the sender's quota is exhausted.
-  private func enterAliases(of packet: IPv6HeaderChain, _ prefix: ClusterPrefix) -> Bool {
+  private func enterAliases(of packet: IPv6HeaderChain, _ prefix: ContainerIPv6Prefix) -> Bool {
     let opener: IPv4Address =
       prefix.embedded(in: packet.source) ?? ConntrackTable.opener(at: packet.source)
     let holder: ConntrackQuotas.ChargedAccounts =
@@ -92,7 +92,7 @@ extension Conntrack {
 
   /// Converts a shortened address back to IPv6. Returns nil if its alias has expired.
   func expand(_ end: SocketAddress) -> (address: IPv6Address, port: UInt16)? {
-    guard let prefix: ClusterPrefix = tables.prefix,
+    guard let prefix: ContainerIPv6Prefix = tables.prefix,
       let address: IPv6Address = connections.expand(end.address, prefix)
     else { return nil }
     return (address, end.port)
@@ -101,7 +101,8 @@ extension Conntrack {
   /// Rewrites a neighbour solicitation for a service frontend into the advertisement (RFC 4861,
   /// section 7.2.4).
   private func answer(
-    _ message: NDPMessage, in packet: IPv6HeaderChain, _ frame: Frame, _ prefix: ClusterPrefix,
+    _ message: NDPMessage, in packet: IPv6HeaderChain, _ frame: Frame,
+    _ prefix: ContainerIPv6Prefix,
     _ memory: inout FrameMemory
   ) -> Verdict? {
     guard message.isSolicitation, packet.source != .unspecified,

@@ -6,7 +6,7 @@ internal import Tables
 internal import Wire
 
 /// The connection key of a TCP or UDP frame, saved while its table entry is prefetched.
-private struct ConntrackLookup: BitwiseCopyable {
+private struct PrefetchedConntrackKey: BitwiseCopyable {
   var key = ConnectionKey(addresses: 0, ports: 0)
   var hash: UInt64 = 0
   /// The marks to set on the entry, or 0 if the frame needs the slow path.
@@ -17,7 +17,7 @@ private struct ConntrackLookup: BitwiseCopyable {
 ///
 /// Frames of known, untranslated connections take a fast path here. `Conntrack` handles the rest.
 struct FilterStage: ~Copyable {
-  private var filterRows = [64 of ConntrackLookup](repeating: ConntrackLookup())
+  private var filterRows = [64 of PrefetchedConntrackKey](repeating: PrefetchedConntrackKey())
 
   /// Filters a batch sent by a container. Runs before the lookup stage.
   @inline(never)
@@ -121,7 +121,7 @@ struct FilterStage: ~Copyable {
       let key = ConnectionKey(addresses: addresses, ports: UInt64(ports) << 32 | kind)
       let hash = key.hash(seed: seed)
       connections.prefetch(hash)
-      filterRows[row] = ConntrackLookup(
+      filterRows[row] = PrefetchedConntrackKey(
         key: key, hash: hash, marks: ConntrackEntry.Mark.of(tcpFlags: flags, direction))
     }
   }
@@ -152,7 +152,7 @@ struct FilterStage: ~Copyable {
       if verdict == .drop(.noReplica) { sendUnreachable(frame, at: port, &io) }
       return
     }
-    let receiver = SnapshotKey.station(io.memory.bytes(of: frame).loadMACAddress(at: 0))
+    let receiver = SnapshotTableKey.station(io.memory.bytes(of: frame).loadMACAddress(at: 0))
     // Service translation may have changed the destination MAC.
     if receiver != batch.destinationKeys[row] { batch.isOneConversation = false }
     batch.destinationKeys[row] = receiver

@@ -120,7 +120,7 @@ struct TrafficMonitor: ~Copyable {
     if verdict.isAlive { return verdict.location ?? verdict.relayed.map { Location(peer: $0) } }
     guard frame.length >= EthernetHeader.length else { return nil }
     let mac: MACAddress = memory.bytes(of: frame).loadMACAddress(at: 0)
-    let value: UInt64 = snapshot.stations.value(for: SnapshotKey.station(mac))
+    let value: UInt64 = snapshot.stations.value(for: SnapshotTableKey.station(mac))
     return value == PagedTableReader.missing ? nil : MACTableEntry(value: value).location
   }
 
@@ -178,7 +178,7 @@ struct TrafficMonitor: ~Copyable {
         if Location(port) != origin {
           recordDeparture(of: frame, to: Location(port), memory: memory)
         }
-        next = snapshot.port(under: SnapshotKey.member(at: place, of: uplink))
+        next = snapshot.port(under: SnapshotTableKey.member(at: place, of: uplink))
         place &+= 1
       }
       return

@@ -8,7 +8,7 @@ internal import Wire
 /// A GSO packet has one set of headers, up to 64 KiB of TCP or UDP payload and a partial checksum.
 /// Counters count each of its segments as a frame.
 struct GSOMetadata: BitwiseCopyable {
-  let layout: SegmentLayout
+  let layout: OffloadHeaderOffsets
   /// The payload length of every segment but the last. For TCP, the MSS.
   let segmentSize: Int
   /// The total payload length.
@@ -20,7 +20,7 @@ struct GSOMetadata: BitwiseCopyable {
   private static var segmentCountMax: Int { 2048 }
 
   /// Returns nil if the length is invalid or would yield too many segments.
-  init?(_ layout: SegmentLayout, segmentSize: Int, packetLength: Int) {
+  init?(_ layout: OffloadHeaderOffsets, segmentSize: Int, packetLength: Int) {
     guard packetLength <= min(segmentSize &* Self.segmentCountMax, Frame.lengthMax),
       packetLength >= layout.headerLength
     else { return nil }
@@ -37,7 +37,7 @@ struct GSOMetadata: BitwiseCopyable {
   init?(unfinished head: Span<UInt8>, frameLength: Int, limit: Int) {
     // 0x26 is SYN, RST and URG in byte 13 of the TCP header (RFC 9293, section 3.1).
     guard let open = PartialChecksum(head, frameLength: frameLength), !open.isUDP,
-      let layout = SegmentLayout(head, transport: open.covered.lowerBound, isUDP: false),
+      let layout = OffloadHeaderOffsets(head, transport: open.covered.lowerBound, isUDP: false),
       head[layout.transport &+ 13] & 0x26 == 0, open.covered.upperBound > limit
     else { return nil }
     self.init(

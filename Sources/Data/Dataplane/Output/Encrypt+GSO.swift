@@ -69,7 +69,7 @@ extension EncryptStage {
       min(sealer.remainingCount, CoalescedSegments.countMax),
       (Int(UInt16.max) &- hop.outerLength) / size)
     let slot: UInt16 = io.ports.slot(for: hop.port)
-    guard PacketTransmitter.isLongEnoughForUnderlay(count: count, size: size),
+    guard AFPacketTransmitter.isLongEnoughForUnderlay(count: count, size: size),
       slot < PortTable.capacity, case .afPacket = io.ports.driver(of: slot),
       hop.outerLength &+ size <= io.ports.frameLengthMax(of: slot),
       let headers = io.memory.allocateFrame(length: hop.outerLength)
@@ -132,7 +132,7 @@ extension GSOMetadata {
     udpHeaders: Span<UInt8>, _ buffer: BorrowedBuffer, length: Int, segmentSize: Int
   ) {
     let transport: Int = udpHeaders.count &- UDPHeader.headerLength
-    guard let layout = SegmentLayout(udpHeaders, transport: transport, isUDP: true) else {
+    guard let layout = OffloadHeaderOffsets(udpHeaders, transport: transport, isUDP: true) else {
       return nil
     }
     self.init(layout, segmentSize: segmentSize, packetLength: udpHeaders.count &+ length)
@@ -165,7 +165,7 @@ private struct SleeveSegmenter {
   /// buffer.
   @inline(__always)
   func write(_ number: Int, from memory: borrowing FrameMemory) -> Range<Int> {
-    let (layout, data): (SegmentLayout, Range<Int>) =
+    let (layout, data): (OffloadHeaderOffsets, Range<Int>) =
       (offload.layout, borrowed.range(of: number, offload))
     let frameStart: Int = data.lowerBound &- layout.headerLength
     let start: Int = frameStart &- SleeveRecordHeader.length

@@ -29,7 +29,7 @@ extension OutputStage {
     _ frame: Frame, _ ingress: Ingress, isFlood: Bool, to receiver: Location, limit: Int,
     _ io: inout StageResources, snapshot: ForwardingSnapshot
   ) {
-    let packet = InnerPacket(io.memory.bytes(of: frame), frameLength: Int(frame.length))
+    let packet = InnerPacketMTUInfo(io.memory.bytes(of: frame), frameLength: Int(frame.length))
     let origin: Location = ingress.origin
     let long = OversizedFrame(
       frame: frame, limit: limit,
@@ -84,14 +84,14 @@ extension OutputStage {
     var reason: DropReason { way.receiver.isEndpoint ? .tooLongForUnderlay : .tooLongForPort }
 
     /// The MTU for fragments, capped so that each fits one chunk.
-    var pieceMTU: Int { min(limit, UMEM.frameLengthMax) &- InnerPacket.untaggedOffset }
+    var pieceMTU: Int { min(limit, UMEM.frameLengthMax) &- InnerPacketMTUInfo.untaggedOffset }
   }
 
   // MARK: Datagrams that the underlay fragments
 
   /// Returns whether to send the frame in one sleeve datagram that the underlay may fragment.
   private static func isForFragments(
-    _ long: OversizedFrame, _ kind: InnerPacket.Kind, _ record: EndpointRecord
+    _ long: OversizedFrame, _ kind: InnerPacketMTUInfo.Kind, _ record: EndpointRecord
   ) -> Bool {
     guard record.overlay == .sleeve, record.mayFragment else { return false }
     switch kind {
@@ -194,7 +194,7 @@ extension OutputStage {
     var beginning = [1298 of UInt8](repeating: 0)
     var bytes = beginning.mutableSpan
     let length = io.memory.read(frame, from: 0, into: &bytes)
-    let mtu = limit &- InnerPacket.untaggedOffset
+    let mtu = limit &- InnerPacketMTUInfo.untaggedOffset
     let room = min(room, tooBigAnswerLengthMax)
     guard room > 0, var answer = io.memory.allocateFrame(length: room) else { return nil }
     var target = io.memory.mutableBytes(at: answer.address, length: room)

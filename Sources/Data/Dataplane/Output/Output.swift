@@ -300,7 +300,7 @@ struct OutputStage: ~Copyable {
     let origin = ingress.origin.port
     var waiting: PortIndex? = origin == uplink ? nil : uplink
     var place: UInt16 = 0
-    while let next = snapshot.port(under: SnapshotKey.member(at: place, of: uplink)) {
+    while let next = snapshot.port(under: SnapshotTableKey.member(at: place, of: uplink)) {
       place &+= 1
       guard next != origin else { continue }
       if let waiting, let copy = countedCopy(of: frame, &io) {

@@ -8,7 +8,7 @@ internal import Wire
 internal import XDP
 
 /// A sleeve datagram that is still accepting records.
-struct PartialDatagram: BitwiseCopyable {
+struct PendingSleeveDatagram: BitwiseCopyable {
   /// The UDP payload so far. Empty once sent.
   var payload = Frame(address: 0, length: 0)
   /// The free space, limited by both the MTU and the chunk.
@@ -20,7 +20,7 @@ struct PartialDatagram: BitwiseCopyable {
 struct SleeveHop: BitwiseCopyable {
   let template: VXLANTemplate
   /// Valid only for an IPv6 underlay.
-  let ipv6: IPv6AddressPair
+  let ipv6: OuterIPv6Addresses
   /// The index of the encryption key, or `EndpointRecord.noKey` if unencrypted.
   let sealing: UInt16
   let port: PortIndex
@@ -103,7 +103,7 @@ struct SleevePacker: ~Copyable {
 
   /// The `SleeveHop.key` of each open datagram.
   private var keys = [16 of UInt64](repeating: 0)
-  private var datagrams = [16 of PartialDatagram](repeating: PartialDatagram())
+  private var datagrams = [16 of PendingSleeveDatagram](repeating: PendingSleeveDatagram())
   /// The number of slots used since the last flush.
   private(set) var placeCount = 0
   private(set) var openCount = 0
@@ -176,7 +176,7 @@ struct SleevePacker: ~Copyable {
     sendOpen(at: freePlace, &encrypt, &io, snapshot: snapshot)
     let limit = min(record.datagramLengthMax, Frame.roomToChunkEnd(from: payload.address))
     keys[freePlace] = hop.key
-    datagrams[freePlace] = PartialDatagram(
+    datagrams[freePlace] = PendingSleeveDatagram(
       payload: payload, room: limit &- min(limit, payload.length), hop: hop)
     openCount &+= 1
   }
@@ -206,7 +206,7 @@ struct SleevePacker: ~Copyable {
     let length = overhead &+ SleeveRecordHeader.length
     assert(
       Int(frame.address) % UMEM.chunkLength >= SleeveEncapsulation.length
-        + IPv6AddressPair.extraLength
+        + OuterIPv6Addresses.extraLength
         + length,
       "every chunk has room before its frame")
     payload.address &-= UInt32(truncatingIfNeeded: length)
@@ -245,7 +245,7 @@ struct SleevePacker: ~Copyable {
     at place: Int, _ encrypt: inout EncryptStage, _ io: inout StageResources,
     snapshot: ForwardingSnapshot
   ) {
-    let datagram: PartialDatagram = datagrams[place]
+    let datagram: PendingSleeveDatagram = datagrams[place]
     guard datagram.payload.length > 0 else { return }
     datagrams[place].payload.length = 0
     openCount &-= 1

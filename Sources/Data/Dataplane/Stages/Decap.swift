@@ -12,7 +12,7 @@ internal import Wire
 ///
 /// On the mesh's UDP port, the VNI holds the short IDs of the source and destination peers. Sleeve
 /// datagrams and ESP packets are only classified here, and then go to `DecryptStage`. Decrypted ESP
-/// continues as mesh VXLAN, and `UnpackStage` extracts sleeve records.
+/// continues as mesh VXLAN, and `SleeveUnpackStage` extracts sleeve records.
 public enum DecapStage {
   /// Decapsulates a batch received from the underlay.
   @inline(__always)
@@ -20,7 +20,7 @@ public enum DecapStage {
     _ batch: inout Batch, memory: borrowing FrameMemory, snapshot: ForwardingSnapshot
   ) {
     guard batch.count == 1 else { return processSeveral(&batch, memory, snapshot) }
-    let overlays = OverlayView(snapshot)
+    let overlays = DecapSnapshotView(snapshot)
     if let opened = plain(batch.frames[0], in: memory) {
       enter(opened, &batch, 0, memory, overlays)
     } else {
@@ -32,7 +32,7 @@ public enum DecapStage {
   private static func processSeveral(
     _ batch: inout Batch, _ memory: borrowing FrameMemory, _ snapshot: ForwardingSnapshot
   ) {
-    let overlays = OverlayView(snapshot)
+    let overlays = DecapSnapshotView(snapshot)
     // Consecutive packets usually share source, VNI and port, so cache the last origin.
     var (lastKey, lastPort, lastOrigin): (UInt64, UInt16, UInt32) = (0, 0, 0)
     for row in batch.rows {
@@ -40,7 +40,7 @@ public enum DecapStage {
         openAny(&batch, row, memory, overlays)
         continue
       }
-      let key = SnapshotKey.source(IPv4Address(bits: opened.source.digest), opened.network)
+      let key = SnapshotTableKey.source(IPv4Address(bits: opened.source.digest), opened.network)
       if key == lastKey, opened.destinationPort == lastPort {
         batch.frames[row].address &+= UInt32(truncatingIfNeeded: opened.innerOffset)
         batch.frames[row].length = UInt32(truncatingIfNeeded: opened.innerLength)
@@ -74,7 +74,7 @@ public enum DecapStage {
   /// Slow path that parses any packet and assigns precise drop reasons.
   @inline(never)
   private static func openAny(
-    _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory, _ overlays: OverlayView
+    _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory, _ overlays: DecapSnapshotView
   ) {
     guard !memory.isIPv6(batch.frames[row]) else { return openIPv6(&batch, row, memory, overlays) }
     recordMark(&batch, row, memory)
@@ -90,7 +90,7 @@ public enum DecapStage {
   /// Parses a packet with an outer IPv6 header.
   @inline(never)
   private static func openIPv6(
-    _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory, _ overlays: OverlayView
+    _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory, _ overlays: DecapSnapshotView
   ) {
     let frame: Frame = batch.frames[row]
     let head: Span<UInt8> = memory.bytes(of: frame)
@@ -107,7 +107,7 @@ public enum DecapStage {
   @inline(__always)
   private static func enter(
     _ opening: VXLANParseResult, _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory,
-    _ overlays: OverlayView
+    _ overlays: DecapSnapshotView
   ) {
     switch opening {
     case .rejected(let rejection): batch.verdicts[row] = .drop(reason(for: rejection))
@@ -146,7 +146,7 @@ public enum DecapStage {
   @inline(__always)
   private static func enter(
     _ opened: ParsedVXLAN, _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory,
-    _ overlays: OverlayView
+    _ overlays: DecapSnapshotView
   ) {
     guard !overlays.mayHave(opened.destinationPort) else {
       return enterByPort(OuterHeaderFields(opened), &batch, row, memory, overlays)
@@ -158,7 +158,7 @@ public enum DecapStage {
   @inline(never)
   private static func enterByPort(
     _ opened: OuterHeaderFields, _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory,
-    _ overlays: OverlayView
+    _ overlays: DecapSnapshotView
   ) {
     if opened.destinationPort == overlays.meshPort {
       enterFromMesh(opened, &batch, row, memory, overlays.snapshot)
@@ -173,7 +173,7 @@ public enum DecapStage {
     _ snapshot: ForwardingSnapshot
   ) {
     let sources = snapshot.sources
-    let key = SnapshotKey.source(opened.source, opened.network, seed: sources.seed)
+    let key = SnapshotTableKey.source(opened.source, opened.network, seed: sources.seed)
     let value = sources.probe(from: sources.home(of: key), for: key)
     guard value != PagedTableReader.missing else {
       return enterFromUnknownSender(opened, &batch, row, memory, snapshot)
@@ -325,7 +325,7 @@ public enum DecapStage {
     batch.frames[row].address &+= UInt32(truncatingIfNeeded: opened.offset)
     batch.frames[row].length = UInt32(truncatingIfNeeded: opened.length)
     batch.senders[address: row] = opened.source
-    batch.associations[row] = SecurityAssociation(
+    batch.associations[row] = InboundSAIdentifier(
       address: opened.destination, identifier: opened.identifier)
     batch.verdicts[row] = .decrypt
     batch.encryptedCount &+= 1
@@ -333,7 +333,7 @@ public enum DecapStage {
 
   /// If the row is a sleeve datagram, trims it to its UDP payload and returns true.
   static func enterSleeve(
-    _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory, _ overlays: OverlayView
+    _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory, _ overlays: DecapSnapshotView
   ) -> Bool {
     overlays.sleevePort != 0
       && enterSleeve(datagram(batch.frames[row], in: memory), &batch, row, overlays)
@@ -342,7 +342,7 @@ public enum DecapStage {
   /// Variant for an already parsed UDP header.
   @inline(__always)
   static func enterSleeve(
-    _ opened: ParsedUDP?, _ batch: inout Batch, _ row: Int, _ overlays: OverlayView
+    _ opened: ParsedUDP?, _ batch: inout Batch, _ row: Int, _ overlays: DecapSnapshotView
   ) -> Bool {
     let frame = batch.frames[row]
     guard overlays.sleevePort != 0, let opened, opened.destinationPort == overlays.sleevePort
@@ -390,7 +390,7 @@ struct OuterHeaderFields: BitwiseCopyable {
 }
 
 /// A snapshot with the mesh's UDP ports cached, so that one comparison rules out both.
-struct OverlayView: BitwiseCopyable {
+struct DecapSnapshotView: BitwiseCopyable {
   let snapshot: ForwardingSnapshot
   /// The mesh's VXLAN port, or 0 without a mesh.
   let meshPort: UInt16

@@ -49,7 +49,7 @@ struct DecryptStage: ~Copyable {
   /// Decrypts up to `CryptoBatch.capacity` datagrams of a GRO packet in the driver's buffer.
   mutating func open(
     _ numbers: Range<Int>, of offload: GSOMetadata, _ borrowed: BorrowedPayload,
-    _ link: DecryptionKeys
+    _ link: ReceiveKeyIndices
   ) {
     packets.removeAll()
     for number in numbers {
@@ -76,7 +76,7 @@ struct DecryptStage: ~Copyable {
 
   /// Queues a single-buffer packet for decryption.
   @inline(__always)
-  private mutating func append(_ frame: Frame, row: Int, keys: DecryptionKeys) {
+  private mutating func append(_ frame: Frame, row: Int, keys: ReceiveKeyIndices) {
     var packet = CryptoBatch.Packet(
       offset: frame.address, length: frame.length, key: keys.opening)
     packet.formerKey = keys.previousReceiveKey
@@ -107,7 +107,7 @@ struct DecryptStage: ~Copyable {
 
   @inline(never)
   private mutating func openLongPacket(
-    _ row: Int, _ link: DecryptionKeys, _ batch: inout Batch, _ io: inout StageResources,
+    _ row: Int, _ link: ReceiveKeyIndices, _ batch: inout Batch, _ io: inout StageResources,
     snapshot: ForwardingSnapshot
   ) {
     let packet = batch.frames[row]
@@ -192,11 +192,11 @@ struct DecryptStage: ~Copyable {
       return
     }
     batch.links[row] = link
-    gatherDatagram(row, DecryptionKeys(record), &batch, &io)
+    gatherDatagram(row, ReceiveKeyIndices(record), &batch, &io)
   }
 
   private mutating func gatherDatagram(
-    _ row: Int, _ link: DecryptionKeys, _ batch: inout Batch, _ io: inout StageResources
+    _ row: Int, _ link: ReceiveKeyIndices, _ batch: inout Batch, _ io: inout StageResources
   ) {
     let frame = batch.frames[row]
     if link.opening == EndpointRecord.noKey {
@@ -243,7 +243,7 @@ extension DropReason {
 }
 
 /// The indices of a link's current and previous receive keys.
-struct DecryptionKeys: BitwiseCopyable {
+struct ReceiveKeyIndices: BitwiseCopyable {
   let opening: UInt16
   let previousReceiveKey: UInt16
 
@@ -262,7 +262,7 @@ struct DecryptionKeys: BitwiseCopyable {
 /// Caches the link of an SPI across consecutive ESP packets.
 private struct ESPLinkCache: BitwiseCopyable {
   private let identifier: UInt64
-  private let keys: DecryptionKeys
+  private let keys: ReceiveKeyIndices
   private let address: UnderlayAddress
   private let isResolved: Bool
   /// Set if all packets with this SPI are dropped.
@@ -273,7 +273,7 @@ private struct ESPLinkCache: BitwiseCopyable {
 
   private init(identifier: UInt64, refusal: DropReason) {
     self.identifier = identifier
-    keys = DecryptionKeys()
+    keys = ReceiveKeyIndices()
     address = UnderlayAddress.any
     isResolved = false
     self.refusal = refusal
@@ -281,7 +281,7 @@ private struct ESPLinkCache: BitwiseCopyable {
 
   private init(identifier: UInt64, _ record: EndpointRecord) {
     self.identifier = identifier
-    keys = DecryptionKeys(record)
+    keys = ReceiveKeyIndices(record)
     address = record.destination
     isResolved = record.isResolved
     refusal = record.isReceiving ? nil : .endpointUnknown
@@ -302,7 +302,7 @@ private struct ESPLinkCache: BitwiseCopyable {
   ///
   /// The source is not checked while the link is unresolved.
   @inline(__always)
-  func keys(from source: UnderlayAddress) -> (keys: DecryptionKeys, refusal: DropReason?) {
+  func keys(from source: UnderlayAddress) -> (keys: ReceiveKeyIndices, refusal: DropReason?) {
     let isOther = isResolved && address != source
     return (keys, refusal ?? (isOther ? .endpointUnknown : nil))
   }

@@ -143,6 +143,7 @@ extension FrameMemory {
     let length = bytes(of: frame).count
     var head = mutableBytes(at: frame.address, length: length)
     _ = Wire.clampSegmentSize(
-      of: &head, frameLength: Int(frame.length), mtu: Int(limit) &- InnerPacket.untaggedOffset)
+      of: &head, frameLength: Int(frame.length),
+      mtu: Int(limit) &- InnerPacketMTUInfo.untaggedOffset)
   }
 }

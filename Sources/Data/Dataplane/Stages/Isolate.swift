@@ -17,7 +17,7 @@ public enum IsolateStage {
     let origin = Location(bits: batch.origins[0])
     guard let own = snapshot.guard(of: origin.port) else {
       guard origin == snapshot.isolationParameters.gateway else { return }
-      let addresses: PatternList = snapshot.isolationParameters.gatewayAddresses
+      let addresses: BitPatternRange = snapshot.isolationParameters.gatewayAddresses
       for row in batch.rows where batch.verdicts[row].isByAddress {
         selectARPSender(of: batch.frames[row], among: addresses, &memory, snapshot)
       }
@@ -44,7 +44,7 @@ public enum IsolateStage {
   /// target. An isolated target in the inner subnet would not receive that request.
   @inline(never)
   private static func selectARPSender(
-    of frame: Frame, among addresses: PatternList, _ memory: inout FrameMemory,
+    of frame: Frame, among addresses: BitPatternRange, _ memory: inout FrameMemory,
     _ snapshot: ForwardingSnapshot
   ) {
     guard frame.length >= 42 else { return }
@@ -150,7 +150,7 @@ public enum IsolateStage {
       guard packet.count >= 28, packet.loadUInt32(at: 2) == 0x0800_0604 else {
         return .addressSpoofed
       }
-      guard SnapshotKey.station(packet.loadMACAddress(at: 8)) == own.station else {
+      guard SnapshotTableKey.station(packet.loadMACAddress(at: 8)) == own.station else {
         return .macSpoofed
       }
       // An ARP probe has a zero sender address (RFC 5227, section 2.1.1).
@@ -179,12 +179,12 @@ extension ForwardingSnapshot {
       || !matches(UInt64(address), isolationParameters.subnets)
   }
 
-  func matches(_ bits: UInt64, _ list: PatternList) -> Bool {
+  func matches(_ bits: UInt64, _ list: BitPatternRange) -> Bool {
     for place in list.places(of: patterns.count) where patterns[place].matches(bits) { return true }
     return false
   }
 
-  func has(_ address: UInt32, _ list: PatternList) -> Bool {
+  func has(_ address: UInt32, _ list: BitPatternRange) -> Bool {
     for place in list.places(of: patterns.count) where patterns[place].value == address {
       return true
     }
@@ -213,7 +213,9 @@ extension IsolateStage {
     guard let message = NDPMessage(packet, in: bytes) else {
       return .addressSpoofed
     }
-    if let named = message.station, SnapshotKey.station(named) != own.station { return .macSpoofed }
+    if let named = message.station, SnapshotTableKey.station(named) != own.station {
+      return .macSpoofed
+    }
     guard message.isSolicitation else {
       return isOwn(message.target, own, snapshot) ? nil : .addressSpoofed
     }
@@ -233,7 +235,8 @@ extension IsolateStage {
   )
     -> Bool
   {
-    guard let prefix: ClusterPrefix = snapshot.isolationParameters.prefix, bytes.count >= 40 else {
+    guard let prefix: ContainerIPv6Prefix = snapshot.isolationParameters.prefix, bytes.count >= 40
+    else {
       return true
     }
     let source = IPv6Address(high: bytes.loadUInt64(at: 8), low: bytes.loadUInt64(at: 16))

@@ -18,7 +18,9 @@ extension FrameMemory {
   mutating func encapsulate(
     _ frame: inout Frame, overIPv6 record: EndpointRecord, sourcePort: UInt16
   ) {
-    let (inner, length): (Frame, Int) = (frame, VXLANTemplate.length + IPv6AddressPair.extraLength)
+    let (inner, length): (Frame, Int) = (
+      frame, VXLANTemplate.length + OuterIPv6Addresses.extraLength
+    )
     let sum: UInt64 =
       inner.isChained ? sum(of: inner, 0..<Int(inner.length)) : longSum(bytes(of: inner))
     frame.address &-= UInt32(length)
@@ -35,7 +37,7 @@ extension FrameMemory {
   @inline(never)
   mutating func setSource(_ source: ShortID, overIPv6 packet: Frame) {
     var head = mutableBytes(
-      at: packet.address &+ UInt32(IPv6AddressPair.checksumOffset), length: 10)
+      at: packet.address &+ UInt32(OuterIPv6Addresses.checksumOffset), length: 10)
     let old: UInt32 = head.span.loadUInt32(at: 6)
     let new: UInt32 =
       VirtualNetwork(from: source, to: VirtualNetwork(bits: old >> 8).destination).bits << 8
@@ -48,10 +50,10 @@ extension FrameMemory {
   @inline(never)
   mutating func finishOuterChecksum(of packet: Frame) {
     let sum: UInt64 =
-      sum(of: packet, IPv6AddressPair.addressesOffset..<Int(packet.length))
+      sum(of: packet, OuterIPv6Addresses.addressesOffset..<Int(packet.length))
       &+ Self.pseudoRest(of: packet)
     var field = mutableBytes(
-      at: packet.address &+ UInt32(IPv6AddressPair.checksumOffset), length: 2)
+      at: packet.address &+ UInt32(OuterIPv6Addresses.checksumOffset), length: 2)
     field.store(finishedChecksum(of: sum), at: 0)
   }
 
@@ -60,20 +62,21 @@ extension FrameMemory {
   mutating func prepareOuterChecksumOffload(of packet: Frame) -> Bool {
     guard packet.length >= 62, isIPv6(packet) else { return false }
     var head = mutableBytes(at: packet.address, length: 62)
-    guard head[20] == IPProtocol.udp, head.span.loadUInt16(at: IPv6AddressPair.checksumOffset) == 0
+    guard head[20] == IPProtocol.udp,
+      head.span.loadUInt16(at: OuterIPv6Addresses.checksumOffset) == 0
     else {
       return false
     }
     let addresses: UInt64 = InternetChecksum.sum(
-      head.span.extracting(IPv6AddressPair.addressesOffset..<IPv6AddressPair.headerLength))
+      head.span.extracting(OuterIPv6Addresses.addressesOffset..<OuterIPv6Addresses.headerLength))
     head.store(
       InternetChecksum.fold(addresses &+ Self.pseudoRest(of: packet)),
-      at: IPv6AddressPair.checksumOffset)
+      at: OuterIPv6Addresses.checksumOffset)
     return true
   }
 
   /// The sum of the pseudo-header's protocol and length fields.
   private static func pseudoRest(of packet: Frame) -> UInt64 {
-    UInt64(IPProtocol.udp) &+ UInt64(packet.length) &- UInt64(IPv6AddressPair.headerLength)
+    UInt64(IPProtocol.udp) &+ UInt64(packet.length) &- UInt64(OuterIPv6Addresses.headerLength)
   }
 }

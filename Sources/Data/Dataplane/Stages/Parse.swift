@@ -26,8 +26,8 @@ public enum ParseStage {
         refuse(&batch, row, memory: memory, snapshot: snapshot)
         continue
       }
-      let source = SnapshotKey.station(sender)
-      let destination = SnapshotKey.station(receiver)
+      let source = SnapshotTableKey.station(sender)
+      let destination = SnapshotTableKey.station(receiver)
       batch.sourceKeys[row] = source
       batch.destinationKeys[row] = destination
       batch.sourceHomes[row] = stations.home(of: source)
@@ -83,7 +83,7 @@ extension ForwardingSnapshot {
   /// `PagedTableReader.missing`.
   @inline(__always)
   func neighbour(at address: UnderlayAddress) -> UInt64 {
-    sources.value(for: SnapshotKey.neighbour(address, seed: sources.seed))
+    sources.value(for: SnapshotTableKey.neighbour(address, seed: sources.seed))
   }
 
   /// Returns the VXLAN link to a peer, or nil if it is not a neighbour.

@@ -5,7 +5,7 @@ internal import Inet
 internal import Wire
 
 /// Passes host traffic from a kernel-bypass underlay to its TAP device.
-enum TapStage {
+enum HostTrafficStage {
   /// Moves non-overlay frames from the batch to the host, like `bpf/underlay.bpf.c`.
   static func process(
     _ batch: inout Batch, _ io: inout StageResources, snapshot: ForwardingSnapshot

@@ -17,7 +17,7 @@ struct DecryptedDatagram: BitwiseCopyable {
 /// A datagram counts as one received frame, and each further record as a copy. Trailing garbage
 /// counts as a copy dropped with `sleeveMalformed`. Only the last record stays in the datagram's
 /// chunk; the others are copied, so that they can be sent before unpacking ends.
-struct UnpackStage: ~Copyable {
+struct SleeveUnpackStage: ~Copyable {
   /// Queued datagrams, at most `Batch.capacity`.
   private(set) var count: Int = 0
   private var datagrams = [64 of DecryptedDatagram](repeating: DecryptedDatagram())

@@ -32,12 +32,12 @@ enum VLANStage {
     let type = bytes.loadUInt16(at: 12)
     if type == 0x8100 || type == 0x88A8 || type == 0x9100 { return .drop(.nestedTag) }
     guard receiver.isMulticast else {
-      let next = snapshot.port(under: SnapshotKey.member(receiver, of: uplink)) ?? uplink
+      let next = snapshot.port(under: SnapshotTableKey.member(receiver, of: uplink)) ?? uplink
       return next == port ? .drop(.samePort) : .forward(Location(next))
     }
     // Some switches reflect floods, which the sender would mistake for an address conflict.
     let isEcho =
-      port == uplink && snapshot.port(under: SnapshotKey.member(sender, of: uplink)) != nil
+      port == uplink && snapshot.port(under: SnapshotTableKey.member(sender, of: uplink)) != nil
     return isEcho ? .drop(.samePort) : .flood(on: uplink)
   }
 }
@@ -45,7 +45,7 @@ enum VLANStage {
 extension ForwardingSnapshot {
   /// The uplink of a member of a VLAN; nil for all others.
   func uplink(of member: Location) -> PortIndex? {
-    member.isEndpoint ? nil : port(under: SnapshotKey.uplink(of: member.port))
+    member.isEndpoint ? nil : port(under: SnapshotTableKey.uplink(of: member.port))
   }
 
   /// Returns whether a location is a VLAN member or uplink, to which connection tracking does not

@@ -61,10 +61,10 @@ extension XDPProgram {
   /// Unchanged associations are not interrupted. As far as capacity allows, new ones are added
   /// before stale ones are removed, so that rekeying loses no packets.
   public borrowing func setSecurityAssociations(
-    _ all: Set<SecurityAssociation>
+    _ all: Set<InboundSAIdentifier>
   ) throws(ProgramError) {
     precondition(kind == .underlay, "only the underlay has security associations")
-    let wanted = Set(all.map { SecurityAssociation(cprograms_security_association($0)) })
+    let wanted = Set(all.map { InboundSAIdentifier(cprograms_security_association($0)) })
     let capacity = XDPProgram.securityAssociationCapacity
     guard wanted.count <= capacity else {
       throw .tooManySecurityAssociations(count: wanted.count, capacity: capacity)
@@ -88,11 +88,11 @@ extension XDPProgram {
   }
 
   /// Reads this underlay program's association map from the kernel.
-  public borrowing func securityAssociations() throws(ProgramError) -> Set<SecurityAssociation> {
+  public borrowing func securityAssociations() throws(ProgramError) -> Set<InboundSAIdentifier> {
     precondition(kind == .underlay, "only the underlay has security associations")
     let keys = try associations.keys(
       capacity: XDPProgram.securityAssociationCapacity, blank: cprograms_security_association())
-    return Set(keys.map { SecurityAssociation($0) })
+    return Set(keys.map { InboundSAIdentifier($0) })
   }
 }
 
@@ -112,7 +112,7 @@ extension cprograms_overlay_address {
   }
 }
 
-extension SecurityAssociation {
+extension InboundSAIdentifier {
   fileprivate init(_ key: cprograms_security_association) {
     self.init(
       address: UnderlayAddress(IPv4Address(bits: UInt32(bigEndian: key.address))),
@@ -121,7 +121,7 @@ extension SecurityAssociation {
 }
 
 extension cprograms_security_association {
-  fileprivate init(_ association: SecurityAssociation) {
+  fileprivate init(_ association: InboundSAIdentifier) {
     self.init(
       address: association.address.digest.bigEndian,
       identifier: association.identifier.bigEndian)

@@ -66,14 +66,14 @@ public struct XDPAttachment: ~Copyable, Sendable {
       _ = cxdp_detach_link(linkDescriptor)
       return
     }
-    guard let attached = try InterfaceProgram.query(interfaceIndex) else { return }
+    guard let attached = try AttachedXDPProgramInfo.query(interfaceIndex) else { return }
     guard attached.identifier == programIdentifier else { throw attached.foreign(interfaceIndex) }
     try attached.detach(interfaceIndex)
   }
 
   /// Returns the mode of the Weft program on an interface, or nil if it has none.
   public static func ownMode(interfaceIndex: UInt32) throws(AttachError) -> AttachMode? {
-    guard let attached = try InterfaceProgram.query(interfaceIndex), attached.isOwn else {
+    guard let attached = try AttachedXDPProgramInfo.query(interfaceIndex), attached.isOwn else {
       return nil
     }
     return attached.mode
@@ -83,7 +83,7 @@ public struct XDPAttachment: ~Copyable, Sendable {
   ///
   /// Ignores foreign programs. Throws if a running process holds the program by a BPF link.
   public static func detachOwn(interfaceIndex: UInt32) throws(AttachError) -> Bool {
-    guard let attached = try InterfaceProgram.query(interfaceIndex), attached.isOwn else {
+    guard let attached = try AttachedXDPProgramInfo.query(interfaceIndex), attached.isOwn else {
       return false
     }
     try attached.detach(interfaceIndex)

@@ -53,7 +53,7 @@ extension XDPProgram {
   private borrowing func take(
     _ interfaceIndex: UInt32, _ mode: AttachMode, _ lifetime: AttachmentLifetime
   ) throws(AttachError) -> AttachResult {
-    let call = AttachCall("attaching the XDP program '\(kind)'", interfaceIndex, mode)
+    let call = AttachErrorContext("attaching the XDP program '\(kind)'", interfaceIndex, mode)
     var link: CInt?
     switch lifetime {
     case .withProcess:
@@ -72,8 +72,8 @@ extension XDPProgram {
   /// for a foreign one.
   private borrowing func predecessor(
     on interfaceIndex: UInt32, _ mode: AttachMode
-  ) throws(AttachError) -> InterfaceProgram? {
-    guard let attached = try InterfaceProgram.query(interfaceIndex) else { return nil }
+  ) throws(AttachError) -> AttachedXDPProgramInfo? {
+    guard let attached = try AttachedXDPProgramInfo.query(interfaceIndex) else { return nil }
     guard attached.isOwn, attached.name == kind.programName else {
       throw attached.foreign(interfaceIndex)
     }
@@ -86,7 +86,7 @@ extension XDPProgram {
 
   /// Attaches without a link; the kernel makes sure that only `predecessor` is replaced.
   private borrowing func replace(
-    _ predecessor: InterfaceProgram?, _ call: AttachCall
+    _ predecessor: AttachedXDPProgramInfo?, _ call: AttachErrorContext
   ) throws(AttachError) {
     var old: CInt = -1
     if let predecessor {

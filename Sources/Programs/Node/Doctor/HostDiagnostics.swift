@@ -76,7 +76,7 @@ package struct HostDiagnostics {
   /// Loads the configuration, falling back to defaults so that the other checks still run.
   private mutating func read(_ path: String) throws -> Configuration {
     do throws(DaemonError) {
-      let file = ConfigurationFile(path: path, machine: machine)
+      let file = ConfigurationLoader(path: path, machine: machine)
       let configuration: Configuration = try file.read(isServed: true, waits: false)
       for remark in configuration.remarks { add(.configuration, .note, remark.description) }
       if let blocker = AllocationOptions(configuration, routes: machine.routes)?.blocker {
@@ -104,16 +104,16 @@ package struct HostDiagnostics {
         add(.kernel, .problem, "no \(name): \(error)", "use a kernel with \(option)")
       }
     }
-    attempt("AF_XDP", "CONFIG_XDP_SOCKETS") { try KernelProbes.tryXDPSocket() }
+    attempt("AF_XDP", "CONFIG_XDP_SOCKETS") { try KernelFeatureProbes.tryXDPSocket() }
     attempt("XDP programs", "CONFIG_BPF_SYSCALL") { _ = try XDPProgram(.port) }
-    attempt("veth pairs", "CONFIG_VETH") { try KernelProbes.tryPair() }
+    attempt("veth pairs", "CONFIG_VETH") { try KernelFeatureProbes.tryPair() }
     if working.count == 3 {
       attempt("shared UMEM", "the AF_XDP of Linux 5.10") {
-        try KernelProbes.tryPair(UMEM.trySharing)
+        try KernelFeatureProbes.tryPair(UMEM.trySharing)
       }
     }
     if needsFilter {
-      attempt("nftables", "CONFIG_NF_TABLES") { try KernelProbes.tryNftables() }
+      attempt("nftables", "CONFIG_NF_TABLES") { try KernelFeatureProbes.tryNftables() }
     }
     if !working.isEmpty { add(.kernel, .ok, working.joined(separator: ", ")) }
     if HostFacts.number("net/core/bpf_jit_enable") == 0 {
@@ -140,8 +140,8 @@ package struct HostDiagnostics {
 
   private mutating func findOwner(of port: HostFacts.Port, at address: UnderlayAddress) {
     guard let socket = port.socket(at: address) else { return add(.ports, .ok, "\(port) is free") }
-    if let process = Processes.owner(ofSocket: socket) {
-      let owner: String = "\(Processes.name(of: process)), process \(process)"
+    if let process = ProcessLookup.owner(ofSocket: socket) {
+      let owner: String = "\(ProcessLookup.name(of: process)), process \(process)"
       add(
         .ports, .problem, "\(port) is in use by \(owner)",
         "stop that process, or configure another port")
@@ -168,7 +168,8 @@ package struct HostDiagnostics {
   /// Checks this process's limits and capabilities. A systemd unit may have different ones.
   private mutating func checkLimits(workers: Int, bytes: Int) {
     func value(_ file: String, _ words: String...) -> String {
-      KernelProbes.lines(of: file).first { $0.starts(with: words) }?.dropFirst(words.count).first
+      KernelFeatureProbes.lines(of: file).first { $0.starts(with: words) }?.dropFirst(words.count)
+        .first
         ?? ""
     }
     let before: Int = found.count

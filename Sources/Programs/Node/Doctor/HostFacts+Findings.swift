@@ -147,11 +147,11 @@ extension HostFacts {
 
   /// Reports the firewall chains that block a port in one direction.
   private func closings(
-    of port: Port, _ direction: SimulatedPacket.Direction, by filter: Ruleset,
+    of port: Port, _ direction: SimulatedPacket.Direction, by filter: ThirdPartyRuleset,
     overIPv6: Bool = false
   ) -> [HostCheckResult] {
     let (isUDP, isOutbound) = (port.kind == "udp", direction == .output)
-    func blockers(with host: IPv4Address?) -> [Ruleset.BlockingChain] {
+    func blockers(with host: IPv4Address?) -> [ThirdPartyRuleset.BlockingChain] {
       var packet = SimulatedPacket(direction, by: interface?.name, isUDP: isUDP, port: port.number)
       let other: IPv4Prefix? = host.map { IPv4Prefix($0, clamping: 32) }
       packet.isIPv6 = overIPv6

@@ -44,7 +44,7 @@ struct HostFacts {
   /// The routes to peers and VTEPs that are configured by IP address.
   var routes: [(host: UnderlayAddress, route: SocketRoute?)] = []
   /// The host's nftables ruleset; nil if it cannot be read.
-  var filter: Ruleset?
+  var filter: ThirdPartyRuleset?
   /// Firewall rules that drop container DNS queries. Checked only if Weft's firewall is disabled.
   var dnsBlockers: [String] = []
   var isReversePathStrict: Bool = false
@@ -65,10 +65,10 @@ extension HostFacts {
     self.init(configuration: configuration, workerCount: workerCount, wallClock: wallClock)
     release = (try? Sysctl("kernel/osrelease").value()) ?? ""
     supportsMultiBuffer = UMEM.isMultiBufferSupported
-    isClockSynchronised = KernelProbes.isClockSynchronised
+    isClockSynchronised = KernelFeatureProbes.isClockSynchronised
     cipherProblem = CipherSuite.libraryProblem
     try? checkNetwork()
-    filter = try? Ruleset.read()
+    filter = try? ThirdPartyRuleset.read()
     if !configuration.firewall.isEnabled, let filter, let names = DNSOptions(configuration) {
       dnsBlockers = ThirdPartyFirewalls.blockers(
         to: FirewallRules.DNSListener(
@@ -78,7 +78,7 @@ extension HostFacts {
       ["all", interface?.name ?? "default"].compactMap {
         Self.number("net/ipv4/conf/\($0)/rp_filter")
       }.max() == 1
-    let neighbours: String? = KernelProbes.lines(of: "/proc/net/stat/arp_cache").last?.first
+    let neighbours: String? = KernelFeatureProbes.lines(of: "/proc/net/stat/arp_cache").last?.first
     note(
       "neighbours", neighbours.flatMap { Int($0, radix: 16) }, "net/ipv4/neigh/default/gc_thresh3")
     note(
@@ -123,8 +123,8 @@ extension HostFacts {
     uplinkCount = Set(try netlink.routes().filter { $0.gateway != nil }.map(\.outInterface)).count
     guard let name = configuration.underlay.interface, let link = try netlink.link(named: name)
     else { return }
-    let queues: QueueCounts = try QueueCounter().counts(of: link)
-    let offloads = try Offloads()
+    let queues: QueueCounts = try ActiveQueueCountReader().counts(of: link)
+    let offloads = try EthtoolOffloads()
     interface = Interface(
       name: link.name, kind: link.kind, mtu: link.mtu, receiveQueues: queues.receive,
       transmitQueues: queues.transmit, driver: (try? offloads.driver(link.name)) ?? "",
@@ -144,7 +144,7 @@ extension HostFacts.Port {
   /// is free.
   func socket(at address: UnderlayAddress) -> String? {
     let sockets: [[String]] = ["", "6"].flatMap {
-      KernelProbes.lines(of: "/proc/net/\(kind)\($0)")
+      KernelFeatureProbes.lines(of: "/proc/net/\(kind)\($0)")
     }
     let taker: [String]? = sockets.first { fields in
       guard fields.count > 9, kind == "udp" || fields[3] == "0A",

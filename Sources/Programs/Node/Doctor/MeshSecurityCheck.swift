@@ -19,7 +19,7 @@ package enum MeshSecurityCheck {
   /// Checks a configuration file for `weft launch`, and returns one line of JSON.
   package static func report(of path: String) throws -> String {
     let machine = try SystemInfo()
-    let file: Configuration = try ConfigurationFile(path: path, machine: machine).read(
+    let file: Configuration = try ConfigurationLoader(path: path, machine: machine).read(
       isServed: true)
     let found: [HostCheckResult] = findings(
       file, addresses: machine.underlayAddresses.flatMap(\.value))

@@ -72,9 +72,9 @@ extension WeaveMigrationState {
   private func isRouterRunning(on machine: SystemInfo) -> Bool {
     let own: String? = SystemFiles().destination(of: "/proc/self/ns/net")
     return machine.udpReceivers.contains { Int($0.port) == port }
-      || Processes.all.contains {
+      || ProcessLookup.all.contains {
         SystemFiles().destination(of: NetworkNamespace.path(ofProcess: $0)) == own
-          && Processes.name(of: $0) == "weaver"
+          && ProcessLookup.name(of: $0) == "weaver"
       }
   }
 
@@ -83,7 +83,7 @@ extension WeaveMigrationState {
     let named: [String] = SystemFiles().entries(of: "/run/netns").map { "/run/netns/\($0)" }
     var paths: [Int32: String] = [:]
     for path in known.map(\.namespace) + named
-      + Processes.all.map(NetworkNamespace.path(ofProcess:))
+      + ProcessLookup.all.map(NetworkNamespace.path(ofProcess:))
     {
       guard let number = try? netlink.number(of: NetworkNamespace(path: path)) else { continue }
       if paths[number] == nil { paths[number] = path }
@@ -107,7 +107,7 @@ extension WeaveMigrationState {
       // Docker moved this interface in for one of its networks.
       if inner.name != AttachSpecification.defaultInterfaceName { pair.netns = docker.sandbox }
     }
-    let hairpin: [[String]] = KernelProbes.lines(
+    let hairpin: [[String]] = KernelFeatureProbes.lines(
       of: "/sys/class/net/\(link.name)/brport/hairpin_mode")
     return Container(pair, mtu: inner.mtu, hasHairpin: hairpin == [["1"]])
   }

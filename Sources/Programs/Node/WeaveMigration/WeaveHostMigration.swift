@@ -90,7 +90,7 @@ package struct WeaveHostMigration {
     changes +=
       try migrationState.data()?.inheritance(containers: pairs, exposed: migrationState.exposed)
       ?? []
-    try StoreFile(path: configuration.storePath).write(changes)
+    try StoreDatabase(path: configuration.storePath).write(changes)
   }
 
   private func adopt(
@@ -138,7 +138,7 @@ package struct WeaveHostMigration {
     done.wait()
     guard failures.isEmpty else { throw DaemonError(.failed, failures.joined(separator: "\n")) }
     // Detach containers added since the migration, because Weave Net will reuse their addresses.
-    for pair in try AttachmentListing.read().attachments { try pair.detach() }
+    for pair in try RecoveredAttachments.read().attachments { try pair.detach() }
     // Delete the store: its copy of the IPAM ring becomes stale and must never be reused.
     for path in ["-wal", ""].map({ configuration.storePath + $0 })
     where FileManager.default.fileExists(atPath: path) {

@@ -5,13 +5,13 @@ import Synchronization
 
 /// The context of a running scenario: progress reporting, cancellation and cleanup.
 package final class ScenarioRun: Sendable {
-  package let interruption: Interruption
+  package let interruption: RunCancellationFlag
   package let cleanUps: CleanUps
   private let sink: @Sendable (String) -> Void
 
   /// `sink` receives progress lines without a trailing newline.
   package init(
-    interruption: Interruption = Interruption(), cleanUps: CleanUps = CleanUps(),
+    interruption: RunCancellationFlag = RunCancellationFlag(), cleanUps: CleanUps = CleanUps(),
     progress sink: @escaping @Sendable (String) -> Void = { _ in }
   ) {
     self.interruption = interruption
@@ -31,12 +31,12 @@ package final class ScenarioRun: Sendable {
 
   /// Throws if the run was interrupted.
   package func check() throws(ScenarioError) {
-    if interruption.isRequested { throw Interruption.error }
+    if interruption.isRequested { throw RunCancellationFlag.error }
   }
 
   /// Sleeps, but throws as soon as the run is interrupted.
   package func wait(seconds: Double) throws(ScenarioError) {
-    if interruption.wait(seconds: seconds) { throw Interruption.error }
+    if interruption.wait(seconds: seconds) { throw RunCancellationFlag.error }
   }
 
   /// Sleeps until a `Stopwatch` time, but throws as soon as the run is interrupted.

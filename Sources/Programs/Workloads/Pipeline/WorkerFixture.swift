@@ -10,7 +10,7 @@ import XDP
 /// Forwarding tables that several `WorkerFixture` instances can share.
 package struct PipelineTables: Sendable {
   let snapshots: SnapshotMemory
-  let control: PipelineControl
+  let control: BenchmarkControlPlane
 }
 
 /// A worker's environment: two in-memory ports, frame memory and a MAC table.
@@ -40,7 +40,7 @@ package final class WorkerFixture {
   let snapshots: SnapshotMemory
   let input: MemoryPort
   let output: MemoryPort
-  package let control: PipelineControl
+  package let control: BenchmarkControlPlane
   private var traffic: PipelineTraffic
   private(set) var arrivedCount = 0
   private(set) var leftCount = 0
@@ -58,7 +58,7 @@ package final class WorkerFixture {
     limits.stationCountMax = stationCount
     control =
       try shared?.control
-      ?? PipelineControl(try ForwardingModel(memory: snapshots, seed: 1, options: limits))
+      ?? BenchmarkControlPlane(try ForwardingModel(memory: snapshots, seed: 1, options: limits))
     traffic = PipelineTraffic(
       options.way, size: options.size, farCount: options.entries, seed: 1)
     let isInbound = options.way == .decapsulate
@@ -145,7 +145,7 @@ package final class WorkerFixture {
     else { throw ScenarioError(.failed, "the table took \(number) endpoints; it is full") }
     model.setEndpoint(
       index,
-      reached: EndpointPath(
+      reached: TunnelEndpointPath(
         sourceMAC: PipelineTopology.ownMAC, destinationMAC: PipelineTopology.endpointMAC(number),
         source: UnderlayAddress(PipelineTopology.ownAddress),
         destination: UnderlayAddress(PipelineTopology.endpointAddress(number)),

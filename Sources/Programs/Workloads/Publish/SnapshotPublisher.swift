@@ -18,7 +18,7 @@ package final class SnapshotPublisher: Sendable {
   private let books = Mutex(Totals())
 
   /// Starts the thread and waits until it runs on `core`.
-  package init(_ control: PipelineControl, entries: Int, core: Int) {
+  package init(_ control: BenchmarkControlPlane, entries: Int, core: Int) {
     let hasBegun = DispatchSemaphore(value: 0)
     Thread { [self] in
       _ = clinux_pin_thread(UInt32(core))

@@ -29,7 +29,7 @@ package struct TableUpdateBenchmark: ~Copyable {
   /// Starts a concurrent snapshot reader on `core`, as worker 1.
   package func startReader(core: Int) -> BusySnapshotReader {
     BusySnapshotReader(
-      memory: table.memory, keys: workload.stations.prefix(4096).map(SnapshotKey.station),
+      memory: table.memory, keys: workload.stations.prefix(4096).map(SnapshotTableKey.station),
       core: core)
   }
 

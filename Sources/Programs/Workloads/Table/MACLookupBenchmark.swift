@@ -33,7 +33,7 @@ package struct MACLookupBenchmark: ~Copyable {
     self.memory = memory
     self.writer = writer
     reader = SnapshotReader(memory: memory, worker: 0)
-    wanted = workload.wanted.map { SnapshotKey.station(workload.stations[$0]) }
+    wanted = workload.wanted.map { SnapshotTableKey.station(workload.stations[$0]) }
     expected = workload.wanted.reduce(0) { $0 &+ MACLookupBenchmark.station($1).value }
   }
 

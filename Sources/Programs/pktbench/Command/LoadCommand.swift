@@ -54,11 +54,13 @@ struct LoadCommand: ParsableCommand {
     guard SystemInfo.isRoot else { throw ScenarioError(.permission, "load requires root") }
     // The load generator has a private /run.
     let root: String = "/proc/\(ProcessInfo.processInfo.processIdentifier)/root"
-    let sockets: [PortSocket] = [port, underlay].map {
-      PortSocket(path: root + URL(filePath: $0).resolvingSymlinksInPath().path, kind: .memif)
+    let sockets: [SharedMemoryServerSocket] = [port, underlay].map {
+      SharedMemoryServerSocket(
+        path: root + URL(filePath: $0).resolvingSymlinksInPath().path, kind: .memif)
     }
     let load = try LoadProcess(
-      try LoadClient.own(), at: .init(entrance: sockets[0], outlet: sockets[1]), of: "weftd",
+      try LoadGeneratorExecutable.own(), at: .init(entrance: sockets[0], outlet: sockets[1]),
+      of: "weftd",
       core: try SystemInfo().cores.first ?? 0, in: run)
     try load.begin(.encap, size: size, flows: 1)
     let slices: [LoadSample] = try load.slices(seconds: seconds)

@@ -35,7 +35,7 @@ struct ReportCommand: ParsableCommand {
       try output.check()
       let report = try BenchmarkReport(file: file)
       if html != nil || (svg == nil && markdown.isEmpty) { try output.write(report) }
-      for path in markdown { try MarkdownPage(path: path).write(report) }
+      for path in markdown { try MarkdownTableUpdater(path: path).write(report) }
       guard let svg else { return }
       guard let chart = report.charts.first else {
         throw ScenarioError(.file, "--svg: \(file) has no curve; accepted: a run with three sizes")

@@ -113,13 +113,13 @@ struct ScenarioOptions<Measured: Scenario>: ParsableArguments {
     help: Self.help(
       "Use IPv6 in the overlay, the underlay or both.", "inside|outside|both",
       if: Measured.description.hasStreams))
-  var ipv6: StreamIPv6?
+  var ipv6: StreamIPv6Layers?
 
   @Option(
     help: Self.help(
       "The port type: veths (data plane only) or shared memory (a full weftd).", "veth|memif|dpdk",
       if: Measured.description.hasSharedMemory))
-  var ports: PortChoice?
+  var ports: PortKindOption?
 
   @Option(
     help: Self.help(
@@ -156,7 +156,7 @@ struct ScenarioOptions<Measured: Scenario>: ParsableArguments {
     help: Self.help(
       "With memif or dpdk: the load generator's driver.", "dpdk|own",
       if: Measured.description.hasSharedMemory))
-  var client: ClientChoice?
+  var client: LoadGeneratorDriver?
 
   @Option(
     help: Self.help(

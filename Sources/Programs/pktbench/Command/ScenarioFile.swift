@@ -52,11 +52,11 @@ struct ScenarioFile {
 
 /// Converts TOML keys to a `ScenarioRequest`, collecting all errors.
 private struct ScenarioFileReader {
-  var issues: ConfigurationIssues
+  var issues: ConfigurationIssueCollector
   let members: [String: TOMLNode]
 
   init(file: String, members: [String: TOMLNode]) {
-    issues = ConfigurationIssues(file: file)
+    issues = ConfigurationIssueCollector(file: file)
     self.members = members
   }
 
@@ -106,17 +106,21 @@ private struct ScenarioFileReader {
       datapaths: list("datapath", of: #""automatic", "engine" or "xdp-underlay""#) {
         StreamDatapath(rawValue: $0.name ?? "")
       },
-      ipv6: value("ipv6", #""inside", "outside" or "both""#) { StreamIPv6(rawValue: $0.name ?? "") }
+      ipv6: value("ipv6", #""inside", "outside" or "both""#) {
+        StreamIPv6Layers(rawValue: $0.name ?? "")
+      }
     )
     requested.sharedMemory = SharedMemoryOptions(
-      ports: value("ports", #""veth", "memif" or "dpdk""#) { PortChoice(rawValue: $0.name ?? "") },
+      ports: value("ports", #""veth", "memif" or "dpdk""#) {
+        PortKindOption(rawValue: $0.name ?? "")
+      },
       underlay: value("underlay", #""memif" or "dpdk""#) {
         SharedMemoryPortKind(rawValue: $0.name ?? "")
       },
       flows: list("flows", of: "whole numbers") { $0.wholeNumber },
       hasPolicy: value("policy", "true or false") { $0.flag },
       silentCount: value("silent", "a whole number") { $0.wholeNumber },
-      client: value("client", #""dpdk" or "own""#) { ClientChoice(rawValue: $0.name ?? "") },
+      client: value("client", #""dpdk" or "own""#) { LoadGeneratorDriver(rawValue: $0.name ?? "") },
       program: value("weftd", "a path in quotes") { $0.name },
       holdSeconds: value("hold", "a number") { $0.number },
       ring: value("ring", "a whole number") { $0.wholeNumber })

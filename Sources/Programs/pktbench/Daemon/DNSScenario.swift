@@ -20,7 +20,7 @@ enum DNSScenario: Scenario {
       counts only the server.
         names.p99  99th percentile latency, at half the slower server's rate
       """,
-    entries: NumberSetting(range: 1...100_000, fallback: [1000, 100_000], unit: "names"),
+    entries: NumericOptionSpec(range: 1...100_000, fallback: [1000, 100_000], unit: "names"),
     entriesMeaning: "DNS records per server", competitors: [unbound, StandaloneDaemon.few],
     defaultCompetitors: [unbound, StandaloneDaemon.few], pairs: 5, seconds: 1, needsRoot: true)
 

@@ -25,7 +25,7 @@ enum IPAMScenario: Scenario {
         addresses.crowd  allocations per second with \(callerCount) concurrent clients. A \
       duplicate or leaked address fails the run.
       """,
-    entries: NumberSetting(range: 2...100_000, fallback: [100_000], unit: "addresses"),
+    entries: NumericOptionSpec(range: 2...100_000, fallback: [100_000], unit: "addresses"),
     entriesMeaning: "Allocated addresses", competitors: [bareWrite, StandaloneDaemon.few],
     defaultCompetitors: [bareWrite, StandaloneDaemon.few], pairs: 7, seconds: 0.2, needsRoot: true)
 

@@ -26,7 +26,7 @@ enum RestartGapScenario: Scenario {
         The run fails unless the attachments, host interfaces, rules, BPF port maps and store end \
       up with exactly the remaining containers.
       """,
-    entries: NumberSetting(range: 1...250, fallback: [250], unit: "containers"),
+    entries: NumericOptionSpec(range: 1...250, fallback: [250], unit: "containers"),
     entriesMeaning: "Remaining containers", competitors: [], defaultCompetitors: [], pairs: 3,
     seconds: 2, needsRoot: true)
 

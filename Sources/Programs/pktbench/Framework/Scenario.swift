@@ -17,7 +17,7 @@ protocol Scenario: SendableMetatype {
 }
 
 /// The range and defaults of a numeric option.
-struct NumberSetting: Equatable, Sendable {
+struct NumericOptionSpec: Equatable, Sendable {
   let range: ClosedRange<Int>
   /// The default values.
   let fallback: [Int]
@@ -34,17 +34,17 @@ struct ScenarioDescription: Sendable {
   /// The methodology, shown by `--help`.
   let method: String
   /// Frame sizes, excluding the FCS.
-  var sizes: NumberSetting?
+  var sizes: NumericOptionSpec?
   /// Table sizes.
-  let entries: NumberSetting?
+  let entries: NumericOptionSpec?
   /// The help text for `--entries`.
   var entriesMeaning: String = "Forwarding table entries"
   /// Batch sizes, in packets.
-  var batches: NumberSetting?
+  var batches: NumericOptionSpec?
   /// Numbers of destination peers.
-  var peers: NumberSetting?
+  var peers: NumericOptionSpec?
   /// The MTU of the link between the hosts. The range of `sizes` assumes the default MTU.
-  var wireMTU: NumberSetting?
+  var wireMTU: NumericOptionSpec?
   /// Additional competitors for `--encrypted`, or nil if encryption is unsupported.
   var competitorsOfEncrypted: [String]?
   /// Whether the scenario accepts `StreamOptions`.
@@ -64,10 +64,11 @@ struct ScenarioDescription: Sendable {
 enum Scenarios {
   /// In the order of the help.
   static let all: [any Scenario.Type] = [
-    PipelineScenario.self, TableScenario.self, PublishScenario.self, WorkersScenario.self,
+    PipelineScenario.self, MACLookupScenario.self, SnapshotPublishScenario.self,
+    WorkersScenario.self,
     CipherScenario.self, EncapScenario.self, DecapScenario.self, BridgeScenario.self,
     StreamScenario.self, SleeveScenario.self, EncryptedScenario.self, LatencyScenario.self,
-    LossScenario.self, IdleScenario.self, PortsScenario.self, ConnectionsScenario.self,
+    LossScenario.self, IdleScenario.self, IdlePortsScenario.self, FilterOverheadScenario.self,
     DNSScenario.self, IPAMScenario.self, RestartGapScenario.self,
   ]
 }

@@ -77,7 +77,7 @@ extension ScenarioDescription {
     let longest = sizes.range.upperBound
     let other = longest + wireMTU - usual
     var description = self
-    description.sizes = NumberSetting(
+    description.sizes = NumericOptionSpec(
       range: sizes.range.lowerBound...other,
       fallback: sizes.fallback.map { $0 == longest ? other : $0 }, unit: sizes.unit)
     return description
@@ -139,7 +139,7 @@ extension ScenarioDescription {
   }
 
   /// Returns a numeric option's range and defaults, or nil if it is unsupported.
-  private func setting(_ option: String) -> NumberSetting? {
+  private func setting(_ option: String) -> NumericOptionSpec? {
     switch option {
     case "size": sizes
     case "entries": entries
@@ -176,7 +176,7 @@ extension ScenarioDescription {
   }
 
   /// Returns an error message if the values are invalid.
-  func problem(_ numbers: [Int], in setting: NumberSetting) -> String? {
+  func problem(_ numbers: [Int], in setting: NumericOptionSpec) -> String? {
     if numbers.isEmpty { return "no number is given" }
     if numbers.count > Self.valuesMax { return "\(numbers.count) numbers are too many" }
     if let number = numbers.first(where: { !setting.range.contains($0) }) {
@@ -198,7 +198,7 @@ extension ScenarioDescription {
   }
 }
 
-extension NumberSetting {
+extension NumericOptionSpec {
   /// A description of the valid values.
   var accepted: String {
     "up to \(ScenarioDescription.valuesMax) numbers of \(unit) \(interval)"

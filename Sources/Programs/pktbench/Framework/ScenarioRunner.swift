@@ -69,7 +69,7 @@ struct ScenarioRunner {
     try measure(run, &report)
     try run.check()
     report.machine = watch.report()
-    report.machine.gigahertz = ProcessorClock.gigahertz()
+    report.machine.gigahertz = CPUFrequencyProbe.gigahertz()
     report.limits = try? DoctorCommand.findings().filter { $0.level != .ok }.map(\.sentence)
     return report
   }

@@ -87,10 +87,11 @@ struct StandardSuite {
       requested: .init(batches: [32], peers: [1]),
       samples: 32, brevity: 0.1),
     Step(
-      title: "look-ups", scenario: TableScenario.self, requested: .init(entries: [1024, 65_536]),
+      title: "look-ups", scenario: MACLookupScenario.self,
+      requested: .init(entries: [1024, 65_536]),
       samples: 4, brevity: 0.3),
     Step(
-      title: "policies and services", scenario: ConnectionsScenario.self, requested: .init(),
+      title: "policies and services", scenario: FilterOverheadScenario.self, requested: .init(),
       samples: 16, tool: "iptables"),
     Step(
       title: "names", scenario: DNSScenario.self,
@@ -139,7 +140,7 @@ struct StandardSuite {
     var looks: [String: () throws -> Void] = [
       "ovs-dpdk": {
         _ = try OpenVSwitch.root()
-        _ = try LoadClient.compilerFlags()
+        _ = try LoadGeneratorExecutable.compilerFlags()
       },
       "vpp": { _ = try VPPHost.prefix() },
       "testpmd": { try TestpmdSwitch.check() }, "wireguard-go": { _ = try WireGuardGo.find() },

@@ -40,9 +40,9 @@ extension NetlinkSocket {
   }
 
   private mutating func createDevice(
-    _ name: String, kind: String, mtu: Int, _ data: (inout NetlinkMessage) -> Void
+    _ name: String, kind: String, mtu: Int, _ data: (inout NetlinkRequestBuilder) -> Void
   ) throws(HostNetworkError) -> InterfaceIndex {
-    var message = NetlinkMessage(
+    var message = NetlinkRequestBuilder(
       type: RTM_NEWLINK, flags: NLM_F_CREATE | NLM_F_EXCL, header: ifinfomsg())
     message.append(IFLA_IFNAME, name: name)
     message.append(IFLA_MTU, UInt32(mtu))
@@ -65,7 +65,7 @@ extension NetlinkSocket {
   ) throws(HostNetworkError) {
     var header = ifinfomsg()
     header.ifi_index = interface.rawValue
-    var message = NetlinkMessage(type: RTM_SETLINK, header: header)
+    var message = NetlinkRequestBuilder(type: RTM_SETLINK, header: header)
     message.append(IFLA_MASTER, UInt32(bitPattern: master.rawValue))
     try request(message, call: "RTM_SETLINK", subject: "a bridge's port")
   }
@@ -78,7 +78,7 @@ extension NetlinkSocket {
     header.ndm_family = UInt8(AF_INET)
     header.ndm_ifindex = interface.rawValue
     header.ndm_state = UInt16(NUD_PERMANENT)
-    var message = NetlinkMessage(
+    var message = NetlinkRequestBuilder(
       type: RTM_NEWNEIGH, flags: NLM_F_CREATE | NLM_F_REPLACE, header: header)
     message.append(Int(NDA_DST), address)
     message.append(Int(NDA_LLADDR), mac)
@@ -95,7 +95,7 @@ extension NetlinkSocket {
     // A bridge treats a permanent entry as a local address.
     header.ndm_state = UInt16(endpoint == nil ? NUD_NOARP : NUD_NOARP | NUD_PERMANENT)
     header.ndm_flags = UInt8(endpoint == nil ? NTF_MASTER : NTF_SELF)
-    var message = NetlinkMessage(
+    var message = NetlinkRequestBuilder(
       type: RTM_NEWNEIGH, flags: NLM_F_CREATE | NLM_F_REPLACE, header: header)
     message.append(Int(NDA_LLADDR), mac)
     if let endpoint { message.append(Int(NDA_DST), endpoint) }
@@ -116,7 +116,7 @@ extension NetlinkSocket {
   private mutating func statistic(
     _ word: Int, of name: String
   ) throws(HostNetworkError) -> UInt64 {
-    var message = NetlinkMessage(type: RTM_GETLINK, header: ifinfomsg())
+    var message = NetlinkRequestBuilder(type: RTM_GETLINK, header: ifinfomsg())
     message.append(IFLA_IFNAME, name: name)
     var value: UInt64 = 0
     try request(message, call: "RTM_GETLINK", subject: name) {

@@ -92,7 +92,7 @@ final class ForwardingTestbed: Sendable {
   }
 
   /// Sends one frame per flow and throws unless all arrive intact. `reader` decrypts them if given.
-  func prove(reading reader: ESPReader? = nil) throws {
+  func prove(reading reader: ESPPacketVerifier? = nil) throws {
     let (netns, interface) = flows.way == .decap ? (near, "near0") : (far, "far0")
     let receiver = try netns.visit { try FrameSampler(interface: interface) }
     defer { receiver.close() }
@@ -101,7 +101,7 @@ final class ForwardingTestbed: Sendable {
     try sink.redirect(to: nil)
   }
 
-  private func expectEveryFlow(at receiver: FrameSampler, _ reader: ESPReader?) throws {
+  private func expectEveryFlow(at receiver: FrameSampler, _ reader: ESPPacketVerifier?) throws {
     try warmUp(receiver)
     var seen: Set<Int> = []
     for burst in 0..<(TrafficProfile.count / 64) {
@@ -199,7 +199,7 @@ extension NetlinkSocket {
   /// Disables IPv6 and TX offloads on an interface.
   mutating func silenceInterface(_ name: String) throws(HostNetworkError) {
     try Sysctl("net/ipv6/conf/\(name)/disable_ipv6").set("1")
-    try Offloads().disableOffloads(of: name)
+    try EthtoolOffloads().disableOffloads(of: name)
   }
 
   /// Brings an interface up with IPv6 disabled. Also disables TX offloads unless `withOffloads`.

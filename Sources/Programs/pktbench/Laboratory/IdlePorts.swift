@@ -75,14 +75,14 @@ extension NetlinkSocket {
   }
 }
 
-extension WeftHost {
+extension InProcessWeftHost {
   /// Opens a data plane port for each idle veth. Returns the seconds taken per port.
   func serve(_ crowd: IdlePorts, in run: ScenarioRun) throws -> [Double] {
     let links = crowd.links
     let engine = try engine()
     return try inBatches(of: links.count, in: run) { [self] number in
       try engine.openPort(
-        request(links[number], port: WeftHost.crowdPort(number), kind: .station))
+        request(links[number], port: InProcessWeftHost.crowdPort(number), kind: .station))
     } progress: {
       "\($0) of \(links.count) ports are open"
     }
@@ -105,7 +105,7 @@ extension WeftHost {
   func inspect(at crowd: IdlePorts, in run: ScenarioRun) throws -> [Double] {
     let engine = try engine()
     return try inBatches(of: crowd.links.count, in: run) { number in
-      guard engine.status(of: WeftHost.crowdPort(number)) != nil else {
+      guard engine.status(of: InProcessWeftHost.crowdPort(number)) != nil else {
         throw ScenarioError(.failed, "port \(number) of the crowd is not open")
       }
     } progress: { _ in
@@ -117,7 +117,7 @@ extension WeftHost {
   func leave(_ crowd: IdlePorts, in run: ScenarioRun) throws -> [Double] {
     let engine = try engine()
     return try inBatches(of: crowd.links.count, in: run) { number in
-      if let error = engine.closePort(WeftHost.crowdPort(number)).first { throw error }
+      if let error = engine.closePort(InProcessWeftHost.crowdPort(number)).first { throw error }
     } progress: {
       "\($0) of \(crowd.links.count) ports are closed"
     }

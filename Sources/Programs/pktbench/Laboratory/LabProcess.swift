@@ -49,7 +49,8 @@ final class LabProcess: Sendable {
     _ command: [String], descriptors: [Int32], holding netns: LabNamespace,
     signalling ended: DispatchSemaphore
   ) throws(ScenarioError) -> ChildProcess {
-    let outcome: Mutex<Result<ChildProcess, ScenarioError>> = Mutex(.failure(Interruption.error))
+    let outcome: Mutex<Result<ChildProcess, ScenarioError>> = Mutex(
+      .failure(RunCancellationFlag.error))
     let started = DispatchSemaphore(value: 0)
     Thread.detachNewThread {
       let result = Result { try ChildProcess(command, descriptors: descriptors) }

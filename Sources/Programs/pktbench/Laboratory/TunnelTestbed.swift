@@ -11,7 +11,7 @@ import Workloads
 final class TunnelTestbed {
   private let tunnelKind: TunnelKind
   private let hosts: TwoHostTopology
-  private let weft: [WeftHost]
+  private let weft: [InProcessWeftHost]
   private let routers: [WeaveHost]
   private let routed: [RoutedTunnelHost]
   private let directory = ScenarioRun.newDirectory()
@@ -54,12 +54,12 @@ final class TunnelTestbed {
 
   private static func weft(
     _ tunnelKind: TunnelKind, _ hosts: TwoHostTopology, _ cores: [Int]
-  ) throws -> [WeftHost] {
+  ) throws -> [InProcessWeftHost] {
     try hosts.sides.enumerated().compactMap { number, side in
       guard let transport = try tunnelKind.transport(isFirst: number == 0) else { return nil }
       let stations = [[TrafficProfile.source], TrafficProfile.destinations]
-      return try WeftHost(
-        WeftHost.Options(
+      return try InProcessWeftHost(
+        InProcessWeftHost.Options(
           netns: side.host, near: side.port, far: side.wire, tunnel: side.tunnel,
           nearStations: [side.mac] + stations[number],
           farStations: [hosts.otherMAC(than: side)] + stations[1 - number], core: cores[number],

@@ -9,7 +9,7 @@ import XDP
 final class VXLANTestbed: Sendable {
   let hosts: TwoHostTopology
   /// One data plane per host. Empty when testing the kernel.
-  private let weft: [WeftHost]
+  private let weft: [InProcessWeftHost]
   /// Whether the workers busy-poll, and so must run only while measured.
   private let isSpinning: Bool
 
@@ -19,8 +19,8 @@ final class VXLANTestbed: Sendable {
     self.hosts = hosts
     isSpinning = idle == .spin
     weft = try zip(hosts.sides, cores).map { side, core in
-      try WeftHost(
-        WeftHost.Options(
+      try InProcessWeftHost(
+        InProcessWeftHost.Options(
           netns: side.host, near: side.port, far: side.wire, tunnel: side.tunnel,
           nearStations: [side.mac], farStations: [hosts.otherMAC(than: side)], core: core,
           idle: idle))
@@ -102,7 +102,7 @@ struct FrameLosses: Equatable, Sendable {
   init() {}
 
   /// Reads one host's drop counters. Throws if its frame accounting does not balance.
-  init(of host: WeftHost) throws {
+  init(of host: InProcessWeftHost) throws {
     _ = try host.dropped()
     byWorkers = FrameAccounting(values: try host.counters()).dropped.reduce(0, +)
     let places = ["container", host.options.tunnel == nil ? "other container" : "wire"]

@@ -7,25 +7,25 @@ import Workloads
 /// Weft's data plane with one worker, forwarding between a testbed's two ports.
 struct WeftSwitch: SwitchUnderTest {
   let bench: ForwardingTestbed
-  let host: WeftHost
+  let host: InProcessWeftHost
   /// Whether the worker busy-polls, and so must run only while measured.
   private let isSpinning: Bool
   /// Decrypts packets for verification. Nil without encryption.
-  private let reader: ESPReader?
+  private let reader: ESPPacketVerifier?
 
   /// Starts the worker, unless it spins, in which case `wake` does. `isEncrypted` selects ESP.
   init(
     bench: ForwardingTestbed, core: Int, idle: IdleMode = .adaptive, isEncrypted: Bool = false
   ) throws {
     self.bench = bench
-    reader = isEncrypted ? try ESPReader(.ofBench) : nil
+    reader = isEncrypted ? try ESPPacketVerifier(.ofBench) : nil
     isSpinning = idle == .spin
     let (near, far) =
       bench.flows.way == .decap
       ? (TrafficProfile.destinations, [TrafficProfile.source])
       : ([TrafficProfile.source], TrafficProfile.destinations)
-    host = try WeftHost(
-      WeftHost.Options(
+    host = try InProcessWeftHost(
+      InProcessWeftHost.Options(
         netns: bench.host, near: bench.nearPort, far: bench.farPort,
         tunnel: bench.flows.way == .bridge ? nil : .ofBench, nearStations: near,
         farStations: far, core: core, idle: idle,

@@ -121,8 +121,8 @@ struct DaemonStreamBenchmark {
     // On a busy machine, the capture may end before the stream starts.
     for _ in 0..<20 {
       let end: UInt64 = Stopwatch.now + 300_000_000
-      let taps: [PacketTap] = side.hosts.sides.enumerated().map { number, host in
-        PacketTap(at: host, isOutgoing: number == 0, until: end)
+      let taps: [TunnelPacketSizeProbe] = side.hosts.sides.enumerated().map { number, host in
+        TunnelPacketSizeProbe(at: host, isOutgoing: number == 0, until: end)
       }
       let course: TCPTestStream.Parameters = try side.courses(count: 1)[0]
       let outcome: TCPTestStream.Outcome =

@@ -8,7 +8,7 @@ import Workloads
 enum EncryptedScenario: Scenario {
   static let description: ScenarioDescription = {
     var description = base
-    description.wireMTU = NumberSetting(
+    description.wireMTU = NumericOptionSpec(
       range: TwoHostTopology.defaultWireMTU...65_535, fallback: [TwoHostTopology.defaultWireMTU],
       unit: "bytes")
     return description
@@ -35,7 +35,7 @@ enum EncryptedScenario: Scenario {
 
       The workers' frame accounting must balance. Drops are shown in the progress output.
       """,
-    sizes: NumberSetting(range: 60...1464, fallback: [64, 1464], unit: "bytes"), entries: nil,
+    sizes: NumericOptionSpec(range: 60...1464, fallback: [64, 1464], unit: "bytes"), entries: nil,
     competitors: [
       "vxlan", "sleeve", "sleeve-aes256gcm", "sleeve-chacha20poly1305", "wireguard-go", "nebula",
     ],

@@ -16,7 +16,7 @@ enum IdleScenario: Scenario {
       "idle.daemon" is a whole weftd process with \(containerCount) idle containers (ENTRIES), \
       connected to one peer. It is skipped unless weftd and weft are next to pktbench.
       """,
-    sizes: NumberSetting(range: 60...1500, fallback: [64], unit: "bytes"), entries: nil,
+    sizes: NumericOptionSpec(range: 60...1500, fallback: [64], unit: "bytes"), entries: nil,
     competitors: [], defaultCompetitors: [], pairs: 3, seconds: 3, needsRoot: true)
 
   static let containerCount = 32

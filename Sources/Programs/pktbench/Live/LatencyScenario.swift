@@ -20,7 +20,7 @@ enum LatencyScenario: Scenario {
       and use SCHED_FIFO, so a spinning worker cannot delay them. LOST counts datagrams not echoed \
       within half a second.
       """,
-    sizes: NumberSetting(range: 60...1464, fallback: [106], unit: "bytes"), entries: nil,
+    sizes: NumericOptionSpec(range: 60...1464, fallback: [106], unit: "bytes"), entries: nil,
     competitors: ["spin", "kernel-vxlan"], defaultCompetitors: ["spin", "kernel-vxlan"], pairs: 5,
     seconds: 2.5, needsRoot: true)
 

@@ -141,7 +141,7 @@ extension ScenarioDescription {
     ScenarioDescription(
       name: way.rawValue, abstract: abstract,
       method: ([method] + liveMethod(hasTestpmd: way != .decap)).joined(separator: "\n\n"),
-      sizes: NumberSetting(range: 60...1500, fallback: [64, 1350], unit: "bytes"), entries: nil,
+      sizes: NumericOptionSpec(range: 60...1500, fallback: [64, 1350], unit: "bytes"), entries: nil,
       hasSharedMemory: true,
       competitors: [competitor, competitor + "-rps", "spin"]
         + (way == .decap ? [] : ["testpmd"]),

@@ -26,7 +26,7 @@ enum LossScenario: Scenario {
       no frame is dropped, and latency counts from the scheduled send time, which avoids \
       coordinated omission. Generator stalls are included.
       """,
-    sizes: NumberSetting(range: 60...1500, fallback: [64], unit: "bytes"), entries: nil,
+    sizes: NumericOptionSpec(range: 60...1500, fallback: [64], unit: "bytes"), entries: nil,
     hasSharedMemory: true,
     competitors: ["kernel-vxlan", "kernel-vxlan-rps"], defaultCompetitors: ["kernel-vxlan"],
     pairs: 5, seconds: 1, needsRoot: true)
@@ -37,14 +37,14 @@ enum LossScenario: Scenario {
       return try SharedMemoryComparison(.encap, plan, setting, in: run, pacing: pacing).measures()
     }
     return try LiveComparison(.encap, plan, in: run, name: "loss") { forwarders, subject in
-      let sides: [LossSearches.Side] = forwarders.map { side(of: $0, plan, run) }
-      return try LossSearches(sides: sides, plan: plan, run: run).measures(of: subject)
+      let sides: [RepeatedRateSearch.Side] = forwarders.map { side(of: $0, plan, run) }
+      return try RepeatedRateSearch(sides: sides, plan: plan, run: run).measures(of: subject)
     }.measures()
   }
 
   private static func side(
     of forwarder: any SwitchUnderTest, _ plan: ScenarioPlan, _ run: ScenarioRun
-  ) -> LossSearches.Side {
+  ) -> RepeatedRateSearch.Side {
     func trial(_ load: OfferedLoad) throws -> (RateSearch.Trial, unaccounted: Int) {
       let sample: Sample = try forwarder.sample(load)
       let trial: RateSearch.Trial = .init(
@@ -54,7 +54,7 @@ enum LossScenario: Scenario {
       }
       return (trial, sample.lost)
     }
-    return LossSearches.Side(name: forwarder.bench.name) {
+    return RepeatedRateSearch.Side(name: forwarder.bench.name) {
       try trial(OfferedLoad(seconds: plan.seconds / 2)).0.rate
     } trial: {
       try trial(OfferedLoad(seconds: $0.seconds, pace: $0.load))

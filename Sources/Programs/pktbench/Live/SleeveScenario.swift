@@ -31,7 +31,7 @@ enum SleeveScenario: Scenario {
       See `encrypted` for FORWARDER NS and PER CPU SECOND. The workers' frame accounting must \
       balance. Drops are shown in the progress output.
       """,
-    sizes: NumberSetting(range: 60...1428, fallback: [64, 1428], unit: "bytes"), entries: nil,
+    sizes: NumericOptionSpec(range: 60...1428, fallback: [64, 1428], unit: "bytes"), entries: nil,
     competitors: ["weave", "vxlan", "xdp", "wireguard-go", "nebula"],
     defaultCompetitors: WeaveProgram.path == nil ? ["vxlan"] : ["weave", "vxlan"], pairs: 5,
     seconds: 2, needsRoot: true)

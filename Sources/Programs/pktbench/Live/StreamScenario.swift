@@ -67,7 +67,7 @@ enum StreamScenario: Scenario {
       Offloads are enabled automatically if another option or a competitor needs them. The \
       progress output shows each weftd's frame accounting, which must balance.
       """,
-    sizes: NumberSetting(range: 590...1464, fallback: [1464], unit: "bytes"), entries: nil,
+    sizes: NumericOptionSpec(range: 590...1464, fallback: [1464], unit: "bytes"), entries: nil,
     competitorsOfEncrypted: [], hasStreams: true,
     competitors: StreamCompetitor.allCases.map(\.rawValue), defaultCompetitors: ["kernel-vxlan"],
     pairs: 7,

@@ -44,7 +44,7 @@ enum StreamDatapath: String, CaseIterable, Sendable, ExpressibleByArgument {
 }
 
 /// The layers that use IPv6.
-enum StreamIPv6: String, CaseIterable, Sendable, ExpressibleByArgument {
+enum StreamIPv6Layers: String, CaseIterable, Sendable, ExpressibleByArgument {
   /// Container traffic.
   case inside
   /// The underlay.
@@ -85,7 +85,7 @@ struct StreamOptions: Equatable, Sendable {
   var isRoundTrip: Bool?
   var isIsolated: Bool?
   var datapaths: [StreamDatapath]?
-  var ipv6: StreamIPv6?
+  var ipv6: StreamIPv6Layers?
 
   /// The names of the options given, other than `offloads`.
   var given: [String] {
@@ -129,10 +129,10 @@ struct StreamSetting: Equatable, Sendable {
   /// The path of `weftd`, or nil for the one next to pktbench.
   var program: String?
   /// Nil if all is IPv4.
-  var ipv6: StreamIPv6?
+  var ipv6: StreamIPv6Layers?
 
-  static let hostCounts = NumberSetting(range: 1...2, fallback: [2], unit: "hosts")
-  static let counts = NumberSetting(range: 1...16, fallback: [1], unit: "streams")
+  static let hostCounts = NumericOptionSpec(range: 1...2, fallback: [2], unit: "hosts")
+  static let counts = NumericOptionSpec(range: 1...16, fallback: [1], unit: "streams")
 
   /// Pairs each path with each competitor that supports it.
   func testCases(against competitors: [StreamCompetitor]) -> [StreamTestCase] {

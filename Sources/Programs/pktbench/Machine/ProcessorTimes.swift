@@ -62,7 +62,7 @@ struct ProcessorTimes: Equatable, Sendable {
 }
 
 /// Measures the actual CPU frequency, which turbo modes and virtual machines obscure.
-enum ProcessorClock {
+enum CPUFrequencyProbe {
   /// Times chains of dependent one-cycle additions and returns the best rate.
   static func gigahertz() -> Double {
     let rates: [Double] = (0..<20).map { _ in

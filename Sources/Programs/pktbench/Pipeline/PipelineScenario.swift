@@ -45,8 +45,8 @@ enum PipelineScenario: Scenario {
         Frame and chunk accounting is checked after each measurement; any discrepancy is reported \
       as LOST. A run that drops or floods frames fails.
       """,
-    sizes: NumberSetting(range: 64...3790, fallback: [64, 512, 1350], unit: "bytes"),
-    entries: NumberSetting(range: 16...65_536, fallback: [16, 1024, 65_536], unit: "entries"),
+    sizes: NumericOptionSpec(range: 64...3790, fallback: [64, 512, 1350], unit: "bytes"),
+    entries: NumericOptionSpec(range: 16...65_536, fallback: [16, 1024, 65_536], unit: "entries"),
     competitors: [CTableBaseline.name], defaultCompetitors: [], pairs: 5, seconds: 0.1,
     needsRoot: false)
 

@@ -31,8 +31,8 @@ enum WorkersScenario: Scenario {
         Requires two cores. Frame accounting is checked after the last pair; any discrepancy is \
       reported as LOST.
       """,
-    sizes: NumberSetting(range: 64...3790, fallback: [64], unit: "bytes"),
-    entries: NumberSetting(range: 16...65_536, fallback: [65_536], unit: "entries"),
+    sizes: NumericOptionSpec(range: 64...3790, fallback: [64], unit: "bytes"),
+    entries: NumericOptionSpec(range: 16...65_536, fallback: [65_536], unit: "entries"),
     competitors: [alone], defaultCompetitors: [alone], pairs: 9, seconds: 0.3, needsRoot: false)
 
   static func measure(_ plan: ScenarioPlan, in run: ScenarioRun) throws -> [BenchmarkResult] {

@@ -17,25 +17,25 @@ struct ReplayAddress: ExpressibleByArgument {
 }
 
 /// A VXLAN endpoint argument: `ADDRESS:VNI`.
-struct ReplayEndpoint: ExpressibleByArgument {
-  let endpoint: ReplaySwitch.Endpoint
+struct VXLANEndpointArgument: ExpressibleByArgument {
+  let endpoint: PcapReplaySwitch.Endpoint
 
   init?(argument: String) {
     let parts = argument.split(separator: ":", omittingEmptySubsequences: false)
     guard parts.count == 2, let address = IPv4Address(String(parts[0])), address.isUnicast,
       let network = UInt32(parts[1]), (1...0xFF_FFFF).contains(network)
     else { return nil }
-    endpoint = ReplaySwitch.Endpoint(
+    endpoint = PcapReplaySwitch.Endpoint(
       address: address, network: VirtualNetwork(bits: network))
   }
 }
 
 /// A fault injection argument such as `loss=1,seed=7`, with rates in percent.
-struct ReplayFaults: ExpressibleByArgument {
-  let settings: FaultSettings
+struct FaultInjectionArgument: ExpressibleByArgument {
+  let settings: FaultInjectionRates
 
   init?(argument: String) {
-    var settings = FaultSettings(seed: 1)
+    var settings = FaultInjectionRates(seed: 1)
     var seen: Set<Substring> = []
     for part in argument.split(separator: ",", omittingEmptySubsequences: false) {
       let sides = part.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
@@ -44,7 +44,7 @@ struct ReplayFaults: ExpressibleByArgument {
         guard let seed = UInt64(sides[1]) else { return nil }
         settings.seed = seed
       } else {
-        guard let kind = ReplayFaults.kinds[sides[0]], let percent = Double(sides[1]),
+        guard let kind = FaultInjectionArgument.kinds[sides[0]], let percent = Double(sides[1]),
           (0...100).contains(percent)
         else { return nil }
         settings[keyPath: kind] = UInt32((percent * 10_000).rounded())
@@ -53,7 +53,7 @@ struct ReplayFaults: ExpressibleByArgument {
     self.settings = settings
   }
 
-  private static var kinds: [Substring: WritableKeyPath<FaultSettings, UInt32>] {
+  private static var kinds: [Substring: WritableKeyPath<FaultInjectionRates, UInt32>] {
     [
       "loss": \.loss, "duplication": \.duplication, "reordering": \.reordering,
       "corruption": \.corruption, "truncation": \.truncation,

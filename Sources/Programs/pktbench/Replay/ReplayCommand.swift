@@ -35,7 +35,7 @@ struct ReplayCommand: ParsableCommand {
   var station: [ReplayFiles] = []
 
   @Option(help: ArgumentHelp("A remote VXLAN endpoint.", valueName: "ADDRESS:VNI"))
-  var vtep: [ReplayEndpoint] = []
+  var vtep: [VXLANEndpointArgument] = []
 
   @Option(
     help: ArgumentHelp(
@@ -49,7 +49,7 @@ struct ReplayCommand: ParsableCommand {
       Inject faults on every port: seed=N and any of loss, duplication, reordering, corruption and \
       truncation in percent.
       """, valueName: "KIND=PERCENT,..."))
-  var fault: ReplayFaults?
+  var fault: FaultInjectionArgument?
 
   func validate() throws {
     guard underlay != nil || !station.isEmpty else {
@@ -58,8 +58,8 @@ struct ReplayCommand: ParsableCommand {
     guard vtep.isEmpty || underlay != nil else {
       throw ValidationError("--vtep needs --underlay.")
     }
-    guard station.count <= ReplaySwitch.stationPortCountMax else {
-      throw ValidationError("At most \(ReplaySwitch.stationPortCountMax) stations.")
+    guard station.count <= PcapReplaySwitch.stationPortCountMax else {
+      throw ValidationError("At most \(PcapReplaySwitch.stationPortCountMax) stations.")
     }
     let files = station + (underlay.map { [$0] } ?? [])
     var known = Set(files.compactMap(\.input).map(ResolvedFile.init))
@@ -69,11 +69,11 @@ struct ReplayCommand: ParsableCommand {
   }
 
   func run() throws {
-    var options = ReplaySwitch.Options(
+    var options = PcapReplaySwitch.Options(
       underlay: underlay, stations: station, endpoints: vtep.map(\.endpoint),
       faults: fault?.settings)
     if let address { options.address = address.address }
-    let result = try ReplaySwitch(options).run()
+    let result = try PcapReplaySwitch(options).run()
     print(result.text, terminator: "")
     if !result.isBalanced { throw ExitCode.failure }
   }

@@ -8,7 +8,9 @@ struct CipherComparison {
   let plan: ScenarioPlan
   let run: ScenarioRun
 
-  private var timer: CipherTimer { CipherTimer(options: options, seconds: plan.seconds, run: run) }
+  private var timer: CipherBenchmark {
+    CipherBenchmark(options: options, seconds: plan.seconds, run: run)
+  }
 
   /// Returns the encryption and decryption results.
   func measures() throws -> [BenchmarkResult] {

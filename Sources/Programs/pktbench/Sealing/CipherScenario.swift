@@ -31,12 +31,12 @@ enum CipherScenario: Scenario {
         decryption, packets are re-encrypted before each pass, outside the timed section. Any \
         failed operation fails the run.
         """,
-      sizes: NumberSetting(range: 14...3000, fallback: [64, 1400], unit: "bytes"), entries: nil,
+      sizes: NumericOptionSpec(range: 14...3000, fallback: [64, 1400], unit: "bytes"), entries: nil,
       competitors: [LibsodiumBaseline.name], defaultCompetitors: [LibsodiumBaseline.name], pairs: 7,
       seconds: 0.03, needsRoot: false)
-    description.batches = NumberSetting(
+    description.batches = NumericOptionSpec(
       range: 1...CryptoBatch.capacity, fallback: [1, 32], unit: "packets")
-    description.peers = NumberSetting(range: 1...64, fallback: [1, 4], unit: "peers")
+    description.peers = NumericOptionSpec(range: 1...64, fallback: [1, 4], unit: "peers")
     return description
   }()
 

@@ -6,11 +6,11 @@ import Workloads
 struct LoadProcess: Sendable {
   /// The sockets at which frames enter a switch and leave it.
   struct Sockets: Sendable {
-    var entrance: PortSocket
-    var outlet: PortSocket
+    var entrance: SharedMemoryServerSocket
+    var outlet: SharedMemoryServerSocket
 
     /// In the order of the load program's ports.
-    var both: [PortSocket] { [entrance, outlet] }
+    var both: [SharedMemoryServerSocket] { [entrance, outlet] }
   }
 
   /// The operation that the switch is expected to perform.
@@ -43,7 +43,8 @@ struct LoadProcess: Sendable {
 
   /// Starts the generator on `core` and connects it to the switch.
   init(
-    _ client: LoadClient, at sockets: Sockets, of name: String, core: Int, in run: ScenarioRun
+    _ client: LoadGeneratorExecutable, at sockets: Sockets, of name: String, core: Int,
+    in run: ScenarioRun
   ) throws {
     let devices: [String] = sockets.both.enumerated().map {
       "--vdev=" + $1.client($0, ring: client.ring)

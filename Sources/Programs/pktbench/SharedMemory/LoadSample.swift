@@ -31,7 +31,7 @@ struct LoadSamplePair: Equatable, Sendable {
 }
 
 /// Sample pairs measured at a similar core-to-core latency.
-struct ComparablePairs: Equatable, Sendable {
+struct CoreLatencyMatchedPairs: Equatable, Sendable {
   /// Nil unless the latency was bimodal.
   var place: BenchmarkResult.CoreDistance.Proximity?
   var pairs: [LoadSamplePair]
@@ -43,12 +43,12 @@ struct ComparablePairs: Equatable, Sendable {
   ///
   /// Drops slices during which the latency changed, and pairs left with only one side. Returns a
   /// single unpartitioned group if nothing remains.
-  static func sorted(_ pairs: [LoadSamplePair]) -> [ComparablePairs] {
-    let unsorted: [ComparablePairs] = [ComparablePairs(place: nil, pairs: pairs)]
+  static func sorted(_ pairs: [LoadSamplePair]) -> [CoreLatencyMatchedPairs] {
+    let unsorted: [CoreLatencyMatchedPairs] = [CoreLatencyMatchedPairs(place: nil, pairs: pairs)]
     guard let limit = limit(pairs.flatMap { $0.slices }.flatMap { $0.distances }) else {
       return unsorted
     }
-    let heaps: [ComparablePairs] = [BenchmarkResult.CoreDistance.Proximity.near, .far].map {
+    let heaps: [CoreLatencyMatchedPairs] = [BenchmarkResult.CoreDistance.Proximity.near, .far].map {
       place in
       func like(_ slices: [LoadSample]) -> [LoadSample] {
         slices.filter { slice in slice.distances.allSatisfy { ($0 < limit) == (place == .near) } }
@@ -56,7 +56,7 @@ struct ComparablePairs: Equatable, Sendable {
       let kept: [LoadSamplePair] = pairs.map {
         LoadSamplePair(ours: like($0.ours), theirs: $0.theirs.map(like))
       }
-      return ComparablePairs(
+      return CoreLatencyMatchedPairs(
         place: place, pairs: kept.filter { !$0.ours.isEmpty && $0.theirs?.isEmpty != true })
     }.filter { !$0.pairs.isEmpty }
     return heaps.isEmpty ? unsorted : heaps

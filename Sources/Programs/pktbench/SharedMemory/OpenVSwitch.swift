@@ -13,7 +13,7 @@ struct OpenVSwitch: SharedMemorySwitch {
   let load: LoadProcess
   let spinner: LabProcess?
   private let tools: Tools
-  private let bench: SharedMemoryBench
+  private let bench: SharedMemoryTestbedConfig
 
   private static let daemon: String = "/usr/lib/openvswitch-switch-dpdk/ovs-vswitchd-dpdk"
   /// The exact-match cache (EMC) and signature-match cache (SMC) settings to try, default first.
@@ -60,14 +60,14 @@ struct OpenVSwitch: SharedMemorySwitch {
   }
 
   /// Starts Open vSwitch with one PMD thread and suspends it.
-  init(on bench: SharedMemoryBench) throws {
+  init(on bench: SharedMemoryTestbedConfig) throws {
     let tools = Tools(
       root: try Self.root(), directory: try bench.run.makeDirectory(),
       netns: try LabNamespace("ovs-dpdk"))
     let process: LabProcess = try Self.start(tools, on: bench)
     try Self.connect(tools, way: bench.way)
-    let near = PortSocket(path: tools.directory + "/near", kind: .dpdk)
-    let far = PortSocket(path: tools.directory + "/far", kind: .dpdk)
+    let near = SharedMemoryServerSocket(path: tools.directory + "/near", kind: .dpdk)
+    let far = SharedMemoryServerSocket(path: tools.directory + "/far", kind: .dpdk)
     let sockets: LoadProcess.Sockets = .init(
       entrance: bench.way == .decap ? far : near, outlet: bench.way == .decap ? near : far)
     load = try bench.load(at: sockets, of: "ovs-dpdk", server: process)
@@ -75,7 +75,9 @@ struct OpenVSwitch: SharedMemorySwitch {
     process.pause()
   }
 
-  private static func start(_ tools: Tools, on bench: SharedMemoryBench) throws -> LabProcess {
+  private static func start(
+    _ tools: Tools, on bench: SharedMemoryTestbedConfig
+  ) throws -> LabProcess {
     let (database, socket): (String, String) = (
       tools.directory + "/db", tools.directory + "/db.sock"
     )

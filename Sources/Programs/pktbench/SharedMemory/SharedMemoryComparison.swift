@@ -7,7 +7,7 @@ import Workloads
 struct SharedMemoryComparison {
   private let plan: ScenarioPlan
   private let setting: SharedMemorySetting
-  private let bench: SharedMemoryBench
+  private let bench: SharedMemoryTestbedConfig
   private let competitors: [SharedMemoryCompetitor]
   private let program: String
   /// Nil measures maximum throughput.
@@ -35,7 +35,8 @@ struct SharedMemoryComparison {
     if competitors.contains(.testpmd) { try TestpmdSwitch.check() }
     if competitors.contains(.otherBuild) { _ = try DaemonStreamBenchmark.otherProgram() }
     let hasVhostUser: Bool = setting.ports.hasDPDK || competitors.contains(.openVSwitch)
-    var client: LoadClient = try LoadClient.prepare(hasVhostUser ? .dpdk : setting.client, in: run)
+    var client: LoadGeneratorExecutable = try LoadGeneratorExecutable.prepare(
+      hasVhostUser ? .dpdk : setting.client, in: run)
     (client.pages, client.ring) = (setting.pages, setting.ring)
     if client.pages == .huge,
       client.choice == .dpdk || competitors.contains(.testpmd) || competitors.contains(.vpp)
@@ -43,7 +44,7 @@ struct SharedMemoryComparison {
       try DPDK.allowHugePages(in: run)
     }
     (self.competitors, self.program) = (competitors, URL(filePath: program).path)
-    bench = SharedMemoryBench(
+    bench = SharedMemoryTestbedConfig(
       way: way, ports: setting.ports, client: client, cores: cores, run: run)
   }
 
@@ -54,7 +55,7 @@ struct SharedMemoryComparison {
   }
 
   private var name: String {
-    let ports: SharedMemoryPorts = setting.ports
+    let ports: BenchmarkHostPortKinds = setting.ports
     let parts: [String?] = [
       pacing == nil ? bench.way.rawValue : "loss", ports.containers.rawValue,
       ports.underlay == ports.containers ? nil : "underlay-\(ports.underlay.rawValue)",
@@ -136,7 +137,7 @@ struct SharedMemoryComparison {
     let pairs: [LoadSamplePair] =
       try setting.holdSeconds.map { seconds in try ours.awake { try hold(ours, seconds: seconds) } }
       ?? alternate(ours, theirs)
-    var measures: [BenchmarkResult] = try ComparablePairs.sorted(pairs).map {
+    var measures: [BenchmarkResult] = try CoreLatencyMatchedPairs.sorted(pairs).map {
       try $0.measure(of: subject)
     }
     // Include losses in discarded slices.
@@ -149,7 +150,7 @@ struct SharedMemoryComparison {
   ) throws -> [LoadSamplePair] {
     var pairs: [LoadSamplePair] = []
     while pairs.count < 2 * plan.pairs,
-      !ComparablePairs.sorted(pairs).contains(where: { $0.pairs.count >= plan.pairs })
+      !CoreLatencyMatchedPairs.sorted(pairs).contains(where: { $0.pairs.count >= plan.pairs })
     {
       let isOursFirst: Bool = pairs.count % 2 == 0
       var pair = LoadSamplePair(ours: isOursFirst ? try sample(ours) : [])

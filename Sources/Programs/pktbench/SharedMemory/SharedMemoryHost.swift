@@ -47,7 +47,7 @@ struct SharedMemoryHost {
   private static let tap: String = "wire0"
 
   /// Starts the daemon and waits until all its ports are open.
-  init(_ layout: Layout, on bench: SharedMemoryBench) throws {
+  init(_ layout: Layout, on bench: SharedMemoryTestbedConfig) throws {
     let directory: String = try bench.run.makeDirectory()
     let netns = try LabNamespace("weftd")
     _ = try netns.configure { (netlink) throws(HostNetworkError) in
@@ -83,7 +83,7 @@ struct SharedMemoryHost {
 
   private static func text(of layout: Layout, in directory: String) -> String {
     func device(_ name: String, _ kind: SharedMemoryPortKind, number: Int) -> String {
-      let socket = PortSocket(path: "\(directory)/\(name)", kind: kind)
+      let socket = SharedMemoryServerSocket(path: "\(directory)/\(name)", kind: kind)
       return "\(kind.rawValue) = '\(kind == .memif ? socket.path : socket.server(number))'"
     }
     var lines: [String] = [
@@ -127,9 +127,9 @@ struct SharedMemoryHost {
   }
 
   /// The socket of a port, or of the "underlay".
-  func socket(_ name: String) -> PortSocket {
+  func socket(_ name: String) -> SharedMemoryServerSocket {
     let kind: SharedMemoryPortKind? = layout.ports.first { $0.name == name }?.kind
-    return PortSocket(path: "\(directory)/\(name)", kind: kind ?? layout.underlayKind)
+    return SharedMemoryServerSocket(path: "\(directory)/\(name)", kind: kind ?? layout.underlayKind)
   }
 
   func status() throws -> StatusReport { try query(["status"]) }

@@ -16,7 +16,7 @@ struct SharedMemoryRateTest {
   func measures(
     of sides: [any SharedMemorySwitch], _ subject: PairedBenchmark.Parameters
   ) throws -> [BenchmarkResult] {
-    let searches = LossSearches(sides: sides.map(searched), plan: plan, run: run)
+    let searches = RepeatedRateSearch(sides: sides.map(searched), plan: plan, run: run)
     let losses: [BenchmarkResult] = try searches.measures(of: subject)
     let rate: Double = losses[0].theirs ?? losses[0].ours
     return try Self.annotate(losses, gapSeconds: longestGap(), window: window)
@@ -87,8 +87,8 @@ struct SharedMemoryRateTest {
     return result
   }
 
-  private func searched(_ side: any SharedMemorySwitch) -> LossSearches.Side {
-    LossSearches.Side(name: side.load.name) {
+  private func searched(_ side: any SharedMemorySwitch) -> RepeatedRateSearch.Side {
+    RepeatedRateSearch.Side(name: side.load.name) {
       let slices: [LoadSample] = try side.awake { try side.load.slices(seconds: plan.seconds / 2) }
       return slices.map(\.rate).max() ?? 0
     } trial: { order in

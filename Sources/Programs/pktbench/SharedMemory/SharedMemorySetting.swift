@@ -3,12 +3,12 @@
 import ArgumentParser
 
 /// The values of `--ports`.
-enum PortChoice: String, CaseIterable, Sendable, ExpressibleByArgument {
+enum PortKindOption: String, CaseIterable, Sendable, ExpressibleByArgument {
   case veth, memif, dpdk
 }
 
 /// The load generator's port driver: DPDK or the built-in memif client.
-enum ClientChoice: String, CaseIterable, Sendable, ExpressibleByArgument {
+enum LoadGeneratorDriver: String, CaseIterable, Sendable, ExpressibleByArgument {
   case dpdk, own
 }
 
@@ -26,12 +26,12 @@ enum SharedMemoryCompetitor: String, CaseIterable, Sendable {
 
 /// Unvalidated options for shared-memory benchmarks. Omitted options are nil.
 struct SharedMemoryOptions: Equatable, Sendable {
-  var ports: PortChoice?
+  var ports: PortKindOption?
   var underlay: SharedMemoryPortKind?
   var flows: [Int]?
   var hasPolicy: Bool?
   var silentCount: Int?
-  var client: ClientChoice?
+  var client: LoadGeneratorDriver?
   var program: String?
   var holdSeconds: Double?
   var ring: Int?
@@ -49,14 +49,14 @@ struct SharedMemoryOptions: Equatable, Sendable {
 
 /// Validated settings for benchmarking a daemon with shared-memory ports.
 struct SharedMemorySetting: Equatable, Sendable {
-  var ports = SharedMemoryPorts()
+  var ports = BenchmarkHostPortKinds()
   /// The UDP flow counts to measure.
   var flows: [Int] = [1]
   var hasPolicy: Bool = false
   /// The number of additional connected but idle memif ports.
   var silentCount: Int = 0
   /// Nil selects DPDK if it is installed.
-  var client: ClientChoice?
+  var client: LoadGeneratorDriver?
   /// The path of `weftd`, or nil for the one next to pktbench.
   var program: String?
   /// If set, runs only Weft for this long, for profiling.
@@ -70,10 +70,11 @@ struct SharedMemorySetting: Equatable, Sendable {
   var window: Int { ring / 4 * 3 }
 
   static let rings: [Int] = [1024, 2048, 4096]
-  static let flowCounts: NumberSetting = .init(range: 1...60_000, fallback: [1], unit: "flows")
-  static let silentCounts: NumberSetting = .init(range: 0...1000, fallback: [0], unit: "ports")
+  static let flowCounts: NumericOptionSpec = .init(range: 1...60_000, fallback: [1], unit: "flows")
+  static let silentCounts: NumericOptionSpec = .init(range: 0...1000, fallback: [0], unit: "ports")
   /// The sink distinguishes test frames from ESP heartbeats by length, which limits the size.
-  static let sizes: NumberSetting = .init(range: 60...1420, fallback: [64, 1400], unit: "bytes")
+  static let sizes: NumericOptionSpec = .init(
+    range: 60...1420, fallback: [64, 1400], unit: "bytes")
   static let holdRange: ClosedRange<Double> = 0.1...3600
 }
 
@@ -85,7 +86,7 @@ extension ScenarioRequest {
       return nil
     }
     return SharedMemorySetting(
-      ports: SharedMemoryPorts(containers: kind, underlay: sharedMemory.underlay ?? kind),
+      ports: BenchmarkHostPortKinds(containers: kind, underlay: sharedMemory.underlay ?? kind),
       flows: sharedMemory.flows ?? SharedMemorySetting.flowCounts.fallback,
       hasPolicy: sharedMemory.hasPolicy ?? false,
       silentCount: sharedMemory.silentCount ?? 0, client: sharedMemory.client,
@@ -106,7 +107,7 @@ extension ScenarioDescription {
         setting.client == .own ? [.testpmd] : [.openVSwitch, .testpmd]
       }
     var description: ScenarioDescription = self
-    description.sizes = NumberSetting(
+    description.sizes = NumericOptionSpec(
       range: SharedMemorySetting.sizes.range,
       fallback: sizes?.fallback.count == 1 ? [64] : SharedMemorySetting.sizes.fallback,
       unit: "bytes")

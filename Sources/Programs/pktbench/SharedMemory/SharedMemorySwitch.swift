@@ -37,7 +37,7 @@ extension SharedMemorySwitch {
     // Compare settings at the same core-to-core latency if possible.
     let all: [LoadSample] = trials.flatMap { $0 }
     let heaps: [[[LoadSample]]] =
-      ComparablePairs.limit(all.flatMap { $0.distances }).map { limit in
+      CoreLatencyMatchedPairs.limit(all.flatMap { $0.distances }).map { limit in
         [true, false].map { isNear in
           trials.map { $0.filter { $0.distances.allSatisfy { ($0 < limit) == isNear } } }
         }
@@ -61,11 +61,11 @@ extension SharedMemorySwitch {
 }
 
 /// The configuration shared by all switches in a comparison.
-struct SharedMemoryBench {
+struct SharedMemoryTestbedConfig {
   let way: TrafficDirection
   /// The port types of Weft and testpmd. Open vSwitch always uses vhost-user, and VPP memif.
-  var ports = SharedMemoryPorts()
-  let client: LoadClient
+  var ports = BenchmarkHostPortKinds()
+  let client: LoadGeneratorExecutable
   let cores: BenchmarkCores
   let run: ScenarioRun
 
@@ -96,11 +96,13 @@ struct SharedMemoryTestpmd: SharedMemorySwitch {
   let spinner: LabProcess?
 
   /// Starts testpmd and suspends it.
-  init(on bench: SharedMemoryBench) throws {
+  init(on bench: SharedMemoryTestbedConfig) throws {
     let directory: String = try bench.run.makeDirectory()
     let sockets: LoadProcess.Sockets = .init(
-      entrance: PortSocket(path: directory + "/in", kind: bench.ports.entrance(of: bench.way)),
-      outlet: PortSocket(path: directory + "/out", kind: bench.ports.outlet(of: bench.way)))
+      entrance: SharedMemoryServerSocket(
+        path: directory + "/in", kind: bench.ports.entrance(of: bench.way)),
+      outlet: SharedMemoryServerSocket(
+        path: directory + "/out", kind: bench.ports.outlet(of: bench.way)))
     var command: [String] = [
       "dpdk-testpmd", "-l", "\(bench.cores.generator),\(bench.cores.worker)",
     ]

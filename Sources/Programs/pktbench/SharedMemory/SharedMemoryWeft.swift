@@ -16,14 +16,15 @@ struct SharedMemoryWeft: SharedMemorySwitch {
   let load: LoadProcess
   let host: SharedMemoryHost
   private let features: EnabledFeatures
-  private let bench: SharedMemoryBench
+  private let bench: SharedMemoryTestbedConfig
 
   /// The worker busy-polls only if it has DPDK ports.
   var spinner: LabProcess? { bench.ports.hasDPDK ? host.process : nil }
 
   /// Starts the daemon and connects all clients. A busy-polling daemon is left suspended.
   init(
-    _ name: String, program: String, _ features: EnabledFeatures, on bench: SharedMemoryBench
+    _ name: String, program: String, _ features: EnabledFeatures,
+    on bench: SharedMemoryTestbedConfig
   ) throws {
     typealias Port = SharedMemoryHost.Port
     let kind: SharedMemoryPortKind = bench.ports.containers

@@ -14,8 +14,12 @@ struct VPPHost {
   /// A peer only holds the other end of the ESP association. It shares the generator's core.
   private let isPeer: Bool
 
-  var container: PortSocket { PortSocket(path: directory + "/container", kind: .memif) }
-  var underlay: PortSocket { PortSocket(path: directory + "/underlay", kind: .memif) }
+  var container: SharedMemoryServerSocket {
+    SharedMemoryServerSocket(path: directory + "/container", kind: .memif)
+  }
+  var underlay: SharedMemoryServerSocket {
+    SharedMemoryServerSocket(path: directory + "/underlay", kind: .memif)
+  }
 
   private var local: SharedMemoryHost.AddressPair {
     isPeer ? LoadProcess.farHost : LoadProcess.nearHost
@@ -54,7 +58,7 @@ struct VPPHost {
     return URL(filePath: prefix).path
   }
 
-  init(isPeer: Bool, isEncrypted: Bool, on bench: SharedMemoryBench) throws {
+  init(isPeer: Bool, isEncrypted: Bool, on bench: SharedMemoryTestbedConfig) throws {
     self.isPeer = isPeer
     directory = try bench.run.makeDirectory()
     let pages: String = bench.client.pages == .huge && !isPeer ? "default-hugepage" : "default"

@@ -8,12 +8,12 @@ struct VPPSwitch: SharedMemorySwitch {
   let version: String?
   private let host: VPPHost
   private let isEncrypted: Bool
-  private let bench: SharedMemoryBench
+  private let bench: SharedMemoryTestbedConfig
 
   var spinner: LabProcess? { host.process }
 
   /// Starts VPP with one worker and suspends it.
-  init(isEncrypted: Bool, on bench: SharedMemoryBench) throws {
+  init(isEncrypted: Bool, on bench: SharedMemoryTestbedConfig) throws {
     (self.isEncrypted, self.bench) = (isEncrypted, bench)
     host = try VPPHost(isPeer: false, isEncrypted: isEncrypted, on: bench)
     version = try host.query("show version").split(separator: " ").dropFirst().first.map(

@@ -93,7 +93,7 @@ struct SendCommand: ParsableCommand {
 
   @OptionGroup(title: "Results") var results: ResultOptions
 
-  private var load: TesterLoad {
+  private var load: TesterFrameSequence {
     pcap.map { .capture(path: $0) } ?? (imix ? .imix : .sizes(sizes.isEmpty ? [64] : sizes))
   }
 

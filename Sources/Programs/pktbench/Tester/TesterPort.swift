@@ -113,7 +113,7 @@ struct TesterPort {
     var found: (mac: MACAddress?, address: IPv4Address?) = (nil, nil)
     let wished: MACAddress? = try option("--mac", mac: options.mac)
     if let name = options.interface {
-      let survey: InterfaceUsage = try Self.permit(name, isConfirmed: options.yes)
+      let survey: InterfaceTakeoverCheck = try Self.permit(name, isConfirmed: options.yes)
       let queueCount: Int = try SystemInfo().queueCount(of: name) ?? 1
       tester = try TrafficTester(.xdp(interface: survey.link.name, queueCount: queueCount))
       (found, interface) = ((survey.link.mac, survey.address), survey.link.index)
@@ -128,7 +128,8 @@ struct TesterPort {
         guard try SystemInfo().links.contains(where: { $0.isNamed(argument.value) }) else {
           continue
         }
-        let survey: InterfaceUsage = try Self.permit(argument.value, isConfirmed: options.yes)
+        let survey: InterfaceTakeoverCheck = try Self.permit(
+          argument.value, isConfirmed: options.yes)
         found.mac = survey.link.mac
       }
       ScenarioRunner.logError("taking \(device.name) over by DPDK")
@@ -168,8 +169,8 @@ struct TesterPort {
   }
 
   /// Warns about taking over an interface, and asks for confirmation if the host uses it.
-  private static func permit(_ name: String, isConfirmed: Bool) throws -> InterfaceUsage {
-    let survey = try InterfaceUsage(of: name)
+  private static func permit(_ name: String, isConfirmed: Bool) throws -> InterfaceTakeoverCheck {
+    let survey = try InterfaceTakeoverCheck(of: name)
     let name: String = survey.link.name
     guard survey.link.isUp else {
       throw ScenarioError(.unavailable, "\(name) is down; run: ip link set \(name) up")

@@ -18,7 +18,7 @@ extension TrafficSender {
       hasRoundTrips = hasRoundTrips || account.roundTrip != nil
       return account
     }
-    let side: LossSearches.Side = LossSearches.Side(name: "the path") {
+    let side: RepeatedRateSearch.Side = RepeatedRateSearch.Side(name: "the path") {
       let floods: [RunFrameCounts] = try (0..<3).map { _ in
         try valid(RunParameters(rate: rateMax, seconds: plan.seconds / 2, flows: flows))
       }
@@ -34,7 +34,7 @@ extension TrafficSender {
       return (.init(sent: sent, seconds: account.seconds, arrived: arrived), 0)
     }
     var subject: PairedBenchmark.Parameters = .init(name: "loss.path", size: plan.sizes.first)
-    var measures: [BenchmarkResult] = try LossSearches(sides: [side], plan: plan, run: run)
+    var measures: [BenchmarkResult] = try RepeatedRateSearch(sides: [side], plan: plan, run: run)
       .measures(of: subject)
     subject.unit = .microseconds
     for load in LatencyHistogram.loads where hasRoundTrips {

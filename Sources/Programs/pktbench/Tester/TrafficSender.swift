@@ -44,7 +44,8 @@ struct TrafficSender {
   private var tester: TrafficTester { port.tester }
 
   /// Resolves the next hop and builds the frames.
-  init(_ port: TesterPort, to target: Target, load: TesterLoad, in run: ScenarioRun) throws {
+  init(_ port: TesterPort, to target: Target, load: TesterFrameSequence, in run: ScenarioRun) throws
+  {
     guard target.address != port.address else {
       throw ScenarioError(.usage, "--to: \(target.address) is our own; accepted: the other end's")
     }

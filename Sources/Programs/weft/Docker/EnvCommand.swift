@@ -55,7 +55,7 @@ struct EnvCommand: ParsableCommand {
   @Option(help: ArgumentHelp("The Docker daemon's configuration file.", valueName: "file"))
   var settings: String = defaultSettings
 
-  @OptionGroup var daemon: SocketOptions
+  @OptionGroup var daemon: DaemonSocketOptions
 
   /// The runtime's name in daemon.json.
   private static let name: String = "weft"
@@ -67,15 +67,15 @@ struct EnvCommand: ParsableCommand {
   private var receipt: String { settings + ".by-weft" }
 
   func run() throws {
-    guard let change else { return ShellEnvironment.enter() }
-    guard change != .restore else { return ShellEnvironment.leave() }
+    guard let change else { return DockerProxyShellCommands.enter() }
+    guard change != .restore else { return DockerProxyShellCommands.leave() }
     do {
       let before = try JSONValue(file: settings)
       let after = change == .install ? try installed(before) : try uninstalled(before)
       guard after != before else { return print("\(settings) needs no change") }
       if !Self.isInstalled(in: before) { try write(before, to: backup) }
       try write(after, to: settings)
-    } catch let error as RequestError {
+    } catch let error as RequestValidationError {
       StandardError.write("weft: \(error)")
       throw ExitCode.failure
     }
@@ -89,7 +89,7 @@ struct EnvCommand: ParsableCommand {
   }
 
   /// Returns the configured DNS servers, except the one we added.
-  private func otherServers(in file: JSONValue) throws(RequestError) -> [JSONValue] {
+  private func otherServers(in file: JSONValue) throws(RequestValidationError) -> [JSONValue] {
     let ours = try JSONValue(file: receipt)["dns"]
     return file["dns"].elements.filter { $0 != ours }
   }
@@ -110,7 +110,7 @@ struct EnvCommand: ParsableCommand {
     after["default-runtime"] = .text(Self.name)
     try check(after, beside: status)
     guard let server else { return after }
-    _ = try daemon.call(API.expose, ExposeRequest())
+    _ = try daemon.call(API.expose, ExposeHostRequest())
     try write(.object(["dns": server]), to: receipt)
     return after
   }
@@ -118,8 +118,9 @@ struct EnvCommand: ParsableCommand {
   /// Prints the reasons and throws if the new settings would stop Docker or its containers from
   /// starting.
   private func check(_ after: JSONValue, beside status: StatusReport) throws {
-    let commands = InstallationCheck.commandsOfThisHost()
-    var found = InstallationCheck(settings: settings, after: after, commands: commands).blockers
+    let commands = DockerConfigConflictCheck.commandsOfThisHost()
+    var found = DockerConfigConflictCheck(settings: settings, after: after, commands: commands)
+      .blockers
     if status.names?.port == 53, settings == Self.defaultSettings {
       found += GeneratedConfigFile.dockerClient.containers(publishing: 53).map {
         "the container \($0) publishes port 53 on all addresses, and could not start beside Weft's "
@@ -160,7 +161,7 @@ struct EnvCommand: ParsableCommand {
   }
 
   /// Returns the command line of the underlying OCI runtime.
-  private func runtime(of file: JSONValue) throws(RequestError) -> [JSONValue] {
+  private func runtime(of file: JSONValue) throws(RequestValidationError) -> [JSONValue] {
     let name = file["default-runtime"].string ?? "runc"
     let entry = file["runtimes"][name]
     if name == "runc" { return [.text(name)] }
@@ -168,14 +169,14 @@ struct EnvCommand: ParsableCommand {
       return Array(entry["runtimeArgs"].elements.dropFirst(2))
     }
     guard entry["path"].string != nil else {
-      throw RequestError(
+      throw RequestValidationError(
         "Docker's default runtime \(name) is not a runc-compatible binary",
         accepted: "one with a path in \(settings), or use `docker network create -d weft`")
     }
     return [entry["path"]] + entry["runtimeArgs"].elements
   }
 
-  private func write(_ value: JSONValue, to path: String) throws(RequestError) {
+  private func write(_ value: JSONValue, to path: String) throws(RequestValidationError) {
     let (files, file) = (FileManager.default, URL(filePath: path).resolvingSymlinksInPath())
     do {
       try files.createDirectory(
@@ -186,7 +187,8 @@ struct EnvCommand: ParsableCommand {
       }
       try Data((JSONCoding.pretty(value) + "\n").utf8).write(to: file, options: .atomic)
     } catch {
-      throw RequestError("\(path) cannot be written", accepted: "this command root privileges")
+      throw RequestValidationError(
+        "\(path) cannot be written", accepted: "this command root privileges")
     }
   }
 }

@@ -45,11 +45,15 @@ struct ProxyCommand: ParsableCommand {
         return print("the proxy is disabled in \(config)")
       }
       if remount {
-        guard DaemonService.wait(seconds: 20, until: { ProxyService.isRunning }) else { return }
-        return ProxyService.remountSocket()
+        guard DaemonLauncher.wait(seconds: 20, until: { DockerProxyLauncher.isRunning }) else {
+          return
+        }
+        return DockerProxyLauncher.remountSocket()
       }
       var server = ProxyServer(socketPath: listen, settings)
-      do throws(RequestError) { try server.run() } catch { throw LaunchFailure("\(error)") }
+      do throws(RequestValidationError) { try server.run() } catch {
+        throw LaunchFailure("\(error)")
+      }
     }
   }
 }

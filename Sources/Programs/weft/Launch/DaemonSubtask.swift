@@ -14,7 +14,7 @@ struct DaemonSubtask {
   /// Runs the task and returns its output.
   @discardableResult
   func run(_ paths: [String]) throws -> String {
-    let (isSuccess, output) = try DaemonService.program().run(["--errand", name] + paths)
+    let (isSuccess, output) = try DaemonLauncher.program().run(["--errand", name] + paths)
     guard isSuccess else { throw LaunchFailure(failure, quoting: output) }
     return output
   }

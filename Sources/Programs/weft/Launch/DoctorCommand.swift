@@ -35,7 +35,7 @@ struct DoctorCommand: ParsableCommand {
     completion: .file())
   var config: String?
 
-  @OptionGroup var daemon: SocketOptions
+  @OptionGroup var daemon: DaemonSocketOptions
 
   @Flag(help: "Print JSON instead of text.")
   var json: Bool = false

@@ -2,9 +2,9 @@
 
 // `LaunchOptions` and `ObsoleteFlags` parse Weave Net's command line, and `UnderlayDetection`
 // selects the interface. The result is a `GeneratedConfigFile`, which `StagedConfiguration`
-// installs. `DaemonService` and `ProxyService` start and stop weftd and the Docker proxy, and
-// `LaunchSummary` prints the outcome. `WeaveMigration` and `DoctorCommand` delegate netlink work to
-// weftd through `DaemonSubtask`.
+// installs. `DaemonLauncher` and `DockerProxyLauncher` start and stop weftd and the Docker proxy,
+// and `LaunchSummary` prints the outcome. `WeaveMigration` and `DoctorCommand` delegate netlink
+// work to weftd through `DaemonSubtask`.
 
 import ArgumentParser
 import ControlClient
@@ -102,7 +102,7 @@ struct LaunchCommand: ParsableCommand {
     try options.takeEnvironment()
     var settings = try options.settings()
     var password = try options.secret()
-    if !dryRun { try DaemonService.takeTurn() }
+    if !dryRun { try DaemonLauncher.takeTurn() }
 
     let old = try GeneratedConfigFile.read()
     let move = try findWeave(old: old, options: &options)
@@ -187,7 +187,7 @@ struct LaunchCommand: ParsableCommand {
   private func start(
     _ file: GeneratedConfigFile, draft: StagedConfiguration?, move: WeaveMigration? = nil
   ) throws {
-    let service = DaemonService(socketPath: file.socketPath)
+    let service = DaemonLauncher(socketPath: file.socketPath)
     if ControlClient(socketPath: (draft?.old ?? file).socketPath).isServed() {
       guard draft == nil else {
         throw LaunchFailure(
@@ -204,11 +204,11 @@ struct LaunchCommand: ParsableCommand {
       try draft?.validateAndInstall()
       if draft == nil { print("Starting with \(GeneratedConfigFile.path) as it is.") }
       // A proxy that outlived weftd still has the old settings.
-      if ProxyService.isRunning { try ProxyService.stop() }
+      if DockerProxyLauncher.isRunning { try DockerProxyLauncher.stop() }
       try service.start()
     }
     try service.setStartAtBoot(!noRestart)
-    if file.proxySettings != nil { try ProxyService.start() }
+    if file.proxySettings != nil { try DockerProxyLauncher.start() }
     try LaunchSummary(file: file, service: service).show()
   }
 }

@@ -226,7 +226,9 @@ struct LaunchOptions: ParsableArguments {
 
   /// Returns the `[docker]` entries, even if Docker is not installed yet.
   func docker() throws -> [GeneratedConfigFile.Entry] {
-    let local = ShellEnvironment.ownDockerHost.flatMap { $0.hasPrefix("unix://") ? $0 : nil }
+    let local = DockerProxyShellCommands.ownDockerHost.flatMap {
+      $0.hasPrefix("unix://") ? $0 : nil
+    }
     let usual = GeneratedConfigFile.defaultEngineSocket
     let socket = dockerApi ?? local ?? usual
     guard !socket.isEmpty else { return [] }

@@ -10,7 +10,7 @@ import Reports
 /// Prints the daemon's state and the next steps after a launch.
 struct LaunchSummary {
   let file: GeneratedConfigFile
-  let service: DaemonService
+  let service: DaemonLauncher
 
   /// The flags that other hosts must also use, by configuration key.
   private static let shared: KeyValuePairs<String, String> = [
@@ -61,7 +61,7 @@ struct LaunchSummary {
   /// Waits up to 3 s for a connection, so that a wrong password or address is reported immediately.
   private func showConnections() {
     var connections: [ConnectionReport] = []
-    _ = DaemonService.wait(seconds: 3) {
+    _ = DaemonLauncher.wait(seconds: 3) {
       connections = (try? service.client.call(API.listConnections)) ?? []
       return connections.contains { $0.state == .established }
         || (!connections.isEmpty && connections.allSatisfy { !$0.problem.isEmpty })

@@ -52,7 +52,7 @@ struct StagedConfiguration {
       text.replace(Self.passwordPath, with: secret)
     }
     try FileIO.replace(trial, by: Array(text.utf8), mode: 0o600)
-    let outcome = try DaemonService.program().run(["--check", trial])
+    let outcome = try DaemonLauncher.program().run(["--check", trial])
     // Strip the temporary file's name and line numbers.
     let remarks = outcome.output.split(separator: "\n").filter { !$0.hasPrefix(trial) }.map {
       $0.trimmingPrefix("weftd: \(trial)").drop { ":0123456789 ".contains($0) }

@@ -29,23 +29,23 @@ struct StopCommand: ParsableCommand {
         77    permission denied: run as root
       """)
 
-  @OptionGroup var daemon: SocketOptions
+  @OptionGroup var daemon: DaemonSocketOptions
 
   @Flag(help: "Roll back the migration from Weave Net and delete Weft's data.")
   var toWeave: Bool = false
 
   func run() throws {
     try LaunchFailure.reportingErrors {
-      try DaemonService.takeTurn()
+      try DaemonLauncher.takeTurn()
       guard !toWeave || WeaveMigration.hasBegun else {
         throw LaunchFailure("this host was not migrated from Weave Net: omit --to-weave")
       }
       let file = try GeneratedConfigFile.read() ?? GeneratedConfigFile([])
       let own: String = file.socketPath
       let path = daemon.socket ?? LaunchOptions.variable("WEFT_SOCKET") ?? own
-      let service = DaemonService(socketPath: path, isLaunched: path == own)
+      let service = DaemonLauncher(socketPath: path, isLaunched: path == own)
       if path == own {
-        try ProxyService.stop()
+        try DockerProxyLauncher.stop()
         disconnectContainersIfReset(file)
       }
       let didRun = try service.stop()
@@ -57,7 +57,7 @@ struct StopCommand: ParsableCommand {
         didRun
           ? "Weft has stopped; \(startCommand) starts it again."
           : "Weft is not running; nothing is forwarded any more.")
-      if path == own, LaunchOptions.variable("DOCKER_HOST") == ProxyService.address {
+      if path == own, LaunchOptions.variable("DOCKER_HOST") == DockerProxyLauncher.address {
         StandardError.write(
           "weft: to use docker in this shell meanwhile: eval $(weft env --restore)")
       }

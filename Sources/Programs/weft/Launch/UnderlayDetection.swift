@@ -10,9 +10,9 @@ enum UnderlayDetection {
   /// Returns the interface of the route to one of `hosts`, else of the default route, else the only
   /// candidate. If the choice is ambiguous, returns nil and warns unless `isQuiet`.
   static func interface(towards hosts: [String], isQuiet: Bool = false) -> String? {
-    let own = SocketQueries.addresses().filter { !["lo", "weft0"].contains($0.interface) }
+    let own = HostNetworkQueries.addresses().filter { !["lo", "weft0"].contains($0.interface) }
     for host in hosts {
-      let source = SocketQueries.source(towards: host)
+      let source = HostNetworkQueries.source(towards: host)
       if let found = own.first(where: { $0.address == source }) { return found.interface }
     }
     // On an IPv6-only network, the IPv4 default route may lead to a translator.

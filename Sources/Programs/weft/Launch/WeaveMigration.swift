@@ -29,7 +29,8 @@ struct WeaveMigration {
     let docker = DockerQueries(
       socketPath: GeneratedConfigFile(try options.docker()).texts(of: "docker.engine").first)
     let name: String = LaunchOptions.variable("WEAVE_CONTAINER_NAME") ?? "weave"
-    let router: WeaveContainer? = dataPath == nil ? try WeaveContainer(docker.container(name)) : nil
+    let router: WeaveRouterSettings? =
+      dataPath == nil ? try WeaveRouterSettings(docker.container(name)) : nil
     migrationState.dataPath =
       dataPath ?? [router?.dataPath ?? Self.defaultDataPath].first(where: Self.exists)
     let hasBridge: Bool = Self.exists("/proc/sys/net/ipv4/conf/\(WeaveMigrationState.bridge)")
@@ -95,7 +96,7 @@ struct WeaveMigration {
   }
 
   /// Migrates the host and calls `start`, rolling back on any failure.
-  func execute(for service: DaemonService, start: () throws -> Void) throws {
+  func execute(for service: DaemonLauncher, start: () throws -> Void) throws {
     let files: [(path: String, bytes: [UInt8]?)] = try [
       GeneratedConfigFile.path, StagedConfiguration.passwordPath,
     ]
@@ -136,7 +137,8 @@ struct WeaveMigration {
   /// Runs the steps that need a running daemon. Their failure does not trigger a rollback.
   private func finish(_ client: ControlClient) {
     for prefix in migrationState.exposed {
-      do { _ = try client.call(API.expose, ExposeRequest(addresses: [.address(prefix)])) } catch {
+      do { _ = try client.call(API.expose, ExposeHostRequest(addresses: [.address(prefix)])) } catch
+      {
         StandardError.write("weft: \(error); run 'weft expose \(prefix)' later")
       }
     }

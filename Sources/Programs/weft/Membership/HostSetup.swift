@@ -9,7 +9,7 @@ import Reports
 struct HostSetup {
   /// The configuration before any change; nil if there is none, or only the package's.
   let file: GeneratedConfigFile?
-  let service: DaemonService
+  let service: DaemonLauncher
   /// The status before any change; nil if weftd was not running.
   let status: StatusReport?
   /// Whether containers or peers may depend on the current settings.
@@ -18,9 +18,9 @@ struct HostSetup {
 
   /// Takes the launch lock, and stops a daemon that has been reset.
   init() throws {
-    try DaemonService.takeTurn()
+    try DaemonLauncher.takeTurn()
     original = try GeneratedConfigFile.read()
-    service = DaemonService(socketPath: (original ?? GeneratedConfigFile([])).socketPath)
+    service = DaemonLauncher(socketPath: (original ?? GeneratedConfigFile([])).socketPath)
     let current: StatusReport? = try? service.client.call(API.status)
     // Stopping completes a reset.
     let isReset: Bool = current?.allocation?.phase == .left
@@ -29,7 +29,7 @@ struct HostSetup {
     file = original?.isPackageDefault == true && status == nil ? nil : original
     if status == nil, file?.isEdited == false {
       isInUse = try DaemonSubtask(name: "store", failure: "cannot examine the store")
-        .answer(about: "\(DaemonService.logDirectory)/weft.db")
+        .answer(about: "\(DaemonLauncher.logDirectory)/weft.db")
     } else {
       isInUse = file != nil
     }
@@ -130,11 +130,11 @@ struct HostSetup {
     guard canReload else {
       if status != nil { print("Restarting weftd.") }
       _ = try service.stop()
-      if status == nil, ProxyService.isRunning { try ProxyService.stop() }
+      if status == nil, DockerProxyLauncher.isRunning { try DockerProxyLauncher.stop() }
       return try service.start()
     }
     try service.reload()
-    guard DaemonService.wait(seconds: 10, until: { membership != nil }) else {
+    guard DaemonLauncher.wait(seconds: 10, until: { membership != nil }) else {
       throw LaunchFailure(
         "weftd did not load the keys: check that the running weftd is upgraded, and see "
           + service.logLocation,
@@ -150,7 +150,7 @@ struct HostSetup {
     }
     if canReload {
       try service.reload()
-      _ = DaemonService.wait(seconds: 10) { membership == nil }
+      _ = DaemonLauncher.wait(seconds: 10) { membership == nil }
     } else {
       _ = try service.stop()
     }
@@ -159,7 +159,7 @@ struct HostSetup {
   /// Starts the Docker proxy and prints the daemon's state.
   func finish(with new: GeneratedConfigFile, startsAtBoot: Bool) throws {
     if status == nil || !startsAtBoot { try service.setStartAtBoot(startsAtBoot) }
-    if new.proxySettings != nil { try ProxyService.start() }
+    if new.proxySettings != nil { try DockerProxyLauncher.start() }
     try LaunchSummary(file: new, service: service).show()
   }
 }

@@ -25,7 +25,7 @@ struct HostsCommand: ParsableCommand {
         77    permission denied on weftd's socket
       """)
 
-  @OptionGroup var connection: ConnectionOptions
+  @OptionGroup var connection: APIClientOptions
 
   func run() throws { try connection.show(API.listHosts, as: TextReport.text(hosts:)) }
 }

@@ -155,7 +155,7 @@ struct InviteCommand: ParsableCommand {
         \(exitCodes)
         """, aliases: ["ls"])
 
-    @OptionGroup var connection: ConnectionOptions
+    @OptionGroup var connection: APIClientOptions
 
     func run() throws {
       try connection.show(API.listInvitations) {

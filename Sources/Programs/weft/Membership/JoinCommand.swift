@@ -154,9 +154,9 @@ struct JoinCommand: ParsableCommand {
       refusal = report?.refusal
       return report?.state == .member
     }
-    _ = DaemonService.wait(seconds: Int(timeout)) { isAdmitted() || refusal != nil }
+    _ = DaemonLauncher.wait(seconds: Int(timeout)) { isAdmitted() || refusal != nil }
     // One member's clock may be wrong, so give the other members time to answer.
-    if DaemonService.wait(seconds: refusal == nil ? 0 : 1, until: isAdmitted) { return true }
+    if DaemonLauncher.wait(seconds: refusal == nil ? 0 : 1, until: isAdmitted) { return true }
     guard let refusal else { return false }
     throw LaunchFailure("cannot join: \(refusal). Get a new token with 'weft invite'.")
   }

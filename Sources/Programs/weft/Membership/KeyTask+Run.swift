@@ -33,7 +33,7 @@ extension KeyTask {
   /// Returns the task's error in the result.
   func attempt() throws -> Result {
     let input: [UInt8] = Array(try JSONCoding.compact(self)) + [UInt8(ascii: "\n")]
-    let outcome = try DaemonService.program().run(["--errand", "keys", "-"], input: input)
+    let outcome = try DaemonLauncher.program().run(["--errand", "keys", "-"], input: input)
     let last = Data((outcome.output.split(separator: "\n").last ?? "").utf8)
     if let result = try? JSONCoding.decode(Result.self, from: last) { return result }
     throw LaunchFailure(

@@ -31,7 +31,7 @@ struct RemoveCommand: ParsableCommand {
 
   @OptionGroup var change: RootChangeOptions
 
-  private var daemon: SocketOptions { change.root.daemon }
+  private var daemon: DaemonSocketOptions { change.root.daemon }
 
   func run() throws { try KeyTask.command(remove) }
 
@@ -84,8 +84,8 @@ struct RemoveCommand: ParsableCommand {
     let shares = (try? daemon.client.call(API.status))?.allocation?.shares
     guard shares?.contains(where: { $0.owner.name == host.name }) == true else { return }
     // The request fails until the host has left the topology.
-    var report: TakeoverReport?
-    _ = DaemonService.wait(seconds: 5) {
+    var report: RangeTakeoverReport?
+    _ = DaemonLauncher.wait(seconds: 5) {
       report = try? daemon.client.call(API.takeOver, "\(host.name)")
       return report != nil
     }

@@ -48,7 +48,7 @@ struct RequireKeysCommand: ParsableCommand {
     let keys: [String] = ["password_file", "accepted_password_files", "accept_open_peers"]
     try host.install(keys.reduce(old) { $0.setting("mesh.\($1)", to: nil) })
     try host.service.reload()
-    guard DaemonService.wait(seconds: 10, until: { host.membership?.migration == nil }) else {
+    guard DaemonLauncher.wait(seconds: 10, until: { host.membership?.migration == nil }) else {
       throw LaunchFailure(
         "weftd still accepts the password: remove WEFT_PASSWORD and WEAVE_PASSWORD from its "
           + "environment and restart weftd")

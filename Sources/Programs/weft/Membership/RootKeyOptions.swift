@@ -15,7 +15,7 @@ struct RootKeyOptions: ParsableArguments {
       valueName: "path"), completion: .file())
   var rootKey: String?
 
-  @OptionGroup var daemon: SocketOptions
+  @OptionGroup var daemon: DaemonSocketOptions
 
   var path: String { rootKey ?? LaunchOptions.variable("WEFT_ROOT_KEY") ?? Self.defaultPath }
 
@@ -47,7 +47,7 @@ struct RootKeyOptions: ParsableArguments {
   @discardableResult
   func reportDelivery(otherwise consequence: String) throws -> [HostReport] {
     var (hosts, late): ([HostReport], [HostReport]) = ([], [])
-    _ = try DaemonService.wait(seconds: 1) {
+    _ = try DaemonLauncher.wait(seconds: 1) {
       hosts = try daemon.call(API.listHosts)
       late = hosts.filter { $0.state == .member && $0.isInSync != true }
       return !late.contains(where: \.isReachable)

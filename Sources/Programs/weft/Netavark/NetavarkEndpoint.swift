@@ -26,7 +26,7 @@ struct NetavarkEndpoint {
   private static let timeoutSeconds: Int = 15
 
   /// Parses and validates netavark's `setup` input.
-  init(_ call: JSONValue, in netns: String) throws(RequestError) {
+  init(_ call: JSONValue, in netns: String) throws(RequestValidationError) {
     let own: JSONValue = call["network_options"]
     let interface: String = try Self.interface(of: call)
     network = try NetavarkNetwork(call["network"])
@@ -35,7 +35,8 @@ struct NetavarkEndpoint {
     let typed: [JSONValue] = own["static_ips"].elements
     fixedIPv6 = typed.compactMap { IPv6Address($0.string ?? "") }
     fixed = Set(
-      try typed.filter { IPv6Address($0.string ?? "") == nil }.map { (one) throws(RequestError) in
+      try typed.filter { IPv6Address($0.string ?? "") == nil }.map {
+        (one) throws(RequestValidationError) in
         try one.read("--ip", like: "an IPv4 address like 10.40.0.5") as IPv4Address?
       }.compactMap(\.self) + fixedIPv6.map { IPv4Address(bits: UInt32(truncatingIfNeeded: $0.low)) }
     )
@@ -52,9 +53,10 @@ struct NetavarkEndpoint {
     self.request = request
   }
 
-  private static func interface(of call: JSONValue) throws(RequestError) -> String {
+  private static func interface(of call: JSONValue) throws(RequestValidationError) -> String {
     guard let name = call["network_options"]["interface_name"].string, !name.isEmpty else {
-      throw RequestError("network_options has no interface_name", accepted: "one like eth0")
+      throw RequestValidationError(
+        "network_options has no interface_name", accepted: "one like eth0")
     }
     return name
   }
@@ -63,7 +65,7 @@ struct NetavarkEndpoint {
 
   /// Attaches the container; returns netavark's status block.
   func setUp() throws -> JSONValue {
-    _ = DaemonService.wait(seconds: Self.timeoutSeconds) { client.isServed() }
+    _ = DaemonLauncher.wait(seconds: Self.timeoutSeconds) { client.isServed() }
     var request: AttachRequest = request
     let names: DNSStatusReport? = network.hasNames ? try client.call(API.status).names : nil
     request.names = names?.names(among: words, ofContainer: identifier) ?? []
@@ -89,15 +91,15 @@ struct NetavarkEndpoint {
 
   private func checkFixed() throws {
     for address in fixedIPv6 {
-      let prefix: ClusterPrefix? = try client.call(API.allocation).ipv6Prefix
+      let prefix: ContainerIPv6Prefix? = try client.call(API.allocation).ipv6Prefix
       guard prefix?.embedded(in: address) == nil else { continue }
-      throw RequestError(
+      throw RequestValidationError(
         "\(address) is not on this network",
         accepted: prefix.map { "an --ip6 of \($0) that ends with an address of it" } ?? "no --ip6")
     }
     let subnets: [IPv4Prefix] = network.subnets.map(\.prefix)
     for address in fixed where !subnets.contains(where: { $0.contains(address) }) {
-      throw RequestError(
+      throw RequestValidationError(
         "\(address) is not on this network",
         accepted: "an --ip of \(subnets.map(\.description).joined(separator: " or "))")
     }
@@ -114,7 +116,7 @@ struct NetavarkEndpoint {
   }
 
   private func expose(_ addresses: [AddressArgument]) throws -> IPv4Address? {
-    try client.call(API.expose, ExposeRequest(addresses: addresses)).addresses.first?.address
+    try client.call(API.expose, ExposeHostRequest(addresses: addresses)).addresses.first?.address
   }
 
   /// Returns the container's static addresses in the subnet, or else a dynamic one.
@@ -153,7 +155,7 @@ struct NetavarkEndpoint {
       let near: IPv4Address? = gateway.flatMap { prefix.contains($0) ? $0 : nil }
       var one = JSONValue.object(["ipnet": .text("\(prefix)")])
       if let near { one["gateway"] = .text("\(near)") }
-      guard let ipv6: ClusterPrefix = report.ipv6Prefix else { return [one] }
+      guard let ipv6: ContainerIPv6Prefix = report.ipv6Prefix else { return [one] }
       var other: JSONValue = .object(["ipnet": .text("\(ipv6.prefix(of: prefix))")])
       if let near { other["gateway"] = .text("\(ipv6.address(of: near))") }
       return [one, other]
@@ -184,11 +186,12 @@ struct NetavarkEndpoint {
 
 extension PortBinding {
   /// Converts a Podman port mapping to one binding per protocol.
-  fileprivate static func all(of mapping: JSONValue) throws(RequestError) -> [PortBinding] {
-    func number(_ key: String) throws(RequestError) -> UInt16 {
+  fileprivate static func all(of mapping: JSONValue) throws(RequestValidationError) -> [PortBinding]
+  {
+    func number(_ key: String) throws(RequestValidationError) -> UInt16 {
       if mapping[key] == .null { return 0 }
       guard case .integer(let given) = mapping[key], let number = UInt16(exactly: given) else {
-        throw RequestError("invalid \(key) in a published port", accepted: "0 to 65535")
+        throw RequestValidationError("invalid \(key) in a published port", accepted: "0 to 65535")
       }
       return number
     }
@@ -197,9 +200,9 @@ extension PortBinding {
     let (hostPort, port) = (try number("host_port"), try number("container_port"))
     let count: UInt16 = max(1, try number("range"))
     let words: [Substring] = (mapping["protocol"].string ?? "").split(separator: ",")
-    return try (words.isEmpty ? ["tcp"] : words).map { (word) throws(RequestError) in
+    return try (words.isEmpty ? ["tcp"] : words).map { (word) throws(RequestValidationError) in
       guard let transport = Transport(rawValue: String(word)) else {
-        throw RequestError(
+        throw RequestValidationError(
           "unknown protocol '\(word.prefix(16))'", accepted: "tcp, udp or sctp")
       }
       return PortBinding(

@@ -40,9 +40,9 @@ struct NetavarkNetwork {
   private static let addressExample: String = "an IPv4 address like 10.40.0.1"
 
   /// Parses Podman's network definition. Throws for unsupported values.
-  init(_ network: JSONValue) throws(RequestError) {
+  init(_ network: JSONValue) throws(RequestValidationError) {
     let options: JSONValue = network["options"]
-    func flag(_ name: String) throws(RequestError) -> Bool? {
+    func flag(_ name: String) throws(RequestValidationError) -> Bool? {
       // Podman's own drivers also accept 0 and 1.
       if let number = ["0": false, "1": true][options[name].string ?? ""] { return number }
       return try options[name].read("the option \(name)", like: "true or false")
@@ -51,7 +51,8 @@ struct NetavarkNetwork {
     subnets = try network["subnets"].elements.filter { $0.ipv6Subnet == nil }.map(Subnet.init)
     isInternal = network["internal"] == .flag(true)
     hasNames = network["dns_enabled"] == .flag(true)
-    nameServers = try network["network_dns_servers"].elements.map { (one) throws(RequestError) in
+    nameServers = try network["network_dns_servers"].elements.map {
+      (one) throws(RequestValidationError) in
       try one.read("--dns", like: Self.addressExample) as IPv4Address?
     }.compactMap(\.self)
     hasDefaultRoute = try flag("no_default_route") != true && !isInternal
@@ -70,7 +71,7 @@ struct NetavarkNetwork {
   }
 
   /// Extracts the `label.*` options of a network or container.
-  static func labels(among options: JSONValue) throws(RequestError) -> [String: String] {
+  static func labels(among options: JSONValue) throws(RequestValidationError) -> [String: String] {
     try Labels.read(
       options.texts.filter { $0.key.hasPrefix(labelStart) }.map {
         "\($0.key.dropFirst(labelStart.count))=\($0.value)"
@@ -107,9 +108,9 @@ struct NetavarkNetwork {
   /// one.
   private static func addIPv6(
     to network: inout JSONValue, typed: [IPv6Prefix], _ allocation: AllocationReport
-  ) throws(RequestError) {
-    guard let prefix: ClusterPrefix = allocation.ipv6Prefix else {
-      throw RequestError(
+  ) throws(RequestValidationError) {
+    guard let prefix: ContainerIPv6Prefix = allocation.ipv6Prefix else {
+      throw RequestValidationError(
         "IPv6 is not enabled in weftd", accepted: "--ipv6 to `weft launch` first")
     }
     let listed: [JSONValue] = network["subnets"].elements.filter { $0.ipv6Subnet == nil }
@@ -117,7 +118,7 @@ struct NetavarkNetwork {
       prefix.prefix(of: IPv4Prefix($0.network, clamping: $0.length))
     }
     for other in typed where !own.contains(other) {
-      throw RequestError(
+      throw RequestValidationError(
         "the IPv6 subnet is derived from the IPv4 subnet and cannot be \(other)",
         accepted:
           "--ipv6 without such a --subnet, or \(own.map(\.description).joined(separator: " and "))")
@@ -126,19 +127,20 @@ struct NetavarkNetwork {
     network["ipv6_enabled"] = .flag(true)
   }
 
-  private static func checkFeatures(of network: JSONValue) throws(RequestError) {
+  private static func checkFeatures(of network: JSONValue) throws(RequestValidationError) {
     guard network["routes"].elements.isEmpty else {
-      throw RequestError(
+      throw RequestValidationError(
         "Weft networks support only a default route",
         accepted: "no --route; -o gateway=ADDRESS chooses the router")
     }
     guard ["", "host-local", "weft"].contains(network["ipam_options"]["driver"].string ?? "") else {
-      throw RequestError("Weft allocates the addresses itself", accepted: "no --ipam-driver")
+      throw RequestValidationError(
+        "Weft allocates the addresses itself", accepted: "no --ipam-driver")
     }
     for name in network["options"].texts.keys.sorted()
     where !options.contains(name) && !name.hasPrefix(labelStart) {
       guard bridgeOptions.contains(name) || name.hasPrefix("com.docker.") else {
-        throw RequestError(
+        throw RequestValidationError(
           "there is no option '\(name.prefix(64))'",
           accepted: "\(options.joined(separator: ", ")) or \(labelStart)KEY")
       }
@@ -167,22 +169,22 @@ struct NetavarkNetwork {
     for own in subnets.map(\.prefix) where own != usual {
       guard let other = others.first(where: { $0 != usual && $0.covers(own) != own.covers($0) })
       else { continue }
-      throw RequestError(
+      throw RequestValidationError(
         "\(own) overlaps \(other), which is another network",
         accepted: "one of the two, or a subnet that does not overlap")
     }
   }
 
-  private func checkSubnets(within allocation: AllocationReport) throws(RequestError) {
+  private func checkSubnets(within allocation: AllocationReport) throws(RequestValidationError) {
     guard allocation.phase != .off else {
-      throw RequestError(
+      throw RequestValidationError(
         allocation.problems.joined(separator: "; "),
         accepted: "weftd an address range (ipam.range) first")
     }
     let whole: IPv4Prefix = allocation.range
     for one in subnets.map(\.prefix) where !whole.contains(one.network) || one.length < whole.length
     {
-      throw RequestError(
+      throw RequestValidationError(
         "\(one) is not within \(whole), Weft's allocation range",
         accepted: "a --subnet of that range, or none")
     }
@@ -195,10 +197,10 @@ extension JSONValue {
 }
 
 extension NetavarkNetwork.Subnet {
-  fileprivate init(_ subnet: JSONValue) throws(RequestError) {
+  fileprivate init(_ subnet: JSONValue) throws(RequestValidationError) {
     let example = "an IPv4 subnet like 10.40.0.0/24"
     guard let typed: IPv4Prefix = try subnet["subnet"].read("--subnet", like: example) else {
-      throw RequestError("a subnet is empty", accepted: example)
+      throw RequestValidationError("a subnet is empty", accepted: example)
     }
     prefix = IPv4Prefix(typed.network, clamping: typed.length)
     let (lease, ranged) = (subnet["lease_range"], "a part of \(prefix) in the same notation")
@@ -209,7 +211,7 @@ extension NetavarkNetwork.Subnet {
     // Podman omits the first address of a range given in CIDR notation.
     guard prefix.contains(first), prefix.contains(last), first.bits - part.network.bits <= 1,
       part.broadcast.bits - last.bits <= 1, part.length <= 30 || lease == .null
-    else { throw RequestError("--ip-range is \(first)-\(last)", accepted: ranged) }
+    else { throw RequestValidationError("--ip-range is \(first)-\(last)", accepted: ranged) }
     range = part.length == prefix.length ? nil : IPv4Prefix(part.network, clamping: part.length)
   }
 }

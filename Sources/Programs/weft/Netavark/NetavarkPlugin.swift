@@ -61,12 +61,13 @@ enum NetavarkPlugin {
   private static func input() throws -> JSONValue {
     let accepted = "'weft' to podman as a driver: podman network create -d weft NAME"
     guard isatty(STDIN_FILENO) == 0 else {
-      throw RequestError("this command is for podman and netavark", accepted: accepted)
+      throw RequestValidationError("this command is for podman and netavark", accepted: accepted)
     }
     guard let bytes = try? FileIO.rest(of: STDIN_FILENO, named: "standard input"),
       let value = try? JSONCoding.decode(JSONValue.self, from: Data(bytes)), case .object = value
     else {
-      throw RequestError("standard input is not a JSON object of at most 2 MiB", accepted: accepted)
+      throw RequestValidationError(
+        "standard input is not a JSON object of at most 2 MiB", accepted: accepted)
     }
     return value
   }
@@ -85,10 +86,11 @@ extension JSONValue {
   /// Parses a string value; nil if it is null or empty.
   func read<Value: LosslessStringConvertible>(
     _ subject: String, like example: String
-  ) throws(RequestError) -> Value? {
+  ) throws(RequestValidationError) -> Value? {
     guard self != .null, string != "" else { return nil }
     guard let value = string.flatMap({ Value($0) }) else {
-      throw RequestError("\(subject) is '\((string ?? "no text").prefix(64))'", accepted: example)
+      throw RequestValidationError(
+        "\(subject) is '\((string ?? "no text").prefix(64))'", accepted: example)
     }
     return value
   }

@@ -61,7 +61,7 @@ struct CaptureCommand: ParsableCommand {
   @Option(help: ArgumentHelp("Stop after this many seconds.", valueName: "n"))
   var seconds: UInt32?
 
-  @OptionGroup var daemon: SocketOptions
+  @OptionGroup var daemon: DaemonSocketOptions
 
   @Argument(help: "A filter in tcpdump syntax; see pcap-filter(7).")
   var filter: [String] = []
@@ -71,7 +71,7 @@ struct CaptureCommand: ParsableCommand {
     (request.ports, request.peers, request.count) = (port, peer, count)
     // As in tcpdump, 0 means no limit.
     request.snapLength = snapLength == 0 ? nil : snapLength
-    try ArgumentParsers.check { () throws(RequestError) in
+    try ArgumentParsers.check { () throws(RequestValidationError) in
       if !filter.isEmpty { request.filter = try PcapFilter.compile(filter.joined(separator: " ")) }
       try request.check()
     }

@@ -88,7 +88,7 @@ struct FlowsCommand: ParsableCommand {
   @Flag(help: "Stop on-demand recording and discard the recorded flows.")
   var stop: Bool = false
 
-  @OptionGroup var daemon: SocketOptions
+  @OptionGroup var daemon: DaemonSocketOptions
 
   @Flag(help: "Print one JSON object per line.")
   var json: Bool = false
@@ -102,20 +102,21 @@ struct FlowsCommand: ParsableCommand {
     guard [follow, summary, stop].count(where: \.self) <= 1 else {
       throw ValidationError("give only one of --follow, --summary and --stop")
     }
-    try ArgumentParsers.check { () throws(RequestError) in try FlowQuery(FormParameters(parameters))
+    try ArgumentParsers.check { () throws(RequestValidationError) in
+      try FlowQuery(FormParameters(parameters))
     }
   }
 
   func run() throws {
     guard !stop else { return try stopRecording() }
-    let start: FlowPage = try daemon.call(API.startRecording)
+    let start: FlowQueryResponse = try daemon.call(API.startRecording)
     if follow { return try track(from: start) }
     if start.recordingSeconds == 0 {
       StandardError.write(
         "weft: flow recording has just started; earlier connections are not shown")
       sleep(2)
     }
-    let page: FlowPage = try daemon.call(
+    let page: FlowQueryResponse = try daemon.call(
       summary ? API.summarizeFlows : API.listFlows, FormParameters(parameters))
     var text = FlowFormatter(isSummary: summary)
     try show(page.flows, &text)
@@ -123,17 +124,17 @@ struct FlowsCommand: ParsableCommand {
   }
 
   private func stopRecording() throws {
-    let page: FlowPage = try daemon.call(API.stopRecording)
+    let page: FlowQueryResponse = try daemon.call(API.stopRecording)
     guard page.recordingSeconds != nil else { return }
     StandardError.write(
       "weft: still recording, because of [flows] in the configuration or a report-only policy")
   }
 
-  private func track(from start: FlowPage) throws {
-    var (last, text): (FlowPage, FlowFormatter) = (start, FlowFormatter(isSummary: false))
+  private func track(from start: FlowQueryResponse) throws {
+    var (last, text): (FlowQueryResponse, FlowFormatter) = (start, FlowFormatter(isSummary: false))
     var left: Int = count ?? .max
     while left > 0 {
-      let page: FlowPage = try daemon.withClient { client throws(ControlClientError) in
+      let page: FlowQueryResponse = try daemon.withClient { client throws(ControlClientError) in
         _ = try client.call(API.startRecording)
         return try client.call(
           API.listFlows, FormParameters(parameters + [("after", String(last.next))]))

@@ -18,7 +18,7 @@ enum PcapFilter {
   private typealias ErrorFunction = @convention(c) (OpaquePointer?) -> UnsafePointer<CChar>?
 
   /// Compiles a filter for Ethernet to classic BPF instructions, each `[code, jt, jf, k]`.
-  static func compile(_ text: String) throws(RequestError) -> [[UInt32]] {
+  static func compile(_ text: String) throws(RequestValidationError) -> [[UInt32]] {
     // Debian and its derivatives use the older soname.
     guard
       let library = unsafe dlopen("libpcap.so.1", RTLD_NOW) ?? dlopen("libpcap.so.0.8", RTLD_NOW),
@@ -27,14 +27,15 @@ enum PcapFilter {
       let explain = unsafe unsafeBitCast(dlsym(library, "pcap_geterr"), to: ErrorFunction?.self),
       let handle = unsafe open(1, Int32(CaptureRequest.snapLengthMax))
     else {
-      throw RequestError(
+      throw RequestValidationError(
         "a filter needs libpcap, which is not installed",
         accepted: "this host the package libpcap0.8 (Debian, Ubuntu) or libpcap, or no filter")
     }
     var program: [UInt] = [0, 0]
     guard unsafe compile(handle, &program, text, 1, .max) == 0 else {
       let reason: String = unsafe explain(handle).map { unsafe String(cString: $0) } ?? ""
-      throw RequestError("the filter is wrong (\(reason))", accepted: "one as in pcap-filter(7)")
+      throw RequestValidationError(
+        "the filter is wrong (\(reason))", accepted: "one as in pcap-filter(7)")
     }
     let words = unsafe UnsafeBufferPointer<UInt32>(
       start: UnsafePointer(bitPattern: program[1]), count: 2 * Int(program[0] & 0xFFFF_FFFF))

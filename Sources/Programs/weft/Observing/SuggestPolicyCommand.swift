@@ -36,13 +36,13 @@ struct SuggestPolicyCommand: ParsableCommand {
   @Flag(help: "Do not restrict egress.")
   var ingressOnly: Bool = false
 
-  @OptionGroup var daemon: SocketOptions
+  @OptionGroup var daemon: DaemonSocketOptions
 
   func run() throws {
     var suggestion = PolicySuggestion(
       keys: by, directions: ingressOnly ? [.ingress] : [.ingress, .egress])
     if files.isEmpty {
-      let page: FlowPage = try daemon.withClient { client throws(ControlClientError) in
+      let page: FlowQueryResponse = try daemon.withClient { client throws(ControlClientError) in
         _ = try client.call(API.startRecording)
         return try client.call(
           API.summarizeFlows, FormParameters([("count", String(FlowQuery.countMax))]))
@@ -50,7 +50,7 @@ struct SuggestPolicyCommand: ParsableCommand {
       FlowsCommand.warn(missing: page.lost + page.missed)
       for flow in page.flows { suggestion.add(flow) }
     }
-    do throws(RequestError) {
+    do throws(RequestValidationError) {
       for file in files { try read(file, into: &suggestion) }
     } catch {
       StandardError.write("weft: \(error)")
@@ -68,11 +68,13 @@ struct SuggestPolicyCommand: ParsableCommand {
     print(suggestion.text, terminator: "")
   }
 
-  private func read(_ file: String, into suggestion: inout PolicySuggestion) throws(RequestError) {
+  private func read(
+    _ file: String, into suggestion: inout PolicySuggestion
+  ) throws(RequestValidationError) {
     struct LostRecords: Decodable { let lost: UInt64 }
     let bytes: [UInt8] = try InputFile.bytes(file, limit: Self.fileLengthMax)
     guard bytes.count <= Self.fileLengthMax else {
-      throw RequestError("\(file) is too long", accepted: "files of up to 256 MiB")
+      throw RequestValidationError("\(file) is too long", accepted: "files of up to 256 MiB")
     }
     let lines = bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
     for (index, line) in lines.enumerated() where !line.isEmpty {
@@ -81,7 +83,7 @@ struct SuggestPolicyCommand: ParsableCommand {
       } else if let loss = try? JSONCoding.decode(LostRecords.self, from: Data(line)) {
         FlowsCommand.warn(missing: loss.lost)
       } else {
-        throw RequestError(
+        throw RequestValidationError(
           "\(file):\(index + 1): not a flow record", accepted: "the output of 'weft flows --json'")
       }
     }

@@ -23,7 +23,7 @@ struct UICommand: ParsableCommand {
         77    permission denied on weftd's socket
       """)
 
-  @OptionGroup var connection: ConnectionOptions
+  @OptionGroup var connection: APIClientOptions
 
   func run() throws {
     try connection.show(API.livePage, as: { "\($0["url"] ?? "")\n" })

@@ -36,7 +36,7 @@ struct WhyCommand: ParsableCommand {
   @Argument(help: "The destination port, like 80, 53/udp, 9/sctp or icmp.")
   var port: String
 
-  @OptionGroup var connection: ConnectionOptions
+  @OptionGroup var connection: APIClientOptions
 
   func run() throws {
     let question = PolicyTestRequest(from: from, to: to, port: port)

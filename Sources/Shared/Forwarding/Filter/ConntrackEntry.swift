@@ -39,14 +39,14 @@ public struct ConnectionKey: BitwiseCopyable, Sendable, Equatable {
   /// The container's address and port.
   public var local: SocketAddress { Self.end(addresses >> 32, ports >> 48) }
   public var remote: SocketAddress { Self.end(addresses, ports >> 32) }
-  /// The IPv4 protocol number, or an `IPv6Transport` value.
+  /// The IPv4 protocol number, or an `IPv6ConntrackProtocol` value.
   public var transport: UInt8 { UInt8(truncatingIfNeeded: ports >> 24) }
   /// Whether the connection is IPv6, with addresses mapped by `ConntrackTable.shorten`.
-  public var isIPv6: Bool { IPv6Transport.includes(transport) }
+  public var isIPv6: Bool { IPv6ConntrackProtocol.includes(transport) }
   /// The IP protocol number, for either address family.
   public var protocolNumber: UInt8 {
-    transport == IPv6Transport.other
-      ? UInt8(truncatingIfNeeded: local.port) : IPv6Transport.number(of: transport)
+    transport == IPv6ConntrackProtocol.other
+      ? UInt8(truncatingIfNeeded: local.port) : IPv6ConntrackProtocol.number(of: transport)
   }
   /// Whether NAT can change the ports, which is the case for TCP and UDP.
   public var hasTranslatablePorts: Bool { protocolNumber == 6 || protocolNumber == 17 }

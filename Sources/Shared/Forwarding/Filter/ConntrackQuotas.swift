@@ -53,7 +53,7 @@ public struct ConntrackQuotas: BitwiseCopyable, Sendable {
   /// The number of charges that a worker moves to or from a shared count at once.
   private static var batch: UInt64 { 32 }
 
-  let words: SharedWords
+  let words: SharedAtomicWords
   let shard: ConntrackShard
 
   public var freeCount: Int { Self.capacity &- Int(truncatingIfNeeded: words[Self.counts]) }

@@ -14,11 +14,12 @@ extension ConntrackTable {
 
   private func key(of address: IPv6Address) -> ConnectionKey {
     let hash: UInt64 = (address.high &* seed) & ~0xFFFF_FFFF
-    return ConnectionKey(addresses: address.low, ports: hash | UInt64(IPv6Transport.alias) << 24)
+    return ConnectionKey(
+      addresses: address.low, ports: hash | UInt64(IPv6ConntrackProtocol.alias) << 24)
   }
 
   /// Returns the 32-bit form of an IPv6 address used in keys, or `unknown`.
-  public func shorten(_ address: IPv6Address, _ prefix: ClusterPrefix) -> IPv4Address {
+  public func shorten(_ address: IPv6Address, _ prefix: ContainerIPv6Prefix) -> IPv4Address {
     if let own: IPv4Address = prefix.embedded(in: address), own.bits < Self.aliasBase { return own }
     guard let alias: ConntrackEntry = find(key(of: address), .egress), alias.aliased == address
     else {
@@ -32,7 +33,8 @@ extension ConntrackTable {
   /// Returns the 32-bit form of an address, creating an alias charged to `holder` if needed. Nil if
   /// there is no space.
   public func shorten(
-    _ address: IPv6Address, _ prefix: ClusterPrefix, for holder: ConntrackQuotas.ChargedAccounts
+    _ address: IPv6Address, _ prefix: ContainerIPv6Prefix,
+    for holder: ConntrackQuotas.ChargedAccounts
   ) -> IPv4Address? {
     let known: IPv4Address = shorten(address, prefix)
     guard known == Self.unknown else { return known }
@@ -47,7 +49,7 @@ extension ConntrackTable {
   }
 
   /// Reverses `shorten`. Returns nil if the alias has expired.
-  public func expand(_ short: IPv4Address, _ prefix: ClusterPrefix) -> IPv6Address? {
+  public func expand(_ short: IPv4Address, _ prefix: ContainerIPv6Prefix) -> IPv6Address? {
     guard short.bits >= Self.aliasBase else { return prefix.address(of: short) }
     let slot = Int(short.bits &- Self.aliasBase)
     return slot < Self.slotCount ? connection(in: slot)?.aliased : nil
@@ -63,7 +65,7 @@ extension ConntrackTable {
 extension ConntrackEntry {
   /// The IPv6 address of an alias entry, or nil for other entries.
   public var aliased: IPv6Address? {
-    guard key.transport == IPv6Transport.alias else { return nil }
+    guard key.transport == IPv6ConntrackProtocol.alias else { return nil }
     let high: UInt64 = translation.ports & ~0xFFFF_FFFF | translation.addresses & 0xFFFF_FFFF
     return IPv6Address(high: high, low: key.addresses)
   }

@@ -27,17 +27,17 @@ public struct ConntrackTable: BitwiseCopyable, Sendable {
   @inlinable static var reachMax: Int { 31 }
   @inlinable static var keyMask: UInt64 { ~0xFF_FFFF }
 
-  @usableFromInline let words: SharedWords
+  @usableFromInline let words: SharedAtomicWords
   var shard: ConntrackShard = .controlPlane
 
   /// Wraps the words from `memory(in:)`, keeping their contents.
-  public init(_ words: SharedWords) { self.words = words }
+  public init(_ words: SharedAtomicWords) { self.words = words }
 
   /// Maps a table. Entries left by the previous daemon are kept but not charged to any quota.
   public static func memory(
-    in place: WordMemory.Backing = .process
-  ) throws(MemoryError) -> WordMemory {
-    try WordMemory(
+    in place: AtomicWordsMapping.Backing = .process
+  ) throws(MemoryError) -> AtomicWordsMapping {
+    try AtomicWordsMapping(
       count: storedWordCount, in: place,
       privateCount: ConntrackQuotas.wordCount + ConntrackShard.wordCount)
   }

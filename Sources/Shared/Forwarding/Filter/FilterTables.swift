@@ -67,7 +67,7 @@ public struct FilterTables: BitwiseCopyable, Sendable {
   /// return through that host.
   @inlinable public static var returnCodepoint: UInt8 { 59 }
 
-  @usableFromInline let words: SharedWords
+  @usableFromInline let words: SharedAtomicWords
   /// The connection table, which is shared across snapshots.
   public internal(set) var connections: ConntrackTable
 
@@ -82,10 +82,10 @@ public struct FilterTables: BitwiseCopyable, Sendable {
   public var hasFrontends: Bool { words[HeaderOffset.targets.rawValue] != 0 }
 
   /// The IPv6 prefix of containers. If nil, IPv6 is not tracked.
-  public var prefix: ClusterPrefix? {
+  public var prefix: ContainerIPv6Prefix? {
     let base = IPv6Address(
       high: words[HeaderOffset.prefixHigh.rawValue], low: words[HeaderOffset.prefixLow.rawValue])
-    return base.high == 0 ? nil : ClusterPrefix(of: base)
+    return base.high == 0 ? nil : ContainerIPv6Prefix(of: base)
   }
 
   /// Whether a port has rules.
@@ -194,7 +194,7 @@ public struct FilterTables: BitwiseCopyable, Sendable {
     guard let prefix, let peer = peer ?? connections.expand(key.remote.address, prefix) else {
       return UInt16(truncatingIfNeeded: other)
     }
-    let hasPorts: Bool = key.transport <= IPv6Transport.sctp
+    let hasPorts: Bool = key.transport <= IPv6ConntrackProtocol.sctp
     let opened: UInt16 = hasPorts ? (direction == .egress ? key.remote : key.local).port : 0
     let service: Int = Int(key.protocolNumber) << 16 | Int(opened)
     for link in 0..<count {

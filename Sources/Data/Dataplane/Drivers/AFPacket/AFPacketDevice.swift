@@ -40,7 +40,7 @@ final class AFPacketQueueOwner: QueueOwner {
     let (isUplink, isUnderlay) = (request.vlanRole == .uplink, request.kind == .underlay)
     // Use the other lane's socket: a socket never receives its own frames, but a bridging container
     // may send them back.
-    let exit = PacketTransmitter.Egress(
+    let exit = AFPacketTransmitter.Egress(
       descriptor: sockets.descriptors[isUnderlay ? 1 : 0],
       interface: Int32(clamping: request.interfaceIndex), isUnderlay: isUnderlay,
       supportsUDPGSO: supportsUDPGSO, tag: request.tag)
@@ -50,7 +50,7 @@ final class AFPacketQueueOwner: QueueOwner {
     memory = QueueMemory(AFPacketQueue(sockets, exit: exit, receives: isUplink))
   }
 
-  var driver: QueueDriver { .afPacket(memory.handle) }
+  var driver: QueueDriverDispatch { .afPacket(memory.handle) }
 
   /// Receive buffer overflows of an uplink. Punt path drops cannot be attributed to a port.
   var kernelDrops: KernelDrops {

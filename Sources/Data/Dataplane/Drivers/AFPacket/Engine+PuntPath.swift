@@ -5,7 +5,7 @@ public import Forwarding
 internal import Synchronization
 
 /// The sockets and state of the path by which tc programs pass frames to the workers.
-struct OpenPuntPath: Sendable {
+struct PuntPathResources: Sendable {
   /// Indexed by worker.
   var sockets: [PacketSockets] = []
   /// Whether the kernel supports UDP GSO on packet sockets.
@@ -25,7 +25,7 @@ extension Engine {
   ///
   /// `backlogs` backs the `PuntBacklogs` and must be the same in every call.
   public func openPuntPath(
-    at interface: Int32, underlay: PortIndex, backlogs: WordMemory
+    at interface: Int32, underlay: PortIndex, backlogs: AtomicWordsMapping
   ) throws(EngineFailure) -> Bool {
     let opened = try PacketSockets.open(at: interface, underlay: underlay, workerCount: workerCount)
     var open = puntPath.withLock { $0 }

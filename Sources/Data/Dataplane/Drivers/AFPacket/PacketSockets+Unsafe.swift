@@ -16,25 +16,25 @@ internal import Wire
 final class PacketSockets: @unchecked Sendable {
   /// On the punt path: the underlay's socket, then the socket shared by all access ports.
   let descriptors: [CInt]
-  fileprivate let inboxes: UnsafeMutablePointer<PacketReceiver>
-  fileprivate let outbox: UnsafeMutablePointer<PacketTransmitter>
+  fileprivate let inboxes: UnsafeMutablePointer<AFPacketReceiver>
+  fileprivate let outbox: UnsafeMutablePointer<AFPacketTransmitter>
   /// Retained because the receivers point into it.
-  private let backlogs: WordMemory?
+  private let backlogs: AtomicWordsMapping?
 
   /// Takes ownership of the sockets. Punt sockets also need the memory of the `PuntBacklogs`.
-  init(_ descriptors: [CInt], backlogs: WordMemory? = nil, worker: Int = 0) {
+  init(_ descriptors: [CInt], backlogs: AtomicWordsMapping? = nil, worker: Int = 0) {
     self.descriptors = descriptors
     self.backlogs = backlogs
     unsafe inboxes = .allocate(capacity: descriptors.count)
     for lane in descriptors.indices {
       let isUnderlay = lane == 0 && descriptors.count == PuntReader.laneCount
       unsafe (inboxes + lane).initialize(
-        to: PacketReceiver(
+        to: AFPacketReceiver(
           descriptor: descriptors[lane], isUnderlay: isUnderlay,
           backlogs: backlogs.map { PuntBacklogs($0.words, worker: isUnderlay ? 0 : worker) }))
     }
     unsafe outbox = .allocate(capacity: 1)
-    unsafe outbox.initialize(to: PacketTransmitter())
+    unsafe outbox.initialize(to: AFPacketTransmitter())
   }
 
   deinit {
@@ -98,7 +98,7 @@ final class PacketSockets: @unchecked Sendable {
 /// A worker's unowned handle to its punt sockets. A lane is the index of a socket.
 @safe
 struct PuntReader: BitwiseCopyable {
-  fileprivate let inboxes: UnsafeMutablePointer<PacketReceiver>
+  fileprivate let inboxes: UnsafeMutablePointer<AFPacketReceiver>
 
   static var laneCount: Int { 2 }
 
@@ -108,7 +108,7 @@ struct PuntReader: BitwiseCopyable {
   func nextPort(_ lane: Int) -> PortIndex? { unsafe inboxes[lane].nextPort }
 
   func draw(
-    _ lane: Int, into batch: inout Batch, memory: inout FrameMemory, losses: LossCounter
+    _ lane: Int, into batch: inout Batch, memory: inout FrameMemory, losses: DriverDropCounter
   ) -> UInt64 {
     unsafe inboxes[lane].draw(into: &batch, memory: &memory, losses: losses)
   }
@@ -119,16 +119,16 @@ struct PuntReader: BitwiseCopyable {
 /// Only VLAN uplinks receive here; other ports receive through the punt path.
 @safe
 struct AFPacketQueue: ~Copyable, WorkerQueue {
-  private var waiting = FrameQueue()
+  private var waiting = PendingTransmitFrames()
   /// System calls and drops since the last flush.
   private var done = FlushResult()
-  private let exit: PacketTransmitter.Egress
-  private let outbox: UnsafeMutablePointer<PacketTransmitter>
+  private let exit: AFPacketTransmitter.Egress
+  private let outbox: UnsafeMutablePointer<AFPacketTransmitter>
   /// Nil unless the port is a VLAN uplink.
-  private let inbox: UnsafeMutablePointer<PacketReceiver>?
+  private let inbox: UnsafeMutablePointer<AFPacketReceiver>?
 
   /// `sockets` must outlive the queue.
-  init(_ sockets: PacketSockets, exit: PacketTransmitter.Egress, receives: Bool) {
+  init(_ sockets: PacketSockets, exit: AFPacketTransmitter.Egress, receives: Bool) {
     self.exit = exit
     unsafe outbox = sockets.outbox
     unsafe inbox = receives ? sockets.inboxes : nil
@@ -136,7 +136,7 @@ struct AFPacketQueue: ~Copyable, WorkerQueue {
 
   @inline(never)
   mutating func receive(
-    into batch: inout Batch, memory: inout FrameMemory, losses: LossCounter
+    into batch: inout Batch, memory: inout FrameMemory, losses: DriverDropCounter
   ) -> UInt64? {
     batch.count = 0
     guard let inbox = unsafe inbox else { return nil }

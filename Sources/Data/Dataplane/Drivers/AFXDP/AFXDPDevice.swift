@@ -84,7 +84,7 @@ final class AFXDPDevice: PortDevice {
     do { try program.program.setOverlayAddresses(keys) } catch { throw .program(error) }
   }
 
-  func setSecurityAssociations(_ associations: Set<SecurityAssociation>) throws(EngineFailure) {
+  func setSecurityAssociations(_ associations: Set<InboundSAIdentifier>) throws(EngineFailure) {
     guard port.request.kind == .underlay else { throw .noProgramForESP(port.request.port) }
     do { try program.program.setSecurityAssociations(associations) } catch { throw .program(error) }
   }
@@ -217,7 +217,7 @@ final class AFXDPQueueOwner: QueueOwner {
         waker: waker))
   }
 
-  var driver: QueueDriver { .afXDP(memory.handle) }
+  var driver: QueueDriverDispatch { .afXDP(memory.handle) }
   var kernelDrops: KernelDrops { socket.kernelDrops() }
   func close() { socket.close() }
 }

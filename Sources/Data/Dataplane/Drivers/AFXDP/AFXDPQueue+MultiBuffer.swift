@@ -15,7 +15,7 @@ extension AFXDPQueue {
   /// iteration.
   @inline(never)
   mutating func receiveChains(
-    _ ready: UInt32, into batch: inout Batch, memory: inout FrameMemory, losses: LossCounter
+    _ ready: UInt32, into batch: inout Batch, memory: inout FrameMemory, losses: DriverDropCounter
   ) -> UInt64 {
     let descriptors = rings.receive.upcoming
     let end = Int(ready)

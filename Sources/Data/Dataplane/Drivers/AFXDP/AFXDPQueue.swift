@@ -65,7 +65,7 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
     self.fillTarget = min(fillTarget, fillTargetMax)
     fillTargetMin = self.fillTarget
     longFrameFill =
-      kind == .station ? FrameBudget.longFrameFill(frameLengthMax: frameLengthMax) : nil
+      kind == .station ? PacketBufferBudget.longFrameFill(frameLengthMax: frameLengthMax) : nil
   }
 
   // MARK: Receiving
@@ -77,7 +77,7 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
   /// when the queue closes.
   @inline(__always)
   mutating func receive(
-    into batch: inout Batch, memory: inout FrameMemory, losses: LossCounter
+    into batch: inout Batch, memory: inout FrameMemory, losses: DriverDropCounter
   ) -> UInt64? {
     let ready = rings.receive.ready(upTo: UInt32(Batch.capacity))
     guard ready > 0 else {
@@ -231,7 +231,7 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
     self.slot = slot
     let (free, all) = (memory.freeCount, memory.chunkCount)
     if let longFrameFill, free * 4 < all * 3 {
-      let modest = FrameBudget.stationFill(free: free, of: all) + longFrameFill
+      let modest = PacketBufferBudget.stationFill(free: free, of: all) + longFrameFill
       fillTarget = min(fillTarget, UInt32(modest))
       fillTargetMin = fillTarget
     }
@@ -260,7 +260,7 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
   /// Returns whether enough chunks would stay free with this fill target.
   @inline(__always)
   private static func hasRoom(for target: UInt32, _ memory: borrowing FrameMemory) -> Bool {
-    memory.freeCount >= Int(target) &* FrameBudget.reserve
+    memory.freeCount >= Int(target) &* PacketBufferBudget.reserve
       && memory.freeCount &- Int(target) >= memory.fillFloor
   }
 
@@ -270,8 +270,8 @@ struct AFXDPQueue: ~Copyable, WorkerQueue {
 
   /// Refills the fill ring to its target.
   ///
-  /// The target doubles if half of it was consumed, within the limits of `FrameBudget.reserve` and
-  /// `FrameBudget.floor`.
+  /// The target doubles if half of it was consumed, within the limits of
+  /// `PacketBufferBudget.reserve` and `PacketBufferBudget.floor`.
   @inline(__always)
   private mutating func replenish(memory: inout FrameMemory) {
     if isOverloaded {

@@ -10,15 +10,16 @@ extension Engine {
     let all = options.frameCount
     let more = longFrameFill(of: request)
     guard request.kind == .underlay else {
-      return FrameBudget.stationFill(free: all, of: all) + more
+      return PacketBufferBudget.stationFill(free: all, of: all) + more
     }
-    return FrameBudget.underlayFill(queueCount: queueCount(of: request, on: host), of: all) + more
+    return PacketBufferBudget.underlayFill(queueCount: queueCount(of: request, on: host), of: all)
+      + more
   }
 
   /// Returns how many chunks a zero-copy queue may hold for receiving, including the NIC's ring.
   func zeroCopyShare(of request: PortRequest, on host: WorkerHandle) -> Int {
     let count: Int = queueCount(of: request, on: host)
-    return FrameBudget.zeroCopyShare(queueCount: count, of: options.frameCount)
+    return PacketBufferBudget.zeroCopyShare(queueCount: count, of: options.frameCount)
       + longFrameFill(of: request)
   }
 
@@ -28,7 +29,7 @@ extension Engine {
 
   /// Returns the extra fill ring chunks that a queue needs for multi-buffer frames.
   private func longFrameFill(of request: PortRequest) -> Int {
-    FrameBudget.longFrameFill(frameLengthMax: min(request.frameLengthMax, frameLengthMax))
+    PacketBufferBudget.longFrameFill(frameLengthMax: min(request.frameLengthMax, frameLengthMax))
   }
 
   /// Returns the memory budget of the open AF_XDP ports plus an optional new port.

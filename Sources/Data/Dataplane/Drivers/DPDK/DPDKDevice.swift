@@ -73,7 +73,7 @@ final class DPDKDevice: PortDevice {
   }
 
   /// Does nothing, because the workers receive all traffic.
-  func setSecurityAssociations(_ associations: Set<SecurityAssociation>) throws(EngineFailure) {}
+  func setSecurityAssociations(_ associations: Set<InboundSAIdentifier>) throws(EngineFailure) {}
 
   func close(keepsProgram: Bool) -> [EngineFailure] {
     follower.withLock { $0.take() }?.stop()
@@ -165,7 +165,7 @@ private final class DPDKQueueOwner: QueueOwner {
     self.handle = handle
   }
 
-  var driver: QueueDriver { .dpdk(memory.handle) }
+  var driver: QueueDriverDispatch { .dpdk(memory.handle) }
 
   func close() { handle.drain(queue: number) }
 }

@@ -23,7 +23,7 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
   /// The frames, or the buffers of one frame, for the next send call.
   private let parts: UnsafeMutablePointer<Frame>
   private var partCount: Int = 0
-  private var waiting = FrameQueue()
+  private var waiting = PendingTransmitFrames()
   /// Why the device last rejected a frame. Blocks transmission until the next `receive`.
   private var refusal: DropReason?
   private var droppedCount: UInt64 = 0
@@ -55,7 +55,7 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
 
   @inline(never)
   mutating func receive(
-    into batch: inout Batch, memory: inout FrameMemory, losses: LossCounter
+    into batch: inout Batch, memory: inout FrameMemory, losses: DriverDropCounter
   ) -> UInt64? {
     // Reset here, because a queue that sent nothing is not flushed.
     (batch.count, refusal) = (0, nil)
@@ -81,11 +81,11 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
   @inline(never)
   private mutating func finish(
     _ receipt: weft_dpdk_receipt, _ batch: inout Batch, _ memory: inout FrameMemory,
-    _ losses: LossCounter
+    _ losses: DriverDropCounter
   ) -> UInt64 {
     for row in batch.rows where receipt.offloaded_rows >> UInt64(row) & 1 != 0 {
       let (frame, told) = unsafe (batch.frames[row], offloads[row])
-      let layout = SegmentLayout(
+      let layout = OffloadHeaderOffsets(
         memory.bytes(of: frame), transport: Int(told.transport), isUDP: told.is_udp)
       if told.segment_size > 0 {
         return takeGSO(frame, layout, segmentSize: Int(told.segment_size), &batch, &memory, losses)
@@ -102,8 +102,8 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
   /// Keeps a GSO packet whole if all its segments would get the same verdict, and otherwise starts
   /// segmenting it. The packet must be alone in the batch. Returns the batch's byte count.
   private mutating func takeGSO(
-    _ packet: Frame, _ layout: SegmentLayout?, segmentSize: Int, _ batch: inout Batch,
-    _ memory: inout FrameMemory, _ losses: LossCounter
+    _ packet: Frame, _ layout: OffloadHeaderOffsets?, segmentSize: Int, _ batch: inout Batch,
+    _ memory: inout FrameMemory, _ losses: DriverDropCounter
   ) -> UInt64 {
     let length = Int(packet.length)
     guard let layout,
@@ -115,7 +115,7 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
       return 0
     }
     if !isUnderlay, offload.canSkipSegmentation,
-      layout == SegmentLayout(plain: memory.bytes(of: packet), frameLength: length)
+      layout == OffloadHeaderOffsets(plain: memory.bytes(of: packet), frameLength: length)
     {
       batch.offload = offload
       return UInt64(packet.length)
@@ -129,7 +129,7 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
   /// Fills an empty batch with the next GSO segments. Returns their byte count.
   @inline(never)
   private mutating func cut(
-    into batch: inout Batch, _ memory: inout FrameMemory, _ losses: LossCounter
+    into batch: inout Batch, _ memory: inout FrameMemory, _ losses: DriverDropCounter
   ) -> UInt64 {
     guard let (packet, offload, first) = cutting else { return 0 }
     let end: Int = min(first &+ Batch.capacity, offload.segmentCount)
@@ -204,7 +204,7 @@ struct DPDKQueue: ~Copyable, WorkerQueue {
     return max(0, min(Int(result), count))
   }
 
-  private static func describe(_ layout: SegmentLayout, size: Int) -> weft_dpdk_offload {
+  private static func describe(_ layout: OffloadHeaderOffsets, size: Int) -> weft_dpdk_offload {
     weft_dpdk_offload(
       transport: UInt16(truncatingIfNeeded: layout.transport),
       header_length: UInt16(truncatingIfNeeded: layout.headerLength),

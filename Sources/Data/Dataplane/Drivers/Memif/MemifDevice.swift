@@ -33,7 +33,7 @@ final class MemifDevice: PortDevice {
   }
 
   /// Does nothing, because the workers receive all traffic.
-  func setSecurityAssociations(_ associations: Set<SecurityAssociation>) throws(EngineFailure) {}
+  func setSecurityAssociations(_ associations: Set<InboundSAIdentifier>) throws(EngineFailure) {}
 
   func close(keepsProgram: Bool) -> [EngineFailure] {
     server.stop()

@@ -66,7 +66,7 @@ struct MemifQueue: ~Copyable, WorkerQueue {
 
   @inline(never)
   mutating func receive(
-    into batch: inout Batch, memory: inout FrameMemory, losses: LossCounter
+    into batch: inout Batch, memory: inout FrameMemory, losses: DriverDropCounter
   ) -> UInt64? {
     batch.count = 0
     guard var ring = inward else { return nil }
@@ -121,7 +121,7 @@ struct MemifQueue: ~Copyable, WorkerQueue {
   @inline(never)
   private func receiveAny(
     _ count: Int, _ ring: inout MemifRing, _ batch: inout Batch, _ memory: inout FrameMemory,
-    _ losses: LossCounter
+    _ losses: DriverDropCounter
   ) -> UInt64? {
     var (left, bytes): (Int, UInt64) = (count, 0)
     while left > 0, ring.readyCount > 0 {

@@ -90,5 +90,5 @@ final class MemifQueueOwner: QueueOwner {
     memory = QueueMemory(MemifQueue(number, of: client))
   }
 
-  var driver: QueueDriver { .memif(memory.handle) }
+  var driver: QueueDriverDispatch { .memif(memory.handle) }
 }

@@ -14,8 +14,8 @@ public final class MemoryPort {
   public let slot: UInt16
   /// The descriptor that a sleeping worker waits on. Nil if the port is always polled.
   var descriptor: CInt?
-  private var kernel: KernelRings
-  private let rings: MemoryRings
+  private var kernel: KernelSideXDPRings
+  private let rings: SimulatedXDPRings
   private let frames: MappedMemory
   private var memory: QueueMemory<AFXDPQueue>?
   private var scratch: [UInt8] = []
@@ -29,7 +29,7 @@ public final class MemoryPort {
     self.kind = kind
     self.slot = slot
     self.frames = frames
-    rings = try MemoryRings(capacity: ringCapacity)
+    rings = try SimulatedXDPRings(capacity: ringCapacity)
     kernel = rings.kernelHalf()
   }
 

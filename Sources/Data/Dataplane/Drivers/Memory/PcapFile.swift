@@ -5,7 +5,7 @@
 /// Supports both byte orders and timestamp resolutions, and validates all lengths.
 public struct PcapReader: ~Copyable {
   public let format: PcapFormat
-  private let file: ByteFile
+  private let file: SequentialFile
   /// `buffer[start...]` holds the bytes read but not yet consumed.
   private var buffer: [UInt8]
   private var start = 0
@@ -17,7 +17,7 @@ public struct PcapReader: ~Copyable {
 
   /// Opens a file and validates its header.
   public init(path: String) throws(PcapError) {
-    let file = try ByteFile(reading: path)
+    let file = try SequentialFile(reading: path)
     let header = try file.read(PcapFormat.headerLength, at: 0)
     guard header.count >= 4 else {
       throw PcapError(path, at: 0, .truncated(missing: PcapFormat.headerLength - header.count))
@@ -96,7 +96,7 @@ public struct PcapReader: ~Copyable {
 /// A buffered writer for pcap files.
 public struct PcapWriter: ~Copyable {
   public let format: PcapFormat
-  private let file: ByteFile
+  private let file: SequentialFile
   private var buffer: [UInt8]
   private var written: UInt64 = 0
 
@@ -106,7 +106,7 @@ public struct PcapWriter: ~Copyable {
   /// Creates or truncates the file and buffers the pcap header.
   public init(path: String, format: PcapFormat = PcapFormat()) throws(PcapError) {
     self.format = format
-    file = try ByteFile(writing: path)
+    file = try SequentialFile(writing: path)
     let order = format.order
     buffer = order.bytes(format.resolution.magic)
     buffer += order.bytes(UInt32(PcapFormat.version), count: 2) + order.bytes(4, count: 2)

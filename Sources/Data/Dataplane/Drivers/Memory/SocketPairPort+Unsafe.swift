@@ -29,7 +29,7 @@ public final class SocketPairPort {
     (self.port, self.kind, farEnd) = (port, kind, ends[1])
     // The first of two sockets is read as the underlay's.
     sockets = PacketSockets(kind == .underlay ? [ends[0], clinux_event()] : [ends[0]])
-    let exit = PacketTransmitter.Egress(
+    let exit = AFPacketTransmitter.Egress(
       descriptor: ends[0], interface: 0, isUnderlay: kind == .underlay,
       supportsUDPGSO: supportsUDPGSO, tag: 0)
     memory = QueueMemory(AFPacketQueue(sockets, exit: exit, receives: true))

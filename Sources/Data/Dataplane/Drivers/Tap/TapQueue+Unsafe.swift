@@ -75,7 +75,7 @@ struct TapQueue: ~Copyable, WorkerQueue {
 
   @inline(never)
   mutating func receive(
-    into batch: inout Batch, memory: inout FrameMemory, losses: LossCounter
+    into batch: inout Batch, memory: inout FrameMemory, losses: DriverDropCounter
   ) -> UInt64? {
     batch.count = 0
     emptyReads &+= 1

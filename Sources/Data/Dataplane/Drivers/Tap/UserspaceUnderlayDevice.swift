@@ -44,7 +44,7 @@ final class UserspaceUnderlayDevice: PortDevice {
   }
 
   /// Does nothing, because workers find the associations in the snapshot.
-  func setSecurityAssociations(_ associations: Set<SecurityAssociation>) throws(EngineFailure) {}
+  func setSecurityAssociations(_ associations: Set<InboundSAIdentifier>) throws(EngineFailure) {}
 
   func close(keepsProgram: Bool) -> [EngineFailure] {
     underlay.close(keepsProgram: keepsProgram) + tap.stop()
@@ -71,5 +71,5 @@ private final class TapQueueOwner: QueueOwner {
 
   deinit { Glibc.close(descriptor) }
 
-  var driver: QueueDriver { .tap(memory.handle) }
+  var driver: QueueDriverDispatch { .tap(memory.handle) }
 }

@@ -11,7 +11,7 @@ final class UDPDevice: PortDevice {
   let port: OpenPort
 
   /// Throws if a UDP port is already in use (`UDPQueueOwner.requireFree`).
-  init(_ port: OpenPort, _ request: SocketPortRequest) throws(EngineFailure) {
+  init(_ port: OpenPort, _ request: UDPUnderlayPortRequest) throws(EngineFailure) {
     self.port = port
     for udpPort in request.udpPorts { try UDPQueueOwner.requireFree(udpPort, request.address) }
     let options = UDPQueueOwner.Options(port: request.port, address: request.address)
@@ -86,7 +86,7 @@ extension Engine {
   public static var socketFrameLengthMax: Int { Frame.lengthMax }
 
   /// Opens an underlay port backed by UDP sockets in this process's network namespace.
-  public func openSockets(_ request: SocketPortRequest) throws(EngineFailure) {
+  public func openSockets(_ request: UDPUnderlayPortRequest) throws(EngineFailure) {
     let common = PortRequest(
       port: request.port, kind: .underlay, interface: "", interfaceIndex: 0,
       queues: QueueCounts(receive: workerCount, transmit: workerCount),

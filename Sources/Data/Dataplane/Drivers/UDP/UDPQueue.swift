@@ -10,7 +10,7 @@ struct UDPQueue: ~Copyable, WorkerQueue {
   var sockets = UDPSockets()
   private var inbox: UDPReceiveBuffer
   private var outbox: UDPTransmitter
-  private var waiting = FrameQueue()
+  private var waiting = PendingTransmitFrames()
   private var slot: UInt16 = 0
   /// Frames appended to `waiting` in this iteration.
   private var newCount: Int = 0
@@ -22,7 +22,7 @@ struct UDPQueue: ~Copyable, WorkerQueue {
 
   @inline(never)
   mutating func receive(
-    into batch: inout Batch, memory: inout FrameMemory, losses: LossCounter
+    into batch: inout Batch, memory: inout FrameMemory, losses: DriverDropCounter
   ) -> UInt64? {
     inbox.receive(from: &sockets, into: &batch, memory: &memory)
   }

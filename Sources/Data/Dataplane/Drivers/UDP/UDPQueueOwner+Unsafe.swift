@@ -70,7 +70,7 @@ public final class UDPQueueOwner: QueueOwner, @unchecked Sendable {
     unsafe words.deallocate()
   }
 
-  var driver: QueueDriver { .udp(memory.handle) }
+  var driver: QueueDriverDispatch { .udp(memory.handle) }
   var capabilities: QueueCapabilities { QueueCapabilities(descriptor: poller, keepsChunks: true) }
 
   /// Returns the queue for a standalone worker without an `Engine`. This object must outlive it.

@@ -153,7 +153,7 @@ struct UDPReceiveBuffer: ~Copyable {
 
   /// The additional header length if the current message is IPv6, otherwise 0.
   private var extraLength: Int {
-    UnderlayAddress(unsafe messages[message].source).isIPv6 ? IPv6AddressPair.extraLength : 0
+    UnderlayAddress(unsafe messages[message].source).isIPv6 ? OuterIPv6Addresses.extraLength : 0
   }
 
   /// The payload length of the next datagram.
@@ -187,7 +187,7 @@ struct UDPReceiveBuffer: ~Copyable {
       header.dscpAndECN = current.traffic_class
       header.encode(into: &bytes, at: 14)
     } else {
-      IPv6AddressPair(source: source.mapped, destination: local.mapped).writeReceived(
+      OuterIPv6Addresses(source: source.mapped, destination: local.mapped).writeReceived(
         into: &bytes, datagramLength: UInt16(truncatingIfNeeded: length &+ 8),
         trafficClass: current.traffic_class)
     }

@@ -65,7 +65,8 @@ struct UDPTransmitter: ~Copyable {
 
   /// Sends until the queue is empty or the socket would block. Returns the number of system calls.
   mutating func transmit(
-    from queue: inout FrameQueue, through sockets: inout UDPSockets, memory: inout FrameMemory
+    from queue: inout PendingTransmitFrames, through sockets: inout UDPSockets,
+    memory: inout FrameMemory
   ) -> Int {
     var calls = 0
     reportCount = 0
@@ -80,7 +81,8 @@ struct UDPTransmitter: ~Copyable {
 
   /// Dequeues the next window, dropping and counting frames that are not valid UDP.
   private mutating func take(
-    from queue: inout FrameQueue, _ sockets: borrowing UDPSockets, memory: inout FrameMemory
+    from queue: inout PendingTransmitFrames, _ sockets: borrowing UDPSockets,
+    memory: inout FrameMemory
   ) {
     let count = min(queue.count, UDPTransmitter.datagramCountMax)
     datagramCount = 0
@@ -114,8 +116,8 @@ struct UDPTransmitter: ~Copyable {
       packet.nextHeader == IPProtocol.udp, packet.payloadLength >= UDPHeader.headerLength
     {
       (source, destination) = (packet.source, packet.destination)
-      (udp, trafficClass) = (IPv6AddressPair.headerLength, packet.trafficClass)
-      mayFragment = head.loadUInt16(at: 16) == IPv6AddressPair.fragmentableLabel
+      (udp, trafficClass) = (OuterIPv6Addresses.headerLength, packet.trafficClass)
+      mayFragment = head.loadUInt16(at: 16) == OuterIPv6Addresses.fragmentableLabel
     } else {
       return nil
     }

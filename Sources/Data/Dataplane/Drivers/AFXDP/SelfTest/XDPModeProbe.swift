@@ -21,8 +21,8 @@ struct XDPModeProbe: ~Copyable {
   private let wanted: XDPMode
   private let sender: any TestFrameSending
   private let program: XDPProgram
-  private let receiver: ProbeReceiver
-  private var frames: [TestFrames]
+  private let receiver: XDPSelfTestReceiver
+  private var frames: [XDPSelfTestFrames]
   /// The mode in which the test program is currently attached.
   private var attached: AttachMode?
   /// Whether the probe has brought both ends of the veth pair up.
@@ -38,9 +38,9 @@ struct XDPModeProbe: ~Copyable {
     let longest = min(sender.frameLengthMax, request.frameLengthMax, frameLengthMax)
     let receiver = try XDPModeProbe.receiver(request, frameLengthMax: longest)
     do { try receiver.join(program) } catch { throw .program(error) }
-    let long = max(longest, TestFrames.lengthMin)
-    frames = [TestFrames.lengthMin, long].map { length in
-      TestFrames(
+    let long = max(longest, XDPSelfTestFrames.lengthMin)
+    frames = [XDPSelfTestFrames.lengthMin, long].map { length in
+      XDPSelfTestFrames(
         from: sender.source, to: sender.destination, cookie: cookie, length: length)
     }
     self.request = request
@@ -57,8 +57,8 @@ struct XDPModeProbe: ~Copyable {
 
   private static func receiver(
     _ request: PortRequest, frameLengthMax: Int
-  ) throws(EngineFailure) -> ProbeReceiver {
-    let length = ProbeReceiver.memoryLength(
+  ) throws(EngineFailure) -> XDPSelfTestReceiver {
+    let length = XDPSelfTestReceiver.memoryLength(
       queueCount: request.queues.receive, frameLengthMax: frameLengthMax)
     let memory: MappedMemory
     do { memory = try MappedMemory(length: length, name: "weft-trial") } catch {
@@ -74,11 +74,11 @@ struct XDPModeProbe: ~Copyable {
   /// Binds the test sockets, retrying while recently closed sockets still hold the queues.
   private static func bind(
     _ umem: UMEM, _ request: PortRequest
-  ) throws(XDPError) -> ProbeReceiver {
+  ) throws(XDPError) -> XDPSelfTestReceiver {
     var timeout = request.busyTimeoutMilliseconds
     while true {
       do throws(XDPError) {
-        return try ProbeReceiver(
+        return try XDPSelfTestReceiver(
           umem: umem, interface: request.interface, queueCount: request.queues.receive)
       } catch {
         guard error.number == EBUSY, timeout > 0 else { throw error }

@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import FoundationEssentials
+import NIOHTTP1
+import Reports
+
+/// Matches HTTP requests to the API's routes, and turns errors into responses.
+struct APIRequestRouter: Sendable {
+  /// An `APIRoute` bound to its service.
+  private struct Route: Sendable {
+    let metadata: RequestMetadata
+    let path: PathPattern
+    let respond: @Sendable (RequestParts, _ wantsJSON: Bool) async throws -> APIResponse
+
+    init<Service>(_ route: APIRoute<Service>, _ service: Service) {
+      metadata = route.metadata
+      path = PathPattern(route.metadata.path)
+      respond = { try await route.respond(service, $0, $1) }
+    }
+  }
+
+  private let routes: [Route]
+
+  /// Serves `service`; if `isReadOnly`, only the requests with the trait `readOnly`.
+  init<Service: ControlService>(
+    _ service: Service, isReadOnly: Bool = false, now: @escaping @Sendable () -> Date = { Date() }
+  ) {
+    var all: [Route] = Service.routes.map { Route($0, service) }
+    all += HealthProbes.routes.map { Route($0, HealthProbes(service: service)) }
+    all += WeaveAPI.routes.map { Route($0, WeaveAPI(service: service, now: now)) }
+    routes = all.filter { !isReadOnly || $0.metadata.traits.contains(.readOnly) }
+  }
+
+  /// Selects the handler for a request. Unknown paths and methods get a handler that returns an
+  /// error.
+  func handler(for request: HTTPRequestHead) -> RequestHandler {
+    let path = PathPattern.Path(request.path)
+    let here = routes.compactMap { route in
+      route.path.parts(of: path).map { (route: route, parts: $0) }
+    }
+    // A client that accepts anything gets Weave's text.
+    let wantsJSON: Bool =
+      request.header("Accept")?.lowercased().contains("application/json") == true
+    let isText: Bool = here.first?.route.metadata.traits.contains(.weave) == true && !wantsJSON
+    let method: String = request.method.rawValue
+    guard let (route, segments) = here.first(where: { $0.route.metadata.method.rawValue == method })
+    else { return lost(here.map(\.route), isText: isText) }
+    let limit: Int = route.metadata.bodyLengthMax
+    let isCancellable: Bool = route.metadata.traits.contains(.cancellable)
+    return RequestHandler(bodyLengthMax: limit, isCancellable: isCancellable) { body in
+      guard let body else {
+        let report = ErrorReport(error: "the body is too long", accepted: "at most \(limit) bytes")
+        return try Self.refusal(413, report, isText: isText)
+      }
+      do {
+        let parts = RequestParts(
+          path: try segments.map(Self.decoded), query: request.query, body: body)
+        return try await route.respond(parts, wantsJSON)
+      } catch let failure as any ServiceErrorConvertible {
+        let error: ServiceError = failure.serviceError
+        return try Self.refusal(error.kind.rawValue, error.report, isText: isText)
+      } catch is EncodingError {
+        return try .json(ErrorReport(error: "the report cannot be written as JSON"), status: 500)
+      }
+    }
+  }
+
+  /// Responds with 405 and the allowed methods if the path exists, otherwise with 404 and the known
+  /// paths.
+  private func lost(_ here: [Route], isText: Bool) -> RequestHandler {
+    guard let path = here.first?.path else {
+      return RequestHandler { _ in
+        let paths = routes.map(\.path.description).reduce(into: [String]()) { paths, path in
+          if !paths.contains(path) { paths.append(path) }
+        }
+        return try .json(
+          ErrorReport(error: "there is no such path", accepted: paths.joined(separator: ", ")),
+          status: 404)
+      }
+    }
+    let names = here.map(\.metadata.method.rawValue).joined(separator: ", ")
+    let report = ErrorReport(error: "\(path) does not support this method", accepted: names)
+    return RequestHandler(headers: ["Allow": names]) { _ in
+      try Self.refusal(405, report, isText: isText)
+    }
+  }
+
+  private static func decoded(_ part: Substring) throws(ServiceError) -> String {
+    guard let text = FormParameters.decoded(pathPart: part), text == TextTable.printable(text),
+      text.utf8.count <= ContainerNamespace.pathLengthMax
+    else {
+      throw ServiceError(
+        .invalidRequest, "a part of the path cannot be read",
+        accepted: "printable text, with reserved bytes percent-encoded")
+    }
+    return text
+  }
+
+  /// Builds a plain-text or JSON error response.
+  private static func refusal(
+    _ status: Int, _ report: ErrorReport, isText: Bool
+  ) throws -> APIResponse {
+    isText ? .text(report.error + "\n", status: status) : try .json(report, status: status)
+  }
+}

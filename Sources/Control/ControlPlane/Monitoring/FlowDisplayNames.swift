@@ -1,0 +1,207 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import ClusterControl
+package import Forwarding
+package import Inet
+package import Policy
+package import Reports
+
+/// A snapshot of the display names for the addresses, locations and rule IDs in flow records.
+package struct FlowDisplayNames: Sendable {
+  /// The container, pod or host that owns an overlay address.
+  package struct AddressOwner: Sendable {
+    /// The policy identity. Nil for a host or an unidentified container.
+    package var workload: Workload?
+    /// The pod's `namespace/name`, the first DNS name, or the name shown by `weft ps`.
+    package var name: String?
+    /// The owner's host. Nil if the owner is known only from Kubernetes.
+    package var peer: PeerName?
+    /// Whether the address belongs to a host itself.
+    package var isHost: Bool = false
+    /// Whether the owner is on this host.
+    package var isLocal: Bool = false
+  }
+
+  let view: ClusterView
+  let names: TraceDisplayNames
+  let namePort: UInt16?
+  /// The peer at each endpoint index.
+  let peers: [EndpointIndex: PeerName]
+  package let nicknames: [PeerName: String]
+  package let hostName: String
+
+  package var hasReportOnlyPolicies: Bool { !view.reportOnlyPolicies.isEmpty }
+
+  package func isSame(as other: FlowDisplayNames) -> Bool {
+    view == other.view && names.ports == other.names.ports && peers == other.peers
+      && nicknames == other.nicknames
+  }
+
+  // MARK: Addresses
+
+  /// Returns nil if the address belongs to no known host, container or pod.
+  package func owner(of address: IPv4Address) -> AddressOwner? {
+    let pod: String? = names.kubernetes.pod(at: address)
+    guard let member = view.containerEntries[address]?.member else {
+      if let home = view.homes.first(where: { $0.hostRecord.addresses.contains(address) }) {
+        return AddressOwner(peer: home.peer, isHost: true, isLocal: home.isLocal)
+      }
+      // A container with unknown labels is not in any host record yet.
+      guard let port = view.ports.first(where: { $0.value.addresses.contains(address) }) else {
+        return pod.map { AddressOwner(workload: view.workload(at: address), name: $0) }
+      }
+      let name: String? = port.value.names.first ?? label(of: port.key)
+      return AddressOwner(name: name, peer: view.homes.first?.peer, isLocal: true)
+    }
+    let home: ClusterView.HostEntry? = view.homes.first {
+      $0.hostRecord.members.contains { $0.mac == member.mac && $0.addresses == member.addresses }
+    }
+    let port: PortIndex? = view.ports.first { $0.value.mac == member.mac }?.key
+    // Prefer a replica's own name to the name that it shares with its Compose service.
+    let name: String? = member.names.first { $0 != member.labels?["com.docker.compose.service"] }
+    return AddressOwner(
+      workload: view.workload(at: address),
+      name: pod ?? name ?? member.names.first ?? port.flatMap(label), peer: home?.peer,
+      isLocal: home?.isLocal == true)
+  }
+
+  /// Returns all prefixes of the container interface that has `address`; empty if unknown.
+  package func subnets(at address: IPv4Address) -> [IPv4Prefix] {
+    view.containerEntries[address]?.member.prefixes ?? []
+  }
+
+  /// Returns the name of the Weft or Kubernetes service at an address.
+  package func service(at address: IPv4Address) -> String? {
+    view.services.first { $0.prefix?.address == address }?.name
+      ?? view.kubernetes?.serviceName(at: address)
+  }
+
+  /// Resolves a user-supplied address, DNS name, pod name or local container name.
+  package func addresses(called text: String) -> [IPv4Address] {
+    if let address = IPv4Address(text) { return [address] }
+    let name: String = view.short(text)
+    let named: [Workload] = view.workloads.filter {
+      $0.names.contains(name) || $0.fullName == name
+    }
+    guard named.isEmpty else { return named.flatMap(\.addresses).sorted() }
+    return view.ports.filter { label(of: $0.key) == text }.flatMap(\.value.addresses).sorted()
+  }
+
+  /// Returns the overlay addresses of the host with a nickname.
+  package func addresses(ofHost name: String) -> [IPv4Address] {
+    view.homes.filter { ($0.isLocal ? hostName : nicknames[$0.peer]) == name }
+      .flatMap(\.hostRecord.addresses)
+  }
+
+  /// Returns the Weft service with a name, with or without the domain, or with an address.
+  package func balancedService(called text: String) -> String? {
+    guard let address: IPv4Address = IPv4Address(text) ?? IPv6Address(text).map(embedded) else {
+      return view.services[view.short(text)]?.name
+    }
+    return view.services.first { $0.prefix?.address == address }?.name
+  }
+
+  /// Appends the DNS domain to a name.
+  package func qualified(_ name: String) -> String { name + view.suffix }
+
+  /// Returns an overlay address in one of the two families.
+  package func address(_ address: IPv4Address, isIPv6: Bool) -> UnderlayAddress {
+    guard isIPv6, let prefix = view.prefix else { return UnderlayAddress(address) }
+    return UnderlayAddress(prefix.address(of: address))
+  }
+
+  // MARK: Locations and rules
+
+  /// Returns the name of a deny rule.
+  package func rule(_ number: UInt16) -> String? { names.rules[number] }
+
+  /// Returns the name that `weft ps` shows for the container at a port.
+  package func label(of port: PortIndex) -> String? {
+    guard let named = names.ports[port], named.kind == .container else { return nil }
+    return named.pod ?? named.netns.map { ContainerNamespace.label($0) }
+  }
+
+  package func service(at address: IPv6Address) -> String? {
+    if let own: IPv4Address = view.prefix?.embedded(in: address) { return service(at: own) }
+    return view.kubernetes?.services.first { $0.ipv6?.clusterIP == address }?.name
+  }
+
+  /// Returns the IPv4 address embedded in an IPv6 address, or 0.0.0.0 outside the cluster prefix.
+  package func embedded(in address: IPv6Address) -> IPv4Address {
+    view.prefix?.embedded(in: address) ?? IPv4Address(bits: 0)
+  }
+
+  /// Returns the name of the remote host at a location, or nil for a local port.
+  package func host(at location: Location) -> String? {
+    guard location.isEndpoint else { return nil }
+    if let peer = peers[location.endpoint] { return nicknames[peer] ?? "\(peer)" }
+    return names.endpoints[location.endpoint].map { "\($0.address)" }
+  }
+
+  /// A short name and a longer description of a location.
+  package func title(of location: Location) -> (name: String, description: String) {
+    let container: String? =
+      location.isEndpoint
+      ? nil : view.ports[location.port]?.names.first ?? label(of: location.port)
+    let name: String? = host(at: location) ?? container ?? names.ports[location.port]?.interface
+    return (name ?? names.text(location), names.text(location))
+  }
+
+  /// Resolves an interface name, or a container's name, address or pod, to local ports.
+  package func locations(ofPort text: String) throws(RequestValidationError) -> [Location] {
+    let (name, address): (String, IPv4Address?) = (view.short(text), IPv4Address(text))
+    let named: [PortIndex] = names.ports.keys.filter { port in
+      label(of: port) == text
+        || view.ports[port].map { one in
+          one.names.contains(name) || one.addresses.contains { $0 == address }
+        } == true
+    }
+    let ports: [PortIndex] = named.isEmpty ? [try names.port(named: text)] : named
+    guard !ports.contains(where: { names.ports[$0]?.kind == .underlay }) else {
+      throw RequestValidationError(
+        "cannot capture on the underlay, because captures have no outer headers", field: "ports",
+        accepted: "a peer instead, or use tcpdump")
+    }
+    return ports.sorted { $0.number < $1.number }.map { Location($0) }
+  }
+
+  /// Resolves a peer name, nickname or VTEP address to remote hosts.
+  package func locations(ofPeer text: String) throws(RequestValidationError) -> [Location] {
+    let found: [Location] =
+      peers.filter { nicknames[$0.value] == text || $0.value == PeerName(text) }
+      .map { Location(peer: $0.key) }
+      + names.endpoints.filter { $0.value.address == UnderlayAddress(text) }.map {
+        Location($0.key)
+      }
+    guard found.isEmpty else { return found.sorted { $0.bits < $1.bits } }
+    let all: [String] =
+      peers.values.map { nicknames[$0] ?? "\($0)" } + names.endpoints.values.map { "\($0.address)" }
+    throw RequestValidationError(
+      "there is no peer '\(text)'", field: "peers",
+      accepted: all.sorted().abridged.map { "one of \($0)" } ?? "none, as this host has no peers")
+  }
+}
+
+/// Evaluates observed flows against the policies in a `FlowDisplayNames` snapshot.
+package struct FlowPolicyEvaluator {
+  private var evaluator: ContainerFilterBuilder
+
+  /// With `hasReportOnly`, report-only policies are treated as enforced.
+  package init(_ flowLabels: FlowDisplayNames, hasReportOnly: Bool) {
+    var view: ClusterView = flowLabels.view
+    if hasReportOnly {
+      let replaced: Set<String> = Set(view.reportOnlyPolicies.map(\.fullName))
+      view.policies.removeAll { replaced.contains($0.fullName) }
+      view.policies += view.reportOnlyPolicies
+    }
+    evaluator = ContainerFilterBuilder(view, namePort: flowLabels.namePort)
+  }
+
+  /// Returns the combined verdict of the client's egress and the server's ingress filter.
+  package mutating func verdict(
+    from client: IPv4Address, to server: SocketAddress, transport: UInt8,
+    ipv6: (client: IPv6Address?, server: IPv6Address?)
+  ) -> PolicyVerdict {
+    evaluator.answer(from: client, to: server, transport: transport, typed: ipv6).verdict
+  }
+}

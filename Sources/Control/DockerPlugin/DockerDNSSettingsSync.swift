@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import FoundationEssentials
+import Inet
+import Reports
+
+/// Keeps the resolver informed of Docker's default DNS servers and of whether containers outside
+/// the overlay query it.
+actor DockerDNSSettingsSync {
+  private let service: any DockerPluginBackend
+  /// The path of daemon.json.
+  private let settings: String
+  private let pidFile: String
+  /// Kept while Docker is down, as its containers may still run.
+  private var commandLine = DockerdCommandLine([])
+  /// The short IDs of containers that reach Weft's resolver only through the host.
+  private var resolverClients: Set<String> = []
+  private(set) var servers: [IPv4Address] = []
+  private var told: (servers: [IPv4Address], isAskedOnHost: Bool) = ([], false)
+
+  init(_ service: any DockerPluginBackend, settings: String, engineSocket: String) {
+    self.service = service
+    self.settings = settings
+    pidFile = URL(filePath: engineSocket).deletingLastPathComponent().path + "/docker.pid"
+  }
+
+  /// Rereads dockerd's flags and daemon.json, keeping the previous values on failure.
+  func readSettings() async {
+    commandLine = DockerdCommandLine(pidFile: pidFile) ?? commandLine
+    let path: String = commandLine.values(of: "--config-file").last ?? settings
+    guard let file = try? JSONValue(file: path) else { return }
+    let texts: [String] =
+      commandLine.values(of: "--dns") + file["dns"].elements.compactMap(\.string)
+    servers = texts.flatMap { $0.split(separator: ",") }.compactMap { IPv4Address(String($0)) }
+    await emit()
+  }
+
+  /// Records whether a container reaches the resolver through the host.
+  func record(_ short: String, resolvesViaHost: Bool) async {
+    if resolvesViaHost { resolverClients.insert(short) } else { resolverClients.remove(short) }
+    await emit()
+  }
+
+  private func emit() async {
+    let now = (
+      servers, !resolverClients.isEmpty || servers.contains(DNSStatusReport.resolverAddress)
+    )
+    guard now != told else { return }
+    told = now
+    await service.recordDocker(servers: now.0, isAskedOnHost: now.1)
+  }
+}

@@ -1,0 +1,95 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import ControlAPI
+import FoundationEssentials
+package import Logging
+import Reports
+
+/// Dispatches Docker plugin requests to the network and IPAM drivers.
+package struct DockerPluginDispatcher: Sendable {
+  /// The libnetwork driver scope. Each scope has its own socket.
+  package enum Scope: String, Sendable {
+    /// Networks are local to one Docker engine.
+    case local
+    /// Networks are managed by Swarm, which accepts only managed plugins.
+    case global
+  }
+
+  let networks: NetworkDriver
+  let fixed: StaticIPReservations
+  /// Attaches the proxy's containers. Set after initialisation because it depends on the driver.
+  package var watch: ContainerWatcher?
+  private let addresses: IPAMDriver
+  private let logger: Logger
+
+  /// Restores the networks stored in `records`.
+  package init(
+    _ service: any DockerPluginBackend, records: SavedDockerPluginState, logger: Logger,
+    random: @escaping @Sendable () -> UInt64
+  ) {
+    self.logger = logger
+    networks = NetworkDriver(service, networks: records.networks, logger: logger)
+    fixed = StaticIPReservations(service)
+    addresses = IPAMDriver(service, fixed, random: random)
+  }
+
+  package func answer(_ request: BufferedRequest, in scope: Scope) async -> JSONResponse {
+    let path = request.path.dropFirst()
+    do {
+      let answer = try await answer(to: path, Data(request.body), in: scope)
+      return JSONResponse(200, try JSONCoding.compact(answer))
+    } catch {
+      let reason = Self.reason(error)
+      logger.warning("refused", metadata: ["request": "\(path)", "reason": "\(reason)"])
+      // Docker reads IPAM and network driver errors from different fields.
+      let refusal = [path.hasPrefix("IpamDriver.") ? "Error" : "Err": reason]
+      return JSONResponse(200, (try? JSONCoding.compact(refusal)) ?? Data())
+    }
+  }
+
+  /// Returns the error message, which Docker shows verbatim.
+  private static func reason(_ error: any Error) -> String {
+    switch error {
+    case let error as ServiceError: error.message
+    case is DecodingError: "the request cannot be read"
+    default: "\(error)"
+    }
+  }
+
+  private func answer(
+    to path: Substring, _ body: Data, in scope: Scope
+  ) async throws -> any Encodable {
+    func read<Value: Decodable>() throws -> Value { try JSONCoding.decode(Value.self, from: body) }
+    switch path {
+    case "Plugin.Activate": return DockerPluginResponse.Activation()
+    case "NetworkDriver.GetCapabilities":
+      return DockerPluginResponse.NetworkCapabilities(Scope: scope.rawValue)
+    case "NetworkDriver.AllocateNetwork": return try await networks.allocate(read())
+    case "NetworkDriver.CreateNetwork": try await networks.create(read(), in: scope)
+    case "NetworkDriver.DeleteNetwork": try await networks.delete(network: read())
+    case "NetworkDriver.CreateEndpoint":
+      if let answer = try await watch?.prepare(endpoint: read()) { return answer }
+      return try await networks.create(endpoint: read())
+    case "NetworkDriver.EndpointOperInfo": return DockerPluginResponse.EndpointInfo()
+    case "NetworkDriver.Join":
+      if let answer = try await watch?.join(read()) { return answer }
+      return try await networks.join(read(), in: scope)
+    case "NetworkDriver.DeleteEndpoint":
+      try await watch?.drop(endpoint: read())
+      try await networks.delete(endpoint: read())
+    case "NetworkDriver.FreeNetwork", "NetworkDriver.Leave", "NetworkDriver.DiscoverNew",
+      "NetworkDriver.DiscoverDelete", "NetworkDriver.ProgramExternalConnectivity",
+      "NetworkDriver.RevokeExternalConnectivity", "IpamDriver.ReleasePool":
+      break
+    case "IpamDriver.GetCapabilities": return DockerPluginResponse.AddressCapabilities()
+    case "IpamDriver.GetDefaultAddressSpaces": return DockerPluginResponse.AddressSpaces()
+    case "IpamDriver.RequestPool":
+      return try await addresses.pool(read(), in: scope, beside: networks.subnets)
+    case "IpamDriver.RequestAddress":
+      return try await addresses.address(read(), among: networks.subnets)
+    case "IpamDriver.ReleaseAddress": try await addresses.release(read())
+    default: throw ServiceError(.notFound, "this version of Weft does not support \(path)")
+    }
+    return DockerPluginResponse.Empty()
+  }
+}

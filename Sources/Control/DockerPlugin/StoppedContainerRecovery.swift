@@ -1,0 +1,101 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ControlAPI
+import Dispatch
+import DockerProxy
+import Inet
+import Logging
+import Reports
+
+/// Preserves the static addresses and the proxy network that stopped containers need to start
+/// again, and starts containers that failed while weftd was down.
+actor StoppedContainerRecovery {
+  private let engine: DockerEngineClient
+  private let networks: NetworkDriver
+  private let fixed: StaticIPReservations
+  private let proxyNetwork: ProxyNetwork
+  private let driverName: String
+  private let logger: Logger
+  private var isChecking: Bool = false
+  private var isCheckDue: Bool = false
+
+  /// `name` is the driver's name in Docker.
+  init(
+    _ engine: DockerEngineClient, _ driver: DockerPluginDispatcher, called name: String,
+    logger: Logger
+  ) {
+    self.engine = engine
+    self.logger = logger
+    driverName = name
+    networks = driver.networks
+    fixed = driver.fixed
+    proxyNetwork = ProxyNetwork(DockerClient(socketPath: engine.socketPath), driver: name)
+  }
+
+  /// Reconciles against Docker's container list. Concurrent calls coalesce into one extra pass.
+  func reconcile() async {
+    isCheckDue = true
+    guard !isChecking else { return }
+    isChecking = true
+    defer { isChecking = false }
+    while isCheckDue {
+      isCheckDue = false
+      guard let all = try? await engine.endpoints() else { continue }
+      await holdAddresses(of: all.values.flatMap(\.values))
+      await reconnect(all.compactMapValues { $0[DockerProxyEndpointOptions.network] })
+    }
+  }
+
+  /// Starts containers whose restart failed because the driver was missing. Docker does not retry
+  /// them.
+  func startFailed() async {
+    let signs: [String] = ["plugin \"\(driverName)\" not found", "/\(driverName).sock"]
+    for identifier in (try? await engine.failed()) ?? [] {
+      guard let container = try? await engine.container(identifier),
+        ["always", "unless-stopped"].contains(container.HostConfig.RestartPolicy?.Name),
+        let error = container.State.Error, signs.contains(where: { error.contains($0) })
+      else { continue }
+      let metadata: Logger.Metadata = ["container": "\(container.shortIdentifier)"]
+      do {
+        try await engine.start(identifier)
+        logger.notice("started for Docker", metadata: metadata)
+      } catch {
+        logger.warning(
+          "container", metadata: metadata.merging(["problem": "\(error.message)"]) { $1 })
+      }
+    }
+  }
+
+  private func holdAddresses(of endpoints: [DockerContainer.Endpoint]) async {
+    var wanted: Set<IPv4Prefix> = []
+    for endpoint in endpoints {
+      guard let address = IPv4Address(endpoint.IPAMConfig?.IPv4Address ?? ""),
+        let subnet = await networks.subnet(of: endpoint.NetworkID ?? "")
+      else { continue }
+      wanted.insert(IPv4Prefix(address, clamping: subnet.length))
+    }
+    await fixed.hold(wanted)
+  }
+
+  private func reconnect(_ endpoints: [String: DockerContainer.Endpoint]) async {
+    let members: [String: [String]] = Dictionary(grouping: endpoints.keys) {
+      // Before its first start, a container references the network by name only.
+      endpoints[$0]?.NetworkID.flatMap { $0.isEmpty ? nil : $0 }
+        ?? DockerProxyEndpointOptions.network
+    }
+    for (network, containers) in members where (try? await engine.hasNetwork(network)) == false {
+      await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
+        DispatchQueue(label: "weft.docker").async { [proxyNetwork, logger] in
+          do throws(ProxyError) { try proxyNetwork.restore(for: containers) } catch {
+            logger.warning(
+              "network",
+              metadata: [
+                "network": "\(DockerProxyEndpointOptions.network)", "problem": "\(error.message)",
+              ])
+          }
+          continuation.resume()
+        }
+      }
+    }
+  }
+}

@@ -1,0 +1,166 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ControlClient
+import FoundationEssentials
+import Inet
+import Reports
+
+/// Rewrites container creation requests and connects the new container to the overlay.
+struct ContainerCreateInterceptor {
+  /// The replacement body to forward to Docker.
+  struct RewrittenRequest {
+    let body: [UInt8]
+    /// Whether to connect the created container to the `ProxyNetwork`.
+    let isJoining: Bool
+    /// Added to the response, for the client to show.
+    var warnings: [String] = []
+  }
+
+  /// The fields of `docker inspect` that the proxy uses.
+  private struct InspectResponse: Decodable {
+    struct Configuration: Decodable {
+      let Hostname: String?
+      let Domainname: String?
+      let Env: [String]?
+    }
+
+    struct Settings: Decodable {
+      struct Endpoint: Decodable {}
+
+      let Networks: [String: Endpoint]?
+    }
+
+    let Name: String
+    let Config: Configuration
+    let NetworkSettings: Settings
+  }
+
+  let settings: ProxySettings
+  private let docker: DockerClient
+  /// A lock file for network creation. Docker before 25 creates duplicates on concurrent requests.
+  private let lockPath: String
+
+  init(_ settings: ProxySettings, lockPath: String) {
+    self.settings = settings
+    self.lockPath = lockPath
+    docker = DockerClient(socketPath: settings.engineSocket)
+  }
+
+  /// Rewrites a creation request. Returns nil to forward it unchanged.
+  func change(_ message: BufferedHTTPMessage) throws(ProxyError) -> RewrittenRequest? {
+    guard var request = ContainerCreateRequest(target: message.head.target, body: message.content),
+      let networks = request.networks, let isOnOverlay = try hasOverlay(among: networks)
+    else { return nil }
+    let isAsked: Bool = request.environment.contains { $0.hasPrefix("WEAVE_CIDR=") }
+    if isAsked, try Self.wishes(in: request.environment) == nil { return nil }
+    // User-defined networks isolate containers, and attaching them all to the overlay would undo
+    // that.
+    let isJoining: Bool = isAsked || settings.attachesAll && networks == ["bridge"]
+    guard isJoining || isOnOverlay else {
+      guard settings.attachesAll, request.isOnComposeDefaultNetwork else { return nil }
+      let advice: String =
+        "not attached to Weft; add this line to the Compose file: networks: {default: "
+        + "{driver: \(settings.driver), ipam: {driver: \(settings.driver)}}}"
+      return RewrittenRequest(body: message.content, isJoining: false, warnings: [advice])
+    }
+    let warnings: [String] = isJoining && networks.contains("bridge") ? bridgeWarnings() : []
+    if let domain = try domain(), settings.setsResolver {
+      request.put(resolver: DNSStatusReport.resolverAddress)
+      if isJoining {
+        let network = ProxyNetwork(docker, driver: settings.driver)
+        request.putHostName(in: domain, remapsUsers: try network.remapsUsers())
+        request.put(label: DockerProxyEndpointOptions.label)
+      }
+    }
+    return (try? JSONCoding.compact(request.body)).map {
+      RewrittenRequest(body: Array($0), isJoining: isJoining, warnings: warnings)
+    }
+  }
+
+  private func bridgeWarnings() -> [String] {
+    let options: [String: String]? = try? docker.network("bridge")?.Options
+    guard options?["com.docker.network.bridge.enable_icc"] == "false" else { return [] }
+    return ["Docker's icc=false does not apply to Weft; use 'weft policy' or WEAVE_CIDR=none"]
+  }
+
+  /// Returns the body of Docker's response with further warnings; nil to forward it unchanged.
+  static func adding(_ warnings: [String], to body: [UInt8]) -> [UInt8]? {
+    guard !warnings.isEmpty, var response = try? JSONCoding.decode(JSONValue.self, from: Data(body))
+    else { return nil }
+    response["Warnings"] = .list(response["Warnings"].elements + warnings.map { .text($0) })
+    return try? Array(JSONCoding.compact(response))
+  }
+
+  private static func wishes(in environment: [String]) throws(ProxyError) -> [AddressArgument]? {
+    do { return try DockerAttachRequest.addresses(in: ["WEAVE_CIDR="] + environment) } catch {
+      throw ProxyError(400, error.description)
+    }
+  }
+
+  /// Whether any network is a Weft overlay. Returns nil if one is missing or uses the `host` or
+  /// `null` driver.
+  private func hasOverlay(among networks: some Sequence<String>) throws(ProxyError) -> Bool? {
+    var isFound: Bool = false
+    for name in networks where name != "bridge" {
+      guard let network: DockerClient.Network = try docker.network(name),
+        network.Driver != "host", network.Driver != "null"
+      else { return nil }
+      let isOurs: Bool = network.Driver == settings.driver || network.Driver.hasPrefix("weft-swarm")
+      if isOurs, network.Options?["parent"] == nil { isFound = true }
+    }
+    return isFound
+  }
+
+  /// Returns the DNS domain without its trailing dot; nil if weftd does not serve DNS on port 53.
+  private func domain() throws(ProxyError) -> String? {
+    let client = ControlClient(socketPath: settings.daemonSocket)
+    do {
+      guard try client.call(API.dnsAddressAndPort).hasSuffix(":53") else { return nil }
+      return try client.call(API.domain).split(separator: ".").joined(separator: ".")
+    } catch {
+      if case .refused(404, _) = error { return nil }
+      throw ProxyError(
+        503, "\(error); for a container without Weft run: eval $(weft env --restore)")
+    }
+  }
+
+  /// Connects the newly created container to the overlay, and removes the container if that fails.
+  func join(_ answer: BufferedHTTPMessage) throws(ProxyError) {
+    let created: JSONValue? = try? JSONCoding.decode(JSONValue.self, from: Data(answer.content))
+    guard let identifier = created?["Id"].string, DockerName.isIdentifier(identifier) else {
+      throw ProxyError(502, "Docker's response has no container ID")
+    }
+    // Since Docker 28.0 (API 1.48), the namespace is created before endpoints join.
+    let version: String = answer.head.values(of: "api-version").first ?? ""
+    let isLate: Bool = Int(version.trimmingPrefix("1.")).map { $0 < 48 } ?? false
+    do { try join(identifier, hasLateNamespace: isLate) } catch {
+      _ = try? docker.send("DELETE", "/containers/\(identifier)?v=1")
+      throw error
+    }
+  }
+
+  private func join(_ identifier: String, hasLateNamespace: Bool) throws(ProxyError) {
+    // Inspect, because the image may set WEAVE_CIDR and Docker may have generated the name.
+    guard let container: InspectResponse = try docker.get("/containers/\(identifier)/json"),
+      let addresses = try Self.wishes(in: container.Config.Env ?? [])
+    else { return }
+    let network = ProxyNetwork(docker, driver: settings.driver)
+    var root: String? = try network.dataRoot()
+    if root == nil {
+      let lock: Descriptor? = try? Descriptor.locking(lockPath, isWaiting: true)
+      defer { lock?.close() }
+      root = try network.dataRoot()
+      if root == nil { root = try network.create() }
+    }
+    // Docker refuses to configure an interface whose subnet overlaps another's.
+    let isOnOverlay: Bool? = try hasOverlay(among: (container.NetworkSettings.Networks ?? [:]).keys)
+    let endpoint = DockerProxyEndpointOptions(
+      container: identifier, addresses: addresses,
+      name: String(container.Name.trimmingPrefix("/")),
+      hosts: DockerHostsFile(
+        path: "\(root ?? "")/containers/\(identifier)/hosts",
+        hostname: container.Config.Hostname, domain: container.Config.Domainname),
+      isMoved: hasLateNamespace && isOnOverlay != true)
+    try network.connect(identifier, options: endpoint.options)
+  }
+}

@@ -1,0 +1,115 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import FoundationEssentials
+import Inet
+import Reports
+
+/// A `POST /containers/create` request of any Docker API version.
+struct ContainerCreateRequest {
+  private(set) var body: JSONValue
+  /// The requested container name; nil if Docker generates one.
+  private let name: String?
+
+  /// Whether `head` is a container creation request.
+  static func isOne(_ head: HTTPMessageHead) -> Bool {
+    head.method == "POST" && head.route == ["containers", "create"]
+  }
+
+  /// Returns nil for an invalid body, which is then forwarded so that Docker reports the error.
+  init?(target: String, body bytes: [UInt8]) {
+    guard let body = try? JSONCoding.decode(JSONValue.self, from: Data(bytes)),
+      case .object = body
+    else { return nil }
+    self.body = body
+    let query: Substring = target.drop { $0 != "?" }.dropFirst()
+    name = FormParameters(encoded: query)?.values(of: "name").first.map {
+      String($0.trimmingPrefix("/"))
+    }
+    switch (host, host[anyCase: "Dns"]) {
+    case (.null, _), (.object, .null), (.object, .list): break
+    default: return nil
+    }
+  }
+
+  /// Initialises JSON coding in the parent, saving each forked child several milliseconds.
+  static func warmUp() {
+    let sample: String = #"{"a":[1,0.5,true,null,"b",{}]}"#
+    _ = try? JSONCoding.compact(
+      ContainerCreateRequest(target: "?name=a", body: Array(sample.utf8))?.body)
+  }
+
+  private var host: JSONValue {
+    get { body[anyCase: "HostConfig"] }
+    set { body[anyCase: "HostConfig"] = newValue }
+  }
+
+  var environment: [String] { body[anyCase: "Env"].elements.compactMap(\.string) }
+
+  /// Whether Compose creates the container on the network that it adds to a file without networks.
+  var isOnComposeDefaultNetwork: Bool {
+    guard let project = body[anyCase: "Labels"]["com.docker.compose.project"].string else {
+      return false
+    }
+    return networks == ["\(project)_default"]
+  }
+
+  /// The requested network names; nil if networking is disabled or shared with the host or another
+  /// container.
+  var networks: Set<String>? {
+    let mode: String = host[anyCase: "NetworkMode"].string ?? ""
+    guard mode != "host", mode != "none", !mode.hasPrefix("container:"),
+      body[anyCase: "NetworkDisabled"] != .flag(true)
+    else { return nil }
+    var names: [String] = [mode]
+    if case .object(let endpoints) = body[anyCase: "NetworkingConfig"][anyCase: "EndpointsConfig"] {
+      names += endpoints.keys
+    }
+    return Set(names.map { $0.isEmpty || $0 == "default" ? "bridge" : $0 })
+  }
+
+  /// Makes `resolver` the container's first DNS server.
+  mutating func put(resolver: IPv4Address) {
+    let server: JSONValue = .text("\(resolver)")
+    host[anyCase: "Dns"] = .list([server] + host[anyCase: "Dns"].elements.filter { $0 != server })
+  }
+
+  mutating func put(label: String) {
+    switch body[anyCase: "Labels"] {
+    case .null, .object: body[anyCase: "Labels"][label] = .text("true")
+    default: break
+    }
+  }
+
+  /// Defaults the hostname to the container name, as Weave Net does.
+  ///
+  /// runc cannot set a domain name in a user namespace, so the domain is omitted there.
+  mutating func putHostName(in domain: String, remapsUsers: Bool = false) {
+    let isUnset: Bool = ["Hostname", "Domainname"].allSatisfy {
+      [.null, .text("")].contains(body[anyCase: $0])
+    }
+    guard isUnset, let name, DockerName.isName(name), name.utf8.count < 64, domain.utf8.count < 64,
+      host[anyCase: "UTSMode"].string != "host"
+    else { return }
+    // Compose creates a replacement container as ID_NAME and then renames it.
+    let head: Substring = name.prefix(while: \.isHexDigit)
+    let rest: Substring = name[head.endIndex...]
+    let isSuccessor: Bool =
+      head.count == DockerName.shortLength && rest.first == "_" && rest.count > 1
+    body[anyCase: "Hostname"] = .text(isSuccessor ? String(rest.dropFirst()) : name)
+    if remapsUsers, host[anyCase: "UsernsMode"].string != "host" { return }
+    body[anyCase: "Domainname"] = .text(domain)
+  }
+}
+
+extension JSONValue {
+  /// Accesses a member case-insensitively, as Docker does.
+  fileprivate subscript(anyCase key: String) -> JSONValue {
+    get { self[spelling(of: key)] }
+    set { self[spelling(of: key)] = newValue }
+  }
+
+  private func spelling(of key: String) -> String {
+    guard case .object(let members) = self, members[key] == nil else { return key }
+    return members.keys.first { $0.lowercased() == key.lowercased() } ?? key
+  }
+}

@@ -1,0 +1,414 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import ControlEvents
+internal import ControlTypes
+package import Forwarding
+package import HostNetwork
+internal import Inet
+internal import Logging
+package import Mesh
+internal import Reports
+internal import Routing
+
+/// Enforces policies and isolation on container interfaces that bypass the data plane, such as the
+/// one on Docker's bridge, with nftables in the container's network namespace and on the host.
+///
+/// Events only mark work. `reconcile` does it once they have settled, so that a table never holds
+/// an intermediate state (docs/internals/decisions/036-secondary-interfaces.md).
+package final class SecondaryInterfaceFirewall: Component {
+  /// Namespaces checked each second for changes that cause no event.
+  private static let auditsPerSecond: Int = 4
+  /// Bounds what one container can add to the tables of the others.
+  private static let addressCountMax: Int = 256
+  private static let bridgeCountMax: Int = 256
+  private static let openConnectionCountMax: Int = 64
+  /// How long Docker has to report a container's published ports.
+  private static let bindingSecondsMax: Int = 10
+
+  /// What is known of the ports that Docker publishes for a container.
+  private enum Bindings: Equatable {
+    /// `isInherited` means that the previous daemon's rules cover the container.
+    case awaited(seconds: Int, isInherited: Bool)
+    case known([RuntimePortBinding])
+  }
+
+  private struct Namespace {
+    var ports: [PortIndex] = []
+    var interfaces: [ContainerInterface] = []
+    var vlanInterfaces: [InterfaceIndex] = []
+    var internalBridges: [InterfaceIndex] = []
+    var hostEnds: [HostEnd] = []
+    /// Whether the namespace has had a secondary interface, or Docker can add one while weftd is
+    /// down.
+    var isMultihomed: Bool = false
+    var secondaryAddresses: [UnderlayAddress] = []
+    /// Nil if unknown, as after a restart.
+    var installed: ContainerFirewall?
+    var generation: UInt64?
+    var error: HostNetworkError?
+    /// Set by a failed retry. A single failure is normal while a container exits.
+    var isFailing: Bool = false
+
+    var weftInterfaces: [InterfaceIndex] { interfaces.compactMap(\.peer?.index) + vlanInterfaces }
+    var overlayAddresses: [IPv4Address] { interfaces.flatMap(\.record.addresses).map(\.address) }
+    /// Attachments may name the namespace by different paths.
+    var references: [NamespaceReference] {
+      interfaces.map { .init(path: $0.record.namespacePath, inode: $0.record.namespaceInode) }
+    }
+
+    func has(_ interface: ContainerInterface, at port: PortIndex) -> Bool {
+      ports.firstIndex(of: port).map { interfaces[$0] == interface } == true
+    }
+  }
+
+  /// A namespace into which Docker has yet to move Weft's first interface.
+  private struct StartingContainer {
+    let reference: NamespaceReference
+    var installed = ContainerFirewall()
+  }
+
+  private let dependencies: Dependencies
+  /// By netnsid.
+  private var namespaces: [Int32: Namespace] = [:]
+  private var starting: [PortIndex: StartingContainer] = [:]
+  /// Only for Docker's containers.
+  private var bindings: [PortIndex: Bindings] = [:]
+  private var hostEnds: HostEndEnforcer
+  private var hasReconciled: Bool = false
+  private var filters: [PortIndex: PortFilter] = [:]
+  private var isolation = IsolationRules()
+  private var hostAddresses: [UnderlayAddress] = []
+  /// The previous daemon's tables stay until the stored policies have been evaluated.
+  private var isConfigured: Bool = false
+  private var needsGrouping: Bool = false
+  private var needsCompiling: Bool = false
+  private var pendingScans: Set<Int32> = []
+  private var pendingAudits: [Int32] = []
+  private var retries: Set<Int32> = []
+
+  package init(_ dependencies: Dependencies) {
+    self.dependencies = dependencies
+    hostEnds = HostEndEnforcer(dependencies.host)
+  }
+
+  package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
+    switch event {
+    case .configured: (isConfigured, needsGrouping) = (true, true)
+    case .attached, .detached, .occupant(_, nil): needsGrouping = true
+    case .filters(let new): (filters, needsCompiling) = (new, true)
+    case .isolation(let new): (isolation, needsCompiling) = (new, true)
+    case .hostChanged(let events):
+      if events.contains(where: \.changesAddresses) { needsCompiling = true }
+      // The host's rules match host ends by name, so they must follow a rename.
+      for case .linkChanged(let link) in events {
+        guard let id = link.peerNamespace, let ends = namespaces[id]?.hostEnds,
+          ends.contains(where: { $0.index == link.index && $0.name != link.name })
+        else { continue }
+        pendingScans.insert(id)
+      }
+    case .containersChanged(let events):
+      for event in events {
+        switch event {
+        case .changed(_, let id), .rerouted(let id): pendingScans.insert(id)
+        case .overflow: pendingScans.formUnion(namespaces.keys)
+        }
+      }
+    case .second:
+      audit()
+      hostEnds.audit()
+      expireAwaitedBindings()
+    default: break
+    }
+  }
+
+  /// Call when a VLAN attachment appears or changes, which emits no `attached` event.
+  package func vlanAttachmentChanged() { needsGrouping = true }
+
+  /// Records the ports that Docker publishes for the container at an overlay port.
+  package func setBindings(_ new: [RuntimePortBinding], at port: PortIndex) {
+    if bindings.updateValue(.known(new), forKey: port) != .known(new) { needsCompiling = true }
+  }
+
+  /// Brings all tables up to date with the events so far.
+  package func reconcile(_ attachments: [PortIndex: ContainerAttachment]) {
+    guard isConfigured else { return }
+    if needsGrouping { group(attachments) }
+    if !hasReconciled { removeOrphans(among: hostEnds.inheritedNamespaces()) }
+    hasReconciled = true
+    for id in pendingScans { scan(id) }
+    if needsCompiling || !retries.isEmpty { installAll() }
+    (needsGrouping, needsCompiling, pendingScans, retries) = (false, false, [], [])
+  }
+
+  /// Removes all tables, when the daemon stops and detaches its containers.
+  package func removeAll() {
+    group([:])
+    hostEnds.enforce(HostEndFirewall())
+  }
+
+  package var problems: [String] {
+    guard let error = hostEnds.error else { return containerProblems }
+    return containerProblems + [
+      "cannot enforce policies and isolation on the host's bridges and published ports: \(error);"
+        + " weftd needs nftables with the inet and bridge families"
+    ]
+  }
+
+  private var containerProblems: [String] {
+    let failing: [Namespace] = namespaces.filter(\.value.isFailing).sorted { $0.key < $1.key }
+      .map(\.value)
+    let names: [String] = failing.map { $0.overlayAddresses.first?.description ?? "(no address)" }
+    guard let error = failing.first?.error, let list = names.abridged else { return [] }
+    return [
+      "cannot enforce policies and isolation on the non-Weft interfaces of \(list): \(error);"
+        + " weftd needs nftables with conntrack, and access to the container's namespace path"
+    ]
+  }
+
+  // MARK: Discovery
+
+  private func group(_ attachments: [PortIndex: ContainerAttachment]) {
+    var overlayPorts = [Int32: [PortIndex]](minimumCapacity: attachments.count)
+    var vlanInterfaces: [Int32: [InterfaceIndex]] = [:]
+    var changed: Set<Int32> = []
+    var awaited: [PortIndex: AttachmentRecord] = [:]
+    for port in attachments.keys.sorted(by: { $0.number < $1.number }) {
+      guard let interface = attachments[port]?.interface, interface.record.isVeth else { continue }
+      guard !interface.record.isAwaited else {
+        awaited[port] = interface.record
+        continue
+      }
+      guard let peer = interface.peer, let id = peer.namespace else { continue }
+      guard interface.record.vlan == nil else {
+        vlanInterfaces[id, default: []].append(peer.index)
+        continue
+      }
+      overlayPorts[id, default: []].append(port)
+      if namespaces[id]?.has(interface, at: port) != true { changed.insert(id) }
+    }
+    for (id, namespace) in namespaces
+    where namespace.ports != overlayPorts[id]
+      || namespace.vlanInterfaces != vlanInterfaces[id] ?? []
+    {
+      changed.insert(id)
+    }
+    for id in changed {
+      let previous: Namespace? = namespaces.removeValue(forKey: id)
+      guard let ports = overlayPorts[id] else {
+        if let previous, previous.isMultihomed, previous.installed?.isEmpty != true {
+          uninstall(from: previous.references)
+        }
+        continue
+      }
+      var namespace = Namespace(ports: ports, vlanInterfaces: vlanInterfaces[id] ?? [])
+      namespace.interfaces = ports.compactMap { attachments[$0]?.interface }
+      namespace.isMultihomed =
+        previous?.isMultihomed == true
+        || ports.contains { attachments[$0]?.report.isDockerEndpoint == true }
+      namespaces[id] = namespace
+      pendingScans.insert(id)
+    }
+    needsCompiling = true
+    bindings = bindings.filter { attachments[$0.key] != nil }
+    for namespace in namespaces.values where namespace.isMultihomed {
+      guard namespace.ports.allSatisfy({ bindings[$0] == nil }) else { continue }
+      for port in namespace.ports where attachments[port]?.report.isDockerEndpoint == true {
+        bindings[port] = .awaited(seconds: 0, isInherited: !hasReconciled)
+      }
+    }
+    findStartingContainers(among: awaited)
+  }
+
+  /// Docker 28 creates the namespace before it joins a network, and starts the process afterwards.
+  private func findStartingContainers(among awaited: [PortIndex: AttachmentRecord]) {
+    let previous: [PortIndex: StartingContainer] = starting
+    starting = [:]
+    for (port, record) in awaited where record.vlan == nil {
+      guard let inode = try? dependencies.host.containerNamespace(at: record.namespacePath),
+        namespaceID(of: inode) == nil
+      else { continue }
+      let reference = NamespaceReference(path: record.namespacePath, inode: inode)
+      starting[port] =
+        previous[port]?.reference == reference ? previous[port] : .init(reference: reference)
+    }
+    let filtered: [StartingContainer] = previous.values.filter { !$0.installed.isEmpty }
+    removeOrphans(among: filtered.map(\.reference))
+  }
+
+  private func namespaceID(of inode: UInt64) -> Int32? {
+    namespaces.first { $0.value.interfaces.first?.record.namespaceInode == inode }?.key
+  }
+
+  private func expireAwaitedBindings() {
+    for case (let port, .awaited(let seconds, let isInherited)) in bindings {
+      bindings[port] = .awaited(seconds: seconds + 1, isInherited: isInherited)
+      if seconds == Self.bindingSecondsMax { setBindings([], at: port) }
+    }
+  }
+
+  private func scan(_ id: Int32) {
+    guard let namespace = namespaces[id] else { return }
+    let found: SecondaryLinks
+    do {
+      found = try dependencies.host.secondaryLinks(
+        inNamespace: id, excluding: namespace.weftInterfaces)
+    } catch {
+      // Assume a secondary interface; the audit scans again.
+      found = SecondaryLinks(
+        addresses: namespace.secondaryAddresses, internalBridges: namespace.internalBridges,
+        hostEnds: namespace.hostEnds)
+    }
+    guard found.addresses != nil || namespace.isMultihomed else { return }
+    let addresses: [UnderlayAddress] = Array((found.addresses ?? []).prefix(Self.addressCountMax))
+    let bridges: [InterfaceIndex] = Array(found.internalBridges.prefix(Self.bridgeCountMax))
+    let isUnchanged: Bool =
+      addresses == namespace.secondaryAddresses && bridges == namespace.internalBridges
+      && found.hostEnds == namespace.hostEnds
+    if namespace.isMultihomed, isUnchanged { return }
+    namespaces[id]?.internalBridges = bridges
+    namespaces[id]?.hostEnds = found.hostEnds
+    namespaces[id]?.isMultihomed = true
+    namespaces[id]?.secondaryAddresses = addresses
+    needsCompiling = true
+  }
+
+  /// Schedules retries, and looks for missed addresses and for tables that were modified.
+  private func audit() {
+    retries = Set(namespaces.filter { $0.value.error != nil }.keys)
+    if pendingAudits.isEmpty { pendingAudits = Array(namespaces.filter(\.value.isMultihomed).keys) }
+    for _ in 0..<Self.auditsPerSecond {
+      guard let id = pendingAudits.popLast(), let namespace = namespaces[id] else { continue }
+      pendingScans.insert(id)
+      guard namespace.installed?.isEmpty == false,
+        let generation = try? connect(to: namespace.references).generation(),
+        generation != namespace.generation
+      else { continue }
+      namespaces[id]?.installed = nil
+      needsCompiling = true
+    }
+  }
+
+  // MARK: Installation
+
+  private func installAll() {
+    let multihomed: [Int32: Namespace] = namespaces.filter(\.value.isMultihomed)
+    guard !multihomed.isEmpty || !starting.isEmpty else {
+      return hostEnds.enforce(HostEndFirewall())
+    }
+    if let prefixes = try? dependencies.host.underlayAddresses(of: nil) {
+      hostAddresses = prefixes.map(\.address)
+    }
+    var compiler = ContainerFirewallCompiler(
+      peers: multihomed.values.map {
+        .init(overlay: $0.overlayAddresses, secondary: $0.secondaryAddresses)
+      }, hostAddresses: hostAddresses, filters: filters, isolation: isolation)
+    var firewalls: [Int32: ContainerFirewall] = [:]
+    var host = HostEndFirewall()
+    host.hostAddresses = hostAddresses
+    for (id, namespace) in multihomed.sorted(by: { $0.key < $1.key }) {
+      var container = HostEndFirewall.Container()
+      var trustsHost: Bool = true
+      for state in namespace.ports.compactMap({ bindings[$0] }) {
+        switch state {
+        case .known(let known): container.bindings = known
+        case .awaited(_, isInherited: true): host.keepsPublishedPorts = true
+        // The host may be relaying for a client that no rule has checked yet.
+        case .awaited: trustsHost = false
+        }
+      }
+      container.hostEnds = namespace.hostEnds
+      container.overlayAddresses = namespace.overlayAddresses.map { UnderlayAddress($0) }
+      container.secondaryAddresses = namespace.secondaryAddresses.filter {
+        !hostAddresses.contains($0)
+      }
+      container.firewall = compiler.firewall(for: namespace.ports, trustsHost: trustsHost)
+      firewalls[id] = container.firewall
+      host.containers.append(container)
+      if !container.firewall.isEmpty { host.filteredNamespaces += namespace.references }
+    }
+    hostEnds.enforce(host)
+    install(firewalls)
+    for (port, container) in starting {
+      let firewall: ContainerFirewall = compiler.firewall(for: [port], trustsHost: false)
+      guard firewall != container.installed else { continue }
+      // A lasting error is reported once the interface has arrived.
+      try? connect(to: [container.reference]).install(firewall)
+      starting[port]?.installed = firewall
+    }
+  }
+
+  private func install(_ firewalls: [Int32: ContainerFirewall]) {
+    var connections: [any ContainerNetfilter] = []
+    defer { withExtendedLifetime(connections) {} }
+    for (id, var firewall) in firewalls {
+      guard var namespace = namespaces[id] else { continue }
+      firewall.exemptInterfaces = namespace.weftInterfaces + namespace.internalBridges
+      guard firewall != namespace.installed || namespace.error != nil else { continue }
+      if connections.count == Self.openConnectionCountMax { connections = [] }
+      do throws(HostNetworkError) {
+        let netfilter: any ContainerNetfilter = try connect(to: namespace.references)
+        connections.append(netfilter)
+        try netfilter.install(firewall)
+        namespace.generation = try netfilter.generation()
+        (namespace.installed, namespace.error) = (firewall, nil)
+      } catch {
+        // An unrestricted container needs neither nftables nor a reachable namespace.
+        let isHarmless: Bool = firewall.isEmpty && namespace.installed?.isEmpty != false
+        if isHarmless { namespace.installed = firewall }
+        namespace.error = isHarmless ? nil : error
+      }
+      if let error = namespace.error, retries.contains(id), !namespace.isFailing {
+        namespace.isFailing = true
+        warn("cannot update container firewall", namespace.references, error)
+      }
+      if namespace.error == nil { namespace.isFailing = false }
+      namespaces[id] = namespace
+    }
+  }
+
+  /// Removes the table from each of these namespaces that has no overlay interface.
+  private func removeOrphans(among references: [NamespaceReference]) {
+    for reference in references
+    where !starting.values.contains(where: { $0.reference == reference }) {
+      let owner: Int32? = namespaceID(of: reference.inode)
+      // The table needs updates even if the secondary interface has gone.
+      if let owner { namespaces[owner]?.isMultihomed = true } else { uninstall(from: [reference]) }
+    }
+  }
+
+  private func uninstall(from namespace: [NamespaceReference]) {
+    do throws(HostNetworkError) {
+      try connect(to: namespace).install(ContainerFirewall())
+    } catch .namespaceMissing, .namespaceReplaced, .notANetworkNamespace {
+      // The table went with the container.
+    } catch {
+      warn("cannot remove container firewall", namespace, error)
+    }
+  }
+
+  private func connect(
+    to namespace: [NamespaceReference]
+  ) throws(HostNetworkError) -> any ContainerNetfilter {
+    var failure: HostNetworkError = .namespaceMissing(path: "")
+    for reference in namespace {
+      do { return try dependencies.host.netfilter(in: reference) } catch { failure = error }
+    }
+    throw failure
+  }
+
+  private func warn(
+    _ message: Logger.Message, _ namespace: [NamespaceReference], _ error: HostNetworkError
+  ) {
+    let path: String = namespace.first?.path ?? ""
+    dependencies.logger.warning(message, metadata: ["netns": "\(path)", "problem": "\(error)"])
+  }
+}
+
+extension NetworkEvent {
+  fileprivate var changesAddresses: Bool {
+    switch self {
+    case .addressChanged, .ipv6Changed(.some, _), .overflow: true
+    default: false
+    }
+  }
+}

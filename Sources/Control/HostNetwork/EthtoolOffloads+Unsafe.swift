@@ -1,0 +1,167 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import CLinux
+internal import Glibc
+
+/// Reads and sets interface offloads through the ethtool ioctl.
+///
+/// A veth passes offload requests as skb metadata, which AF_XDP does not see. Frames would arrive
+/// without checksums or VLAN tags, or exceed the MTU, so the container end has offloads disabled.
+///
+/// Names and structures are passed to the kernel only for the duration of a call.
+package struct EthtoolOffloads: ~Copyable {
+  private let descriptor: FileDescriptor
+
+  /// Opens an ethtool socket in the calling thread's network namespace.
+  package init() throws(HostNetworkError) {
+    descriptor = FileDescriptor(
+      owning: try systemCall("socket", subject: "ethtool") {
+        socket(AF_INET, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+      })
+  }
+
+  /// Whether TX checksum offload is enabled.
+  package borrowing func isTransmitChecksumOn(
+    _ interface: String
+  ) throws(HostNetworkError) -> Bool {
+    try value(CLINUX_ETHTOOL_GTXCSUM, interface) != 0
+  }
+
+  /// Whether TSO is enabled.
+  package borrowing func isTCPSegmentationOn(
+    _ interface: String
+  ) throws(HostNetworkError) -> Bool {
+    try value(CLINUX_ETHTOOL_GTSO, interface) != 0
+  }
+
+  /// Disables checksum, segmentation and VLAN offloads, and verifies the result.
+  ///
+  /// GSO stays on, because it segments before the driver is called. So do features for whose kernel
+  /// name `isKept` returns true.
+  package borrowing func disableOffloads(
+    of interface: String, except isKept: (String) -> Bool = { _ in false }
+  ) throws(HostNetworkError) {
+    let names = try featureNames(interface)
+    var wanted = [UInt32](repeating: 0, count: Int(CLINUX_FEATURE_WORDS_MAX))
+    for (number, name) in names.enumerated()
+    where EthtoolOffloads.usesSKBMetadata(name) && !isKept(name) {
+      wanted[number / 32] |= 1 << UInt32(number % 32)
+    }
+    try checkInterfaceName(interface)
+    let descriptor = descriptor.rawValue
+    try shimCall("ethtool", subject: interface) {
+      unsafe clinux_ethtool_disable(descriptor, interface, &wanted)
+    }
+    let left = names.indices.first { wanted[$0 / 32] >> UInt32($0 % 32) & 1 == 1 }
+    if let left { throw .offloadStays(interface: interface, offload: names[left]) }
+  }
+
+  /// Re-enables TX checksum offload and TSO.
+  package borrowing func enableOffloads(at interface: String) throws(HostNetworkError) {
+    // ETHTOOL_STXCSUM and ETHTOOL_STSO.
+    try set([(interface, 0x17, 1), (interface, 0x1F, 1)])
+  }
+
+  private borrowing func set(
+    _ changes: [(interface: String, command: UInt32, value: UInt32)]
+  ) throws(HostNetworkError) {
+    let descriptor = descriptor.rawValue
+    for (interface, command, value) in changes {
+      try checkInterfaceName(interface)
+      try shimCall("ethtool", subject: interface) {
+        unsafe clinux_ethtool_set(descriptor, interface, command, value)
+      }
+    }
+  }
+
+  /// Whether the named feature relies on skb metadata: TX checksums, segmentation, or 802.1Q and
+  /// 802.1ad tag offloads in either direction.
+  package static func usesSKBMetadata(_ feature: String) -> Bool {
+    switch feature {
+    case "tx-generic-segmentation": false
+    case "tx-gso-partial", "tx-gso-list": true
+    default:
+      feature.hasPrefix("tx-checksum-")
+        || feature.hasPrefix("tx-") && feature.hasSuffix("-segmentation")
+        || feature.contains("-vlan-") && feature.contains("-hw-")
+    }
+  }
+
+  /// Whether the feature with this kernel name is enabled.
+  borrowing func isOn(_ feature: String, at interface: String) throws(HostNetworkError) -> Bool {
+    guard let place = try featureNames(interface).firstIndex(of: feature) else { return false }
+    let number = descriptor.rawValue
+    let result = try shimCall("ethtool", subject: interface) {
+      unsafe clinux_ethtool_is_on(number, interface, UInt32(place))
+    }
+    return result != 0
+  }
+
+  /// The name of the driver, such as `veth`.
+  package borrowing func driver(_ interface: String) throws(HostNetworkError) -> String {
+    try checkInterfaceName(interface)
+    let number = descriptor.rawValue
+    var result: Int32 = 0
+    let name = textFromC(capacity: 64) {
+      result = unsafe clinux_ethtool_driver(number, interface, $0, $1)
+    }
+    try shimCall("ethtool", subject: interface) { result }
+    return name
+  }
+
+  /// Returns the active channel counts, or nil if the driver does not report them.
+  package borrowing func channels(
+    _ interface: String
+  ) throws(HostNetworkError) -> ChannelCounts? {
+    try checkInterfaceName(interface)
+    let number = descriptor.rawValue
+    var counts = clinux_channels()
+    do {
+      try shimCall("ethtool", subject: interface) {
+        unsafe clinux_ethtool_channels(number, interface, &counts)
+      }
+    } catch .system(let error) where error.errno == EOPNOTSUPP {
+      return nil
+    }
+    return ChannelCounts(
+      receive: Int(counts.receive), transmit: Int(counts.transmit),
+      combined: Int(counts.combined))
+  }
+
+  private borrowing func value(
+    _ command: Int, _ interface: String
+  ) throws(HostNetworkError) -> UInt32 {
+    try checkInterfaceName(interface)
+    let number = descriptor.rawValue
+    var value: UInt32 = 0
+    try shimCall("ethtool", subject: interface) {
+      unsafe clinux_ethtool_get(number, interface, UInt32(command), &value)
+    }
+    return value
+  }
+
+  /// Returns the kernel's feature names, indexed by bit number.
+  private borrowing func featureNames(_ interface: String) throws(HostNetworkError) -> [String] {
+    try checkInterfaceName(interface)
+    let number = descriptor.rawValue
+    let length = Int(CLINUX_FEATURE_NAME_LENGTH)
+    var text = [CChar](repeating: 0, count: Int(CLINUX_FEATURE_WORDS_MAX) * 32 * length)
+    let count = try shimCall("ethtool", subject: interface) {
+      unsafe clinux_ethtool_feature_names(number, interface, &text)
+    }
+    return (0..<Int(count)).map { place in
+      let name = text[(place * length)..<((place + 1) * length)].prefix { $0 != 0 }
+      return String(decoding: name.map { UInt8(bitPattern: $0) }, as: UTF8.self)
+    }
+  }
+}
+
+/// An interface's channel counts, as shown by `ethtool -l`.
+package struct ChannelCounts: Equatable, Sendable {
+  package let receive: Int
+  package let transmit: Int
+  package let combined: Int
+
+  package var receiveQueueCount: Int { receive + combined }
+  package var transmitQueueCount: Int { transmit + combined }
+}

@@ -1,0 +1,202 @@
+// SPDX-License-Identifier: Apache-2.0
+
+public import Inet
+
+/// The allocator's status, as shown to users.
+public struct AllocatorStatus: Sendable, Equatable {
+  /// The allocator's lifecycle state.
+  public enum Phase: String, Sendable, Codable {
+    /// No address has been requested yet.
+    case idle
+    /// Peers are running Paxos to agree on the initial ring.
+    case electing
+    /// This host is an observer and is waiting for the other peers' consensus.
+    case priming
+    /// The address ring is established.
+    case ready
+    /// This host has handed over all its ranges.
+    case left
+  }
+
+  /// The progress of the Paxos election.
+  public struct Consensus: Sendable, Equatable {
+    /// The number of participants whose votes are known.
+    public var knownCount: Int
+    /// The number of votes needed.
+    public var quorum: Int
+  }
+
+  /// An address range and the peer that owns it.
+  public struct Entry: Sendable, Equatable {
+    public var range: AddressRange
+    public var peer: PeerName
+    /// The owner's nickname; empty if unknown.
+    public var nickname: String
+    /// Whether the owner is reachable or is this host.
+    public var isReachable: Bool
+    public var version: UInt32
+  }
+
+  /// The total address space owned by one peer.
+  public struct PeerTotal: Sendable, Equatable {
+    public var peer: PeerName
+    /// The peer's nickname; empty if unknown.
+    public var nickname: String
+    /// The number of addresses owned.
+    public var count: UInt64
+    /// Whether the peer is reachable or is this host.
+    public var isReachable: Bool
+    /// How long the peer has been unreachable from this host.
+    public var goneFor: Duration?
+  }
+
+  /// An address request that cannot be served yet.
+  public struct PendingRequest: Sendable, Equatable {
+    public var request: UInt64
+    /// The container or other owner that requested the address.
+    public var holder: String
+    /// The claimed address, or the subnet to allocate from.
+    public var wanted: IPv4Prefix
+    public var isClaim: Bool
+    /// How long the request has been waiting.
+    public var time: Duration
+    public var reason: AllocationWaitReason
+    /// `reason` as a message for users.
+    public var explanation: String
+  }
+
+  public var range: IPv4Prefix
+  /// The subnet for requests that specify none.
+  public var defaultSubnet: IPv4Prefix
+  public var phase: Phase
+  /// The election's progress; nil once a ring exists.
+  public var consensus: Consensus?
+  /// The ring entries in address order.
+  public var entries: [Entry]
+  /// The address totals per peer: this host first, then by name.
+  public var shares: [PeerTotal]
+  /// The number of addresses of the range allocated on this host.
+  public var activeCount: Int
+  /// The pending requests, oldest first.
+  public var waiting: [PendingRequest]
+  /// A message for each conflict, including the remedy.
+  public var conflicts: [String]
+}
+
+extension AddressAllocator {
+  public func report(at now: Duration) -> AllocatorStatus {
+    AllocatorStatus(
+      range: settings.range, defaultSubnet: settings.defaultSubnet, phase: phase,
+      consensus: ring.isEmpty
+        ? election.map { .init(knownCount: $0.votes.count, quorum: $0.quorum) } : nil,
+      entries: ring.entries.indices.map { index in
+        let entry = ring.entries[index]
+        return .init(
+          range: ring.range(at: index), peer: entry.peer, nickname: nickname(of: entry.peer),
+          isReachable: entry.peer == name || isHere(entry.peer), version: entry.version)
+      },
+      shares: shares(at: now),
+      activeCount: allocations.activeCount,
+      waiting: requests.all.map { waiting($0, now) },
+      conflicts: conflicts())
+  }
+
+  private var phase: AllocatorStatus.Phase {
+    if hasLeft { return .left }
+    if !ring.isEmpty { return .ready }
+    guard isRingWanted || !requests.isEmpty || election?.votes.isEmpty == false else {
+      return .idle
+    }
+    return election == nil ? .priming : .electing
+  }
+
+  private func nickname(of peer: PeerName) -> String {
+    peer == name ? nickname : peers[peer]?.nickname ?? ""
+  }
+
+  private func shares(at now: Duration) -> [AllocatorStatus.PeerTotal] {
+    ring.owners.sorted { ($0 == name ? 0 : 1, $0.bits) < ($1 == name ? 0 : 1, $1.bits) }.map {
+      .init(
+        peer: $0, nickname: nickname(of: $0), count: ring.ranges(of: $0).addressCount,
+        isReachable: $0 == name || isHere($0), goneFor: peers[$0]?.goneSince.map { now - $0 })
+    }
+  }
+
+  private func waiting(_ request: AddressRequest, _ now: Duration) -> AllocatorStatus.PendingRequest
+  {
+    let (wanted, isClaim) =
+      switch request.wish {
+      case .any(let subnet): (subnet, false)
+      case .one(let prefix): (prefix, true)
+      }
+    return .init(
+      request: request.number, holder: request.holder, wanted: wanted, isClaim: isClaim,
+      time: now - request.since, reason: request.reason, explanation: explain(request.reason))
+  }
+
+  private func list(_ peers: some Sequence<PeerName>) -> String {
+    peers.map { title(of: $0) }.joined(separator: ", ")
+  }
+
+  /// Returns a user-facing explanation of why a request is waiting, with any remedy.
+  public func explain(_ reason: AllocationWaitReason) -> String {
+    switch reason {
+    case .ring(_, 0): "waiting for other hosts to divide the range; this host is an observer"
+    case .ring(let known, let quorum):
+      "waiting for IPAM quorum: \(known) of \(quorum) hosts are known"
+    case .listening: "waiting for a peer to confirm this host's ranges after the restart"
+    case .majority:
+      """
+      most hosts are unreachable and may have reclaimed this host's ranges; restore the connections
+      """
+    case .peer(let peer): "waiting for a response from \(title(of: peer))"
+    case .takeover(let peer, let awaiting):
+      "the addresses taken over from \(title(of: peer)) can be used once \(list(awaiting)) agree; "
+        + "if one of them is permanently gone, run 'weft rmpeer' for it here"
+    case .dispute(let peer):
+      "\(title(of: peer)) claims the same addresses; waiting for it to agree"
+    case .unreachable(let peers):
+      "all free addresses are owned by unreachable hosts: \(list(peers)); if one is permanently "
+        + "gone, run 'weft rmpeer' for it"
+    case .space: "all addresses are in use; release some"
+    case .stranger(let peer):
+      "this host and \(title(of: peer)) divide the range differently; see 'weft status ipam'"
+    }
+  }
+
+  private func conflicts() -> [String] {
+    var conflicts: [String] = []
+    for (peer, takeover) in takeovers.sorted(by: { $0.key < $1.key }) where !takeover.awaits.isEmpty
+    {
+      conflicts.append(explain(.takeover(from: peer, awaiting: takeover.awaits.sorted())))
+    }
+    for (peer, dispute) in disputes.sorted(by: { $0.key < $1.key }) {
+      let ranges = dispute.ranges.map(\.description).joined(separator: ", ")
+      conflicts.append(
+        "\(ranges): owned by \(title(of: name)) but also claimed by \(title(of: peer)); neither "
+          + "allocates these addresses until they agree. If this persists, run 'weft reset' on "
+          + "one of them")
+    }
+    for (address, peer) in duplicates.sorted(by: { $0.key < $1.key }) {
+      let holder = allocations[address].map { " by \($0.holder)" } ?? ""
+      conflicts.append(
+        "\(IPv4Address(bits: address)) is in use here\(holder) and at \(title(of: peer)) too; "
+          + "release it on one of the hosts")
+    }
+    for (peer, stranger) in incompatiblePeers.sorted(by: { $0.key < $1.key }) {
+      conflicts.append(describe(stranger, peer))
+    }
+    return conflicts
+  }
+
+  private func describe(_ stranger: PeerWithIncompatibleRing, _ peer: PeerName) -> String {
+    if stranger.allocationRange != allocationRange {
+      return
+        "\(title(of: peer)) allocates from \(stranger.allocationRange), this host from "
+        + "\(allocationRange); set the same range on all hosts"
+    }
+    return
+      "the range was divided among \(list(ring.seeds)) here, but among \(list(stranger.seeds)) "
+      + "at \(title(of: peer)); run 'weft reset' on the hosts of the smaller cluster"
+  }
+}

@@ -1,0 +1,172 @@
+// SPDX-License-Identifier: Apache-2.0
+
+public import Inet
+public import Sealing
+
+/// The mesh's links and routes, as needed by the data plane.
+///
+/// Routes use only connections that both ends report as established. Every next hop is an
+/// established element of `neighbours`.
+public struct MeshForwardingState: Sendable, Equatable {
+  /// A directly connected peer, listed as soon as the handshake completes.
+  public struct Neighbour: Sendable, Equatable {
+    /// The state of one overlay (VXLAN or sleeve) to a neighbour.
+    public struct Link: Sendable, Equatable {
+      /// The remote UDP address, or nil until it is learned.
+      public var remote: UnderlaySocketAddress?
+      /// The local UDP port.
+      public var localPort: UInt16
+      /// Whether heartbeats have confirmed the link in both directions.
+      public var isWorking: Bool
+      /// The largest inner frame that needs no fragmentation, in bytes including the Ethernet
+      /// header.
+      public var frameLengthMax: Int
+      /// The size limit for heartbeats and probes. It ignores the peer's MTU, which if lower would
+      /// block our heartbeats.
+      public var probeLengthMax: Int
+      /// The largest unfragmented UDP payload for sleeve; 0 for VXLAN.
+      public var datagramLengthMax: Int
+      /// Whether a probe has shown that IP fragments reach the peer.
+      public var mayFragment: Bool
+      /// The link's keys, or nil if it is unencrypted.
+      public var security: LinkKeySet?
+      /// Nil if the link has a single sequence of packet numbers.
+      public var lanes: LinkLanes?
+
+      public init(
+        remote: UnderlaySocketAddress?, localPort: UInt16, isWorking: Bool, frameLengthMax: Int,
+        datagramLengthMax: Int, mayFragment: Bool, probeLengthMax: Int? = nil,
+        security: LinkKeySet? = nil, lanes: LinkLanes? = nil
+      ) {
+        self.remote = remote
+        self.localPort = localPort
+        self.isWorking = isWorking
+        self.frameLengthMax = frameLengthMax
+        self.probeLengthMax = probeLengthMax ?? frameLengthMax
+        self.datagramLengthMax = datagramLengthMax
+        self.mayFragment = mayFragment
+        self.security = security
+        self.lanes = lanes
+      }
+    }
+
+    public var name: PeerName
+    /// Identifies the connection; identical at both ends and new after a reconnect.
+    public var connectionUID: UInt64
+    /// The local address of the TCP session, also used as the source of datagrams.
+    public var local: UnderlaySocketAddress
+    /// Whether frames must be encrypted on every overlay.
+    public var isEncrypted: Bool
+    /// The VXLAN link; nil if not negotiated or disabled.
+    public var fastdp: Link?
+    /// The sleeve link; nil if not negotiated or disabled.
+    public var sleeve: Link?
+    /// The active overlay; nil until the connection is established.
+    public var chosen: OverlayKind?
+    /// Whether this is a Weft peer whose ports do not accept GSO packets.
+    public var lacksGSO: Bool
+    /// Whether this is a Weft peer that discards outer ECN marks. Weave Net's kernel VXLAN keeps
+    /// them.
+    public var dropsECN: Bool
+    /// Whether the peer accepts encrypted sleeve records with a partial checksum.
+    public var finishesChecksums: Bool
+    /// Whether both ends keep forwarding on this path while a daemon is down.
+    public var outlivesDaemon: Bool = false
+
+    public var isEstablished: Bool { chosen != nil }
+
+    public init(
+      name: PeerName, connectionUID: UInt64, local: UnderlaySocketAddress, isEncrypted: Bool,
+      fastdp: Link?, sleeve: Link?, chosen: OverlayKind?, lacksGSO: Bool = false,
+      dropsECN: Bool = false, finishesChecksums: Bool = false
+    ) {
+      self.name = name
+      self.connectionUID = connectionUID
+      self.local = local
+      self.isEncrypted = isEncrypted
+      self.fastdp = fastdp
+      self.sleeve = sleeve
+      self.chosen = chosen
+      self.lacksGSO = lacksGSO
+      self.dropsECN = dropsECN
+      self.finishesChecksums = finishesChecksums
+    }
+  }
+
+  /// The routes for one remote peer.
+  public struct Peer: Sendable, Equatable {
+    public var name: PeerName
+    /// The peer's VXLAN short ID. Without one, only sleeve can reach it.
+    public var shortID: ShortID?
+    /// Nil if the peer is unreachable.
+    public var nextHop: PeerName?
+    /// The neighbours to which this peer's flooded frames are relayed.
+    public var broadcast: [PeerName]
+
+    public init(name: PeerName, shortID: ShortID?, nextHop: PeerName?, broadcast: [PeerName]) {
+      self.name = name
+      self.shortID = shortID
+      self.nextHop = nextHop
+      self.broadcast = broadcast
+    }
+  }
+
+  /// The protection of relayed unicast frames to and from one peer.
+  public struct EndToEnd: Sendable, Equatable {
+    /// Whether relayed frames are encrypted in both directions or dropped. If false, frames are
+    /// encrypted as soon as there is a transmit key.
+    public var isRequired: Bool
+    public var sealing: FrameKey?
+    /// Up to two receive keys, newest first.
+    public var openings: [FrameKey]
+    /// The frame size limit of the peer's first hop.
+    public var remoteFrameLengthMax: Int?
+  }
+
+  /// Empty without host keys.
+  public var endToEnd: [PeerName: EndToEnd] = [:]
+  /// This host's short ID; nil during a collision, which disables VXLAN.
+  public var shortID: ShortID?
+  /// The directly connected peers, sorted by name.
+  public var neighbours: [Neighbour]
+  /// All other peers, sorted by name.
+  public var peers: [Peer]
+  /// The neighbours that receive locally originated floods, sorted by name.
+  public var broadcast: [PeerName]
+
+  public init(
+    shortID: ShortID?, neighbours: [Neighbour], peers: [Peer], broadcast: [PeerName]
+  ) {
+    self.shortID = shortID
+    self.neighbours = neighbours
+    self.peers = peers
+    self.broadcast = broadcast
+  }
+}
+
+/// What the sender on an encrypted sleeve link needs to spread flows over lanes.
+public struct LinkLanes: Sendable, Equatable {
+  public var remoteWorkerCount: Int
+  /// Whether probes have shown that datagrams from the lanes' source ports reach the peer.
+  public var arePortsOpen: Bool
+}
+
+/// The current frame keys of one link.
+public struct LinkKeySet: Sendable, Equatable {
+  public var suite: CipherSuite
+  /// The transmit key; nil until the peer has offered one.
+  public var sealing: FrameKey?
+  /// Up to two receive keys, newest first.
+  public var openings: [FrameKey]
+  /// When the transmit key was installed.
+  public var renewedAt: MeshInstant
+
+  public init(
+    suite: CipherSuite, sealing: FrameKey?, openings: [FrameKey], renewedAt: MeshInstant
+  ) {
+    self.suite = suite
+    self.sealing = sealing
+    self.openings = openings
+    self.renewedAt = renewedAt
+  }
+}

@@ -1,0 +1,166 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import ControlEvents
+internal import ControlTypes
+internal import Forwarding
+internal import Inet
+internal import Logging
+internal import Mesh
+internal import Sealing
+
+/// Installs and retires link encryption keys in the data plane, and decides when new ones may be
+/// announced to neighbours.
+struct LinkKeyInstaller {
+  /// A key's link and its slot in the data plane.
+  private struct InstalledKey {
+    /// Nil for an end-to-end key.
+    let link: MeshTableState.Link.Name?
+    let number: UInt16
+  }
+
+  private let dependencies: Dependencies
+  private var places: [FrameKey: InstalledKey] = [:]
+  /// Keys awaiting removal, each with the first snapshot generation that omits it (nil until
+  /// published).
+  private var retired: [(place: InstalledKey, generation: UInt64?)] = []
+  /// The accumulated counters of removed keys, per link.
+  private var pastCounts: [MeshTableState.Link.Name: KeyUsageCounters] = [:]
+  /// The barrier for a pending key announcement, if any.
+  private var wait: KeyInstallBarrier?
+  /// When to poll the barrier next.
+  private var checkAt: MeshInstant?
+  /// Whether a key did not fit in the data plane's key table.
+  private(set) var areMissing = false
+  /// Whether the underlay's BPF program has the current SPIs.
+  private var areSPIsInstalled = true
+
+  init(_ dependencies: Dependencies) { self.dependencies = dependencies }
+
+  /// The data plane slot of each key.
+  var numbers: [FrameKey: UInt16] { places.mapValues(\.number) }
+
+  /// When to call `readers(published:oldest:at:)` again. If nil, after the next snapshot.
+  var deadline: MeshInstant? { checkAt }
+
+  /// Whether anything is waiting to learn which snapshots workers still read.
+  var areReadersWanted: Bool { wait != nil || !retired.isEmpty }
+
+  /// Installs the current keys, those of neighbours first, and retires all others.
+  mutating func track(
+    _ neighbours: [MeshForwardingState.Neighbour],
+    endToEnd: [PeerName: MeshForwardingState.EndToEnd] = [:]
+  ) {
+    var wanted: [FrameKey: MeshTableState.Link.Name] = [:]
+    for neighbour in neighbours {
+      for overlay in neighbour.overlays {
+        let security = neighbour.link(by: overlay)?.security
+        for key in (security?.openings ?? []) + [security?.sealing].compactMap(\.self) {
+          wanted[key] = MeshTableState.Link.Name(peer: neighbour.name, overlay: Overlay(overlay))
+        }
+      }
+    }
+    var relayed: [FrameKey: PeerName] = [:]
+    for (peer, keys) in endToEnd {
+      for key in keys.openings + [keys.sealing].compactMap(\.self) { relayed[key] = peer }
+    }
+    for (key, place) in places where wanted[key] == nil && relayed[key] == nil {
+      places[key] = nil
+      retired.append((place, nil))
+    }
+    var refused: PeerName?
+    for (key, link) in wanted where !install(key, of: link) { refused = link.peer }
+    for (key, peer) in relayed where !install(key, of: nil) { refused = peer }
+    if let refused, !areMissing {
+      dependencies.logger.error(
+        "cannot send frames to peer",
+        metadata: ["peer": "\(refused)", "problem": "too many encrypted connections"])
+    }
+    areMissing = refused != nil
+    let links = Set(
+      neighbours.flatMap { neighbour in
+        neighbour.overlays.map {
+          MeshTableState.Link.Name(peer: neighbour.name, overlay: Overlay($0))
+        }
+      })
+    pastCounts = pastCounts.filter { links.contains($0.key) }
+  }
+
+  /// Returns false if the data plane has no free slot for the key.
+  private mutating func install(_ key: FrameKey, of link: MeshTableState.Link.Name?) -> Bool {
+    guard places[key] == nil else { return true }
+    guard let number: UInt16 = dependencies.engine.addKey(key) else { return false }
+    places[key] = InstalledKey(link: link, number: number)
+    wait?.begin()
+    return true
+  }
+
+  // MARK: Key announcement
+
+  /// Starts a barrier, because the state machine wants to announce keys.
+  mutating func await() {
+    if wait == nil { wait = KeyInstallBarrier() }
+    wait?.begin()
+  }
+
+  /// Records whether the underlay's BPF program has the current SPIs.
+  mutating func recordIdentifiers(areTold: Bool) { areSPIsInstalled = areTold }
+
+  /// Zeroes the keys that no worker can still use, and returns whether new keys may be announced.
+  ///
+  /// Snapshots from `oldest` to `published` are in use. `published` is nil while changes are
+  /// pending.
+  mutating func readers(published: UInt64?, oldest: UInt64, at now: MeshInstant) -> Bool {
+    checkAt = nil
+    guard let published else { return false }
+    forgetRetired(published: published, oldest: oldest)
+    guard wait != nil else { return false }
+    _ = wait?.publish(published, now: now)
+    let state = wait?.state(
+      oldestRead: oldest, areSPIsInstalled: areSPIsInstalled, now: now)
+    switch state {
+    case .waiting?, nil:
+      checkAt = now.advanced(by: KeyInstallBarrier.pause)
+      return false
+    case .late(let reason)?:
+      dependencies.logger.warning("keys announced early", metadata: ["problem": "\(reason)"])
+    case .over?: break
+    }
+    // Keys that did not fit are retried every second and need another barrier.
+    wait = areMissing ? KeyInstallBarrier() : nil
+    return true
+  }
+
+  private mutating func forgetRetired(published: UInt64, oldest: UInt64) {
+    for index in retired.indices where retired[index].generation == nil {
+      retired[index].generation = published
+    }
+    for (place, generation) in retired where generation.map({ $0 <= oldest }) ?? false {
+      if let link = place.link {
+        pastCounts[link, default: KeyUsageCounters()].add(
+          dependencies.engine.counts(ofKey: place.number))
+      }
+      dependencies.engine.removeKey(place.number)
+    }
+    retired.removeAll { entry in entry.generation.map { $0 <= oldest } ?? false }
+  }
+
+  // MARK: Reports
+
+  /// Whether a receive key needs replacing. The threshold is at most a thousandth of its nonce
+  /// space.
+  func needsRekey(_ key: FrameKey) -> Bool {
+    guard key.suite != .secretbox, let place = places[key] else { return false }
+    let limit: UInt64 = key.layout == .sleeve ? 1 << 44 : 1 << 48
+    return dependencies.engine.counts(ofKey: place.number).newestNumber > limit
+  }
+
+  /// Returns a link's counters summed over all keys since the connection began.
+  func counts(of link: MeshTableState.Link.Name) -> KeyUsageCounters {
+    var counts = pastCounts[link] ?? KeyUsageCounters()
+    let all = Array(places.values) + retired.map(\.place)
+    for place in all where place.link == link {
+      counts.add(dependencies.engine.counts(ofKey: place.number))
+    }
+    return counts
+  }
+}

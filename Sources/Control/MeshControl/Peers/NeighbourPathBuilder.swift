@@ -1,0 +1,204 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import ControlEvents
+internal import ControlTypes
+internal import Forwarding
+internal import Inet
+internal import Mesh
+internal import Routing
+internal import Sealing
+internal import Wire
+
+/// Combines the mesh's neighbour state, underlay paths and key slots into data plane paths.
+struct NeighbourPathBuilder {
+  /// How each neighbour's underlay address is reached.
+  let ways: [UnderlayAddress: UnderlayPath]
+  /// The data plane slot of each key.
+  let places: [FrameKey: UInt16]
+  let sleevePort: UInt16
+  /// Whether sleeve can use UDP GSO, which ESP cannot.
+  let sendsUDPGSO: Bool
+  /// Whether the inner DSCP is copied to the outer header, which sleeve does not support.
+  let copiesDSCP: Bool
+  let workerCount: Int
+
+  /// Returns the path to a neighbour over an overlay, or nil if it is unusable. `isForProbes`
+  /// selects the length limit for control frames.
+  func path(
+    to neighbour: MeshForwardingState.Neighbour, by overlay: OverlayKind, isForProbes: Bool = false
+  ) -> TunnelEndpointPath? {
+    guard let link = neighbour.link(by: overlay), let remote = link.remote else { return nil }
+    let way = ways[remote.address]
+    let lengthMax = isForProbes ? link.probeLengthMax : link.frameLengthMax
+    var path = way?.path(
+      to: remote, from: neighbour.local.address, network: VirtualNetwork(bits: 0),
+      innerLengthMax: lengthMax)
+    let sealing = link.security?.sealing.flatMap { places[$0] }
+    // Never fall back to plaintext because a key is missing.
+    guard !neighbour.isEncrypted || sealing != nil else { return nil }
+    path?.sealing = sealing
+    path?.copiedClass = TrafficClass.CopiedBits(ecn: !neighbour.dropsECN, dscp: copiesDSCP)
+    guard overlay == .sleeve else {
+      // ESP cannot be sent through UDP sockets.
+      if sealing != nil, case .kernel? = way { return nil }
+      if sealing != nil, let mtu = way?.mtu {
+        path?.innerLengthMax = min(
+          lengthMax,
+          UnderlayPath.encryptedFrameLengthMax(mtu: mtu - remote.address.extraHeaderLength))
+      }
+      return path
+    }
+    // Subtract IP and UDP, then the peer names, the length and, if encrypted, the counter and tag.
+    let payloadMax = (way?.mtu ?? 0) - 28 - remote.address.extraHeaderLength
+    let overhead = (neighbour.isEncrypted ? 30 : 6) + 14
+    path?.innerLengthMax = min(lengthMax, payloadMax - overhead)
+    path?.sleeve = TunnelEndpointPath.Sleeve(
+      sourcePort: sleevePort, datagramLengthMax: min(link.datagramLengthMax, payloadMax),
+      fragmentPort: .sockets, mayFragment: link.mayFragment)
+    path?.sleeve?.lanes = lanes(of: link)
+    return path
+  }
+
+  func lanes(of link: MeshForwardingState.Neighbour.Link) -> LanePlan {
+    guard let lanes = link.lanes else { return .single }
+    // A UDP socket has one source port and one TTL.
+    guard case .direct? = link.remote.flatMap({ ways[$0.address] }) else { return .perWorker }
+    return LanePlan(
+      workerCount: workerCount, remoteWorkerCount: lanes.remoteWorkerCount,
+      arePortsOpen: lanes.arePortsOpen)
+  }
+
+  /// Returns the overlay for data frames to a neighbour.
+  ///
+  /// This is the mesh's choice, unless sleeve works and is faster, the choice has no path (ESP
+  /// through kernel sockets), or either end lacks a short ID.
+  func carrier(
+    of neighbour: MeshForwardingState.Neighbour, isNumbered: Bool = true
+  ) -> OverlayKind? {
+    guard let chosen = neighbour.chosen else { return nil }
+    guard chosen != .sleeve,
+      !isNumbered || isFasterBySleeve(neighbour) || path(to: neighbour, by: chosen) == nil,
+      neighbour.sleeve?.isWorking == true, path(to: neighbour, by: .sleeve) != nil
+    else { return chosen }
+    return .sleeve
+  }
+
+  /// Whether sleeve uses AES-GCM like ESP, and so wins through UDP GSO or by reaching several
+  /// of the neighbour's workers.
+  func isFasterBySleeve(_ neighbour: MeshForwardingState.Neighbour) -> Bool {
+    guard !copiesDSCP, let sleeve = neighbour.sleeve,
+      sendsUDPGSO || lanes(of: sleeve).marking == .sourcePort
+    else { return false }
+    // Sleeve's frame limit is lower until its MTU discovery completes.
+    return sleeve.security?.sealing?.suite == .aes256gcm
+      && sleeve.frameLengthMax >= neighbour.fastdp?.frameLengthMax ?? 0
+  }
+
+  /// Builds the mesh state for the forwarding tables.
+  func meshState(
+    of forwarding: MeshForwardingState, name: PeerName, otherPorts: [UInt16]
+  ) -> MeshTableState {
+    let neighbours = Dictionary(forwarding.neighbours.map { ($0.name, $0) }) { first, _ in first }
+    let shortIDs = Dictionary(forwarding.peers.map { ($0.name, $0.shortID) }) { first, _ in first }
+    func reachable(_ names: [PeerName]) -> [PeerName] {
+      names.filter { neighbours[$0]?.isEstablished == true }
+    }
+    let links = forwarding.neighbours.flatMap { neighbour in
+      neighbour.overlays.map { overlay in
+        MeshTableState.Link(
+          name: MeshTableState.Link.Name(peer: neighbour.name, overlay: Overlay(overlay)),
+          shortID: shortIDs[neighbour.name] ?? nil,
+          path: path(to: neighbour, by: overlay, isForProbes: true),
+          receives: reception(from: neighbour, by: overlay))
+      }
+    }
+    let peers = forwarding.peers.map { peer in
+      let isNumbered = forwarding.shortID != nil && peer.shortID != nil
+      var path = peer.nextHop.flatMap { neighbours[$0] }.flatMap { hop in
+        carrier(of: hop, isNumbered: isNumbered).flatMap { self.path(to: hop, by: $0) }
+      }
+      path?.sleeve?.finishesChecksums =
+        peer.nextHop == peer.name && neighbours[peer.name]?.finishesChecksums == true
+      return MeshTableState.Peer(
+        name: peer.name, shortID: peer.shortID, path: path, broadcast: reachable(peer.broadcast),
+        hasRoute: peer.nextHop != nil, isNeighbour: peer.nextHop == peer.name,
+        lacksGSO: neighbours[peer.name]?.lacksGSO ?? false,
+        outlivesDaemon: neighbours[peer.name]?.outlivesDaemon ?? false)
+    }
+    return MeshTableState(
+      name: name, shortID: forwarding.shortID, vxlanPort: MeshUDPPorts.vxlan(sleevePort),
+      sleevePort: sleevePort, otherPorts: otherPorts, sources: forwarding.neighbours.sources,
+      links: links, peers: peers, flood: reachable(forwarding.broadcast))
+  }
+
+  /// Adds each peer's end-to-end rules and key slots to a complete mesh state.
+  func addEndToEnd(
+    to state: inout MeshTableState, _ keys: (PeerName) -> MeshForwardingState.EndToEnd
+  ) {
+    for (index, peer) in state.peers.enumerated() {
+      let keys: MeshForwardingState.EndToEnd = keys(peer.name)
+      var rules: EndToEndRules = keys.isRequired ? .verifies : []
+      if !peer.isNeighbour, keys.isRequired || keys.sealing != nil { rules.insert(.encrypts) }
+      state.peers[index].endToEnd = EndToEndState(
+        rules: rules, sealing: keys.sealing.flatMap { places[$0] },
+        openings: keys.openings.compactMap { places[$0] },
+        remoteFrameLengthMax: keys.remoteFrameLengthMax ?? .max)
+    }
+  }
+
+  /// Returns a link's receive keys and SPIs.
+  private func reception(
+    from neighbour: MeshForwardingState.Neighbour, by overlay: OverlayKind
+  ) -> LinkReceiveState {
+    let openings = neighbour.link(by: overlay)?.security?.openings ?? []
+    let known = openings.compactMap { key in places[key].map { (key, $0) } }
+    return LinkReceiveState(
+      isReceiving: !neighbour.isEncrypted || !known.isEmpty, opening: known.first?.1,
+      previousReceiveKey: known.dropFirst().first?.1,
+      identifiers: overlay == .fastdp ? known.map(\.0.identifier) : [])
+  }
+}
+
+extension MeshForwardingState.Neighbour {
+  func link(by overlay: OverlayKind) -> Link? { overlay == .fastdp ? fastdp : sleeve }
+
+  /// The overlays that have a link to this neighbour.
+  var overlays: [OverlayKind] { OverlayKind.allCases.filter { link(by: $0) != nil } }
+}
+
+extension [MeshForwardingState.Neighbour] {
+  /// The accepted VXLAN source addresses, and whether each must use encryption.
+  fileprivate var sources: [UnderlayAddress: Bool] {
+    let sources = filter { $0.fastdp != nil }.flatMap { neighbour in
+      [neighbour.fastdp?.remote?.address, neighbour.sleeve?.remote?.address].compactMap(\.self)
+        .map { ($0, neighbour.isEncrypted) }
+    }
+    // If neighbours share an address, require encryption if either does.
+    return Dictionary(sources) { $0 || $1 }
+  }
+
+  /// The neighbours' underlay addresses.
+  var addresses: Set<UnderlayAddress> {
+    Set(flatMap { [$0.fastdp?.remote?.address, $0.sleeve?.remote?.address] }.compactMap(\.self))
+  }
+}
+
+extension Overlay {
+  init(_ kind: OverlayKind) {
+    self =
+      switch kind {
+      case .fastdp: .vxlan
+      case .sleeve: .sleeve
+      }
+  }
+}
+
+extension OverlayKind {
+  init(_ overlay: Overlay) {
+    self =
+      switch overlay {
+      case .vxlan: .fastdp
+      case .sleeve: .sleeve
+      }
+  }
+}

@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import DNS
+
+/// A `resolv.conf` that is checked for changes when a query is forwarded. This detects edits,
+/// replacement and symlink changes, and costs nothing when idle.
+struct ResolvConfWatcher {
+  /// The minimum interval between checks.
+  private static let pause = Duration.milliseconds(50)
+  /// The read limit in bytes; the rest of the file is ignored.
+  private static let lengthMax = 64 << 10
+
+  private let path: String
+  private var state: FileState?
+  private var isMissing = false
+  private var lastCheck: Duration?
+  /// The last configuration read successfully, if any.
+  private(set) var configuration: ParsedResolvConf?
+
+  init(_ path: String) { self.path = path }
+
+  enum PollResult {
+    case nothing
+    case change
+    /// The file has become unreadable. The previous configuration stays in effect.
+    case missing(String)
+  }
+
+  mutating func inspect(at now: Duration) -> PollResult {
+    if let lastCheck, now - lastCheck < ResolvConfWatcher.pause { return .nothing }
+    lastCheck = now
+    let current = FileState(path)
+    // A recently written file may change again without a new timestamp.
+    if let current, current == state, !current.isFresh { return .nothing }
+    guard let current, let bytes = readFile(path, limit: ResolvConfWatcher.lengthMax) else {
+      defer { isMissing = true }
+      state = nil
+      return isMissing
+        ? .nothing
+        : .missing(
+          "\(path) cannot be read, so upstream DNS servers are unknown; create it or configure "
+            + "another file")
+    }
+    let former = isMissing ? nil : configuration
+    (state, isMissing) = (current, false)
+    configuration = ParsedResolvConf(bytes)
+    return configuration == former ? .nothing : .change
+  }
+}

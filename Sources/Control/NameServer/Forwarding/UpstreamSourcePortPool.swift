@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// The pool of UDP source ports for upstream queries. To resist spoofing, the ports are random and
+/// short-lived. They are opened on demand.
+struct UpstreamSourcePortPool {
+  private struct Port {
+    let socket: DatagramSocket
+    let birth: Duration
+  }
+
+  /// The number of ports in use at a time.
+  private static let countMax = 16
+  /// How long a port is used for new queries.
+  private static let useTime = Duration.seconds(10)
+
+  private let sockets: PolledUDPSocketSet
+  /// How long responses may still arrive on a retired port.
+  private let listenTime: Duration
+  private var current: [Port] = []
+  private var former: [Port] = []
+
+  init(_ sockets: PolledUDPSocketSet, listenTime: Duration) {
+    self.sockets = sockets
+    self.listenTime = listenTime
+  }
+
+  var numbers: [UInt16] { current.map(\.socket.port) }
+
+  /// Whether a port is in use or recently retired.
+  func contains(_ port: UInt16) -> Bool { (current + former).contains { $0.socket.port == port } }
+
+  /// Opens one port if the pool is not full or its oldest has expired. Returns whether it did.
+  mutating func renew(at now: Duration) throws(SystemFailure) -> Bool {
+    while let first = former.first,
+      now - first.birth > UpstreamSourcePortPool.useTime + listenTime * 2
+    {
+      sockets.remove(former.removeFirst().socket)
+    }
+    let isOld = current.first.map { now - $0.birth > UpstreamSourcePortPool.useTime } ?? false
+    guard isOld || current.count < UpstreamSourcePortPool.countMax else { return false }
+    let socket = try DatagramSocket.forServers()
+    if isOld {
+      let port = current.removeFirst()
+      former.append(Port(socket: port.socket, birth: now - UpstreamSourcePortPool.useTime))
+    }
+    current.append(Port(socket: socket, birth: now))
+    sockets.add(socket)
+    return true
+  }
+
+  /// Sends a query from the given port. Returns false on failure.
+  func send(_ bytes: [UInt8], to server: UpstreamAddress, from port: UInt16) -> Bool {
+    guard let port = current.first(where: { $0.socket.port == port }) else { return false }
+    return port.socket.sendQuery(bytes, of: server)
+  }
+
+  mutating func close() {
+    for port in current + former { sockets.remove(port.socket) }
+    (current, former) = ([], [])
+  }
+}

@@ -1,0 +1,181 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import DNS
+internal import Glibc
+internal import Inet
+internal import NIOCore
+internal import NIOPosix
+
+/// Manages the listening DNS sockets. Confined to the event loop.
+///
+/// With `IP_FREEBIND`, addresses may come and go without rebinding. Only failed binds are retried.
+final class DNSListenerManager {
+  private struct BoundSockets {
+    /// A generation number that identifies stale callbacks for the same address.
+    let number: Int
+    var datagrams: [DatagramSocket] = []
+    var connections: (any Channel)?
+    /// The number of consecutive failures.
+    var failures = 0
+  }
+
+  /// The first retry delay. The first failure is not reported, as our own old socket may still be
+  /// closing.
+  private static let initialDelay = TimeAmount.milliseconds(100)
+
+  private let options: NameServer.Options
+  private let loop: any EventLoop
+  private let sockets: PolledUDPSocketSet
+  private let clients: NIOLoopBound<DNSTCPConnectionTable>
+  private let note: @Sendable (NameServerEvent) -> Void
+  private var places: [IPv4Address: BoundSockets] = [:]
+  private var lastNumber = 0
+  /// Listening channels for sockets bound by the caller.
+  private var adopted: [any Channel] = []
+  /// Sockets from the old daemon that are not in use yet.
+  private var inherited: [Inet.SocketAddress: [DatagramSocket]]
+
+  init(
+    _ options: NameServer.Options, _ loop: any EventLoop, _ sockets: PolledUDPSocketSet,
+    _ clients: DNSTCPConnectionTable, _ note: @escaping @Sendable (NameServerEvent) -> Void
+  ) {
+    self.options = options
+    self.loop = loop
+    self.sockets = sockets
+    self.clients = NIOLoopBound(clients, eventLoop: loop)
+    self.note = note
+    inherited = DatagramSocket.inherited(options.inheritedSockets)
+    guard !inherited.isEmpty else { return }
+    // Some addresses are known only once Docker has answered.
+    loop.assumeIsolated().scheduleTask(in: .seconds(5)) { [self] in inherited = [:] }
+  }
+
+  /// Stops listening and returns the UDP sockets, still open, for handover.
+  func yield() -> [DatagramSocket] {
+    defer { close() }
+    return places.values.flatMap(\.datagrams) + inherited.values.joined()
+  }
+
+  var redirects: [IPv4Address: Inet.SocketAddress] { options.redirects }
+
+  /// Replaces the set of listening addresses.
+  func set(_ addresses: Set<IPv4Address>) {
+    for (address, place) in places where !addresses.contains(address) {
+      places[address] = nil
+      for socket in place.datagrams { sockets.remove(socket) }
+      place.connections?.close(promise: nil)
+    }
+    for address in addresses.sorted() where places[address] == nil {
+      lastNumber += 1
+      places[address] = BoundSockets(number: lastNumber)
+      open(address)
+    }
+  }
+
+  /// Takes ownership of a bound TCP socket and accepts connections on it.
+  func adopt(_ descriptor: Int32) -> EventLoopFuture<Void> {
+    bootstrap().withBoundSocket(descriptor).assumeIsolated().map { [self] channel in
+      adopted.append(channel)
+    }.nonisolated()
+  }
+
+  func close() {
+    set([])
+    for channel in adopted { channel.close(promise: nil) }
+    adopted = []
+  }
+
+  /// Opens whichever UDP and TCP sockets are missing for an address.
+  private func open(_ address: IPv4Address) {
+    guard var place = places[address] else { return }
+    let local: Inet.SocketAddress =
+      options.redirects.values.first { $0.address == address }
+      ?? Inet.SocketAddress(address, port: options.port)
+    if place.datagrams.isEmpty {
+      do throws(SystemFailure) {
+        let found: [DatagramSocket] = inherited.removeValue(forKey: local) ?? []
+        place.datagrams = found.isEmpty ? try DatagramSocket.forClients(at: local) : found
+        places[address] = place
+        for socket in place.datagrams { sockets.add(socket) }
+      } catch {
+        return failed(local, error, .udp)
+      }
+    }
+    guard place.connections == nil else { return }
+    let number = place.number
+    do {
+      try bootstrap().bind(to: local.nio()).assumeIsolated().whenComplete { [self] result in
+        bound(result, at: local, number)
+      }
+    } catch {
+      failed(local, SystemFailure(call: "bind", number: EINVAL), .tcp)
+    }
+  }
+
+  private func bound(
+    _ result: Result<any Channel, any Error>, at local: Inet.SocketAddress, _ number: Int
+  ) {
+    guard places[local.address]?.number == number else {
+      // The address was removed during the bind.
+      if case .success(let channel) = result { channel.close(promise: nil) }
+      return
+    }
+    switch result {
+    case .success(let channel):
+      places[local.address]?.connections = channel
+      places[local.address]?.failures = 0
+      note(.listening(local))
+      channel.closeFuture.assumeIsolated().whenComplete { [self] _ in
+        // Reopen unless we closed it deliberately.
+        guard places[local.address]?.number == number else { return }
+        places[local.address]?.connections = nil
+        failed(local, SystemFailure(call: "accept", number: EIO), .tcp)
+      }
+    case .failure(let error):
+      let errno = (error as? IOError)?.errnoCode ?? EIO
+      failed(local, SystemFailure(call: "bind", number: errno), .tcp)
+    }
+  }
+
+  /// Schedules a retry, and reports the error on the second consecutive failure.
+  private func failed(
+    _ local: Inet.SocketAddress, _ failure: SystemFailure, _ transport: DNSTransport
+  ) {
+    guard var place = places[local.address] else { return }
+    place.failures += 1
+    places[local.address] = place
+    if place.failures == 2 {
+      note(.listenFailure(local, reason: failure.reason(at: local, for: transport)))
+    }
+    let pause =
+      place.failures == 1 ? DNSListenerManager.initialDelay : TimeAmount(options.retryInterval)
+    loop.assumeIsolated().scheduleTask(in: pause) { [self] in
+      if places[local.address]?.number == place.number { open(local.address) }
+    }
+  }
+
+  private func bootstrap() -> ServerBootstrap {
+    let clients = clients
+    return ServerBootstrap(group: loop)
+      .serverChannelOption(.backlog, value: 256)
+      .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+      .serverChannelOption(.ipOption(.init(rawValue: IP_FREEBIND)), value: 1)
+      .serverChannelInitializer { channel in
+        // Back off on EMFILE, or the socket would stay readable and spin.
+        channel.eventLoop.makeCompletedFuture {
+          try channel.pipeline.syncOperations.addHandler(AcceptBackoffHandler())
+        }
+      }
+      .childChannelOption(.autoRead, value: false)
+      .childChannelOption(.maxMessagesPerRead, value: 1)
+      .childChannelOption(.allowRemoteHalfClosure, value: true)
+      .childChannelOption(
+        .recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: 4096)
+      )
+      .childChannelInitializer { channel in
+        channel.eventLoop.makeCompletedFuture {
+          try channel.pipeline.syncOperations.addHandler(DNSTCPClientConnection(clients.value))
+        }
+      }
+  }
+}

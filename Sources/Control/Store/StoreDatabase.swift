@@ -1,0 +1,144 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Glibc
+
+/// The daemon's SQLite database, opened exclusively.
+///
+/// An unreadable file is reported and never repaired or recreated. Symlinks are followed. The
+/// adjacent `-wal` file is part of the store until it is closed.
+public final class StoreDatabase {
+  /// The configured path, with symlinks unresolved.
+  public var path: String { place.path }
+  private let place: StoreLocation
+  private let database: SQLiteConnection
+  /// The identities of the database and WAL, used to detect that they were moved.
+  private let parts: [(path: String, identity: FileIdentity)]
+
+  /// Opens or creates a store. A new file gets mode 0600, and missing directories 0700.
+  public convenience init(path: String) throws(StoreError) {
+    try self.init(path: path, schema: .current)
+  }
+
+  init(path: String, schema: Schema) throws(StoreError) {
+    let place = try StoreLocation(path)
+    if !place.exists { try Self.make(place, schema) }
+    guard let claim = InProcessFileLock(try place.identity(of: place.file)) else {
+      throw .inUse(path, by: "this process, \(getpid())")
+    }
+    try place.checkHeader(known: schema.version)
+    do throws(StoreError) {
+      database = try Self.open(place, schema, claim)
+    } catch .inUse {
+      throw .inUse(path, by: place.user())
+    }
+    self.place = place
+    // Make the new WAL's directory entry durable.
+    try place.reaching { () throws(SystemFailure) in try FileSystem.sync(place.directory) }
+    // Only now: overlayfs may copy a file up when it is first opened for writing.
+    let log = "\(place.file)-wal"
+    parts = [(place.file, try place.identity(of: place.file)), (log, try place.identity(of: log))]
+  }
+
+  /// Creates an empty store atomically, through a temporary file.
+  private static func make(_ place: StoreLocation, _ schema: Schema) throws(StoreError) {
+    for ending in ["-wal", "-journal"] {
+      let rest = place.file + ending
+      if let status = try? FileSystem.status(of: rest), status.size > 0 {
+        throw .lostFile(place.path, rest)
+      }
+    }
+    let draft = try place.reaching { () throws(SystemFailure) in
+      try FileSystem.makeTemporaryFile(of: place.file)
+    }
+    defer { FileSystem.remove(draft) }
+    try place.explaining { () throws(SQLiteFailure) in
+      let database = try SQLiteConnection(path: draft)
+      try database.run("PRAGMA journal_mode=MEMORY")
+      try schema.migrate(database, from: 0)
+    }
+    try place.reaching { () throws(SystemFailure) in
+      try FileSystem.sync(draft)
+      do throws(SystemFailure) { try FileSystem.link(draft, as: place.file) } catch {
+        // Another process created it first and probably has it open.
+        guard error.code == EEXIST else { throw error }
+      }
+      try FileSystem.sync(place.directory)
+    }
+  }
+
+  /// Opens the database and checks its integrity before migrating it.
+  private static func open(
+    _ place: StoreLocation, _ schema: Schema, _ claim: InProcessFileLock
+  ) throws(StoreError) -> SQLiteConnection {
+    let database = try place.explaining { () throws(SQLiteFailure) in
+      let database = try SQLiteConnection(path: place.file, holding: claim)
+      // Locks out other processes from the first read on, and needs no shared memory.
+      try database.run("PRAGMA locking_mode=EXCLUSIVE")
+      return database
+    }
+    // The WAL may hold a newer schema version than the file header.
+    let version = try place.explaining { () throws(SQLiteFailure) in
+      try database.version()
+    }
+    guard version <= schema.version else {
+      throw .newer(place.path, version: version, known: schema.version)
+    }
+    guard version > 0 else { throw .damaged(place.path, "it has no schema version") }
+    try place.explaining { () throws(SQLiteFailure) in
+      try database.check()
+      try database.run("PRAGMA temp_store=MEMORY")
+      try database.run("PRAGMA journal_mode=WAL")
+      try database.run("PRAGMA synchronous=FULL")
+      // The first read opens or creates the WAL and takes the lock permanently.
+      _ = try database.version()
+      try schema.migrate(database, from: version)
+      database.finishLogOnClose()
+    }
+    return database
+  }
+
+  public func contents() throws(StoreError) -> StoredState {
+    try place.explaining { () throws(SQLiteFailure) in try database.contents() }
+  }
+
+  /// Reads an unwritable store, including its WAL, without modifying it.
+  ///
+  /// No lock is taken, so there must be no other writer. Throws if the schema needs migration.
+  public static func contents(ofReadOnly path: String) throws(StoreError) -> StoredState {
+    let (place, known) = (try StoreLocation(path), Schema.current.version)
+    guard let claim = InProcessFileLock(try place.identity(of: place.file)) else {
+      throw .inUse(path, by: "this process, \(getpid())")
+    }
+    try place.checkHeader(known: known, forWriting: false)
+    let hasLog = ((try? FileSystem.status(of: "\(place.file)-wal"))?.size ?? 0) > 0
+    let (database, version) = try place.explaining { () throws(SQLiteFailure) in
+      let database = try SQLiteConnection(
+        path: place.file, holding: claim, access: hasLog ? .readWithLog : .readAlone)
+      // Keeps the WAL index in memory instead of a file.
+      try database.run("PRAGMA locking_mode=EXCLUSIVE")
+      return (database, try database.version())
+    }
+    guard version <= known else { throw .newer(path, version: version, known: known) }
+    guard version == known else { throw .readOnly(path, "its schema has to be migrated") }
+    return try place.explaining { () throws(SQLiteFailure) in
+      try database.check()
+      return try database.contents()
+    }
+  }
+
+  /// Applies the changes in order in one durable transaction. After `StoreError.failed`, the
+  /// transaction may or may not survive a crash.
+  public func write(_ changes: [StoreChange]) throws(StoreError) {
+    for change in changes { try change.check() }
+    guard !changes.isEmpty else { return }
+    for part in parts {
+      guard let status = try? FileSystem.status(of: part.path), status.identity == part.identity
+      else { throw .moved(path) }
+    }
+    try place.explaining { () throws(SQLiteFailure) in
+      try database.transaction { () throws(SQLiteFailure) in
+        for change in changes { try database.apply(change) }
+      }
+    }
+  }
+}

@@ -1,0 +1,42 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Glibc
+internal import Inet
+internal import NIOCore
+
+/// The socket options of mesh TCP connections. They are also set on the listener, since accepted
+/// sockets inherit them and buffer sizes must be set before the TCP handshake.
+enum MeshTCPSocketOptions {
+  /// The size of the reusable read buffer.
+  static let readLength = 64 << 10
+
+  static func sockets(_ options: TransportOptions) -> [(ChannelOptions.Types.SocketOption, Int)] {
+    let length = options.bufferLength
+    return [
+      (.socketOption(.so_rcvbuf), length), (.socketOption(.so_sndbuf), length),
+      (.tcpOption(.tcp_nodelay), 1),
+    ]
+  }
+
+  /// Sets `SO_LINGER` to 0, so that closing discards unsent data and sends a reset.
+  static func discardAtClose(_ channel: any Channel) -> EventLoopFuture<Void> {
+    guard let provider = channel as? any SocketOptionProvider else {
+      return channel.eventLoop.makeSucceededVoidFuture()
+    }
+    return provider.setSoLinger(linger(l_onoff: 1, l_linger: 0))
+  }
+}
+
+extension NIOCore.SocketAddress {
+  /// The equivalent underlay address; nil for a non-IP address.
+  var inet: UnderlaySocketAddress? {
+    guard let port, let address = ipAddress.flatMap(UnderlayAddress.init) else { return nil }
+    return UnderlaySocketAddress(address, port: UInt16(truncatingIfNeeded: port))
+  }
+}
+
+extension UnderlaySocketAddress {
+  func nio() throws -> NIOCore.SocketAddress {
+    try NIOCore.SocketAddress(packedIPAddress: ByteBuffer(bytes: address.bytes), port: Int(port))
+  }
+}

@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Config
+internal import ControlPlane
+internal import FoundationEssentials
+package import HostNetwork
+internal import Inet
+internal import Membership
+internal import TOML
+internal import Tuning
+
+/// Loads the daemon's configuration file and validates it against the host.
+package struct ConfigurationLoader: Sendable {
+  private let path: String
+  /// The usable cores: the start-up affinity mask plus isolated cores. Saved because the daemon
+  /// later narrows its affinity.
+  private let cores: [Int]
+
+  /// `machine` must be the host's state at start-up.
+  package init(path: String, machine: SystemInfo) {
+    self.path = path
+    cores = machine.cores + SystemFiles().isolatedCores
+  }
+
+  /// Reads the file and validates it against the current host state. The error has one line per
+  /// problem.
+  ///
+  /// UDP port conflicts are ignored for `ports`, which this daemon already uses, and for all ports
+  /// if another daemon is running (`isServed`). Missing interfaces and addresses are errors unless
+  /// `waits` is true.
+  package func read(
+    whileServing ports: Set<UInt16> = [], isServed: Bool = false, waits: Bool = true
+  ) throws(DaemonError) -> Configuration {
+    let machine: SystemInfo
+    do { machine = try SystemInfo() } catch { throw DaemonError(.failed, error.description) }
+    var facts = MachineFacts(machine)
+    facts.cores = Set(cores)
+    // A killed daemon's tunnel sockets linger until the new daemon closes them.
+    let hasLeftovers: Bool = ports.isEmpty && facts.interfaces.contains("weft-gate")
+    facts.udpReceivers.removeAll { isServed || hasLeftovers || ports.contains($0.port) }
+    do {
+      return try Configuration.load(
+        path: path, against: facts, environment: ProcessInfo.processInfo.environment, waits: waits
+      ) { try KeyDirectory($0)?.check(configuredName: $0.name).values ?? [:] }
+    } catch {
+      throw DaemonError(.configuration, "\(error)")
+    }
+  }
+}
+
+extension MachineFacts {
+  init(_ machine: SystemInfo) {
+    self.init(
+      cores: Set(machine.cores), interfaces: machine.links.map(\.name),
+      addresses: machine.addresses,
+      udpReceivers: machine.udpReceivers.map { SocketAddress($0.address, port: $0.port) })
+    let masters = Dictionary(machine.links.map { ($0.index, $0) }) { first, _ in first }
+    routes = machine.routes
+    underlayAddresses = machine.underlayAddresses
+    for link in machine.links {
+      for name in link.otherNames { otherNames[name] = link.name }
+      blockers[link.name] = UnderlayModeSelector.blocker(toXDPOn: link)
+      let master = link.masterIndex.flatMap { masters[$0] }
+      owners[link.name] = master.flatMap { MasterInterface(kind: $0.kind, name: $0.name) }
+    }
+  }
+}
+
+extension Configuration.Underlay {
+  /// The interface's queue count; nil if the interface is missing or the mode excludes AF_XDP.
+  func queueCount(on machine: SystemInfo) -> Int? {
+    self.mode == .socket || self.mode.isTapped ? nil : self.interface.flatMap(machine.queueCount)
+  }
+}

@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Inet
+import Reports
+
+/// Decides the `NetworkUnavailable` node condition, which keeps new pods off a node.
+///
+/// Each node sets its own. If a node's Weft pod is gone, the first three reachable peers by name
+/// set it, after staggered delays.
+struct NodeNetworkCondition {
+  /// The raw value is the condition's `reason`.
+  enum Verdict: String {
+    case up = "WeftIsUp"
+    case down = "WeftIsDown"
+    case stopped = "WeftIsStopped"
+    case gone = "WeftIsGone"
+
+    var message: String {
+      switch self {
+      case .up: "Weft runs on this node"
+      case .down: "weftd does not serve on this node; see the logs of its pod"
+      case .stopped: "The pod of Weft on this node has ended"
+      case .gone: "Other nodes do not reach weftd, and no pod of Weft is ready on this node"
+      }
+    }
+  }
+
+  /// How long weftd may be down, to allow for restarts.
+  static let timeout: Duration = .seconds(15)
+  private static let speakerCount: Int = 3
+
+  private let cluster: NodePeerMapping
+  private let node: String
+  /// When weftd was last seen up, or first checked. Measured from here because a hung daemon fails
+  /// slowly.
+  private var lastUp: ContinuousClock.Instant?
+  /// When each node that is marked available became unreachable.
+  private var missing: [String: ContinuousClock.Instant] = [:]
+
+  init(of cluster: NodePeerMapping, seenFrom node: String) {
+    (self.cluster, self.node) = (cluster, node)
+  }
+
+  /// Returns the condition to set on this node; nil if no update is needed.
+  mutating func own(
+    among nodes: [String: ClusterNode], isUp: Bool, at now: ContinuousClock.Instant
+  ) -> Verdict? {
+    let since: ContinuousClock.Instant = isUp ? now : lastUp ?? now
+    lastUp = since
+    guard let own = nodes[node] else { return nil }
+    guard !isUp else { return own.isNetworkUnavailable == false ? nil : .up }
+    return now - since >= Self.timeout && own.isNetworkUnavailable != true ? .down : nil
+  }
+
+  /// Returns the unreachable nodes to mark `gone` unless their pod is ready, and restarts their
+  /// timers.
+  mutating func suspects(
+    among nodes: [String: ClusterNode], shares: [AllocationReport.PeerTotal],
+    at now: ContinuousClock.Instant
+  ) -> [String] {
+    let absent: Set<PeerReference> = Set(shares.filter { !$0.isReachable }.map(\.owner))
+    let speakers: [PeerReference] = shares.filter { $0.isReachable && cluster.owns($0.owner) }
+      .map(\.owner).sorted { $0.name < $1.name }
+    guard !absent.isEmpty,
+      let rank = speakers.prefix(Self.speakerCount).firstIndex(of: cluster.peer(of: node))
+    else {
+      missing = [:]
+      return []
+    }
+    let names: [String] = nodes.values
+      .filter { $0.isNetworkUnavailable == false && absent.contains(cluster.peer(of: $0.name)) }
+      .map(\.name)
+    missing = Dictionary(uniqueKeysWithValues: names.map { ($0, missing[$0] ?? now) })
+    let due: [String] = missing.filter { now - $1 >= Self.timeout * (rank + 1) }.keys.sorted()
+    for name in due { missing[name] = now }
+    return due
+  }
+}

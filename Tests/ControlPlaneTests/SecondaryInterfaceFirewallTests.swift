@@ -1,0 +1,298 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ControlPlaneTestSupport
+import Forwarding
+import Inet
+import Mesh
+import Routing
+import TestSupport
+import Testing
+
+@testable import ControlEvents
+@testable import ControlTypes
+@testable import HostControl
+@testable import HostNetwork
+
+@Suite struct SecondaryInterfaceFirewallTests {
+  private struct Engine: IdleEngine {}
+
+  private final class Container: ContainerNetfilter {
+    var addresses: [UnderlayAddress]?
+    var bridges: [InterfaceIndex] = []
+    var firewall = ContainerFirewall()
+    var transactions: UInt64 = 0
+    var error: HostNetworkError?
+
+    func generation() -> UInt64? { transactions }
+
+    func install(_ new: ContainerFirewall) throws(HostNetworkError) {
+      if let error { throw error }
+      (firewall, transactions) = (new, transactions + 1)
+    }
+
+    func accepts(from text: String) -> Bool {
+      let source: UnderlayAddress = read(text)
+      return !firewall.blockedSources.contains(source)
+        && firewall.ingress.allSatisfy { rules in
+          rules.first { $0.peers?.contains(source) ?? true }?.allows ?? true
+        }
+    }
+  }
+
+  private final class HostTables: HostEndNetfilter {
+    var firewall = HostEndFirewall()
+    var error: HostNetworkError?
+    var attemptCount = 0
+
+    func install(_ new: HostEndFirewall) throws(HostNetworkError) {
+      attemptCount += 1
+      if let error { throw error }
+      firewall = new
+    }
+
+    func isIntact() -> Bool { !firewall.isEmpty }
+    func filteredNamespaces() -> [NamespaceReference] { firewall.filteredNamespaces }
+  }
+
+  private final class Machine: IdleHost, @unchecked Sendable {
+    let tables = HostTables()
+    let containers = (0..<8).map { _ in Container() }
+    var attachments: [PortIndex: HostControl.ContainerAttachment] = [:]
+    lazy var part = SecondaryInterfaceFirewall(Dependencies(engine: Engine(), host: self))
+
+    func addresses(of index: InterfaceIndex?) -> [IPv4Prefix] { [read("172.17.0.1/16")] }
+
+    func secondaryLinks(
+      inNamespace id: Int32, excluding weft: [InterfaceIndex]
+    ) -> SecondaryLinks {
+      let container = containers[Int(id)]
+      return SecondaryLinks(addresses: container.addresses, internalBridges: container.bridges)
+    }
+
+    func netfilter(in namespace: NamespaceReference) -> any ContainerNetfilter {
+      containers[Int(namespace.inode)]
+    }
+
+    func hostEndNetfilter() -> any HostEndNetfilter { tables }
+    func containerNamespace(at path: String) -> UInt64 { UInt64(path.suffix(1)) ?? 0 }
+
+    func pass(_ event: Event) {
+      var outbox = EventOutbox()
+      part.handle(event, at: MeshInstant(nanoseconds: 1), &outbox)
+      part.reconcile(attachments)
+    }
+
+    /// Attaches a container at port `number`, with bridge addresses 172.17.0.number and
+    /// fe80::number.
+    @discardableResult
+    func attach(
+      _ number: UInt8, subnet: Int = 0, isBridged: Bool = true, isDocker: Bool = false,
+      isAwaited: Bool = false
+    ) throws -> Container {
+      let link = try hostEnd(of: 9, in: number)
+      let record = AttachmentRecord(
+        containerInterface: "ethwe", mac: MACAddress(bits: UInt64(number)),
+        addresses: [read("10.40.\(subnet).\(number)/24")],
+        namespaceInode: isAwaited ? 0 : UInt64(number),
+        namespacePath: (isDocker ? "/run/weft/containers/00000000000" : "/run/netns/c")
+          + "\(number)")
+      let attachment = HostControl.ContainerAttachment(
+        ContainerInterface(hostEnd: link, record: record), at: PortIndex(UInt16(number)))
+      let container = containers[Int(number)]
+      if isBridged { container.addresses = [read("172.17.0.\(number)"), read("fe80::\(number)")] }
+      attachments[attachment.port] = attachment
+      pass(.attached(attachment.report))
+      return container
+    }
+
+    func hostEnd(of index: Int32, in number: UInt8) throws -> Link {
+      // An RTM_NEWLINK message for interface 1, called "v".
+      let bytes: [UInt8] = [
+        40, 0, 0, 0, 16, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0,
+        0, 0, 6, 0, 3, 0, 118, 0, 0, 0,
+      ]
+      var link = try #require(try Link(NetlinkReply.parse(bytes, call: "test")[0]))
+      (link.peerIndex, link.peerNamespace) = (InterfaceIndex(rawValue: index), Int32(number))
+      return link
+    }
+
+    func detach(_ number: UInt16) throws {
+      let attachment = attachments.removeValue(forKey: PortIndex(number))
+      pass(.detached(try #require(attachment).report, isWanted: true))
+    }
+
+    /// Restricts ingress of container 2 to one address range.
+    func allow(_ first: String = "10.40.0.3", _ last: String = "10.40.0.3") {
+      let (low, high): (IPv4Address, IPv4Address) = (read(first), read(last))
+      let rules = [
+        FilterRule("some", admits: true, peers: [low...high]), FilterRule("rest", admits: false),
+      ]
+      pass(.filters([PortIndex(2): PortFilter(ingress: rules)]))
+    }
+  }
+
+  private let host = Machine()
+
+  init() { host.pass(.configured(.plain)) }
+
+  @Test func aBridgeAddressCountsAsItsContainersOverlayAddress() throws {
+    let (server, friend) = (try host.attach(2), try host.attach(3))
+    try host.attach(4)
+    host.allow()
+    #expect(friend.firewall.isEmpty)
+    #expect(server.firewall.exemptInterfaces == [InterfaceIndex(rawValue: 9)])
+    for source in ["172.17.0.1", "172.17.0.3", "fe80::3"] { #expect(server.accepts(from: source)) }
+    for source in ["172.17.0.4", "fe80::4", "172.17.0.9"] { #expect(!server.accepts(from: source)) }
+    try host.detach(3)
+    #expect(!server.accepts(from: "172.17.0.3"))
+    host.allow("11.0.0.0", "255.255.255.255")
+    #expect(server.accepts(from: "172.17.0.3") && server.accepts(from: "172.17.0.5"))
+    #expect(!server.accepts(from: "172.17.0.4"))
+  }
+
+  @Test func isolationBlocksOnlyContainersOfOtherSubnets() throws {
+    let (isolated, exempt) = (try host.attach(2), try host.attach(3))
+    let other = try host.attach(4, subnet: 1)
+    var rules = IsolationRules()
+    rules.ports[PortIndex(2)] = .init(mac: MACAddress(bits: 2), addresses: [read("10.40.0.2/24")])
+    host.pass(.isolation(rules))
+    other.addresses?.append(read("172.17.0.1"))
+    host.pass(.second)
+    let blocked: [UnderlayAddress] = [read("172.17.0.4"), read("fe80::4"), read("10.40.1.4")]
+    #expect(isolated.firewall.blockedSources == .init(blocked))
+    #expect(exempt.firewall.isEmpty)
+    try host.detach(4)
+    #expect(isolated.firewall.isEmpty)
+  }
+
+  @Test func theTableComesWithASecondInterfaceAndGoesOnDetach() throws {
+    let server = try host.attach(2, isBridged: false)
+    host.allow()
+    #expect(server.transactions == 0)
+    server.addresses = []
+    host.pass(.containersChanged([.changed(InterfaceIndex(rawValue: 5), namespace: 2)]))
+    host.pass(.second)
+    #expect(!server.firewall.isEmpty && server.transactions == 1)
+    try server.install(ContainerFirewall())
+    host.pass(.second)
+    #expect(!server.firewall.isEmpty, "a deleted table is restored")
+    try host.detach(2)
+    #expect(server.firewall.isEmpty)
+  }
+
+  @Test func aVLANInterfaceIsExemptWhileItIsAttached() throws {
+    let server = try host.attach(2)
+    host.allow()
+    let record = AttachmentRecord(
+      containerInterface: "eth1", mac: MACAddress(bits: 7), addresses: [], namespaceInode: 2,
+      namespacePath: "/run/netns/c2", vlan: VLAN(100, on: "eth0"))
+    let interface = ContainerInterface(hostEnd: try host.hostEnd(of: 11, in: 2), record: record)
+    host.attachments[PortIndex(7)] = HostControl.ContainerAttachment(interface, at: PortIndex(7))
+    host.part.vlanAttachmentChanged()
+    host.part.reconcile(host.attachments)
+    #expect(server.firewall.exemptInterfaces.map(\.rawValue) == [9, 11])
+    #expect(!server.accepts(from: "172.17.0.4"))
+    host.attachments[PortIndex(7)] = nil
+    host.pass(.occupant(PortIndex(7), nil))
+    #expect(server.firewall.exemptInterfaces.map(\.rawValue) == [9])
+  }
+
+  @Test func anInternalBridgeIsExemptAndNeedsNoTable() throws {
+    let pod = try host.attach(2, isBridged: false)
+    host.allow()
+    let bridge = InterfaceIndex(rawValue: 5)
+    let change = Event.containersChanged([.changed(bridge, namespace: 2)])
+    pod.bridges = [bridge]
+    host.pass(change)
+    #expect(pod.transactions == 0)
+    pod.addresses = []
+    host.pass(change)
+    #expect(pod.firewall.exemptInterfaces.map(\.rawValue) == [9, 5])
+    pod.bridges = []
+    host.pass(change)
+    #expect(pod.firewall.exemptInterfaces.map(\.rawValue) == [9])
+  }
+
+  @Test func aRestartKeepsTablesUntilPoliciesAreKnown() throws {
+    let restarted = Machine()
+    restarted.containers[2].firewall.ingress = [[.init(allows: false)]]
+    let server = try restarted.attach(2)
+    #expect(!server.firewall.isEmpty)
+    restarted.pass(.configured(.plain))
+    #expect(server.firewall.isEmpty)
+  }
+
+  @Test func aRestartRemovesTheTableOfAContainerThatLeftMeanwhile() throws {
+    let server = try host.attach(2)
+    host.allow()
+    #expect(!server.firewall.isEmpty && !host.tables.firewall.isEmpty)
+    host.attachments = [:]
+    host.part = SecondaryInterfaceFirewall(Dependencies(engine: Engine(), host: host))
+    host.pass(.configured(.plain))
+    #expect(server.firewall.isEmpty && host.tables.firewall.isEmpty)
+  }
+
+  @Test func aContainerHasItsTableBeforeDockerMovesTheInterface() throws {
+    host.allow()
+    let server = try host.attach(2, isDocker: true, isAwaited: true)
+    #expect(!server.accepts(from: "172.17.0.9"))
+    try host.detach(2)
+    #expect(server.firewall.isEmpty)
+  }
+
+  @Test(arguments: [true, false])
+  func theHostIsTrustedOncePublishedPortsAreKnown(doesDockerAnswer: Bool) throws {
+    host.allow()
+    let server = try host.attach(2, isDocker: true)
+    #expect(!server.accepts(from: "172.17.0.1"))
+    if doesDockerAnswer { host.part.setBindings([], at: PortIndex(2)) }
+    for _ in 0...(doesDockerAnswer ? 0 : 10) { host.pass(.second) }
+    #expect(server.accepts(from: "172.17.0.1"))
+
+    host.part = SecondaryInterfaceFirewall(Dependencies(engine: Engine(), host: host))
+    host.allow()
+    host.pass(.configured(.plain))
+    #expect(server.accepts(from: "172.17.0.1") && host.tables.firewall.keepsPublishedPorts)
+  }
+
+  @Test func theHostsTablesAreRetriedAndRestored() throws {
+    host.tables.error = .noReply(call: "nftables")
+    try host.attach(2)
+    #expect(host.part.problems.isEmpty)
+    host.allow()
+    #expect(host.part.problems.first?.contains("host's bridges") == true)
+    host.tables.error = nil
+    for _ in 0..<2 {
+      host.pass(.second)
+      #expect(host.part.problems.isEmpty && !host.tables.firewall.isEmpty)
+      host.tables.firewall = HostEndFirewall()
+    }
+  }
+
+  @Test func aKernelWithoutTheHostsTablesIsRetriedLessOften() throws {
+    host.tables.error = .noReply(call: "nftables")
+    try host.attach(2)
+    host.allow()
+    host.tables.attemptCount = 0
+    for _ in 0..<64 { host.pass(.second) }
+    #expect(host.tables.attemptCount == 8)
+    host.tables.error = nil
+    for _ in 0..<16 { host.pass(.second) }
+    #expect(host.part.problems.isEmpty && !host.tables.firewall.isEmpty)
+  }
+
+  @Test func aFailureIsAProblemUntilARetrySucceeds() throws {
+    host.containers[2].error = .noReply(call: "nftables")
+    let server = try host.attach(2)
+    host.pass(.second)
+    #expect(host.part.problems.isEmpty, "nothing restricts the container")
+    host.allow()
+    host.pass(.second)
+    #expect(host.part.problems.first?.contains("10.40.0.2: nftables") == true)
+    server.error = nil
+    host.pass(.second)
+    #expect(host.part.problems.isEmpty && !server.firewall.isEmpty)
+    host.part.removeAll()
+    #expect(server.firewall.isEmpty)
+  }
+}
