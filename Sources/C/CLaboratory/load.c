@@ -50,6 +50,8 @@ enum {
   /// Sampling intervals for verifying a frame, and for relaying one to the peer on this core.
   COMPARED_BURSTS = 64,
   OPENED_BURSTS = 4096,
+  /// A driver that returns this many frames may have more: virtio-user returns at most 64.
+  FULL_BURST_MIN = 64,
   MILLISECOND = 1000 * 1000,
   ESP = 50,
   /// The maximum number of overdue frames that the generator catches up on.
@@ -366,7 +368,7 @@ static void pace(unsigned rate, uint64_t length) {
   wrong = 0;
   for (uint64_t begun = load_now(); passed < length; passed = load_now() - begun) {
     // Receive first, so that only the switch's delay fills the window.
-    while (take(OUTLET) == LOAD_BURST) {
+    while (take(OUTLET) >= FULL_BURST_MIN) {
     }
     uint64_t due = (uint64_t)((double)passed * rate / 1e9) - offered - skipped;
     // Frames that the generator was too slow to send do not count as offered.

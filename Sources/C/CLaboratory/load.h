@@ -9,9 +9,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+/// The maximum number of frames per driver call.
+#ifndef LOAD_BURST
+#define LOAD_BURST 64
+#endif
+
 enum {
-  /// The maximum number of frames per driver call.
-  LOAD_BURST = 64,
   /// The maximum number of descriptors per ring.
   LOAD_RING_MAX = 4096,
   /// The buffer size: an odd number of cache lines, to spread frames over all cache sets.

@@ -56,6 +56,8 @@ struct LoadGeneratorExecutable: Sendable {
     var command: [String] = ["cc", "-o", program, "\(root)/\(source)"] + shared
     command += flags.split { $0.isWhitespace }.map { String($0) }
     command += ["-O3", "-g", "-march=native", "-pthread"]
+    // With shorter bursts, the ring updates of DPDK's memif driver limit the generator.
+    command.append("-DLOAD_BURST=256")
     command += ["-lrte_ethdev", "-lrte_mbuf", "-lrte_mempool", "-lrte_eal"]
     try netns.output(of: command)
     return LoadGeneratorExecutable(choice: .dpdk, program: program)
