@@ -101,6 +101,14 @@ INLINED __m128i load_block(const uint8_t* bytes, size_t length) {
   return _mm_insert_epi64(_mm_loadl_epi64((const void*)bytes), load_word(bytes + 8, length - 8), 1);
 }
 
+/// Loads a nonce or ESP's associated data, which the caller has just written field by field. A load
+/// that spans two stores cannot be forwarded, and would wait for the previous packet to finish.
+INLINED __m128i load_12_bytes(const uint8_t* bytes) {
+  uint32_t first = load_word(bytes, 4), second = load_word(bytes + 4, 4);
+  __asm__("" : "+r"(first), "+r"(second));
+  return _mm_set_epi32(0, load_word(bytes + 8, 4), second, first);
+}
+
 /// Loads fewer than 32 bytes, padded with zeros.
 INLINED __m256i load_partial(const uint8_t* bytes, size_t length) {
   const __m256i first = _mm256_zextsi128_si256(load_block(bytes, length));
@@ -331,12 +339,13 @@ INLINED __m128i crypt_message(const struct expanded_key* key, const uint8_t* non
                               const uint8_t* source, uint8_t* text, size_t length,
                               bool is_sealing) {
   // Block 1 of the counter masks the tag, and the text starts with block 2.
-  const __m128i first =
-      _mm_set_epi32(1 << 24, load_word(nonce + 8, 4), load_word(nonce + 4, 4), load_word(nonce, 4));
+  const __m128i first = _mm_insert_epi32(load_12_bytes(nonce), 1 << 24, 3);
   struct operation state = {key, _mm256_add_epi32(reversed(_mm256_broadcastsi128_si256(first)),
                                                   _mm256_set_epi64x(0, 2, 0, 1))};
   for (size_t done = 0; done < associated_length; done += BLOCK) {
-    const __m128i block = load_block(associated + done, associated_length - done);
+    const __m128i block = associated_length == 12
+                              ? load_12_bytes(associated)
+                              : load_block(associated + done, associated_length - done);
     state.hash = times_hash_key(key, state.hash ^ reversed(_mm256_zextsi128_si256(block)));
   }
   const size_t rest = length % CHUNK, whole = length - rest;

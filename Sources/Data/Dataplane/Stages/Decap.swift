@@ -32,6 +32,7 @@ public enum DecapStage {
   private static func processSeveral(
     _ batch: inout Batch, _ memory: borrowing FrameMemory, _ snapshot: ForwardingSnapshot
   ) {
+    if snapshot.meshPort != 0, processESP(&batch, memory, snapshot) { return }
     let overlays = DecapSnapshotView(snapshot)
     // Consecutive packets usually share source, VNI and port, so cache the last origin.
     var (lastKey, lastPort, lastOrigin): (UInt64, UInt16, UInt32) = (0, 0, 0)
@@ -56,6 +57,19 @@ public enum DecapStage {
       else { continue }
       (lastKey, lastPort, lastOrigin) = (key, opened.destinationPort, batch.origins[row])
     }
+  }
+
+  /// Classifies a batch that starts with an ESP packet. Returns false, doing nothing, for others.
+  @inline(never)
+  private static func processESP(
+    _ batch: inout Batch, _ memory: borrowing FrameMemory, _ snapshot: ForwardingSnapshot
+  ) -> Bool {
+    for row in batch.rows {
+      if !isMarked(batch.frames[row], in: memory), enterPlainESP(&batch, row, memory) { continue }
+      guard row > 0 else { return false }
+      openAny(&batch, row, memory, DecapSnapshotView(snapshot))
+    }
+    return true
   }
 
   /// Fast path for valid single-buffer VXLAN over IPv4 without options or ECN marks. Returns nil
@@ -317,6 +331,7 @@ public enum DecapStage {
   }
 
   /// Trims the frame to start at the SPI and marks it for decryption.
+  @inline(__always)
   private static func enter(_ opened: ParsedESP, _ batch: inout Batch, _ row: Int) {
     guard hasPieces(batch.frames[row], from: opened.offset, length: opened.length) else {
       batch.verdicts[row] = .drop(.outerMalformed)

@@ -35,11 +35,12 @@ struct DecryptStage: ~Copyable {
     }
     guard packets.count > 0 else { return }
     open(in: &io.memory)
+    var accepted: AcceptedSender?
     for place in 0..<min(packets.count, CryptoBatch.capacity) {
       let row = Int(rows[place])
       let outcome = packets.outcome(of: place)
       if batch.verdicts[row] == .decrypt {
-        endPacket(row, outcome, &batch, &io, snapshot: snapshot)
+        endPacket(row, outcome, &accepted, &batch, &io, snapshot: snapshot)
       } else {
         endDatagram(row, outcome, &batch)
       }
@@ -129,8 +130,8 @@ struct DecryptStage: ~Copyable {
   /// Parses a decrypted ESP packet, or drops it if decryption failed.
   @inline(__always)
   private mutating func endPacket(
-    _ row: Int, _ outcome: CryptoBatch.Outcome, _ batch: inout Batch, _ io: inout StageResources,
-    snapshot: ForwardingSnapshot
+    _ row: Int, _ outcome: CryptoBatch.Outcome, _ accepted: inout AcceptedSender?,
+    _ batch: inout Batch, _ io: inout StageResources, snapshot: ForwardingSnapshot
   ) {
     guard outcome == .done else {
       batch.verdicts[row] = .drop(Self.reason(ofPacket: outcome))
@@ -139,7 +140,17 @@ struct DecryptStage: ~Copyable {
     let opened = ParsedVXLAN(
       packet: io.memory.bytes(of: batch.frames[row]), source: batch.senders[address: row],
       destination: batch.associations[row].address)
+    if let opened, let accepted, accepted.hasSent(opened) {
+      batch.frames[row].address &+= UInt32(truncatingIfNeeded: opened.innerOffset)
+      batch.frames[row].length = UInt32(truncatingIfNeeded: opened.innerLength)
+      (batch.origins[row], batch.networks[row]) = (accepted.origin, opened.network)
+      batch.verdicts[row] = .undecided
+      return
+    }
     enter(opened, row, &batch, &io, snapshot: snapshot)
+    if let opened, batch.verdicts[row] == .undecided {
+      accepted = AcceptedSender(headers: OuterHeaderFields(opened), origin: batch.origins[row])
+    }
   }
 
   /// Accepts an ESP payload only if it is VXLAN to a mesh port.
@@ -256,6 +267,18 @@ struct ReceiveKeyIndices: BitwiseCopyable {
   init(_ record: EndpointRecord) {
     opening = record.opening
     previousReceiveKey = record.previousReceiveKey
+  }
+}
+
+/// The last ESP packet accepted for local delivery. Packets with the same headers skip the lookups.
+private struct AcceptedSender: BitwiseCopyable {
+  let headers: OuterHeaderFields
+  let origin: UInt32
+
+  @inline(__always)
+  func hasSent(_ packet: ParsedVXLAN) -> Bool {
+    packet.source == headers.source && packet.network == headers.network
+      && packet.destinationPort == headers.destinationPort
   }
 }
 
