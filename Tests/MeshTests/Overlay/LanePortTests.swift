@@ -35,6 +35,15 @@ struct LanePortTests {
     #expect(pair.ends.allSatisfy { $0.counts == OverlaySelector.Counts() })
   }
 
+  @Test func blockedPortsReopenOnlyWhenEveryLaneArrivesAgain() {
+    var monitor = LanePortMonitor()
+    for _ in 0..<2 {
+      let opening = (0..<LanePortMonitor.laneCount).filter { monitor.receiveProbe(lane: $0) }
+      let blocking = (1...6).filter { _ in monitor.receiveHeartbeat() }
+      #expect(opening == [63] && blocking == [5])
+    }
+  }
+
   @Test func oneBlockedPortKeepsAllLanesOnTheMeshPort() throws {
     var pair = try pair(workers: 2, blockedLane: 40)
     var isOpen: Bool? { pair.ends[0].sleeveLink?.lanes?.arePortsOpen }

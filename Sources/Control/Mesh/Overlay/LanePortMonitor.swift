@@ -37,6 +37,8 @@ struct LanePortMonitor: Sendable {
   mutating func receiveHeartbeat() -> Bool {
     heartbeatCount += 1
     guard isReportedOpen, !doAllLanesArrive else { return false }
+    // Every lane must be seen again, since the firewall may now admit only some ports.
+    arrivals.removeAll()
     isReportedOpen = false
     return true
   }
