@@ -30,22 +30,22 @@ extension OutputStage {
         let copy: Frame = countedCopy(of: frame, &io)
       else { continue }
       let peer = Location(peer: EndpointIndex(UInt16(truncatingIfNeeded: index)))
-      sendUnicast(copy, to: peer, ingress, &io, snapshot: snapshot)
+      sendUnicast(copy, to: peer, ingress, isFlood: true, &io, snapshot: snapshot)
     }
   }
 
   /// Sends a copy of a local unicast frame to one peer, in an envelope if the route is relayed.
   @inline(never)
   mutating func sendUnicast(
-    _ frame: Frame, to peer: Location, _ ingress: Ingress, _ io: inout StageResources,
-    snapshot: ForwardingSnapshot
+    _ frame: Frame, to peer: Location, _ ingress: Ingress, isFlood: Bool,
+    _ io: inout StageResources, snapshot: ForwardingSnapshot
   ) {
     guard let record = snapshot.record(of: peer), record.isResolved else {
       return io.drop(frame, .nextHopUnresolved)
     }
     if frame.length > record.ownFrameLengthMax {
       handleOversized(
-        frame, ingress, isFlood: true, to: peer, limit: Int(record.ownFrameLengthMax), &io,
+        frame, ingress, isFlood: isFlood, to: peer, limit: Int(record.ownFrameLengthMax), &io,
         snapshot: snapshot)
     } else if record.endToEnd.contains(.encrypts) {
       sendEndToEnd(frame, to: peer.endpoint, &io, snapshot: snapshot)

@@ -87,7 +87,9 @@ extension OutputStage {
       io.counters.add(-1, .held)
       // Ports and all other endpoints have already had a copy.
       if let receiver, snapshot.answersQueries(receiver) {
-        sendUnicast(entry.frame, to: receiver, Ingress(port: entry.origin), &io, snapshot: snapshot)
+        sendUnicast(
+          entry.frame, to: receiver, Ingress(port: entry.origin), isFlood: false, &io,
+          snapshot: snapshot)
       } else {
         io.drop(entry.frame, .nobodyToFloodTo)
       }
