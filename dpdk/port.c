@@ -498,11 +498,13 @@ bool port_reset(struct weft_dpdk_port* port, char* sentence) {
   port->needs_reset = port->is_removed = false;
   pthread_mutex_unlock(&port->link_lock);
   bool is_reset = is_present && rte_eth_dev_reset(port->id) == 0;
+  port->earlier_losses = port->losses;
   if (is_reset) {
+    // Only some drivers restart their statistics by themselves.
+    rte_eth_stats_reset(port->id);
     forget_chunks(port);
   } else {
     detach(port);
-    port->earlier_losses = port->losses;
     is_reset = reopen_if_due(port, sentence);
   }
   pthread_mutex_unlock(&port->control_lock);
