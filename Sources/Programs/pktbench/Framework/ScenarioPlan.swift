@@ -191,7 +191,9 @@ extension ScenarioDescription {
       if names[..<index].contains(name) { return "\(SafeQuoting.text(name)) is given twice" }
       guard !competitors.contains(name) else { continue }
       let nearest = nearestWord(to: name, among: competitors)
-      let hint = nearest.map { "; did you mean \($0)?" } ?? ""
+      let needsMemif: Bool = hasSharedMemory && SharedMemoryCompetitor(rawValue: name) != nil
+      let hint: String =
+        needsMemif ? " without --ports memif" : nearest.map { "; did you mean \($0)?" } ?? ""
       return "\(SafeQuoting.text(name)) is not a competitor of \(self.name)\(hint)"
     }
     return nil

@@ -52,7 +52,8 @@ extension BenchmarkReport {
     if measures.contains(where: { $0.longestGap != nil && $0.theirs != nil && $0.ratio == nil }) {
       notes.append(
         "The rate without loss has no ratio: the machine takes the switch's core away (GAP) for "
-          + "about as long as a ring lasts, or more. Isolate the cores, or raise --ring.")
+          + "about as long as a ring lasts, or more. Isolate the cores"
+          + (measures.contains { $0.ring == 4096 } ? "." : ", or raise --ring."))
     }
     return notes + versions
   }

@@ -58,6 +58,8 @@ struct LoadGeneratorExecutable: Sendable {
     command += ["-O3", "-g", "-march=native", "-pthread"]
     // With shorter bursts, the ring updates of DPDK's memif driver limit the generator.
     command.append("-DLOAD_BURST=256")
+    // An interrupted compiler would otherwise leave its temporary files in /tmp.
+    command.append("-save-temps=obj")
     command += ["-lrte_ethdev", "-lrte_mbuf", "-lrte_mempool", "-lrte_eal"]
     try netns.output(of: command)
     return LoadGeneratorExecutable(choice: .dpdk, program: program)
