@@ -209,7 +209,9 @@ struct ConnectionTracer {
       ("from", "\(pair.from)"), ("to", "\(pair.to.address)"), ("port", portText(pair.to.port)),
     ]
     guard let query = try? FlowQuery(FormParameters(conditions)) else { return [] }
+    // The query also matches flows through a service that had the server's address earlier.
     let all: [FlowReport] = await recorder.page(query).flows
+      .filter { $0.server.address == pair.to.address }
     return all.filter { $0.server.ipv6 == pair.toIPv6 && $0.client.ipv6 == pair.fromIPv6 }.suffix(1)
   }
 
