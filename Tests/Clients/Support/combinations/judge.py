@@ -53,8 +53,8 @@ class Judge:
         self.keep_connections(expected)
 
     def expectations(self):
-        published = {one.subnet for one in self.model.services.values() if one.published_port}
         for name in self.model.running_hosts():
+            published = self.model.published_subnets(name)
             wait_for(f"host {name} exposes itself in {published}",
                      lambda: published <= self.find_gateways(name))
         return self.model.expectations()

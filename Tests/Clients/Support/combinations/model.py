@@ -234,11 +234,18 @@ class Model:
                 yield (Probe("service", client.name, *target),
                        self.balanced(client, service, self.replicas(service), family, port))
 
+    def published_subnets(self, host):
+        """A host needs no address for a service in mode `host` while it has no replica."""
+        return {service.subnet for service in self.services.values() if service.published_port
+                and (service.mode == "ingress"
+                     or any(one.host == host for one in self.replicas(service)))}
+
     def published(self, service, family, port):
         for host in self.running_hosts() if service.published_port else []:
-            client = self.outside if self.keeps_source else self.gateways[host, service.subnet]
             replicas = [one for one in self.replicas(service)
                         if service.mode == "ingress" or one.host == host]
+            is_masqueraded = replicas and not self.keeps_source
+            client = self.gateways[host, service.subnet] if is_masqueraded else self.outside
             expected = self.balanced(client, service, replicas, family, port)
             yield (Probe("published", "outside", service.name, self.underlay[host][family],
                          service.published_port, port[1]),
