@@ -30,6 +30,9 @@ struct LanePortTests {
     #expect(open == [true, false])
     pair.endsBlockingLanePorts = []
     pair.run(until: .seconds(15))
+    #expect(open == [true, false])
+    // One probe for each lane, every 2 s.
+    pair.run(until: .seconds(15 + 128))
     #expect(open == [true, true])
     #expect(pair.ends.map { $0.sleeveLink?.remote } == [dialledAddress, diallerAddress])
     #expect(pair.ends.allSatisfy { $0.counts == OverlaySelector.Counts() })
