@@ -23,6 +23,8 @@ extension RealHosts {
         let service = "tcp \(try a.order("dns-lookup web")) 80"
         try TestServers.expect("one two", one.namespace, service, count: 4)
 
+        // The kernel takes over receiving about a second after the first peer has connected.
+        try FastPathTests.waitUntilCarried(one, open, by: a, b)
         b.kill()
         try eventually("the crash is noticed") { try a.order("service ls").contains("unreachable") }
         #expect(try TestServers.sendQuery(one.namespace, service, count: 6) == ["one": 6])

@@ -304,7 +304,7 @@ extension RealHosts {
     }
 
     /// Waits until the fast path of each host forwards both a ping and its reply.
-    private static func waitUntilCarried(
+    static func waitUntilCarried(
       _ one: TestContainer, _ other: TestContainer, by hosts: TestHost..., after: String = "start"
     ) throws {
       try eventually("a ping is carried after \(after)", within: .seconds(30)) {
