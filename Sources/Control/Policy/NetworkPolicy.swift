@@ -32,13 +32,16 @@ package struct NetworkPolicy: Codable, Hashable, Sendable {
     package var ports: [Port]?
   }
 
-  /// The remote end of a rule: an IP block, or the workloads that match both selectors.
+  /// The remote end of a rule: an IP block, DNS names, or the workloads that match both selectors.
   package struct Peer: Codable, Hashable, Sendable {
     /// Nil selects all pods in the selected namespaces.
     package var podSelector: LabelSelector?
     /// Nil selects the policy's own namespace.
     package var namespaceSelector: LabelSelector?
     package var ipBlock: IPBlock?
+    /// `DomainPattern`s of an egress rule, as in Kubernetes' NPEP-133. Older hosts ignore the key,
+    /// and a peer without any other key matches nothing there.
+    package var domainNames: [String]?
   }
 
   /// An IPv4 or IPv6 CIDR block with exceptions.
