@@ -129,8 +129,10 @@ extension RealHosts {
         let gone = try TestContainer(63)
         try bed.a.attach(gone)
         try gone.ping(bed.containersOfA[0])
-        gone.namespace.delete()
         let next = try TestContainer(63)
+        // The namespace outlives its path until its last process exits.
+        try IntegrationTests.run(gone.namespace.command(["sh", "-c", "sleep 0.5 >&- 2>&- &"]))
+        gone.namespace.delete()
         try bed.a.attach(next)
         try next.ping(bed.containersOfA[0])
         try next.ping(bed.containersOfB[0])

@@ -32,6 +32,7 @@ extension ControlPlane {
   func attach(
     _ valid: AttachRequest.Validated, asked: [AddressArgument]
   ) async throws(ControlPlaneError) -> AttachmentReport {
+    if !valid.isConfigured { await waitForDeletedContainers(conflictingWith: valid) }
     if isStopping { throw .stopping }
     if let vlan = valid.vlan {
       defer { settle() }
@@ -69,6 +70,16 @@ extension ControlPlane {
         }
       }
       throw .stopping
+    }
+  }
+
+  /// Waits up to 5 seconds for deleted containers to release the requested addresses. The kernel
+  /// frees a namespace some time after its path, and not before its last process has exited.
+  private func waitForDeletedContainers(conflictingWith request: AttachRequest.Validated) async {
+    for _ in 0..<100 {
+      guard !isStopping, dispatcher.hasDeletedContainer(conflictingWith: request) else { return }
+      settle()
+      try? await Task.sleep(for: .milliseconds(50))
     }
   }
 

@@ -133,6 +133,23 @@ extension Dispatcher {
 
   // MARK: Address conflicts
 
+  /// Whether a container that has lost its namespace path holds a requested IP or MAC address.
+  func hasDeletedContainer(conflictingWith request: AttachRequest.Validated) -> Bool {
+    guard !request.addresses.isEmpty || request.mac != nil,
+      let namespace = try? dependencies.container(of: request)
+    else { return false }
+    let ports: [PortIndex] = containers.all.ports(concernedBy: request, in: namespace)
+    let deleted: [PortIndex] = ports.filter { port in
+      guard let record = containers.all[port]?.interface.record,
+        record.hasNamespace, !record.isAwaited, record.container != namespace
+      else { return false }
+      return (try? dependencies.host.containerNamespace(at: record.namespacePath))
+        != record.container
+    }
+    if !deleted.isEmpty { send(.containers(.recheck(deleted))) }
+    return deleted.contains { containers.all[$0] != nil }
+  }
+
   func sendQuery(_ addresses: [IPv4Address]) -> HostPortController.AddressProbe {
     hostPort.sendQuery(
       addresses,
