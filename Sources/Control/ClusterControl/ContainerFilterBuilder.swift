@@ -60,6 +60,14 @@ package struct ContainerFilterBuilder {
     let outdated: Set<FilterDirection> = view.isOutdated ? held : []
     if filter.ingress.isEmpty || outdated.contains(.ingress) { filter.ingress = fallback.ingress }
     if filter.egress.isEmpty || outdated.contains(.egress) { filter.egress = fallback.egress }
+    if held.contains(.egress), filter.egress == fallback.egress {
+      filter.externalNames = .listed
+    } else if member.labels == nil, !filter.egress.isEmpty,
+      policies.contains(where: { [$0].restrictsExternalNames })
+    {
+      filter.externalNames = .pending
+    }
+    if view.kubernetes != nil { filter.externalNames = .all }
     // Allow DNS to the host, except in Kubernetes, which has no such exemption and runs DNS in
     // pods.
     if let namePort, !filter.egress.isEmpty, view.kubernetes == nil {
@@ -70,7 +78,7 @@ package struct ContainerFilterBuilder {
       let servers = (peers + [resolver.network...resolver.broadcast]).sorted {
         $0.lowerBound < $1.lowerBound
       }
-      let rule = FilterRule("names at own host", admits: true, peers: servers, ports: ports)
+      let rule = FilterRule(FilterRule.resolverRule, admits: true, peers: servers, ports: ports)
       filter.egress.prepend(rule)
     }
     return filter

@@ -20,6 +20,15 @@ package struct DomainPattern: Hashable, Sendable, CustomStringConvertible {
     description = name.lowercased()
   }
 
+  /// Returns the pattern for the names that both patterns match, or nil if there are none.
+  package func intersection(_ other: DomainPattern) -> DomainPattern? {
+    covers(other) ? other : other.covers(self) ? self : nil
+  }
+
+  private func covers(_ other: DomainPattern) -> Bool {
+    self == other || isWildcard && other.description.hasSuffix(String(description.dropFirst()))
+  }
+
   private static func isLabel(_ text: Substring) -> Bool {
     1...63 ~= text.utf8.count
       && text.utf8.allSatisfy { 48...57 ~= $0 || 97...122 ~= $0 | 0x20 || "-_".utf8.contains($0) }

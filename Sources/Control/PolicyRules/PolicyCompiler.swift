@@ -92,7 +92,9 @@ package struct PolicyCompiler: Sendable {
       let peers = AddressRanges.merged(host.map { $0...$0 })
       ingress.prepend(FilterRule(Self.hostRule, admits: true, peers: peers))
     }
-    return PortFilter(sharing: ingress, rules(.egress, of: workload, by: own))
+    var filter = PortFilter(sharing: ingress, rules(.egress, of: workload, by: own))
+    if own.map({ policies[$0] }).restrictsExternalNames { filter.externalNames = .listed }
+    return filter
   }
 
   /// Whether a policy is within the per-policy limits.
@@ -184,6 +186,13 @@ package struct PolicyCompiler: Sendable {
       (rules, lists, held) = ([], [], 0)
     }
     for (index, rule) in policy.rules(direction).enumerated() {
+      if direction == .egress, !rule.domainNames.isEmpty, rule.numbered?.isEmpty != true {
+        rules.append(
+          FilterRule(
+            "\(policy.fullName) \(direction)[\(index)]", admits: true, peers: [], ipv6Peers: [],
+            ports: rule.numbered, domainNames: rule.domainNames))
+        if rules.count == RuleGroup.ruleCountMax { close() }
+      }
       let own: [FilterRule.Ports] = rule.ports(among: named)
       for one in compile(rule, number: index, of: policy, direction) {
         let ports: [FilterRule.Ports]? = own.isEmpty ? one.ports : one.ports.map { $0 + own }

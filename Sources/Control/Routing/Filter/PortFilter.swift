@@ -7,9 +7,19 @@ public import Inet
 /// The first matching rule decides, and the default is to allow. Replies on allowed connections
 /// always pass.
 public struct PortFilter: Hashable, Sendable {
+  /// The names outside the cluster's zone that a container may resolve.
+  public enum ExternalNames: Sendable {
+    case all
+    /// Only the `domainNames` of the egress rules.
+    case listed
+    /// Queries wait until the container is identified.
+    case pending
+  }
+
   public var ingress: RuleList
   /// Rules for outgoing connections. Service traffic is matched against the chosen replica.
   public var egress: RuleList
+  public var externalNames: ExternalNames = .all
 
   public init(ingress: [FilterRule] = [], egress: [FilterRule] = []) {
     self.init(sharing: RuleList(ingress), RuleList(egress))
@@ -36,6 +46,9 @@ public struct FilterRule: Hashable, Sendable {
     }
   }
 
+  /// The name of the built-in rule that allows DNS queries to a container's own host.
+  public static let resolverRule: String = "names at own host"
+
   /// The name shown in counters, traces and logs; not necessarily unique.
   public let name: String
   /// True to allow, false to deny.
@@ -46,16 +59,27 @@ public struct FilterRule: Hashable, Sendable {
   public let ipv6Peers: [ClosedRange<IPv6Address>]?
   /// Nil matches every protocol and port.
   public let ports: [Ports]?
+  /// Name patterns whose addresses are allowed once the container has resolved them, whatever the
+  /// other rules say. A rule with names has empty `peers` and `ipv6Peers`.
+  public let domainNames: [String]
+  /// The IPv4 addresses that `domainNames` can allow; nil for all.
+  public let domainScope: [ClosedRange<IPv4Address>]?
+  public let ipv6DomainScope: [ClosedRange<IPv6Address>]?
 
   /// Only a rule without `peers` and `ports` matches frames that have no connection key.
   public init(
     _ name: String, admits: Bool, peers: [ClosedRange<IPv4Address>]? = nil,
-    ipv6Peers: [ClosedRange<IPv6Address>]? = nil, ports: [Ports]? = nil
+    ipv6Peers: [ClosedRange<IPv6Address>]? = nil, ports: [Ports]? = nil, domainNames: [String] = [],
+    domainScope: [ClosedRange<IPv4Address>]? = nil,
+    ipv6DomainScope: [ClosedRange<IPv6Address>]? = nil
   ) {
     self.name = name
     self.admits = admits
     self.peers = peers
     self.ipv6Peers = ipv6Peers
     self.ports = ports
+    self.domainNames = domainNames
+    self.domainScope = domainScope
+    self.ipv6DomainScope = ipv6DomainScope
   }
 }

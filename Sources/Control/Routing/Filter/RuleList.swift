@@ -19,7 +19,7 @@ public final class RuleGroup: Hashable, Sendable {
     // An IPv6 range counts double.
     let longer: Int = Set(rules.compactMap(\.ipv6Peers)).reduce(0) { $0 + 2 * $1.count }
     let ranges: Int = peers.reduce(0) { $0 + $1.count } + ports.reduce(0) { $0 + $1.count }
-    entryCount = rules.count + ranges + longer
+    entryCount = rules.count + ranges + longer + rules.reduce(0) { $0 + $1.domainNames.count }
     var hasher = Hasher()
     hasher.combine(rules.map(\.name))
     hasher.combine(peers)
