@@ -136,7 +136,7 @@ extension Worker {
         output.endToEnd.encrypt(&batch, &io, snapshot: snapshot)
       }
       EncapsulateStage.process(&batch, memory: &io.memory, snapshot: snapshot)
-      if batch.relayCount > 0 { RelayStage.process(&batch, memory: &io.memory, snapshot: snapshot) }
+      if batch.relayCount > 0 { RelayStage.process(&batch, &io, snapshot: snapshot) }
     }
     observer.observe(.encapsulated, in: &self, snapshot)
     observer.dispose(in: &self, snapshot)

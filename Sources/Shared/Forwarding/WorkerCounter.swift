@@ -38,6 +38,8 @@ public enum WorkerCounter: Int, CaseIterable, Sendable {
   case framesFree
   /// Wakeup system calls for TX.
   case wakeups
+  /// Bytes of frames in transit between two other peers.
+  case relayedBytes
 
   public static var blockCount: Int { allCases.count + DropReason.allCases.count }
 
@@ -46,7 +48,7 @@ public enum WorkerCounter: Int, CaseIterable, Sendable {
     dropBase &+ Int(reason.rawValue)
   }
 
-  @usableFromInline static let dropBase = 17
+  @usableFromInline static let dropBase = 18
 }
 
 /// The counters of one port queue.

@@ -330,6 +330,7 @@ struct OutputStage: ~Copyable {
       for place in peer.relayPlaces(of: relays.count) {
         let next = Location(peer: EndpointIndex(relays[place]))
         if isReplicated, snapshot.has(.verifies, for: next) { continue }
+        io.counters.add(Int(frame.length), .relayedBytes)
         if let receiver = waiting {
           sendCopy(of: frame, to: receiver, ingress, &io, snapshot: snapshot)
         }

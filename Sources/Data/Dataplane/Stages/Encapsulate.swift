@@ -151,16 +151,19 @@ public enum EncapsulateStage {
 ///
 /// MAC addresses are ignored and the VNI is preserved. Frames that continue by sleeve or encrypted
 /// only get a verdict.
-public enum RelayStage {
+enum RelayStage {
   /// Call only if the batch has frames to relay.
   @inline(never)
-  public static func process(
-    _ batch: inout Batch, memory: inout FrameMemory, snapshot: ForwardingSnapshot
+  static func process(
+    _ batch: inout Batch, _ io: inout StageResources, snapshot: ForwardingSnapshot
   ) {
+    var length: Int = 0
+    defer { io.counters.add(length, .relayedBytes) }
     for row in batch.rows {
       guard let peer = batch.verdicts[row].relayed else { continue }
+      length &+= Int(batch.frames[row].length)
       batch.verdicts[row] = EncapsulateStage.encapsulate(
-        &batch.frames[row], for: peer, of: batch.networks[row].source, memory: &memory,
+        &batch.frames[row], for: peer, of: batch.networks[row].source, memory: &io.memory,
         snapshot: snapshot)
     }
   }
