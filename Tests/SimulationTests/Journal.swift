@@ -52,7 +52,8 @@ struct Journal {
       "tell \(payload.count) B on \(channel) to \(audience)"
     case .digest(let channel, _): "digest of \(channel)"
     case .refuse(let message, let problem): "refuse what \(message.neighbour) said: \(problem)"
-    case .deadline, .datagramTooLong, .forget, .redirect, .peerIsBack, .formerPeers, .underlayMTU,
+    case .bridged, .deadline, .datagramTooLong, .forget, .redirect, .peerIsBack, .formerPeers,
+      .underlayMTU,
       .overlayMTU,
       .keyUsed,
       .keysRead, .passwords, .passwordsDropped, .identity, .congested, .silentLinksWanted,
@@ -65,6 +66,7 @@ struct Journal {
     switch effect {
     case .dial(let link, let address): "dial \(number(link)) \(address)"
     case .send(let link, let bytes): "send \(bytes.count) B on \(number(link))"
+    case .bridge(let link, _): "bridge \(number(link))"
     case .close(let link): "close \(number(link))"
     case .probe(let probe): "\(probe.overlay) of \(probe.frameLength) B to \(probe.peer)"
     case .forwardingChanged: "forwarding changed"
@@ -112,7 +114,8 @@ struct Journal {
     case .dialFailed(let link, _): mix(link.number ^ 3 << 32)
     case .closed(let link, _): mix(link.number ^ 4 << 32)
     case .sendGossip(_, let payload, _): mix(payload)
-    case .deadline, .datagramTooLong, .connect, .forget, .redirect, .peerIsBack, .formerPeers,
+    case .bridged, .deadline, .datagramTooLong, .connect, .forget, .redirect, .peerIsBack,
+      .formerPeers,
       .underlayMTU,
       .overlayMTU, .onlyFamily,
       .keyUsed, .keysRead, .passwords, .passwordsDropped, .identity, .congested, .refuse, .digest,
@@ -129,7 +132,7 @@ struct Journal {
     case .send(let link, let bytes):
       mix(link.number)
       mix(bytes)
-    case .close(let link): mix(link.number ^ 6 << 32)
+    case .close(let link), .bridge(let link, _): mix(link.number ^ 6 << 32)
     case .probe(let probe):
       mix(probe.peer.bits)
       mix(UInt64(probe.frameLength))

@@ -58,6 +58,9 @@ extension Dispatcher {
     report.cluster = cluster.report
     report.problems += secondaryInterfaces.problems
     report.problems += clusterProblems
+    report.mesh?.relayedBytes = workers.reduce(0) {
+      $0 &+ $1.counters[WorkerCounter.relayedBytes.rawValue]
+    }
     report.tables = tables.report(of: workers, at: now)
     return report
   }

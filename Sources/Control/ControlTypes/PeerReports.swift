@@ -49,13 +49,17 @@ extension ConnectionReport {
       problem: connection.problem,
       retrySeconds: connection.retryAfter.map { UInt64(clamping: $0.components.seconds) })
     silent = connection.isSilent ? true : nil
+    path = connection.peer.flatMap(ways.path)
   }
 
   /// Describes a peer that is not directly connected.
   private init(_ peer: PeerName, _ ways: PeerRouteLookup) {
     let relay = ways.relay(to: peer)
+    let path: PathReport? = ways.path(to: peer)
     self.init(
-      state: relay == nil ? .unreachable : .relayed, peer: ways.reference(to: peer), via: relay)
+      state: path?.kind == .direct ? .established : relay == nil ? .unreachable : .relayed,
+      peer: ways.reference(to: peer), via: relay)
+    self.path = path
   }
 }
 
@@ -79,9 +83,11 @@ extension ConnectionReport.State {
 private struct PeerRouteLookup {
   private let nicknames: [PeerName: String]
   private let hops: [PeerName: PeerName]
+  private let paths: [PeerName: MeshPathStatus]
 
   init(_ mesh: MeshReport) {
     nicknames = Dictionary(mesh.peers.map { ($0.name, $0.nickname) }) { first, _ in first }
+    paths = mesh.paths
     hops = Dictionary(mesh.unicastRoutes.map { ($0.destination, $0.via) }) { first, _ in first }
   }
 
@@ -89,9 +95,26 @@ private struct PeerRouteLookup {
     PeerReference(name: peer, nickname: nicknames[peer] ?? nickname)
   }
 
+  func path(to peer: PeerName) -> PathReport? {
+    guard let status: MeshPathStatus = paths[peer] else { return nil }
+    let kind: PathReport.Kind =
+      switch status.kind {
+      case .direct: .direct
+      case .relayed: .relayed
+      case .tcp: .tcp
+      case .unreachable: .unreachable
+      }
+    return PathReport(
+      kind: kind,
+      roundTripMilliseconds: status.roundTrip.map { Double($0.nanoseconds / 1000) / 1000 },
+      mtu: status.mtu, advice: status.advice)
+  }
+
   /// Returns the neighbour that relays frames to `peer`, or nil if it is direct or unreachable.
   func relay(to peer: PeerName) -> PeerReference? {
-    guard let hop = hops[peer], hop != peer, hop != .unknown else { return nil }
+    guard let hop = hops[peer], hop != peer, hop != .unknown, paths[peer]?.kind != .direct else {
+      return nil
+    }
     return reference(to: hop)
   }
 }
@@ -124,6 +147,12 @@ extension MeshSummaryReport {
       peers: mesh.peers.count,
       connections: mesh.connections.reduce(into: [:]) { $0[$1.state.rawValue, default: 0] += 1 },
       terminations: mesh.counts.terminations, refusals: mesh.counts.refusals)
+    let routes = PeerRouteLookup(mesh)
+    paths = mesh.paths.keys.sorted().compactMap { name in
+      routes.path(to: name).map {
+        PeerPathReport(peer: routes.reference(to: name), via: routes.relay(to: name), path: $0)
+      }
+    }
     guard mesh.isEncrypted || mesh.hasIdentity else { return }
     let clear: [PeerReference] = mesh.peers.filter { mesh.protection[$0.name]?.frames == .clear }
       .map { PeerReference(name: $0.name, nickname: $0.nickname) }

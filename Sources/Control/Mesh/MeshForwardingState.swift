@@ -32,6 +32,9 @@ public struct MeshForwardingState: Sendable, Equatable {
       public var security: LinkKeySet?
       /// Nil if the link has a single sequence of packet numbers.
       public var lanes: LinkLanes?
+      /// While frames travel over TCP, the local address that replaces `remote` for them.
+      /// Heartbeats and probes stay on UDP.
+      public var bridge: UnderlaySocketAddress?
 
       public init(
         remote: UnderlaySocketAddress?, localPort: UInt16, isWorking: Bool, frameLengthMax: Int,

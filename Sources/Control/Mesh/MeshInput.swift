@@ -20,6 +20,8 @@ public enum MeshInput: Sendable {
   case received(SessionIdentifier, [UInt8])
   /// The peer or the transport closed the connection.
   case closed(SessionIdentifier, reason: String)
+  /// Answers `MeshEffect.bridge` with the local UDP address that leads into the stream.
+  case bridged(SessionIdentifier, UnderlaySocketAddress)
   /// A heartbeat or MTU probe arrived from a neighbour.
   case special(OverlayControlFrame)
   /// An ICMP "packet too big" error reported the path MTU to `destination`.
@@ -84,6 +86,9 @@ public enum MeshEffect: Sendable, Equatable {
   /// Open a TCP connection and report `dialed` or `dialFailed`.
   case dial(SessionIdentifier, UnderlaySocketAddress)
   case send(SessionIdentifier, [UInt8])
+  /// Make the connection a frame stream, whose records follow the given bytes, and report `bridged`
+  /// or `closed`.
+  case bridge(SessionIdentifier, after: [UInt8])
   /// Close immediately, discarding unsent data. No `closed` input follows.
   case close(SessionIdentifier)
   /// Send a heartbeat or MTU probe over a link in `forwarding`.

@@ -21,7 +21,8 @@ extension TextReport {
         arrow, connection.address ?? "-", connection.state.rawValue, connection.overlay ?? "-",
         encryption(connection),
         connection.security.map { duration(UInt64(clamping: $0.keyAgeSeconds)) } ?? "-",
-        connection.mtu.map { "\($0)" } ?? "-", connection.peer.map(label) ?? "-",
+        (connection.mtu ?? connection.path?.mtu).map { "\($0)" } ?? "-",
+        connection.peer.map(label) ?? "-",
         remark(connection),
       ])
       if let refusals = refusals(connection.security) {
@@ -58,6 +59,8 @@ extension TextReport {
       let way = connection.underlay == "segments" ? "the workers" : "the kernel's sockets"
       parts.append("by \(way): \(connection.underlayReason)")
     }
+    if let time = connection.path.flatMap(roundTrip) { parts.append("round trip \(time)") }
+    if let advice = connection.path?.advice { parts.append(advice) }
     if let seconds = connection.retrySeconds { parts.append("retry in \(duration(seconds))") }
     return parts.joined(separator: "; ")
   }
@@ -76,7 +79,7 @@ extension TextReport {
         "Peers",
         "\(mesh.peers), connections: " + (counts.isEmpty ? "none" : counts.joined(separator: ", "))
       ),
-    ] + membership(mesh) + [("", "")]
+    ] + paths(mesh.paths ?? []) + membership(mesh) + [("", "")]
   }
 }
 

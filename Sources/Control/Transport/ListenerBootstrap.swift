@@ -65,7 +65,7 @@ struct ListenerBootstrap {
 
   private func bootstrap(_ table: NIOLoopBound<SessionTable>) -> ServerBootstrap {
     let logger = logger
-    var bootstrap = ServerBootstrap(group: loop)
+    return ServerBootstrap(group: loop)
       .serverChannelOption(.backlog, value: 128)
       .serverChannelOption(.autoRead, value: false)
       .serverChannelOption(.maxMessagesPerRead, value: 1)
@@ -89,9 +89,5 @@ struct ListenerBootstrap {
           try channel.pipeline.syncOperations.addHandler(table.value.makeAccepted())
         }
       }
-    for (option, value) in MeshTCPSocketOptions.sockets(options) {
-      bootstrap = bootstrap.serverChannelOption(option, value: value)
-    }
-    return bootstrap
   }
 }

@@ -24,9 +24,17 @@ package protocol MeshTransport: Sendable {
   func setLimitsBySource(_ isEnabled: Bool)
   /// Clears the record of unfinished handshakes from a session's source.
   func handshakeSucceeded(on session: SessionIdentifier)
+  /// Nil if the transport has no frame streams.
+  var frameStreamCounts: MeshReport.FrameStreamCounts? { get }
+  /// Performs `MeshEffect.bridge`.
+  func bridge(_ session: SessionIdentifier, after hello: [UInt8])
 }
 
 extension MeshTransport {
+  package var frameStreamCounts: MeshReport.FrameStreamCounts? { nil }
+
+  package func bridge(_ session: SessionIdentifier, after hello: [UInt8]) {}
+
   package func stopListening() {}
 
   package func setLimitsBySource(_ isEnabled: Bool) {}

@@ -81,6 +81,12 @@ package final class NIOMeshTransport: MeshTransport {
     perform { $0.handshakeSucceeded(on: session) }
   }
 
+  package var frameStreamCounts: MeshReport.FrameStreamCounts? { counts.frameStreams }
+
+  package func bridge(_ session: SessionIdentifier, after hello: [UInt8]) {
+    perform { [localPort] in $0.bridge(session, after: hello, meshPort: localPort) }
+  }
+
   package func stopListening() {
     if isRunning.withLock({ $0 }) { try? listener.close().wait() }
   }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Inet
+package import Mesh
 internal import Synchronization
 
 /// The listening address and resource limits of the mesh's TCP transport.
@@ -57,6 +58,7 @@ package struct TransportCounts: Sendable, Equatable {
   package var unconsumedLength = 0
   /// Bytes queued for sending across all sessions.
   package var unsentLength = 0
+  package var frameStreams = MeshReport.FrameStreamCounts()
 
   package init() {}
 }

@@ -442,7 +442,9 @@ extension Daemon {
     { address, receive in
       var options = TransportOptions()
       options.listen = address
-      let wanted = (connectionCountMax > 0 ? connectionCountMax : 4096) + handshakeSessionAllowance
+      // Each connection may have a frame stream.
+      let wanted =
+        2 * (connectionCountMax > 0 ? connectionCountMax : 4096) + handshakeSessionAllowance
       options.acceptedSessionsMax = max(options.acceptedSessionsMax, wanted)
       options.dialedSessionsMax = max(options.dialedSessionsMax, wanted)
       return try NIOMeshTransport(options: options, logger: logger, receive: receive)

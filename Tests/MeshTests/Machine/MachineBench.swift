@@ -77,7 +77,7 @@ struct MachineBench {
           if let answer = tally?.take(effect) { inputs.append(answer) }
         case .probe(let probe): probes.append(probe)
         case .keysAwaited: inputs.append(.keysRead(except: keysWithoutRoom))
-        case .forwardingChanged: break
+        case .forwardingChanged, .bridge: break
         }
       }
     }

@@ -264,6 +264,8 @@ struct MachineNetwork {
       emit(number, .keysRead(except: []), after: keyDelay)
     case .peersForgotten(let names): hosts[number]?.forgotten += names
     case .peersFound, .heard, .stateWanted, .digestWanted: break
+    case .bridge(let link, _):
+      emit(number, .bridged(link, Self.address(number, port: 1)), after: Self.latency)
     case .authentication(let outcome): hosts[number]?.outcomes.append(outcome)
     case .note(let note): hosts[number]?.notes.append(note)
     }

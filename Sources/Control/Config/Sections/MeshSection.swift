@@ -137,6 +137,13 @@ package final class MeshSchema: SectionSchema {
     "discovery", .flag, default: true,
     help: "Also connects to peers that are learned from other peers.")
 
+  package let relays: Setting<Bool> = Setting(
+    "relay", .flag, default: true,
+    help: """
+      Forwards frames between peers that cannot reach each other. If false, peers use another \
+      relay or have no path; gossip is still forwarded.
+      """)
+
   package let connectionCountMax: Setting<Int> = Setting(
     "connection_limit", .integer(0...4096), default: 500,
     help: "The maximum number of peer connections; 0 means no limit.")

@@ -21,6 +21,15 @@ extension MetricsRenderer {
     counter(
       "weft_sessions_refused_total", "Sessions that failed during the handshake, by reason.",
       mesh.refusals.sorted { $0.key < $1.key }.map { Sample($0.value, [("reason", $0.key)]) })
+    counter(
+      "weft_relayed_bytes_total", "Bytes of frames relayed between other hosts.",
+      [Sample(mesh.relayedBytes ?? 0)])
+    let paths: [PeerPathReport] = mesh.paths ?? []
+    gauge(
+      "weft_peer_path_info", "How frames reach the peer.",
+      paths.map {
+        Sample(1 as UInt64, [("peer", "\($0.peer.name)"), ("path", $0.path.kind.rawValue)])
+      })
   }
 
   mutating func write(_ counts: MeshReport.Counts) {
@@ -29,6 +38,13 @@ extension MetricsRenderer {
       [
         Sample(counts.gossipReceived, [("direction", "received")]),
         Sample(counts.gossipSent, [("direction", "sent")]),
+      ])
+    counter(
+      "weft_tcp_fallback_bytes_total", "Bytes of datagrams carried over TCP, by outcome.",
+      [
+        Sample(counts.frameStreams.sentBytes, [("what", "sent")]),
+        Sample(counts.frameStreams.receivedBytes, [("what", "received")]),
+        Sample(counts.frameStreams.droppedBytes, [("what", "dropped")]),
       ])
   }
 

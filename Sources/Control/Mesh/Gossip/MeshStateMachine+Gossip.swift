@@ -32,6 +32,7 @@ extension MeshStateMachine {
       envelope.payload, on: GossipChannel(envelope.channel), by: way,
       source: way == .gossip ? neighbour : envelope.source, neighbour: neighbour)
     switch message.channel {
+    case PeerEchoes.channel where options.hasFrameStreams: handleEcho(message)
     case .topology: try handleTopology(message)
     case .relayed: handleRelayed(message)
     case .nameConflicts: handleNameConflict(message)
@@ -90,7 +91,7 @@ extension MeshStateMachine {
 
   /// Returns our children in the broadcast tree of `root`; nil means our own tree.
   private mutating func branches(from root: PeerName?) -> [PeerName] {
-    guard let root else { return topology.own.connections.map(\.peer) }
+    guard let root else { return topology.own.withoutRelayMarker.connections.map(\.peer) }
     // Fast path for a full mesh, where nothing needs relaying.
     if let source = topology.peers[root],
       sessionOfPeer.keys.allSatisfy({ $0 == root || source.connection(with: $0) != nil })
@@ -103,7 +104,7 @@ extension MeshStateMachine {
 
   /// Picks random neighbours for gossip, weighted by the number of peers routed through each.
   mutating func randomNeighbours(except: PeerName?) -> [PeerName] {
-    let neighbours = topology.own.connections.map(\.peer).filter { $0 != except }
+    let neighbours = topology.own.withoutRelayMarker.connections.map(\.peer).filter { $0 != except }
     return GossipFanout.choose(
       GossipFanout.count(peers: topology.peers.count),
       of: GossipFanout.weights(of: neighbours, routes.all.unicast), random: &random)

@@ -121,7 +121,8 @@ extension MeshStateMachine {
     case .refusedBy(_, let refusal): problem = "the peer refuses this host: \(refusal.reason)"
     }
     ownerEffects.append(.authentication(outcome))
-    end(session, SessionCloseReason(refusal: .credential, problem: problem))
+    let remedy: String = "to join, the refused host needs a new token from 'weft invite'"
+    end(session, SessionCloseReason(refusal: .credential, problem: problem, remedy: remedy))
   }
 
   // MARK: Reports

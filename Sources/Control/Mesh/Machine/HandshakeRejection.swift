@@ -44,6 +44,8 @@ struct SessionCloseReason {
   /// The counter to increment if the handshake had not completed.
   var refusal: HandshakeRejection
   var problem: String
+  /// What to do, if `problem` does not say.
+  var remedy: String?
   /// Whether the transport has closed the session already.
   var isClosed = false
   /// Whether another connection to the same peer replaces this one.

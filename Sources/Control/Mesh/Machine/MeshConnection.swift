@@ -14,6 +14,8 @@ struct MeshConnection: Sendable {
     /// Password rotation state; nil if unsupported on this connection.
     var reauthentication: Reauthentication?
     var upgrade = SessionUpgrade()
+    /// Nil unless both ends have the feature `stream`.
+    var fallback: TCPFallback?
     /// Whether an overlay has been confirmed to work.
     var isEstablished = false
     /// Rate-limits log messages about overlay changes.
@@ -64,6 +66,8 @@ struct MeshConnection: Sendable {
   var peering: PeerState?
   /// Set while the handshake is on hold for a duplicate peer name check.
   var nameConflict: PendingNameConflict?
+  /// The first bytes of an inbound connection; nil once the connection is known to be a session.
+  var streamHello: [UInt8]?
   /// Whether enough bytes have arrived for the protocol header and encryption flag.
   var hasHeader = false
   /// The number of bytes received, counted until `hasHeader`.
@@ -91,6 +95,7 @@ struct MeshConnection: Sendable {
     self.isTrusting = isTrusting
     self.codec = codec
     self.passwords = passwords
+    streamHello = dialed == nil ? [] : nil
     beganAt = now
     receivedAt = now
     seenAt = now
@@ -106,7 +111,8 @@ struct MeshConnection: Sendable {
   var nextDeadline: MeshInstant {
     guard let peering else { return nameConflict?.until ?? silenceDeadline }
     let own: MeshInstant = min(
-      silenceDeadline, peering.heartbeatAt, peering.upgrade.deadline ?? silenceDeadline)
+      silenceDeadline, peering.heartbeatAt,
+      peering.upgrade.deadline.earlier(peering.fallback?.nextDeadline) ?? silenceDeadline)
     return peering.overlay.nextDeadline.earlier(peering.reauthentication?.nextDeadline).earlier(own)
       ?? own
   }

@@ -47,6 +47,16 @@ public struct MeshReport: Sendable, Equatable {
     }
   }
 
+  /// The bytes of datagrams in frame streams.
+  public struct FrameStreamCounts: Sendable, Equatable {
+    public var sentBytes: UInt64 = 0
+    public var receivedBytes: UInt64 = 0
+    /// Dropped because a queue was full.
+    public var droppedBytes: UInt64 = 0
+
+    public init() {}
+  }
+
   /// Mesh counters since daemon start.
   public struct Counts: Sendable, Equatable {
     /// Connections that ended.
@@ -66,6 +76,8 @@ public struct MeshReport: Sendable, Equatable {
     public var unknownDatagrams: UInt64 = 0
     /// Overlay counters, summed over current and past connections.
     public var overlays = OverlaySelector.Counts()
+    /// Set outside `MeshStateMachine`.
+    public var frameStreams = FrameStreamCounts()
 
     public init() {}
   }
@@ -76,6 +88,7 @@ public struct MeshReport: Sendable, Equatable {
   public var unicastRoutes: [(destination: PeerName, via: PeerName)] = []
   /// For each source peer, the neighbours to which its flooded frames are relayed.
   public var broadcastRoutes: [(source: PeerName, via: [PeerName])] = []
+  public var paths: [PeerName: MeshPathStatus] = [:]
   /// All connections and unconnected dial targets.
   public var connections: [Connection] = []
   /// The peers with late heartbeats, by reporting neighbour. See `MeshInput.silentLinksWanted`.
@@ -100,7 +113,7 @@ public struct MeshReport: Sendable, Equatable {
   public init() {}
 
   public static func == (left: MeshReport, right: MeshReport) -> Bool {
-    left.peers == right.peers && left.connections == right.connections
+    left.peers == right.peers && left.connections == right.connections && left.paths == right.paths
       && left.targets == right.targets && left.problems == right.problems
       && left.counts == right.counts && left.protection == right.protection
       && left.hasIdentity == right.hasIdentity && left.acceptsPassword == right.acceptsPassword

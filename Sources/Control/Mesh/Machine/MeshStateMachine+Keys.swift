@@ -67,6 +67,9 @@ extension MeshStateMachine {
     case SessionUpgrade.refusalSubTag: return receiveRefusal(payload.dropFirst(2), on: session)
     default: break
     }
+    if let message = payload.dropFirst().first.flatMap(TCPFallback.Message.init) {
+      return receive(message, payload.dropFirst(2), on: session)
+    }
     guard payload.count >= 2, Reauthentication.prove...Reauthentication.unknown ~= payload[1],
       connections[session]?.peering?.reauthentication != nil
     else { return withOverlay(of: session) { $0.receiveControl(payload, now: now) } }

@@ -58,6 +58,7 @@ extension MeshStateMachine {
     }
     if wanted.isNew { staleLinks.insert(session) }
     for effect in wanted.effects { execute(effect, on: session) }
+    maintainFallback(of: session)
     deadlineChanged(of: session)
   }
 

@@ -110,9 +110,13 @@ extension MeshStateMachine {
     } catch {
       throw RegistrationError(.overlay, error.description)
     }
+    let hasFallback: Bool =
+      options.hasFrameStreams && features.extensions.contains(HandshakeFeatureFlag.stream)
+      && overlayOptions.hasFastHeartbeats && overlay.sleeveLink != nil
     return MeshConnection.PeerState(
       features: features, uid: uid, overlay: overlay,
       reauthentication: reauthentication(features, connection),
+      fallback: hasFallback ? TCPFallback(isLargeMesh: probeIntervals.isLargeMesh, now: now) : nil,
       heartbeatAt: now.advanced(
         by: overlayOptions.isQuiet ? MeshTiming.heartbeatPending : MeshTiming.heartbeat),
       isQuiet: overlayOptions.isQuiet)
@@ -183,6 +187,8 @@ extension MeshStateMachine {
         name: features.name, nickname: features.nickname, uid: features.uid, version: 0,
         shortID: features.shortID, connections: []),
       address: connection.remote.description, isOutbound: connection.isOutbound)
+    authenticationFailures.forget(connection.remote.address)
+    updateRelayMarker()
     if known == nil { ownerEffects.append(.peersFound([features.name])) }
     topologyChanged(about: [features.name])
     staleLinks.insert(session)

@@ -10,6 +10,8 @@ extension MeshStateMachine {
     report.peers = [topology.own]
     report.peers += topology.peers.values.filter { $0.name != options.name }
       .sorted { $0.name < $1.name }
+    report.peers = report.peers.map(\.withoutRelayMarker)
+    report.paths = pathStatuses
     report.unicastRoutes = [(destination: options.name, via: .unknown)]
     report.broadcastRoutes = [(source: options.name, via: forwarding.broadcast)]
     for peer in forwarding.peers {

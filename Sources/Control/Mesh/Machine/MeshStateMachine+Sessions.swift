@@ -93,6 +93,7 @@ extension MeshStateMachine {
     if let count = options.workerCount {
       features.extensions.append("\(HandshakeFeatureFlag.lanes)\(count)")
     }
+    if options.hasFrameStreams { features.extensions.append(HandshakeFeatureFlag.stream) }
     if options.outlivesDaemon { features.extensions.append(HandshakeFeatureFlag.restart) }
     if options.hasFastHeartbeats, options.hasDigests {
       features.extensions.append(HandshakeFeatureFlag.quiet)
@@ -224,6 +225,7 @@ extension MeshStateMachine {
     heldKeyControls.removeAll { $0.session == session }
     if let peering = connection.peering {
       counts.terminations += 1
+      if var fallback: TCPFallback = peering.fallback { closeStream(of: &fallback) }
       counts.overlays.add(peering.overlay.counts)
       if ending.isClosed {
         departures[peering.features.name] = PeerDisconnect(
@@ -236,6 +238,7 @@ extension MeshStateMachine {
       }
     } else {
       counts.refusals[ending.refusal.rawValue, default: 0] += 1
+      authenticationFailures.record(ending, of: connection, now: now)
     }
     if let target = connection.dialed { planNextDial(target, after: connection, ending) }
     isPlanNeeded = true

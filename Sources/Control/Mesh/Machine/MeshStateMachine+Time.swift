@@ -6,6 +6,7 @@ extension MeshStateMachine {
   /// When to deliver `MeshInput.deadline`, if at all.
   public var nextDeadline: MeshInstant? {
     gossipAt.earlier(topologyChannel.nextDeadline).earlier(routes.dueAt).earlier(dialAt)
+      .earlier(echoes.dueAt)
       .earlier(responseDeadline).earlier(connectionsDeadline).earlier(longGossip.dueAt)
       .earlier(relayed.deadline)
   }
@@ -29,6 +30,7 @@ extension MeshStateMachine {
       advance(session)
       deadlines[session] = connections[session]?.nextDeadline
     }
+    if echoes.dueAt.isDue(now) { sendEchoRequests() }
     if responseDeadline.isDue(now) { expireRequests() }
     if let debt = longGossip.takeDeferredSend(now: now),
       compares(debt.channel, with: debt.neighbour)
@@ -67,6 +69,7 @@ extension MeshStateMachine {
       let now = now
       withOverlay(of: session) { $0.advance(now: now) }
     }
+    if peering.fallback?.nextDeadline.isDue(now) == true { maintainFallback(of: session) }
     if peering.reauthentication?.nextDeadline.isDue(now) == true {
       advanceReauthentication(session)
     }

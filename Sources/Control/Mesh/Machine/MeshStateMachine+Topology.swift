@@ -43,6 +43,7 @@ extension MeshStateMachine {
 
   mutating func calculateRoutes() {
     routes.calculate(topology, now: now)
+    scheduleEchoes()
     isForwardingStale = true
     discoveredAddresses = nil
     isPlanNeeded = true

@@ -34,6 +34,10 @@ public struct MeshStateMachine: Sendable {
     public var rekeyInterval = EncryptionParameters.rekeyInterval
     /// Whether peers learned from the topology are dialled.
     public var hasDiscovery = true
+    /// Whether the caller performs `MeshEffect.bridge`, which enables the feature `stream`.
+    public var hasFrameStreams: Bool = false
+    /// Whether other peers may route frames through this host.
+    public var relays: Bool = true
     /// The connection limit; 0 means unlimited.
     public var connectionCountMax = 500
     /// The limit on buffered partial messages across all sessions, in bytes. Beyond it, the session
@@ -126,6 +130,10 @@ public struct MeshStateMachine: Sendable {
   var connections: [SessionIdentifier: MeshConnection] = [:]
   /// The registered session of each neighbour.
   var sessionOfPeer: [PeerName: SessionIdentifier] = [:]
+  /// The session that each frame stream belongs to.
+  var streamOwners: [SessionIdentifier: SessionIdentifier] = [:]
+  var echoes = PeerEchoes()
+  var authenticationFailures = AuthenticationFailures()
   var pendingHandshakes = PendingHandshakes()
   /// The sessions on hold for a duplicate peer name check.
   var contests: [SessionIdentifier] = []
@@ -171,7 +179,7 @@ public struct MeshStateMachine: Sendable {
   public mutating func handle(_ input: MeshInput, now: MeshInstant) -> [MeshEffect] {
     self.now = max(self.now, now)
     if gossipAt == nil { gossipAt = now.advanced(by: MeshTiming.gossip) }
-    take(input)
+    if !takeStreamEvent(input) { take(input) }
     settle()
     // The data plane must have a key before packets encrypted with it arrive.
     if areKeysAwaited { effects.append(.keysAwaited) }
@@ -194,6 +202,7 @@ public struct MeshStateMachine: Sendable {
     case .dialed(let session, let remote, let local): dialed(session, remote: remote, local: local)
     case .dialFailed(let session, let reason): dialFailed(session, reason: reason)
     case .received(let session, let bytes): receive(bytes, on: session)
+    case .bridged(let stream, let address): streamOpened(stream, bridge: address)
     case .closed(let session, let reason): closed(session, reason: reason)
     case .special(let special): receive(special)
     case .datagramTooLong(let destination, let pathMTU): tooLong(destination, pathMTU: pathMTU)
@@ -248,12 +257,16 @@ public struct MeshStateMachine: Sendable {
     isPlanNeeded = false
     if discoveredAddresses == nil, options.hasDiscovery { discoveredAddresses = discover() }
     for address in dialScheduler.plan(dialSchedulerState(withDiscovery: true), now: now) {
-      dialCount += 1
-      let session = SessionIdentifier(dialCount)
+      let session: SessionIdentifier = nextOutboundSession()
       dialScheduler.dialing(address, session)
       effects.append(.dial(session, address))
     }
     dialAt = dialScheduler.nextDeadline(dialSchedulerState(withDiscovery: false))
+  }
+
+  mutating func nextOutboundSession() -> SessionIdentifier {
+    dialCount += 1
+    return SessionIdentifier(dialCount)
   }
 
   /// Logs a message, subject to the rate limit for `cause`.

@@ -104,6 +104,9 @@ enum HandshakeFeatureFlag {
   static let segments: String = "segments"
   /// The sender keeps a replay window for each lane. Followed by the number of its workers.
   static let lanes: String = "lanes="
+  /// The sender supports frame streams, answers echo requests, and routes around hosts that decline
+  /// to relay.
+  static let stream: String = "stream"
   /// The sender propagates ECN marks to the inner packet (RFC 6040).
   static let ecn: String = "ecn"
   /// The sender accepts encrypted sleeve records with a partial checksum.

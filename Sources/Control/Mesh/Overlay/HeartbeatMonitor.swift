@@ -60,6 +60,9 @@ struct HeartbeatMonitor: Sendable {
     return now.duration(to: expiry) < Self.weftTimeout - Self.weftInterval - .seconds(1)
   }
 
+  /// When a Weft peer's latest heartbeat arrived; nil unless the link works.
+  var heardAt: MeshInstant? { isWorking ? expiry?.advanced(by: .zero - Self.weftTimeout) : nil }
+
   var nextDeadline: MeshInstant? { beatAt.earlier(expiry) }
 
   /// Starts the heartbeat timeout.

@@ -2,17 +2,18 @@
 
 import Inet
 public import Sealing
+import Wire
 
 /// Runs all overlays of one connection in parallel and selects the best working one
 /// (docs/internals/wire.md).
 ///
 /// The connection is established when an overlay works. It fails when all stop working, or if none
-/// works within a minute.
+/// works within a minute. A frame stream counts as a working sleeve.
 public struct OverlaySelector: Sendable {
   /// The overlay names that we advertise, in order of preference.
   public static let advertised = OverlayKind.allCases.map(\.rawValue)
 
-  private let options: Options
+  private var options: Options
   private var fastdp: FastdpLink?
   private var sleeve: SleeveLink?
   private var badControls: UInt64 = 0
@@ -21,6 +22,7 @@ public struct OverlaySelector: Sendable {
   public private(set) var chosen: OverlayKind?
   /// Why the active overlay was selected.
   public private(set) var reason = ""
+  private(set) var stream: FrameStreamUse = .unused
   private var isConfirmed = false
   private var isOver = false
 
@@ -55,7 +57,10 @@ public struct OverlaySelector: Sendable {
   public var best: OverlayKind { chosen ?? (fastdpLink == nil ? .sleeve : .fastdp) }
   /// The VXLAN link; nil if not negotiated or disabled.
   public var fastdpLink: MeshForwardingState.Neighbour.Link? { fastdp?.link }
-  public var sleeveLink: MeshForwardingState.Neighbour.Link? { sleeve?.link }
+  public var sleeveLink: MeshForwardingState.Neighbour.Link? {
+    guard case .open(let bridge) = stream else { return sleeve?.link }
+    return sleeve?.link(through: bridge, underlayMTU: options.underlayMTU)
+  }
   /// The session key; nil if frames are not encrypted.
   public var key: SessionKey? { options.key }
 
@@ -68,10 +73,28 @@ public struct OverlaySelector: Sendable {
     return link.security?.suite
   }
 
+  /// The largest inner IP packet on the best overlay.
+  var mtu: Int { max(0, ((best == .fastdp ? fastdpLink : sleeveLink)?.frameLengthMax ?? 0) - 14) }
+
+  /// When the latest heartbeat arrived on a working overlay.
+  var heardAt: MeshInstant? {
+    let first: MeshInstant? = fastdp?.isWorking == true ? fastdp?.heartbeatMonitor.heardAt : nil
+    guard let second: MeshInstant = sleeve?.heartbeatMonitor.heardAt else { return first }
+    return max(first ?? second, second)
+  }
+
+  var lacksUDP: Bool { fastdp?.isWorking != true && sleeve?.heartbeatMonitor.isWorking != true }
+
+  /// Sleeve heartbeats outside the schedule, for a peer that has missed one.
+  var extraHeartbeats: [OverlayProbe] {
+    let heartbeat = OverlayProbe(
+      overlay: .sleeve, peer: options.remote, frameLength: SleeveControlFrame.heartbeatLength,
+      connectionUID: options.connectionUID)
+    return sleeve?.heartbeatMonitor.beatAt == nil ? [] : [heartbeat, heartbeat]
+  }
+
   /// The attributes shown by `weft status connections`: `name`, `mtu` and `encrypted`.
   public var attributes: [String: String] {
-    let link = best == .fastdp ? fastdpLink : sleeveLink
-    let mtu = max(0, (link?.frameLengthMax ?? 0) - 14)
     var attributes = ["name": best.rawValue, "mtu": String(mtu)]
     if options.key != nil { attributes["encrypted"] = "true" }
     return attributes
@@ -79,7 +102,9 @@ public struct OverlaySelector: Sendable {
 
   /// Whether the peer's heartbeats on the best overlay are late.
   func isOverdue(at now: MeshInstant) -> Bool {
-    (best == .fastdp ? fastdp?.heartbeatMonitor : sleeve?.heartbeatMonitor)?.isOverdue(at: now)
+    guard stream == .unused else { return stream == .reopening }
+    return (best == .fastdp ? fastdp?.heartbeatMonitor : sleeve?.heartbeatMonitor)?.isOverdue(
+      at: now)
       ?? false
   }
 
@@ -152,8 +177,16 @@ public struct OverlaySelector: Sendable {
   /// Applies a new underlay MTU.
   public mutating func underlayChanged(_ mtu: Int, now: MeshInstant) -> [OverlayEffect] {
     guard !isOver else { return [] }
+    options.underlayMTU = mtu
     fastdp?.underlayChanged(mtu)
     return sleeve?.underlayChanged(mtu, now: now) ?? []
+  }
+
+  /// Moves frames to a frame stream, or back to the best overlay.
+  mutating func setStream(_ use: FrameStreamUse) -> [OverlayEffect] {
+    let isMove: Bool = (use == .unused) != (stream == .unused)
+    stream = use
+    return isOver ? [] : choose(isReasonStale: isMove)
   }
 
   /// Applies a new container MTU.
@@ -193,17 +226,19 @@ extension OverlaySelector {
   }
 
   /// Chooses the best overlay that works.
-  private mutating func choose() -> [OverlayEffect] {
+  private mutating func choose(isReasonStale: Bool = false) -> [OverlayEffect] {
     sharePathMTU()
-    let isFastdpWorking = fastdp?.isWorking == true
-    let isSleeveWorking = sleeve?.heartbeatMonitor.isWorking == true
+    let isFastdpWorking = stream == .unused && fastdp?.isWorking == true
+    let isSleeveWorking = stream != .unused || sleeve?.heartbeatMonitor.isWorking == true
     guard let best: OverlayKind = isFastdpWorking ? .fastdp : isSleeveWorking ? .sleeve : nil else {
       return chosen != nil || haveAllTimedOut ? fail() : []
     }
-    guard best != chosen else { return [] }
+    guard best != chosen || isReasonStale else { return [] }
     let former = chosen
     reason =
-      if best == .fastdp || fastdp == nil {
+      if stream != .unused {
+        "over TCP, because UDP does not pass"
+      } else if best == .fastdp || fastdp == nil {
         "\(best.rawValue) gets through"
       } else { problem(of: .fastdp) }
     chosen = best

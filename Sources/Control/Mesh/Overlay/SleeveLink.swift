@@ -86,6 +86,20 @@ struct SleeveLink: Sendable {
       mayFragment: mayFragment, security: security, lanes: lanes)
   }
 
+  /// Returns the link state while frames travel over TCP, where the probed MTU does not apply.
+  func link(
+    through bridge: UnderlaySocketAddress, underlayMTU: Int
+  )
+    -> MeshForwardingState.Neighbour.Link
+  {
+    var link: MeshForwardingState.Neighbour.Link = link
+    let mtu: Int = min(underlayMTU, 65_000)
+    link.bridge = bridge
+    link.frameLengthMax = max(0, mtu - search.overhead) + EthernetHeader.length
+    link.datagramLengthMax = max(0, mtu - 28 - options.remoteAddress.address.extraHeaderLength)
+    return link
+  }
+
   /// Secretbox has no room for a lane in its sequence field.
   private var lanes: LinkLanes? {
     guard exchange != nil, let count = options.remoteWorkerCount else { return nil }

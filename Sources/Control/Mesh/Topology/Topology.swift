@@ -125,6 +125,17 @@ extension Topology {
     }
   }
 
+  mutating func setDeclinesToRelay(_ declines: Bool) {
+    let marker = PeerDescription.Connection(
+      peer: ownName, address: PeerDescription.relayMarkerAddress, isOutbound: false,
+      isEstablished: false)
+    changeOwnConnections(with: ownName) { connections, index, exists in
+      if exists { connections.remove(at: index) }
+      if declines { connections.insert(marker, at: index) }
+      return true
+    }
+  }
+
   public mutating func removeConnection(with peer: PeerName) {
     changeOwnConnections(with: peer) { connections, index, exists in
       if exists { connections.remove(at: index) }

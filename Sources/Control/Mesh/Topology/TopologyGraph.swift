@@ -10,12 +10,15 @@ struct TopologyGraph: Sendable {
   private var neighbours: [Int32] = []
   /// Each peer's offset into `neighbours`, followed by the end offset.
   private var starts: [Int] = []
+  /// Whether paths may lead through each peer.
+  private var isTransit: [Bool] = []
 
   init(_ peers: [PeerName: PeerDescription], edges: Routes.EdgeFilter) {
     names = peers.keys.sorted()
     starts.reserveCapacity(names.count + 1)
     for (index, name) in names.enumerated() {
       starts.append(neighbours.count)
+      isTransit.append(edges == .all || peers[name]?.declinesToRelay != true)
       appendNeighbours(of: index, peers[name]?.connections ?? [], edges)
     }
     starts.append(neighbours.count)
@@ -94,7 +97,7 @@ extension TopologyGraph {
     var level = [start]
     var next: [Int] = []
     while !level.isEmpty {
-      for peer in level {
+      for peer in level where isTransit[peer] || peer == start {
         for position in starts[peer]..<starts[peer + 1] {
           let neighbour = Int(neighbours[position])
           guard firstHops[neighbour] == nil else { continue }
@@ -124,7 +127,7 @@ extension TopologyGraph {
     var next: [Int] = []
     // Once all neighbours are reached, the result is empty either way.
     while !level.isEmpty, wantedCount > 0 {
-      for peer in level {
+      for peer in level where isTransit[peer] || peer == start {
         if peer == stop {
           return candidates.map { Int($0) }.filter { standings[$0] == .wanted }
         }

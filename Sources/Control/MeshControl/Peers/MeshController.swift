@@ -71,6 +71,7 @@ package final class MeshController: Component {
     var wanted: MeshStateMachine.Options = options.machineOptions(
       name: name, uid: uid, facts: facts, channels: channels, hasSegments: table != nil)
     wanted.identity = identity
+    wanted.hasFrameStreams = transport.frameStreamCounts != nil
     // If encryption is now required, inherit unencrypted tunnels only within trusted subnets.
     let inherited: [InheritedFastPathState.Neighbour] = (table?.inheritance?.neighbours ?? [])
       .filter {
@@ -318,6 +319,7 @@ package final class MeshController: Component {
         let dial = PeerHostnameCache.PendingDial(link: link, remote: remote)
         if !targets.hold(dial, at: now) { transport.dial(link, remote) }
       case .send(let link, let bytes): transport.send(bytes, on: link)
+      case .bridge(let link, let hello): transport.bridge(link, after: hello)
       case .close(let link): transport.close(link)
       case .probe(let probe): probes.append(probe)
       case .forwardingChanged: syncForwarding(&outbox)
@@ -545,7 +547,8 @@ extension MeshController {
   package var isAlone: Bool { machine.forwarding.neighbours.isEmpty }
 
   package func problems(at now: MeshInstant) -> [String] {
-    machine.problems(now: now) + [restarting.problem].compactMap(\.self)
+    machine.problems(now: now) + machine.reachabilityProblems(now: now)
+      + [restarting.problem].compactMap(\.self)
   }
 
   /// Returns an empty string if the nickname is unknown.
@@ -573,6 +576,7 @@ extension MeshController {
   /// Returns the mesh status. `isKnown` reports whether a peer is in the forwarding tables.
   package func report(at now: MeshInstant, isKnown: (PeerName) -> Bool) -> MeshReport {
     var report = machine.report(now: now)
+    report.counts.frameStreams = transport.frameStreamCounts ?? MeshReport.FrameStreamCounts()
     let neighbours = Dictionary(machine.forwarding.neighbours.map { ($0.name, $0) }) { $1 }
     let paths = paths
     for index in report.connections.indices {
@@ -611,6 +615,7 @@ extension MeshController {
     to neighbour: MeshForwardingState.Neighbour, _ paths: NeighbourPathBuilder,
     in connection: inout MeshReport.Connection
   ) {
+    guard neighbour.sleeve?.bridge == nil else { return connection.underlay = "tcp" }
     let carrier = paths.carrier(of: neighbour)
     if let carrier, carrier != neighbour.chosen {
       connection.overlay = carrier.rawValue
@@ -687,6 +692,7 @@ extension Configuration.Mesh {
     machine.passwords = passwords
     if let cipher = self.cipher { machine.suites = [cipher] }
     machine.rekeyInterval = .seconds(self.rekeySeconds)
+    machine.relays = self.relays
     machine.hasDiscovery = self.hasDiscovery
     machine.connectionCountMax = self.connectionCountMax
     machine.trustedSubnets = self.trustedSubnets

@@ -3,6 +3,7 @@
 internal import ControlEvents
 internal import ControlTypes
 internal import Forwarding
+internal import HostNetwork
 internal import Inet
 internal import Mesh
 internal import Routing
@@ -27,11 +28,13 @@ struct NeighbourPathBuilder {
   func path(
     to neighbour: MeshForwardingState.Neighbour, by overlay: OverlayKind, isForProbes: Bool = false
   ) -> TunnelEndpointPath? {
-    guard let link = neighbour.link(by: overlay), let remote = link.remote else { return nil }
-    let way = ways[remote.address]
+    guard let link = neighbour.link(by: overlay) else { return nil }
+    let bridge: UnderlaySocketAddress? = isForProbes ? nil : link.bridge
+    guard let remote: UnderlaySocketAddress = bridge ?? link.remote else { return nil }
+    let way: UnderlayPath? = bridge.map(Self.loopback) ?? ways[remote.address]
     let lengthMax = isForProbes ? link.probeLengthMax : link.frameLengthMax
     var path = way?.path(
-      to: remote, from: neighbour.local.address, network: VirtualNetwork(bits: 0),
+      to: remote, from: (bridge ?? neighbour.local).address, network: VirtualNetwork(bits: 0),
       innerLengthMax: lengthMax)
     let sealing = link.security?.sealing.flatMap { places[$0] }
     // Never fall back to plaintext because a key is missing.
@@ -54,15 +57,21 @@ struct NeighbourPathBuilder {
     path?.innerLengthMax = min(lengthMax, payloadMax - overhead)
     path?.sleeve = TunnelEndpointPath.Sleeve(
       sourcePort: sleevePort, datagramLengthMax: min(link.datagramLengthMax, payloadMax),
-      fragmentPort: .sockets, mayFragment: link.mayFragment)
+      fragmentPort: .sockets, mayFragment: link.mayFragment || bridge != nil)
     path?.sleeve?.lanes = lanes(of: link)
     return path
+  }
+
+  private static func loopback(to bridge: UnderlaySocketAddress) -> UnderlayPath {
+    .kernel(SocketRoute(interface: "lo", sourceAddress: bridge.address, mtu: 65_535), because: "")
   }
 
   func lanes(of link: MeshForwardingState.Neighbour.Link) -> LanePlan {
     guard let lanes = link.lanes else { return .single }
     // A UDP socket has one source port and one TTL.
-    guard case .direct? = link.remote.flatMap({ ways[$0.address] }) else { return .perWorker }
+    guard link.bridge == nil, case .direct? = link.remote.flatMap({ ways[$0.address] }) else {
+      return .perWorker
+    }
     return LanePlan(
       workerCount: workerCount, remoteWorkerCount: lanes.remoteWorkerCount,
       arePortsOpen: lanes.arePortsOpen)

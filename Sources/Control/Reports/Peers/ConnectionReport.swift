@@ -78,6 +78,8 @@ package struct ConnectionReport: Codable, Sendable, Equatable {
   /// How unicast frames to the peer travel: `encrypted`, `end_to_end` or `hop_by_hop` through
   /// relays, `clear` or `blocked`. Nil in an open mesh.
   package var protection: String?
+  /// Nil unless the peer is known.
+  package var path: PathReport?
 
   package init(
     direction: Direction? = nil, address: String? = nil, state: State, peer: PeerReference? = nil,
@@ -103,7 +105,7 @@ package struct ConnectionReport: Codable, Sendable, Equatable {
 
   private enum CodingKeys: String, CodingKey {
     case direction, address, state, peer, overlay, underlay, encrypted, security, mtu, via, problem
-    case silent, authentication, protection
+    case silent, authentication, protection, path
     case overlayReason = "overlay_reason"
     case underlayReason = "underlay_reason"
     case retrySeconds = "retry_seconds"

@@ -74,6 +74,10 @@ package struct MeshSummaryReport: Codable, Sendable, Equatable {
   package var clearPeers: [PeerReference]?
   /// Nil without keys.
   package var membership: MembershipReport?
+  /// The path to each other host; nil from earlier releases.
+  package var paths: [PeerPathReport]?
+  /// The bytes of frames that this host has relayed between other hosts; nil from earlier releases.
+  package var relayedBytes: UInt64?
 
   package init(
     peer: PeerReference, port: UInt16, encrypted: Bool, discovery: Bool, peers: Int,
@@ -91,6 +95,8 @@ package struct MeshSummaryReport: Codable, Sendable, Equatable {
 
   private enum CodingKeys: String, CodingKey {
     case peer, port, encrypted, discovery, peers, connections, terminations, refusals, membership
+    case paths
+    case relayedBytes = "relayed_bytes"
     case trustedSubnets = "trusted_subnets"
     case clearPeers = "clear_peers"
   }

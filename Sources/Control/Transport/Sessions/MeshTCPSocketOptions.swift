@@ -4,8 +4,8 @@ internal import Glibc
 internal import Inet
 internal import NIOCore
 
-/// The socket options of mesh TCP connections. They are also set on the listener, since accepted
-/// sockets inherit them and buffer sizes must be set before the TCP handshake.
+/// The socket options of mesh TCP connections. They are set after the TCP handshake, where a
+/// small receive buffer would limit the window scale of a future frame stream.
 enum MeshTCPSocketOptions {
   /// The size of the reusable read buffer.
   static let readLength = 64 << 10
@@ -17,6 +17,12 @@ enum MeshTCPSocketOptions {
       (.tcpOption(.tcp_nodelay), 1),
     ]
   }
+
+  /// Clears `SO_BUF_LOCK`, so that the buffers grow with the path, and limits unsent data.
+  static let frameStream: [(ChannelOptions.Types.SocketOption, Int)] = [
+    (.socketOption(.init(rawValue: 72)), 0),
+    (.tcpOption(.init(rawValue: TCP_NOTSENT_LOWAT)), 64 << 10),
+  ]
 
   /// Sets `SO_LINGER` to 0, so that closing discards unsent data and sends a reset.
   static func discardAtClose(_ channel: any Channel) -> EventLoopFuture<Void> {

@@ -37,6 +37,10 @@ final class SessionHandler: ChannelInboundHandler {
   /// Whether congestion has been reported to the mesh.
   var isCongested = false
 
+  /// Set if the connection is a frame stream.
+  var bridge: FrameBridge?
+
+  var channel: (any Channel)? { context?.channel }
   var remote: UnderlaySocketAddress? { context?.remoteAddress?.inet }
 
   /// The number of bytes queued or being written.
@@ -55,12 +59,16 @@ final class SessionHandler: ChannelInboundHandler {
       // The peer has already disconnected.
       return table.ended(self, reason: DisconnectReason.closedByOtherEnd)
     }
+    for (option, value) in MeshTCPSocketOptions.sockets(table.options) {
+      try? context.channel.syncOptions?.setOption(option, value: value)
+    }
     table.opened(self, remote: remote, local: local)
     readIfWanted()
   }
 
   func channelRead(context: ChannelHandlerContext, data: NIOAny) {
     var buffer = unwrapInboundIn(data)
+    if let bridge { return bridge.receive(buffer) }
     guard let bytes = buffer.readBytes(length: buffer.readableBytes), table.has(self) else {
       return
     }
@@ -99,6 +107,7 @@ final class SessionHandler: ChannelInboundHandler {
 
   /// Closes the connection, discarding unsent data. Returns the number of unconsumed input bytes.
   func close() -> Int {
+    bridge.take()?.close()
     watch?.cancel()
     watch = nil
     outbox = SendBuffer()

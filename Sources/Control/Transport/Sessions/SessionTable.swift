@@ -95,9 +95,6 @@ final class SessionTable {
           try channel.pipeline.syncOperations.addHandler(bound.value)
         }
       }
-    for (option, value) in MeshTCPSocketOptions.sockets(options) {
-      bootstrap = bootstrap.channelOption(option, value: value)
-    }
     if remote.address.isIPv6 {
       // IPV6_ADDR_PREFERENCES, IPV6_PREFER_SRC_PUBLIC: a temporary address would expire under the
       // session, and peers' firewalls do not know it.
@@ -193,6 +190,27 @@ final class SessionTable {
       closeAsSlow(worst, DisconnectReason.tooMuch(worst.unsentLength))
     }
     if has(handler) { syncCongestion(of: handler) }
+  }
+
+  func bridge(_ session: SessionIdentifier, after hello: [UInt8], meshPort: UInt16) {
+    guard let handler: SessionHandler = sessions[session], let channel = handler.channel else {
+      return
+    }
+    handshakeSucceeded(on: session)
+    let address: UnderlayAddress =
+      options.listen.address.isAny
+      ? UnderlayAddress(IPv4Address(bits: 0x7F00_0001)) : options.listen.address
+    let bridge = FrameBridge(
+      stream: channel, after: hello, meshAddress: UnderlaySocketAddress(address, port: meshPort),
+      counter: counter
+    ) { [self] event in
+      switch event {
+      case .opened(let local): emit(session, .bridged(session, local))
+      case .failed(let reason): ended(handler, reason: reason)
+      }
+    }
+    handler.bridge = bridge
+    bridge.start()
   }
 
   func consumed(_ count: Int, on session: SessionIdentifier) {

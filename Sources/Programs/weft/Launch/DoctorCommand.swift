@@ -104,7 +104,9 @@ struct DoctorCommand: ParsableCommand {
         .mtu, .note, "the path to \(peer) carries \(mtu) bytes of containers' \(overlayMTU)",
         advice: "set overlay.mtu = \(mtu) on all hosts")
     }
-    guard connection.overlay == "sleeve", !connection.overlayReason.contains("faster") else {
+    guard connection.overlay == "sleeve", connection.path?.kind != .tcp,
+      !connection.overlayReason.contains("faster")
+    else {
       return nil
     }
     return HostCheckResult(

@@ -36,7 +36,8 @@ struct LaunchOptions: ParsableArguments {
 
   @Option(
     help: ArgumentHelp(
-      "The TCP and UDP port (default: 6783); the next UDP port is also used.", valueName: "number"))
+      "The TCP and UDP port (default: 6783); the next UDP port is used if open.",
+      valueName: "number"))
   var port: Int?
 
   @Option(
@@ -55,6 +56,9 @@ struct LaunchOptions: ParsableArguments {
 
   @Flag(help: "Connect only to the listed peers.")
   var noDiscovery: Bool = false
+
+  @Flag(help: "Do not relay traffic between other hosts.")
+  var noRelay: Bool = false
 
   @Option(
     help: ArgumentHelp(
@@ -207,6 +211,7 @@ struct LaunchOptions: ParsableArguments {
       .text("mesh", "listen", host),
       .plain("mesh", "port", port),
       .plain("mesh", "discovery", noDiscovery ? false : nil),
+      .plain("mesh", "relay", noRelay ? false : nil),
       .plain("mesh", "connection_limit", connLimit),
       .list("mesh", "trusted_subnets", trustedSubnets.map(Self.items)),
       .text("ipam", "range", ipallocRange),

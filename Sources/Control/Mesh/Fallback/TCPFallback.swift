@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Inet
+
+/// The state of a connection's frame stream: a second TCP connection that carries sleeve datagrams
+/// while UDP fails in either direction (docs/internals/wire.md).
+///
+/// The end that accepted the session offers a single-use token, and the other end dials.
+struct TCPFallback: Sendable {
+  /// The sub-tags of overlay control messages.
+  enum Message: UInt8 {
+    case heartbeatsWanted = 0xB0
+    case udpDown, udpUp, offer, streamLost
+  }
+
+  /// A stream begins with these bytes and the token, which together are its hello.
+  static let magic: [UInt8] = Array("frames/1".utf8)
+  static let tokenLength: Int = 16
+  /// How long an unused stream stays open, for frames in flight and in case UDP fails again.
+  static let linger: Duration = .seconds(10)
+  /// How long a connection without UDP waits for the replacement of a lost stream.
+  private static let grace: Duration = .seconds(2)
+  private static let offerIntervalMin: Duration = .milliseconds(500)
+
+  var detector: UDPOutageDetector
+  var isDownAtPeer: Bool = false
+  var heartbeatBudget = TokenBucket(countMax: 4, pause: .milliseconds(200))
+  /// The hello of the latest offer. The accepting end forgets a hello at its first use.
+  var hello: [UInt8]?
+  var stream: SessionIdentifier?
+  /// The local UDP address that leads into the stream; nil until the stream is open.
+  private(set) var bridge: UnderlaySocketAddress?
+  private var graceEnd: MeshInstant?
+  private var closeAt: MeshInstant?
+  /// No offer is sent until then.
+  private var offerAt: MeshInstant?
+  private var offerInterval: Duration = offerIntervalMin
+  private var openedAt: MeshInstant?
+
+  /// A host that connects to many peers at once is slow to confirm its overlays.
+  init(isLargeMesh: Bool, now: MeshInstant) {
+    detector = UDPOutageDetector(
+      firstQueryAt: now.advanced(by: .milliseconds(isLargeMesh ? 2000 : 300)))
+  }
+
+  var isWanted: Bool { detector.isDown || isDownAtPeer }
+
+  var use: FrameStreamUse {
+    guard isWanted else { return .unused }
+    return bridge.map { .open($0) } ?? (graceEnd == nil ? .unused : .reopening)
+  }
+
+  var nextDeadline: MeshInstant? {
+    detector.deadline.earlier(graceEnd).earlier(closeAt).earlier(offerAt)
+  }
+
+  /// Runs the timers, and returns whether the stream has been unused for long enough to close.
+  mutating func advance(now: MeshInstant) -> Bool {
+    if graceEnd.isDue(now) { graceEnd = nil }
+    if offerAt.isDue(now) { offerAt = nil }
+    closeAt = isWanted || stream == nil ? nil : closeAt ?? now.advanced(by: Self.linger)
+    return closeAt.isDue(now)
+  }
+
+  /// Returns whether an offer is due, and if so backs off.
+  mutating func takeOffer(now: MeshInstant) -> Bool {
+    guard isWanted, stream == nil, offerAt == nil else { return false }
+    offerAt = now.advanced(by: offerInterval)
+    offerInterval = min(offerInterval * 2, Self.linger)
+    return true
+  }
+
+  mutating func opened(bridge: UnderlaySocketAddress, now: MeshInstant) {
+    (self.bridge, openedAt, graceEnd) = (bridge, now, nil)
+  }
+
+  mutating func closed(now: MeshInstant) {
+    if let openedAt {
+      if isWanted { graceEnd = now.advanced(by: Self.grace) }
+      if openedAt.duration(to: now) >= Self.grace { offerInterval = Self.offerIntervalMin }
+    }
+    (stream, bridge, openedAt, closeAt) = (nil, nil, nil, nil)
+  }
+}
+
+/// Whether a connection's frames travel over TCP.
+enum FrameStreamUse: Sendable, Equatable {
+  case unused
+  /// Datagrams sent to this local address reach the peer.
+  case open(UnderlaySocketAddress)
+  /// The stream was lost, and the connection stays established for now.
+  case reopening
+}

@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Decides when UDP to a neighbour has failed, well before the overlays time out.
+///
+/// A single lost heartbeat must not move traffic to TCP, so the peer is first asked for more.
+struct UDPOutageDetector: Sendable {
+  private static let lateAfter: Duration = HeartbeatMonitor.weftInterval + .milliseconds(250)
+  private static let queryInterval: Duration = .milliseconds(200)
+  private static let queryCountMax: Int = 2
+
+  private(set) var isDown: Bool = false
+  private(set) var deadline: MeshInstant?
+  private var heardAt: MeshInstant?
+  private var queryCount: Int = 0
+
+  init(firstQueryAt: MeshInstant) { deadline = firstQueryAt }
+
+  /// Returns whether to ask the peer for heartbeats. `latest` is the arrival of the last heartbeat
+  /// on an overlay that works in both directions.
+  mutating func update(heardAt latest: MeshInstant?, now: MeshInstant) -> Bool {
+    if let latest, heardAt.map({ $0 < latest }) ?? true {
+      (heardAt, queryCount, isDown) = (latest, 0, false)
+      deadline = latest.advanced(by: Self.lateAfter)
+    }
+    guard deadline.isDue(now) else { return false }
+    isDown = queryCount == Self.queryCountMax
+    deadline = isDown ? nil : now.advanced(by: Self.queryInterval)
+    queryCount += 1
+    return !isDown
+  }
+}

@@ -1,0 +1,165 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Glibc
+internal import Inet
+internal import Mesh
+internal import NIOCore
+internal import NIOPosix
+
+/// Copies datagrams between a local UDP socket and a frame stream.
+///
+/// The workers treat the socket as the peer's address, so they encrypt and authenticate as over
+/// UDP. The socket is connected to the mesh port and accepts nothing from other processes.
+final class FrameBridge: ChannelInboundHandler {
+  typealias InboundIn = AddressedEnvelope<ByteBuffer>
+  typealias OutboundOut = AddressedEnvelope<ByteBuffer>
+
+  enum Event {
+    case opened(UnderlaySocketAddress)
+    case failed(String)
+  }
+
+  private static let keepaliveSeconds: Int64 = 2
+  private static let silentIntervalCountMax: Int64 = 3
+
+  private let stream: any Channel
+  private let meshAddress: UnderlaySocketAddress
+  private let counter: TransportCountsStorage
+  /// Nil once closed.
+  private var report: ((Event) -> Void)?
+  private var decoder: FrameStreamDecoder
+  private var queue = FrameStreamQueue()
+  private var socket: ChannelHandlerContext?
+  private var isWriting: Bool = false
+  private var silentIntervalCount: Int64 = 0
+  private var timer: Scheduled<Void>?
+
+  init(
+    stream: any Channel, after hello: [UInt8], meshAddress: UnderlaySocketAddress,
+    counter: TransportCountsStorage, report: @escaping (Event) -> Void
+  ) {
+    self.stream = stream
+    self.meshAddress = meshAddress
+    self.counter = counter
+    self.report = report
+    decoder = FrameStreamDecoder(after: hello)
+  }
+
+  func start() {
+    for (option, value) in MeshTCPSocketOptions.frameStream {
+      try? stream.syncOptions?.setOption(option, value: value)
+    }
+    scheduleKeepalive()
+    if decoder.hasBegun { openSocket() }
+  }
+
+  func close() {
+    report = nil
+    timer.take()?.cancel()
+    socket.take()?.close(promise: nil)
+  }
+
+  private func openSocket() {
+    let handler = NIOLoopBound(self, eventLoop: stream.eventLoop)
+    let bootstrap = DatagramBootstrap(group: stream.eventLoop)
+      .channelOption(.maxMessagesPerRead, value: 64)
+      .channelOption(.recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: 1 << 16))
+      .channelOption(.writeBufferWaterMark, value: .init(low: 1 << 18, high: 1 << 19))
+      .channelOption(.datagramReceiveOffload, value: true)
+      .channelOption(.datagramReceiveSegmentSize, value: true)
+      .channelInitializer { channel in
+        try? channel.syncOptions?.setOption(
+          .socketOption(.init(rawValue: SO_RCVBUFFORCE)), value: 1 << 20)
+        return channel.eventLoop.makeCompletedFuture {
+          try channel.pipeline.syncOperations.addHandler(handler.value)
+        }
+      }
+    bootstrap.connect(host: meshAddress.address.description, port: Int(meshAddress.port))
+      .assumeIsolated().whenFailure { [self] error in
+        report?(.failed("cannot reach UDP \(meshAddress) (\(error)): is the interface lo up?"))
+      }
+  }
+
+  private func scheduleKeepalive() {
+    timer = stream.eventLoop.assumeIsolated().scheduleTask(in: .seconds(Self.keepaliveSeconds)) {
+      [self] in
+      silentIntervalCount += 1
+      guard silentIntervalCount <= Self.silentIntervalCountMax else {
+        let seconds: Int64 = Self.keepaliveSeconds * Self.silentIntervalCountMax
+        report?(.failed("nothing received for \(seconds) s"))
+        return
+      }
+      scheduleKeepalive()
+      if decoder.hasBegun, queue.append(FrameStreamRecord(), now: .now()) { writeQueue() }
+    }
+  }
+
+  // MARK: From the stream to the workers
+
+  func receive(_ bytes: ByteBuffer) {
+    let hadBegun: Bool = decoder.hasBegun
+    guard decoder.append(bytes) else {
+      report?(.failed("the peer did not confirm the token"))
+      return
+    }
+    guard decoder.hasBegun else { return }
+    silentIntervalCount = 0
+    if !hadBegun { openSocket() }
+    while let record: FrameStreamRecord = decoder.next() {
+      if record.bytes.readableBytes > 0 { deliver(record) }
+    }
+    socket?.flush()
+  }
+
+  private func deliver(_ record: FrameStreamRecord) {
+    let length = UInt64(record.bytes.readableBytes)
+    guard let socket, socket.channel.isWritable, let remote = socket.remoteAddress else {
+      return counter.count { $0.frameStreams.droppedBytes += length }
+    }
+    var envelope = AddressedEnvelope(remoteAddress: remote, data: record.bytes)
+    if record.segmentLength > 0 {
+      envelope.metadata = .init(
+        ecnState: .transportNotCapable, packetInfo: nil, segmentSize: Int(record.segmentLength))
+    }
+    socket.write(wrapOutboundOut(envelope), promise: nil)
+    counter.count { $0.frameStreams.receivedBytes += length }
+  }
+
+  // MARK: From the workers to the stream
+
+  func channelActive(context: ChannelHandlerContext) {
+    guard let report, let local: UnderlaySocketAddress = context.localAddress?.inet else {
+      return context.close(promise: nil)
+    }
+    socket = context
+    report(.opened(local))
+  }
+
+  func channelInactive(context: ChannelHandlerContext) {
+    socket = nil
+    report?(.failed("the kernel rejected a datagram of the stream"))
+  }
+
+  func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+    let envelope: AddressedEnvelope<ByteBuffer> = unwrapInboundIn(data)
+    let record = FrameStreamRecord(
+      bytes: envelope.data, segmentLength: UInt16(clamping: envelope.metadata?.segmentSize ?? 0))
+    let length = UInt64(record.bytes.readableBytes)
+    guard queue.append(record, now: .now()) else {
+      return counter.count { $0.frameStreams.droppedBytes += length }
+    }
+    counter.count { $0.frameStreams.sentBytes += length }
+    if queue.length >= MeshTCPSocketOptions.readLength { writeQueue() }
+  }
+
+  func channelReadComplete(context: ChannelHandlerContext) { writeQueue() }
+
+  private func writeQueue() {
+    guard !isWriting, let bytes: ByteBuffer = queue.takeAll() else { return }
+    isWriting = true
+    stream.writeAndFlush(bytes).assumeIsolated().whenSuccess { [self] in
+      isWriting = false
+      writeQueue()
+    }
+  }
+}
