@@ -283,6 +283,7 @@ import Testing
       ["rmpeer", "-h"], ["reset", "-h"], ["env", "-h"], ["service", "-h"], ["top", "-h"],
       ["launch", "-h"], ["stop", "-h"], ["init", "-h"], ["invite", "-h"], ["join", "-h"],
       ["hosts", "-h"], ["remove", "-h"], ["root", "-h"], ["require-keys", "-h"],
+      ["networks", "-h"],
     ] {
       let outcome = try await Self.run(arguments)
       #expect(outcome.code == 0)

@@ -34,6 +34,12 @@ package indirect enum Message {
   case onVLAN(PortIndex, VLANMember)
   /// From `IsolationController` to itself, to compute the rules once for all changes in the queue.
   case isolationDue
+  /// For `IsolationController`: local named networks that overlap an older network.
+  case blockedSubnets(Set<IPv4Prefix>)
+  /// For `IPAMController`: the subnets of all named networks.
+  case reservedSubnets(Set<IPv4Prefix>)
+  /// For `NetworkController`: the hosts that own a part of the allocation range.
+  case rangeOwners(Set<PeerName>)
   /// For `ClusterComponents`: the replicator has built a new view.
   case clusterViewChanged
   /// For `SourceIPPreserver`: whether a container routes all traffic through the port. Initially

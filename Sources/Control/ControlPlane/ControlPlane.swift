@@ -43,6 +43,8 @@ package actor ControlPlane {
   /// Requests waiting for an address allocation.
   var waiting: AllocationWaiters = [:]
   var ports = ConfiguredPortReconciler()
+  /// When each network that podman is still creating counts as removed.
+  var unstoredPodmanNetworks: [String: MeshInstant] = [:]
 
   /// The dispatch sources and listeners that wake the actor.
   private struct EventSources {
@@ -316,6 +318,7 @@ package actor ControlPlane {
     pass(.second)
     reconcilePorts()
     learnMemberAddresses()
+    cleanUpNetworks()
     retryStore()
   }
 

@@ -27,6 +27,7 @@ extension Dispatcher {
     problems += members?.problems ?? []
     problems += peers?.problems(at: now) ?? []
     problems += allocationReport()?.problems ?? []
+    problems += networks?.problems ?? []
     problems += names?.report.problems ?? []
     problems += firewallProblems
     var report = StatusReport(

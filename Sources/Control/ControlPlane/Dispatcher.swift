@@ -42,6 +42,8 @@ final class Dispatcher {
   var members: MembershipController?
   /// Nil if IPAM is disabled.
   private(set) var addresses: IPAMController?
+  /// Nil if IPAM is disabled.
+  private(set) var networks: NetworkController?
   /// Nil if DNS is disabled.
   private(set) var names: DNSController?
   let cluster: ClusterComponents
@@ -71,6 +73,9 @@ final class Dispatcher {
       addresses = IPAMController(
         allocation, name: name, nickname: mesh.nickname, saved: saved.addresses, random: random,
         dependencies)
+      networks = NetworkController(
+        allocation.settings, name: name, nickname: mesh.nickname, saved: saved.networks,
+        logger: dependencies.logger, at: dependencies.clock(), wallClock: dependencies.wallClock)
     }
     if let names = options.names, let mesh = options.mesh, let name = mesh.name {
       self.names = DNSController(
@@ -104,6 +109,7 @@ final class Dispatcher {
     peers?.handle(event, at: now, &outbox)
     members?.handle(event, at: now, &outbox)
     addresses?.handle(event, at: now, &outbox)
+    networks?.handle(event, at: now, &outbox)
     names?.handle(event, at: now, &outbox)
     cluster.handle(event, at: now, &outbox)
     firewall?.handle(event, at: now, &outbox)
@@ -125,6 +131,9 @@ final class Dispatcher {
       vlans.add(member, at: port, &outbox)
       secondaryInterfaces.vlanAttachmentChanged()
     case .isolationDue: isolation.updateRules(&outbox)
+    case .blockedSubnets(let subnets): isolation.block(subnets, &outbox)
+    case .reservedSubnets(let subnets): addresses?.reserve(subnets)
+    case .rangeOwners(let owners): networks?.setRangeOwners(owners, &outbox)
     case .names(let request): names?.handle(request, &outbox)
     case .restrictions(let request): cluster.restrictions.handle(request, &outbox)
     case .directory(let request): cluster.directory.handle(request, at: now, &outbox)
@@ -137,11 +146,12 @@ final class Dispatcher {
   }
 
   private var channels: Set<GossipChannel> {
-    Set(
+    let allocation: [GossipChannel] = IPAMController.channels + NetworkController.channels
+    return Set(
       UnderlayController.channels + HostPortController.channels + AttachmentController.channels
         + VTEPController.channels
         + (members == nil ? [] : MembershipController.channels)
-        + (addresses == nil ? [] : IPAMController.channels)
+        + (addresses == nil ? [] : allocation)
         + (names == nil ? [] : DNSController.channels)
         + ClusterStateReplicator.channels + ForwardingController.channels)
   }

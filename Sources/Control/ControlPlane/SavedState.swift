@@ -15,6 +15,7 @@ extension ControlPlane {
     var addresses = SavedAllocatorState()
     /// The peers to dial.
     var targets = StoredPeerTargets(configured: [], wanted: [])
+    var networks = SavedNetworks()
     var peers = SavedPeers()
     var names = SavedDNSState()
     /// Exports, imports, published ports and masquerade exemptions.
@@ -31,6 +32,7 @@ extension ControlPlane {
     /// Decodes the contents of the store at `path`.
     package init(_ stored: StoredState, from path: String) throws(StoreError) {
       addresses = try SavedAllocatorState(stored, from: path)
+      networks = try SavedNetworks(stored, from: path)
       targets = stored.targets
       peers = SavedPeers(stored, from: path)
       names = try SavedDNSState(stored, from: path)

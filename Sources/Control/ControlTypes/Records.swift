@@ -16,6 +16,10 @@ package enum StoreRecordKind: String, Sendable {
   case dockerNetwork = "docker network"
   /// The settings to reapply whenever a Docker container starts, keyed by short ID.
   case dockerContainer = "docker container"
+  /// `HostNetworkClaims`, keyed by peer name.
+  case networkClaims = "network claims"
+  /// The subnet of a named network, keyed by its name in podman.
+  case podmanNetwork = "podman network"
   /// `ResolverOptions`, keyed by container MAC address.
   case resolver
   /// A `GlobalDNSName`.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ControlAPI
+import ControlPlane
 import Inet
 import Reports
 
@@ -46,13 +47,21 @@ extension AddressPool {
   }
 }
 
-extension IPv4Prefix {
-  /// Throws if this subnet overlaps one of `networks` without being equal to it.
-  func checkNoOverlap(from networks: [IPv4Prefix]) throws(ServiceError) {
-    guard let other = networks.first(where: { covers($0) != $0.covers(self) }) else { return }
+extension DockerPluginBackend {
+  /// Throws if `subnet` overlaps a local or named network without being equal to it. The default
+  /// subnet may contain named networks.
+  func checkNoOverlap(of subnet: IPv4Prefix, with local: [IPv4Prefix]) async throws(ServiceError) {
+    let named: [IPv4Prefix] = await control.networkReports().map(\.subnet)
+    let usual: IPv4Prefix? = await allocation()?.defaultSubnet
+    let other: IPv4Prefix? = (local + named).first { other in
+      let (outer, inner) = subnet.length < other.length ? (subnet, other) : (other, subnet)
+      return outer.length < inner.length && outer.covers(inner)
+        && !(outer == usual && named.contains(inner))
+    }
+    guard let other else { return }
     throw ServiceError(
       .conflict,
-      "\(self) overlaps \(other), which is another network: use one of the two, or a subnet that "
-        + "does not overlap")
+      "\(subnet) overlaps \(other), which is another network: use one of the two, or a subnet "
+        + "that does not overlap")
   }
 }

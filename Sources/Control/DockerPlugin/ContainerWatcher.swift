@@ -31,6 +31,7 @@ package actor ContainerWatcher {
   let service: any DockerPluginBackend
   let engine: DockerEngineClient
   private let networks: NetworkDriver
+  private let driverName: String
   private let resolver: DockerDNSSettingsSync
   let fixed: StaticIPReservations
   private let stopped: StoppedContainerRecovery
@@ -61,6 +62,7 @@ package actor ContainerWatcher {
     self.records = records.containers
     self.logger = logger
     networks = driver.networks
+    driverName = name
     resolver = DockerDNSSettingsSync(service, settings: settings, engineSocket: engineSocket)
     engine = DockerEngineClient(socketPath: engineSocket)
     fixed = driver.fixed
@@ -73,6 +75,7 @@ package actor ContainerWatcher {
   /// Processes Docker events until cancelled, reconnecting when Docker restarts.
   package func run() async {
     await resolver.readSettings()
+    await networks.reportSubnets()
     async let retries: Void = checkEnvironment()
     repeat {
       await withTaskGroup(of: Void.self) { group in
@@ -112,6 +115,9 @@ package actor ContainerWatcher {
         logger.warning(
           "network", metadata: ["network": "\(network)", "problem": "\(error.message)"])
       }
+    }
+    if let listed = try? await engine.networks() {
+      await networks.recoverNames(from: listed, driver: driverName)
     }
     await stopped.reconcile()
     Task { [stopped] in await stopped.startFailed() }

@@ -73,6 +73,8 @@ struct DockerEngineClient: Sendable {
     return Dictionary(listed.map { ($0.Id, $0.NetworkSettings?.Networks ?? [:]) }) { $1 }
   }
 
+  func networks() async throws(ServiceError) -> [JSONValue] { try await get("/networks") ?? [] }
+
   func hasNetwork(_ identifier: String) async throws(ServiceError) -> Bool {
     let listed: ContainerSummary? = try await get("/networks/\(FormParameters.encoded(identifier))")
     return listed != nil
@@ -81,8 +83,7 @@ struct DockerEngineClient: Sendable {
   /// Returns the subnets of all networks. Throws unless the engine is a manager of a healthy swarm.
   func subnetsOfManager() async throws(ServiceError) -> [IPv4Prefix] {
     let _: JSONValue? = try await get("/nodes")
-    let networks: [JSONValue] = try await get("/networks") ?? []
-    return networks.flatMap { $0["IPAM"]["Config"].elements }
+    return try await networks().flatMap { $0["IPAM"]["Config"].elements }
       .compactMap { IPv4Prefix($0["Subnet"].string ?? "") }
   }
 

@@ -11,12 +11,15 @@ enum DockerPluginRequest {
     let pool: String?
     let subPool: String?
     let isIPv6: Bool?
+    /// The values of `--ipam-opt`.
+    let options: [String: String]?
 
     private enum CodingKeys: String, CodingKey {
       case addressSpace = "AddressSpace"
       case pool = "Pool"
       case subPool = "SubPool"
       case isIPv6 = "V6"
+      case options = "Options"
     }
   }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ControlAPI
+import ControlPlane
 import Inet
 import Reports
 
@@ -32,7 +33,10 @@ struct IPAMDriver: Sendable {
     }
     let isManager = request.addressSpace == DockerPluginResponse.AddressSpaces.global
     let named = try Self.subnet(request.pool)
-    let subnet = named ?? allocation.defaultSubnet
+    var subnet: IPv4Prefix = named ?? allocation.defaultSubnet
+    if scope == .local, let name = request.options?[NetworkRequest.option] {
+      subnet = try await service.control.claimNetwork(NetworkRequest(name: name, subnet: named))
+    }
     guard allocation.range.covers(subnet) else {
       throw ServiceError(
         .invalidRequest,
@@ -42,7 +46,7 @@ struct IPAMDriver: Sendable {
     guard subnet.covers(range) else {
       throw ServiceError(.invalidRequest, "\(range) is not within \(subnet)")
     }
-    try subnet.checkNoOverlap(from: networks)
+    try await service.checkNoOverlap(of: subnet, with: networks)
     let pool = AddressPool(
       subnet: subnet, range: range, asker: scope == .local ? .engine : isManager ? .manager : .node)
     // Without --subnet, Docker rejects a pool that overlaps a host route and retries forever.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ControlAPI
+import ControlPlane
 import Inet
 import Logging
 import Reports
@@ -16,6 +17,8 @@ actor NetworkDriver {
   private let service: any DockerPluginBackend
   private let logger: Logger
   private var networks: [String: SavedDockerPluginState.Network]
+  /// The subnets of named networks that Docker has but the store has lost, by network ID.
+  private var recovered: [String: IPv4Prefix] = [:]
   private var interfaces: [String: Interface] = [:]
   /// The most recent deferred join. Deferred joins are chained so that they pick distinct interface
   /// names.
@@ -99,14 +102,18 @@ actor NetworkDriver {
     guard hasOurAddresses || scope == .global || vlan != nil else {
       throw ServiceError(
         .invalidRequest,
-        "Docker's IPAM would allocate the same addresses on every host: add --ipam-driver weft "
-          + "(compose: ipam: {driver: weft}), with the same name as the network driver")
+        "Docker's IPAM would allocate the same addresses on every host: run "
+          + "`eval $(weft env)` first, or add --ipam-driver weft (compose: ipam: {driver: weft})")
     }
     guard networks.count < Self.countMax else {
       throw ServiceError(
         .unavailable, "the limit of \(Self.countMax) networks is reached; remove one first")
     }
-    if let vlan { try await service.check(vlan) } else { try subnet.checkNoOverlap(from: subnets) }
+    if let vlan {
+      try await service.check(vlan)
+    } else {
+      try await service.checkNoOverlap(of: subnet, with: subnets)
+    }
     let options = try NetworkOptions(request.Options?.given ?? [:], isOnVLAN: vlan != nil)
     for option in options.ignored {
       logger.warning(
@@ -132,6 +139,38 @@ actor NetworkDriver {
       try await service.keep(network: network, as: name)
     }
     networks[name] = network
+    await reportSubnets()
+  }
+
+  /// Tells the control plane which subnets Docker uses, so that their names stay claimed.
+  func reportSubnets() async {
+    var reported: Set<IPv4Prefix>?
+    // Concurrent reports may arrive out of order.
+    while case let current = Set(subnets).union(recovered.values), current != reported {
+      await service.control.setDockerSubnets(Array(current))
+      reported = current
+    }
+  }
+
+  /// Claims the names of Docker's networks again, as after `weft reset` or the loss of the store.
+  func recoverNames(from listed: [JSONValue], driver: String) async {
+    recovered = [:]
+    for network in listed where network["IPAM"]["Driver"] == .text(driver) {
+      let pools: [String] = network["IPAM"]["Config"].elements.compactMap {
+        $0[$0["Subnet"] == .text(AddressPool.anySubnet) ? "Gateway" : "Subnet"].string
+      }
+      guard let name = network["IPAM"]["Options"][NetworkRequest.option].string,
+        let identifier = network["Id"].string,
+        let subnet = networks[identifier]?.subnet ?? pools.compactMap({ IPv4Prefix($0) }).first
+      else { continue }
+      if networks[identifier] == nil { recovered[identifier] = subnet }
+      do {
+        _ = try await service.control.claimNetwork(.init(name: name, subnet: subnet), exists: true)
+      } catch {
+        logger.warning("network", metadata: ["network": "\(identifier)", "problem": "\(error)"])
+      }
+    }
+    await reportSubnets()
   }
 
   func delete(network request: DockerPluginRequest.Network) async throws {
@@ -145,6 +184,7 @@ actor NetworkDriver {
   /// Store failures are ignored. Throws only during shutdown, leaving the record for the next start
   /// to retry.
   func forget(_ identifier: String) async throws(ServiceError) {
+    if recovered.removeValue(forKey: identifier) != nil { await reportSubnets() }
     guard let gone = networks.removeValue(forKey: identifier) else { return }
     // Docker releases these addresses only if weftd is running when the network is removed.
     if gone.vlan == nil, !subnets.contains(gone.subnet) {

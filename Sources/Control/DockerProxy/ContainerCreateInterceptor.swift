@@ -60,7 +60,7 @@ struct ContainerCreateInterceptor {
       guard settings.attachesAll, request.isOnComposeDefaultNetwork else { return nil }
       let advice: String =
         "not attached to Weft; add this line to the Compose file: networks: {default: "
-        + "{driver: \(settings.driver), ipam: {driver: \(settings.driver)}}}"
+        + "{driver: \(settings.driver)}}"
       return RewrittenRequest(body: message.content, isJoining: false, warnings: [advice])
     }
     let warnings: [String] = isJoining && networks.contains("bridge") ? bridgeWarnings() : []

@@ -103,7 +103,7 @@ struct ContainerCreateRequest {
 
 extension JSONValue {
   /// Accesses a member case-insensitively, as Docker does.
-  fileprivate subscript(anyCase key: String) -> JSONValue {
+  subscript(anyCase key: String) -> JSONValue {
     get { self[spelling(of: key)] }
     set { self[spelling(of: key)] = newValue }
   }

@@ -129,8 +129,10 @@ final class ProxySession {
         request = .held(message)
         return false
       case .malformed: becomeOpaque()
+      case .complete where NetworkCreateInterceptor.applies(to: message.head):
+        createNetwork(message)
       case .complete: create(message)
-      case .tooLong: end(with: ProxyError(413, "a container creation request is limited to 16 MiB"))
+      case .tooLong: end(with: ProxyError(413, "a creation request is limited to 16 MiB"))
       }
     }
     return true
@@ -146,7 +148,7 @@ final class ProxySession {
       becomeOpaque()
       return true
     }
-    if ContainerCreateRequest.isOne(head) {
+    if ContainerCreateRequest.isOne(head) || NetworkCreateInterceptor.applies(to: head) {
       request = .held(BufferedHTTPMessage(head, length: length, frames))
       if head.values(of: "expect").map({ $0.lowercased() }) == ["100-continue"] {
         answers.replace(0, by: Array("HTTP/1.1 100 Continue\r\n\r\n".utf8))
@@ -167,6 +169,17 @@ final class ProxySession {
       guard let change else { return requests.pass(message.length) }
       exchange?.warnings = change.warnings
       requests.replace(message.length, by: message.head.message(with: change.body))
+    } catch {
+      end(with: error)
+    }
+  }
+
+  private func createNetwork(_ message: BufferedHTTPMessage) {
+    do {
+      let body: [UInt8]? = try NetworkCreateInterceptor(creation.settings).rewrite(message.content)
+      exchange = PendingRequest(method: message.head.method)
+      guard let body else { return requests.pass(message.length) }
+      requests.replace(message.length, by: message.head.message(with: body))
     } catch {
       end(with: error)
     }

@@ -30,6 +30,8 @@ extension ControlPlaneAPIAdapter {
       AddressOwnerReport(
         holder: AddressOwnerReport.host, addresses: try await $0.control.hide($1.addresses))
     },
+    .on(API.listNetworks) { service, _ in await service.control.networkReports() },
+    .on(API.claimNetwork) { try await $0.control.claimNetwork($1) },
     .metrics,
     .on(API.addNames) { try await $0.addNames($1) },
     .on(API.removeNames) { NameRemovalReport(removed: try await $0.removeNames($1)) },

@@ -59,7 +59,7 @@ struct Weft: ParsableCommand {
       RemoveCommand.self, RootCommand.self, RequireKeysCommand.self,
       LaunchCommand.self, StopCommand.self, DoctorCommand.self,
       AttachCommand.self, DetachCommand.self, PsCommand.self, ExposeCommand.self, HideCommand.self,
-      ConnectCommand.self, ForgetCommand.self,
+      NetworksCommand.self, ConnectCommand.self, ForgetCommand.self,
       PrimeCommand.self, RemovePeerCommand.self, ResetCommand.self, DNSAddCommand.self,
       DNSRemoveCommand.self, DNSLookupCommand.self,
       DNSArgsCommand.self, DNSBalanceCommand.self, StatusCommand.self, ReportCommand.self,

@@ -22,3 +22,16 @@ import_box() {
   fi
   on "$1" docker import "$scratch/image.tar" box >/dev/null
 }
+
+# After import_box: the images of configs/compose, from Debian's busybox and Redis.
+import_application() {
+  if [[ ! -e $scratch/redis.tar ]]; then
+    cp -a "$scratch/image" "$scratch/redis"
+    # The server is this program under another name; its own package would start a daemon.
+    cp /usr/bin/redis-check-rdb "$scratch/redis/bin/redis-server"
+    ldd /usr/bin/redis-check-rdb | grep -o '/[^ ]*' | xargs cp -L --parents -t "$scratch/redis"
+    tar -C "$scratch/redis" -cf "$scratch/redis.tar" .
+  fi
+  on "$1" docker tag box busybox
+  on "$1" docker import "$scratch/redis.tar" redis:7-bookworm >/dev/null
+}

@@ -61,14 +61,20 @@ extension ControlPlane {
     members.learnAddresses(from: mesh)
   }
 
-  /// Obtains a share of the default subnet for a new member, so that later hosts can get addresses
-  /// while the cluster's first host is down.
+  /// Obtains shares of the default subnet and of the space for named networks, so that hosts can
+  /// get addresses while the cluster's first host is down.
   func obtainFirstShare() async {
     guard let enrolment = dispatcher.options.enrolment, dispatcher.addresses?.hasRing == false,
       !enrolment.isMember || enrolment.roster.rootHolder == enrolment.host
     else { return }
     let holder: String = "weft:join"
     guard (try? await allocate(nil, for: holder)) != nil else { return }
+    _ = try? await release(nil, of: holder)
+    guard let allocation = allocationReport() else { return }
+    let last = IPv4Prefix(allocation.range.broadcast, clamping: allocation.range.length + 1)
+    let upperHalf = IPv4Prefix(last.network, clamping: last.length)
+    guard !allocation.defaultSubnet.covers(upperHalf) else { return }
+    _ = try? await allocate(upperHalf, for: holder)
     _ = try? await release(nil, of: holder)
   }
 }

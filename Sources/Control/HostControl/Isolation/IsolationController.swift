@@ -5,7 +5,7 @@ package import ControlEvents
 package import ControlTypes
 package import Forwarding
 internal import IPAM
-internal import Inet
+package import Inet
 package import Mesh
 internal import Routing
 
@@ -21,6 +21,7 @@ package final class IsolationController: Component {
   private let prefix: ContainerIPv6Prefix?
   private var occupants: [PortIndex: AttachedContainer] = [:]
   private var hostAddresses: [IPv4Prefix] = []
+  private var blocked: Set<IPv4Prefix> = []
   private var lastEmitted = IsolationRules()
   /// Whether a `Message.isolationDue` is queued. Startup restores hundreds of containers at once.
   private var isDue: Bool = false
@@ -42,6 +43,25 @@ package final class IsolationController: Component {
     isDue = true
   }
 
+  /// Drops the traffic of local containers in these subnets.
+  package func block(_ subnets: Set<IPv4Prefix>, _ outbox: inout EventOutbox) {
+    guard subnets != blocked else { return }
+    blocked = subnets
+    updateRules(&outbox)
+  }
+
+  private func permitted(_ container: AttachedContainer) -> IsolationRules.PermittedSourceAddresses
+  {
+    guard !blocked.isEmpty else { return container.identity }
+    // A port without any address would receive from all subnets.
+    let unusable = IPv4Prefix(IPv4Address(bits: .max), clamping: 32)
+    return IsolationRules.PermittedSourceAddresses(
+      mac: container.identity.mac,
+      addresses: container.identity.addresses.map {
+        blocked.contains(IPv4Prefix($0.network, clamping: $0.length)) ? unusable : $0
+      })
+  }
+
   package func updateRules(_ outbox: inout EventOutbox) {
     let rules = rules
     if rules != lastEmitted { outbox.emit(.isolation(rules)) }
@@ -53,7 +73,7 @@ package final class IsolationController: Component {
     rules.prefix = prefix
     guard options.scope != .off else { return rules }
     rules.ports = occupants.compactMapValues {
-      $0.isIsolated ?? (options.scope == .all) ? $0.identity : nil
+      $0.isIsolated ?? (options.scope == .all) ? permitted($0) : nil
     }
     // Needed even without isolated ports: the host must not route between remote containers.
     rules.subnets = subnets(

@@ -48,6 +48,8 @@ public struct AddressAllocator: Sendable {
   var usable: [AddressRange] = []
   /// The unallocated part of `usable`.
   var free = FreeAddressRanges()
+  /// Subnets whose addresses are never allocated for an enclosing subnet.
+  public var reservedSubnets: Set<IPv4Prefix> = []
 
   // MARK: Pending requests
 
@@ -184,6 +186,16 @@ public struct AddressAllocator: Sendable {
 
   /// Whether the allocation range has been divided among the peers. See `establish`.
   public var hasRing: Bool { !ring.isEmpty }
+
+  public var rangeOwners: Set<PeerName> { ring.owners }
+
+  /// The ranges of this host and reachable peers; nil while the ring is missing or may be stale.
+  public var reachableSpace: [AddressRange]? {
+    guard hasRing, restartWaitDeadline == nil else { return nil }
+    return ring.entries.indices
+      .filter { ring.entries[$0].peer == name || isHere(ring.entries[$0].peer) }
+      .map(ring.range(at:)).joined()
+  }
 
   mutating func advance(to now: Duration) { self.now = max(self.now, now) }
 

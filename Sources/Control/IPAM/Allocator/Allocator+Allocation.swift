@@ -24,11 +24,13 @@ extension AddressAllocator {
     if hasLeft { return .done(.failure(.hasLeft)) }
     if let reason = blocker() { return .wait(reason) }
     let hosts = AddressRange(hostsOf: subnet)
+    let open: [AddressRange] = [hosts.intersection(allocationRange)].subtracting(
+      reservedSubnets.filter { $0.length > subnet.length }.map { AddressRange($0) }.joined())
     // Prefer addresses outside nested subnets, which belong to other networks.
-    let apart: [AddressRange] = [hosts].subtracting(allocations.subnets(within: subnet))
-    guard let address = apart.lazy.compactMap(free.lowest).first ?? free.lowest(in: hosts),
+    let apart: [AddressRange] = open.subtracting(allocations.subnets(within: subnet))
+    guard let address = (apart + open).lazy.compactMap(free.lowest).first,
       let prefix = IPv4Prefix(IPv4Address(bits: address), length: Int(subnet.length))
-    else { return .wait(seekSpace(hosts.intersection(allocationRange))) }
+    else { return .wait(seekSpace(inAnyOf: open)) }
     hold(prefix, for: isNamed ? holder : prefix.address.description)
     return .done(.success(prefix))
   }
@@ -87,6 +89,17 @@ extension AddressAllocator {
     if restartWaitDeadline != nil { return .listening }
     if isCutOff { return .majority }
     return incompatiblePeers.first { $0.value.isStronger }.map { .stranger($0.key) }
+  }
+
+  /// Tries the ranges, largest first, until a peer has been asked.
+  private mutating func seekSpace(inAnyOf ranges: [AddressRange]) -> AllocationWaitReason {
+    var result: AllocationWaitReason = .space
+    for range in ranges.sorted(by: { $0.count > $1.count }) {
+      let reason: AllocationWaitReason = seekSpace(range)
+      if case .peer = reason { return reason }
+      if result == .space { result = reason }
+    }
+    return result
   }
 
   /// Requests space from random peers, weighted by their free space; from several if many requests

@@ -36,6 +36,8 @@ package final class IPAMController: Component {
   ///
   /// This starts with the first allocation on any host, as no ring is needed before then.
   private var isClaiming = false
+  /// The last value sent in `Message.rangeOwners`.
+  private var rangeOwners: Set<PeerName> = []
 
   private struct PendingAllocation {
     let holder: String
@@ -116,6 +118,9 @@ package final class IPAMController: Component {
       }
       for (address, holder) in leases.due(at: now) { release(address, of: holder, at: now) }
       pendingWrites.tryAgain(at: now)
+      let owners: Set<PeerName> = allocator.rangeOwners
+      if owners != rangeOwners { outbox.send(.rangeOwners(owners)) }
+      rangeOwners = owners
     case .minute: claimAgain(at: now)
     case .due: if let deadline, deadline <= now { allocator.tick(at: now.time) }
     default: return
@@ -378,6 +383,8 @@ package final class IPAMController: Component {
     settle(at: now, &outbox)
   }
 
+  package func reserve(_ subnets: Set<IPv4Prefix>) { allocator.reservedSubnets = subnets }
+
   /// Starts establishing the IPAM ring, unless it exists.
   package func establish(at now: MeshInstant, _ outbox: inout EventOutbox) {
     allocator.establish(at: now.time)
@@ -420,6 +427,9 @@ package final class IPAMController: Component {
 extension IPAMController {
   /// Whether the allocation range has been divided among the hosts.
   package var hasRing: Bool { allocator.hasRing }
+
+  /// See `AddressAllocator.reachableSpace`.
+  package var reachableSpace: [AddressRange]? { allocator.reachableSpace }
 
   /// Whether peers have learned that this host has given up its ranges.
   package var isHandedOver: Bool { allocator.isHandedOver }

@@ -40,7 +40,7 @@ enum DockerProxyShellCommands {
 
   /// Starts the proxy if it is enabled but not running, as after an upgrade. Prints advice if it is
   /// unavailable.
-  private static func isProxyRunning() -> Bool {
+  static func isProxyRunning() -> Bool {
     if DockerProxyLauncher.isRunning { return true }
     let file: GeneratedConfigFile? = try? GeneratedConfigFile.read()
     let advice: String

@@ -27,6 +27,7 @@ struct EnvCommand: ParsableCommand {
         docker run --name db -d debian:12 sleep 1000
         docker run -e WEAVE_CIDR=net:10.40.0.0/24 busybox ip address
         eval $(weft env --restore)
+        weft env --context
         weft env --install && systemctl restart docker
 
       EXIT CODES
@@ -39,12 +40,13 @@ struct EnvCommand: ParsableCommand {
 
   /// The mutually exclusive action flags.
   enum Change: String, EnumerableFlag {
-    case install, uninstall, restore
+    case install, uninstall, restore, context
 
     static func help(for value: Change) -> ArgumentHelp? {
       switch value {
       case .install: "Add Weft to the Docker daemon's configuration."
       case .uninstall: "Remove Weft from the Docker daemon's configuration."
+      case .context: "Create and select a Docker context for the proxy, for all of your shells."
       case .restore: "Print shell commands that stop the docker client from using the proxy."
       }
     }
@@ -68,6 +70,7 @@ struct EnvCommand: ParsableCommand {
 
   func run() throws {
     guard let change else { return DockerProxyShellCommands.enter() }
+    guard change != .context else { return try DockerContext.select() }
     guard change != .restore else { return DockerProxyShellCommands.leave() }
     do {
       let before = try JSONValue(file: settings)

@@ -70,6 +70,8 @@ struct NetavarkEndpoint {
     let names: DNSStatusReport? = network.hasNames ? try client.call(API.status).names : nil
     request.names = names?.names(among: words, ofContainer: identifier) ?? []
     try checkFixed()
+    // The claim has lapsed if podman stores its networks in another directory.
+    if let claim = network.claim { _ = try client.call(API.claimNetwork, claim) }
     let isRouted: Bool = network.hasDefaultRoute && request.gateway == nil
     let host: IPv4Address? = isRouted || request.ports != nil ? try exposeHost() : nil
     if isRouted { request.gateway = host }

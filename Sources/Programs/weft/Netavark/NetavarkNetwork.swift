@@ -29,9 +29,11 @@ struct NetavarkNetwork {
   let hasMulticastRoute: Bool
   let labels: [String: String]
   let client: ControlClient
+  /// Nil unless this is a named network.
+  let claim: NetworkRequest?
 
   private static let options: [String] = [
-    "gateway", "isolated", "multicast", "no_default_route", "socket",
+    "gateway", "isolated", "multicast", NetworkRequest.option, "no_default_route", "socket",
   ]
   /// The prefix of options that set labels.
   private static let labelStart: String = "label."
@@ -61,6 +63,10 @@ struct NetavarkNetwork {
     hasMulticastRoute = try flag("multicast") ?? true
     labels = try Self.labels(among: options)
     client = Self.client(of: network)
+    let subnet: IPv4Prefix? = subnets.first?.prefix
+    claim = options[NetworkRequest.option].string.map {
+      NetworkRequest(name: $0, subnet: subnet, podman: network["name"].string)
+    }
   }
 
   /// Returns a client for the network's weftd socket.
@@ -89,10 +95,14 @@ struct NetavarkNetwork {
     try network.checkSubnets(within: allocation)
     try network.checkNoOverlap(from: otherSubnets(of: given["driver"]))
     var kept: JSONValue = given
+    var chosen: IPv4Prefix?
+    if let claim = try network.claim ?? network.impliedClaim(of: given, allocation) {
+      chosen = try network.client.call(API.claimNetwork, claim)
+      kept["options"][NetworkRequest.option] = .text(claim.name)
+    }
     if network.subnets.isEmpty {
-      kept["subnets"] = .list([
-        .object(["subnet": .text("\(try network.client.call(API.defaultSubnet))")])
-      ])
+      let subnet: IPv4Prefix = try chosen ?? network.client.call(API.defaultSubnet)
+      kept["subnets"] = .list([.object(["subnet": .text("\(subnet)")])])
     }
     if given["ipv6_enabled"] == .flag(true)
       || given["subnets"].elements.count > network.subnets.count
@@ -102,6 +112,18 @@ struct NetavarkNetwork {
     // Podman's own IPAM would allocate the same addresses on every host.
     kept["ipam_options"]["driver"] = .text("weft")
     return kept
+  }
+
+  /// In a cluster created by `weft init`, a network without a subnet is a named network. Elsewhere
+  /// other hosts may already have such a network in the default subnet.
+  private func impliedClaim(
+    of network: JSONValue, _ allocation: AllocationReport
+  ) throws -> NetworkRequest? {
+    guard subnets.isEmpty, network["ipam_options"]["driver"] != .text("weft"),
+      allocation.defaultSubnet != allocation.range, let name = network["name"].string,
+      try client.call(API.status).mesh?.membership != nil
+    else { return nil }
+    return NetworkRequest(name: name, podman: name)
   }
 
   /// Adds the derived IPv6 subnet for each IPv4 subnet. Throws if the user specified a different
@@ -156,7 +178,7 @@ struct NetavarkNetwork {
   /// Returns the subnets of existing networks with this driver, from rootful Podman's default
   /// directory.
   private static func otherSubnets(of driver: JSONValue) -> [IPv4Prefix] {
-    let directory: String = "/etc/containers/networks"
+    let directory: String = NetworkRequest.podmanDirectory
     let names: [String] = (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
     return names.filter { $0.hasSuffix(".json") }
       .compactMap { try? JSONValue(file: "\(directory)/\($0)") }.filter { $0["driver"] == driver }

@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ControlClient
+import FoundationEssentials
+import Inet
+import Reports
+
+/// Completes a request for a Weft network that names no IPAM driver. Docker does not tell drivers a
+/// network's name, so the proxy obtains the subnet for that name.
+struct NetworkCreateInterceptor {
+  let driver: String
+  let claim: (NetworkRequest) throws(ProxyError) -> IPv4Prefix
+
+  static func applies(to head: HTTPMessageHead) -> Bool {
+    head.method == "POST" && head.route == ["networks", "create"]
+  }
+
+  /// Returns the new body; nil to forward the request unchanged.
+  func rewrite(_ bytes: [UInt8]) throws(ProxyError) -> [UInt8]? {
+    guard var body = try? JSONCoding.decode(JSONValue.self, from: Data(bytes)),
+      body[anyCase: "Driver"] == .text(driver), let name = body[anyCase: "Name"].string,
+      body[anyCase: "ConfigFrom"][anyCase: "Network"].string ?? "" == "",
+      body[anyCase: "ConfigOnly"] != .flag(true),
+      ["vlan", "parent"].allSatisfy({ body[anyCase: "Options"][$0] == .null })
+    else { return nil }
+    var ipam: JSONValue = body[anyCase: "IPAM"]
+    guard ["", "default"].contains(ipam[anyCase: "Driver"].string ?? "") else { return nil }
+    ipam[anyCase: "Driver"] = .text(driver)
+    let pools: [JSONValue] = ipam[anyCase: "Config"].elements
+    if pools.allSatisfy({ $0[anyCase: "Subnet"].string?.contains(":") == true }) {
+      let name: String = ipam[anyCase: "Options"][NetworkRequest.option].string ?? name
+      let subnet: IPv4Prefix = try claim(NetworkRequest(name: name))
+      // Compose 1 rejects a network whose driver options differ from the file, but not this option.
+      ipam[anyCase: "Options"][NetworkRequest.option] = .text(name)
+      ipam[anyCase: "Config"] = .list([.object(["Subnet": .text("\(subnet)")])] + pools)
+    }
+    body[anyCase: "IPAM"] = ipam
+    return try? Array(JSONCoding.compact(body))
+  }
+}
+
+extension NetworkCreateInterceptor {
+  init(_ settings: ProxySettings) {
+    let client = ControlClient(socketPath: settings.daemonSocket)
+    self.init(driver: settings.driver) { (request) throws(ProxyError) in
+      do { return try client.call(API.claimNetwork, request) } catch {
+        throw ProxyError(503, "\(error)")
+      }
+    }
+  }
+}

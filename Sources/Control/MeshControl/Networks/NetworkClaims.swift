@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import ControlTypes
+internal import Inet
+internal import Reports
+package import Store
+
+// Field names in this file are part of the wire and storage formats.
+
+/// One host's use of a subnet for a named network.
+struct NetworkClaim: Codable, Equatable {
+  let name: String
+  let subnet: IPv4Prefix
+  /// When the first host created the network, in Unix seconds; nil while only proposed.
+  var created: Int?
+
+  /// Whether one name has two subnets, or two names share addresses.
+  func conflicts(with other: NetworkClaim) -> Bool {
+    name == other.name ? subnet != other.subnet : subnet.intersects(other.subnet)
+  }
+}
+
+/// All claims of one host. Only that host writes the record, and the highest version wins.
+struct HostNetworkClaims: Codable, Equatable {
+  static let countMax: Int = 1024
+  static let versionMax: Int = 1 << 52
+
+  let host: PeerName
+  var nickname: String
+  var version: Int = 0
+  var claims: [NetworkClaim] = []
+
+  var isValid: Bool {
+    1...Self.versionMax ~= version && nickname.utf8.count <= 256 && claims.count <= Self.countMax
+      && claims.allSatisfy {
+        NetworkRequest.isName($0.name) && AddressArgument.problem(ofSubnet: $0.subnet) == nil
+      }
+  }
+}
+
+/// A message on the gossip channel `weft-networks`.
+struct NetworkMessage: Codable {
+  struct Query: Codable, Equatable {
+    /// The version of the sender's record that introduced the proposal.
+    let version: Int
+    let subnet: IPv4Prefix
+  }
+
+  var records: [HostNetworkClaims]
+  var query: Query?
+  /// The query that this message answers.
+  var answered: Query?
+  /// Addresses within or around the queried subnet that the sender uses without a name.
+  var occupied: IPv4Prefix?
+}
+
+/// The stored state of `NetworkController`.
+package struct SavedNetworks: Sendable {
+  var records: [HostNetworkClaims] = []
+  /// Subnets by the name of the local podman network.
+  var podman: [String: IPv4Prefix] = [:]
+
+  package init() {}
+
+  package init(_ stored: StoredState, from path: String) throws(StoreError) {
+    let all: [String: HostNetworkClaims] = try stored.records(.networkClaims, from: path)
+    records = all.values.filter(\.isValid)
+    podman = try stored.records(.podmanNetwork, from: path)
+  }
+}
+
+extension IPv4Prefix {
+  func intersects(_ other: IPv4Prefix) -> Bool { covers(other) || other.covers(self) }
+}

@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import ControlTypes
+internal import Inet
+internal import Reports
+
+/// The named networks that follow from all hosts' claims. The older network wins a conflict.
+struct NetworkTable {
+  struct Network {
+    var report: NetworkReport
+    var created: Int
+    /// The network that this one loses against.
+    var winner: NetworkReport?
+  }
+
+  /// Oldest first, in the same order on all hosts.
+  private(set) var networks: [Network] = []
+
+  init(_ records: [HostNetworkClaims] = []) {
+    var merged: [String: Network] = [:]
+    for record in records.sorted(by: { $0.nickname < $1.nickname }) {
+      for claim in record.claims {
+        guard let created = claim.created else { continue }
+        let key: String = "\(claim.name) \(claim.subnet)"
+        let report = NetworkReport(name: claim.name, subnet: claim.subnet, state: .ok, hosts: [])
+        var network = merged.removeValue(forKey: key) ?? Network(report: report, created: created)
+        network.created = min(network.created, created)
+        network.report.hosts.append(record.nickname.isEmpty ? "\(record.host)" : record.nickname)
+        merged[key] = network
+      }
+    }
+    networks = merged.sorted { ($0.value.created, $0.key) < ($1.value.created, $1.key) }
+      .map(\.value)
+    markOverlaps()
+    markSplits()
+  }
+
+  private mutating func markOverlaps() {
+    let subnets: [IPv4Prefix] = networks.map(\.report.subnet)
+    let order: [Int] = subnets.indices.sorted {
+      (subnets[$0].address, subnets[$0].length, $0) < (subnets[$1].address, subnets[$1].length, $1)
+    }
+    var enclosing: [Int] = []
+    for index in order {
+      enclosing.removeAll { !subnets[$0].covers(subnets[index]) }
+      for outer in enclosing where networks[outer].report.name != networks[index].report.name {
+        networks[max(outer, index)].report.state = .blocked
+        networks[max(outer, index)].winner = networks[min(outer, index)].report
+      }
+      if enclosing.last.map({ subnets[$0] }) != subnets[index] { enclosing.append(index) }
+    }
+  }
+
+  private mutating func markSplits() {
+    var oldest: [String: NetworkReport] = [:]
+    for (index, network) in networks.enumerated() where network.report.state == .ok {
+      if let winner = oldest[network.report.name] {
+        (networks[index].report.state, networks[index].winner) = (.split, winner)
+      } else {
+        oldest[network.report.name] = network.report
+      }
+    }
+  }
+
+  var subnets: Set<IPv4Prefix> { Set(networks.map(\.report.subnet)) }
+
+  /// The network that further hosts join.
+  func network(named name: String) -> Network? {
+    networks.first { $0.report.name == name && $0.report.state == .ok }
+  }
+
+  func network(of claim: NetworkClaim) -> Network? {
+    networks.first { $0.report.subnet == claim.subnet && $0.report.name == claim.name }
+  }
+
+  var problems: [String] {
+    networks.compactMap { network in
+      guard let winner = network.winner else { return nil }
+      let (own, hosts) = (network.report, network.report.hosts.abridged ?? "")
+      let fault: String =
+        own.state == .split
+        ? "has \(winner.subnet) on \(winner.hosts.abridged ?? "") but \(own.subnet) on \(hosts), "
+          + "and the two parts cannot reach each other"
+        : "is blocked, because its subnet \(own.subnet) overlaps the network \(winner.name)"
+      return "the network \(own.name) \(fault): on \(hosts), remove the network and create it "
+        + "again (compose down, then compose up)"
+    }
+  }
+}

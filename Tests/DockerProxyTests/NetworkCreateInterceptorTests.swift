@@ -1,0 +1,37 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import FoundationEssentials
+import Inet
+import Reports
+import Testing
+
+@testable import DockerProxy
+
+@Suite struct NetworkCreateInterceptorTests {
+  private func ipam(after fields: String, driver: String = "weft") throws -> JSONValue? {
+    let subnet = try #require(IPv4Prefix("10.41.77.0/24"))
+    let body: String = #"{"Name":"shop","Driver":"\#(driver)"\#(fields)}"#
+    return try NetworkCreateInterceptor(driver: "weft") { _ in subnet }.rewrite(Array(body.utf8))
+      .map { try JSONCoding.decode(JSONValue.self, from: Data($0))["IPAM"] }
+  }
+
+  @Test(arguments: ["", #","IPAM":null"#, #","IPAM":{"Driver":"default","Config":[]}"#])
+  func aNetworkWithoutASubnetGetsTheOneForItsName(fields: String) throws {
+    let ipam = try #require(try ipam(after: fields))
+    #expect(ipam["Driver"].string == "weft" && ipam["Options"]["name"].string == "shop")
+    #expect(ipam["Config"].elements.map { $0["Subnet"].string } == ["10.41.77.0/24"])
+  }
+
+  @Test func aGivenSubnetStaysAndGetsNoName() throws {
+    let ipam = try #require(try ipam(after: #","IPAM":{"Config":[{"Subnet":"10.40.0.0/24"}]}"#))
+    #expect(ipam["Driver"].string == "weft" && ipam["Options"] == .null)
+    #expect(ipam["Config"].elements.map { $0["Subnet"].string } == ["10.40.0.0/24"])
+  }
+
+  @Test func otherNetworksAreForwardedUnchanged() throws {
+    #expect(try ipam(after: "", driver: "bridge") == nil)
+    for fields in [#","IPAM":{"Driver":"weft"}"#, #","Options":{"parent":"eth1.7"}"#, ",,"] {
+      #expect(try ipam(after: fields) == nil)
+    }
+  }
+}
