@@ -43,6 +43,7 @@ import Testing
     var firewall = HostEndFirewall()
     var error: HostNetworkError?
     var attemptCount = 0
+    var unblockedPorts: Set<String>?
 
     func install(_ new: HostEndFirewall) throws(HostNetworkError) {
       attemptCount += 1
@@ -52,6 +53,8 @@ import Testing
 
     func isIntact() -> Bool { !firewall.isEmpty }
     func filteredNamespaces() -> [NamespaceReference] { firewall.filteredNamespaces }
+    func runningBridgePorts() -> Set<String> { ["veth1"] }
+    func blockBridgePorts(except running: Set<String>?) { unblockedPorts = running }
   }
 
   private final class Machine: IdleHost, @unchecked Sendable {
@@ -74,7 +77,12 @@ import Testing
     }
 
     func hostEndNetfilter() -> any HostEndNetfilter { tables }
-    func containerNamespace(at path: String) -> UInt64 { UInt64(path.suffix(1)) ?? 0 }
+
+    /// Docker has yet to create the namespace of container 7.
+    func containerNamespace(at path: String) throws(HostNetworkError) -> UInt64 {
+      guard !path.hasSuffix("7") else { throw .namespaceMissing(path: path) }
+      return UInt64(path.suffix(1)) ?? 0
+    }
 
     func pass(_ event: Event) {
       var outbox = EventOutbox()
@@ -148,6 +156,15 @@ import Testing
     host.allow("11.0.0.0", "255.255.255.255")
     #expect(server.accepts(from: "172.17.0.3") && server.accepts(from: "172.17.0.5"))
     #expect(!server.accepts(from: "172.17.0.4"))
+  }
+
+  @Test func newBridgePortsAreBlockedUntilARestrictedContainerHasItsTable() throws {
+    try host.attach(7, isDocker: true, isAwaited: true)
+    #expect(host.tables.unblockedPorts == nil)
+    host.pass(.filters([PortIndex(7): PortFilter(egress: [FilterRule("none", admits: false)])]))
+    #expect(host.tables.unblockedPorts == ["veth1"])
+    let container = try host.attach(7, isDocker: true)
+    #expect(host.tables.unblockedPorts == nil && !container.firewall.isEmpty)
   }
 
   @Test func isolationBlocksOnlyContainersOfOtherSubnets() throws {

@@ -54,7 +54,7 @@ struct HostEndEnforcer {
     }
   }
 
-  private mutating func connect() throws(HostNetworkError) -> any HostEndNetfilter {
+  mutating func connect() throws(HostNetworkError) -> any HostEndNetfilter {
     if let connection { return connection }
     let new: any HostEndNetfilter = try host.hostEndNetfilter()
     connection = new

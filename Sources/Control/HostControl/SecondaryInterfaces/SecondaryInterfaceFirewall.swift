@@ -71,6 +71,9 @@ package final class SecondaryInterfaceFirewall: Component {
   /// By netnsid.
   private var namespaces: [Int32: Namespace] = [:]
   private var starting: [PortIndex: StartingContainer] = [:]
+  /// The ports whose namespace Docker has yet to create.
+  private var awaitedPorts: [PortIndex] = []
+  private var startingPorts = StartingPortGuard()
   /// Only for Docker's containers.
   private var bindings: [PortIndex: Bindings] = [:]
   private var hostEnds: HostEndEnforcer
@@ -117,6 +120,7 @@ package final class SecondaryInterfaceFirewall: Component {
       audit()
       hostEnds.audit()
       expireAwaitedBindings()
+      startingPorts.tick()
     default: break
     }
   }
@@ -137,12 +141,15 @@ package final class SecondaryInterfaceFirewall: Component {
     hasReconciled = true
     for id in pendingScans { scan(id) }
     if needsCompiling || !retries.isEmpty { installAll() }
+    let unprotected: [PortIndex] = awaitedPorts.filter { filters[$0] != nil }
+    startingPorts.update(unprotected) { try? hostEnds.connect() }
     (needsGrouping, needsCompiling, pendingScans, retries) = (false, false, [], [])
   }
 
   /// Removes all tables, when the daemon stops and detaches its containers.
   package func removeAll() {
     group([:])
+    startingPorts.update([]) { try? hostEnds.connect() }
     hostEnds.enforce(HostEndFirewall())
   }
 
@@ -222,11 +229,13 @@ package final class SecondaryInterfaceFirewall: Component {
   /// Docker 28 creates the namespace before it joins a network, and starts the process afterwards.
   private func findStartingContainers(among awaited: [PortIndex: AttachmentRecord]) {
     let previous: [PortIndex: StartingContainer] = starting
-    starting = [:]
+    (starting, awaitedPorts) = ([:], [])
     for (port, record) in awaited where record.vlan == nil {
-      guard let inode = try? dependencies.host.containerNamespace(at: record.namespacePath),
-        namespaceID(of: inode) == nil
-      else { continue }
+      guard let inode = try? dependencies.host.containerNamespace(at: record.namespacePath) else {
+        awaitedPorts.append(port)
+        continue
+      }
+      guard namespaceID(of: inode) == nil else { continue }
       let reference = NamespaceReference(path: record.namespacePath, inode: inode)
       starting[port] =
         previous[port]?.reference == reference ? previous[port] : .init(reference: reference)

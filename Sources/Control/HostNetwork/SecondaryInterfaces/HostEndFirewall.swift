@@ -68,4 +68,8 @@ package protocol HostEndNetfilter: AnyObject {
   func isIntact() throws(HostNetworkError) -> Bool
   /// Returns the `filteredNamespaces` that any daemon installed last.
   func filteredNamespaces() throws(HostNetworkError) -> [NamespaceReference]
+  /// Returns the names of Docker's bridge ports whose containers have their interface.
+  func runningBridgePorts() throws(HostNetworkError) -> Set<String>
+  /// Drops the IP packets of Docker's other bridge ports, including future ones. Nil ends that.
+  func blockBridgePorts(except running: Set<String>?) throws(HostNetworkError)
 }

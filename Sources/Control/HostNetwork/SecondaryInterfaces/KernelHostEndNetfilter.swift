@@ -50,6 +50,15 @@ final class KernelHostEndNetfilter: HostEndNetfilter {
     }
   }
 
+  func runningBridgePorts() throws(HostNetworkError) -> Set<String> {
+    var routing = try NetlinkSocket()
+    return Set(try routing.links().filter(StartingPortTable.isRunning).map(\.name))
+  }
+
+  func blockBridgePorts(except running: Set<String>?) throws(HostNetworkError) {
+    try update(StartingPortTable.table, to: running.map(StartingPortTable.builder) ?? .init())
+  }
+
   private static func isValidComment(_ text: String) -> Bool {
     text.utf8.count <= commentLengthMax
       && text.utf8.allSatisfy { 32..<127 ~= $0 && $0 != UInt8(ascii: "\"") }
