@@ -329,11 +329,11 @@ let upperLayers: [Target] = [
       "ControlClient", "ControlPlane", "Flows", "HostNetwork", "IPAM", "Inet", "Mesh", "Policy",
       "ReportText", "Reports", logging, nioCore, nioHTTP1, nioPosix,
     ]),
-  module("DockerProxy", ["CLinux", "ControlClient", "Inet", "Reports"], settings: quick),
+  module("DockerProxy", ["CLinux", "ControlClient", "Inet", "Policy", "Reports"], settings: quick),
   module(
     "DockerPlugin",
     [
-      "ControlAPI", "ControlClient", "ControlPlane", "DockerProxy", "HostNetwork", "Inet",
+      "ControlAPI", "ControlClient", "ControlPlane", "DockerProxy", "HostNetwork", "Inet", "Policy",
       "Reports", logging,
     ]),
   module(

@@ -156,6 +156,8 @@ extension FakeControlService {
     },
     .on(API.attachDocker) { _, _ in throw absent },
     .on(API.detachDocker) { _, _ in throw absent },
+    .on(API.drainDocker) { _, _ in throw absent },
+    .on(API.applyPodmanLabels) { _, _ in throw absent },
     .on(API.listServices) { _, _ in [] },
     .on(API.addService) { _, _ in throw absent },
     .on(API.bindService) { _, _ in throw absent },

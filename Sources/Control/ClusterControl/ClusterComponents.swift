@@ -84,9 +84,10 @@ package final class ClusterComponents {
   /// Nil if there are no policies or services and this host is not a Kubernetes node.
   package var report: ClusterReport? {
     let kubernetes: ClusterReport.Kubernetes? = directory.kubernetesReport
-    guard policies.count + balancer.count > 0 || kubernetes != nil else { return nil }
+    let policyCount: Int = policies.count + policies.labelPolicyCount
+    guard policyCount + balancer.count > 0 || kubernetes != nil else { return nil }
     var report = ClusterReport(
-      policies: policies.count, restricted: policies.restrictedCount, services: balancer.count,
+      policies: policyCount, restricted: policies.restrictedCount, services: balancer.count,
       own: balancer.reports)
     report.kubernetes = kubernetes
     return report

@@ -55,6 +55,7 @@ package final class ClusterStateReplicator: Component {
   private var log: ClusterAuditLog
   private var localContainers: LocalContainers
   private var membership: MeshMembership
+  private var labelServices: LabelServiceRegistry
   /// The local host's contribution to the view.
   private var base = ClusterView()
   /// The last published view.
@@ -76,6 +77,7 @@ package final class ClusterStateReplicator: Component {
       containerIdentities: saved.containerIdentities, names: names, suffix: suffix)
     let stored = ReplicatedRecords(Array(saved.documents.values), clock: saved.clock)
     documents = stored
+    labelServices = LabelServiceRegistry(options, saved: stored.hostRecords[name]?.labels)
     let wasServing = stored.hostRecords.keys.map { ($0, !stored.downHosts.contains($0)) }
     membership = MeshMembership(
       wasServing: Dictionary(uniqueKeysWithValues: wasServing),
@@ -102,12 +104,12 @@ package final class ClusterStateReplicator: Component {
       guard localContainers.record(one?.identity, at: port, isGuarded: isAwake, &outbox) else {
         return
       }
-    case .introduced(let port, let containerIdentity)
-    where containerIdentity != localContainers.containerIdentity(at: port):
-      localContainers.set(containerIdentity, at: port, &outbox)
+    case .introduced(let port, let containerIdentity):
+      guard localContainers.introduce(containerIdentity, at: port, &outbox) else { return }
     case .overlayAddresses(let addresses): base.own.addresses = addresses
     case .hostMAC(let mac) where keepsSource: base.own.gateway = mac
     case .configured where !localContainers.isComplete: localContainers.complete(&outbox)
+    case .configured(let options): guard labelServices.configure(options) else { return }
     default: return track(event, at: now, &outbox)
     }
     renew(&outbox)
@@ -119,6 +121,10 @@ package final class ClusterStateReplicator: Component {
     switch request {
     case .named(let entries): for entry in entries { localContainers.record(entry) }
     case .health(let health): base.own.health = health
+    case .declared(let ports, let declaration):
+      let changed: [Bool] = ports.map { localContainers.declare(declaration, at: $0, &outbox) }
+      guard changed.contains(true) else { return }
+    case .serviceAllocated(let id, let result): labelServices.finishAllocation(of: id, result)
     case .kubernetes(let state):
       feed.begin(at: state.revision, now: now)
       guard changeKubernetes(&outbox, by: { $0.replace(by: state) }) else { return }
@@ -177,6 +183,7 @@ package final class ClusterStateReplicator: Component {
     case .peersRestarting(let peers): record(peers, arePresent: true)
     case .peersForgotten(let peers): record(peers, arePresent: false)
     case .second:
+      if labelServices.tick() { renew(&outbox) }
       if membership.endStartupGrace(at: now) && isAwake || pendingWork.activeSecondsLeft == 1 {
         renew(&outbox)
       }
@@ -344,15 +351,24 @@ package final class ClusterStateReplicator: Component {
     base.own.nodeAddresses = base.kubernetes?.node?.addresses
     base.own.nodeIPv6Addresses = base.prefix == nil ? nil : base.kubernetes?.node?.ipv6Addresses
     base.own.members = localContainers.identifiedMembers
+    base.own.labels = nil
+    if hasLabels {
+      base.own.labels = labelServices.update(
+        labelled: Array(localContainers.labelledMembers.values), hosts: hostEntries,
+        created: documents.services, wallClock: dependencies.wallClock(), &outbox)
+    }
     pendingWork.hostRecord.isWanted = base.own != documents.hostRecords[name]
     let before: ClusterView = view
     view = base
     view.policies = documents.policies.sorted { $0.key < $1.key }.map(\.value)
     view.reportOnlyPolicies = documents.reportOnlyPolicies.sorted { $0.key < $1.key }.map(\.value)
     view.services = documents.services
+    if base.own.labels != nil { labelServices.addServices(to: &view) }
     view.indexContainers(hostEntries, after: before)
     storeAvailability(&outbox)
     outbox.send(.clusterViewChanged)
+    // This view may have ended the last service of labels.
+    if !isAwake { renew(&outbox) }
   }
 
   private var hostEntries: [ClusterView.HostEntry] {
@@ -427,7 +443,12 @@ extension ClusterStateReplicator {
   package var isAwake: Bool {
     pendingWork.activeSecondsLeft > 0 || base.kubernetes != nil || !documents.policies.isEmpty
       || documents.services.count > 0 || !base.held.isEmpty || isInDoubt
-      || !documents.reportOnlyPolicies.isEmpty
+      || !documents.reportOnlyPolicies.isEmpty || hasLabels
+  }
+
+  private var hasLabels: Bool {
+    !localContainers.labelledMembers.isEmpty || !labelServices.isIdle
+      || documents.labelledHosts.contains { $0 != name }
   }
 
   /// Whether some hosts may not know that their containers are wanted.
@@ -478,7 +499,9 @@ extension ClusterStateReplicator {
 
   package var problems: [String] {
     let full = "the cluster has too many policies, services or labels; remove some"
-    return (pendingWork.overflow > 0 ? [full] : []) + [kubernetesReport?.problem].compactMap(\.self)
+    let labels: [String] = hasLabels ? labelServices.problems(in: view) + view.labelProblems : []
+    return (pendingWork.overflow > 0 ? [full] + labels : labels)
+      + [kubernetesReport?.problem].compactMap(\.self)
       + (pendingWork.refusal.seconds > 0 ? [pendingWork.refusal.problem] : [])
       + documents.unreadable.sorted().prefix(8).map {
         "the \($0) cannot be read and is ignored here; run the same Weft version on all hosts"
@@ -497,7 +520,9 @@ extension ClusterStateReplicator {
       labels.merge(known.labels ?? [:]) { given, _ in given }
       pod = pod ?? known.pod
     }
-    return ContainerIdentity(labels: Labels.usable(labels), pod: pod)
+    var identity = ContainerIdentity(labels: Labels.usable(labels), pod: pod)
+    identity.declaration = ports.compactMap { containerIdentity(at: $0).declaration }.first
+    return identity
   }
 
   package func labels(at ports: [PortIndex]) -> [String: String] {

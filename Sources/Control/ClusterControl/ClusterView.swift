@@ -19,6 +19,7 @@ package struct ContainerRecord: Codable, Equatable {
   package var pod: String?
   /// The prefix lengths of `addresses`. Nil if the host runs an older version.
   package var lengths: [UInt8]?
+  package var declaration: ContainerDeclaration?
 
   /// The addresses with their prefix lengths; empty if the lengths are unknown.
   package var prefixes: [IPv4Prefix] {
@@ -39,6 +40,8 @@ package struct HostRecord: Codable, Equatable {
   var nodeIPv6Addresses: [IPv6Address]?
   /// The MAC address of the host's weft0, if `firewall.keep_source` is set.
   package var gateway: MACAddress?
+  /// Nil unless a container of the cluster declares a service or policy with labels.
+  var labels: HostLabelRecord?
 }
 
 /// The cluster state from which policy filters and service frontends are computed. Empty while
@@ -75,6 +78,8 @@ package struct ClusterView: Equatable {
   /// Policies that report violations without denying traffic, sorted by name.
   package var reportOnlyPolicies: [NetworkPolicy] = []
   package var services = ShardedDictionary<String, BalancedService>()
+  /// The definitions of the `services` that labels declare, with the same keys.
+  var labelServices: [String: LabelService] = [:]
   /// Nil outside of Kubernetes.
   package var kubernetes: KubernetesObjectCache?
   /// This host's containers.

@@ -17,6 +17,7 @@ package struct ContainerFilterBuilder {
   private let policies: [NetworkPolicy]
   /// Caches compiled rules and records the policies that did not fit.
   var compiler: PolicyCompiler
+  private var labelFilters: LabelFilterBuilder
   /// Caches the policies that select each local container.
   var selections: Selections = [:]
   /// The rule groups that `filters()` used.
@@ -28,6 +29,7 @@ package struct ContainerFilterBuilder {
   package init(_ view: ClusterView, namePort: UInt16?, workloadIndex: WorkloadIndex? = nil) {
     self.view = view
     self.namePort = namePort
+    labelFilters = LabelFilterBuilder(view)
     policies = view.policies + Array(view.kubernetes?.policies ?? ShardedDictionary())
     var workloadTracker = WorkloadTracker()
     if workloadIndex == nil { workloadTracker.track(view) }
@@ -67,6 +69,7 @@ package struct ContainerFilterBuilder {
     {
       filter.externalNames = .pending
     }
+    filter = labelFilters.restrict(filter, of: member, host: peers)
     if view.kubernetes != nil { filter.externalNames = .all }
     // Allow DNS to the host, except in Kubernetes, which has no such exemption and runs DNS in
     // pods.
@@ -96,7 +99,8 @@ package struct ContainerFilterBuilder {
     for port in view.ports.keys.sorted(by: { $0.number < $1.number }) {
       guard let member = view.ports[port] else { continue }
       let held: Set<FilterDirection> = view.held[port] ?? []
-      let selection: PolicyCompiler.Selection? = held.isEmpty ? select(member, at: port) : nil
+      var selection: PolicyCompiler.Selection? = held.isEmpty ? select(member, at: port) : nil
+      if member.declaration?.hasPolicy == true { selection = nil }
       let known: PortFilter? = selection.flatMap { shared[$0] }
       let filter: PortFilter =
         known ?? self.filter(of: member, host: view.own.addresses, held: held)

@@ -35,8 +35,18 @@ package final class LoadBalancerController: Component {
 
   /// Returns the services that may have changed, with nil for those that were removed.
   func apply(_ view: ClusterView, _ outbox: inout EventOutbox) -> [String: BalancedServiceReport?] {
+    let earlier: [String: LabelService] = catalog.view.labelServices
     let names: Set<String> = catalog.track(view)
     updatePlan(of: names, &outbox)
+    for id in names {
+      guard let service = view.labelServices[id] ?? earlier[id] else { continue }
+      let request: DNSControlRequest = .networkService(
+        service.name, in: service.subnet, address: view.labelServices[id]?.address.address,
+        replicas: catalog.reports[id]?.replicas.map(\.address) ?? [])
+      outbox.sendOncePublished(.names(request))
+      // The host may give its address back, and need another within the minute.
+      if !plan.unexposed.values.contains(service.subnet) { asked.remove(service.subnet) }
+    }
     let pods: [IPv4Address] = view.localPods
     if pods != localPods { outbox.send(.firewall(.localPods(pods))) }
     localPods = pods
@@ -109,7 +119,7 @@ extension LoadBalancerController {
 extension LoadBalancerController {
   /// The non-Kubernetes services, sorted by name.
   package var reports: [BalancedServiceReport] {
-    catalog.reports.keys.sorted().compactMap { catalog.reports[$0] }
+    catalog.reports.keys.sorted().compactMap { try? service(called: $0) }
   }
 
   /// The number of services, including Kubernetes Services.
@@ -161,7 +171,8 @@ extension LoadBalancerController {
 
 extension LoadBalancerController {
   package func service(called name: String) throws(ControlPlaneError) -> BalancedServiceReport {
-    guard let found = catalog.reports[name] else { throw .noService(name) }
+    guard var found = catalog.reports[name] else { throw .noService(name) }
+    found.published = catalog.view.labelServices[name]?.published.map(\.description)
     return found
   }
 

@@ -20,8 +20,10 @@ struct LocalContainers {
   /// Whether all attachments from the previous run have been restored.
   private(set) var isComplete: Bool = false
   private(set) var members: [PortIndex: ContainerRecord] = [:]
-  /// The members whose identity is known, sorted by MAC address.
+  /// The members whose identity or declaration is known, sorted by MAC address.
   private(set) var identifiedMembers: [ContainerRecord] = []
+  /// The members that declare a service or a policy.
+  private(set) var labelledMembers: [PortIndex: ContainerRecord] = [:]
   /// The DNS domain suffix, which records omit.
   private let suffix: String
 
@@ -60,6 +62,27 @@ struct LocalContainers {
     for port in members.filter({ $1.addresses.contains(entry.address) }).keys {
       updateMember(at: port)
     }
+  }
+
+  /// Sets the labels and pod name, and keeps the declaration. Returns false if nothing changed.
+  mutating func introduce(
+    _ new: ContainerIdentity, at port: PortIndex, _ outbox: inout EventOutbox
+  ) -> Bool {
+    var new: ContainerIdentity = new
+    new.declaration = new.declaration ?? containerIdentities[port]?.declaration
+    guard new != containerIdentity(at: port) else { return false }
+    set(new, at: port, &outbox)
+    return true
+  }
+
+  /// Returns false if nothing changed.
+  mutating func declare(
+    _ declaration: ContainerDeclaration?, at port: PortIndex, _ outbox: inout EventOutbox
+  ) -> Bool {
+    guard var new = containerIdentities[port], new.declaration != declaration else { return false }
+    new.declaration = declaration
+    set(new, at: port, &outbox)
+    return true
   }
 
   mutating func set(
@@ -110,10 +133,11 @@ struct LocalContainers {
     let (old, new): (ContainerRecord?, ContainerRecord?) = (members[port], member(at: port))
     guard old != new else { return }
     members[port] = new
+    labelledMembers[port] = new?.declaration?.hasLabels == true ? new : nil
     if let old, let index = identifiedMembers.firstIndex(of: old) {
       identifiedMembers.remove(at: index)
     }
-    guard let new, new.labels != nil else { return }
+    guard let new, new.labels != nil || new.declaration != nil else { return }
     let index: Int = identifiedMembers.partitionPoint { $0.mac.bits < new.mac.bits }
     identifiedMembers.insert(new, at: index)
   }
@@ -126,6 +150,7 @@ struct LocalContainers {
       mac: identity.mac, addresses: addresses,
       names: Set(hostnames.map { ClusterView.short($0, suffix: suffix) }).sorted(),
       labels: containerIdentities[port]?.labels, pod: containerIdentities[port]?.pod,
-      lengths: identity.addresses.map(\.length))
+      lengths: identity.addresses.map(\.length),
+      declaration: containerIdentities[port]?.declaration)
   }
 }

@@ -50,7 +50,7 @@ package final class PolicyController: Component {
     return evaluator
   }
 
-  private var isActive: Bool { count > 0 || !view.held.isEmpty }
+  private var isActive: Bool { count > 0 || !view.held.isEmpty || view.hasLocalLabelPolicies }
 
   func apply(_ view: ClusterView, at now: MeshInstant, _ outbox: inout EventOutbox) {
     let isUnchanged: Bool = view.held.isEmpty && view.hasSameFilters(as: self.view)
@@ -131,6 +131,8 @@ extension PolicyController {
 extension PolicyController {
   package var count: Int { view.policies.count + (view.kubernetes?.policies.count ?? 0) }
 
+  var labelPolicyCount: Int { view.labelPolicyReports.count }
+
   /// The number of local containers that have a filter.
   var restrictedCount: Int { lastEmitted.count }
 
@@ -143,6 +145,7 @@ extension PolicyController {
     return view.policies.map { report($0, .weft) }
       + view.reportOnlyPolicies.map { report($0, .reportOnly) }
       + (view.kubernetes?.policies.sorted ?? []).map { report($0, .kubernetes) }
+      + view.labelPolicyReports
   }
 
   package func reports(of source: PolicyReport.Source, called names: Set<String>) -> [PolicyReport]
@@ -199,7 +202,7 @@ extension PolicyController {
         }
       }
     }
-    let service: IPv4Address? = service(called: question.to)
+    let service: IPv4Address? = service(called: question.to, for: clients)
     let servers: [IPv4Address]
     if let service {
       servers = [service]
@@ -238,9 +241,9 @@ extension PolicyController {
   }
 
   /// Returns the address of the named Weft or Kubernetes service.
-  private func service(called text: String) -> IPv4Address? {
+  private func service(called text: String, for clients: [IPv4Address]) -> IPv4Address? {
     let name: String = view.short(text)
-    if let own = view.services[name]?.prefix { return own.address }
+    if let own = view.serviceName(text, for: clients) { return view.services[own]?.prefix?.address }
     return clusterService(called: name)?.clusterIP
   }
 

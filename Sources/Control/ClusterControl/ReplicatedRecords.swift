@@ -145,6 +145,8 @@ struct ReplicatedRecords {
   private(set) var hostRecords: [PeerName: HostRecord] = [:]
   /// The hosts whose records have `isDown`.
   private(set) var downHosts: Set<PeerName> = []
+  /// The hosts whose containers declare services or policies with labels.
+  private(set) var labelledHosts: Set<PeerName> = []
   /// Keys of records that cannot be decoded here. They are still stored and relayed.
   private(set) var unreadable: Set<String> = []
   /// Keys of policies that are disabled because their newer version did not fit.
@@ -272,6 +274,9 @@ struct ReplicatedRecords {
     } else if document.kind != .host {
       removals.add(key, size: document.size, at: document.removedAt ?? removals.clock)
     }
+    if document.kind == .host, hostRecords[document.writer]?.labels?.isActive == true {
+      labelledHosts.insert(document.writer)
+    }
     return true
   }
 
@@ -302,6 +307,7 @@ struct ReplicatedRecords {
     if document.kind == .host {
       hostRecordHashes[document.writer] = nil
       downHosts.remove(document.writer)
+      labelledHosts.remove(document.writer)
     } else {
       let (hash, bucket): (UInt64, UInt8) = (document.hash, document.bucket)
       ruleDigest.remove(hash, from: bucket)

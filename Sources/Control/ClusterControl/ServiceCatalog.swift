@@ -2,6 +2,7 @@
 
 internal import ControlEvents
 internal import Inet
+internal import Policy
 internal import Reports
 
 /// Incrementally matches services with their replicas.
@@ -88,7 +89,8 @@ struct ServiceCatalog {
   private static func terms(of member: ContainerRecord?, at address: IPv4Address) -> [Term] {
     guard let member else { return [] }
     guard let labels = member.labels else { return [.address(address)] }
-    let names: [Term] = member.names.map(Term.name)
+    var names: [Term] = member.names.filter { !$0.contains("@") }.map(Term.name)
+    if let id = member.labelService(at: address) { names.append(.name(id)) }
     return [.address(address)] + names + labels.map { Term.label(key: $0, value: $1) }
   }
 
@@ -110,6 +112,9 @@ struct ServiceCatalog {
     var weights: [IPv4Address: UInt16] = [:]
     for (mark, weight) in service.selectors {
       for address in replicas(matching: mark, at: service.prefix) { weights[address] = weight }
+    }
+    for address in weights.keys where indexed[address]?.member.declaration?.state == .stopping {
+      weights[address] = 0
     }
     return BalancedServiceReport(
       service,
@@ -149,7 +154,10 @@ struct ServiceCatalog {
   ) -> BalancedServiceReport.State {
     let container: ClusterView.ContainerEntry? = indexed[replica]
     let results: ReplicaHealth = container.map { health[$0.peer] ?? [:] } ?? view.own.health
-    let hasPassed: Bool? = service.check == nil ? true : results[service.key(of: replica)]
+    var hasPassed: Bool? = service.check == nil ? true : results[service.key(of: replica)]
+    if view.labelServices[service.name] != nil, let state = container?.member.declaration?.state {
+      hasPassed = state == .starting ? nil : state != .failing
+    }
     if hasPassed == false { return .failing }
     if let container, container.availability != .serving { return .unreachable }
     return hasPassed == nil ? .unchecked : .up

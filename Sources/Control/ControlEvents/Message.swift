@@ -102,6 +102,8 @@ package indirect enum DNSControlRequest {
   case inNamespace(Int32, behind: String)
   /// Subscribes to the addresses of these overlay DNS names.
   case namesWanted(Set<String>)
+  /// Sets or, without an address, removes a service whose name exists only in one subnet.
+  case networkService(String, in: IPv4Prefix, address: IPv4Address?, replicas: [IPv4Address])
 }
 
 package indirect enum FailClosedRequest {
@@ -128,6 +130,10 @@ package indirect enum ReplicatorRequest {
   case named([GossipedDNSRecord])
   /// The results of all health checks that this host runs.
   case health(ReplicaHealth)
+  /// Replaces what the runtime knows of the container at these ports.
+  case declared([PortIndex], ContainerDeclaration?)
+  /// The result of `Effect.allocateService`.
+  case serviceAllocated(String, Result<IPv4Prefix, ControlPlaneError>)
   /// The full state from the Kubernetes API server.
   case kubernetes(KubernetesState)
   /// An incremental Kubernetes update and its encoded size in bytes.
@@ -207,6 +213,10 @@ package indirect enum Effect {
   case answerChecks([UInt16: HealthResponse])
   /// Assigns the host an address in a subnet.
   case expose(IPv4Prefix)
+  /// Undoes `expose`.
+  case hide(IPv4Prefix)
+  /// Allocates the address of a service that labels declare.
+  case allocateService(String, in: IPv4Prefix)
 }
 
 /// The queue of messages that components have sent and the dispatcher has yet to deliver.

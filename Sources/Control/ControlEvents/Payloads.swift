@@ -3,6 +3,7 @@
 package import HostNetwork
 package import Inet
 package import Mesh
+package import Policy
 package import Reports
 package import Routing
 
@@ -76,6 +77,8 @@ package struct ContainerIdentity: Codable, Equatable {
   package var labels: [String: String]?
   /// The Kubernetes pod, as `namespace/name`.
   package var pod: String?
+  /// Set by `ReplicatorRequest.declared`, possibly before the labels are known.
+  package var declaration: ContainerDeclaration?
 
   package init(labels: [String: String]? = nil, pod: String? = nil) {
     self.labels = labels

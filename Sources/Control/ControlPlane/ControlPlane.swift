@@ -372,6 +372,8 @@ package actor ControlPlane {
         self?.enqueue { $0.dispatcher.cluster.health.setTakenPorts(taken) }
       }
     case .expose(let subnet): Task { await expose(forServicesIn: subnet) }
+    case .hide(let subnet): Task { await hide(forServicesIn: subnet) }
+    case .allocateService(let id, let subnet): Task { await allocate(service: id, in: subnet) }
     case .grant(let number, let result):
       waiting.removeValue(forKey: number)?.resume(returning: result)
     }

@@ -3,6 +3,7 @@
 import ControlAPI
 import FoundationEssentials
 import Inet
+import Policy
 import Reports
 
 // Handles containers created through the Docker API proxy. Docker calls the network driver each
@@ -125,7 +126,11 @@ extension ContainerWatcher {
       isolated: records[short]?.isolated ?? (isFound ? true : nil),
       multicastRoute: records[short]?.multicastRoute)
     wanted.resolver = ResolverOptions(servers: arrival.servers)
-    return try await service.join(endpoint, wanted, isSwarms: false, mtu: nil)
+    let declaration: ContainerDeclaration? = await labels.declaration(
+      ofStarting: arrival.endpoint.container)
+    let made = try await service.join(endpoint, wanted, isSwarms: false, mtu: nil)
+    try await service.declare(declaration, in: wanted.netns)
+    return made
   }
 
   /// Returns the static routes that Docker should add in the container.

@@ -26,6 +26,7 @@ package actor ContainerWatcher {
     let hasOwnServers: Bool
     /// The name in `docker ps`.
     var name: String?
+    var stopSignal: String?
   }
 
   let service: any DockerPluginBackend
@@ -36,12 +37,18 @@ package actor ContainerWatcher {
   let fixed: StaticIPReservations
   private let stopped: StoppedContainerRecovery
   let links: NamespaceSymlinks
+  let labels: DockerLabelReader
+  let replicas: ReplicaTracker
   private let logger: Logger
   // Keyed by short container ID.
   private(set) var records: [String: SavedDockerPluginState.Container]
   var known: [String: ContainerState] = [:]
   /// The last error of each container whose reconciliation must be retried.
   private var failures: [String: String] = [:]
+  /// The containers that have Weft's labels but are not on the overlay.
+  var unattached: [String: (name: String, process: Int32)] = [:]
+  /// When the last inspection that was applied to each container began.
+  private var inspectedAt: [String: ContinuousClock.Instant] = [:]
   /// Per-container locks. An entry means locked and holds the waiters.
   private var turns: [String: [CheckedContinuation<Void, Never>]] = [:]
   /// Keyed by endpoint ID.
@@ -66,6 +73,8 @@ package actor ContainerWatcher {
     resolver = DockerDNSSettingsSync(service, settings: settings, engineSocket: engineSocket)
     engine = DockerEngineClient(socketPath: engineSocket)
     fixed = driver.fixed
+    labels = DockerLabelReader(service, engine, saved: records.labels)
+    replicas = ReplicaTracker(service.control)
     stopped = StoppedContainerRecovery(engine, driver, called: name, logger: logger)
     links = NamespaceSymlinks(directory: "\(directory)/\(DockerName.linkDirectory)")
   }
@@ -88,6 +97,7 @@ package actor ContainerWatcher {
           }
         }
       }
+      await labels.setEngineUp(false)
     } while (try? await Task.sleep(for: .milliseconds(500))) != nil
     await retries
   }
@@ -108,6 +118,11 @@ package actor ContainerWatcher {
     concernedBy news: DockerEngineClient.Update
   ) async throws(ServiceError) -> Set<String> {
     if case .changed(let identifier) = news { return [Self.short(identifier)] }
+    if case .signalled(let identifier, let signal) = news {
+      await handle(signal: signal, to: Self.short(identifier))
+      return []
+    }
+    await labels.setEngineUp(true)
     await resolver.readSettings()
     // Docker removes a network even if its driver does not respond.
     for network in await networks.identifiers where try await !engine.hasNetwork(network) {
@@ -123,7 +138,7 @@ package actor ContainerWatcher {
     Task { [stopped] in await stopped.startFailed() }
     let holding = await service.holders().compactMap { DockerName.container(linkedBy: $0.holder) }
     return Set(try await engine.running().map(Self.short) + holding)
-      .union(records.keys).union(known.keys)
+      .union(records.keys).union(known.keys).union(await labels.restrictedContainers)
   }
 
   private func reconcile(at short: String) async {
@@ -131,6 +146,7 @@ package actor ContainerWatcher {
     do throws(ServiceError) {
       // Inspect outside the lock to avoid deadlock: inspection waits for a start, which needs the
       // lock.
+      let began: ContinuousClock.Instant = .now
       let container = try await inspect(short)
       let ours: [String: Bool] = await networks.internals
       let isDetached: Bool = records[short]?.addresses.isEmpty == true
@@ -139,7 +155,14 @@ package actor ContainerWatcher {
         resolvesViaHost: container?.resolvesViaHost(among: ours, isDetached: isDetached) ?? false)
       try await inTurn(of: short) { () throws(ServiceError) in
         guard let container else { return try await forget(short) }
-        guard container.hasNamespace, NamespaceSymlinks.lives(container.State.Pid) else { return }
+        // An older result must not overwrite a newer health status.
+        guard began >= inspectedAt[short] ?? began else { return }
+        inspectedAt[short] = began
+        guard NamespaceSymlinks.lives(container.State.Pid) else {
+          // Remembers policy labels for a start during which Docker does not answer.
+          return _ = try await labels.declaration(of: container)
+        }
+        guard container.hasNamespace else { return try await applyLabels(of: container) }
         if !(await isAttached(short, in: NamespaceSymlinks.namespace(of: container.State.Pid))),
           let wanted = try wishes(of: short, Self.wishes(in: container))
         {
@@ -243,6 +266,7 @@ package actor ContainerWatcher {
   /// Updates a container's DNS records and labels, removing stale records.
   private func name(_ container: DockerContainer) async throws(ServiceError) {
     let (short, sandbox) = (container.shortIdentifier, container.NetworkSettings.SandboxKey)
+    try await applyLabels(of: container)
     await service.record(
       container.resolverOptions(among: await networks.internals),
       inNamespaces: [sandbox, links.path(short)].compactMap(\.self))
@@ -260,7 +284,8 @@ package actor ContainerWatcher {
     let gone = known[short]?.names.subtracting(names) ?? []
     known[short] = ContainerState(
       identifier: container.Id, sandbox: sandbox, names: names,
-      hasOwnServers: !container.servers.isEmpty, name: container.name)
+      hasOwnServers: !container.servers.isEmpty, name: container.name,
+      stopSignal: container.stopSignal)
     for name in Array(gone) + Array(names) {
       let request = DNSRecordRequest(
         hostname: name.hostname, container: container.Id, addresses: [name.address])
@@ -277,6 +302,10 @@ package actor ContainerWatcher {
         guard [.invalidRequest, .notFound].contains(error.kind) else { throw error }
         logger.info("no name", metadata: ["container": "\(short)", "reason": "\(error.message)"])
       }
+    }
+    for endpoint in (container.NetworkSettings.Networks ?? [:]).values {
+      guard let address = IPv4Address(endpoint.IPAddress ?? "") else { continue }
+      await service.register(withheld: endpoint.withheldAliases, of: container.Id, at: address)
     }
     var labels = (container.Config.Labels ?? [:]).merging(records[short]?.labels ?? [:]) { $1 }
     labels[DockerProxyEndpointOptions.label] = nil
@@ -299,7 +328,9 @@ package actor ContainerWatcher {
       try await service.takeBack(nil, of: holder)
     }
     try await record(nil, of: short)
-    known[short] = nil
+    (known[short], unattached[short], inspectedAt[short]) = (nil, nil, nil)
+    await labels.forget(short)
+    await replicas.forget(short)
   }
 
   func record(
@@ -355,6 +386,8 @@ extension ContainerWatcher {
         if records[short]?.addresses.isEmpty == true { try await record(nil, of: short) }
         let report: AttachmentReport = try await attach(
           short, process: process, wishes(of: short, request.addresses) ?? [])
+        try await service.declare(
+          labels.declaration(ofStarting: request.container), in: report.netns)
         await register(
           request.names ?? [], of: request.container, at: report.addresses,
           sandbox: known[short]?.sandbox)
@@ -473,7 +506,7 @@ extension ContainerWatcher {
   /// Returns current problems with containers, networks and the daemon.json at `path`.
   package func problems(settings path: String) async -> [String] {
     var found = failures.sorted { $0.key < $1.key }.map { "the container \($0): \($1)" }
-    found += await networks.problems
+    found += await networks.problems + labelProblems
     let deaf = known.filter { !$1.names.isEmpty && !$1.hasOwnServers }.keys.sorted()
     guard let first = deaf.first, let exposed = await service.nameService()?.addresses
     else { return found }

@@ -16,6 +16,7 @@ struct DockerEngineClient: Sendable {
     case connected
     /// An event occurred for the container with this ID.
     case changed(String)
+    case signalled(String, signal: String)
   }
 
   let socketPath: String
@@ -38,10 +39,17 @@ struct DockerEngineClient: Sendable {
     var container: String? {
       Action.hasSuffix("connect") ? Actor.Attributes?["container"] : Actor.ID
     }
+
+    var update: Update? {
+      guard let container, DockerName.isIdentifier(container) else { return nil }
+      return Action == "kill"
+        ? .signalled(container, signal: Actor.Attributes?["signal"] ?? "") : .changed(container)
+    }
   }
 
   private static let filters: String =
-    #"{"type":["container","network"],"event":["create","start","destroy","rename","connect"]}"#
+    #"{"type":["container","network"],"event":["create","start","destroy","rename","connect","#
+    + #""health_status","kill","pause","unpause"]}"#
 
   /// Inspects a container by name or ID; nil if it does not exist. Docker blocks this call while
   /// the container is starting.
@@ -97,8 +105,7 @@ struct DockerEngineClient: Sendable {
       DispatchQueue(label: "weft.docker").async {
         var news: [Update] = [.connected]
         try? exchange.track("/events?filters=\(FormParameters.encoded(Self.filters))") { lines in
-          news += lines.compactMap { try? JSONCoding.decode(Event.self, from: Data($0)).container }
-            .filter { DockerName.isIdentifier($0) }.map { .changed($0) }
+          news += lines.compactMap { try? JSONCoding.decode(Event.self, from: Data($0)).update }
           for one in news { guard case .enqueued = continuation.yield(one) else { return false } }
           news = []
           return !isOver.load(ordering: .relaxed)
@@ -133,10 +140,10 @@ struct DockerEngineClient: Sendable {
   }
 
   private func send(
-    _ method: String, _ path: String, _ body: [UInt8]? = nil
+    _ method: String, _ path: String, _ body: [UInt8]? = nil, timeout: Duration = .seconds(10)
   ) async -> HTTPClientResponse? {
     let exchange = HTTPExchange(
-      socketPath: socketPath, timeout: .seconds(10), responseLengthMax: 16 << 20)
+      socketPath: socketPath, timeout: timeout, responseLengthMax: 16 << 20)
     return await withCheckedContinuation { continuation in
       // A private serial queue always gets a thread, however many other calls are blocked.
       DispatchQueue(label: "weft.docker").async {
@@ -147,8 +154,11 @@ struct DockerEngineClient: Sendable {
     }
   }
 
-  private func get<Value: Decodable>(_ path: String) async throws(ServiceError) -> Value? {
-    let answer: HTTPClientResponse? = await send("GET", path)
+  /// Returns nil on status 404.
+  func get<Value: Decodable>(
+    _ path: String, timeout: Duration = .seconds(10)
+  ) async throws(ServiceError) -> Value? {
+    let answer: HTTPClientResponse? = await send("GET", path, timeout: timeout)
     guard answer?.status != 404 else { return nil }
     guard let answer, answer.status == 200,
       let value = try? JSONCoding.decode(Value.self, from: Data(answer.body))

@@ -3,6 +3,7 @@
 package import ControlAPI
 package import ControlPlane
 package import Inet
+package import Policy
 package import Reports
 
 /// The Docker-specific operations of the daemon.
@@ -51,6 +52,8 @@ package protocol DockerPluginBackend: ControlService {
   func keep(
     network: SavedDockerPluginState.Network?, as identifier: String) async throws(ServiceError)
 
+  /// Persists the policy labels of a container, or deletes them if nil.
+  func keep(labels: ContainerDeclaration?, as identifier: String) async throws(ServiceError)
   /// Persists a container record, or deletes it if nil.
   func keep(
     container: SavedDockerPluginState.Container?, as identifier: String) async throws(ServiceError)
@@ -119,6 +122,10 @@ package struct SavedDockerPluginState: Sendable {
   package var networks: [String: Network] = [:]
   /// Keyed by short container ID.
   package var containers: [String: Container] = [:]
+  /// Keyed by short container ID.
+  package var labels: [String: ContainerDeclaration] = [:]
+  /// Keyed by full container ID.
+  package var podmanReplicas: [String: PodmanLabelsRequest] = [:]
 
   package init() {}
 }

@@ -73,6 +73,7 @@ package struct DockerPluginDispatcher: Sendable {
     case "NetworkDriver.EndpointOperInfo": return DockerPluginResponse.EndpointInfo()
     case "NetworkDriver.Join":
       if let answer = try await watch?.join(read()) { return answer }
+      try await networks.identify(read(), as: watch?.labels.container(joining: read()))
       return try await networks.join(read(), in: scope)
     case "NetworkDriver.DeleteEndpoint":
       try await watch?.drop(endpoint: read())

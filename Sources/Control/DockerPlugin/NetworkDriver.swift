@@ -2,6 +2,7 @@
 
 import ControlAPI
 import ControlPlane
+import DockerProxy
 import Inet
 import Logging
 import Reports
@@ -12,6 +13,8 @@ actor NetworkDriver {
   private struct Interface {
     let address: IPv4Prefix
     let mac: MACAddress
+    let withheldAliases: [String]
+    var container: DockerLabelReader.StartingContainer?
   }
 
   private let service: any DockerPluginBackend
@@ -213,9 +216,19 @@ actor NetworkDriver {
     let given = request.interface?.mac.flatMap { MACAddress($0) }
     // Docker's scheme: 02:42 followed by the IPv4 address.
     let mac = given ?? MACAddress(bits: 0x0242_0000_0000 | UInt64(address.address.bits))
-    interfaces[request.endpointID] = Interface(address: address, mac: mac)
+    interfaces[request.endpointID] = Interface(
+      address: address, mac: mac,
+      withheldAliases: ServiceAliases.withheld(
+        in: request.options?.compactMapValues(\.string) ?? [:]))
     return DockerPluginResponse.Endpoint(
       Interface: given == nil ? .init(MacAddress: "\(mac)") : nil)
+  }
+
+  /// Call before `join`.
+  func identify(
+    _ request: DockerPluginRequest.Endpoint, as container: DockerLabelReader.StartingContainer?
+  ) {
+    interfaces[request.endpointID]?.container = container
   }
 
   func join(
@@ -260,6 +273,11 @@ actor NetworkDriver {
     }
     let made = try await service.join(
       request.endpointID, wanted, isSwarms: network?.isSwarms ?? false, mtu: network?.mtu)
+    try await service.declare(interface.container?.declaration, in: request.sandboxKey)
+    if let container = interface.container?.identifier {
+      await service.register(
+        withheld: interface.withheldAliases, of: container, at: interface.address.address)
+    }
     guard wanted.interface == nil else { return .init(InterfaceName: nil, StaticRoutes: []) }
     return DockerPluginResponse.Join(
       InterfaceName: .init(SrcName: made.name, DstPrefix: made.prefix),

@@ -3,6 +3,7 @@
 import ControlClient
 import FoundationEssentials
 import Inet
+import Policy
 import Reports
 
 /// Rewrites container creation requests and connects the new container to the overlay.
@@ -48,8 +49,21 @@ struct ContainerCreateInterceptor {
 
   /// Rewrites a creation request. Returns nil to forward it unchanged.
   func change(_ message: BufferedHTTPMessage) throws(ProxyError) -> RewrittenRequest? {
-    guard var request = ContainerCreateRequest(target: message.head.target, body: message.content),
-      let networks = request.networks, let isOnOverlay = try hasOverlay(among: networks)
+    guard let request = ContainerCreateRequest(target: message.head.target, body: message.content)
+    else { return nil }
+    do { _ = try NetworkLabels(request.labels) } catch { throw ProxyError(400, error.description) }
+    if let rewritten = try attach(request, of: message) { return rewritten }
+    guard let key = NetworkLabels.Key.allCases.first(where: { request.labels[$0.rawValue] != nil })
+    else { return nil }
+    let warning: String = "the label \(key.rawValue) has no effect without a Weft network"
+    return RewrittenRequest(body: message.content, isJoining: false, warnings: [warning])
+  }
+
+  private func attach(
+    _ request: ContainerCreateRequest, of message: BufferedHTTPMessage
+  ) throws(ProxyError) -> RewrittenRequest? {
+    var request: ContainerCreateRequest = request
+    guard let networks = request.networks, let isOnOverlay = try hasOverlay(among: networks)
     else { return nil }
     let isAsked: Bool = request.environment.contains { $0.hasPrefix("WEAVE_CIDR=") }
     if isAsked, try Self.wishes(in: request.environment) == nil { return nil }
@@ -64,8 +78,10 @@ struct ContainerCreateInterceptor {
       return RewrittenRequest(body: message.content, isJoining: false, warnings: [advice])
     }
     let warnings: [String] = isJoining && networks.contains("bridge") ? bridgeWarnings() : []
+    request.markOwnLabels(nonce: .random(in: .min ... .max))
     if let domain = try domain(), settings.setsResolver {
       request.put(resolver: DNSStatusReport.resolverAddress)
+      request.withholdServiceAliases(where: ReplicaInterceptor(settings).isOverlay)
       if isJoining {
         let network = ProxyNetwork(docker, driver: settings.driver)
         request.putHostName(in: domain, remapsUsers: try network.remapsUsers())

@@ -2,6 +2,7 @@
 
 import FoundationEssentials
 import Inet
+import Policy
 import Reports
 
 /// A `POST /containers/create` request of any Docker API version.
@@ -45,6 +46,12 @@ struct ContainerCreateRequest {
 
   var environment: [String] { body[anyCase: "Env"].elements.compactMap(\.string) }
 
+  /// Without the image's labels, which Docker adds later.
+  var labels: [String: String] {
+    guard case .object(let labels) = body[anyCase: "Labels"] else { return [:] }
+    return labels.compactMapValues(\.string)
+  }
+
   /// Whether Compose creates the container on the network that it adds to a file without networks.
   var isOnComposeDefaultNetwork: Bool {
     guard let project = body[anyCase: "Labels"]["com.docker.compose.project"].string else {
@@ -77,6 +84,24 @@ struct ContainerCreateRequest {
     switch body[anyCase: "Labels"] {
     case .null, .object: body[anyCase: "Labels"][label] = .text("true")
     default: break
+    }
+  }
+
+  /// See `ContainerDeclaration.ownKeysLabel`.
+  mutating func markOwnLabels(nonce: UInt64) {
+    let keys: [String] = ContainerDeclaration.relevantKeys(of: labels)
+    // A clone has the labels of the original's image, too.
+    guard !keys.isEmpty, labels[ContainerDeclaration.ownKeysLabel] == nil else { return }
+    body[anyCase: "Labels"][ContainerDeclaration.ownKeysLabel] = .text(
+      ([String(nonce, radix: 16)] + keys).joined(separator: " "))
+  }
+
+  mutating func withholdServiceAliases(where isOverlay: (String) -> Bool) {
+    guard case .object(let endpoints) = body["NetworkingConfig"]["EndpointsConfig"] else { return }
+    let aliases = ServiceAliases(labels: labels)
+    for (network, endpoint) in endpoints {
+      guard let changed = aliases.withhold(from: endpoint), isOverlay(network) else { continue }
+      body["NetworkingConfig"]["EndpointsConfig"][network] = changed
     }
   }
 

@@ -131,6 +131,7 @@ final class ProxySession {
       case .malformed: becomeOpaque()
       case .complete where NetworkCreateInterceptor.applies(to: message.head):
         createNetwork(message)
+      case .complete where ReplicaInterceptor.connectsNetwork(message.head): connect(message)
       case .complete: create(message)
       case .tooLong: end(with: ProxyError(413, "a creation request is limited to 16 MiB"))
       }
@@ -148,18 +149,29 @@ final class ProxySession {
       becomeOpaque()
       return true
     }
-    if ContainerCreateRequest.isOne(head) || NetworkCreateInterceptor.applies(to: head) {
+    if ContainerCreateRequest.isOne(head) || NetworkCreateInterceptor.applies(to: head)
+      || ReplicaInterceptor.connectsNetwork(head)
+    {
       request = .held(BufferedHTTPMessage(head, length: length, frames))
       if head.values(of: "expect").map({ $0.lowercased() }) == ["100-continue"] {
         answers.replace(0, by: Array("HTTP/1.1 100 Continue\r\n\r\n".utf8))
       }
     } else {
+      ReplicaInterceptor(creation.settings).drain(before: head)
       (request, exchange) = (.body(frames), PendingRequest(method: head.method))
       exchange?.isInspecting =
         creation.settings.rewritesInspect && InspectRewriter.applies(to: head)
       requests.pass(length)
     }
     return true
+  }
+
+  private func connect(_ message: BufferedHTTPMessage) {
+    exchange = PendingRequest(method: message.head.method)
+    guard let body = ReplicaInterceptor(creation.settings).rewrite(connect: message) else {
+      return requests.pass(message.length)
+    }
+    requests.replace(message.length, by: message.head.message(with: body))
   }
 
   private func create(_ message: BufferedHTTPMessage) {

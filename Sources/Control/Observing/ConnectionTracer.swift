@@ -29,7 +29,7 @@ struct ConnectionTracer {
     from: String, to: String, port: UInt16, forwarder: ConnectionPath.End? = nil
   ) async throws(ControlPlaneError) {
     var service: BalancedServiceReport?
-    if let name: String = labels.balancedService(called: to) {
+    if let name: String = labels.balancedService(called: to, by: from) {
       let report: BalancedServiceReport = try await control.balancedService(name)
       diagnosis.record(report, port: port, transport: transport) { [labels] in
         labels.party(at: $0).title

@@ -12,6 +12,8 @@ package struct PolicyReport: Codable, Equatable, Sendable {
     case reportOnly = "report-only"
     /// The Kubernetes API server.
     case kubernetes
+    /// `weft.allow` and `weft.egress` of containers.
+    case labels
   }
 
   package let policy: NetworkPolicy

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Inet
+package import Inet
 import Policy
 
 /// A set of IPv4 addresses as sorted ranges that neither overlap nor touch.
@@ -8,7 +8,7 @@ typealias AddressRanges = [ClosedRange<IPv4Address>]
 
 extension [ClosedRange<IPv4Address>] {
   /// Sorts and coalesces ranges.
-  static func merged(_ ranges: Self) -> Self {
+  package static func merged(_ ranges: Self) -> Self {
     var result: Self = []
     for range in ranges.sorted(by: { $0.lowerBound < $1.lowerBound }) {
       if let last = result.last, Int(range.lowerBound.bits) <= Int(last.upperBound.bits) + 1 {
@@ -27,6 +27,11 @@ extension [ClosedRange<IPv4Address>] {
     guard let whole = IPv4Prefix(block.cidr), holes.count == block.except?.count ?? 0 else {
       return
     }
+    self = Self(whole, except: holes)
+  }
+
+  package init(_ whole: IPv4Prefix, except holes: [IPv4Prefix]) {
+    self = []
     var next = whole.network
     for hole in Self.merged(holes.map { $0.network...$0.broadcast })
     where hole.overlaps(next...whole.broadcast) {
@@ -92,7 +97,7 @@ extension [ClosedRange<IPv6Address>] {
 }
 
 extension IPv6Prefix {
-  fileprivate var numbers: ClosedRange<UInt128> { network.number...network.number | ~mask.number }
+  package var numbers: ClosedRange<UInt128> { network.number...network.number | ~mask.number }
 }
 
 extension ContainerIPv6Prefix {

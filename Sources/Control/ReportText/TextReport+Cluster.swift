@@ -26,7 +26,7 @@ extension TextReport {
     var table = TextTable(columns: titles.map { ($0, .left) })
     for report in reports {
       let service = report.service
-      let published = service.publish.map(\.rawValue).joined(separator: ",")
+      let published = (report.published ?? service.publish.map(\.rawValue)).joined(separator: ",")
       let replicas = report.replicas.map {
         "\($0.address)\($0.weight == 1 ? "" : "@\($0.weight)") \($0.state.rawValue)"
       }

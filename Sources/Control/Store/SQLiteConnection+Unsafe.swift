@@ -23,6 +23,8 @@ final class SQLiteConnection {
     case readWithLog
     /// Read-only, without reading or creating a WAL.
     case readAlone
+    /// Read-only with locking, while another program may write.
+    case readShared
   }
 
   /// Opens an existing database and holds `claim` until it is closed. Closing leaves the WAL
@@ -34,6 +36,7 @@ final class SQLiteConnection {
     let (name, mode): (String, Int32) =
       switch access {
       case .write: (path, SQLITE_OPEN_READWRITE)
+      case .readShared: (path, SQLITE_OPEN_READONLY)
       case .readWithLog: (Self.uri(path, "vfs=unix-none"), SQLITE_OPEN_READONLY | SQLITE_OPEN_URI)
       case .readAlone: (Self.uri(path, "immutable=1"), SQLITE_OPEN_READONLY | SQLITE_OPEN_URI)
       }
@@ -46,7 +49,9 @@ final class SQLiteConnection {
     }
     unsafe self.database = unsafe database
     self.claim = claim
-    unsafe sqlite3_limit(database, SQLITE_LIMIT_LENGTH, Self.valueMax)
+    unsafe sqlite3_limit(
+      database, SQLITE_LIMIT_LENGTH, access == .readShared ? 16 << 20 : Self.valueMax)
+    if access == .readShared { unsafe sqlite3_busy_timeout(database, 5000) }
     unsafe csqlite_configure(database, SQLITE_DBCONFIG_DEFENSIVE, 1)
     unsafe csqlite_configure(database, SQLITE_DBCONFIG_TRUSTED_SCHEMA, 0)
     unsafe csqlite_configure(database, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1)
@@ -75,9 +80,10 @@ final class SQLiteConnection {
 
   /// Calls `body` for each result row. `body` must not run the same query.
   func rows(
-    of sql: String, _ body: ([SQLiteValue]) throws(SQLiteFailure) -> Void
+    of sql: String, with values: [SQLiteValue] = [],
+    _ body: ([SQLiteValue]) throws(SQLiteFailure) -> Void
   ) throws(SQLiteFailure) {
-    try perform(sql, [], body)
+    try perform(sql, values, body)
   }
 
   /// Runs `body` in a transaction that is durable on return and rolled back on error.

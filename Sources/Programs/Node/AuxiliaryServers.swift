@@ -31,7 +31,9 @@ struct AuxiliaryServers {
     var service = ControlPlaneAPIAdapter(
       control: control, recorder: recorder,
       capturer: PacketCapturer(watch: watch, clock: clock, logger: logger),
+      podman: PodmanWatcher(control, saved: found.records.podmanReplicas),
       fastPathBlocker: found.fastPathBlocker)
+    Task { [podman = service.podman] in await podman.resume() }
     service.hostProblems = found.hostProblems
     var random = SystemRandomNumberGenerator()
     service.pageAccess = configuration.ui.ifPresent.map {

@@ -42,6 +42,8 @@ extension ControlPlaneAPIAdapter {
     },
     .on(API.attachDocker) { try await $0.watch().attach($1) },
     .on(API.detachDocker) { try await $0.watch().detach($1) },
+    .on(API.drainDocker) { try await $0.watch().drain($1) },
+    .on(API.applyPodmanLabels) { try await $0.podman.apply($1) },
     .on(API.listServices) { service, _ in await service.control.serviceReports() },
     .on(API.addService) { try await $0.control.add($1) },
     .on(API.bindService) { try await $0.control.bind($1.name, to: $1.target) },

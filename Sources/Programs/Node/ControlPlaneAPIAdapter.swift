@@ -17,6 +17,7 @@ struct ControlPlaneAPIAdapter: DockerPluginBackend {
   let control: ControlPlane
   let recorder: FlowRecorder
   let capturer: PacketCapturer
+  let podman: PodmanWatcher
   /// Why the configured kernel fast path is unavailable.
   let fastPathBlocker: String?
   /// Nil if the web UI is disabled.
@@ -201,6 +202,11 @@ struct ControlPlaneAPIAdapter: DockerPluginBackend {
     container: SavedDockerPluginState.Container?, as identifier: String
   ) async throws(ServiceError) {
     let change = StoreChange(.dockerContainer, identifier, container)
+    do { try await control.keep(record: change) } catch { throw error.serviceError }
+  }
+
+  func keep(labels: ContainerDeclaration?, as identifier: String) async throws(ServiceError) {
+    let change = StoreChange(.dockerLabels, identifier, labels)
     do { try await control.keep(record: change) } catch { throw error.serviceError }
   }
 

@@ -317,6 +317,8 @@ package struct Daemon: Sendable {
       let contents = try ControlPlane.SavedState(stored, from: path)
       records.networks = try stored.records(.dockerNetwork, from: path)
       records.containers = try stored.records(.dockerContainer, from: path)
+      records.labels = try stored.records(.dockerLabels, from: path)
+      records.podmanReplicas = try stored.records(.podmanReplica, from: path)
       if configuration.mesh.name == nil, let derived = options.mesh?.name {
         let known: [String: PersistedPeerName] = try stored.records(.identity, from: path)
         options.mesh?.name = keepName(

@@ -65,6 +65,7 @@ struct NetworkPlugin {
       }
       cacheEntry.mac = report.mac
       try cache.write(cacheEntry, for: attachmentID)
+      try applyLabels(to: report)
       return result(report, at: home)
     } catch {
       // If the address may still be in use, leave it for DEL or GC.
@@ -171,6 +172,19 @@ struct NetworkPlugin {
     }
     guard home.isOurs, let gateway = home.gateway else { return nil }
     return .init(nameservers: ["\(gateway)"], domain: names.domain, search: [names.domain])
+  }
+
+  /// podman passes a pod name without a Kubernetes namespace.
+  private func applyLabels(to report: AttachmentReport) throws(PluginError) {
+    guard invocation.arguments["K8S_POD_NAME"] != nil,
+      invocation.arguments["K8S_POD_NAMESPACE"] == nil,
+      DockerName.isIdentifier(invocation.containerID)
+    else { return }
+    let request = PodmanLabelsRequest(container: invocation.containerID, netns: report.netns)
+    do { _ = try client.call(API.applyPodmanLabels, request) } catch {
+      // An older weftd has no labels.
+      guard case .refused(status: 404, _) = error else { throw PluginError(error) }
+    }
   }
 
   private func mac() throws(PluginError) -> MACAddress? {

@@ -114,7 +114,7 @@ import Testing
         (completeFile + fileWithPorts + fileWithDPDK + fileWithKeys).contains("\(key.name) = "),
         "\(key.dottedName)")
     }
-    #expect(keys.count == 96)
+    #expect(keys.count == 97)
   }
 
   @Test func otherSpellingsOfTheSameTOMLMeanTheSame() throws {
@@ -134,6 +134,7 @@ import Testing
         api.address = "127.0.0.1:6790"
         firewall.enabled = false
         firewall.keep_source = true
+        firewall.publish_for_peers = false
         isolation = { attachments = 'all', subnets = ['172.20.0.0/16'], other_ether_types = 'drop',\
          ipv6_prefixes = ['FD00:0001:0::/64'], ether_types = ['0x88F7'] }
         metrics = { address = "0.0.0.0:6782" }
@@ -309,6 +310,7 @@ let completeFile = """
   [firewall]
   enabled = false
   keep_source = true
+  publish_for_peers = false
 
   [isolation]
   attachments = "all"

@@ -214,6 +214,7 @@ let wrongValuesByKey: [String: [WrongValue]] = [
   "docker.rewrite_inspect": [.init("\"no\"", "\"no\" is text, not a boolean")],
   "docker.set_resolver": [.init("\"no\"", "\"no\" is text, not a boolean")],
   "firewall.keep_source": [.init("\"no\"", "\"no\" is text, not a boolean")],
+  "firewall.publish_for_peers": [.init("\"no\"", "\"no\" is text, not a boolean")],
   "firewall.enabled": [.init("\"no\"", "\"no\" is text, not a boolean")],
   "isolation.attachments": words("allocated"),
   "isolation.subnets": texts("10.0.0.0/8", "is not an IPv4 network"),

@@ -103,6 +103,12 @@ package final class FirewallSchema: SectionSchema {
       Applies policies to the original client of published ports, node ports and exports, not to \
       the forwarding host. Both hosts must enable the key; `weft launch` does so on a new host.
       """)
+
+  package let publishesForPeers: Setting<Bool> = Setting(
+    "publish_for_peers", .flag, default: true, reload: .always,
+    help: """
+      Opens the ports that containers of other hosts request with the label `weft.publish`.
+      """)
 }
 
 package final class IsolationSchema: SectionSchema {

@@ -94,9 +94,9 @@ package struct FlowDisplayNames: Sendable {
   }
 
   /// Returns the Weft service with a name, with or without the domain, or with an address.
-  package func balancedService(called text: String) -> String? {
+  package func balancedService(called text: String, by client: String) -> String? {
     guard let address: IPv4Address = IPv4Address(text) ?? IPv6Address(text).map(embedded) else {
-      return view.services[view.short(text)]?.name
+      return view.serviceName(text, for: addresses(called: client))
     }
     return view.services.first { $0.prefix?.address == address }?.name
   }

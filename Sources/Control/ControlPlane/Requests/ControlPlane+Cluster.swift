@@ -184,6 +184,9 @@ extension ControlPlane {
     _ name: String
   ) async throws(ControlPlaneError) -> BalancedServiceReport {
     let report = try balancedService(name)
+    guard report.published == nil else {
+      throw .serviceInTheWay("the label weft.service declares \(name); stop its containers instead")
+    }
     try change { () throws(ControlPlaneError) in try dispatcher.write(.service, [name: ""]) }
     await awaitPacketFilter()
     try await keep {}
@@ -265,7 +268,7 @@ extension Dispatcher {
   }
 
   /// Throws if the address is used locally or an ARP probe for it is answered.
-  private func checkUnused(_ address: IPv4Address) throws(ControlPlaneError) {
+  func checkUnused(_ address: IPv4Address) throws(ControlPlaneError) {
     let own = hostPort.addresses.contains(address) ? hostPort.mac : nil
     if let mac = containers.all.holder(of: address)?.interface.record.mac ?? own {
       throw .addressTaken(

@@ -29,6 +29,11 @@ extension NameRegistry {
       || entriesOfName[hostname]?.contains { $0.isLive && $0.address == entry.address } ?? false
     namesOfAddress[entry.address, default: []].set(hostname, exists: exists)
     if namesOfAddress[entry.address]?.isEmpty ?? false { namesOfAddress[entry.address] = nil }
+    if !exists, preferredAddresses[hostname]?.remove(entry.address) != nil,
+      preferredAddresses[hostname]?.isEmpty == true
+    {
+      preferredAddresses[hostname] = nil
+    }
   }
 
   /// Removes matching entries without leaving tombstones.
@@ -78,7 +83,7 @@ extension NameRegistry {
   }
 
   private mutating func refresh(_ name: DomainName, _ hostname: String) {
-    let addresses = addresses(of: hostname)
+    let addresses = adjusted(addresses(of: hostname), of: hostname)
     let wasThere = table.hasAddresses(name)
     if !addresses.isEmpty {
       let balancing = balancing.rules[hostname]?.balancing ?? .random

@@ -51,6 +51,10 @@ public struct NameRegistry: Sendable {
   var overrides: [String: IPv4Address] = [:]
   /// The reverse of `overrides`.
   var overrideOfAddress: [IPv4Address: String] = [:]
+  /// By hostname and subnet.
+  var networkOverrides: [String: [IPv4Prefix: NetworkOverride]] = [:]
+  /// By hostname; see `NameAddress.isPreferred`.
+  var preferredAddresses: [String: Set<IPv4Address>] = [:]
   /// The number of descendants of each domain name.
   var countBelow: [DomainName: Int] = [:]
   /// The keys of changed local entries that have not been broadcast yet.

@@ -19,6 +19,8 @@ struct ClientVisibleAddresses {
     case all
     /// Addresses on the client's networks, and those of external machines.
     case reachable
+    /// Preferred addresses on the client's own networks.
+    case preferred
     /// Addresses published to all networks.
     case common
   }
@@ -37,7 +39,12 @@ struct ClientVisibleAddresses {
     if !client.networks.isEmpty,
       places.contains(where: { client.reaches(record.address($0), isStrict: isStrict) })
     {
-      kind = .reachable
+      let hasPreferred: Bool =
+        form != .full
+        && places.contains {
+          record.isPreferred($0) && client.reaches(record.address($0), isStrict: isStrict)
+        }
+      kind = hasPreferred ? .preferred : .reachable
     } else if form == .full || form == .short && client.seesAllNetworks {
       kind = .all
     } else if form == .short, places.contains(where: { record.scope($0) != .network }) {
@@ -61,6 +68,8 @@ struct ClientVisibleAddresses {
     case .all: true
     case .reachable:
       record.scope(index) == .outside || client.reaches(record.address(index), isStrict: isStrict)
+    case .preferred:
+      record.isPreferred(index) && client.reaches(record.address(index), isStrict: isStrict)
     case .common: record.scope(index) != .network
     }
   }

@@ -88,6 +88,8 @@ extension PackedRecord {
     NameAddress.Scope(rawValue: words[first + index] >> 49 & 3) ?? .network
   }
 
+  func isPreferred(_ index: Int) -> Bool { words[first + index] >> 51 & 1 == 1 }
+
   fileprivate func weight(_ index: Int) -> UInt32 { UInt32(words[first + index] >> 32 & 0xFFFF) }
 
   fileprivate func isLocal(_ index: Int) -> Bool { words[first + index] >> 48 & 1 == 1 }

@@ -2,19 +2,19 @@
 
 /// A read-only parser for little-endian BoltDB files, format version 2. The newer valid one of the
 /// two meta pages locates the root.
-struct BoltFile {
+package struct BoltFile {
   private typealias Bytes = ArraySlice<UInt8>
 
   /// The size in bytes of a page header, a page element and a bucket header alike.
   private static let headerLength: Int = 16
-  /// Bounds the traversal of a cyclic page tree. Real files have only a few elements.
-  private static let elementCountMax: Int = 1024
+  /// Bounds the traversal of a cyclic page tree. podman has an element for each container.
+  private static let elementCountMax: Int = 16_384
 
   private let bytes: Bytes
   private let pageLength: Int
   private let root: Int
 
-  init(_ file: [UInt8]) throws(WeaveDatabaseError) {
+  package init(_ file: [UInt8]) throws(WeaveDatabaseError) {
     bytes = file[...]
     var best: (transaction: Int, pageLength: Int, root: Int)?
     for offset in [0, 4096, 8192, 16_384, 65_536] {
@@ -31,10 +31,17 @@ struct BoltFile {
   }
 
   /// Returns the key-value pairs of a top-level bucket.
-  func values(in name: String) throws(WeaveDatabaseError) -> [String: ArraySlice<UInt8>] {
+  package func values(in name: String) throws(WeaveDatabaseError) -> [String: ArraySlice<UInt8>] {
     guard let bucket = try leaves(below: try page(root))[name] else {
       throw WeaveDatabaseError("it is the database of another program")
     }
+    return try values(of: bucket)
+  }
+
+  /// Returns the key-value pairs of a nested bucket.
+  package func values(
+    of bucket: ArraySlice<UInt8>
+  ) throws(WeaveDatabaseError) -> [String: ArraySlice<UInt8>] {
     // A small bucket stores its page inline.
     let number: Int = try bucket.number(0, 8)
     return try leaves(below: number == 0 ? bucket.dropFirst(Self.headerLength) : page(number))

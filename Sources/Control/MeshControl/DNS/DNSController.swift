@@ -177,7 +177,8 @@ package final class DNSController: Component {
       places.track()
       listen()
     case .serviceAddressesChanged(let changes):
-      registry.setOverrides(changes.mapValues { $0?.address })
+      // Services of labels, named NAME@SUBNET, arrive as `DNSControlRequest.networkService`.
+      registry.setOverrides(changes.filter { !$0.key.contains("@") }.mapValues { $0?.address })
     case .configured: removeStaleNames()
     case .minute:
       registry.sweep(wallClock: wallClock)
@@ -192,6 +193,9 @@ package final class DNSController: Component {
   package func handle(_ request: DNSControlRequest, _ outbox: inout EventOutbox) {
     switch request {
     case .inNamespace(let number, let name): resolverClients.setNamespace(number, behind: name)
+    case .networkService(let name, let subnet, let address, let replicas):
+      registry.setOverride(name, in: subnet, to: address, replicas: replicas)
+      publish()
     case .namesWanted(let names):
       let known = names.map { ($0, addresses(ofName: $0).sorted { $0.bits < $1.bits }) }
       outbox.send(.firewall(.namesKnown(Dictionary(uniqueKeysWithValues: known))))
@@ -436,6 +440,12 @@ package final class DNSController: Component {
     return registry.entries(of: hostname).filter {
       $0.container == container && addresses.contains($0.address) && $0.origin == registry.name
     }
+  }
+
+  /// See `NameRegistry.prefer`.
+  package func prefer(_ address: IPv4Address, of hostname: String) {
+    registry.prefer(address, of: hostname)
+    publish()
   }
 
   /// Removes the local records that match all non-nil arguments and returns their count.

@@ -32,4 +32,15 @@ extension API {
   package static let detachDocker = APIRequest<DockerAttachRequest, [AttachmentReport]>(
     .delete, "/docker/attachments", input: .json { try $0.check() }, output: .json,
     summary: "Permanently removes the given addresses, or all, from a Docker container.")
+
+  package static let drainDocker = APIRequest<String, [String]>(
+    .post, "/docker/drain/{container}", input: .path, output: .json,
+    summary: """
+      Stops new connections to a Docker container with `weft.service`, and waits a second for the \
+      other hosts. Returns the names of the affected services.
+      """)
+
+  package static let applyPodmanLabels = APIRequest<PodmanLabelsRequest, [String: String]>(
+    .post, "/podman/labels", input: .json { try $0.check() }, output: .json,
+    summary: "Applies the [labels](labels.md) of an attached podman container, and returns them.")
 }

@@ -33,6 +33,9 @@ package struct BalancedServiceReport: Codable, Equatable, Sendable {
   package let service: BalancedService
   /// Sorted by address.
   package let replicas: [Replica]
+  /// The entries of `weft.publish`, if labels declare the service. `service.publish` then has only
+  /// this host's ports.
+  package var published: [String]?
 
   package init(_ service: BalancedService, replicas: [Replica]) {
     self.service = service

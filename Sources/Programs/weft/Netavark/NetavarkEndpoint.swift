@@ -87,8 +87,22 @@ struct NetavarkEndpoint {
       if !exists { try? client.call(API.release, holder) }
       throw error
     }
+    try applyLabels(to: report)
     let server: IPv4Address? = names.flatMap { $0.server(behind: report.interface) ?? host }
     return status(of: report, gateway: request.gateway, server: server)
+  }
+
+  /// Detaches the container if its labels are invalid or unreadable.
+  private func applyLabels(to report: AttachmentReport) throws {
+    guard DockerName.isIdentifier(identifier) else { return }
+    let request = PodmanLabelsRequest(container: identifier, netns: report.netns)
+    do { _ = try client.call(API.applyPodmanLabels, request) } catch {
+      // An older weftd has no labels.
+      if case .refused(status: 404, _) = error { return }
+      _ = try? client.call(
+        API.detach, DetachRequest(netns: report.netns, interface: report.interface))
+      throw error
+    }
   }
 
   private func checkFixed() throws {

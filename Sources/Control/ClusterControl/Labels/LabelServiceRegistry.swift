@@ -1,0 +1,261 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Config
+internal import ControlEvents
+internal import ControlTypes
+internal import Inet
+internal import Policy
+internal import Reports
+
+/// Derives services from the labels of containers.
+///
+/// Each host with a replica announces the service in its own record, so a service needs no owner
+/// and ends with its last replica. The first host allocates the address, and the others adopt it.
+struct LabelServiceRegistry {
+  /// How long a service outlives its replicas, so that a replaced replica keeps the address.
+  private static let lingerSeconds: Int = 30
+  /// The same for a network without containers.
+  private static let unusedLingerSeconds: Int = 2
+  private static let retrySeconds: Int = 5
+
+  private enum Allocation {
+    case pending(earlierError: String?)
+    case granted(IPv4Prefix)
+    case failed(String, retryAt: Int)
+  }
+
+  /// What the local replicas of one service declare.
+  private struct Wish {
+    let name: String
+    let subnet: IPv4Prefix
+    let project: String?
+    var variants: Set<[String: String]> = []
+  }
+
+  private let peer: PeerName
+  private var record: HostLabelRecord
+  /// This host's announcements. All dictionaries are keyed by `LabelService.id`.
+  private var own: [String: LabelService]
+  private var wishes: [String: Wish] = [:]
+  private var allocations: [String: Allocation] = [:]
+  /// The `time` at which each service lost its last local replica.
+  private var vacantSince: [String: Int] = [:]
+  /// The merged announcements of all hosts.
+  private var all: [String: LabelService] = [:]
+  private var balanced: [BalancedService] = []
+  private var conflicts: [String] = []
+  /// In seconds.
+  private var time: Int = 0
+
+  init(_ options: ControlPlaneOptions, saved: HostLabelRecord?) {
+    peer = options.mesh?.name ?? .unknown
+    record = HostLabelRecord(
+      nickname: options.config.mesh.nickname.lowercased(),
+      publishesForPeers: options.config.firewall.publishesForPeers,
+      exposedSubnets: saved?.exposedSubnets ?? [])
+    own = Dictionary((saved?.services ?? []).map { ($0.id, $0) }) { $1 }
+  }
+
+  /// Whether `update` has nothing to clean up.
+  var isIdle: Bool { own.isEmpty && allocations.isEmpty && record.exposedSubnets.isEmpty }
+
+  /// Returns whether `update` is due.
+  mutating func configure(_ options: ControlPlaneOptions) -> Bool {
+    defer { record.publishesForPeers = options.config.firewall.publishesForPeers }
+    return record.publishesForPeers != options.config.firewall.publishesForPeers
+  }
+
+  /// Call each second. Returns whether `update` is due.
+  mutating func tick() -> Bool {
+    time += 1
+    return !vacantSince.isEmpty || !allocations.isEmpty
+  }
+
+  mutating func finishAllocation(of id: String, _ result: Result<IPv4Prefix, ControlPlaneError>) {
+    switch result {
+    case .success(let address): allocations[id] = .granted(address)
+    case .failure(let error):
+      allocations[id] = .failed("\(error)", retryAt: time + Self.retrySeconds)
+    }
+  }
+
+  /// Returns this host's record. `created` are the services of `weft service create`.
+  mutating func update(
+    labelled: [ContainerRecord], hosts: [ClusterView.HostEntry],
+    created: some Sequence<BalancedService>, wallClock: Int, _ outbox: inout EventOutbox
+  ) -> HostLabelRecord {
+    let (earlier, announced): ([String: Wish], [LabelService]) =
+      (wishes, hosts.filter { !$0.isLocal }.flatMap { $0.hostRecord.labels?.services ?? [] })
+    wishes = Self.wishes(of: labelled)
+    expireVacantServices(among: hosts)
+    all = own.merging(announced.map { ($0.id, $0) }) { $0.merged(with: $1) }
+    for (id, wish) in wishes {
+      guard var service = all[id] ?? allocate(id, wish, wallClock: wallClock, &outbox) else {
+        continue
+      }
+      // Only a new replica changes the definition; hosts would otherwise overrule each other.
+      let seen: Set<[String: String]> = own[id].map { earlier[id]?.variants ?? [$0.labels] } ?? []
+      if let labels = wish.variants.subtracting(seen).first {
+        if labels != service.labels {
+          service.changedAt = max(wallClock, min(service.changedAt, .max - 1) + 1)
+        }
+        (service.labels, service.project) = (labels, wish.project)
+      } else if let known = own[id], !wish.variants.contains(service.labels) {
+        let isCurrent: Bool = wish.variants.contains(known.labels)
+        service.labels = isCurrent ? known.labels : wish.variants.first ?? [:]
+        service.changedAt = known.changedAt
+      }
+      own[id] = service
+    }
+    allocations = allocations.filter { wishes[$0.key] != nil && own[$0.key] == nil }
+    all = own.merging(announced.map { ($0.id, $0) }) { $0.merged(with: $1) }
+    planServices(beside: created)
+    if let local = hosts.first(where: \.isLocal) {
+      trackExposure(of: local.hostRecord, beside: created, &outbox)
+    }
+    record.services = own.sorted { $0.key < $1.key }.map(\.value)
+    record.isActive = !labelled.isEmpty || !own.isEmpty
+    return record
+  }
+
+  func addServices(to view: inout ClusterView) {
+    for service in balanced {
+      view.services[service.name] = service
+      view.labelServices[service.name] = all[service.name]
+    }
+  }
+
+  private static func wishes(of members: [ContainerRecord]) -> [String: Wish] {
+    let keys: [String] = [NetworkLabels.Key.service, .publish].map(\.rawValue)
+    var wishes: [String: Wish] = [:]
+    for member in members {
+      guard let declaration = member.declaration, let name = declaration.service,
+        let labels = declaration.labels?.filter({ keys.contains($0.key) })
+      else { continue }
+      for subnet in member.subnets {
+        let first = Wish(name: name, subnet: subnet, project: declaration.project)
+        wishes[LabelService.id(name, in: subnet), default: first].variants.insert(labels)
+      }
+    }
+    return wishes
+  }
+
+  private mutating func expireVacantServices(among hosts: [ClusterView.HostEntry]) {
+    vacantSince = vacantSince.filter { wishes[$0.key] == nil }
+    let vacant: [String: LabelService] = own.filter { wishes[$0.key] == nil }
+    guard !vacant.isEmpty else { return }
+    let used: Set<IPv4Prefix> = Set(hosts.flatMap(\.hostRecord.members).flatMap(\.subnets))
+    for (id, service) in vacant {
+      let since: Int = vacantSince[id] ?? time
+      let limit: Int = used.contains(service.subnet) ? Self.lingerSeconds : Self.unusedLingerSeconds
+      (own[id], vacantSince[id]) = time - since < limit ? (service, since) : (nil, nil)
+    }
+  }
+
+  /// Returns nil until the address has been granted.
+  private mutating func allocate(
+    _ id: String, _ wish: Wish, wallClock: Int, _ outbox: inout EventOutbox
+  ) -> LabelService? {
+    switch allocations[id] {
+    case .granted(let address):
+      return LabelService(name: wish.name, address: address, allocatedAt: wallClock)
+    case .failed(let error, let retryAt) where retryAt <= time:
+      allocations[id] = .pending(earlierError: error)
+    case nil: allocations[id] = .pending(earlierError: nil)
+    case .pending, .failed: return nil
+    }
+    outbox.perform(.allocateService(id, in: wish.subnet))
+    return nil
+  }
+
+  // MARK: Published ports
+
+  /// A host port goes to a created service, or else to the service that asked first.
+  private mutating func planServices(beside created: some Sequence<BalancedService>) {
+    var taken: [(port: PortMapping, owner: String)] = created.flatMap { service in
+      service.publish.map { ($0, service.name) }
+    }
+    (balanced, conflicts) = ([], [])
+    for (id, one) in all.sorted(by: { ($0.value.changedAt, $0.key) < ($1.value.changedAt, $1.key) })
+    {
+      guard NetworkLabels.isName(one.name), let labels = try? NetworkLabels(one.labels) else {
+        continue
+      }
+      var service = BalancedService(name: id)
+      service.address = .address(one.address)
+      service.ports = labels.ports.compactMap { PortMapping(rawValue: $0.mapping) }
+      for entry in labels.published where publishes(entry, of: id) {
+        guard let port = PortMapping(rawValue: entry.mapping) else { continue }
+        guard let rival = taken.first(where: { $0.port.collides(with: port) })?.owner else {
+          taken.append((port, id))
+          service.publish.append(port)
+          continue
+        }
+        // Replicas in several networks have a service in each, and one of them publishes.
+        if all[rival]?.name == one.name, all[rival]?.project == one.project { continue }
+        conflicts.append(
+          "the service \(id) is not published on port \(port.port), which \(rival) has; choose "
+            + "another port in weft.publish")
+      }
+      balanced.append(service)
+    }
+  }
+
+  private func publishes(_ entry: NetworkLabels.Port, of id: String) -> Bool {
+    [nil, record.nickname, "\(peer)"].contains(entry.host)
+      && (record.publishesForPeers || own[id]?.published.contains(entry) == true)
+  }
+
+  /// `LoadBalancerController` exposes a publishing host. This gives the address back.
+  private mutating func trackExposure(
+    of host: HostRecord, beside created: some Sequence<BalancedService>,
+    _ outbox: inout EventOutbox
+  ) {
+    var needed: Set<IPv4Prefix> = Set(
+      balanced.filter { !$0.publish.isEmpty }.compactMap { $0.prefix?.subnetOfAddress })
+    record.exposedSubnets += needed.subtracting(record.exposedSubnets).filter {
+      !host.addresses.contains(where: $0.contains)
+    }
+    guard !needed.isSuperset(of: record.exposedSubnets) else { return }
+    // Containers may have taken the address as their gateway.
+    needed.formUnion(host.members.flatMap(\.subnets))
+    needed.formUnion(created.compactMap { $0.prefix?.subnetOfAddress })
+    for subnet in record.exposedSubnets where !needed.contains(subnet) {
+      outbox.perform(.hide(subnet))
+    }
+    record.exposedSubnets.removeAll { !needed.contains($0) }
+  }
+
+  // MARK: Reports
+
+  func problems(in view: ClusterView) -> [String] {
+    var problems: [String] = conflicts
+    for (id, allocation) in allocations {
+      switch allocation {
+      case .failed(let error, _), .pending(let error?):
+        problems.append("the service \(id) has no address: \(error)")
+      case .granted, .pending: break
+      }
+    }
+    for (id, service) in own where wishes[id] != nil {
+      for name in Set(service.published.compactMap(\.host)) {
+        guard let obstacle = Self.obstacle(toPublishing: id, at: name, in: view) else { continue }
+        problems.append("the service \(id) is not published at \(name): \(obstacle)")
+      }
+    }
+    return Array(problems.sorted().prefix(8))
+  }
+
+  private static func obstacle(
+    toPublishing id: String, at name: String, in view: ClusterView
+  ) -> String? {
+    let host: ClusterView.HostEntry? = view.homes.first {
+      $0.hostRecord.labels?.nickname == name || "\($0.peer)" == name
+    }
+    guard let record = host?.hostRecord.labels else {
+      return "no host with this version of Weft has that name; see `weft status peers`"
+    }
+    return record.publishesForPeers || record.services.contains { $0.id == id }
+      ? nil : "that host has firewall.publish_for_peers = false; choose another host"
+  }
+}

@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import ClusterControl
+internal import ControlEvents
+internal import Forwarding
+internal import HostControl
+package import HostNetwork
+package import Inet
+internal import MeshControl
+package import Policy
+internal import Reports
+
+// Services and policies that containers declare with `NetworkLabels`.
+extension ControlPlane {
+  /// Applies a declaration to the container with these namespace paths; its rules hold on return.
+  /// Returns false if the container is not on the overlay.
+  @discardableResult
+  package func declare(
+    _ declaration: ContainerDeclaration?, inNamespaces paths: [String]
+  ) throws(ControlPlaneError) -> Bool {
+    if isStopping { throw .stopping }
+    let ports: [PortIndex] = dispatcher.containers.ports(inNamespaces: paths)
+      .filter { dispatcher.containers.all[$0]?.vlan == nil }
+    send(.directory(.declared(ports, declaration)))
+    return !ports.isEmpty
+  }
+
+  /// Returns nil unless a Weft interface has arrived in one of the namespaces.
+  package func networkStack(inNamespaces paths: [String]) -> NetworkStack? {
+    dispatcher.containers.ports(inNamespaces: paths).compactMap {
+      dispatcher.containers.all[$0].flatMap { NetworkStack.behind($0.interface) }
+    }.first
+  }
+
+  /// Makes a local container's short name hide the containers of other hosts, as in Docker's DNS.
+  package func prefer(_ address: IPv4Address, of hostname: String) {
+    dispatcher.names?.prefer(address, of: hostname)
+  }
+
+  func allocate(service id: String, in subnet: IPv4Prefix) async {
+    let holder: String = AddressOwnerReport.service(id)
+    do throws(ControlPlaneError) {
+      try await use([], [subnet], for: holder, timeout: .seconds(AttachRequest.defaultWaitSeconds))
+      {
+        (addresses, _) throws(ControlPlaneError) in
+        defer { self.settle() }
+        // Another host may have announced the service meanwhile, or the replica may have stopped.
+        if (try? self.balancedService(id)) == nil {
+          try self.dispatcher.checkUnused(addresses[0].address)
+        }
+        self.send(.directory(.serviceAllocated(id, .success(addresses[0]))))
+        if (try? self.balancedService(id))?.service.prefix != addresses[0] {
+          _ = try self.dispatcher.release(addresses[0].address, of: holder)
+        }
+      }
+    } catch {
+      send(.directory(.serviceAllocated(id, .failure(error))))
+    }
+  }
+
+  func hide(forServicesIn subnet: IPv4Prefix) async {
+    let own: [IPv4Prefix] = dispatcher.hostPort.exposedAddresses.filter {
+      $0.network == subnet.network && $0.length == subnet.length
+    }
+    // Exports and imports use whichever address the host has.
+    guard !own.isEmpty, !isStopping, dispatcher.firewall?.services.isEmpty != false else { return }
+    _ = try? await hide(own)
+  }
+}

@@ -1,0 +1,136 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ControlAPI
+import ControlPlane
+import Policy
+import Reports
+
+/// Finds the `ContainerDeclaration` of Docker's containers, also while they start.
+///
+/// Docker tells a network driver nothing of the container and blocks its inspection. Its lists of
+/// endpoints and containers stay available, except while Docker itself starts.
+actor DockerLabelReader {
+  /// The container of an endpoint that is joining.
+  struct StartingContainer {
+    var identifier: String?
+    var declaration: ContainerDeclaration?
+  }
+
+  private struct Summary: Decodable {
+    let Id: String
+    let Names: [String]?
+    let ImageID: String?
+    let Labels: [String: String]?
+  }
+
+  private struct Network: Decodable {
+    struct Endpoint: Decodable {
+      let Name: String
+      let EndpointID: String
+    }
+    let Containers: [String: Endpoint]?
+  }
+
+  private struct Image: Decodable {
+    struct Configuration: Decodable { let Labels: [String: String]? }
+    let Config: Configuration?
+  }
+
+  private static let cachedImageCountMax: Int = 256
+
+  private let service: any DockerPluginBackend
+  private let engine: DockerEngineClient
+  /// The containers with policy labels, including stopped ones, by short ID. Persisted.
+  private var restricted: [String: ContainerDeclaration]
+  private var imageLabels: [String: [String: String]] = [:]
+  private var isEngineUp: Bool = false
+
+  init(
+    _ service: any DockerPluginBackend, _ engine: DockerEngineClient,
+    saved: [String: ContainerDeclaration]
+  ) {
+    (self.service, self.engine, restricted) = (service, engine, saved)
+  }
+
+  var restrictedContainers: [String] { Array(restricted.keys) }
+
+  func setEngineUp(_ isUp: Bool) { isEngineUp = isUp }
+
+  func declaration(
+    of container: DockerContainer
+  ) async throws(ServiceError) -> ContainerDeclaration? {
+    try await declaration(
+      of: Summary(
+        Id: container.Id, Names: [container.Name], ImageID: container.Image,
+        Labels: container.Config.Labels))
+  }
+
+  func declaration(ofStarting identifier: String) async -> ContainerDeclaration? {
+    if let known = restricted[ContainerWatcher.short(identifier)] { return known }
+    guard let listed = await list(#"{"id":["\#(identifier)"]}"#) else {
+      return isEngineUp ? .unknown : nil
+    }
+    guard let summary = listed.first else { return nil }
+    do { return try await declaration(of: summary) } catch { return .unknown }
+  }
+
+  /// If Docker does not answer, the endpoint may belong to any restricted container.
+  func container(joining request: DockerPluginRequest.Endpoint) async -> StartingContainer {
+    let path: String = "/networks/\(FormParameters.encoded(request.networkID ?? ""))"
+    let network: Network? = try? await engine.get(path, timeout: timeout)
+    guard
+      let name = network?.Containers?.values.first(where: { $0.EndpointID == request.endpointID })?
+        .Name,
+      DockerName.isName(name), let listed = await list(#"{"name":["^/?\#(name)$"]}"#)
+    else { return StartingContainer(declaration: restricted.isEmpty ? nil : .unknown) }
+    // Build steps and Swarm's load balancers have endpoints without a container.
+    guard let summary = listed.first(where: { $0.Names?.contains("/\(name)") == true }) else {
+      return StartingContainer()
+    }
+    var found = StartingContainer(identifier: summary.Id)
+    do { found.declaration = try await declaration(of: summary) } catch {
+      found.declaration = .unknown
+    }
+    return found
+  }
+
+  func forget(_ short: String) async { await remember(nil, of: short) }
+
+  /// A starting Docker accepts connections, but answers only after its containers have started.
+  private var timeout: Duration { .seconds(isEngineUp ? 8 : 1) }
+
+  private func list(_ filters: String) async -> [Summary]? {
+    try? await engine.get(
+      "/containers/json?all=1&filters=\(FormParameters.encoded(filters))", timeout: timeout)
+  }
+
+  private func declaration(of summary: Summary) async throws(ServiceError) -> ContainerDeclaration?
+  {
+    let labels: [String: String] = summary.Labels ?? [:]
+    guard !ContainerDeclaration.relevantKeys(of: labels).isEmpty else { return nil }
+    // Legacy links add names like /web/db.
+    let name: Substring? = summary.Names?.map { $0.dropFirst() }.first { !$0.contains("/") }
+    let found = ContainerDeclaration(
+      name: String(name ?? ""), labels: labels,
+      image: try await self.labels(ofImage: summary.ImageID ?? ""))
+    await remember(found?.hasPolicy == true ? found : nil, of: ContainerWatcher.short(summary.Id))
+    return found
+  }
+
+  /// Returns nil if the image has been removed.
+  private func labels(ofImage identifier: String) async throws(ServiceError) -> [String: String]? {
+    if let known = imageLabels[identifier] { return known }
+    guard !identifier.isEmpty, let image: Image = try await engine.get("/images/\(identifier)/json")
+    else { return nil }
+    if imageLabels.count >= Self.cachedImageCountMax { imageLabels = [:] }
+    imageLabels[identifier] = image.Config?.Labels ?? [:]
+    return imageLabels[identifier]
+  }
+
+  private func remember(_ declaration: ContainerDeclaration?, of short: String) async {
+    guard restricted[short] != declaration else { return }
+    restricted[short] = declaration
+    // The store retries a failed write and reports it in the status.
+    try? await service.keep(labels: declaration, as: short)
+  }
+}

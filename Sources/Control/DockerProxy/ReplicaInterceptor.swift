@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ControlClient
+import FoundationEssentials
+import Inet
+import Reports
+
+/// Handles the requests that connect or stop a container that may be a replica of a service.
+struct ReplicaInterceptor {
+  private let settings: ProxySettings
+  private let docker: DockerClient
+
+  init(_ settings: ProxySettings) {
+    self.settings = settings
+    docker = DockerClient(socketPath: settings.engineSocket)
+  }
+
+  static func connectsNetwork(_ head: HTTPMessageHead) -> Bool {
+    let route: [Substring] = head.route
+    return head.method == "POST" && route.count == 3 && route[0] == "networks"
+      && route[2] == "connect"
+  }
+
+  /// Returns the container that a request stops.
+  static func container(stoppedBy head: HTTPMessageHead) -> String? {
+    let route: [Substring] = head.route
+    guard route.count >= 2, route[0] == "containers" else { return nil }
+    let query = FormParameters(encoded: head.target.drop { $0 != "?" }.dropFirst())
+    let isForced: Bool = ["1", "true"].contains(query?.values(of: "force").first?.lowercased())
+    let stops: Bool =
+      route.count == 2
+      ? head.method == "DELETE" && isForced
+      : head.method == "POST" && ["stop", "restart"].contains(route[2])
+    return stops ? String(route[1]) : nil
+  }
+
+  /// Waits until a replica that the request stops gets no new connections. The stop proceeds even
+  /// if weftd does not answer.
+  func drain(before head: HTTPMessageHead) {
+    guard let container = Self.container(stoppedBy: head) else { return }
+    let client = ControlClient(socketPath: settings.daemonSocket, timeout: .seconds(5))
+    _ = try? client.call(API.drainDocker, container)
+  }
+
+  /// Returns the new body of a `connectsNetwork` request; nil to forward it unchanged.
+  func rewrite(connect message: BufferedHTTPMessage) -> [UInt8]? {
+    guard var body = try? JSONCoding.decode(JSONValue.self, from: Data(message.content)),
+      !body["EndpointConfig"]["Aliases"].elements.isEmpty,
+      let name = body["Container"].string, isOverlay(String(message.head.route[1])),
+      let container: JSONValue = try? docker.get(
+        "/containers/\(FormParameters.encoded(name))/json"),
+      container["HostConfig"]["Dns"].elements.first == .text("\(DNSStatusReport.resolverAddress)"),
+      case .object(let labels) = container["Config"]["Labels"],
+      let endpoint = ServiceAliases(labels: labels.compactMapValues(\.string))
+        .withhold(from: body["EndpointConfig"])
+    else { return nil }
+    body["EndpointConfig"] = endpoint
+    return try? Array(JSONCoding.compact(body))
+  }
+
+  /// Excludes Swarm's networks, whose names Docker knows on all hosts.
+  func isOverlay(_ name: String) -> Bool {
+    guard let network = try? docker.network(name) else { return false }
+    return network.Driver == settings.driver && network.Options?["parent"] == nil
+  }
+}

@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Policy
+import Reports
+
+/// Moves a service's name from an endpoint's aliases to its driver options.
+///
+/// Docker answers an alias with its local containers and never asks Weft, which would bypass a
+/// service of that name. weftd serves the withheld aliases instead.
+package struct ServiceAliases {
+  /// A persistent format: names separated by spaces.
+  private static let option: String = "weft.aliases"
+
+  private let names: [String]
+
+  init(labels: [String: String]) {
+    names = [
+      labels[ContainerDeclaration.composeServiceLabel]?.lowercased(),
+      (try? NetworkLabels(labels))?.serviceName,
+    ].compactMap(\.self).filter(NetworkLabels.isName)
+  }
+
+  package static func withheld(in options: [String: String]) -> [String] {
+    options[option]?.split(separator: " ").map(String.init) ?? []
+  }
+
+  /// Returns nil if the endpoint has none of the aliases.
+  func withhold(from endpoint: JSONValue) -> JSONValue? {
+    let aliases: [JSONValue] = endpoint["Aliases"].elements
+    let found: [JSONValue] = aliases.filter { names.contains($0.string?.lowercased() ?? "") }
+    guard !found.isEmpty else { return nil }
+    var endpoint: JSONValue = endpoint
+    endpoint["Aliases"] = .list(aliases.filter { !found.contains($0) })
+    endpoint["DriverOpts"][Self.option] = .text(
+      Set(found.compactMap(\.string)).sorted().joined(separator: " "))
+    return endpoint
+  }
+}

@@ -1,0 +1,103 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import APICore
+
+/// What Docker or podman knows of a container that matters to `NetworkLabels`. The field names are
+/// persisted and replicated.
+package struct ContainerDeclaration: Codable, Hashable, Sendable {
+  package enum ReplicaState: String, Codable, Sendable {
+    case starting, ready, failing, stopping
+  }
+
+  package static let composeServiceLabel: String = "com.docker.compose.service"
+  /// Lists the keys that the creation request had, after a random word that no image can predict.
+  package static let ownKeysLabel: String = "weft.own"
+  private static let namesLabel: String = "weft.names"
+
+  /// Stands in for the labels of a starting container that cannot be looked up.
+  package static let unknown = ContainerDeclaration(closedBecause: "labels not yet known")
+
+  /// The names by which labels refer to the container, besides its DNS names.
+  package private(set) var names: [String] = []
+  /// The DNS names that the image chose, which labels do not refer to.
+  package private(set) var imageNames: [String]?
+  package private(set) var project: String?
+  /// The container's own `NetworkLabels`, if they are valid.
+  package private(set) var labels: [String: String]?
+  /// Why the container is closed in both directions.
+  package private(set) var error: String?
+  /// The service that the container is a replica of.
+  package private(set) var service: String?
+  /// Nil unless the container is a replica.
+  package var state: ReplicaState?
+
+  private init(closedBecause error: String) { self.error = error }
+
+  /// Returns nil if there is nothing to declare.
+  ///
+  /// Runtimes merge the image's labels into `all`, so a label with the image's value counts only if
+  /// `ownKeysLabel` lists its key. If the `image` is gone, any label that grants something
+  /// may be the image's.
+  package init?(name: String, labels all: [String: String], image: [String: String]?) {
+    let granting: [String] =
+      [NetworkLabels.Key.service, .publish].map(\.rawValue) + [Self.namesLabel]
+    let image: [String: String] = image ?? all.filter { granting.contains($0.key) }
+    let stamp: String? = all[Self.ownKeysLabel].flatMap {
+      $0 == image[Self.ownKeysLabel] ? nil : $0
+    }
+    let listed: [Substring] = stamp?.split(separator: " ") ?? []
+    let own: [String: String] = all.filter { image[$0] != $1 || listed.contains($0[...]) }
+    // Compose also writes the service's name into the images that it builds.
+    let isComposed: Bool =
+      own[Self.composeServiceLabel] != nil || own.keys.contains { $0.hasSuffix("config-hash") }
+    let composed: String? = isComposed ? all[Self.composeServiceLabel] : nil
+    let given: [String: String] = own.filter { NetworkLabels.Key(rawValue: $0.key) != nil }
+    if own[Self.namesLabel] == nil {
+      imageNames = all[Self.namesLabel]?.split { $0 == "," || $0.isWhitespace }.prefix(64)
+        .map { $0.prefix(255).lowercased() }
+    }
+    guard composed != nil || imageNames != nil || !given.isEmpty else { return nil }
+    names = [composed, name].compactMap { $0?.lowercased() }.filter(NetworkLabels.isName)
+    guard !given.isEmpty else { return }
+    project = isComposed ? all["com.docker.compose.project"].map { String($0.prefix(128)) } : nil
+    do {
+      try adopt(given, isOneOff: all["com.docker.compose.oneoff"] == "True" && isComposed)
+    } catch {
+      self.error = error.description
+    }
+  }
+
+  private mutating func adopt(
+    _ given: [String: String], isOneOff: Bool
+  ) throws(RequestValidationError) {
+    let parsed = try NetworkLabels(given)
+    if let name = parsed.serviceName { names.insert(name, at: 0) }
+    guard parsed.ports.isEmpty || !names.isEmpty else {
+      throw RequestValidationError(
+        "the container's name is no DNS name", accepted: "weft.service a name, like web=80")
+    }
+    labels = given
+    if !parsed.ports.isEmpty, !isOneOff { (service, state) = (names.first, .starting) }
+  }
+
+  /// The keys of `labels` whose origin matters, sorted.
+  package static func relevantKeys(of labels: [String: String]) -> [String] {
+    (NetworkLabels.Key.allCases.map(\.rawValue) + [composeServiceLabel, namesLabel])
+      .filter { labels[$0] != nil }.sorted()
+  }
+
+  /// Nil if the container is closed.
+  package var parsed: NetworkLabels? { error == nil ? try? NetworkLabels(labels ?? [:]) : nil }
+
+  package var title: String { names.first ?? "container" }
+
+  package var hasPolicy: Bool {
+    error != nil
+      || NetworkPolicy.Direction.allCases.contains {
+        labels?[NetworkLabels.Key($0).rawValue] != nil
+      }
+  }
+
+  /// Whether the container declares a service or a policy.
+  package var hasLabels: Bool { labels != nil || error != nil }
+}

@@ -1,0 +1,151 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import APICore
+
+/// The parsed labels with which a container declares a service and a policy.
+package struct NetworkLabels: Equatable, Sendable {
+  package enum Key: String, CaseIterable, Sendable {
+    case service = "weft.service"
+    case publish = "weft.publish"
+    case allow = "weft.allow"
+    case egress = "weft.egress"
+
+    package init(_ direction: NetworkPolicy.Direction) {
+      self = direction == .ingress ? .allow : .egress
+    }
+
+    fileprivate var accepted: String {
+      switch self {
+      case .service: "distinct ports like 80, 80:8080 or 53/udp, optionally after a name like web="
+      case .publish: "a host port, a port of weft.service and optionally a host, like 443:80@vps"
+      case .allow: "none, or clients like web, web:5432, 192.0.2.0/24:53/udp or *:80"
+      case .egress: "none, or servers like db:5432, *.example.com:443, 192.0.2.0/24 or *:123/udp"
+      }
+    }
+
+    fileprivate func error(_ mistake: String) -> RequestValidationError {
+      RequestValidationError("the label \(rawValue) \(mistake)", accepted: accepted)
+    }
+  }
+
+  /// `PORT[:TARGET][/udp][@HOST]`.
+  package struct Port: Hashable, Sendable, CustomStringConvertible {
+    package let port: UInt16
+    package let target: UInt16
+    package let transport: PolicyPortProtocol
+    /// The nickname or peer name of the publishing host; nil for all hosts.
+    package let host: String?
+
+    /// Without the host.
+    package var mapping: String { "\(port):\(target)/\(transport.rawValue.lowercased())" }
+    package var description: String { mapping + (host.map { "@\($0)" } ?? "") }
+
+    package init?(_ text: String) {
+      let parts: [Substring] = text.split(separator: "@", omittingEmptySubsequences: false)
+      let (rest, given) = PolicyPortProtocol.split(parts[0])
+      let numbers: [Substring] = rest.split(separator: ":", omittingEmptySubsequences: false)
+      guard parts.count <= 2, numbers.count <= 2, given != .sctp, !text.hasSuffix("@"),
+        let first = UInt16(numbers[0]), let last = UInt16(numbers[numbers.count - 1]),
+        first > 0, last > 0, text.utf8.allSatisfy({ 0x21...0x7E ~= $0 })
+      else { return nil }
+      (port, target, transport) = (first, last, given ?? .tcp)
+      host = parts.dropFirst().first?.lowercased()
+    }
+
+    fileprivate func collides(with other: Port) -> Bool {
+      (port, transport) == (other.port, other.transport)
+        && (host == nil || other.host == nil || host == other.host)
+    }
+  }
+
+  /// In bytes.
+  static let valueLengthMax: Int = 4096
+  package static let entryCountMax: Int = 64
+
+  /// The name before `=` in `weft.service`.
+  package private(set) var serviceName: String?
+  package private(set) var ports: [Port] = []
+  package private(set) var published: [Port] = []
+  /// A direction without an entry is unrestricted.
+  package private(set) var rules: [NetworkPolicy.Direction: [LabelRule]] = [:]
+
+  /// Ignores all other keys.
+  package init(_ labels: [String: String]) throws(RequestValidationError) {
+    for key in Key.allCases where labels[key.rawValue]?.utf8.count ?? 0 > Self.valueLengthMax {
+      throw key.error("is longer than \(Self.valueLengthMax) bytes")
+    }
+    if let value = labels[Key.service.rawValue] { try readService(value) }
+    if let value = labels[Key.publish.rawValue] {
+      published = try Self.entries(of: .publish, in: value[...], Port.init)
+    }
+    for (key, list) in [(Key.service, ports), (Key.publish, published)] {
+      for one in list where list.count(where: one.collides) > 1 {
+        throw key.error("has port \(one.port) twice")
+      }
+    }
+    for one in published where port(behind: one) == nil {
+      throw Key.publish.error("leads to port \(one.target), which weft.service does not have")
+    }
+    for direction in NetworkPolicy.Direction.allCases {
+      guard let value = labels[Key(direction).rawValue]?.lowercased() else { continue }
+      rules[direction] =
+        value.split(whereSeparator: \.isWhitespace) == ["none"]
+        ? [] : try Self.entries(of: Key(direction), in: value[...]) { LabelRule($0, direction) }
+    }
+  }
+
+  /// Returns the service port that a published port leads to.
+  package func port(behind published: Port) -> Port? {
+    ports.first { $0.port == published.target && $0.transport == published.transport }
+  }
+
+  /// Whether a lowercase text can be the DNS name of a container or service.
+  package static func isName(_ text: String) -> Bool {
+    text.utf8.count <= 128 && text.contains(where: \.isLetter)
+      && text.split(separator: ".", omittingEmptySubsequences: false).allSatisfy { part in
+        1...63 ~= part.utf8.count
+          && part.utf8.allSatisfy { 48...57 ~= $0 || 97...122 ~= $0 || "-_".utf8.contains($0) }
+      }
+  }
+
+  private mutating func readService(_ value: String) throws(RequestValidationError) {
+    let parts: [Substring] = value.split(
+      separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
+    if parts.count == 2 {
+      guard Self.isName(parts[0].lowercased()) else {
+        throw Key.service.error("has the invalid name \(Self.quoted(parts[0]))")
+      }
+      serviceName = parts[0].lowercased()
+    }
+    ports = try Self.entries(of: .service, in: parts[parts.count - 1]) {
+      $0.contains("@") ? nil : Port($0)
+    }
+  }
+
+  private static func entries<Entry>(
+    of key: Key, in value: Substring, _ parse: (String) -> Entry?
+  ) throws(RequestValidationError) -> [Entry] {
+    let words: [Substring] = value.split { $0 == "," || $0.isWhitespace }
+    guard 1...entryCountMax ~= words.count else {
+      throw key.error(words.isEmpty ? "is empty" : "has more than \(entryCountMax) entries")
+    }
+    return try words.map { (word) throws(RequestValidationError) in
+      guard let entry = parse(String(word)) else {
+        throw key.error("has the invalid entry \(quoted(word))")
+      }
+      return entry
+    }
+  }
+
+  private static func quoted(_ text: Substring) -> String {
+    "'\(text.unicodeScalars.prefix(128).map { $0.escaped(asASCII: true) }.joined())'"
+  }
+}
+
+extension PolicyPortProtocol {
+  /// Splits off a suffix like `/udp`.
+  static func split(_ text: Substring) -> (rest: Substring, transport: PolicyPortProtocol?) {
+    let found: Self? = allCases.first { text.hasSuffix("/\($0.rawValue.lowercased())") }
+    return (text.dropLast(found.map { $0.rawValue.count + 1 } ?? 0), found)
+  }
+}

@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import ControlAPI
+internal import ControlPlane
+internal import Dispatch
+internal import DockerPlugin
+internal import FoundationEssentials
+internal import HostNetwork
+internal import Policy
+internal import Reports
+internal import Store
+
+/// Applies the `NetworkLabels` of podman's containers, and follows the state of replicas.
+///
+/// podman has no daemon to send events, so the watcher polls the modification times of its files.
+actor PodmanWatcher {
+  private static let interval: Duration = .milliseconds(100)
+
+  private let control: ControlPlane
+  private let replicas: ReplicaTracker
+  /// The running replicas, by container ID. Persisted.
+  private var followed: [String: PodmanLabelsRequest]
+
+  init(_ control: ControlPlane, saved: [String: PodmanLabelsRequest]) {
+    (self.control, replicas, followed) = (control, ReplicaTracker(control), saved)
+  }
+
+  /// Follows the replicas of the previous run.
+  func resume() { for request in followed.values { Task { await follow(request) } } }
+
+  /// Throws for invalid labels, after closing the container.
+  func apply(_ request: PodmanLabelsRequest) async throws(ServiceError) -> [String: String] {
+    guard let reading = try await Self.read(request), let declaration = reading.declaration else {
+      return [:]
+    }
+    do throws(ControlPlaneError) {
+      guard try await replicas.record(reading.observation, of: request.container) else {
+        throw .notAttached(request.netns)
+      }
+    } catch {
+      throw error.serviceError
+    }
+    if let error = declaration.error { throw ServiceError(.invalidRequest, error) }
+    if declaration.service != nil, followed[request.container] != request {
+      await remember(request, as: request.container)
+      Task { await follow(request) }
+    }
+    return declaration.labels ?? [:]
+  }
+
+  private func follow(_ request: PodmanLabelsRequest) async {
+    var (files, seen): ([String], [Date?]?) = ([], nil)
+    while followed[request.container] == request {
+      guard await control.networkStack(inNamespaces: [request.netns]) != nil else { break }
+      let times: [Date?] = files.map {
+        try? FileManager.default.attributesOfItem(atPath: $0)[.modificationDate] as? Date
+      }
+      if times != seen, let reading = try? await Self.read(request) {
+        guard followed[request.container] == request,
+          (try? await replicas.record(reading.observation, of: request.container)) != nil
+        else { return }
+        // Timestamps are coarse, so a file that has just changed may change again unnoticed.
+        let isSettled: Bool = times.allSatisfy { abs($0?.timeIntervalSinceNow ?? 1) > 0.1 }
+        (files, seen) = (reading.files, isSettled ? times : nil)
+      }
+      try? await Task.sleep(for: Self.interval)
+    }
+    guard followed[request.container] == request else { return }
+    await replicas.forget(request.container)
+    if followed[request.container] == request { await remember(nil, as: request.container) }
+  }
+
+  private func remember(_ request: PodmanLabelsRequest?, as container: String) async {
+    followed[container] = request
+    // The store retries a failed write and reports it in the status.
+    try? await control.keep(record: StoreChange(.podmanReplica, container, request))
+  }
+
+  private static func read(
+    _ request: PodmanLabelsRequest
+  ) async throws(ServiceError) -> PodmanDatabase.Reading? {
+    let result: Result<PodmanDatabase.Reading?, ServiceError> = await withCheckedContinuation {
+      continuation in
+      DispatchQueue.global().async {
+        continuation.resume(
+          returning: Result { () throws(ServiceError) in try PodmanDatabase(request: request).read()
+          })
+      }
+    }
+    return try result.get()
+  }
+}

@@ -1,0 +1,116 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Config
+import ControlPlaneTestSupport
+import Forwarding
+import HostNetwork
+import Inet
+import Mesh
+import Policy
+import PolicyRules
+import Reports
+import Routing
+import TestSupport
+import Testing
+
+@testable import ClusterControl
+@testable import ControlEvents
+@testable import ControlTypes
+
+@Suite struct LabelTests {
+  private let a: ClusterHost
+  private let b: ClusterHost
+
+  init() throws { (a, b) = (try ClusterHost(1), try ClusterHost(2)) }
+
+  @Test func aNameMeansOnlyTheContainersOfTheSameNetwork() {
+    a.start(2, "db", ["weft.allow": "web:5432"])
+    b.start(3, "web")
+    b.start(4, "web", length: 24)
+    a.meet(b)
+    #expect(a.admits(3, port: 5432) && !a.admits(3, port: 22) && !a.admits(4, port: 5432))
+  }
+
+  @Test func aConnectionNeedsBothTheLabelAndTheAppliedPolicy() throws {
+    a.start(2, "db", ["weft.allow": "web:1-2"])
+    a.start(3, "web")
+    try a.write(
+      .policy, "default/p",
+      #"{"metadata":{"name":"p"},"spec":{"ingress":[{"ports":[{"port":2,"endPort":3}]}]}}"#)
+    #expect([1, 2, 3].map { a.admits(3, port: $0) } == [false, true, false])
+  }
+
+  @Test func rulesAndAddressesSurviveARestart() throws {
+    a.start(2, "web", ["weft.service": "80", "weft.allow": "none"])
+    a.grant(100)
+    a.wait()
+    let next = try ClusterHost(1, disk: a.disk, finding: [2])
+    #expect(!next.admits(3, port: 80) && next.services == a.services && a.services.count == 1)
+  }
+
+  @Test func hostsAgreeOnOneAddressAndTheServiceEndsWithItsReplicas() {
+    for (host, number) in [(a, UInt16(2)), (b, 3)] {
+      host.start(number, "web", ["weft.service": "80"])
+      host.grant(100 + number)
+    }
+    a.meet(b)
+    #expect(a.services == b.services && a.serving == [2, 3])
+    a.pass(.occupant(PortIndex(2), nil))
+    for _ in 0..<40 { a.meet(b) }
+    #expect(a.services.map(\.prefix) == [read("10.32.0.102/12") as IPv4Prefix] && a.serving == [3])
+    b.pass(.occupant(PortIndex(3), nil))
+    for _ in 0..<4 { a.meet(b) }
+    #expect(a.services.isEmpty && !a.parts.directory.isAwake && !b.parts.directory.isAwake)
+  }
+
+  @Test func theNewestReplicaDefinesThePorts() {
+    a.start(2, "web", ["weft.service": "81"])
+    a.grant(100)
+    a.meet(b)
+    b.start(3, "web", ["weft.service": "80"])
+    a.meet(b)
+    #expect(a.services.first?.ports.first?.port == 80 && a.services == b.services)
+  }
+
+  @Test func aHostCanDeclineToPublishForOthers() {
+    a.start(2, "web", ["weft.service": "80", "weft.publish": "443:80@\(b.name)"])
+    a.grant(100)
+    a.meet(b)
+    #expect(a.hostFrontends.isEmpty && b.hostFrontends.count == 1)
+    var options = ControlPlaneOptions.plain
+    options.config.firewall.publishesForPeers = false
+    b.pass(.configured(options))
+    a.meet(b)
+    #expect(b.hostFrontends.isEmpty)
+    #expect(a.parts.directory.problems.first?.contains("publish_for_peers") == true)
+  }
+}
+
+extension ClusterHost {
+  fileprivate var services: [BalancedService] { parts.balancer.reports.map(\.service) }
+
+  fileprivate func start(
+    _ number: UInt16, _ name: String, _ labels: [String: String] = [:], length: Int = 12
+  ) {
+    let occupant = AttachedContainer(
+      mac: MACAddress(bits: UInt64(number)), addresses: [read("10.32.0.\(number)/\(length)")],
+      isIsolated: nil)
+    let all = labels.merging([ContainerDeclaration.composeServiceLabel: name]) { $1 }
+    let declaration = ContainerDeclaration(name: "c", labels: all, image: [:])
+    pass(.occupant(PortIndex(number), occupant))
+    send(.directory(.declared([PortIndex(number)], declaration)))
+    pass(.introduced(PortIndex(number), .plain))
+  }
+
+  fileprivate func grant(_ number: UInt16) {
+    send(.directory(.serviceAllocated("web@10.32.0.0/12", .success(read("10.32.0.\(number)/12")))))
+  }
+
+  /// Whether container 2 admits a client.
+  fileprivate func admits(_ client: Int, port: UInt16) -> Bool {
+    PolicyVerdict.DirectionVerdict(
+      by: filters.last?[PortIndex(2)]?.ingress ?? [], peer: read("10.32.0.\(client)"), transport: 6,
+      port: port
+    ).admits
+  }
+}

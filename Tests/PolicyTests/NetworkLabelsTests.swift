@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import APICore
+import Inet
+import Policy
+import PolicyRules
+import Routing
+import Testing
+
+@Suite struct NetworkLabelsTests {
+  @Test func allFormsAreParsed() throws {
+    let labels = try NetworkLabels([
+      "weft.service": "Web=80:8080, 53/udp", "weft.publish": "443:80@VPS 443:80@edge",
+      "weft.allow": " none\n",
+      "weft.egress": "db, *.example.com:443\n192.0.2.0/24:1-9/udp [2001:db8::1]:22 */sctp",
+    ])
+    #expect(labels.serviceName == "web" && labels.rules[.ingress] == [])
+    #expect(labels.ports.map(\.description) == ["80:8080/tcp", "53:53/udp"])
+    #expect(labels.published.map(\.host) == ["vps", "edge"])
+    #expect(labels.rules[.egress]?.map(\.transport) == [nil, .tcp, .udp, .tcp, .sctp])
+    #expect(labels.rules[.egress]?[2].ports == 1...9)
+  }
+
+  @Test(arguments: [
+    ("service", ""), ("service", "="), ("service", "0"), ("service", "80,80:81"),
+    ("service", "80@a"), ("service", "1:2:3"), ("service", "80/sctp"), ("publish", "443:81"),
+    ("publish", "80@"), ("publish", "@"), ("publish", "80, 80@a"), ("allow", "none, web"),
+    ("allow", "5432"), ("allow", "*.example.com"), ("allow", "web:"), ("allow", "web:9-1"),
+    ("egress", "db:65536"), ("egress", "10.0.0.256"), ("egress", "::1"), ("egress", "]"),
+    ("egress", "https://example.com"), ("egress", String(repeating: "a,", count: 65)),
+  ])
+  func anInvalidValueClosesTheContainer(key: String, value: String) {
+    let labels = ["weft.service": "80"].merging(["weft.\(key)": value]) { $1 }
+    let declaration = ContainerDeclaration(name: "c", labels: labels, image: [:])
+    #expect(declaration?.error?.hasPrefix("the label weft.\(key) ") == true)
+    #expect(declaration?.hasPolicy == true && declaration?.service == nil)
+  }
+
+  @Test func labelsOfAnImageCountOnlyIfTheRequestRepeatsThem() {
+    let image = [
+      "weft.service": "80", "com.docker.compose.service": "web", "weft.own": "1 weft.service",
+    ]
+    #expect(ContainerDeclaration(name: "c", labels: image, image: image) == nil)
+    var labels = image
+    labels["weft.own"] = "2 weft.service"
+    #expect(ContainerDeclaration(name: "c", labels: labels, image: image)?.service == "c")
+    labels["com.docker.compose.config-hash"] = "3"
+    #expect(ContainerDeclaration(name: "c", labels: labels, image: image)?.service == "web")
+    labels["com.docker.compose.oneoff"] = "True"
+    #expect(ContainerDeclaration(name: "c", labels: labels, image: image)?.service == nil)
+  }
+
+  @Test func anIntersectionKeepsOnlyTheNamesThatBothFiltersAllow() {
+    func filter(_ names: String...) -> PortFilter {
+      var filter = PortFilter(egress: [
+        FilterRule("names", admits: true, peers: [], ipv6Peers: [], domainNames: names),
+        FilterRule("block", admits: true, peers: [IPv4Address(bits: 1)...IPv4Address(bits: 2)]),
+        FilterRule("rest", admits: false),
+      ])
+      filter.externalNames = .listed
+      return filter
+    }
+    let both = filter("*.example.com").intersection(
+      filter("a.example.com", "example.org"), prefix: nil)
+    #expect(both.egress.flatMap(\.domainNames) == ["a.example.com"])
+  }
+}
