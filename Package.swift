@@ -263,6 +263,7 @@ let upperLayers: [Target] = [
   module("ReportText", ["Inet", "Policy", "Reports"]),
   module("Policy", ["APICore", "CYAML", "Inet"]),
   module("Flows", ["APICore", "Inet", "Policy", "Reports"]),
+  module("Queries", ["Inet", "Reports"]),
   module("PolicyRules", ["APICore", "Inet", "Policy", "Routing"]),
   module("TOML"),
   module("Config", ["DNS", "Forwarding", "Inet", "Reports", "Sealing", "TOML", logging]),
@@ -327,7 +328,7 @@ let upperLayers: [Target] = [
     "ControlAPI",
     [
       "ControlClient", "ControlPlane", "Flows", "HostNetwork", "IPAM", "Inet", "Mesh", "Policy",
-      "ReportText", "Reports", logging, nioCore, nioHTTP1, nioPosix,
+      "Queries", "ReportText", "Reports", logging, nioCore, nioHTTP1, nioPosix,
     ]),
   module("DockerProxy", ["CLinux", "ControlClient", "Inet", "Policy", "Reports"], settings: quick),
   module(
@@ -341,7 +342,7 @@ let upperLayers: [Target] = [
     [
       "CLinux", "Config", "ControlAPI", "ControlPlane", "DNS", "Dataplane", "DockerPlugin",
       "FastPath", "Flows", "Forwarding", "HostNetwork", "Observing", "Policy", "IPAM", "Inet",
-      "Membership",
+      "Membership", "MeshControl", "Queries",
       "Mesh", "Reports", "Routing", "Sealing", "Store", "TOML", "Telemetry", "Transport", "Tuning",
       "XDP", logging,
     ]),
@@ -361,8 +362,8 @@ let upperLayers: [Target] = [
   program(
     "weft",
     [
-      "CLinux", "ControlClient", "DockerProxy", "Flows", "Inet", "Policy", "ReportText", "Reports",
-      arguments,
+      "CLinux", "ControlClient", "DockerProxy", "Flows", "Inet", "Policy", "Queries", "ReportText",
+      "Reports", arguments,
     ]),
   program("weft-cni", ["ControlClient", "Inet", "Reports"], linking: standalone),
   program("weft-kube", ["CCurl", "ControlClient", "Inet", "Policy", "Reports"]),
@@ -477,6 +478,7 @@ let upperTests: [Target] = [
   tests(
     "ObservingTests",
     ["Flows", "Inet", "Observing", "Policy", "PolicyRules", "Reports", "Routing"]),
+  tests("QueriesTests", ["Flows", "Inet", "Queries", "Reports"]),
   tests("KubeTests", ["ControlClient", "Inet", "Policy", "Reports", "weft-kube"]),
   tests("DockerProxyTests", ["DockerProxy", "Inet", "Reports"]),
   tests("ControlClientTests", ["ControlClient", "Reports"]),

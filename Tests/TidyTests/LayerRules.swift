@@ -35,7 +35,7 @@ enum LayerRules {
         [
           "ControlPlane", "ControlTypes", "ControlEvents", "HostControl", "MeshControl",
           "ClusterControl", "Reports", "Transport", "HostNetwork", "NameServer", "Store", "Policy",
-          "PolicyRules", "Flows", "APICore", "ReportText",
+          "PolicyRules", "Flows", "APICore", "ReportText", "Queries",
         ]
       ),
       (
@@ -118,7 +118,7 @@ enum LayerRules {
   /// The modules of the short-lived client programs, which must stay small.
   static let partsOfClient: Set = [
     "APICore", "ControlClient", "DockerProxy", "Flows", "Inet", "Policy", "ReportText", "Reports",
-    "weft", "weft-cni",
+    "Queries", "weft", "weft-cni",
   ]
   private static let librariesOfClient: Set = [
     "ArgumentParser", "CLinux", "CYAML", "FoundationEssentials", "Glibc",

@@ -31,6 +31,14 @@ struct APIRequestRouter: Sendable {
     routes = all.filter { !isReadOnly || $0.metadata.traits.contains(.readOnly) }
   }
 
+  /// Returns the declaration of the route that `handler(for:)` selects.
+  func metadata(for request: HTTPRequestHead) -> RequestMetadata? {
+    let path = PathPattern.Path(request.path)
+    return routes.first {
+      $0.metadata.method.rawValue == request.method.rawValue && $0.path.parts(of: path) != nil
+    }?.metadata
+  }
+
   /// Selects the handler for a request. Unknown paths and methods get a handler that returns an
   /// error.
   func handler(for request: HTTPRequestHead) -> RequestHandler {

@@ -40,6 +40,7 @@ final class Dispatcher {
   private(set) var peers: MeshController?
   /// Nil without keys or a password.
   var members: MembershipController?
+  let queries = QueryInbox()
   /// Nil if IPAM is disabled.
   private(set) var addresses: IPAMController?
   /// Nil if IPAM is disabled.
@@ -108,6 +109,7 @@ final class Dispatcher {
     endpoints.handle(event, at: now, &outbox)
     peers?.handle(event, at: now, &outbox)
     members?.handle(event, at: now, &outbox)
+    queries.handle(event, at: now, &outbox)
     addresses?.handle(event, at: now, &outbox)
     networks?.handle(event, at: now, &outbox)
     names?.handle(event, at: now, &outbox)

@@ -17,7 +17,17 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
     package let topic: String
     /// The result and the suggested fix.
     package let sentence: String
+    /// The host that made the check; nil for the host that was asked.
+    package var host: String?
   }
+
+  // Sentences that the findings of another host supersede.
+  private static let otherHosts: String =
+    "neither is on this host; run this on one of their hosts to check subnets and traffic"
+  private static let tryAgain: String = "; try to connect, then run this again"
+  private static let notListening: String = "was reset: nothing is listening on that port"
+  private static let listensNow: String =
+    "was reset, but a socket listens now; if that recurs, check its firewall"
 
   /// Ordered along the connection's path.
   package private(set) var findings: [Finding] = []
@@ -31,7 +41,8 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
     var table = TextTable([.left, .left, .left])
     for one in findings {
       table.append([
-        one.level == .problem ? "PROBLEM" : one.level.rawValue, one.topic, one.sentence,
+        one.level == .problem ? "PROBLEM" : one.level.rawValue, one.topic,
+        (one.host.map { "on \($0): " } ?? "") + one.sentence,
       ])
     }
     return table.text()
@@ -40,6 +51,28 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
   package mutating func add(_ level: Finding.Level, _ topic: String, _ sentence: String) {
     let finding = Finding(level: level, topic: topic, sentence: sentence)
     if !findings.contains(finding) { findings.append(finding) }
+  }
+
+  /// Adds the new findings of the host of one end.
+  package mutating func merge(_ other: Self, from host: String, onlyTopic: String? = nil) {
+    let added: [Finding] = other.findings.filter {
+      $0.sentence != Self.otherHosts && onlyTopic ?? $0.topic == $0.topic
+    }
+    if onlyTopic == nil, findings.contains(where: { $0.sentence == Self.otherHosts }) {
+      // A host with neither end has seen no traffic.
+      findings.removeAll { $0.sentence == Self.otherHosts || $0.sentence.hasSuffix(Self.tryAgain) }
+    }
+    for var finding in added where !findings.contains(where: { $0.sentence == finding.sentence }) {
+      finding.host = host
+      findings.append(finding)
+    }
+    // The client's host infers a closed port from an earlier reset; the server's host has looked.
+    let ports: [Finding] = findings.filter { $0.topic == "port" }
+    if !ports.isEmpty, ports.allSatisfy({ $0.level == .ok }),
+      findings.contains(where: { $0.sentence.hasSuffix(Self.listensNow) })
+    {
+      findings.removeAll { $0.sentence.hasSuffix(Self.notListening) }
+    }
   }
 
   /// Records that an endpoint could not be resolved, and lists unreachable peers as possible
@@ -172,9 +205,7 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
 
   /// Adds a note that neither endpoint is local.
   package mutating func recordOtherHosts() {
-    add(
-      .note, "host",
-      "neither is on this host; run this on one of their hosts to check subnets and traffic")
+    add(.note, "host", Self.otherHosts)
   }
 
   /// Records the outcome of the most recent flow to each server. `listening` are the servers that
@@ -187,7 +218,7 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
         .note, "traffic",
         (wasRecording
           ? "no matching connection was seen recently" : "connections are recorded from now on")
-          + "; try to connect, then run this again")
+          + Self.tryAgain)
     }
     for flow in flows {
       let start: String =
@@ -200,12 +231,9 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
       case (.dropped, _):
         add(.problem, "traffic", "\(start) was dropped as \(flow.dropReason ?? "")")
       case (_, .rejected) where listening.contains(flow.server.address):
-        add(
-          .note, "traffic",
-          "\(start) was reset, but a socket listens now; if that recurs, check its firewall"
-        )
+        add(.note, "traffic", "\(start) \(Self.listensNow)")
       case (_, .rejected):
-        add(.problem, "traffic", "\(start) was reset: nothing is listening on that port")
+        add(.problem, "traffic", "\(start) \(Self.notListening)")
       case (_, .unanswered):
         add(flow.transport == "tcp" ? .problem : .note, "traffic", "\(start) got no answer")
       default:

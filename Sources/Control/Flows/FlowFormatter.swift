@@ -6,11 +6,15 @@ import Reports
 /// Formats flows as the table of `weft flows`.
 package struct FlowFormatter {
   private let isSummary: Bool
+  private let showsAllHosts: Bool
   /// Column widths, kept across pages so that streamed rows stay aligned.
   private var widths: [Int] = [12, 18, 24, 9, 12, 10, 9, 13, 13]
   private var hasTitles: Bool = false
 
-  package init(isSummary: Bool) { self.isSummary = isSummary }
+  /// Without `showsAllHosts`, only remote endpoints are shown with their host.
+  package init(isSummary: Bool, showsAllHosts: Bool = false) {
+    (self.isSummary, self.showsAllHosts) = (isSummary, showsAllHosts)
+  }
 
   /// Formats one row per flow. The first call also includes the header.
   package mutating func text(of flows: [FlowReport]) -> String {
@@ -51,7 +55,7 @@ package struct FlowFormatter {
 
   private func title(_ party: FlowReport.Endpoint) -> String {
     if party.kind == .host { return "host \(party.title)" }
-    guard !party.local, let host = party.host else { return party.title }
+    guard showsAllHosts || !party.local, let host = party.host else { return party.title }
     return "\(party.title)@\(host)"
   }
 

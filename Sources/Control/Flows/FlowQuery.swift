@@ -51,6 +51,7 @@ package struct FlowQuery: Equatable, Sendable {
     ("verdict", "forwarded, refused, dropped or would-refuse"),
     ("count", "a number of flows, 1 to \(countMax)"),
     ("after", "the value of next from an earlier response"),
+    ("wait", "true, or false to respond at once to a request with after"),
   ]
   private static let names: String =
     "a container, pod, host or service, perhaps with * at the end; or an address or subnet"
@@ -59,6 +60,7 @@ package struct FlowQuery: Equatable, Sendable {
   package var count: Int = 50
   /// A cursor: return records from this sequence number on, waiting briefly for the first.
   package var after: UInt64?
+  package private(set) var waits: Bool = true
   private var ends: [EndpointFilter] = []
   private var clients: [EndpointFilter] = []
   private var servers: [EndpointFilter] = []
@@ -100,6 +102,9 @@ package struct FlowQuery: Equatable, Sendable {
     case "after":
       after = UInt64(value)
       return after != nil
+    case "wait":
+      waits = value == "true"
+      return waits || value == "false"
     default: return false
     }
     return true

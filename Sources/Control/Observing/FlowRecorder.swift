@@ -234,7 +234,9 @@ package actor FlowRecorder {
       guard let start = found.next, let more = recording?.journal.records(from: start, query)
       else { break }
       found = (more.records, more.next, found.missed + more.missed)
-      guard more.records.isEmpty, (try? await Task.sleep(for: .milliseconds(100))) != nil else {
+      guard query.waits, more.records.isEmpty,
+        (try? await Task.sleep(for: .milliseconds(100))) != nil
+      else {
         break
       }
     }

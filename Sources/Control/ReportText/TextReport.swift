@@ -283,7 +283,7 @@ extension TextReport {
   }
 
   /// Formats a duration like `1d 2h 3m 4s`, omitting leading zero units.
-  static func duration(_ seconds: UInt64) -> String {
+  package static func duration(_ seconds: UInt64) -> String {
     let parts = [
       (seconds / 86_400, "d"), (seconds / 3600 % 24, "h"), (seconds / 60 % 60, "m"),
       (seconds % 60, "s"),

@@ -8,6 +8,7 @@ internal import FoundationEssentials
 internal import Inet
 internal import Logging
 internal import Observing
+internal import Queries
 internal import Synchronization
 
 /// The daemon's services besides the API socket: the Docker plugin, TCP servers and flow recorder.
@@ -32,9 +33,13 @@ struct AuxiliaryServers {
       control: control, recorder: recorder,
       capturer: PacketCapturer(watch: watch, clock: clock, logger: logger),
       podman: PodmanWatcher(control, saved: found.records.podmanReplicas),
+      queries: QueryExchange(
+        firstID: .random(in: .min ... .max), clock: ContinuousClock(),
+        send: control.sendQueryMessage),
       fastPathBlocker: found.fastPathBlocker)
     Task { [podman = service.podman] in await podman.resume() }
     service.hostProblems = found.hostProblems
+    service.doctor = found.doctor
     var random = SystemRandomNumberGenerator()
     service.pageAccess = configuration.ui.ifPresent.map {
       WebUIAccess(at: $0.address, random: &random)
@@ -91,6 +96,7 @@ struct AuxiliaryServers {
       AuxiliaryServer(key: $0, outages: service.outages, logger: logger, serve: $1).run
     }
     all.append { await recorder.run() }
+    all.append { [service] in await service.serveQueries(logger: logger) }
   }
 }
 

@@ -11,7 +11,7 @@ internal import Tuning
 
 /// Loads the daemon's configuration file and validates it against the host.
 package struct ConfigurationLoader: Sendable {
-  private let path: String
+  let path: String
   /// The usable cores: the start-up affinity mask plus isolated cores. Saved because the daemon
   /// later narrows its affinity.
   private let cores: [Int]

@@ -11,7 +11,8 @@ import Reports
 
 // The handlers of Weft's own API requests. `$0` is the service and `$1` the validated input.
 extension ControlPlaneAPIAdapter {
-  static let routes: [APIRoute<Self>] = hostRoutes + membershipRoutes + clusterRoutes + flowRoutes
+  static let routes: [APIRoute<Self>] =
+    hostRoutes + membershipRoutes + clusterRoutes + flowRoutes + queryRoutes
 
   private static let hostRoutes: [APIRoute<Self>] = [
     .on(API.listAttachments) { service, _ in await service.attachments() },

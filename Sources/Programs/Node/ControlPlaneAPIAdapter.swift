@@ -9,6 +9,7 @@ internal import Inet
 internal import Mesh
 internal import Observing
 import Policy
+import Queries
 internal import Reports
 internal import Store
 
@@ -18,12 +19,14 @@ struct ControlPlaneAPIAdapter: DockerPluginBackend {
   let recorder: FlowRecorder
   let capturer: PacketCapturer
   let podman: PodmanWatcher
+  let queries: QueryExchange
   /// Why the configured kernel fast path is unavailable.
   let fastPathBlocker: String?
   /// Nil if the web UI is disabled.
   var pageAccess: WebUIAccess?
   /// The results of the periodic host checks.
   var hostProblems: HostProblemMonitor?
+  var doctor: HostCheckRunner?
   /// The container watcher and the path of daemon.json; nil if Docker integration is disabled.
   var docker: (watch: ContainerWatcher, settings: String)?
   let outages = AuxiliaryServerErrors()

@@ -108,6 +108,9 @@ package struct Daemon: Sendable {
       HostFacts(configuration, workerCount: cores.count, wallClock: time(nil)).findings
     }
     var found = StartupResults(hostProblems: hostProblems)
+    found.doctor = HostCheckRunner { [file, cores] in
+      try HostDiagnostics.findings(inDaemonWith: file, workerCores: cores)
+    }
     let control = try await startControlPlane(&found, claim)
     logger.notice("workers", metadata: ["count": "\(cores.count)", "cores": "\(coreList)"])
     let side = AuxiliaryServers(configuration, control, found, logger: logger)
@@ -219,6 +222,7 @@ package struct Daemon: Sendable {
     /// Why the configured kernel fast path is unavailable.
     var fastPathBlocker: String?
     var hostProblems: HostProblemMonitor?
+    var doctor: HostCheckRunner?
   }
 
   /// Returns the forwarding engine, with the kernel fast path if it is enabled and supported.

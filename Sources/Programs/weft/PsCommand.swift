@@ -4,6 +4,7 @@ import ArgumentParser
 import ControlClient
 import Glibc
 import Inet
+import Queries
 import ReportText
 import Reports
 
@@ -17,7 +18,7 @@ struct PsCommand: ParsableCommand {
       A namespace in /run/netns is shown by name. If the container \
       cannot pass traffic, the line ends with 'down' and the reason. A memif port shows its \
       socket, and '(no client)' while disconnected. Containers whose interface is gone are not \
-      listed.
+      listed. With --all-hosts, each line begins with the container's host.
 
       'weft ps weave:expose' lists the host itself, if it is exposed. When invoked as 'weave' \
       through a symlink, prints Weave Net's format: the host first, and only addresses after the \
@@ -30,7 +31,8 @@ struct PsCommand: ParsableCommand {
 
       EXIT CODES
         0     success
-        1     weftd failed
+        1     weftd failed, or a given container is not attached
+        3     a host did not answer and is missing from the output
         64    usage error
         69    weftd is not responding
         77    permission denied on weftd's socket
@@ -46,12 +48,37 @@ struct PsCommand: ParsableCommand {
     help: "Show Docker's names. The default, unless selected containers are printed to a script.")
   var names: Bool?
 
+  @OptionGroup var hosts: HostSelection
+
   @OptionGroup var connection: APIClientOptions
 
   func run() throws {
+    guard !hosts.allHosts else { return try listCluster() }
+    let all: [AttachmentReport] = try connection.daemon.withHost(hosts.host, candidates)
+    let matches: [[AttachmentReport]] = matches(among: all)
     try connection.show(
-      connection.daemon.withClient(listed),
+      containers.isEmpty ? all : matches.flatMap(\.self),
       as: { WeaveCompatibility.isUsed ? WeaveCompatibleRenderer.containers($0) : text($0) })
+    if !WeaveCompatibility.isUsed { try require(matches, on: hosts.host ?? "this host") }
+  }
+
+  private func listCluster() throws {
+    var answer: ClusterAnswer<[AttachmentReport]> = try connection.daemon.ask(
+      containers == [AttachmentReport.host] ? API.listHostAttachments : API.listAttachments, ())
+    let matches: [[AttachmentReport]] = matches(among: answer.hosts.flatMap { $0.response ?? [] })
+    for index in answer.hosts.indices where !containers.isEmpty {
+      answer.hosts[index].response?.removeAll { !matches.joined().contains($0) }
+    }
+    try connection.show(answer) { $0.table(text) }
+    try answer.requireAllHosts()
+    try require(matches, on: "any host")
+  }
+
+  private func require(_ matches: [[AttachmentReport]], on place: String) throws {
+    let unknown: [String] = zip(containers, matches)
+      .filter { $1.isEmpty && $0 != AttachmentReport.host }.map(\.0)
+    for word in unknown { StandardError.write("weft: no container '\(word)' on \(place)") }
+    guard unknown.isEmpty else { throw ExitCode.failure }
   }
 
   private func text(_ attachments: [AttachmentReport]) -> String {
@@ -62,8 +89,7 @@ struct PsCommand: ParsableCommand {
     return TextReport.text(attachments)
   }
 
-  /// Returns the selected attachments in argument order.
-  private func listed(by client: ControlClient) throws(ControlClientError) -> [AttachmentReport] {
+  private func candidates(of client: HostClient) throws(ControlClientError) -> [AttachmentReport] {
     var all: [AttachmentReport] = try client.call(API.listAttachments)
     guard !containers.isEmpty else {
       return WeaveCompatibility.isUsed && !connection.json
@@ -72,7 +98,12 @@ struct PsCommand: ParsableCommand {
     if containers.contains(AttachmentReport.host) {
       all += try client.call(API.listHostAttachments)
     }
-    return containers.flatMap { Self.meant(by: $0, among: all, client) }
+    return all
+  }
+
+  /// Returns the attachments for each argument.
+  private func matches(among all: [AttachmentReport]) -> [[AttachmentReport]] {
+    containers.map { Self.meant(by: $0, among: all, connection.daemon.client) }
   }
 
   /// Finds attachments by name, then by ID prefix, since a name like "db" is also a valid prefix.

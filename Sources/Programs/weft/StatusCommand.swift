@@ -2,6 +2,7 @@
 
 import ArgumentParser
 import ControlClient
+import Queries
 import ReportText
 import Reports
 
@@ -21,6 +22,8 @@ struct StatusCommand: ParsableCommand {
     abstract: "Show weftd's status: underlay, mesh, workers, ports, endpoints, drops.",
     discussion: """
       Lines that start with 'Problem' describe a fault and how to fix it.
+
+      --all-hosts shows the problems of every host, then one line for each host.
 
       Counters start at zero when weftd starts. 'Balanced' shows whether every received frame is \
       accounted for. Drop reasons with a zero count appear only in the JSON.
@@ -57,6 +60,7 @@ struct StatusCommand: ParsableCommand {
 
       EXAMPLES
         weft status
+        weft status --all-hosts
         weft status macs
         weft status connections
         weft status connections --json | jq '.[] | select(.state != "established")'
@@ -68,6 +72,7 @@ struct StatusCommand: ParsableCommand {
       EXIT CODES
         0     success
         1     weftd failed, or has no mesh
+        3     a host did not answer and is missing from the output
         64    usage error
         69    weftd is not responding
         77    permission denied on weftd's socket
@@ -76,26 +81,42 @@ struct StatusCommand: ParsableCommand {
   @Argument(help: "Show only this section.")
   var topic: Topic?
 
+  @OptionGroup var hosts: HostSelection
+
   @OptionGroup var connection: APIClientOptions
 
   func run() throws {
     switch topic {
-    case .macs: try connection.show(API.listMACs) { TextReport.text($0) }
+    case .macs: try show(API.listMACs) { TextReport.text($0) }
     case .peers: try show(API.listPeers, as: WeaveCompatibleRenderer.peers)
     case .connections: try show(API.listConnections) { TextReport.text($0) }
     case .targets: try show(API.listTargets, as: WeaveCompatibleRenderer.targets)
     case .ipam: try show(API.allocation) { TextReport.text($0) }
     case .dns: try show(API.names) { TextReport.text($0) }
+    case nil where hosts.allHosts: try showAll(API.status, as: \.overview)
     case nil: try show(API.status) { TextReport.text($0) }
     }
   }
 
+  private func showAll<Output>(
+    _ request: APIRequest<Void, Output>, as render: (ClusterAnswer<Output>) -> String
+  ) throws {
+    let answer: ClusterAnswer<Output> = try connection.daemon.ask(request, ())
+    try connection.show(answer, as: render)
+    try answer.requireAllHosts()
+  }
+
   /// Prints the response; in Weave Net's format if the program is invoked as `weave`.
-  private func show<Output: Encodable>(
+  private func show<Output: Codable & Sendable>(
     _ request: APIRequest<Void, Output>, as render: (Output) -> String
   ) throws {
-    guard WeaveCompatibility.isUsed, !connection.json else {
-      return try connection.show(request, as: render)
+    guard !hosts.allHosts else { return try showAll(request) { $0.sections(render) } }
+    guard WeaveCompatibility.isUsed, !connection.json, hosts.isLocal, topic != .macs else {
+      let output: Output = try connection.daemon.withHost(hosts.host) {
+        client throws(ControlClientError) in
+        try client.call(request)
+      }
+      return try connection.show(output, as: render)
     }
     let text: String = try connection.daemon.withClient { client throws(ControlClientError) in
       try client.text(of: request)

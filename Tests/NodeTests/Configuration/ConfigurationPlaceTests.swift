@@ -84,7 +84,8 @@ import Testing
     let changes = running.adopt(file)
     #expect(
       changes.taken == [
-        "log_level", "datapath", "underlay.copy_dscp", "overlay.mtu", "attachments.on_stop",
+        "log_level", "datapath", "underlay.copy_dscp", "overlay.mtu", "api.peer_access",
+        "attachments.on_stop",
         "attachments.lease_seconds", "mesh.peers",
         "mesh.password_file",
         "mesh.accepted_password_files", "mesh.rekey_seconds", "ipam.takeover_hours",
@@ -179,6 +180,7 @@ private let changedFiles = [
   ("docker.set_resolver", "set_resolver = false", "set_resolver = true"),
   ("docker.rewrite_inspect", "rewrite_inspect = true", "rewrite_inspect = false"),
   ("api.address", ":6790", ":6791"),
+  ("api.peer_access", "peer_access = \"capture\"", "peer_access = \"off\""),
   ("firewall.keep_source", "keep_source = true", "keep_source = false"),
   ("firewall.publish_for_peers", "publish_for_peers = false", "publish_for_peers = true"),
   ("firewall.enabled", "enabled = false", "enabled = true"),

@@ -114,7 +114,7 @@ import Testing
         (completeFile + fileWithPorts + fileWithDPDK + fileWithKeys).contains("\(key.name) = "),
         "\(key.dottedName)")
     }
-    #expect(keys.count == 97)
+    #expect(keys.count == 98)
   }
 
   @Test func otherSpellingsOfTheSameTOMLMeanTheSame() throws {
@@ -132,6 +132,7 @@ import Testing
         workers.frames = 4_096
         api.socket = "/run/other.sock"
         api.address = "127.0.0.1:6790"
+        api.peer_access = "capture"
         firewall.enabled = false
         firewall.keep_source = true
         firewall.publish_for_peers = false
@@ -258,6 +259,7 @@ let completeFile = """
   [api]
   socket = "/run/other.sock"
   address = "127.0.0.1:6790"
+  peer_access = "capture"
 
   [attachments]
   on_stop = "keep"

@@ -23,6 +23,10 @@ package final class GeneralSchema: SectionSchema {
       """)
 }
 
+package enum PeerAccess: String, CaseIterable, Sendable {
+  case off, read, capture
+}
+
 package final class APISchema: SectionSchema {
   package let header = SectionHeader(
     "api",
@@ -42,6 +46,13 @@ package final class APISchema: SectionSchema {
     help: """
       A TCP address that also serves the whole API, for Weave Net clients. Every local user can \
       then do everything that `weft` can.
+      """)
+
+  package let peerAccess: Setting<PeerAccess> = Setting(
+    "peer_access", .choice(), default: .read, reload: .always,
+    help: """
+      What other hosts may ask through a mesh that requires keys or a password. `read`: status, \
+      containers, flows and diagnoses. `capture`: packet captures too. `off`: nothing.
       """)
 }
 

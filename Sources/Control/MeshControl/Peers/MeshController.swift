@@ -86,6 +86,7 @@ package final class MeshController: Component {
     (wanted.outlivesDaemon, wanted.prefix) = (leaseSeconds != nil, dependencies.prefix)
     wanted.workerCount = dependencies.engine.workerCount
     wanted.channels.insert(CrashGateways.channel)
+    wanted.channels.insert(QueryInbox.channel)
     wanted.shortID = inherited.first?.network.source
     machine = MeshStateMachine(wanted, random: random)
     transport.setLimitsBySource(identity != nil)
@@ -542,6 +543,8 @@ extension MeshController {
   var wantedTargets: [String] { targets.texts }
 
   package var protection: [PeerName: PeerProtection] { machine.protection }
+
+  package var requiresEncryption: Bool { machine.requiresEncryption }
 
   /// Whether there are no neighbours.
   package var isAlone: Bool { machine.forwarding.neighbours.isEmpty }

@@ -29,21 +29,31 @@ package struct HostDiagnostics {
   /// Runs all checks for a configuration file and returns the results as one line of JSON.
   package static func report(of path: String) throws -> String {
     var examination = HostDiagnostics(machine: try SystemInfo())
-    try examination.run(path)
+    try examination.run(ConfigurationLoader(path: path, machine: examination.machine))
     return String(decoding: try JSONCoding.compact(examination.found), as: UTF8.self)
+  }
+
+  /// Runs the checks inside the daemon, without the probes that create interfaces and programs.
+  static func findings(
+    inDaemonWith file: ConfigurationLoader, workerCores: [Int]
+  ) throws -> [HostCheckResult] {
+    var examination = HostDiagnostics(machine: try SystemInfo())
+    try examination.run(file, daemonCores: workerCores)
+    return examination.found
   }
 
   private init(machine: SystemInfo) { self.machine = machine }
 
-  private mutating func run(_ path: String) throws {
-    let configuration: Configuration = try read(path)
+  private mutating func run(_ file: ConfigurationLoader, daemonCores: [Int]? = nil) throws {
+    let configuration: Configuration = try read(file)
     let underlay: Configuration.Underlay = configuration.underlay
     let queues: Int? = underlay.queueCount(on: machine)
     let cores: [Int] =
-      configuration.workers.cores ?? Daemon.defaultCores(of: machine.cores, queueCount: queues)
+      daemonCores ?? configuration.workers.cores
+      ?? Daemon.defaultCores(of: machine.cores, queueCount: queues)
     let facts = HostFacts(configuration, workerCount: cores.count, wallClock: time(nil))
     // The defaults that replace an unparsable file say nothing about its interface.
-    let isParsed: Bool = (try? Configuration.load(path: path)) != nil
+    let isParsed: Bool = (try? Configuration.load(path: file.path)) != nil
     found += facts.findings.filter { isParsed || $0.check != .interface }
     found += DPDKHostCheck(configuration, on: machine, isServed: DaemonLock.isTaken).findings
     if configuration.workers.idle == .spin || !configuration.dpdkDevices.isEmpty {
@@ -52,7 +62,7 @@ package struct HostDiagnostics {
         pollers: cores, on: machine, interface: isOnXDP ? facts.interface?.name : nil)
       found += configuration.dpdkDevices.isEmpty ? tuning.findings : tuning.findingsBesidePlacement
     }
-    tryFeatures(needsFilter: configuration.firewall.isEnabled)
+    if daemonCores == nil { tryFeatures(needsFilter: configuration.firewall.isEnabled) }
     if configuration.datapath != .engine { tryFastPath() }
     checkForwarding()
     guard !DaemonLock.isTaken else { return add(.ports, .ok, "bound by weftd") }
@@ -74,9 +84,9 @@ package struct HostDiagnostics {
   ) { found.append(HostCheckResult(check, level, text, advice: advice)) }
 
   /// Loads the configuration, falling back to defaults so that the other checks still run.
-  private mutating func read(_ path: String) throws -> Configuration {
+  private mutating func read(_ file: ConfigurationLoader) throws -> Configuration {
+    let path: String = file.path
     do throws(DaemonError) {
-      let file = ConfigurationLoader(path: path, machine: machine)
       let configuration: Configuration = try file.read(isServed: true, waits: false)
       for remark in configuration.remarks { add(.configuration, .note, remark.description) }
       if let blocker = AllocationOptions(configuration, routes: machine.routes)?.blocker {

@@ -3,13 +3,15 @@
 import ArgumentParser
 import ControlClient
 import Glibc
+import Inet
+import Queries
 import Reports
 
 struct DoctorCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "doctor",
     abstract: "Check this host for problems and suggest fixes.",
-    usage: "weft doctor [--config <file>] [--socket <path>] [--json]",
+    usage: "weft doctor [--config <file> | --all-hosts | --host <name>] [--socket <path>] [--json]",
     discussion: """
       Checks the configuration, kernel, underlay interface (queues and offloads), routes, ports, \
       firewall, rp_filter, clock and resource limits. If weftd is running, also reports its \
@@ -17,13 +19,16 @@ struct DoctorCommand: ParsableCommand {
 
       A problem breaks functionality. A note affects performance or may matter later.
 
+      With --all-hosts or --host, each host's weftd makes the checks. --all-hosts omits the \
+      checks that passed.
+
       EXAMPLES
         weft doctor
         weft doctor --config weft.toml --json
 
       EXIT CODES
         0     no problems found
-        1     problems found
+        1     problems found, or a host did not answer
         64    usage error
         69    weftd is not installed
         77    permission denied: run as root
@@ -35,12 +40,25 @@ struct DoctorCommand: ParsableCommand {
     completion: .file())
   var config: String?
 
+  @OptionGroup var hosts: HostSelection
+
   @OptionGroup var daemon: DaemonSocketOptions
 
   @Flag(help: "Print JSON instead of text.")
   var json: Bool = false
 
+  func validate() throws {
+    if config != nil, !hosts.isLocal { throw ValidationError("--config works only on this host") }
+  }
+
   func run() throws {
+    guard !hosts.allHosts else { return try checkCluster() }
+    if let host: String = hosts.host {
+      return try show(
+        daemon.withHost(host) { client throws(ControlClientError) in
+          completing(try client.call(API.checkHost), by: client)
+        })
+    }
     try LaunchFailure.reportingErrors {
       guard geteuid() == 0 else {
         throw LaunchFailure("checking the host requires root: use sudo", code: .permission)
@@ -50,13 +68,37 @@ struct DoctorCommand: ParsableCommand {
       let client = ControlClient(
         socketPath: daemon.socket ?? LaunchOptions.variable("WEFT_SOCKET")
           ?? (file ?? GeneratedConfigFile([])).socketPath)
-      var found: [HostCheckResult] = try ofHost(file)
-      let told: [String] = found.map(\.sentence)
-      found += ofDaemon(client).filter { !told.contains($0.sentence) }
-      found = HostCheckResult.Check.allCases.flatMap { check in found.filter { $0.check == check } }
-      print(json ? try JSONCoding.pretty(["findings": found]) : Self.text(found))
-      if found.contains(where: { $0.level == .problem }) { throw ExitCode.failure }
+      try show(completing(ofHost(file), by: HostClient(daemon: client)))
     }
+  }
+
+  private func show(_ found: [HostCheckResult]) throws {
+    print(json ? try JSONCoding.pretty(["findings": found]) : Self.text(found))
+    if found.contains(where: { $0.level == .problem }) { throw ExitCode.failure }
+  }
+
+  private func checkCluster() throws {
+    var answer: ClusterAnswer<[HostCheckResult]> = try daemon.ask(API.checkHost, ())
+    for (index, host) in answer.hosts.enumerated() {
+      let client = HostClient(daemon: daemon.client, host: host.local ? nil : "\(host.name)")
+      answer.hosts[index].response = host.response.map { completing($0, by: client) }
+    }
+    let text: String = answer.sections { found in
+      found.allSatisfy { $0.level == .ok } ? "ok" : Self.text(found.filter { $0.level != .ok })
+    }
+    print(json ? try JSONCoding.pretty(answer) + "\n" : text, terminator: "")
+    answer.warnOfMissingHosts()
+    guard answer.hosts.allSatisfy({ $0.response?.contains { $0.level == .problem } == false })
+    else {
+      throw ExitCode.failure
+    }
+  }
+
+  /// Adds the daemon's problems and paths to the host checks, in output order.
+  private func completing(_ checks: [HostCheckResult], by client: HostClient) -> [HostCheckResult] {
+    let told: [String] = checks.map(\.sentence)
+    let found: [HostCheckResult] = checks + ofDaemon(client).filter { !told.contains($0.sentence) }
+    return HostCheckResult.Check.allCases.flatMap { check in found.filter { $0.check == check } }
   }
 
   private func ofHost(_ file: GeneratedConfigFile?) throws -> [HostCheckResult] {
@@ -74,7 +116,7 @@ struct DoctorCommand: ParsableCommand {
     }
   }
 
-  private func ofDaemon(_ client: ControlClient) -> [HostCheckResult] {
+  private func ofDaemon(_ client: HostClient) -> [HostCheckResult] {
     guard client.isServed() else {
       let text: String = "weftd is not running, so the paths to peers are not measured"
       return [HostCheckResult(.daemon, .note, text, advice: "run: weft launch")]

@@ -4,6 +4,8 @@ import ArgumentParser
 import ControlClient
 import Flows
 import FoundationEssentials
+import Inet
+import Queries
 import Reports
 
 struct CaptureCommand: ParsableCommand {
@@ -12,7 +14,7 @@ struct CaptureCommand: ParsableCommand {
     abstract: "Capture traffic as pcapng, for Wireshark, tshark or tcpdump.",
     usage: """
       weft capture [--port <name>] [--peer <name>] [-w <file>] [-c <count>]
-        [-s <bytes>] [--seconds <n>] [--socket <path>] [<filter> ...]
+        [-s <bytes>] [--seconds <n>] [--host <name>] [--socket <path>] [<filter> ...]
       """,
     discussion: """
       Captures frames on any type of port, from the workers and the kernel fast path, decrypted \
@@ -22,6 +24,9 @@ struct CaptureCommand: ParsableCommand {
 
       By default, every frame is captured once, on ingress. With --port or --peer, both ingress \
       and egress of those are captured. Only one capture can run at a time.
+
+      A container on another host is captured there, if that host's configuration has \
+      api.peer_access = "capture".
 
       EXAMPLES
         weft capture --port web -w web.pcapng
@@ -61,6 +66,10 @@ struct CaptureCommand: ParsableCommand {
   @Option(help: ArgumentHelp("Stop after this many seconds.", valueName: "n"))
   var seconds: UInt32?
 
+  @Option(
+    help: ArgumentHelp("Capture on this host (default: the host of --port).", valueName: "name"))
+  var host: String?
+
   @OptionGroup var daemon: DaemonSocketOptions
 
   @Argument(help: "A filter in tcpdump syntax; see pcap-filter(7).")
@@ -78,6 +87,28 @@ struct CaptureCommand: ParsableCommand {
     return request
   }
 
+  /// Starts the capture, on another host if that host has all the ports.
+  private func start(
+    _ request: CaptureRequest, on client: HostClient
+  ) throws(ControlClientError) -> (report: CaptureReport, host: String?) {
+    do { return (try client.call(API.startCapture, request), host) } catch {
+      guard case .refused = error, host == nil else { throw error }
+      let places: [LocationReport] = port.flatMap(client.daemon.locate).filter {
+        $0.kind == .container
+      }
+      guard let other: PeerName = places.first(where: { !$0.local })?.host else { throw error }
+      guard places.allSatisfy({ $0.host == other }) else {
+        throw .refused(
+          status: 400,
+          ErrorReport(
+            error: "the containers are on several hosts", accepted: "--host, and that host's ports")
+        )
+      }
+      let remote = HostClient(daemon: client.daemon, host: "\(other)")
+      return (try remote.call(API.startCapture, request), remote.host)
+    }
+  }
+
   func run() throws {
     let request: CaptureRequest = try request()
     guard file != "-" || !CaptureOutput.isTerminal else {
@@ -85,14 +116,18 @@ struct CaptureCommand: ParsableCommand {
         "cannot write pcapng to a terminal: use -w FILE, or add | tcpdump -n -r -")
     }
     let interruption = SignalBlocker()
-    var report: CaptureReport = try daemon.call(API.startCapture, request)
+    let started: (report: CaptureReport, host: String?) = try daemon.withHost(host) {
+      client throws(ControlClientError) in
+      try start(request, on: client)
+    }
+    var report: CaptureReport = started.report
     // Open only after the capture starts, so that an error does not truncate an existing file.
     var output = CaptureOutput(file)
     if output.isOpen { StandardError.write("weft: capturing") }
     let end: ContinuousClock.Instant = .now + .seconds(seconds ?? .max)
     var isStopped: Bool = false
     while !report.ended {
-      try daemon.withClient { client throws(ControlClientError) in
+      try daemon.withHost(started.host) { client throws(ControlClientError) in
         if !isStopped, interruption.hasCome || !output.isOpen || .now >= end {
           (report, isStopped) = (try client.call(API.stopCapture, report.id), true)
         }

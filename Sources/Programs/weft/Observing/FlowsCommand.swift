@@ -42,11 +42,11 @@ struct FlowFilterOptions: ParsableArguments {
 
 struct FlowsCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "flows", abstract: "Show the network flows on this host.",
+    commandName: "flows", abstract: "Show the network flows of this host or the cluster.",
     usage: """
       weft flows [--follow | --summary] [-n <count>] [--name <name>] [--from <name>]
         [--to <name>] [--label <key=value>] [--port <port>] [--verdict <verdict>]
-        [--socket <path>] [--json]
+        [--all-hosts | --host <name>] [--socket <path>] [--json]
       weft flows --stop
       """,
     discussion: """
@@ -54,18 +54,24 @@ struct FlowsCommand: ParsableCommand {
       fast path. Flows are recorded for an hour after each use of this command, or permanently if \
       flows.enabled is set. FRAMES and BYTES show the client's and the server's counts.
 
+      With --all-hosts, the records of both ends are merged, so each connection appears once. \
+      --follow then prints a connection again only if its outcome changes, or with --json when it \
+      ends.
+
       Filter options are repeatable: a flow must match every label, and at least one value of each \
       other option.
 
       EXAMPLES
         weft flows --name db
         weft flows --follow --verdict refused --verdict dropped
+        weft flows --follow --all-hosts
         weft flows --summary --label app=web
         weft flows --follow --json | jq 'select(.ended) | .server.name'
 
       EXIT CODES
         0     success, even if no flow matched
         1     weftd rejected the request or failed
+        3     a host did not answer and is missing from the output
         64    usage error
         69    weftd is not responding
         77    permission denied on weftd's socket
@@ -88,6 +94,8 @@ struct FlowsCommand: ParsableCommand {
   @Flag(help: "Stop on-demand recording and discard the recorded flows.")
   var stop: Bool = false
 
+  @OptionGroup var hosts: HostSelection
+
   @OptionGroup var daemon: DaemonSocketOptions
 
   @Flag(help: "Print one JSON object per line.")
@@ -102,6 +110,7 @@ struct FlowsCommand: ParsableCommand {
     guard [follow, summary, stop].count(where: \.self) <= 1 else {
       throw ValidationError("give only one of --follow, --summary and --stop")
     }
+    if stop, !hosts.isLocal { throw ValidationError("--stop works only on this host") }
     try ArgumentParsers.check { () throws(RequestValidationError) in
       try FlowQuery(FormParameters(parameters))
     }
@@ -109,6 +118,7 @@ struct FlowsCommand: ParsableCommand {
 
   func run() throws {
     guard !stop else { return try stopRecording() }
+    guard hosts.isLocal else { return follow ? try followCluster() : try listCluster() }
     let start: FlowQueryResponse = try daemon.call(API.startRecording)
     if follow { return try track(from: start) }
     if start.recordingSeconds == 0 {
@@ -142,6 +152,32 @@ struct FlowsCommand: ParsableCommand {
       Self.warn(missing: page.missed + page.lost - min(page.lost, last.lost))
       try show(Array(page.flows.prefix(left)), &text)
       (last, left) = (page, left - page.flows.count)
+      StandardOutput.flush()
+      StandardOutput.exitIfPipeClosed()
+    }
+  }
+
+  private func listCluster() throws {
+    let found = try ClusterFlows(
+      summary ? API.summarizeFlows : API.listFlows, FormParameters(parameters), hosts: hosts.names,
+      daemon: daemon)
+    let flows: ArraySlice<FlowReport> =
+      summary ? found.summary.prefix(count ?? .max) : found.connections.suffix(count ?? 50)
+    var text = FlowFormatter(isSummary: summary, showsAllHosts: true)
+    try show(Array(flows), &text)
+    guard found.isComplete else { throw HostSelection.incomplete }
+  }
+
+  private func followCluster() throws {
+    var follower = try ClusterFlowFollower(
+      FormParameters(conditions.parameters + [("count", "1024")]), hosts: hosts.names,
+      daemon: daemon)
+    var text = FlowFormatter(isSummary: false, showsAllHosts: true)
+    var left: Int = count ?? .max
+    while left > 0 {
+      let flows: [FlowReport] = try follower.next().filter { json || $0.isNews }.map(\.flow)
+      try show(Array(flows.prefix(left)), &text)
+      left -= flows.count
       StandardOutput.flush()
       StandardOutput.exitIfPipeClosed()
     }

@@ -15,11 +15,12 @@ struct SuggestPolicyCommand: ParsableCommand {
     commandName: "suggest", abstract: "Generate policies that allow only the observed traffic.",
     discussion: """
       Generates one policy for each group of containers with recorded flows. A host records only \
-      its own containers' flows, so pass the flow files of every host that runs a member of the \
-      group.
+      its own containers' flows, so give --all-hosts, or the flow files of every host that runs a \
+      member of the group. If a host does not answer, nothing is printed and the exit code is 3, \
+      because the policies could refuse that host's traffic.
 
       EXAMPLES
-        weft policy suggest > seen.yaml
+        weft policy suggest --all-hosts > seen.yaml
         weft flows --summary --json > host-a.json
         weft policy suggest --by tier host-a.json host-b.json
       """)
@@ -36,16 +37,33 @@ struct SuggestPolicyCommand: ParsableCommand {
   @Flag(help: "Do not restrict egress.")
   var ingressOnly: Bool = false
 
+  @OptionGroup var hosts: HostSelection
+
   @OptionGroup var daemon: DaemonSocketOptions
+
+  func validate() throws {
+    guard files.isEmpty || hosts.isLocal else {
+      throw ValidationError("give either files or hosts")
+    }
+  }
 
   func run() throws {
     var suggestion = PolicySuggestion(
       keys: by, directions: ingressOnly ? [.ingress] : [.ingress, .egress])
-    if files.isEmpty {
+    let query = FormParameters([("count", String(FlowQuery.countMax))])
+    if !hosts.isLocal {
+      let found = try ClusterFlows(API.summarizeFlows, query, hosts: hosts.names, daemon: daemon)
+      guard found.isComplete else {
+        StandardError.write(
+          "weft: to do without that traffic, run: weft flows --all-hosts --summary --json | weft "
+            + "policy suggest -")
+        throw HostSelection.incomplete
+      }
+      for flow in found.summary { suggestion.add(flow) }
+    } else if files.isEmpty {
       let page: FlowQueryResponse = try daemon.withClient { client throws(ControlClientError) in
         _ = try client.call(API.startRecording)
-        return try client.call(
-          API.summarizeFlows, FormParameters([("count", String(FlowQuery.countMax))]))
+        return try client.call(API.summarizeFlows, query)
       }
       FlowsCommand.warn(missing: page.lost + page.missed)
       for flow in page.flows { suggestion.add(flow) }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ArgumentParser
+import ControlClient
 import Flows
 import Policy
 import Reports
@@ -11,8 +12,9 @@ struct WhyCommand: ParsableCommand {
     abstract: "Diagnose why one container cannot reach another.",
     discussion: """
       Checks the service and its replicas, the subnets, the policies at both ends, the path to the \
-      other host, and the outcome of the last matching connection. Sends no traffic. Run it on the \
-      host of either container.
+      other host, and the outcome of the last matching connection. Sends no traffic. In a mesh \
+      with keys or a password, any host asks the hosts of both ends. Otherwise run it on the host \
+      of either container.
 
       EXAMPLES
         weft why web db 5432
@@ -41,7 +43,10 @@ struct WhyCommand: ParsableCommand {
   func run() throws {
     let question = PolicyTestRequest(from: from, to: to, port: port)
     try ArgumentParsers.check(question.numbers)
-    let diagnosis: ConnectivityDiagnosis = try connection.daemon.call(API.diagnose, question)
+    let diagnosis: ConnectivityDiagnosis = try connection.daemon.withClient {
+      client throws(ControlClientError) in
+      try ClusterDiagnosis(question, daemon: client).run()
+    }
     try connection.show(diagnosis, as: \.text)
     if diagnosis.hasProblem { throw ExitCode(2) }
   }

@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Config
+internal import ControlEvents
+package import Inet
+internal import Mesh
+package import MeshControl
+package import Reports
+
+/// The hosts that a cluster query can address.
+package struct ClusterHosts: Sendable {
+  package let local: PeerName
+  package let connected: Set<PeerName>
+  /// Includes this host, and disconnected hosts that are members or own addresses.
+  package let all: [PeerReference]
+}
+
+// The mesh as the transport of cluster queries.
+extension ControlPlane {
+  /// Has a single consumer.
+  package var queryInbox: AsyncStream<QueryInbox.Item> { dispatcher.queries.items }
+
+  /// Whether every peer needs a key or a password.
+  package var isMeshAuthenticated: Bool { dispatcher.peers?.requiresEncryption == true }
+
+  package var peerAccess: PeerAccess { dispatcher.options.config.api.peerAccess }
+
+  package nonisolated func sendQueryMessage(_ payload: [UInt8], to peer: PeerName) {
+    enqueue { $0.send(.peers(.sendGossip(QueryInbox.channel, payload, to: .peer(peer)))) }
+  }
+
+  package func clusterHosts() -> ClusterHosts {
+    let options: ControlPlaneOptions = dispatcher.options
+    let local: PeerName = options.mesh?.name ?? .unknown
+    let connected: Set<PeerName> = dispatcher.queries.connectedPeers.subtracting([local])
+    var nicknames: [PeerName: String] = [:]
+    for share in allocationReport()?.shares ?? [] where share.count > 0 {
+      nicknames[share.owner.name] = share.owner.nickname
+    }
+    for host in (try? dispatcher.members?.hosts(in: MeshReport())) ?? [] where host.state == .member
+    {
+      nicknames[host.name] = host.nickname
+    }
+    for peer in connected.union(dispatcher.queries.restartingPeers) {
+      let current: String = dispatcher.peers?.nickname(of: peer) ?? ""
+      nicknames[peer] = current.isEmpty ? nicknames[peer] ?? "" : current
+    }
+    nicknames[local] = options.mesh?.nickname ?? options.hostName
+    return ClusterHosts(
+      local: local, connected: connected, all: nicknames.map(PeerReference.init(name:nickname:)))
+  }
+}

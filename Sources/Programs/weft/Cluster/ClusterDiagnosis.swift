@@ -1,0 +1,70 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ControlClient
+import Flows
+import Inet
+import Policy
+import Queries
+import Reports
+
+/// Asks the hosts of both ends of a connection for their diagnoses.
+struct ClusterDiagnosis {
+  /// For each end, since a service or a shared name can have many hosts.
+  private static let hostCountMax: Int = 4
+
+  private let question: PolicyTestRequest
+  private let daemon: ControlClient
+  private let clients: [LocationReport]
+  private let servers: [LocationReport]
+
+  init(_ question: PolicyTestRequest, daemon: ControlClient) {
+    (self.question, self.daemon) = (question, daemon)
+    (clients, servers) = (daemon.locate(question.from), daemon.locate(question.to))
+  }
+
+  func run() throws(ControlClientError) -> ConnectivityDiagnosis {
+    for (name, places) in [(question.from, clients), (question.to, servers)]
+    where Set(places.filter { !$0.isNameShared }.map(\.host)).count > 1 {
+      let addresses: String = places.prefix(8).map { "\($0.address.address)" }.joined(
+        separator: ", ")
+      throw .refused(
+        status: 400,
+        ErrorReport(error: "several hosts have a '\(name)'", accepted: "one of \(addresses)"))
+    }
+    var diagnosis: ConnectivityDiagnosis = try daemon.call(API.diagnose, wording(for: \.local))
+    var hosts: [PeerName] = remoteHosts(of: clients)
+    hosts += remoteHosts(of: servers).filter { !hosts.contains($0) }
+    for host in hosts {
+      let answers: ClusterAnswer<ConnectivityDiagnosis> = try daemon.ask(
+        API.diagnose, wording { $0.host == host }, hosts: ["\(host)"])
+      for answer in answers.hosts {
+        guard let remote: ConnectivityDiagnosis = answer.response else {
+          diagnosis.add(.note, "host", "no diagnosis from \(answer.failureText ?? "")")
+          continue
+        }
+        // Another host cannot tell how a host or an external client enters the overlay.
+        let knowsClient: Bool = clients.contains { $0.kind == .container || $0.host == host }
+        diagnosis.merge(remote, from: answer.title, onlyTopic: knowsClient ? nil : "port")
+      }
+    }
+    return diagnosis
+  }
+
+  private func remoteHosts(of places: [LocationReport]) -> [PeerName] {
+    Array(Set(places.filter { !$0.local }.map(\.host)).sorted().prefix(Self.hostCountMax))
+  }
+
+  /// Replaces the names that a host does not know by addresses. `isOwn` selects that host's places.
+  private func wording(for isOwn: (LocationReport) -> Bool) -> PolicyTestRequest {
+    func address(among places: [LocationReport], facing others: [LocationReport]) -> String? {
+      let unknown: [IPv4Prefix] = places.filter { !$0.isNameShared && !isOwn($0) }.map(\.address)
+      let near: IPv4Prefix? = unknown.first { own in
+        others.contains { own.contains($0.address.address) }
+      }
+      return (near ?? unknown.first).map { "\($0.address)" }
+    }
+    return PolicyTestRequest(
+      from: address(among: clients, facing: servers) ?? question.from,
+      to: address(among: servers, facing: clients) ?? question.to, port: question.port)
+  }
+}

@@ -1,0 +1,71 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ControlClient
+import FoundationEssentials
+import Inet
+import Queries
+import Reports
+
+/// Calls the API of one host. Requests for another host pass through the local daemon.
+struct HostClient {
+  let daemon: ControlClient
+  /// Nil for this host.
+  var host: String?
+
+  func isServed() -> Bool { daemon.isServed() }
+
+  func call<Input, Output: Codable & Sendable>(
+    _ request: APIRequest<Input, Output>, _ input: Input
+  ) throws(ControlClientError) -> Output {
+    guard let host else { return try daemon.call(request, input) }
+    let answer: HostAnswer<Output>? = try daemon.ask(request, input, hosts: [host]).hosts.first
+    guard let response: Output = answer?.response else {
+      throw .refused(status: 502, ErrorReport(error: answer?.failureText ?? "no answer"))
+    }
+    return response
+  }
+
+  func call<Output: Codable & Sendable>(
+    _ request: APIRequest<Void, Output>
+  ) throws(ControlClientError) -> Output {
+    try call(request, ())
+  }
+}
+
+extension ControlClient {
+  /// Sends a request to `hosts`, or to all hosts.
+  func ask<Input, Output>(
+    _ request: APIRequest<Input, Output>, _ input: Input, hosts: [String]? = nil
+  ) throws(ControlClientError) -> ClusterAnswer<Output> {
+    guard let query = try? ClusterQuery(request, input, hosts: hosts) else {
+      throw .broken(path: socketPath, reason: "the request cannot be written")
+    }
+    return try ask(query)
+  }
+
+  func ask<Output>(_ query: ClusterQuery) throws(ControlClientError) -> ClusterAnswer<Output> {
+    do {
+      let body: Data = try call(API.query, query)
+      return try JSONCoding.decode(ClusterAnswer<Output>.self, from: body)
+    } catch ControlClientError.refused(404, _) {
+      throw .refused(
+        status: 404, ErrorReport(error: "this host's weftd is too old to ask others; upgrade it"))
+    } catch {
+      throw error as? ControlClientError
+        ?? .broken(path: socketPath, reason: "unexpected response format")
+    }
+  }
+
+  /// Finds a container, host or service. Asks the other hosts only if this host lacks the name.
+  func locate(_ name: String) -> [LocationReport] {
+    guard let known: [LocationReport] = try? call(API.locate, name) else { return [] }
+    guard known.isEmpty, UnderlayAddress(name) == nil else { return known }
+    let answers: [HostAnswer<[LocationReport]>] = (try? ask(API.locate, name).hosts) ?? []
+    return answers.flatMap { answer in
+      (answer.response ?? []).filter(\.local).map { found in
+        LocationReport(
+          found.kind, found.address, host: found.host, local: answer.local, isNameShared: false)
+      }
+    }
+  }
+}

@@ -1,0 +1,20 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Config
+import Reports
+import Testing
+
+@testable import Node
+
+@Suite struct RemoteAccessPolicyTests {
+  @Test(arguments: PeerAccess.allCases) func anOpenMeshGetsNoAnswer(access: PeerAccess) {
+    let policy = RemoteAccessPolicy(access: access, isMeshAuthenticated: false)
+    #expect(policy.refusal(of: API.status.metadata) != nil)
+  }
+
+  /// A longer list is a deliberate decision.
+  @Test func onlyRecordingAndDiagnosisUseAnotherMethodThanGET() {
+    let others = RemoteAccessPolicy.readRequests.filter { $0.method != .get }
+    #expect(others.map(\.path) == ["/flows/recording", "/diagnosis"])
+  }
+}
