@@ -200,6 +200,7 @@ extension ForwardingModel {
       record.opening = endpoint.reception.opening ?? EndpointRecord.noKey
       record.previousReceiveKey = endpoint.reception.previousReceiveKey ?? EndpointRecord.noKey
       record.isReceiving = endpoint.reception.isReceiving
+      if let key: UInt16 = endpoint.reception.probeKey { record.sealing = key }
     }
     if endpoint.isPeer { record.apply(endpoint.endToEnd) }
     record.name = endpoint.name.bits
@@ -212,7 +213,7 @@ extension ForwardingModel {
     of endpoint: TunnelEndpointEntry, _ path: TunnelEndpointPath
   ) -> VirtualNetwork? {
     guard endpoint.source == nil else { return path.network }
-    if path.sleeve != nil { return VirtualNetwork(bits: 0) }
+    if let sleeve = path.sleeve { return TraversalPorts.network(sourcePort: sleeve.sourcePort) }
     guard let own = mesh.shortID, let peer = endpoint.shortID else { return nil }
     return VirtualNetwork(from: own, to: peer)
   }

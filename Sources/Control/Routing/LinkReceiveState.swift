@@ -8,6 +8,8 @@ public struct LinkReceiveState: Sendable, Equatable {
   public var opening: UInt16?
   /// The previous receive key's index, during a rekey.
   public var previousReceiveKey: UInt16?
+  /// The transmit key's index for a `ProbePath`, while the link has no path of its own.
+  public var probeKey: UInt16?
   /// The ESP SPIs of the receive keys; VXLAN only.
   public var identifiers: [UInt32] = []
 

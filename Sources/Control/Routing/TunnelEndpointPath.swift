@@ -31,6 +31,8 @@ public struct TunnelEndpointPath: Sendable, Equatable {
   public var copiedClass: TrafficClass.CopiedBits = .ecn
   /// See `EndpointRecord.isUnattended`.
   public var isUnattended: Bool = false
+  /// Applies to IPv4 only.
+  public var timeToLive: UInt8 = 64
 
   /// The additional parameters of a sleeve path.
   public struct Sleeve: Sendable, Equatable {
@@ -86,7 +88,15 @@ public struct TunnelEndpointPath: Sendable, Equatable {
     return VXLANTemplate(
       sourceMAC: sourceMAC, destinationMAC: destinationMAC,
       source: source.ipv4 ?? IPv4Address(bits: 0), destination: address,
-      destinationPort: destinationPort, network: network, copied: copiedClass)
+      destinationPort: destinationPort, network: network, timeToLive: timeToLive,
+      copied: copiedClass)
+  }
+
+  /// Returns nil without an underlay port or a key.
+  public func probePath(sourcePort: UInt16) -> ProbePath? {
+    guard let underlayPort, sealing != nil else { return nil }
+    return ProbePath(
+      record(port: underlayPort, network: TraversalPorts.network(sourcePort: sourcePort)))
   }
 
   /// Converts the path to its snapshot record, clamping the length limit to a valid range.

@@ -37,6 +37,8 @@ public struct EndToEndRules: OptionSet, BitwiseCopyable, Sendable {
   @inlinable public static var decrypts: EndToEndRules { EndToEndRules(rawValue: 4) }
   /// For a snapshot: all peers have keys, so unknown unicast causes a MAC query and no flood.
   @inlinable public static var resolves: EndToEndRules { EndToEndRules(rawValue: 8) }
+  /// The peer has a direct path, but floods reach the peer through relays, which skip unicast.
+  @inlinable public static var needsUnicastCopy: EndToEndRules { EndToEndRules(rawValue: 16) }
 }
 
 extension EndpointRecord {

@@ -88,6 +88,8 @@ public struct ControlFrameRequest: BitwiseCopyable, Sendable, Equatable {
   public let isFragmentable: Bool
   /// The probed lane, or a value that is not a lane.
   private let laneNumber: UInt8
+  /// Replaces the path of a sleeve link.
+  public var path: ProbePath?
 
   /// The lane whose source port the frame is sent from; nil for the mesh port.
   public var probedLane: Lane? {

@@ -26,7 +26,8 @@ extension OutputStage {
     let endpoints = snapshot.endpoints
     for index in 0..<endpoints.count {
       let record: EndpointRecord = endpoints[index]
-      guard record.endToEnd.contains(.encrypts), record.isResolved,
+      guard record.endToEnd.contains(.encrypts) || record.endToEnd.contains(.needsUnicastCopy),
+        record.isResolved,
         let copy: Frame = countedCopy(of: frame, &io)
       else { continue }
       let peer = Location(peer: EndpointIndex(UInt16(truncatingIfNeeded: index)))

@@ -37,7 +37,9 @@ struct SleeveGROCursor {
     snapshot: ForwardingSnapshot
   ) {
     guard let borrowed = offload.borrowed, let outer = io.memory.joinedDatagram(packet),
-      snapshot.sleevePort != 0, outer.destinationPort == snapshot.sleevePort,
+      snapshot.sleevePort != 0,
+      outer.destinationPort == snapshot.sleevePort
+        || TraversalPorts.range.contains(outer.destinationPort),
       let name = Self.sender(ofAll: borrowed, offload),
       let link = snapshot.link(to: name, by: .sleeve),
       let record = snapshot.record(of: Location(link)), record.isReceiving,

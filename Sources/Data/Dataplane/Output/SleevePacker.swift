@@ -47,6 +47,11 @@ struct SleeveHop: BitwiseCopyable {
     self.isFragmentable = isFragmentable
   }
 
+  init(_ path: ProbePath) {
+    (template, ipv6, sealing, port) = (path.template, path.ipv6, path.sealing, path.port)
+    isFragmentable = false
+  }
+
   /// Bytes of the UDP payload before the records.
   var overhead: Int {
     sealing == EndpointRecord.noKey ? SleeveHeader.length : FrameKey.Layout.sleeveTextOffset
@@ -65,7 +70,8 @@ struct SleeveHop: BitwiseCopyable {
     into header: inout MutableSpan<UInt8>, payloadLength: Int, meshPort: UInt16,
     identification: UInt16? = nil
   ) {
-    let sourcePort: UInt16 = lane.sourcePort(meshPort: meshPort)
+    let sourcePort: UInt16 = lane.sourcePort(
+      meshPort: TraversalPorts.sourcePort(of: template, meshPort: meshPort))
     if template.isIPv6 {
       ipv6.writeSleeve(
         template, into: &header, payloadLength: payloadLength, sourcePort: sourcePort,

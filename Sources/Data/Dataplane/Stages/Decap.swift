@@ -114,7 +114,7 @@ public enum DecapStage {
     }
     recordMark(packet.trafficClass, &batch, row)
     if packet.nextHeader == IPProtocol.esp { return enter(packet.security(head), &batch, row) }
-    guard !enterSleeve(packet.datagram(head), &batch, row, overlays) else { return }
+    guard !enterSleeve(packet.datagram(head), &batch, row, memory, overlays) else { return }
     enter(packet.vxlan(head), &batch, row, memory, overlays)
   }
 
@@ -205,7 +205,10 @@ public enum DecapStage {
     _ snapshot: ForwardingSnapshot
   ) {
     guard snapshot.isOtherMeshPort(opened.destinationPort) else {
-      batch.verdicts[row] = .drop(.endpointUnknown)
+      // A sleeve datagram to a traversal port can look like VXLAN.
+      if !enterSleeve(&batch, row, memory, DecapSnapshotView(snapshot)) {
+        batch.verdicts[row] = .drop(.endpointUnknown)
+      }
       return
     }
     enterFromMesh(opened, &batch, row, memory, snapshot)
@@ -351,16 +354,20 @@ public enum DecapStage {
     _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory, _ overlays: DecapSnapshotView
   ) -> Bool {
     overlays.sleevePort != 0
-      && enterSleeve(datagram(batch.frames[row], in: memory), &batch, row, overlays)
+      && enterSleeve(datagram(batch.frames[row], in: memory), &batch, row, memory, overlays)
   }
 
   /// Variant for an already parsed UDP header.
   @inline(__always)
   static func enterSleeve(
-    _ opened: ParsedUDP?, _ batch: inout Batch, _ row: Int, _ overlays: DecapSnapshotView
+    _ opened: ParsedUDP?, _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory,
+    _ overlays: DecapSnapshotView
   ) -> Bool {
     let frame = batch.frames[row]
-    guard overlays.sleevePort != 0, let opened, opened.destinationPort == overlays.sleevePort
+    guard overlays.sleevePort != 0, let opened,
+      opened.destinationPort == overlays.sleevePort
+        || TraversalPorts.range.contains(opened.destinationPort)
+          && namesLink(frame, at: opened.payloadOffset, memory, overlays.snapshot)
     else { return false }
     guard hasPieces(frame, from: opened.payloadOffset, length: opened.payloadLength) else {
       batch.verdicts[row] = .drop(.outerMalformed)
@@ -372,6 +379,18 @@ public enum DecapStage {
     batch.verdicts[row] = .unpack
     batch.encryptedCount &+= 1
     return true
+  }
+
+  /// Whether a UDP payload begins with a sleeve link's name. VXLAN may use a traversal port too.
+  @inline(never)
+  private static func namesLink(
+    _ frame: Frame, at offset: Int, _ memory: borrowing FrameMemory, _ snapshot: ForwardingSnapshot
+  ) -> Bool {
+    let head: Span<UInt8> = memory.bytes(of: frame)
+    guard let sender = SleeveHeader(head.extracting(droppingFirst: offset))?.sender else {
+      return false
+    }
+    return snapshot.link(to: sender, by: .sleeve) != nil
   }
 
   /// Parses a complete UDP datagram. IP options are unsupported in chained packets.

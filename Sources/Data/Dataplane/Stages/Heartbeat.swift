@@ -57,7 +57,9 @@ struct HeartbeatStage: ~Copyable {
     let name = PeerName(bits: order.name)
     guard let link = snapshot.link(to: name, by: order.overlay) else { return }
     guard let record = snapshot.record(of: Location(link)) else { return }
-    guard record.isResolved && record.overlay == order.overlay else { return }
+    guard (record.isResolved || order.path != nil) && record.overlay == order.overlay else {
+      return
+    }
     if order.probedLane != nil, record.lanes.marking == .unmarked { return }
     io.counters.add(1, .generated)
     guard let frame = make(order, &io) else {
@@ -68,6 +70,11 @@ struct HeartbeatStage: ~Copyable {
       return output.send(frame, to: link, from: .own(snapshot), &io, snapshot: snapshot)
     }
     var hop = SleeveHop(record, isFragmentable: order.isFragmentable)
+    if let path: ProbePath = order.path {
+      // The key's slot may have been reused since the request.
+      guard path.sealing == record.sealing else { return io.drop(frame, .keyMissing) }
+      hop = SleeveHop(path)
+    }
     hop.lane = order.probedLane ?? .first
     guard frame.length <= hop.frameLengthMax else { return io.drop(frame, .tooLongForPort) }
     output.sendAlone(

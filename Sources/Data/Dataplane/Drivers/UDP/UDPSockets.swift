@@ -10,6 +10,8 @@ struct UDPSocket: BitwiseCopyable {
   let udpPort: UInt16
   /// Whether datagrams are sent without the DF bit.
   private(set) var mayFragment = false
+  /// The socket's current `OutgoingDatagram.timeToLive`.
+  var timeToLive: UInt8 = 0
   /// The largest segment size for which UDP GSO is used, or 0 if GSO is off.
   private var segmentLengthMax: UInt32
   /// Messages sent without GSO since `segmentLengthMax` was lowered.
@@ -117,6 +119,8 @@ struct OutgoingDatagram: BitwiseCopyable {
   var isPlanned = false
   /// An index into `UDPSockets`.
   var socket: UInt8
+  /// The lowered IPv4 TTL of a probe that opens a NAT, or 0 for the default.
+  var timeToLive: UInt8
 
   var headerLength: Int { Int(frame.length &- length) }
   var destinationPort: UInt16 { UInt16(truncatingIfNeeded: flow >> 16) }
@@ -133,6 +137,7 @@ struct OutgoingMessage: BitwiseCopyable {
   var count: UInt32
   var socket: UInt8
   var mayFragment: Bool
+  var timeToLive: UInt8
   /// Whether GSO failed, so that the datagrams are sent individually.
   var isSplit = false
   /// Whether the segment size may have caused the GSO failure.

@@ -129,7 +129,8 @@ struct UDPTransmitter: ~Copyable {
       source: source, destination: destination,
       length: frame.length &- UInt32(truncatingIfNeeded: udp &+ UDPHeader.headerLength),
       mayFragment: mayFragment, trafficClass: trafficClass,
-      socket: UInt8(truncatingIfNeeded: socket))
+      socket: UInt8(truncatingIfNeeded: socket),
+      timeToLive: !destination.isIPv6 && head[22] < 16 ? head[22] : 0)
   }
 
   /// Groups the window's datagrams into messages.
@@ -143,7 +144,7 @@ struct UDPTransmitter: ~Copyable {
           destination_port: first.destinationPort, segment_length: 0,
           first_piece: UInt32(pieceCount), piece_count: 0, traffic_class: first.trafficClass),
         flow: first.flow, length: 0, count: 0, socket: first.socket,
-        mayFragment: first.mayFragment)
+        mayFragment: first.mayFragment, timeToLive: first.timeToLive)
       append(place, memory)
       if place &+ 1 < datagramCount, sockets[Int(first.socket)].cuts(first.length) {
         join(first, from: place &+ 1, memory)
@@ -162,7 +163,7 @@ struct UDPTransmitter: ~Copyable {
       guard next.flow == first.flow, !next.isPlanned else { continue }
       let message = unsafe messages[messageCount]
       guard next.source == first.source, next.destination == first.destination,
-        next.mayFragment == first.mayFragment,
+        next.mayFragment == first.mayFragment, next.timeToLive == first.timeToLive,
         next.trafficClass == first.trafficClass, next.length <= first.length, next.length > 0,
         message.count < UDPTransmitter.segmentCountMax,
         message.length &+ next.length <= UDPTransmitter.cutLengthMax
@@ -209,6 +210,7 @@ struct UDPTransmitter: ~Copyable {
       let place = unsafe Int(messages[firstOpen].socket)
       let mayFragment = unsafe messages[firstOpen].mayFragment
       sockets[place].setFragmentation(mayFragment)
+      Self.setTimeToLive(unsafe messages[firstOpen].timeToLive, of: &sockets[place])
       if unsafe messages[firstOpen].isSplit {
         calls &+= sendSplit(firstOpen, through: &sockets, memory: &memory)
       } else {
@@ -219,7 +221,15 @@ struct UDPTransmitter: ~Copyable {
     return calls
   }
 
-  /// Sends, in one system call, the messages with the same socket and DF setting as the first,
+  private static func setTimeToLive(_ timeToLive: UInt8, of socket: inout UDPSocket) {
+    guard timeToLive != socket.timeToLive else { return }
+    socket.timeToLive = timeToLive
+    var value: CInt = timeToLive == 0 ? -1 : CInt(timeToLive)
+    _ = unsafe setsockopt(
+      socket.descriptor, CInt(IPPROTO_IP), IP_TTL, &value, socklen_t(MemoryLayout<CInt>.size))
+  }
+
+  /// Sends, in one system call, the messages with the same socket, TTL and DF setting as the first,
   /// without reordering any flow.
   private mutating func sendRun(through sockets: inout UDPSockets, memory: inout FrameMemory) {
     let count = gatherRun()
@@ -252,7 +262,7 @@ struct UDPTransmitter: ~Copyable {
       guard !message.isDone else { continue }
       let flow = UInt64(1) << ((message.flow &* 0x9E37_79B9_7F4A_7C15) >> 58)
       if message.socket == first.socket, message.mayFragment == first.mayFragment,
-        !message.isSplit, passed & flow == 0
+        message.timeToLive == first.timeToLive, !message.isSplit, passed & flow == 0
       {
         unsafe run[count] = message.sent
         unsafe runPlaces[count] = place

@@ -1,0 +1,34 @@
+// SPDX-License-Identifier: Apache-2.0
+
+public import Inet
+public import Wire
+
+/// The outer headers and key of a sleeve probe to an address other than its link's.
+public struct ProbePath: BitwiseCopyable, Sendable, Equatable {
+  public let template: VXLANTemplate
+  public let ipv6: OuterIPv6Addresses
+  public let sealing: UInt16
+  public let port: PortIndex
+
+  public init(_ record: EndpointRecord) {
+    (template, ipv6, sealing, port) = (record.template, record.ipv6, record.sealing, record.port)
+  }
+}
+
+/// The local UDP ports, besides the mesh port, of sleeve links through NATs with random mappings.
+public enum TraversalPorts {
+  /// Between Linux's ephemeral ports and the ports of lanes.
+  @inlinable public static var range: Range<UInt16> { 61_184..<62_208 }
+
+  /// Sleeve sends no VNI, so a template stores the source port in that field.
+  public static func network(sourcePort: UInt16) -> VirtualNetwork {
+    VirtualNetwork(bits: range.contains(sourcePort) ? UInt32(sourcePort) : 0)
+  }
+
+  @inlinable
+  @inline(__always)
+  public static func sourcePort(of template: VXLANTemplate, meshPort: UInt16) -> UInt16 {
+    let bits: UInt32 = template.network.bits
+    return bits & 0xFF00 == 0 ? meshPort : UInt16(truncatingIfNeeded: bits)
+  }
+}
