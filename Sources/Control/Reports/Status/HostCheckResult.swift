@@ -4,7 +4,7 @@
 package struct HostCheckResult: Codable, Sendable, Equatable {
   /// The check categories, in output order.
   package enum Check: String, Codable, Sendable, CaseIterable {
-    case configuration, kernel, interface, queues, offloads, dpdk, mtu, ports, firewall
+    case configuration, kernel, interface, queues, offloads, dpdk, mtu, ports, firewall, nat
     case reversePath = "rp_filter"
     case clock, limits, tuning, daemon
   }

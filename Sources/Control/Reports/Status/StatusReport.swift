@@ -24,6 +24,8 @@ package struct StatusReport: Codable, Sendable, Equatable {
   package var budget: MemoryBudgetReport
   /// Nil if the mesh is disabled.
   package var mesh: MeshSummaryReport?
+  /// Nil until a neighbour has reported the source address of this host's datagrams.
+  package var nat: NATReport?
   /// The IPAM status; nil if the mesh or IPAM is disabled.
   package var allocation: AllocationReport?
   /// The DNS status without records; nil if DNS is disabled.
@@ -68,7 +70,7 @@ package struct StatusReport: Codable, Sendable, Equatable {
   }
 
   private enum CodingKeys: String, CodingKey {
-    case version, problems, underlay, workers, ports, endpoints, macs, budget, mesh
+    case version, problems, underlay, workers, ports, endpoints, macs, budget, mesh, nat
     case allocation, names, losses, frames, drops, tables, filter, cluster, docker
     case fastPath = "fast_path"
     case hostName = "host_name"

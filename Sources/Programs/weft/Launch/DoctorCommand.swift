@@ -15,7 +15,7 @@ struct DoctorCommand: ParsableCommand {
     discussion: """
       Checks the configuration, kernel, underlay interface (queues and offloads), routes, ports, \
       firewall, rp_filter, clock and resource limits. If weftd is running, also reports its \
-      problems and the state of the paths to its peers. Changes nothing.
+      problems, any NAT, and the state of the paths to its peers. Changes nothing.
 
       A problem breaks functionality. A note affects performance or may matter later.
 
@@ -129,6 +129,7 @@ struct DoctorCommand: ParsableCommand {
       Self.finding(of: $0, overlayMTU: Int(status.overlayMTU))
     }
     return [HostCheckResult(.daemon, .ok, "weftd \(status.version) runs")]
+      + [status.nat?.finding].compactMap(\.self)
       + status.problems.map { HostCheckResult(.daemon, .problem, $0) } + paths
   }
 
