@@ -17,8 +17,14 @@ package struct UnderlayProperties: Equatable {
   package var outerMTU: Int?
   /// See `MeshInput.onlyFamily`.
   package var onlyFamily: AddressFamily?
+  /// The underlay interface's addresses that receive mesh traffic.
+  package var addresses: [UnderlayAddress]
 
-  package init(overlayMTU: Int, outerMTU: Int? = nil, onlyFamily: AddressFamily? = nil) {
+  package init(
+    overlayMTU: Int, outerMTU: Int? = nil, onlyFamily: AddressFamily? = nil,
+    addresses: [UnderlayAddress] = []
+  ) {
+    self.addresses = addresses
     self.overlayMTU = overlayMTU
     self.outerMTU = outerMTU
     self.onlyFamily = onlyFamily

@@ -54,6 +54,7 @@ extension Dispatcher {
     report.fastPath = dependencies.engine.kernelTable?.report
     report.frames.received += report.fastPath?.carried ?? 0
     report.frames.sent += report.fastPath?.carried ?? 0
+    report.nat = peers?.natReport
     report.filter = tables.filterReport
     report.problems += tables.quotaProblems
     report.cluster = cluster.report

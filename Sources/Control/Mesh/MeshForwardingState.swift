@@ -128,6 +128,8 @@ public struct MeshForwardingState: Sendable, Equatable {
 
   /// Empty without host keys.
   public var endToEnd: [PeerName: EndToEnd] = [:]
+  /// Not part of `neighbours` and `peers`; see `mergingDirectLinks`.
+  public var directLinks: [PeerName: DirectLink] = [:]
   /// This host's short ID; nil during a collision, which disables VXLAN.
   public var shortID: ShortID?
   /// The directly connected peers, sorted by name.

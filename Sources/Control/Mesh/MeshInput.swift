@@ -29,6 +29,10 @@ public enum MeshInput: Sendable {
   case underlayMTU(Int)
   /// The host's only address family changed; nil means dual-stack or unknown.
   case onlyFamily(AddressFamily?)
+  /// The addresses of the underlay interface changed.
+  case addresses([UnderlayAddress])
+  /// Once a second, the packets encrypted with each direct link's and end-to-end transmit key.
+  case directTraffic([PeerName: UInt64])
   /// The MTU of container interfaces changed.
   case overlayMTU(Int)
   /// A link's receive key is close to its usage limit.

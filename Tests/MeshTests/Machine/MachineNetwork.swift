@@ -46,6 +46,10 @@ struct MachineNetwork {
   /// Hosts that receive no datagrams.
   var deafHosts: Set<UInt8> = []
   var blockedOverlays: Set<OverlayKind> = []
+  /// If set, carries the sleeve datagrams, and VXLAN is lost.
+  var internet: SimulatedInternet?
+  /// The outside address of each accepted session's dialler.
+  private var translations: [SessionIdentifier: UnderlayAddress] = [:]
   private var acceptedCount: UInt64 = 1 << 63
   /// The delay before the data plane applies a forwarding change.
   var keyDelay = Duration.zero
@@ -288,7 +292,9 @@ struct MachineNetwork {
     let dialler = Self.address(number, port: port)
     hosts[number]?.sessions[link] = (other, accepted)
     hosts[other]?.sessions[accepted] = (number, link)
-    emit(other, .accepted(accepted, remote: dialler, local: address), after: .zero)
+    translations[accepted] = internet?.outsideAddress(of: number)
+    let seen = UnderlaySocketAddress(translations[accepted] ?? dialler.address, port: port)
+    emit(other, .accepted(accepted, remote: seen, local: address), after: .zero)
     emit(number, .dialed(link, remote: address, local: dialler), after: Self.latency)
   }
 
@@ -299,6 +305,14 @@ struct MachineNetwork {
   private mutating func send(_ bytes: [UInt8], on link: SessionIdentifier, from number: UInt8) {
     guard let end = hosts[number]?.sessions[link] else { return }
     guard !cuts.contains([number, end.host].sorted()) else { return }
+    internet?.sentBytes[number, default: 0] += bytes.count + 66
+    internet?.sentBytes[end.host, default: 0] += 66
+    if let outside = translations[end.link], outside != internet?.outsideAddress(of: number) {
+      return emit(number, .closed(link, reason: "connection reset"), after: Self.latency)
+    }
+    if let outside = translations[link], outside != internet?.outsideAddress(of: end.host) {
+      return
+    }
     var rest = bytes[...]
     while !rest.isEmpty {
       let piece = rest.prefix(1 + random.number(below: 1500))
@@ -307,7 +321,31 @@ struct MachineNetwork {
     }
   }
 
+  private mutating func sendOverInternet(_ probe: OverlayProbe, from number: UInt8) {
+    func link(_ state: MeshForwardingState?, _ peer: UInt8) -> MeshForwardingState.Neighbour.Link? {
+      state?.link(to: peer, .sleeve) ?? state?.directLinks[Self.name(peer)]?.neighbour.sleeve
+    }
+    let own = link(hosts[number]?.machine.forwarding, UInt8(truncatingIfNeeded: probe.peer.bits))
+    let now = now
+    guard probe.overlay == .sleeve, let remote = probe.route?.remote ?? own?.remote,
+      let (source, destination) = internet?.carry(probe, from: number, to: remote, now: now)
+    else { return }
+    let other = UInt8(truncatingIfNeeded: destination.address.digest)
+    let port: UInt16? = hosts[other]?.machine.forwarding.directLinks[Self.name(number)]?
+      .traversalPort
+    guard [6783, port].contains(destination.port), !cuts.contains([number, other].sorted()) else {
+      return
+    }
+    if let key = own?.security?.sealing,
+      link(read(other), number)?.security?.openings.contains(where: { $0.isSame(as: key) }) != true
+    {
+      return unopenedCount += 1
+    }
+    emit(other, .special(probe.heard(from: Self.name(number), at: source)), after: Self.latency)
+  }
+
   private mutating func send(_ probe: OverlayProbe, from number: UInt8) {
+    guard internet == nil else { return sendOverInternet(probe, from: number) }
     let neighbours = hosts[number]?.machine.forwarding.neighbours
     guard let neighbour = neighbours?.first(where: { $0.name == probe.peer }) else {
       Issue.record("host \(number) tells its data plane of no link for a probe, \(random)")

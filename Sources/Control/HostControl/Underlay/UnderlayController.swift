@@ -237,7 +237,8 @@ extension UnderlayController {
   package var facts: UnderlayProperties {
     UnderlayProperties(
       overlayMTU: interface.overlayMTU, outerMTU: interface.outerMTU,
-      onlyFamily: interface.onlyFamily)
+      onlyFamily: interface.onlyFamily,
+      addresses: settings.socketAddress.isAny ? interface.ownAddresses : [settings.socketAddress])
   }
 
   /// The MTU for newly attached containers.

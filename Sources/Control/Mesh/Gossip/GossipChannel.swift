@@ -42,6 +42,8 @@ public struct GossipChannel: Hashable, Comparable, Sendable, CustomStringConvert
   static let nameConflicts = GossipChannel("weft-namesakes")
   /// The built-in channel for end-to-end sessions through relays.
   static let relayed = GossipChannel("weft-relayed")
+  /// The built-in channel that negotiates direct paths.
+  static let paths = GossipChannel("weft-paths")
 }
 
 /// The destination of a gossip message.

@@ -35,6 +35,7 @@ extension MeshStateMachine {
     case PeerEchoes.channel where options.hasFrameStreams: handleEcho(message)
     case .topology: try handleTopology(message)
     case .relayed: handleRelayed(message)
+    case .paths: handleDirect(message)
     case .nameConflicts: handleNameConflict(message)
     case _ where options.channels.contains(message.channel): ownerEffects.append(.heard(message))
     default: passOn(message)

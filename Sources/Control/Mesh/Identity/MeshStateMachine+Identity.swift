@@ -37,6 +37,7 @@ extension MeshStateMachine {
       offerUpgrade(on: session)
     }
     reviewRelayedPeers(hasNewKey: hasNewKey)
+    reviewDirectPeers(hasNewCredential: hasNewKey)
     if hasNewKey || identity?.credential != former?.credential {
       dialScheduler.retryAll(now: now)
       isPlanNeeded = true
@@ -50,6 +51,7 @@ extension MeshStateMachine {
     options.passwords = nil
     for session in sessions(where: { $0.peering != nil }) { review(session) }
     relayed.deadline = now
+    reviewDirectPeers(hasNewCredential: false)
   }
 
   // MARK: Judging
@@ -147,6 +149,10 @@ extension MeshStateMachine {
         } else if keys.isRequired {
           protection.frames = .blocked
         }
+      }
+      if let one: DirectPeer = direct.peers[peer.name], one.path?.canCarry == true {
+        let hasKey: Bool = standing(of: peer.name) == .certified && one.upgradeDeadline == nil
+        protection = PeerProtection(authentication: hasKey ? .key : .password, frames: .encrypted)
       }
       all[peer.name] = protection
     }

@@ -41,6 +41,8 @@ struct DialScheduler: Sendable {
     var problem: String?
     /// The peer last seen at this address.
     var peer: PeerName?
+    /// The UID of the last established connection to this address.
+    var endedConnection: UInt64?
     /// Whether the address was configured rather than discovered.
     var isUserMade: Bool
     /// Enables fast redialling after the peer closes an established connection, as on a restart.
@@ -238,6 +240,10 @@ struct DialScheduler: Sendable {
     candidates[address]?.phase = .connected(session)
     candidates[address]?.problem = nil
     candidates[address]?.fastConvergence.end()
+  }
+
+  mutating func recordEnded(_ uid: UInt64, at address: UnderlaySocketAddress) {
+    candidates[address]?.endedConnection = uid
   }
 
   /// Enables fast redialling of a peer that may be restarting.

@@ -64,6 +64,7 @@ struct MeshConnection: Sendable {
   var credential: PeerCredential?
   /// Nil until the handshake completes.
   var peering: PeerState?
+  var reflection = AddressReflection()
   /// Set while the handshake is on hold for a duplicate peer name check.
   var nameConflict: PendingNameConflict?
   /// The first bytes of an inbound connection; nil once the connection is known to be a session.
@@ -114,7 +115,7 @@ struct MeshConnection: Sendable {
       silenceDeadline, peering.heartbeatAt,
       peering.upgrade.deadline.earlier(peering.fallback?.nextDeadline) ?? silenceDeadline)
     return peering.overlay.nextDeadline.earlier(peering.reauthentication?.nextDeadline).earlier(own)
-      ?? own
+      .earlier(reflection.queryAt) ?? own
   }
 
   /// Counts received bytes towards the 8-byte header: magic, two versions and the encryption flag.

@@ -31,7 +31,9 @@ extension MeshStateMachine {
   /// Applies new passwords to future sessions and, where supported, to existing connections.
   mutating func passwordsChanged(_ passwords: PasswordRing) {
     guard passwords != options.passwords else { return }
+    let isNew: Bool = passwords.primary != options.password
     options.passwords = passwords
+    reviewDirectPeers(hasNewCredential: isNew)
     for session in sessions(where: { $0.peering != nil }) { syncPasswords(session) }
   }
 
@@ -63,6 +65,8 @@ extension MeshStateMachine {
   mutating func receiveControl(_ payload: [UInt8], on session: SessionIdentifier) {
     let now = now
     switch payload.dropFirst().first {
+    case AddressReflection.querySubTag: return reflect(on: session, isRequested: true)
+    case AddressReflection.reportSubTag: return receiveReflection(payload.dropFirst(2), on: session)
     case SessionUpgrade.subTag: return receiveUpgrade(payload.dropFirst(2), on: session)
     case SessionUpgrade.refusalSubTag: return receiveRefusal(payload.dropFirst(2), on: session)
     default: break
@@ -101,6 +105,7 @@ extension MeshStateMachine {
   /// whose keys did not fit.
   mutating func keysRead(except: Set<PeerName>) {
     relayedKeysInstalled(except: except)
+    directKeysInstalled(except: except)
     let held = heldKeyControls
     heldKeyControls = []
     for (session, payload) in held {

@@ -8,10 +8,7 @@ extension MeshStateMachine {
 
   /// Handles a received heartbeat or MTU probe.
   mutating func receive(_ special: OverlayControlFrame) {
-    guard let session = sessionOfPeer[special.peer] else {
-      counts.unknownDatagrams += 1
-      return
-    }
+    guard let session = sessionOfPeer[special.peer] else { return receiveDirect(special) }
     let now = now
     connections[session]?.seen(special, now: now)
     withOverlay(of: session) { $0.receive(special, now: now) }
@@ -19,6 +16,7 @@ extension MeshStateMachine {
 
   /// Applies an ICMP path MTU report to all connections to that address.
   mutating func tooLong(_ destination: UnderlaySocketAddress, pathMTU: Int) {
+    directPathsTooLong(to: destination.address, pathMTU: pathMTU)
     let now = now
     for session in sessions(where: { $0.isReached(at: destination.address) }) {
       withOverlay(of: session) { $0.tooLong(pathMTU: pathMTU, now: now) }
@@ -59,6 +57,7 @@ extension MeshStateMachine {
     if wanted.isNew { staleLinks.insert(session) }
     for effect in wanted.effects { execute(effect, on: session) }
     maintainFallback(of: session)
+    if wanted.isNew { reflect(on: session) }
     deadlineChanged(of: session)
   }
 

@@ -155,7 +155,13 @@ extension MeshStateMachine {
       return
     }
     let duplicate = "another connection with \(name) is kept"
-    guard other.uid >= peering.uid else { throw RegistrationError(.duplicate, duplicate) }
+    // The peer's end of the rival has closed unnoticed, as when the peer's address changes.
+    let isStale: Bool = peering.features.extensions.contains(
+      "\(HandshakeFeatureFlag.replaces)\(other.uid)")
+    if isStale { fastConvergence.begin(now: now) }
+    guard isStale || other.uid >= peering.uid else {
+      throw RegistrationError(.duplicate, duplicate)
+    }
     let isTie = other.uid == peering.uid
     end(rival, SessionCloseReason(refusal: .duplicate, problem: duplicate, isReplaced: !isTie))
     if isTie {

@@ -12,6 +12,7 @@ extension MeshStateMachine {
       .sorted { $0.name < $1.name }
     report.peers = report.peers.map(\.withoutRelayMarker)
     report.paths = pathStatuses
+    addDirectPaths(to: &report)
     report.unicastRoutes = [(destination: options.name, via: .unknown)]
     report.broadcastRoutes = [(source: options.name, via: forwarding.broadcast)]
     for peer in forwarding.peers {
@@ -37,7 +38,7 @@ extension MeshStateMachine {
 
   /// Returns a message for each current problem, including the remedy.
   public func problems(now: MeshInstant) -> [String] {
-    nameConflicts.problems(now: now) + [prefixProblem].compactMap(\.self)
+    nameConflicts.problems(now: now) + [prefixProblem, gossipProblem].compactMap(\.self)
   }
 
   /// A warning if any neighbour uses a different IPv6 prefix for containers.
@@ -75,7 +76,9 @@ extension MeshStateMachine {
   }
 
   /// Returns a peer's nickname, or an empty string if unknown.
-  public func nickname(of peer: PeerName) -> String { topology.peers[peer]?.nickname ?? "" }
+  public func nickname(of peer: PeerName) -> String {
+    topology.peers[peer]?.nickname ?? direct.peers[peer]?.nickname ?? ""
+  }
 
   private var countsSoFar: MeshReport.Counts {
     connections.values.reduce(into: counts) { sum, connection in

@@ -101,6 +101,12 @@ extension MeshStateMachine {
     if let prefix = options.prefix {
       features.extensions.append("\(HandshakeFeatureFlag.prefix)\(prefix)")
     }
+    if options.traversalPorts != nil {
+      features.extensions.append(HandshakeFeatureFlag.paths)
+      if let uid: UInt64 = dialed.flatMap({ dialScheduler.candidates[$0]?.endedConnection }) {
+        features.extensions.append("\(HandshakeFeatureFlag.replaces)\(uid)")
+      }
+    }
     features.digests = digestedChannels.map(\.name).sorted()
     if options.passwords != nil || hasIdentity {
       features.highestVersion =
@@ -123,6 +129,7 @@ extension MeshStateMachine {
   mutating func receive(_ bytes: [UInt8], on session: SessionIdentifier) {
     guard connections[session] != nil else { return }
     connections[session]?.countHeader(bytes.count)
+    connections[session]?.reflection.unansweredCount = 0
     do throws(SessionError) {
       guard let progress = try connections[session]?.codec.receive(bytes) else { return }
       if !progress.reply.isEmpty { effects.append(.send(session, progress.reply)) }
@@ -256,6 +263,7 @@ extension MeshStateMachine {
     let (hasWorked, problem) = (
       connection.peering?.isEstablished == true, ending.problem.humanReadable
     )
+    if hasWorked, let uid = connection.peering?.uid { dialScheduler.recordEnded(uid, at: target) }
     if ending.isClosed, hasWorked { dialScheduler.expectBack(target, now: now) }
     // An exiting process may still accept a TCP connection.
     let isGone = ending.isClosed && (hasWorked || !connection.hasGreeted)

@@ -8,7 +8,7 @@ extension MeshStateMachine {
     gossipAt.earlier(topologyChannel.nextDeadline).earlier(routes.dueAt).earlier(dialAt)
       .earlier(echoes.dueAt)
       .earlier(responseDeadline).earlier(connectionsDeadline).earlier(longGossip.dueAt)
-      .earlier(relayed.deadline)
+      .earlier(relayed.deadline).earlier(direct.deadlines.values.min())
   }
 
   var probeIntervals: ProbeIntervals { ProbeIntervals(neighbourCount: sessionOfPeer.count) }
@@ -73,6 +73,7 @@ extension MeshStateMachine {
     if peering.reauthentication?.nextDeadline.isDue(now) == true {
       advanceReauthentication(session)
     }
+    if connection.reflection.queryAt.isDue(now) { queryReflection(on: session) }
   }
 
   private mutating func endSilent(_ session: SessionIdentifier) {

@@ -31,6 +31,7 @@ extension MeshStateMachine {
     if isOwnChanged { topologyChanged(about: [], isUrgent: true) }
     guard !forgotten.isEmpty else { return }
     for name in forgotten { departures[name] = nil }
+    direct.isStale = true
     topologyChannel.merged = GossipDeduplicationCache()
     routes.invalidate(now: now, fastConvergence: fastInterval)
     ownerEffects.append(.peersForgotten(forgotten.sorted()))
@@ -67,6 +68,7 @@ extension MeshStateMachine {
   /// Rebuilds `forwarding` and emits `forwardingChanged` if it differs.
   mutating func renewForwarding() {
     isForwardingStale = false
+    direct.isStale = true
     let neighbours = currentNeighbours()
     staleLinks = []
     let usable = Set(neighbours.filter(\.isEstablished).map(\.name))
@@ -86,6 +88,7 @@ extension MeshStateMachine {
     var renewed = MeshForwardingState(
       shortID: shortID, neighbours: neighbours, peers: peers, broadcast: own)
     renewed.endToEnd = forwarding.endToEnd
+    renewed.directLinks = forwarding.directLinks
     guard renewed != forwarding else { return }
     forwarding = renewed
     effects.append(.forwardingChanged)

@@ -38,6 +38,8 @@ public struct MeshStateMachine: Sendable {
     public var hasFrameStreams: Bool = false
     /// Whether other peers may route frames through this host.
     public var relays: Bool = true
+    /// The local UDP ports for port searches; nil disables NAT traversal altogether.
+    public var traversalPorts: Range<UInt16>?
     /// The connection limit; 0 means unlimited.
     public var connectionCountMax = 500
     /// The limit on buffered partial messages across all sessions, in bytes. Beyond it, the session
@@ -138,6 +140,7 @@ public struct MeshStateMachine: Sendable {
   /// The sessions on hold for a duplicate peer name check.
   var contests: [SessionIdentifier] = []
   var relayed = RelayedPeers()
+  var direct = DirectPeers()
   var nameConflicts = PeerNameConflicts()
   var silentLinks = LateHeartbeatReports()
   var counts = MeshReport.Counts()
@@ -164,7 +167,7 @@ public struct MeshStateMachine: Sendable {
       shortID: shortID, connections: [])
     self.options = options
     // The built-in channels cannot have an external owner.
-    self.options.channels.subtract([.topology, .nameConflicts, .relayed])
+    self.options.channels.subtract([.topology, .nameConflicts, .relayed, .paths])
     for channel in self.options.channels.intersection(options.digestedChannels) {
       exchanges[channel] = DigestExchange(channel)
     }
@@ -184,7 +187,9 @@ public struct MeshStateMachine: Sendable {
     // The data plane must have a key before packets encrypted with it arrive.
     if areKeysAwaited { effects.append(.keysAwaited) }
     // It must also know a link before probes are sent on it.
-    for probe in probes where sessionOfPeer[probe.peer] != nil { effects.append(.probe(probe)) }
+    for probe in probes where sessionOfPeer[probe.peer] != nil || probe.route != nil {
+      effects.append(.probe(probe))
+    }
     effects += ownerEffects
     defer {
       effects = []
@@ -208,6 +213,8 @@ public struct MeshStateMachine: Sendable {
     case .datagramTooLong(let destination, let pathMTU): tooLong(destination, pathMTU: pathMTU)
     case .underlayMTU(let mtu): underlayChanged(mtu)
     case .onlyFamily(let family): (options.onlyFamily, isPlanNeeded) = (family, true)
+    case .addresses(let addresses): addressesChanged(addresses)
+    case .directTraffic(let counts): recordDirectTraffic(counts)
     case .overlayMTU(let mtu): overlayChanged(mtu)
     case .keyUsed(let peer, let overlay): keyUsed(peer, overlay)
     case .keysRead(let peers): keysRead(except: peers)
@@ -249,6 +256,7 @@ public struct MeshStateMachine: Sendable {
     if relayed.deadline.isDue(now) || (hasIdentity && effects.contains(.forwardingChanged)) {
       maintainRelayedPeers()
     }
+    settleDirectPeers()
     describeWanted()
     queryOwners()
   }

@@ -100,6 +100,10 @@ enum HandshakeFeatureFlag {
   static let quiet: String = "quiet"
   /// Followed by the sender's IPv6 `ContainerIPv6Prefix`.
   static let prefix: String = "prefix="
+  /// The sender reports the source address of a neighbour's datagrams.
+  static let paths: String = "paths"
+  /// Followed by the UID of the dialling peer's previous connection, which has ended there.
+  static let replaces: String = "replaces="
   /// The sender's ports accept GSO packets.
   static let segments: String = "segments"
   /// The sender keeps a replay window for each lane. Followed by the number of its workers.

@@ -55,6 +55,10 @@ public struct OverlayProbe: Sendable, Equatable {
   public var isFragmentable: Bool
   /// The lane whose source port is probed, modulo the number of lanes; nil for the mesh port.
   public var lane: UInt8?
+  /// The route of a probe on a direct link.
+  public var route: PathRoute?
+  /// A lowered IPv4 TTL, with which the probe opens NATs without reaching the peer.
+  public var timeToLive: UInt8?
 
   public init(
     overlay: OverlayKind, peer: PeerName, frameLength: Int, connectionUID: UInt64? = nil,

@@ -81,10 +81,7 @@ extension MeshStateMachine {
     guard !peer.expiresAt.isDue(now) else { return }
     let statuses: [RelayedMessage] = peer.advance(frameLengthMax: frameLengthMax, now: now)
     emit(.relayed, statuses.map(\.payload), to: .peer(name))
-    if isWanted, peer.handshakeAt <= now {
-      beginAttempt(random.next(), with: &peer, name, isInitiator: true)
-      peer.extendTimeout(backsOff: true, now: now)
-    }
+    if isWanted, peer.handshakeAt <= now { beginHandshake(with: &peer, relayedTerms(with: name)) }
     relayed.peers[name] = peer
     relayed.deadline = relayed.deadline.earlier(peer.deadline).earlier(
       isWanted ? peer.handshakeAt : nil)
@@ -115,6 +112,10 @@ extension MeshStateMachine {
 
   // MARK: Handshakes
 
+  private func relayedTerms(with name: PeerName) -> RelayedTerms {
+    RelayedTerms(peer: name, channel: .relayed, label: "weft relayed", identity: options.identity)
+  }
+
   mutating func handleRelayed(_ gossip: GossipMessage) {
     let name: PeerName = gossip.source
     guard gossip.way == .unicast, let message = RelayedMessage(gossip.payload) else {
@@ -124,93 +125,7 @@ extension MeshStateMachine {
     // Only peers in `forwarding` are maintained, and `forwarding` may lag behind the topology.
     if relayed.peers[name] == nil { isForwardingStale = true }
     var peer: RelayedPeer = relayed.peers[name] ?? RelayedPeer()
-    switch message.kind {
-    case .begin: respond(to: message, from: &peer, name)
-    case .proceed: proceed(with: message, from: &peer, name)
-    case .status:
-      let lifetime: Duration = max(options.rekeyInterval, MeshTiming.rekeyIntervalMin)
-      // The lower name normally rekeys first.
-      peer.receiveStatus(
-        message, lifetime: options.name < name ? lifetime : lifetime * 9 / 8, now: now)
-    }
+    receive(message, from: &peer, relayedTerms(with: name))
     (relayed.peers[name], relayed.deadline) = (peer, now)
-  }
-
-  private mutating func beginAttempt(
-    _ identifier: UInt64, with peer: inout RelayedPeer, _ name: PeerName, isInitiator: Bool
-  ) {
-    guard let identity: MeshIdentity = options.identity else { return }
-    let names: [PeerName] = isInitiator ? [options.name, name] : [name, options.name]
-    let attachment: [UInt8] = RelayedSession.attachment(
-      keyIdentifier: peer.takeKeyIdentifier(), suites: options.suites)
-    var handshake = PeerHandshake(
-      identity, name: options.name, isInitiator: isInitiator,
-      ephemeralKey: KeyPair(random: &random),
-      prologue: Array("weft relayed".utf8) + names.flatMap(\.octets) + identifier.bigEndianBytes,
-      attachment: attachment)
-    let opening: [[UInt8]] = handshake.start()
-    peer.attempt = RelayedPeer.Attempt(
-      identifier: identifier, isInitiator: isInitiator, attachment: attachment,
-      handshake: handshake, opening: opening)
-    send(.begin, identifier, opening, to: name)
-  }
-
-  private mutating func respond(
-    to message: RelayedMessage, from peer: inout RelayedPeer, _ name: PeerName
-  ) {
-    guard peer.attempt?.identifier != message.identifier, peer.responses.take(now: now) else {
-      return
-    }
-    // If both ends begin, the lower name wins. The peer may have missed our first message.
-    if let own = peer.attempt, !own.opening.isEmpty, options.name < name {
-      return send(.begin, own.identifier, own.opening, to: name)
-    }
-    beginAttempt(message.identifier, with: &peer, name, isInitiator: false)
-    proceed(with: message, from: &peer, name)
-  }
-
-  private mutating func proceed(
-    with message: RelayedMessage, from peer: inout RelayedPeer, _ name: PeerName
-  ) {
-    guard peer.attempt?.identifier == message.identifier, var attempt = peer.attempt.take(),
-      let judge = options.identity?.judge,
-      let progress = try? attempt.handshake.receive(message.data, judge: judge)
-    else { return }
-    send(.proceed, attempt.identifier, progress.replies, to: name)
-    // Anyone can send a first message, which therefore must not postpone a rekey.
-    if message.kind != .begin || peer.current == nil {
-      peer.extendTimeout(backsOff: false, now: now)
-    }
-    switch progress.result {
-    case nil:
-      attempt.opening = []
-      peer.attempt = attempt
-    case .accepted(let credential, let keys, let attachment):
-      // A relay is a member too, and could answer with its own certificate.
-      guard credential.name == name,
-        let session = RelayedSession(
-          identifier: attempt.identifier, own: options.name, peer: credential,
-          key: keys.exportedKey, isInitiator: attempt.isInitiator,
-          attachments: (attempt.attachment, attachment), now: now)
-      else { return recordFailure(with: name, "invalid answer from \(credential.name)") }
-      peer.add(session)
-      areKeysAwaited = true
-      ownerEffects.append(.authentication(.accepted(credential)))
-    case .refused(_, let refusal), .refusedBy(_, let refusal):
-      recordFailure(with: name, refusal.reason)
-    }
-  }
-
-  private mutating func recordFailure(with name: PeerName, _ problem: String) {
-    record(
-      .peers, .warning, "end-to-end handshake failed",
-      ["peer": name.description, "problem": problem])
-  }
-
-  private mutating func send(
-    _ kind: RelayedMessage.Kind, _ identifier: UInt64, _ messages: [[UInt8]], to name: PeerName
-  ) {
-    let all = messages.map { RelayedMessage(kind: kind, identifier: identifier, data: $0) }
-    emit(.relayed, all.map(\.payload), to: .peer(name))
   }
 }

@@ -11,6 +11,8 @@ struct RelayedMessage: Sendable {
     /// Any later handshake message.
     case proceed
     case status
+    /// Authenticated data for the owner of the session.
+    case note
   }
 
   let kind: Kind
@@ -43,7 +45,7 @@ struct RelayedPeer: Sendable {
     var opening: [[UInt8]] = []
   }
 
-  private static let timeouts: ClosedRange<Duration> = .milliseconds(500) ... .seconds(8)
+  private static let timeoutMin: Duration = .milliseconds(500)
   /// How long receive keys outlast their use, for frames in flight and routes that still differ.
   static let overlap: Duration = .seconds(10)
 
@@ -61,8 +63,13 @@ struct RelayedPeer: Sendable {
   private var next: RelayedSession?
   private var currentExpiry: MeshInstant?
   private var previous: (key: FrameKey, until: MeshInstant)?
-  private var timeout: Duration = timeouts.lowerBound
+  private var timeout: Duration = timeoutMin
   private var keyIdentifier: UInt8 = 0
+  private let timeoutMax: Duration
+
+  init(timeoutMax: Duration = .seconds(8)) { self.timeoutMax = timeoutMax }
+
+  var awaitsKeys: Bool { next?.isInstalled == false || current?.isInstalled == false }
 
   /// At most two receive keys, newest first.
   var openings: [FrameKey] { [next?.opening, current?.opening, previous?.key].compactMap(\.self) }
@@ -85,13 +92,33 @@ struct RelayedPeer: Sendable {
   /// Gives the handshake in progress more time. `backsOff` doubles later timeouts.
   mutating func extendTimeout(backsOff: Bool, now: MeshInstant) {
     handshakeAt = max(handshakeAt, now.advanced(by: timeout))
-    if backsOff { timeout = min(timeout * 2, Self.timeouts.upperBound) }
+    if backsOff { timeout = min(timeout * 2, timeoutMax) }
   }
 
   /// Shortens the backoff after a change that may let a refused handshake succeed.
   mutating func resetBackoff(now: MeshInstant) {
-    timeout = Self.timeouts.lowerBound
+    timeout = Self.timeoutMin
     if current == nil { handshakeAt = min(handshakeAt, now.advanced(by: timeout)) }
+  }
+
+  mutating func scheduleHandshake(at time: MeshInstant) { handshakeAt = time }
+
+  mutating func discardSessions(now: MeshInstant) {
+    (attempt, current, next, previous) = (nil, nil, nil, nil)
+    (currentExpiry, handshakeAt) = (nil, now)
+  }
+
+  /// Keeps the current session for at least another minute.
+  mutating func postponeExpiry(now: MeshInstant) {
+    currentExpiry = currentExpiry.map { max($0, now.advanced(by: .seconds(60))) }
+  }
+
+  /// Returns nil without a session.
+  mutating func note(_ data: [UInt8]) -> RelayedMessage? { current?.note(data) }
+
+  /// Returns nil unless the note is authentic and newer than all before it.
+  mutating func openNote(_ message: RelayedMessage) -> [UInt8]? {
+    current?.identifier == message.identifier ? current?.openNote(message.data) : nil
   }
 
   mutating func add(_ session: RelayedSession) { (next, previous) = (session, nil) }
@@ -109,7 +136,7 @@ struct RelayedPeer: Sendable {
     previous = current.map { ($0.opening, now.advanced(by: Self.overlap)) }
     current = next.take()
     currentExpiry = now.advanced(by: max(lifetime * 3, .seconds(60)))
-    (handshakeAt, timeout) = (now.advanced(by: lifetime), Self.timeouts.lowerBound)
+    (handshakeAt, timeout) = (now.advanced(by: lifetime), Self.timeoutMin)
   }
 
   /// Expires old keys and returns the status messages to send.

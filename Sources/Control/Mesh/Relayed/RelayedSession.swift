@@ -33,6 +33,8 @@ struct RelayedSession: Sendable {
   private var version: UInt32 = 0
   private var remoteVersion: UInt32 = 0
   private var isReplyWanted: Bool = false
+  private var noteNumber: UInt32 = 0
+  private var remoteNoteNumber: UInt32 = 0
 
   /// What each end attaches to its verdict: the ID of its receive key, and its cipher suites.
   static func attachment(keyIdentifier: UInt8, suites: [CipherSuite]) -> [UInt8] {
@@ -94,7 +96,29 @@ struct RelayedSession: Sendable {
     return true
   }
 
-  private func authenticator(of status: [UInt8], from sender: PeerName) -> [UInt8] {
-    key.authenticator(of: Array("weft status".utf8) + sender.octets + status)
+  /// Number 4, data, authenticator 32.
+  mutating func note(_ data: [UInt8]) -> RelayedMessage {
+    noteNumber &+= 1
+    let body: [UInt8] = noteNumber.bigEndianBytes + data
+    return RelayedMessage(
+      kind: .note, identifier: identifier,
+      data: body + authenticator(of: body, from: own, label: "weft note"))
+  }
+
+  mutating func openNote(_ message: [UInt8]) -> [UInt8]? {
+    let body: [UInt8] = message.dropLast(SessionKey.length)
+    let number = UInt32(bigEndianBytes: body.prefix(4))
+    let expected: [UInt8] = authenticator(of: body, from: peer.name, label: "weft note")
+    guard Reauthentication.isSame(expected, message.dropFirst(body.count)),
+      number > remoteNoteNumber
+    else { return nil }
+    remoteNoteNumber = number
+    return Array(body.dropFirst(4))
+  }
+
+  private func authenticator(
+    of body: [UInt8], from sender: PeerName, label: String = "weft status"
+  ) -> [UInt8] {
+    key.authenticator(of: Array(label.utf8) + sender.octets + body)
   }
 }

@@ -154,6 +154,11 @@ struct LinkKeyInstaller {
     return dependencies.engine.counts(ofKey: place.number).newestNumber > limit
   }
 
+  /// The number of packets encrypted with a key; nil if the key is not installed.
+  func sealedCount(of key: FrameKey) -> UInt64? {
+    places[key].map { dependencies.engine.counts(ofKey: $0.number).sealed }
+  }
+
   /// Returns a link's counters summed over all keys since the connection began.
   func counts(of link: MeshTableState.Link.Name) -> KeyUsageCounters {
     var counts = pastCounts[link] ?? KeyUsageCounters()

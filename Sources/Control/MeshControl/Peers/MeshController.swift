@@ -33,6 +33,7 @@ package final class MeshController: Component {
   private var absent: Set<PeerName> = []
   /// How each neighbour's underlay address is reached.
   private var ways: [UnderlayAddress: UnderlayPath] = [:]
+  private var overlayRouted = OverlayRoutedHosts(sources: [])
   private var copiesDSCP: Bool
   /// The values last sent, used to suppress duplicates.
   private var lastEmitted = CachedInputs()
@@ -85,6 +86,7 @@ package final class MeshController: Component {
       at: dependencies.clock())
     (wanted.outlivesDaemon, wanted.prefix) = (leaseSeconds != nil, dependencies.prefix)
     wanted.workerCount = dependencies.engine.workerCount
+    wanted.traversalPorts = TraversalPorts.range
     wanted.channels.insert(CrashGateways.channel)
     wanted.channels.insert(QueryInbox.channel)
     wanted.shortID = inherited.first?.network.source
@@ -105,6 +107,7 @@ package final class MeshController: Component {
     _ outbox: inout EventOutbox
   ) {
     syncForwarding(&outbox)
+    take(.addresses(lastEmitted.facts.addresses), at: now, &outbox)
     let isSame = stored.configured == options.targets
     let wanted: [String] = isSame ? stored.wanted : options.targets
     lastEmitted.savedPeers = peers
@@ -186,6 +189,7 @@ package final class MeshController: Component {
     case .due: advance(to: now, &outbox)
     case .second:
       recheck(at: now, &outbox)
+      reportDirectTraffic(at: now, &outbox)
       remembered?.track(machine.neighbourAddresses, connectedTargets: machine.connectedTargets)
       syncRememberedPeers(at: now, &outbox)
     case .configured(let wanted):
@@ -197,7 +201,9 @@ package final class MeshController: Component {
     case .heard(let message) where message.channel == CrashGateways.channel:
       handleGatewayMessage(message, &outbox)
     case .underlay(let facts): track(facts, at: now, &outbox)
+    case .overlayAddresses(let addresses): overlayRouted = OverlayRoutedHosts(sources: addresses)
     case .ways(let all):
+      overlayRouted.record(all)
       let before = ways
       ways = all.filter { lastEmitted.hosts.contains($0.key) }
       if ways != before { emitMeshState(&outbox) }
@@ -268,6 +274,15 @@ package final class MeshController: Component {
     if keys.areMissing { syncForwarding(&outbox) }
   }
 
+  private func reportDirectTraffic(at now: MeshInstant, _ outbox: inout EventOutbox) {
+    let counts: [PeerName: UInt64] = machine.forwarding.directLinks.mapValues { link in
+      let relayed: FrameKey? = machine.forwarding.endToEnd[link.neighbour.name]?.sealing
+      return [link.neighbour.sleeve?.security?.sealing, relayed]
+        .compactMap { $0.flatMap(keys.sealedCount) }.reduce(0, &+)
+    }
+    if !counts.isEmpty { take(.directTraffic(counts), at: now, &outbox) }
+  }
+
   /// Applies reloaded settings.
   ///
   /// Peers added at run time stay unless the configured list changed. Encryption cannot be switched
@@ -300,6 +315,7 @@ package final class MeshController: Component {
     if facts.onlyFamily != before.onlyFamily {
       take(.onlyFamily(facts.onlyFamily), at: now, &outbox)
     }
+    if facts.addresses != before.addresses { take(.addresses(facts.addresses), at: now, &outbox) }
     if facts.overlayMTU != before.overlayMTU {
       take(.overlayMTU(facts.overlayMTU), at: now, &outbox)
     }
@@ -348,6 +364,7 @@ package final class MeshController: Component {
   private func emitForgotten(_ peers: [PeerName], _ outbox: inout EventOutbox) {
     func isExpected(_ peer: PeerName) -> Bool {
       restarting.isExpected(peer) || gateways.routes[peer] != nil
+        || machine.forwarding.directLinks[peer] != nil
     }
     let (kept, gone) = (peers.filter(isExpected), peers.filter { !isExpected($0) })
     absent.formUnion(kept)
@@ -401,10 +418,15 @@ package final class MeshController: Component {
 
   /// Queues probes for the workers to send.
   private func send(_ probes: [OverlayProbe]) {
-    let orders = probes.map {
-      ControlFrameRequest(
+    lazy var paths: NeighbourPathBuilder = self.paths
+    let orders: [ControlFrameRequest] = probes.compactMap {
+      var order = ControlFrameRequest(
         name: $0.peer, overlay: Overlay($0.overlay), frameLength: $0.frameLength,
         connectionUID: $0.connectionUID, isFragmentable: $0.isFragmentable, lane: $0.lane)
+      guard let route: PathRoute = $0.route else { return order }
+      guard !overlayRouted.contains(route.remote.address) else { return nil }
+      order.path = paths.probePath(of: $0, on: machine.forwarding.directLinks[$0.peer])
+      return order.path == nil ? nil : order
     }
     // Loss is tolerable, because probes are repeated.
     if !dependencies.engine.order(orders) {
@@ -443,15 +465,20 @@ package final class MeshController: Component {
       if !previous.contains(name), !machine.knows(name) { absent.insert(name) }
     }
     for peer in known.peers where peer.nextHop != nil { paths[peer.name] = .routed }
+    for (name, link) in known.directLinks where link.neighbour.isEstablished {
+      paths[name] = .routed
+    }
     if paths != lastEmitted.peerPaths { outbox.send(.directory(.peerPaths(paths))) }
     lastEmitted.peerPaths = paths
   }
 
   // MARK: Data plane state
 
-  /// The state machine's routes and neighbours, plus the paths to restarting hosts.
+  /// The state machine's routes and neighbours, plus direct links and paths to restarting hosts.
   private var forwarding: MeshForwardingState {
-    gateways.added(to: restarting.added(to: machine.forwarding))
+    gateways.added(to: restarting.added(to: machine.forwarding)).mergingDirectLinks { one in
+      one.sleeve?.remote.flatMap { ways[$0.address] }?.isOpen == true
+    }
   }
 
   /// Propagates `forwarding` to the keys, the underlay and the forwarding tables.
@@ -465,8 +492,11 @@ package final class MeshController: Component {
       .sorted()
     emitForgotten(ended, &outbox)
     keys.track(neighbours, endToEnd: machine.forwarding.endToEnd)
-    emit(neighbours.addresses, as: \.hosts, &outbox) { .reach($0, for: .neighbour) }
-    emit(otherPorts, as: \.ports, &outbox) { .meshPorts($0) }
+    let direct = machine.forwarding.directLinks.values
+    let hosts: Set<UnderlayAddress> = neighbours.addresses.union(direct.compactMap(\.searchTarget))
+    emit(hosts, as: \.hosts, &outbox) { .reach($0, for: .neighbour) }
+    let ports: [UInt16] = otherPorts + Set(direct.compactMap(\.traversalPort)).sorted()
+    emit(ports, as: \.ports, &outbox) { .meshPorts($0) }
     let encryptedPackets = neighbours.flatMap { neighbour in
       (neighbour.fastdp?.security?.openings ?? []).map {
         InboundSAIdentifier(address: neighbour.local.address, identifier: $0.identifier)
@@ -498,10 +528,11 @@ package final class MeshController: Component {
   private func emitMeshState(_ outbox: inout EventOutbox) {
     guard let name = options.name else { return }
     var meshState: MeshTableState = paths.meshState(
-      of: forwarding, name: name, otherPorts: lastEmitted.ports)
+      of: forwarding, name: name, otherPorts: otherPorts)
     meshState.actAsGateway(to: Set(gateways.clients.keys))
     meshState.keepStations(behind: restarting.awaitedPeers)
     if machine.hasIdentity { paths.addEndToEnd(to: &meshState) { machine.endToEnd(with: $0) } }
+    paths.addDirectLinks(machine.forwarding.directLinks, to: &meshState)
     outbox.send(.tables(.meshState(meshState)))
   }
 
@@ -525,7 +556,7 @@ package final class MeshController: Component {
   private var peersWithoutKeys: Set<PeerName> {
     guard keys.areMissing else { return [] }
     let known = keys.numbers
-    let missing = machine.forwarding.neighbours.filter { neighbour in
+    let missing = forwarding.neighbours.filter { neighbour in
       neighbour.overlays.contains { overlay in
         let openings = neighbour.link(by: overlay)?.security?.openings ?? []
         return openings.contains { known[$0] == nil }
@@ -545,6 +576,19 @@ extension MeshController {
   package var protection: [PeerName: PeerProtection] { machine.protection }
 
   package var requiresEncryption: Bool { machine.requiresEncryption }
+
+  package var natReport: NATReport? {
+    guard let nat = machine.nat else { return nil }
+    let mapping: NATReport.Mapping =
+      switch nat.mapping {
+      case .untranslated: .untranslated
+      case .portPreserving: .portPreserving
+      case .endpointIndependent: .endpointIndependent
+      case .undetermined: .undetermined
+      case .endpointDependent: .endpointDependent
+      }
+    return NATReport(mapping: mapping, address: nat.address.description)
+  }
 
   /// Whether there are no neighbours.
   package var isAlone: Bool { machine.forwarding.neighbours.isEmpty }

@@ -56,7 +56,7 @@ struct NeighbourPathBuilder {
     let overhead = (neighbour.isEncrypted ? 30 : 6) + 14
     path?.innerLengthMax = min(lengthMax, payloadMax - overhead)
     path?.sleeve = TunnelEndpointPath.Sleeve(
-      sourcePort: sleevePort, datagramLengthMax: min(link.datagramLengthMax, payloadMax),
+      sourcePort: link.localPort, datagramLengthMax: min(link.datagramLengthMax, payloadMax),
       fragmentPort: .sockets, mayFragment: link.mayFragment || bridge != nil)
     path?.sleeve?.lanes = lanes(of: link)
     return path

@@ -1,0 +1,39 @@
+// SPDX-License-Identifier: Apache-2.0
+
+public import Inet
+
+extension MeshForwardingState {
+  /// An encrypted sleeve link to a peer without a TCP session. The topology omits such links.
+  public struct DirectLink: Sendable, Equatable {
+    /// Established while frames should use the link.
+    public var neighbour: Neighbour
+    /// A local port that must receive datagrams, besides the mesh port.
+    public var traversalPort: UInt16?
+    /// An address whose next hop a port search needs.
+    public var searchTarget: UnderlayAddress?
+  }
+
+  /// Adds the direct links as neighbours, and routes unicast over those that `canSend` accepts.
+  /// Floods stay on the broadcast trees, unless no relay reaches the peer.
+  public func mergingDirectLinks(canSend: (Neighbour) -> Bool) -> MeshForwardingState {
+    guard !directLinks.isEmpty else { return self }
+    var merged: MeshForwardingState = self
+    let connected = Set<PeerName>(neighbours.map(\.name))
+    var routes: [PeerName: Peer] = Dictionary(peers.map { ($0.name, $0) }) { $1 }
+    for (name, link) in directLinks where !connected.contains(name) {
+      var peer: Peer = routes[name] ?? Peer(name: name, shortID: nil, nextHop: nil, broadcast: [])
+      var neighbour: Neighbour = link.neighbour
+      if peer.nextHop == nil, neighbour.sleeve?.remote != nil {
+        neighbour.chosen = .sleeve
+        merged.broadcast.append(name)
+      }
+      if neighbour.isEstablished, peer.nextHop == nil || canSend(neighbour) { peer.nextHop = name }
+      merged.neighbours.append(neighbour)
+      routes[name] = peer
+    }
+    merged.neighbours.sort { $0.name < $1.name }
+    merged.peers = routes.values.sorted { $0.name < $1.name }
+    merged.broadcast.sort()
+    return merged
+  }
+}

@@ -1,0 +1,230 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Inet
+import Sealing
+
+// Direct paths to peers without a TCP session (docs/internals/direct-paths.md).
+extension MeshStateMachine {
+  /// The head start of discovery, which usually makes a new peer a neighbour.
+  private var directDelay: Duration { .milliseconds(250 + 50 * sessionOfPeer.count) }
+
+  /// How long a silent path is probed. Without neighbours, no other path can be negotiated.
+  private var directPatience: Duration { .seconds(sessionOfPeer.isEmpty ? 60 : 6) }
+
+  /// Runs at the end of every input.
+  mutating func settleDirectPeers() {
+    guard options.traversalPorts != nil else { return }
+    if direct.isStale {
+      direct.isStale = false
+      reconcileDirectPeers()
+    }
+    let due: [PeerName] = direct.deadlines.compactMap { $0.value <= now ? $0.key : nil }
+    for name in due.sorted() { advanceDirectPeer(name) }
+  }
+
+  /// Changes a peer, which is then advanced at the end of the input.
+  private mutating func updateDirectPeer(
+    _ name: PeerName, _ change: (inout DirectPeer, MeshInstant) -> Void
+  ) {
+    guard var peer: DirectPeer = direct.peers.removeValue(forKey: name) else { return }
+    change(&peer, now)
+    (direct.peers[name], direct.deadlines[name]) = (peer, now)
+  }
+
+  // MARK: The set of peers
+
+  private mutating func reconcileDirectPeers() {
+    for (name, peer) in direct.peers {
+      let known: PeerDescription? = topology.peers[name]
+      let hasRestarted: Bool = known.map { $0.uid != 0 && $0.uid != peer.uid } ?? false
+      let hasGossip: Bool = known != nil && routes.all.unicast[name] != nil
+      if hasRestarted || !mayHaveDirectPath(name) {
+        removeDirectPeer(name)
+      } else if hasGossip != peer.hasGossip {
+        updateDirectPeer(name) { peer, now in
+          peer.hasGossip = hasGossip
+          peer.sessions.resetBackoff(now: now)
+          peer.finder.restart(now: now)
+        }
+      }
+    }
+    for route in forwarding.peers where routes.all.unicast[route.name] != nil {
+      addDirectPeer(route.name)
+    }
+    if !direct.peers.isEmpty { renewCandidates() }
+  }
+
+  private func mayHaveDirectPath(_ name: PeerName) -> Bool {
+    sessionOfPeer[name] == nil && options.hasDiscovery && options.overlays.contains(.sleeve)
+      && (options.passwords != nil || standing(of: name) == .certified) && !isRemoved(name)
+  }
+
+  private mutating func addDirectPeer(_ name: PeerName) {
+    let countMax: Int = options.connectionCountMax > 0 ? options.connectionCountMax : 1024
+    guard direct.peers[name] == nil, name != options.name, mayHaveDirectPath(name),
+      direct.peers.count + sessionOfPeer.count < countMax,
+      let known: PeerDescription = topology.peers[name], known.uid != 0
+    else { return }
+    var peer = DirectPeer(
+      uid: known.uid, nickname: known.nickname, finder: PathFinder(own: options.name, peer: name))
+    peer.sessions.scheduleHandshake(at: now.advanced(by: directDelay))
+    (direct.peers[name], direct.deadlines[name]) = (peer, peer.sessions.handshakeAt)
+  }
+
+  private mutating func removeDirectPeer(_ name: PeerName) {
+    (direct.peers[name], direct.deadlines[name]) = (nil, nil)
+    publish(nil, to: name)
+  }
+
+  private mutating func renewCandidates() {
+    let former: PathCandidates = direct.host.candidates
+    direct.host.candidates = candidates
+    direct.host.traversalPorts = options.traversalPorts ?? 0..<0
+    guard direct.host.candidates.adds(to: former) else { return }
+    for name in direct.peers.keys { updateDirectPeer(name) { $0.finder.restart(now: $1) } }
+  }
+
+  // MARK: Timers
+
+  private mutating func advanceDirectPeer(_ name: PeerName) {
+    guard var peer: DirectPeer = direct.peers.removeValue(forKey: name) else { return }
+    var deadline: MeshInstant? = advanceSessions(of: &peer, name)
+    if (peer.path?.downSince?.advanced(by: directPatience)).isDue(now)
+      || peer.sessions.current == nil
+    {
+      peer.finder.prober.path = nil
+    }
+    guard peer.hasGossip || peer.path != nil else { return removeDirectPeer(name) }
+    peer.finder.prober.advance(
+      underlayMTU: options.underlayMTU, overlayMTU: options.overlayMTU, now: now)
+    if peer.hasGossip, peer.sessions.current?.isInstalled == true {
+      if var offer: PathOffer = peer.finder.advance(&direct.host, random: &random, now: now) {
+        offer.workerCount = UInt8(clamping: options.workerCount ?? 1)
+        offer.finishesChecksums = options.hasSegments
+        let message: RelayedMessage? = peer.sessions.note(offer.bytes)
+        emit(.paths, [message?.payload].compactMap(\.self), to: .peer(name))
+      }
+      deadline = deadline.earlier(peer.finder.deadline)
+    }
+    let output: [OverlayProbe] = peer.finder.prober.takeOutput()
+    if peer.sessions.current != nil { probes += output }
+    direct.peers[name] = peer
+    direct.deadlines[name] = deadline.earlier(peer.finder.prober.deadline)
+    publish(peer.link(to: name, meshPort: options.port), to: name)
+  }
+
+  /// Renews and expires the peer's keys, and returns when to do so again.
+  private mutating func advanceSessions(
+    of peer: inout DirectPeer, _ name: PeerName
+  ) -> MeshInstant? {
+    if peer.upgradeDeadline.isDue(now) {
+      if !accepts(peer, options.identity?.judge) { peer.sessions.discardSessions(now: now) }
+      peer.upgradeDeadline = nil
+    }
+    // Keys are renewed by gossip.
+    if !peer.hasGossip { peer.sessions.postponeExpiry(now: now) }
+    let statuses: [RelayedMessage] = peer.sessions.advance(frameLengthMax: .max, now: now)
+    let deadline: MeshInstant? = peer.sessions.deadline.earlier(peer.upgradeDeadline)
+    guard peer.hasGossip else { return deadline }
+    emit(.paths, statuses.map(\.payload), to: .peer(name))
+    if peer.sessions.handshakeAt <= now {
+      beginHandshake(with: &peer.sessions, directTerms(with: name))
+    }
+    return deadline.earlier(peer.sessions.handshakeAt)
+  }
+
+  private mutating func publish(_ link: MeshForwardingState.DirectLink?, to name: PeerName) {
+    let former: MeshForwardingState.DirectLink? = forwarding.directLinks[name]
+    guard link != former else { return }
+    forwarding.directLinks[name] = link
+    direct.host.openPortCount = forwarding.directLinks.values.count { $0.traversalPort != nil }
+    if !effects.contains(.forwardingChanged) { effects.append(.forwardingChanged) }
+    let isUsed: Bool = link?.neighbour.isEstablished == true
+    guard isUsed != (former?.neighbour.isEstablished == true) else { return }
+    direct.host.candidates.mapping = candidates.mapping
+    let address: UnderlaySocketAddress? = (isUsed ? link : former)?.neighbour.sleeve?.remote
+    record(
+      .peers, .info, isUsed ? "direct path found" : "direct path ended",
+      ["peer": name.description, "address": address?.description ?? ""])
+  }
+
+  // MARK: Authentication
+
+  private mutating func directTerms(with name: PeerName) -> RelayedTerms {
+    var identity: MeshIdentity? = options.identity
+    if standing(of: name) != .certified {
+      let key: KeyPair = direct.key ?? KeyPair(random: &random)
+      direct.key = key
+      identity = options.passwords.map(PasswordJudge.init)?.identity(of: options.name, key: key)
+    }
+    let label: String = standing(of: name) == .certified ? "weft paths" : "weft paths password"
+    return RelayedTerms(peer: name, channel: .paths, label: label, identity: identity)
+  }
+
+  private func accepts(_ peer: DirectPeer, _ judge: (any PeerJudge)?) -> Bool {
+    guard let judge else { return peer.sessions.credentials.isEmpty }
+    return peer.sessions.credentials.allSatisfy { judge.refusal(of: $0, on: .review) == nil }
+  }
+
+  /// Applies new passwords or a new judge. `hasNewCredential` renews all sessions.
+  mutating func reviewDirectPeers(hasNewCredential: Bool) {
+    direct.isStale = true
+    for (name, peer) in direct.peers {
+      let isCertified: Bool = standing(of: name) == .certified
+      let hasKey: Bool = isCertified && accepts(peer, options.identity?.judge)
+      let hasPassword: Bool = accepts(peer, options.passwords.map(PasswordJudge.init))
+      updateDirectPeer(name) { peer, now in
+        peer.sessions.resetBackoff(now: now)
+        guard hasKey || hasPassword else { return peer.sessions.discardSessions(now: now) }
+        let mustUpgrade: Bool = isCertified && !hasKey && peer.upgradeDeadline == nil
+        if mustUpgrade { peer.upgradeDeadline = now.advanced(by: SessionUpgrade.grace) }
+        if mustUpgrade || hasNewCredential { peer.sessions.scheduleHandshake(at: now) }
+      }
+    }
+  }
+
+  // MARK: Inputs
+
+  mutating func handleDirect(_ gossip: GossipMessage) {
+    let name: PeerName = gossip.source
+    guard gossip.way == .unicast, let message = RelayedMessage(gossip.payload) else {
+      return counts.unknownMessages += 1
+    }
+    guard var peer: DirectPeer = direct.peers.removeValue(forKey: name) else { return }
+    if message.kind != .note {
+      let hadSession: Bool = peer.sessions.current != nil
+      receive(message, from: &peer.sessions, directTerms(with: name))
+      if !hadSession, peer.sessions.current != nil { peer.finder.restart(now: now) }
+    } else if let offer: PathOffer = peer.sessions.openNote(message).flatMap({ PathOffer($0) }) {
+      peer.finder.receive(offer, &direct.host, random: &random, now: now)
+    }
+    (direct.peers[name], direct.deadlines[name]) = (peer, now)
+  }
+
+  mutating func receiveDirect(_ frame: OverlayControlFrame) {
+    guard frame.overlay == .sleeve, forwarding.directLinks[frame.peer] != nil else {
+      return counts.unknownDatagrams += 1
+    }
+    updateDirectPeer(frame.peer) { $0.finder.receive(frame, now: $1) }
+  }
+
+  mutating func directKeysInstalled(except missing: Set<PeerName>) {
+    for (name, peer) in direct.peers where peer.sessions.awaitsKeys && !missing.contains(name) {
+      updateDirectPeer(name) { peer, _ in peer.sessions.markKeysInstalled() }
+    }
+  }
+
+  mutating func recordDirectTraffic(_ counts: [PeerName: UInt64]) {
+    let now: MeshInstant = now
+    for (name, count) in counts
+    where direct.peers[name]?.finder.recordSent(count, now: now) == true {
+      direct.deadlines[name] = now
+    }
+  }
+
+  mutating func directPathsTooLong(to address: UnderlayAddress, pathMTU: Int) {
+    for (name, peer) in direct.peers where peer.path?.route.remote.address == address {
+      updateDirectPeer(name) { $0.finder.prober.tooLong(pathMTU: pathMTU, now: $1) }
+    }
+  }
+}

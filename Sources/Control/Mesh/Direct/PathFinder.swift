@@ -1,0 +1,219 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Inet
+
+/// Schedules the punch rounds with one peer (docs/internals/direct-paths.md).
+struct PathFinder: Sendable {
+  /// The state that the finders of all peers share.
+  struct Host: Sendable {
+    var candidates = PathCandidates()
+    var searches = PortSearch()
+    var traversalPorts: Range<UInt16> = 0..<0
+    /// The traversal ports in use, counted for each peer.
+    var openPortCount: Int = 0
+  }
+
+  /// The pause after each failed round. From 35 s on, routers forget the earlier probes.
+  private static let pauses: [Int] = [0, 0, 1, 2, 4, 8, 35, 0, 0, 35, 60, 120]
+  private static let busyPauseMax: Int = 35
+  private static let busyPeriod: Duration = .seconds(60)
+  /// The lower name begins most rounds, so that the roles of the two ends agree.
+  private static let followerDelay: Duration = .seconds(2)
+
+  private let isLeader: Bool
+  var prober: PathProber
+  /// The peer's latest offer.
+  private(set) var remote = PathOffer()
+
+  private var round: PunchRound?
+  private var number: UInt32 = 0
+  private var failureCount: Int = 0
+  private var roundAt: MeshInstant? = MeshInstant(nanoseconds: 0)
+  private var hadPath: Bool = false
+  /// Nil unless this host has recently sent frames to the peer.
+  private var busyUntil: MeshInstant?
+  /// Bounds the probes that the peer can cause.
+  private var rounds = TokenBucket(countMax: 12, pause: .seconds(2))
+
+  init(own: PeerName, peer: PeerName) { (isLeader, prober) = (own < peer, PathProber(peer: peer)) }
+
+  /// When to call `advance`.
+  var deadline: MeshInstant? { round == nil ? roundAt : round?.deadline }
+
+  /// The address that a port search probes from ports without a socket.
+  var searchTarget: UnderlayAddress? {
+    round?.role == .searcher ? remote.candidates.outside?.address : nil
+  }
+
+  /// Begins again without backoff, because the network has changed.
+  mutating func restart(now: MeshInstant) {
+    (round, failureCount, roundAt) = (nil, 0, now)
+    prober.path?.verify(now: now)
+  }
+
+  private var hasTraffic: Bool { busyUntil != nil || remote.hasTraffic }
+
+  /// See `PathProber.recordSent`. New traffic ends the backoff.
+  mutating func recordSent(_ count: UInt64, now: MeshInstant) -> Bool {
+    if busyUntil.isDue(now) { busyUntil = nil }
+    guard prober.recordSent(count, now: now) else { return false }
+    if busyUntil == nil, !prober.hasPath, failureCount > 2 { restart(now: now) }
+    busyUntil = now.advanced(by: Self.busyPeriod)
+    return true
+  }
+
+  // MARK: Timers
+
+  /// Sends the probes that are due, and returns an offer for the peer if one is due.
+  mutating func advance(
+    _ host: inout Host, random: inout some RandomNumberGenerator, now: MeshInstant
+  ) -> PathOffer? {
+    if hadPath != prober.hasPath {
+      (hadPath, failureCount) = (prober.hasPath, 0)
+      roundAt = hadPath ? nextRound(host, now: now) : now
+    }
+    if let batch: PunchRound.Batch = round?.advance(now: now) { send(batch, now: now) }
+    if round != nil, round?.deadline == nil {
+      (round, roundAt) = (nil, nextRound(host, now: now))
+      if !prober.hasPath { failureCount += 1 }
+    }
+    if round == nil, roundAt.isDue(now) {
+      begin(number &+ 1, as: plannedRole(host), &host, random: &random, now: now)
+    }
+    guard let round, round.isOfferDue else { return nil }
+    self.round?.isOfferDue = false
+    return PathOffer(
+      candidates: host.candidates, round: number, completedSteps: round.completedSteps,
+      role: round.role, hasPath: prober.hasPath, hasTraffic: busyUntil != nil, port: round.port)
+  }
+
+  private func nextRound(_ host: Host, now: MeshInstant) -> MeshInstant? {
+    // Hosts behind one NAT keep looking for a path that avoids the NAT.
+    let sharesNAT: Bool = host.candidates.outside?.address == remote.candidates.outside?.address
+    if prober.hasPath, prober.path?.isLocal == true || !sharesNAT { return nil }
+    let index: Int = min(prober.hasPath ? .max : failureCount, Self.pauses.count - 1)
+    let seconds: Int = min(Self.pauses[index], hasTraffic ? Self.busyPauseMax : .max)
+    return now.advanced(by: .seconds(seconds) + (isLeader ? .zero : Self.followerDelay))
+  }
+
+  /// Two port searches with opposite roles follow the first plain round, and repeat rarely.
+  private func plannedRole(_ host: Host) -> PunchRound.Role {
+    guard isLeader, !prober.hasPath else { return .plain }
+    let (ours, theirs) = (host.candidates.mapping, remote.candidates.mapping)
+    let first: PunchRound.Role = ours.rawValue >= theirs.rawValue ? .searcher : .listener
+    switch failureCount % 32 {
+    case 1, 8: return first
+    case 2, 9: return first.counterpart
+    default: return .plain
+    }
+  }
+
+  private mutating func begin(
+    _ number: UInt32, as role: PunchRound.Role, _ host: inout Host,
+    random: inout some RandomNumberGenerator, now: MeshInstant
+  ) {
+    self.number = number
+    guard rounds.take(now: now) else {
+      return (round, roundAt) = (nil, now.advanced(by: rounds.wait(now: now)))
+    }
+    round = PunchRound(admits(role, &host, now: now) ? role : .plain, now: now)
+    if round?.role == .searcher { round?.port = .random(in: host.traversalPorts, using: &random) }
+  }
+
+  private func admits(_ role: PunchRound.Role, _ host: inout Host, now: MeshInstant) -> Bool {
+    let (ours, theirs): (PathCandidates, PathCandidates) = (host.candidates, remote.candidates)
+    switch role {
+    case .plain: return true
+    case .listener:
+      return host.searches.admit(searcher: theirs, listener: ours, hasTraffic: hasTraffic, now: now)
+    case .searcher:
+      return !host.traversalPorts.isEmpty && hasRoomForPort(host)
+        && host.searches.admit(searcher: ours, listener: theirs, hasTraffic: hasTraffic, now: now)
+    }
+  }
+
+  private func hasRoomForPort(_ host: Host) -> Bool {
+    prober.searched != nil
+      || host.openPortCount < PortSearch.openPortCountMax(hasTraffic: hasTraffic)
+  }
+
+  private mutating func send(_ batch: PunchRound.Batch, now: MeshInstant) {
+    for route in batch.routes {
+      if round?.role == .searcher {
+        let probe = PathProbe(kind: .search, value: route.localPort ?? 0, sequence: number)
+        prober.send(probe, on: route, timeToLive: batch.timeToLive)
+      } else if batch.timeToLive == nil {
+        prober.ping(route, now: now)
+      } else if route.remote.address.isIPv6 || prober.localCandidates.contains(route.remote) {
+        if batch.isFirstStep { prober.ping(route, now: now) }
+      } else {
+        prober.send(PathProbe(kind: .opener), on: route, timeToLive: batch.timeToLive)
+      }
+    }
+  }
+
+  // MARK: Messages
+
+  mutating func receive(
+    _ offer: PathOffer, _ host: inout Host, random: inout some RandomNumberGenerator,
+    now: MeshInstant
+  ) {
+    let isNewlyBusy: Bool = offer.hasTraffic && !hasTraffic && failureCount > 2
+    if isNewlyBusy || offer.candidates.adds(to: remote.candidates) { failureCount = 0 }
+    (remote, prober.localCandidates) = (offer, offer.candidates.local)
+    if offer.role == .listener { openFoundPort(offer.port, host, now: now) }
+    if offer.round > number {
+      if !offer.hasPath { prober.path?.suspend(now: now) }
+      begin(offer.round, as: offer.role.counterpart, &host, random: &random, now: now)
+    } else if round == nil, offer.completedSteps == 0 {
+      // The peer has lost its state, or has missed our last round.
+      roundAt = now
+    }
+    guard offer.round == number, round != nil else { return }
+    if round?.routes == nil {
+      if round?.role != offer.role.counterpart { round?.role = .plain }
+      let routes: [PathRoute] = routes(host, random: &random)
+      round?.setRoutes(routes)
+    }
+    round?.recordRemoteSteps(offer.completedSteps, now: now)
+  }
+
+  private func routes(_ host: Host, random: inout some RandomNumberGenerator) -> [PathRoute] {
+    guard let round, round.role != .plain else {
+      let families: [AddressFamily] = host.candidates.all.map(\.address.family)
+      let usable: [UnderlaySocketAddress] = remote.candidates.all.filter {
+        !host.candidates.local.contains($0) && families.contains($0.address.family)
+      }
+      return usable.map { PathRoute(remote: $0) } + [prober.searched?.route].compactMap(\.self)
+    }
+    guard let outside: UnderlaySocketAddress = remote.candidates.outside else { return [] }
+    return round.role == .searcher
+      ? PortSearch.searcherRoutes(to: outside, from: round.port, within: host.traversalPorts)
+      : PortSearch.listenerRoutes(to: outside, searcherPort: remote.port, random: &random)
+  }
+
+  private mutating func openFoundPort(_ port: UInt16, _ host: Host, now: MeshInstant) {
+    guard host.traversalPorts.contains(port), !prober.hasPath, hasRoomForPort(host),
+      let outside: UnderlaySocketAddress = remote.candidates.outside
+    else { return }
+    let route = PathRoute(remote: outside, localPort: port)
+    guard route != prober.searched?.route, rounds.take(now: now) else { return }
+    prober.open(route, now: now)
+    prober.ping(route, now: now)
+    if round?.role == .searcher { round?.setRoutes([]) }
+  }
+
+  mutating func receive(_ frame: OverlayControlFrame, now: MeshInstant) {
+    if frame.content == .lengthTest { prober.receiveLengthProbe(frame, now: now) }
+    guard case .heartbeat(let bits, _) = frame.content, let probe = PathProbe(bits: bits) else {
+      return
+    }
+    prober.receive(probe, from: frame.source, now: now)
+    guard probe.kind == .search, probe.sequence == number, round?.role == .listener,
+      round?.port == 0
+    else { return }
+    round?.port = probe.value
+    round?.isOfferDue = true
+    round?.setRoutes([])
+  }
+}

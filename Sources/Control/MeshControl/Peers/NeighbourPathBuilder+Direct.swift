@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import ControlEvents
+internal import ControlTypes
+internal import Forwarding
+internal import Inet
+internal import Mesh
+internal import Routing
+internal import Sealing
+
+// Direct links, whose probes go to addresses that the forwarding tables do not have.
+extension NeighbourPathBuilder {
+  private func transmitKey(of link: MeshForwardingState.DirectLink?) -> UInt16? {
+    link?.neighbour.sleeve?.security?.sealing.flatMap { places[$0] }
+  }
+
+  /// Returns nil if the probe cannot be sent. The kernel routes probes to unresolved addresses.
+  func probePath(of probe: OverlayProbe, on link: MeshForwardingState.DirectLink?) -> ProbePath? {
+    guard let route: PathRoute = probe.route else { return nil }
+    let (remote, network) = (route.remote, VirtualNetwork(bits: 0))
+    var path: TunnelEndpointPath =
+      ways[remote.address]?.path(to: remote, network: network)
+      ?? TunnelEndpointPath(
+        sourceMAC: .zero, destinationMAC: .zero, source: UnderlayAddress(IPv6Address.unspecified),
+        destination: remote.address,
+        destinationPort: remote.port, network: network, innerLengthMax: 0)
+    path.underlayPort = path.underlayPort ?? .sockets
+    let hasSocket: Bool = route.localPort == nil || route.localPort == link?.traversalPort
+    guard hasSocket || path.underlayPort != .sockets else { return nil }
+    path.sealing = transmitKey(of: link)
+    path.timeToLive = probe.timeToLive ?? path.timeToLive
+    return path.probePath(sourcePort: route.localPort ?? sleevePort)
+  }
+
+  /// Completes the direct links and their peers, after `addEndToEnd`.
+  func addDirectLinks(
+    _ links: [PeerName: MeshForwardingState.DirectLink], to state: inout MeshTableState
+  ) {
+    guard !links.isEmpty else { return }
+    for (index, link) in state.links.enumerated() where link.name.overlay == .sleeve {
+      state.links[index].receives.probeKey = transmitKey(of: links[link.name.peer])
+    }
+    let flooded = Set<PeerName>(state.flood)
+    for (index, peer) in state.peers.enumerated()
+    where links[peer.name] != nil && !flooded.contains(peer.name)
+      && peer.endToEnd.rules.contains(.verifies)
+    {
+      state.peers[index].endToEnd.rules.insert(.needsUnicastCopy)
+    }
+  }
+}

@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import ControlEvents
+internal import HostNetwork
+internal import Inet
+
+/// The underlay addresses that this host routes through `weft0`, as between two sites' LANs.
+///
+/// Probes to such an address are answered through the relay, but a direct path would loop.
+struct OverlayRoutedHosts {
+  private static let countMax: Int = 4096
+
+  /// The addresses of `weft0`.
+  private let sources: Set<UnderlayAddress>
+  private var hosts: Set<UnderlayAddress> = []
+
+  init(sources: [IPv4Address]) { self.sources = Set(sources.map { UnderlayAddress($0) }) }
+
+  func contains(_ address: UnderlayAddress) -> Bool { hosts.contains(address) }
+
+  /// An address stays after its route is no longer tracked, so that no later round selects it.
+  mutating func record(_ ways: [UnderlayAddress: UnderlayPath]) {
+    if hosts.count > Self.countMax { hosts = [] }
+    for case (let host, .kernel(let route, _)) in ways where sources.contains(route.sourceAddress) {
+      hosts.insert(host)
+    }
+  }
+}

@@ -1,0 +1,286 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Inet
+@testable import Mesh
+import Sealing
+import TestSupport
+import Testing
+
+/// Host 1 is public, and the hosts from 2 on are behind NATs and connect to host 1.
+@Suite struct DirectPathTests {
+  private static let judge = ListJudge(certified: [1, 2, 3])
+
+  private func join(
+    _ kinds: [SimulatedNAT.Kind] = [.masquerade, .masquerade], hasKeys: Bool = false,
+    seed: UInt64 = 1, internet change: (inout SimulatedInternet) -> Void = { _ in },
+    options: (inout MeshStateMachine.Options) -> Void = { _ in }
+  ) -> MachineNetwork {
+    var (network, internet) = (MachineNetwork(seed: seed), SimulatedInternet())
+    for (number, kind) in zip(UInt8(2)..., kinds) {
+      internet.nats[number] = SimulatedNAT(kind, site: number)
+      internet.siteOfHost[number] = number
+    }
+    change(&internet)
+    (network.internet, network.keyDelay) = (internet, .milliseconds(5))
+    for number in 1...UInt8(kinds.count + 1) {
+      network.add(number, password: hasKeys ? nil : "old") {
+        $0.identity = hasKeys ? Self.judge.identity(number) : nil
+        $0.traversalPorts = 61_184..<62_208
+        options(&$0)
+      }
+      if number > 1 { network.connect(number, to: 1) }
+    }
+    network.run(for: .seconds(5))
+    return network
+  }
+
+  /// The next hops of hosts 2 and 3 towards each other; 0 for none.
+  private func hops(_ network: MachineNetwork) -> [UInt8] {
+    [2, 3].map { (number: UInt8) in
+      let state = network.hosts[number]?.machine.forwarding.mergingDirectLinks { _ in true }
+      let hop = state?.peers.first { $0.name == MachineNetwork.name(5 - number) }?.nextHop
+      return UInt8(truncatingIfNeeded: hop?.bits ?? 0)
+    }
+  }
+
+  private func isDirect(_ network: MachineNetwork) -> Bool { hops(network) == [3, 2] }
+
+  private func path(_ network: MachineNetwork) -> DirectPath? {
+    network.hosts[2]?.machine.direct.peers[MachineNetwork.name(3)]?.path
+  }
+
+  private func expectDirect(
+    _ network: inout MachineNetwork, seconds: Int, at location: SourceLocation = #_sourceLocation
+  ) {
+    _ = network.run(atMost: .seconds(seconds)) { !isDirect($0) }
+    let (found, time) = (hops(network), network.now)
+    #expect(found == [3, 2], "\(time)", sourceLocation: location)
+  }
+
+  private func reportTraffic(_ network: inout MachineNetwork) {
+    network.give(.directTraffic([MachineNetwork.name(3): 1 << 40]), to: 2)
+    network.run(for: .milliseconds(10))
+  }
+
+  private func ring(_ words: String...) throws -> MeshInput {
+    let all = words.map { Password(Array($0.utf8)) }
+    return .passwords(try #require(PasswordRing(all.first, others: all)))
+  }
+
+  @Test(arguments: SimulatedNAT.Kind.allCases, SimulatedNAT.Kind.allCases)
+  func pathIsDirectUnlessBothPortsAreRandom(one: SimulatedNAT.Kind, other: SimulatedNAT.Kind) {
+    var network = join([one, other], hasKeys: one == .masquerade)
+    guard one != .random || other != .random else { return #expect(hops(network) == [1, 1]) }
+    expectDirect(&network, seconds: 45)
+  }
+
+  @Test(arguments: UInt8(0)...1)
+  func linuxRoutersKeepTheirPorts(depth: UInt8) {
+    let network = join(internet: { $0.nats[3]?.depth = depth })
+    #expect(path(network)?.route.remote.port == 6783 && path(network)?.search.mtu == 1376)
+    #expect(network.hosts[3]?.machine.direct.peers.values.first?.path?.route.remote.port == 6783)
+  }
+
+  @Test func hostsOnOneLANUseTheirOwnAddresses() {
+    let network = join(internet: { $0.siteOfHost[3] = 2 })
+    #expect(isDirect(network) && path(network)?.route.remote == MachineNetwork.address(3))
+  }
+
+  @Test func nobodyIsProbedWithoutEncryptionOrDiscovery() {
+    for network in [
+      join(options: { $0.password = nil }), join(options: { $0.hasDiscovery = false }),
+    ] {
+      #expect(hops(network) == [1, 1] && network.hosts[2]?.machine.direct.peers.isEmpty == true)
+    }
+  }
+
+  @Test func peerWithoutTraversalStaysRelayed() {
+    let network = join(options: { if $0.nickname == "host3" { $0.traversalPorts = nil } })
+    #expect(hops(network) == [1, 1] && network.report(3).counts.overlays.badControls == 0)
+  }
+
+  @Test func neighbourThatDeclinesToRelayStillIntroduces() {
+    var network = join(options: { $0.relays = false })
+    expectDirect(&network, seconds: 1)
+  }
+
+  @Test(arguments: [false, true])
+  func trafficGetsASearchAfterIdlePeersUsedTheBudget(isReversed: Bool) {
+    var network = join(
+      isReversed ? [.random, .portRestricted] : [.portRestricted, .random], internet: { $0.mtu = 0 }
+    )
+    let (now, hosts) = (network.now, [2, 3].compactMap { network.hosts[$0]?.machine.candidates })
+    for index in 0..<40 {
+      _ = network.hosts[2]?.machine.direct.host.searches.admit(
+        searcher: hosts[index % 2], listener: hosts[1 - index % 2], hasTraffic: false, now: now)
+    }
+    network.internet?.mtu = 1500
+    network.run(for: .seconds(70))
+    #expect(hops(network) == [1, 1])
+    network.give(.directTraffic([MachineNetwork.name(2): 1 << 40]), to: 3)
+    network.run(for: .seconds(5))
+    expectDirect(&network, seconds: 1)
+  }
+
+  @Test func narrowPathCarriesOnlyOnceItIsMeasured() {
+    var network = join(internet: { $0.mtu = 1400 })
+    #expect(hops(network) == [1, 1])
+    network.run(for: .seconds(30))
+    #expect(isDirect(network) && path(network)?.search.mtu == 1314)
+  }
+
+  @Test func bothEndsLeaveACutPathAndReturn() {
+    var network = join()
+    reportTraffic(&network)
+    network.setCut(true, 2, 3)
+    network.run(for: .milliseconds(1500))
+    #expect(hops(network) == [1, 1])
+    network.run(for: .seconds(20))
+    network.setCut(false, 2, 3)
+    network.run(for: .seconds(45))
+    expectDirect(&network, seconds: 40)
+  }
+
+  @Test(arguments: UInt64(1)...4)
+  func newPublicAddressIsFollowed(seed: UInt64) {
+    var network = join(hasKeys: true, seed: seed)
+    let (moved, address) = (UInt8(2 + seed % 2), UnderlayAddress(bits: 0xCB00_7109))
+    reportTraffic(&network)
+    network.internet?.nats[moved]?.forget()
+    network.internet?.nats[moved]?.address = address
+    network.run(for: .seconds(2))
+    #expect(network.read(1)?.link(to: moved, .sleeve)?.remote?.address == address)
+    #expect(network.report(1).counts.refusals["duplicate"] == nil && !hops(network).contains(0))
+    network.run(for: .seconds(10))
+    #expect(
+      network.hosts[5 - moved]?.machine.direct.peers.values.first?.path?.route.remote.address
+        == address)
+    expectDirect(&network, seconds: 40)
+  }
+
+  @Test(arguments: SimulatedNAT.Kind.allCases)
+  func pathReturnsAfterANATForgets(kind: SimulatedNAT.Kind) {
+    var network = join([.masquerade, kind])
+    reportTraffic(&network)
+    network.internet?.nats[3]?.forget()
+    network.run(for: .seconds(15))
+    expectDirect(&network, seconds: 40)
+  }
+
+  @Test func sessionIsRedialledWhenItsAddressIsReplaced() {
+    var network = join()
+    let (own, other) = (MachineNetwork.address(2).address, MachineNetwork.address(9).address)
+    for addresses in [[own], [], [own, other], []] { network.give(.addresses(addresses), to: 2) }
+    #expect(network.report(2).counts.terminations == 0)
+    network.give(.addresses([other]), to: 2)
+    network.run(for: .seconds(1))
+    #expect(network.report(2).counts.terminations == 1 && network.established(2).count == 1)
+  }
+
+  @Test(arguments: [false, true])
+  func pathOutlivesTheRelay(isSilent: Bool) {
+    var network = join(hasKeys: isSilent, options: { $0.rekeyInterval = .seconds(10) })
+    network.stop(1, isSilent: isSilent)
+    expectDirect(&network, seconds: 150)
+    #expect(
+      network.report(2).problems.count == 1
+        && network.report(2).paths.values.map(\.kind) == [.direct])
+    #expect(network.read(2)?.mergingDirectLinks { _ in true }.broadcast == [MachineNetwork.name(3)])
+    network.restart(1)
+    for number: UInt8 in [2, 3] { network.connect(number, to: 1) }
+    expectDirect(&network, seconds: 100)
+    #expect(network.report(2).problems.isEmpty)
+  }
+
+  @Test func stoppedPeerIsReleasedAndFoundAfterItsRestart() {
+    var network = join()
+    network.stop(3)
+    network.run(for: .seconds(12))
+    #expect(network.read(2)?.directLinks == [:])
+    for _ in 0..<2 {
+      network.restart(3)
+      network.connect(3, to: 1)
+      network.run(for: .seconds(5))
+      expectDirect(&network, seconds: 1)
+    }
+  }
+
+  @Test func passwordChangeAndMigrationKeepThePath() throws {
+    var network = join()
+    let steps: [MeshInput?] = try [
+      ring("old", "new"), ring("new", "old"), ring("new"), nil, .passwordsDropped,
+    ]
+    for input in steps {
+      for number: UInt8 in 1...3 {
+        network.give(input ?? .identity(Self.judge.identity(number)), to: number)
+        expectDirect(&network, seconds: 1)
+      }
+      expectDirect(&network, seconds: 15)
+    }
+    #expect(network.protection(of: 3, at: 2) == .init(authentication: .key, frames: .encrypted))
+  }
+
+  @Test(arguments: [false, true])
+  func excludedPeerLosesItsKeysAtOnce(hasKeys: Bool) throws {
+    var network = join(hasKeys: hasKeys)
+    network.give(hasKeys ? .identity(ListJudge(removed: [3]).identity(2)) : try ring("new"), to: 2)
+    let hasLink = network.run(atMost: .seconds(5)) {
+      $0.hosts[2]?.machine.forwarding.directLinks != [:]
+    }
+    #expect(!hasLink)
+  }
+
+  @Test func probeFromAnotherAddressDoesNotMoveThePath() {
+    var network = join()
+    let before = path(network)?.route.remote
+    for kind: PathProbe.Kind in [.ping, .pong, .search] {
+      let probe = OverlayProbe(
+        overlay: .sleeve, peer: MachineNetwork.name(2), frameLength: 22,
+        connectionUID: PathProbe(kind: kind, sequence: 999).bits)
+      let frame = probe.heard(from: MachineNetwork.name(3), at: MachineNetwork.address(3))
+      network.give(.special(frame), to: 2)
+    }
+    expectDirect(&network, seconds: 1)
+    #expect(path(network)?.route.remote == before)
+  }
+
+  @Test func alteredAndReplayedOffersAreRefused() throws {
+    let network = join()
+    var sender = try #require(network.hosts[2]?.machine.direct.peers.values.first?.sessions.current)
+    var receiver = try #require(
+      network.hosts[3]?.machine.direct.peers.values.first?.sessions.current)
+    let note: [UInt8] = sender.note([7]).data
+    let results = [[], [9] + note.dropFirst(), note, note].map { receiver.openNote($0) }
+    #expect(results == [nil, nil, [7], nil])
+  }
+
+  @Test func offersAreBoundedAndOmitUnusableAddresses() {
+    let texts = ["[2001:db8::1]:1", "127.0.0.1:1", "169.254.0.9:1", "224.0.0.1:1", "[fe80::1]:1"]
+    var offer = PathOffer(
+      candidates: PathCandidates(local: texts.compactMap { UnderlaySocketAddress($0) }))
+    let bytes: [UInt8] = offer.bytes
+    #expect(PathOffer(bytes)?.candidates.all.map(\.description) == [texts[0]])
+    #expect(bytes.indices.allSatisfy { PathOffer(Array(bytes[..<$0])) == nil })
+    offer.candidates.local += offer.candidates.local
+    #expect(PathOffer(offer.bytes) == nil)
+  }
+
+  @Test func mappingsAreRecognised() {
+    let network = join([.masquerade, .addressRestricted, .random])
+    let found = (1...4).map { network.hosts[$0]?.machine.nat?.mapping }
+    #expect(found == [.untranslated, .portPreserving, .endpointIndependent, .endpointDependent])
+  }
+
+  /// At this rate, 29 peers cost less than 2.5 kB/s in each direction.
+  @Test(arguments: [SimulatedNAT.Kind.masquerade, .random])
+  func idlePeerCostsLittle(kind: SimulatedNAT.Kind) {
+    let rates: [Int] = [2, 3].map { count in
+      var network = join(Array(repeating: kind, count: count))
+      network.run(for: .seconds(160))
+      network.internet?.sentBytes = [:]
+      network.run(for: .seconds(120))
+      return (network.internet?.sentBytes[2] ?? 0) / 120
+    }
+    #expect(rates[0] < 800 && rates[1] - rates[0] < 55, "\(rates)")
+  }
+}
