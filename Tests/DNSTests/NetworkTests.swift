@@ -54,6 +54,24 @@ import Testing
       ? "none" : answer.addresses.sorted().map(\.description).joined(separator: " ")
   }
 
+  @Test func aServiceOfOneNetworkLeavesTheOthersTheirContainers() throws {
+    var registry = try registry()
+    let subnet = try #require(IPv4Prefix("10.40.0.0/24"))
+    registry.setOverride("cache", in: subnet, to: address("10.40.0.80"), replicas: [])
+    #expect(try hears("cache", from: both, in: registry) == "10.40.0.80 10.41.0.11")
+    registry.setOverride("cache", in: subnet, to: nil, replicas: [])
+    #expect(try hears("cache", from: shop, in: registry) == "10.40.0.11")
+  }
+
+  @Test func aPreferredAliasHidesOthersOnlyFromShortQueriesOfItsNetwork() throws {
+    var registry = try registry()
+    try registry.add("db.weave.local", address("10.41.0.14"), for: "second")
+    registry.prefer(try #require(IPv4Prefix("10.41.0.14/24")), of: "db.weave.local.")
+    #expect(try hears("db", from: blog, in: registry) == "10.41.0.14")
+    #expect(try hears("db.weave.local", from: blog, in: registry) == "10.41.0.13 10.41.0.14")
+    #expect(try hears("db", from: usual, in: registry) == "10.41.0.13 10.41.0.14")
+  }
+
   @Test func shortNamesAreThoseOfTheOwnNetworks() throws {
     #expect(try hears("cache", from: shop) == "10.40.0.11")
     #expect(try hears("cache", from: blog) == "10.41.0.11")

@@ -27,6 +27,8 @@ package actor ContainerWatcher {
     /// The name in `docker ps`.
     var name: String?
     var stopSignal: String?
+    /// The keys of the labels that come from the image.
+    var imageKeys: Set<String> = []
   }
 
   let service: any DockerPluginBackend
@@ -304,13 +306,16 @@ package actor ContainerWatcher {
       }
     }
     for endpoint in (container.NetworkSettings.Networks ?? [:]).values {
-      guard let address = IPv4Address(endpoint.IPAddress ?? "") else { continue }
+      guard let address = IPv4Prefix("\(endpoint.IPAddress ?? "")/\(endpoint.IPPrefixLen ?? 0)")
+      else { continue }
       await service.register(withheld: endpoint.withheldAliases, of: container.Id, at: address)
     }
     var labels = (container.Config.Labels ?? [:]).merging(records[short]?.labels ?? [:]) { $1 }
     labels[DockerProxyEndpointOptions.label] = nil
     await service.introduce(
       [sandbox, links.path(short)].compactMap(\.self), labels: Labels.usable(labels))
+    let imageKeys: Set<String> = await self.labels.imageKeys(of: container)
+    known[short]?.imageKeys = imageKeys
   }
 
   /// Releases the interface, addresses and stored record of a removed container.
@@ -506,7 +511,7 @@ extension ContainerWatcher {
   /// Returns current problems with containers, networks and the daemon.json at `path`.
   package func problems(settings path: String) async -> [String] {
     var found = failures.sorted { $0.key < $1.key }.map { "the container \($0): \($1)" }
-    found += await networks.problems + labelProblems
+    found += await networks.problems + labelProblems()
     let deaf = known.filter { !$1.names.isEmpty && !$1.hasOwnServers }.keys.sorted()
     guard let first = deaf.first, let exposed = await service.nameService()?.addresses
     else { return found }

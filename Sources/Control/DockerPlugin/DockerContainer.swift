@@ -54,6 +54,7 @@ struct DockerContainer: Decodable, Sendable {
 
   struct Endpoint: Decodable {
     let IPAddress: String?
+    let IPPrefixLen: UInt8?
     let NetworkID: String?
     /// Empty on an internal bridge network.
     let Gateway: String?

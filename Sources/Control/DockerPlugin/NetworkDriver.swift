@@ -276,7 +276,7 @@ actor NetworkDriver {
     try await service.declare(interface.container?.declaration, in: request.sandboxKey)
     if let container = interface.container?.identifier {
       await service.register(
-        withheld: interface.withheldAliases, of: container, at: interface.address.address)
+        withheld: interface.withheldAliases, of: container, at: interface.address)
     }
     guard wanted.interface == nil else { return .init(InterfaceName: nil, StaticRoutes: []) }
     return DockerPluginResponse.Join(

@@ -172,7 +172,7 @@ package struct WorkloadIndex: Sendable {
 
 extension LabelSelector {
   /// Whether the selector matches a workload.
-  func chooses(_ workload: Workload) -> Bool {
+  package func chooses(_ workload: Workload) -> Bool {
     guard matchLabels?.allSatisfy({ workload.labels[$0.key] == $0.value }) != false,
       matchExpressions?.allSatisfy({ $0.holds(for: workload.labels[$0.key]) }) != false,
       matchNames?.contains(where: workload.isCalled) != false

@@ -2,6 +2,7 @@
 
 package import Inet
 internal import Policy
+internal import PolicyRules
 internal import Reports
 
 extension ClusterView {
@@ -33,6 +34,22 @@ extension ClusterView {
         : "the container \(name) is closed until it is created with valid labels; \(error)"
     }
     return Array(Set(problems).sorted().prefix(8))
+  }
+
+  /// Returns a policy with an ingress rule that matches a container only by its image's labels.
+  package func policy(admitting member: ContainerRecord, onlyBy imageKeys: Set<String>) -> String? {
+    guard let whole: Workload = workload(of: member) else { return nil }
+    let imageNames: [String] = member.declaration?.imageNames?.map(short) ?? []
+    var own: Workload = whole
+    own.labels = own.labels.filter { !imageKeys.contains($0.key) }
+    own.names.removeAll { imageNames.contains(short($0)) }
+    return policies.first { policy in
+      policy.namespace == whole.namespace
+        && policy.rules(.ingress).contains { rule in
+          let selectors: [LabelSelector] = rule.from?.compactMap(\.podSelector) ?? []
+          return selectors.contains { $0.chooses(whole) } && !selectors.contains { $0.chooses(own) }
+        }
+    }?.fullName
   }
 
   /// Returns the service that a name means to clients. A service of labels must be in a network of

@@ -14,7 +14,8 @@ internal import Reports
 struct LabelServiceRegistry {
   /// How long a service outlives its replicas, so that a replaced replica keeps the address.
   private static let lingerSeconds: Int = 30
-  /// The same for a network without containers.
+  /// The same for a network without containers, or with a container of that name that is
+  /// no replica.
   private static let unusedLingerSeconds: Int = 2
   private static let retrySeconds: Int = 5
 
@@ -144,10 +145,17 @@ struct LabelServiceRegistry {
     vacantSince = vacantSince.filter { wishes[$0.key] == nil }
     let vacant: [String: LabelService] = own.filter { wishes[$0.key] == nil }
     guard !vacant.isEmpty else { return }
-    let used: Set<IPv4Prefix> = Set(hosts.flatMap(\.hostRecord.members).flatMap(\.subnets))
+    let members: [ContainerRecord] = hosts.flatMap(\.hostRecord.members)
+    let used: Set<IPv4Prefix> = Set(members.flatMap(\.subnets))
     for (id, service) in vacant {
       let since: Int = vacantSince[id] ?? time
-      let limit: Int = used.contains(service.subnet) ? Self.lingerSeconds : Self.unusedLingerSeconds
+      let isNameWanted: Bool = members.contains {
+        $0.declaration?.service == nil && $0.names.contains(service.name)
+          && $0.subnets.contains(service.subnet)
+      }
+      let limit: Int =
+        used.contains(service.subnet) && !isNameWanted
+        ? Self.lingerSeconds : Self.unusedLingerSeconds
       (own[id], vacantSince[id]) = time - since < limit ? (service, since) : (nil, nil)
     }
   }

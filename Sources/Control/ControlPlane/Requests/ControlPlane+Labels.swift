@@ -33,8 +33,21 @@ extension ControlPlane {
   }
 
   /// Makes a local container's short name hide the containers of other hosts, as in Docker's DNS.
-  package func prefer(_ address: IPv4Address, of hostname: String) {
+  package func prefer(_ address: IPv4Prefix, of hostname: String) {
     dispatcher.names?.prefer(address, of: hostname)
+  }
+
+  /// Whether the proxy has withheld a local container's alias from Docker's DNS.
+  package func isWithheld(_ hostname: String, at address: IPv4Address) -> Bool {
+    dispatcher.names?.isPreferred(address, of: hostname) == true
+  }
+
+  /// Returns an applied policy that admits a local container only by labels of its image.
+  package func policy(admitting paths: [String], onlyBy imageKeys: Set<String>) -> String? {
+    let view: ClusterView = dispatcher.cluster.directory.currentView
+    guard !view.policies.isEmpty else { return nil }
+    return dispatcher.containers.ports(inNamespaces: paths).compactMap { view.ports[$0] }
+      .compactMap { view.policy(admitting: $0, onlyBy: imageKeys) }.min()
   }
 
   func allocate(service id: String, in subnet: IPv4Prefix) async {

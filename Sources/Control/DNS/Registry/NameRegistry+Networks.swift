@@ -34,21 +34,27 @@ extension NameRegistry {
     refreshTable()
   }
 
-  /// Makes an existing record hide the name's other addresses from queries for the short name.
-  public mutating func prefer(_ address: IPv4Address, of hostname: String) {
+  /// Makes an existing record hide the name's other addresses from its own network's queries for
+  /// the short name.
+  public mutating func prefer(_ prefix: IPv4Prefix, of hostname: String) {
     let key: String = hostname.lowerCasedName
-    guard namesOfAddress[address]?.contains(key) == true,
-      preferredAddresses[key, default: []].insert(address).inserted
+    guard namesOfAddress[prefix.address]?.contains(key) == true,
+      preferredAddresses[key, default: [:]].updateValue(prefix.length, forKey: prefix.address)
+        == nil
     else { return }
     changedNames.insert(key)
     refreshTable()
+  }
+
+  public func isPreferred(_ address: IPv4Address, of hostname: String) -> Bool {
+    preferredAddresses[hostname.withFinalDot.lowerCasedName]?[address] != nil
   }
 
   func adjusted(_ addresses: [NameAddress], of hostname: String) -> [NameAddress] {
     var addresses: [NameAddress] = addresses
     if let preferred = preferredAddresses[hostname] {
       for index in addresses.indices {
-        addresses[index].isPreferred = preferred.contains(addresses[index].address)
+        addresses[index].preferredLength = preferred[addresses[index].address] ?? 0
       }
     }
     guard let overrides = networkOverrides[hostname]?.values else { return addresses }

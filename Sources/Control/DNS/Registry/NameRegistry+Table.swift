@@ -29,7 +29,7 @@ extension NameRegistry {
       || entriesOfName[hostname]?.contains { $0.isLive && $0.address == entry.address } ?? false
     namesOfAddress[entry.address, default: []].set(hostname, exists: exists)
     if namesOfAddress[entry.address]?.isEmpty ?? false { namesOfAddress[entry.address] = nil }
-    if !exists, preferredAddresses[hostname]?.remove(entry.address) != nil,
+    if !exists, preferredAddresses[hostname]?.removeValue(forKey: entry.address) != nil,
       preferredAddresses[hostname]?.isEmpty == true
     {
       preferredAddresses[hostname] = nil

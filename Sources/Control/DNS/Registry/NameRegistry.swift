@@ -53,8 +53,8 @@ public struct NameRegistry: Sendable {
   var overrideOfAddress: [IPv4Address: String] = [:]
   /// By hostname and subnet.
   var networkOverrides: [String: [IPv4Prefix: NetworkOverride]] = [:]
-  /// By hostname; see `NameAddress.isPreferred`.
-  var preferredAddresses: [String: Set<IPv4Address>] = [:]
+  /// By hostname; see `NameAddress.preferredLength`.
+  var preferredAddresses: [String: [IPv4Address: UInt8]] = [:]
   /// The number of descendants of each domain name.
   var countBelow: [DomainName: Int] = [:]
   /// The keys of changed local entries that have not been broadcast yet.

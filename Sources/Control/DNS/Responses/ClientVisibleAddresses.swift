@@ -40,10 +40,7 @@ struct ClientVisibleAddresses {
       places.contains(where: { client.reaches(record.address($0), isStrict: isStrict) })
     {
       let hasPreferred: Bool =
-        form != .full
-        && places.contains {
-          record.isPreferred($0) && client.reaches(record.address($0), isStrict: isStrict)
-        }
+        form != .full && places.contains { record.isPreferred($0, by: client) }
       kind = hasPreferred ? .preferred : .reachable
     } else if form == .full || form == .short && client.seesAllNetworks {
       kind = .all
@@ -68,8 +65,7 @@ struct ClientVisibleAddresses {
     case .all: true
     case .reachable:
       record.scope(index) == .outside || client.reaches(record.address(index), isStrict: isStrict)
-    case .preferred:
-      record.isPreferred(index) && client.reaches(record.address(index), isStrict: isStrict)
+    case .preferred: record.isPreferred(index, by: client)
     case .common: record.scope(index) != .network
     }
   }

@@ -21,6 +21,10 @@ public struct DNSClientProfile: Hashable, Sendable {
     self.seesAllNetworks = seesAllNetworks
   }
 
+  func isInNetwork(of address: UInt32, length: UInt8) -> Bool {
+    networks.contains { $0.length == length && $0.contains(IPv4Address(bits: address)) }
+  }
+
   /// Whether an address is on one of the client's networks. `isStrict` ignores `enclosingNetwork`.
   func reaches(_ address: UInt32, isStrict: Bool = false) -> Bool {
     for network in networks where network.contains(IPv4Address(bits: address)) {

@@ -88,7 +88,10 @@ extension PackedRecord {
     NameAddress.Scope(rawValue: words[first + index] >> 49 & 3) ?? .network
   }
 
-  func isPreferred(_ index: Int) -> Bool { words[first + index] >> 51 & 1 == 1 }
+  func isPreferred(_ index: Int, by client: DNSClientProfile) -> Bool {
+    let length = UInt8(truncatingIfNeeded: words[first + index] >> 56)
+    return length != 0 && client.isInNetwork(of: address(index), length: length)
+  }
 
   fileprivate func weight(_ index: Int) -> UInt32 { UInt32(words[first + index] >> 32 & 0xFFFF) }
 

@@ -50,18 +50,19 @@ struct NameAddress: Hashable, Sendable {
   var weight: UInt16 = NameAddress.defaultWeight
   var isLocal = false
   var scope: Scope = .network
-  /// Whether this is an alias taken over from Docker, which answers with local containers only.
-  var isPreferred: Bool = false
+  /// For an alias taken over from Docker, which answers with local containers only, the prefix
+  /// length of its network; otherwise 0.
+  var preferredLength: UInt8 = 0
 
   static let defaultWeight: UInt16 = 1
 
   /// The packed form: address in bits 0-31, weight in 32-47, `isLocal` in 48, scope in 49-50,
-  /// `isPreferred` in 51.
+  /// `preferredLength` in 56-63.
   var word: UInt64 {
-    let preferredBit: UInt64 = isPreferred ? 1 << 51 : 0
+    let length: UInt64 = UInt64(preferredLength) << 56
     return UInt64(address.bits) | UInt64(weight) << 32 | (isLocal ? 1 : 0) << 48 | scope.rawValue
       << 49
-      | preferredBit
+      | length
   }
 }
 

@@ -43,11 +43,24 @@ extension ContainerWatcher {
       isAttached || declaration?.hasLabels != true ? nil : (container.name, container.State.Pid)
   }
 
-  var labelProblems: [String] {
-    let names: [String] = unattached.values.filter { NamespaceSymlinks.lives($0.process) }.map(
-      \.name)
-    guard let list = names.sorted().abridged else { return [] }
-    return ["Weft's labels have no effect on \(list); use a network with `driver: weft`"]
+  func labelProblems() async -> [String] {
+    var admitted: [String] = []
+    for (short, state) in known where !state.imageKeys.isEmpty {
+      let paths: [String] = [state.sandbox, links.path(short)].compactMap(\.self)
+      let policy: String? = await service.control.policy(admitting: paths, onlyBy: state.imageKeys)
+      if let policy { admitted.append("\(state.name ?? short) by \(policy)") }
+    }
+    let running = unattached.values.filter { NamespaceSymlinks.lives($0.process) }
+    let problems: [String?] = [
+      running.map(\.name).sorted().abridged.map {
+        "Weft's labels have no effect on \($0); use a network with `driver: weft`"
+      },
+      admitted.sorted().abridged.map {
+        "containers are admitted because of a label of their image: \($0); select a label that "
+          + "images do not set, or use weft.allow"
+      },
+    ]
+    return problems.compactMap(\.self)
   }
 }
 
@@ -63,12 +76,12 @@ extension DockerPluginBackend {
   }
 
   /// Registers the aliases that the proxy has withheld from Docker's DNS.
-  func register(withheld aliases: [String], of container: String, at address: IPv4Address) async {
+  func register(withheld aliases: [String], of container: String, at address: IPv4Prefix) async {
     guard !aliases.isEmpty, let domain = await nameService()?.domain else { return }
     for hostname in DockerContainer.qualified(aliases, in: domain) {
       // The post-start reconciliation retries and logs any failure.
       try? await addAlias(
-        DNSRecordRequest(hostname: hostname, container: container, addresses: [address]))
+        DNSRecordRequest(hostname: hostname, container: container, addresses: [address.address]))
       await control.prefer(address, of: hostname)
     }
   }

@@ -94,6 +94,13 @@ actor DockerLabelReader {
     return found
   }
 
+  func imageKeys(of container: DockerContainer) async -> Set<String> {
+    guard let all = container.Config.Labels, !all.isEmpty,
+      let image = try? await labels(ofImage: container.Image ?? "")
+    else { return [] }
+    return ContainerDeclaration.imageKeys(of: all, image: image)
+  }
+
   func forget(_ short: String) async { await remember(nil, of: short) }
 
   /// A starting Docker accepts connections, but answers only after its containers have started.

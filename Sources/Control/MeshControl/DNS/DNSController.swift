@@ -442,8 +442,12 @@ package final class DNSController: Component {
     }
   }
 
+  package func isPreferred(_ address: IPv4Address, of hostname: String) -> Bool {
+    registry.isPreferred(address, of: hostname)
+  }
+
   /// See `NameRegistry.prefer`.
-  package func prefer(_ address: IPv4Address, of hostname: String) {
+  package func prefer(_ address: IPv4Prefix, of hostname: String) {
     registry.prefer(address, of: hostname)
     publish()
   }

@@ -42,15 +42,9 @@ package struct ContainerDeclaration: Codable, Hashable, Sendable {
     let granting: [String] =
       [NetworkLabels.Key.service, .publish].map(\.rawValue) + [Self.namesLabel]
     let image: [String: String] = image ?? all.filter { granting.contains($0.key) }
-    let stamp: String? = all[Self.ownKeysLabel].flatMap {
-      $0 == image[Self.ownKeysLabel] ? nil : $0
-    }
-    let listed: [Substring] = stamp?.split(separator: " ") ?? []
-    let own: [String: String] = all.filter { image[$0] != $1 || listed.contains($0[...]) }
-    // Compose also writes the service's name into the images that it builds.
-    let isComposed: Bool =
-      own[Self.composeServiceLabel] != nil || own.keys.contains { $0.hasSuffix("config-hash") }
-    let composed: String? = isComposed ? all[Self.composeServiceLabel] : nil
+    let inherited: Set<String> = Self.imageKeys(of: all, image: image)
+    let own: [String: String] = all.filter { !inherited.contains($0.key) }
+    let composed: String? = own[Self.composeServiceLabel]
     let given: [String: String] = own.filter { NetworkLabels.Key(rawValue: $0.key) != nil }
     if own[Self.namesLabel] == nil {
       imageNames = all[Self.namesLabel]?.split { $0 == "," || $0.isWhitespace }.prefix(64)
@@ -59,11 +53,22 @@ package struct ContainerDeclaration: Codable, Hashable, Sendable {
     guard composed != nil || imageNames != nil || !given.isEmpty else { return nil }
     names = [composed, name].compactMap { $0?.lowercased() }.filter(NetworkLabels.isName)
     guard !given.isEmpty else { return }
-    project = isComposed ? all["com.docker.compose.project"].map { String($0.prefix(128)) } : nil
+    project = own["com.docker.compose.project"].map { String($0.prefix(128)) }
     do {
-      try adopt(given, isOneOff: all["com.docker.compose.oneoff"] == "True" && isComposed)
+      try adopt(given, isOneOff: own["com.docker.compose.oneoff"] == "True")
     } catch {
       self.error = error.description
+    }
+  }
+
+  /// Returns the keys whose values may come from the image.
+  package static func imageKeys(of all: [String: String], image: [String: String]) -> Set<String> {
+    let stamp: String? = all[ownKeysLabel].flatMap { $0 == image[ownKeysLabel] ? nil : $0 }
+    let listed: [Substring] = stamp?.split(separator: " ") ?? []
+    // Compose sets its own labels on each container, and also writes some into images that it builds.
+    let isComposed: Bool = all.contains { $0.hasSuffix("compose.config-hash") && image[$0] != $1 }
+    return Set(all.filter { image[$0] == $1 }.keys).filter {
+      !listed.contains($0[...]) && !(isComposed && $0.hasPrefix("com.docker.compose."))
     }
   }
 
