@@ -24,6 +24,35 @@ enum FileIO {
     String(decoding: (try? read(path)) ?? [], as: UTF8.self)
   }
 
+  /// Returns the whole lines among the last `length` bytes of a file; nil if it cannot be read.
+  static func tail(_ path: String, length: Int) -> String? {
+    let file: Int32 = unsafe open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
+    guard file >= 0 else { return nil }
+    defer { close(file) }
+    let isCut: Bool = lseek(file, -length, SEEK_END) > 0
+    return (try? rest(of: file, named: path)).map { bytes in
+      String(decoding: bytes.drop { isCut && $0 != UInt8(ascii: "\n") }, as: UTF8.self)
+    }
+  }
+
+  /// Writes a new file that only its owner may read, or standard output for "-".
+  static func create(_ path: String, with bytes: [UInt8]) throws {
+    let flags: Int32 = O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC
+    let file: Int32 = unsafe path == "-" ? dup(STDOUT_FILENO) : open(path, flags, 0o600)
+    guard file >= 0 else { throw failure("write", path) }
+    defer { close(file) }
+    var rest: [UInt8] = bytes
+    while !rest.isEmpty {
+      let count: Int = unsafe write(file, rest, rest.count)
+      guard count > 0 else {
+        let error: LaunchFailure = failure("write", path)
+        if path != "-" { unsafe unlink(path) }
+        throw error
+      }
+      rest.removeFirst(count)
+    }
+  }
+
   /// Reads a descriptor to EOF.
   static func rest(of file: Int32, named name: String) throws -> [UInt8] {
     var bytes: [UInt8] = []
@@ -58,6 +87,12 @@ enum FileIO {
     guard directory >= 0 else { return }
     fsync(directory)
     close(directory)
+  }
+
+  /// Returns the device and inode of a file, following links.
+  static func identity(_ path: String) -> [UInt]? {
+    var status = stat()
+    return unsafe stat(path, &status) == 0 ? [status.st_dev, status.st_ino] : nil
   }
 
   /// Renames a file, replacing any file at `target`.
