@@ -363,7 +363,7 @@ let upperLayers: [Target] = [
     "weft",
     [
       "CLinux", "ControlClient", "DockerProxy", "Flows", "Inet", "Policy", "Queries", "ReportText",
-      "Reports", arguments,
+      "Reports", "TOML", arguments,
     ]),
   program("weft-cni", ["ControlClient", "Inet", "Reports"], linking: standalone),
   program("weft-kube", ["CCurl", "ControlClient", "Inet", "Policy", "Reports"]),

@@ -274,6 +274,25 @@ import Testing
     }
   }
 
+  @Test func helpBeginsWithTheCommandsOfAFirstDay() async throws {
+    let lines = try await Self.run(["--help"]).output.split(separator: "\n")
+    let first = lines.drop { $0 != "GETTING STARTED" }.dropFirst().prefix { $0.hasPrefix(" ") }
+    #expect(lines.prefix(4).last == "GETTING STARTED")
+    #expect(
+      first.map { $0.split(separator: " ")[0] } == ["init", "invite", "join", "env", "status"])
+  }
+
+  @Test(arguments: [
+    ("stauts", "weft status"), ("stauts --help", "weft status"), ("bug", "weft bugreport"),
+    ("service list", "weft service ls"), ("policy aply x", "weft policy apply"),
+    ("ps --jsno", "--json"),
+  ])
+  func aMistypedWordGetsASuggestion(typed: String, meant: String) async throws {
+    let outcome = try await Self.run(
+      typed.split(separator: " ").map(String.init), socket: "/nonexistent/weft.sock")
+    #expect(outcome.code == 64 && outcome.errors.contains("Did you mean '\(meant)'?"), "\(outcome)")
+  }
+
   @Test func helpNamesExitCodesAndExamples() async throws {
     for arguments in [
       ["--help"], ["attach", "-h"], ["detach", "-h"], ["ps", "-h"], ["status", "-h"],

@@ -10,10 +10,11 @@ import Testing
 @Suite struct TextReportTests {
   @Test func statusLooksLikeThis() {
     let golden = """
+        Problem: eth0 has no carrier; check the cable and the link partner
+
         Version: 0.1.0
            Host: hosta
          Uptime: 1d 2h 3m 4s
-        Problem: eth0 has no carrier; check the cable and the link partner
 
        Underlay: eth0, up
            Mode: generic, copy (the driver knows no XDP)

@@ -118,7 +118,7 @@ enum LayerRules {
   /// The modules of the short-lived client programs, which must stay small.
   static let partsOfClient: Set = [
     "APICore", "ControlClient", "DockerProxy", "Flows", "Inet", "Policy", "ReportText", "Reports",
-    "Queries", "weft", "weft-cni",
+    "Queries", "TOML", "weft", "weft-cni",
   ]
   private static let librariesOfClient: Set = [
     "ArgumentParser", "CLinux", "CYAML", "FoundationEssentials", "Glibc",

@@ -90,6 +90,17 @@ extension Dispatcher {
     guard let mesh = meshReport() else { return nil }
     var summary = MeshSummaryReport(mesh)
     summary.membership = members?.report(in: mesh)
+    // Hosts that have left the topology are known as members or, without keys, as owners of addresses.
+    let known: [PeerReference] =
+      (try? members?.hosts(in: mesh))?.filter { $0.state == .member }
+      .map { PeerReference(name: $0.name, nickname: $0.nickname) }
+      ?? allocationReport()?.shares.map(\.owner) ?? []
+    var listed = Set(mesh.peers.map(\.name) + mesh.paths.keys)
+    let advice: String = "run 'weft launch' there, or open TCP \(summary.port) to that host"
+    for peer in known where listed.insert(peer.name).inserted {
+      summary.paths?.append(
+        PeerPathReport(peer: peer, path: PathReport(kind: .unreachable, advice: advice)))
+    }
     return summary
   }
 

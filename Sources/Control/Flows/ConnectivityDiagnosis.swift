@@ -124,7 +124,7 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
     for replica in report.replicas.filter({ $0.state != .up }).prefix(8) {
       let reason: String =
         switch replica.state {
-        case .failing: "fails its health check; check that its process is running and listening"
+        case .failing: Self.failedCheck(of: report.service)
         case .unreachable: "is on a host that is disconnected or runs no weftd"
         default: "has not been checked yet"
         }
@@ -132,6 +132,15 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
         isServed ? .note : .problem, "service", "the replica \(title(replica.address)) \(reason)"
       )
     }
+  }
+
+  private static func failedCheck(of service: BalancedService) -> String {
+    let kind: String = service.check?.path == nil ? "a TCP connection" : "an HTTP request"
+    let isServed: Bool = service.ports.contains { $0.target == service.checkedPort }
+    return "fails its health check, \(kind) to port \(service.checkedPort ?? 0)"
+      + (isServed ? "" : ", which is not a port of the service")
+      + "; make the replica answer, or correct the check with `weft service update "
+      + "\(service.name) --check`"
   }
 
   /// Records the network policy verdict.
@@ -173,7 +182,8 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
       guard needsDaemon else { return add(.note, "host", "weftd on \(host) is restarting") }
       return add(
         .problem, "host",
-        "no weftd runs on \(host), which new connections under a policy need; start weftd there")
+        "no weftd runs on \(host), which new connections under a policy need; run `weft launch` "
+          + "there")
     }
     let pending: ConnectionReport? = connections.first { $0.state == .pending }
     if let pending, pending.silent != true {
@@ -188,7 +198,8 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
     add(
       .problem, "host",
       "there is no connection with \(host)\(problem.map { " (\($0))" } ?? ""); check that weftd is "
-        + "running there and that no firewall blocks the mesh's ports, usually 6783 and 6784")
+        + "running there (`weft launch`) and that no firewall blocks the mesh's ports, usually "
+        + "6783 and 6784")
   }
 
   /// Checks the host that registered a DNS name for `address` but has not announced its container.
@@ -200,7 +211,8 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
     guard own.contains(where: { $0.state == .restarting }),
       !own.contains(where: { $0.state == .established })
     else { return record(host: host, reachedBy: own) }
-    add(.problem, "host", "no weftd runs on \(host), the host of \(address); start weftd there")
+    add(
+      .problem, "host", "no weftd runs on \(host), the host of \(address); run `weft launch` there")
   }
 
   /// Adds a note that neither endpoint is local.

@@ -127,7 +127,7 @@ struct ConnectionPath {
       return (
         .problem,
         isOnOverlay(other)
-          ? "\(fact); attach both to one subnet"
+          ? "\(fact); attach both to one subnet with `weft attach`"
           : "\(fact); add a route through a host that has run `weft expose`"
       )
     }
@@ -200,9 +200,13 @@ struct ConnectionPath {
     }
     diagnosis.add(
       wasAnswered ? .note : .problem, "port",
-      bound.first.map { "\(server.title) listens on \(place) at \($0), not at \(server.address)" }
+      bound.first.map {
+        "\(server.title) listens on \(place) at \($0), not at \(server.address); make the server "
+          + "listen on \(server.address.isIPv6 ? "::" : "0.0.0.0")"
+      }
         ?? "nothing listens on \(place) of \(server.title)"
-        + (server.isThisHost ? ", and Weft does not forward that port" : ""))
+        + (server.isThisHost ? ", and Weft does not forward that port" : "")
+        + "; start the server, or use its port")
     return false
   }
 

@@ -21,7 +21,9 @@ extension TextReport {
   }
 
   /// `weft service ls`: one line for each replica.
-  package static func text(ofBalanced reports: [BalancedServiceReport]) -> String {
+  package static func text(
+    ofBalanced reports: [BalancedServiceReport], names: DisplayNames = DisplayNames()
+  ) -> String {
     let titles = ["NAME", "ADDRESS", "PORTS", "PUBLISHED", "BALANCE", "REPLICAS"]
     var table = TextTable(columns: titles.map { ($0, .left) })
     for report in reports {
@@ -29,9 +31,10 @@ extension TextReport {
       let published = (report.published ?? service.publish.map(\.rawValue)).joined(separator: ",")
       let replicas = report.replicas.map {
         "\($0.address)\($0.weight == 1 ? "" : "@\($0.weight)") \($0.state.rawValue)"
+          + (names.byAddress[$0.address].map { " (\($0))" } ?? "")
       }
       table.append([
-        service.name, service.prefix?.address.description ?? "",
+        service.name, service.prefix.map { names.families(of: $0.address) } ?? "",
         service.ports.map(\.rawValue).joined(separator: ","),
         published.isEmpty ? "-" : "\(published) \(service.mode.rawValue)",
         service.balance.rawValue, replicas.first ?? "none",
@@ -69,7 +72,9 @@ extension TextReport {
   }
 
   /// `weft policy test`: one line for each connection.
-  package static func text(ofAnswers answers: [PolicyTestResult]) -> String {
+  package static func text(
+    ofAnswers answers: [PolicyTestResult], names: DisplayNames = DisplayNames()
+  ) -> String {
     let titles = ["FROM", "TO", "RESULT", "AT THE CLIENT", "AT THE SERVER"]
     var table = TextTable(columns: titles.map { ($0, .left) })
     for one in answers {
@@ -77,8 +82,10 @@ extension TextReport {
       let result = one.verdict.admits ? "admitted" : "refused"
       let from: String = one.fromIPv6?.description ?? "\(one.from)"
       let to: String = one.toIPv6.map { "[\($0)]:\(one.to.port)" } ?? "\(one.to)"
-      let ends = [(from, one.fromPod), (to, one.toPod)].map { address, pod in
-        pod.map { "\(address) (\($0))" } ?? address
+      let client: String? = one.fromPod ?? names.byAddress[one.from]
+      let server: String? = one.toPod ?? names.byAddress[one.to.address]
+      let ends = [(from, client), (to, server)].map { address, name in
+        name.map { "\(address) (\($0))" } ?? address
       }
       table.append(ends + [result] + rules)
     }

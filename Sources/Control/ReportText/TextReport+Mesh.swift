@@ -79,7 +79,7 @@ extension TextReport {
         "Peers",
         "\(mesh.peers), connections: " + (counts.isEmpty ? "none" : counts.joined(separator: ", "))
       ),
-    ] + paths(mesh.paths ?? []) + membership(mesh) + [("", "")]
+    ] + membership(mesh) + [("", "")]
   }
 }
 
@@ -97,9 +97,11 @@ extension TextReport {
   }
 
   /// Addresses without their prefix length, on one line; nothing if there are none.
-  package static func line(of addresses: [IPv4Prefix]) -> String {
-    addresses.isEmpty
-      ? "" : addresses.map(\.address.description).joined(separator: " ") + "\n"
+  package static func line(of addresses: [IPv4Prefix], ipv6: ContainerIPv6Prefix? = nil) -> String {
+    let words: [String] =
+      addresses.map(\.address.description)
+      + addresses.compactMap { ipv6?.address(of: $0.address).description }
+    return words.isEmpty ? "" : words.joined(separator: " ") + "\n"
   }
 
   private static func text(_ waiting: AllocationReport.PendingRequest) -> String {

@@ -4,18 +4,23 @@ internal import Inet
 internal import Reports
 
 extension TextReport {
-  private static let pathCountMax: Int = 10
+  private static let pathCountMax: Int = 32
 
-  /// The paths in `weft status`, beginning with those that could be better.
-  static func paths(_ paths: [PeerPathReport]) -> [(String, String)] {
-    let sorted: [PeerPathReport] = paths.sorted { $0.peer.nickname < $1.peer.nickname }
-    var texts: [String] =
-      (sorted.filter { $0.path.kind != .direct } + sorted.filter { $0.path.kind == .direct })
+  /// The hosts in `weft status`, the worst path first, and the ports that they need.
+  static func hosts(_ status: StatusReport) -> [(String, String)] {
+    guard let mesh: MeshSummaryReport = status.mesh else { return [] }
+    let paths: [PeerPathReport] = (mesh.paths ?? []).sorted { $0.peer.nickname < $1.peer.nickname }
+    let kinds: [PathReport.Kind] = [.unreachable, .tcp, .relayed, .direct]
+    var texts: [String] = kinds.flatMap { kind in paths.filter { $0.path.kind == kind } }
       .prefix(pathCountMax).map(line)
     if paths.count > texts.count {
       texts.append("and \(paths.count - texts.count) more: see 'weft status connections'")
     }
-    return texts.enumerated().map { ($0 == 0 ? "Paths" : "", $1) }
+    let ports: String =
+      "TCP \(mesh.port) and UDP \(mesh.port)-\(mesh.port &+ 1) in firewalls between the hosts"
+      + (mesh.encrypted ? "; ESP is optional" : "")
+    return [("Hosts", "\(mesh.peer.nickname): this host")] + texts.map { ("", $0) }
+      + [("Open", ports)]
   }
 
   static func roundTrip(of path: PathReport) -> String? {

@@ -4,8 +4,10 @@ package import Reports
 
 /// `weft trace`: one paragraph for each frame, a line for each stage.
 extension TextReport {
-  package static func text(_ trace: TraceReport) -> String {
-    var lines = trace.frames.enumerated().flatMap { [""] + paragraph($0.offset + 1, $0.element) }
+  package static func text(_ trace: TraceReport, names: DisplayNames = DisplayNames()) -> String {
+    var lines = trace.frames.enumerated().flatMap {
+      [""] + paragraph($0.offset + 1, $0.element, names)
+    }
     lines = Array(lines.dropFirst())
     if trace.frames.isEmpty { lines = ["no matching frames"] }
     if trace.lost > 0 {
@@ -14,14 +16,17 @@ extension TextReport {
     return self.lines(lines)
   }
 
-  private static func paragraph(_ number: Int, _ frame: TraceReport.Frame) -> [String] {
+  private static func paragraph(
+    _ number: Int, _ frame: TraceReport.Frame, _ names: DisplayNames
+  ) -> [String] {
     let name = TextTable.printable(frame.port)
     let behind =
       switch frame.kind {
       case .underlay, .uplink: ""
       case .host: " (host)"
       case .container:
-        (frame.pod ?? frame.netns.map { ContainerNamespace.label($0) })
+        (names.byInterface[frame.port] ?? frame.pod
+          ?? frame.netns.map { ContainerNamespace.label($0) })
           .map { " (\(TextTable.printable($0)))" } ?? ""
       }
     let head =
@@ -29,7 +34,9 @@ extension TextReport {
       + "\(frame.length) bytes from \(name)\(behind)"
     var table = TextTable([.left, .left])
     for step in frame.steps {
-      table.append([step.stage == "end" ? frame.end.rawValue : step.stage, step.text])
+      table.append([
+        step.stage == "end" ? frame.end.rawValue : step.stage, names.renaming(step.text),
+      ])
     }
     return [head] + table.lines(indent: "    ", minimum: [11])
   }

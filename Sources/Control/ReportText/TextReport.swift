@@ -5,11 +5,12 @@ package import Reports
 
 /// Renders reports as newline-terminated text for terminals.
 package enum TextReport {
-  /// `weft status`: the daemon in labelled lines, then its workers, ports, endpoints and drops.
-  package static func text(_ status: StatusReport) -> String {
+  /// `weft status`: problems and hosts, the daemon in labelled lines, then its tables.
+  package static func text(_ status: StatusReport, names: DisplayNames = DisplayNames()) -> String {
     let sections = [
       overview(status), section("Workers", workers(status.workers)),
-      section("Ports", ports(status.ports)), section("Endpoints", endpoints(status.endpoints)),
+      section("Ports", ports(status.ports, names: names)),
+      section("Endpoints", endpoints(status.endpoints)),
       section("Drops", drops(status.drops)),
     ]
     return lines(Array(sections.filter { !$0.isEmpty }.joined(separator: [""])))
@@ -45,8 +46,10 @@ package enum TextReport {
   }
 
   /// `weft attach`: the requested addresses, plus the client settings for a memif port.
-  package static func text(attached report: AttachmentReport) -> String {
-    let granted = line(of: report.granted ?? report.addresses)
+  package static func text(
+    attached report: AttachmentReport, ipv6: ContainerIPv6Prefix? = nil
+  ) -> String {
+    let granted = line(of: report.granted ?? report.addresses, ipv6: ipv6)
     guard let memif = report.memif else { return granted }
     return granted
       + lines([
@@ -56,19 +59,22 @@ package enum TextReport {
   }
 
   /// `weft status macs`: one line per learned address.
-  package static func text(_ macs: [MACReport]) -> String {
+  package static func text(_ macs: [MACReport], names: DisplayNames = DisplayNames()) -> String {
     var table = TextTable(columns: [("MAC", .left), ("LOCATION", .left), ("AGE", .right)])
     for entry in macs {
-      table.append([entry.mac.description, entry.location, duration(entry.ageSeconds)])
+      table.append([
+        entry.mac.description, names.naming(entry.location), duration(entry.ageSeconds),
+      ])
     }
     return lines(table.lines())
   }
 
   /// Weave Net's attach and detach output: one line of addresses without prefix lengths.
   package static func addresses(
-    _ reports: [AttachmentReport], typed: [AddressArgument] = [], defaultSubnet: IPv4Prefix? = nil
+    _ reports: [AttachmentReport], typed: [AddressArgument] = [], defaultSubnet: IPv4Prefix? = nil,
+    ipv6: ContainerIPv6Prefix? = nil
   ) -> String {
-    line(of: typed.ordering(reports.flatMap(\.addresses), defaultSubnet: defaultSubnet))
+    line(of: typed.ordering(reports.flatMap(\.addresses), defaultSubnet: defaultSubnet), ipv6: ipv6)
   }
 
   /// Joins lines, terminating each with a newline.
@@ -96,10 +102,12 @@ extension TextReport {
   }
 
   private static func daemon(_ status: StatusReport) -> [(String, String)] {
-    [
+    let head: [(String, String)] = status.problems.map { ("Problem", $0) } + hosts(status)
+    let facts: [(String, String)] = [
       ("Version", status.version), ("Host", status.hostName),
       ("Uptime", duration(status.uptimeSeconds)),
-    ] + status.problems.map { ("Problem", $0) } + [("", "")]
+    ]
+    return (head.isEmpty ? [] : head + [("", "")]) + facts + [("", "")]
   }
 
   private static func underlay(_ status: StatusReport) -> [(String, String)] {
@@ -219,7 +227,7 @@ extension TextReport {
     return table
   }
 
-  static func ports(_ ports: [PortReport]) -> TextTable {
+  static func ports(_ ports: [PortReport], names: DisplayNames = DisplayNames()) -> TextTable {
     var table = TextTable(columns: [
       ("INDEX", .right), ("INTERFACE", .left), ("KIND", .left), ("QUEUES", .right),
       ("RECEIVED", .right), ("BYTES", .right), ("SENT", .right), ("BYTES", .right),
@@ -228,7 +236,7 @@ extension TextReport {
     for port in ports {
       let because = port.reason.isEmpty ? "" : " (\(port.reason))"
       table.append([
-        "\(port.index)", port.interface, port.kind.rawValue, "\(port.queues)",
+        "\(port.index)", names.naming(port.interface), port.kind.rawValue, "\(port.queues)",
         "\(port.receivedFrames)", bytes(port.receivedBytes), "\(port.sentFrames)",
         bytes(port.sentBytes), "\(port.kernelDrops.total)",
         "\(port.mode.rawValue), \(port.zeroCopy ? "zero-copy" : "copy")\(because)",

@@ -1,16 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import ControlPlane
 import Flows
 import Inet
+import Mesh
 import Policy
 import Reports
 
-// Translates the names and IDs of local Docker containers in requests. Other words stay unchanged.
+// Translates the names, IDs and ID prefixes of containers in requests. Other words stay unchanged.
 extension ControlPlaneAPIAdapter {
   func resolvingDockerNames(in request: TraceRequest) async -> TraceRequest {
     var resolved: TraceRequest = request
     if let word = request.port {
-      resolved.port = await attachments(called: word).first?.netns ?? word
+      resolved.port = await namespace(ofContainer: word)
     }
     return resolved
   }
@@ -19,7 +21,8 @@ extension ControlPlaneAPIAdapter {
     var resolved: CaptureRequest = request
     resolved.ports = []
     for word in request.ports {
-      let interfaces: [String] = await attachments(withID: word).map(\.hostInterface)
+      let interfaces: [String] =
+        await container(withID: word)?.attachments.map(\.hostInterface) ?? []
       resolved.ports += interfaces.isEmpty ? [word] : interfaces
     }
     return resolved
@@ -39,22 +42,40 @@ extension ControlPlaneAPIAdapter {
     return FormParameters(pairs)
   }
 
+  func resolvingDockerNames(in request: LabelRequest) async -> LabelRequest {
+    var resolved: LabelRequest = request
+    resolved.container = await namespace(ofContainer: request.container)
+    return resolved
+  }
+
   /// Prefers a container's only address to its name, which another host may use, too.
   private func endpoint(_ word: String) async -> String {
-    let found: [AttachmentReport] = await attachments(withID: word)
-    let addresses: [IPv4Prefix] = found.flatMap(\.addresses)
-    return addresses.count == 1 ? "\(addresses[0].address)" : found.first?.containerName ?? word
+    guard let found: ContainerIndex.Container = await container(withID: word) else { return word }
+    return found.addresses.count == 1 ? "\(found.addresses[0])" : found.names.first ?? word
   }
 
-  private func attachments(called word: String) async -> [AttachmentReport] {
-    let named: [AttachmentReport] = await attachments().filter { $0.containerName == word }
-    return named.isEmpty ? await attachments(withID: word) : named
+  /// Returns `word` unless it names exactly one local container. An interface's name stays.
+  private func namespace(ofContainer word: String) async -> String {
+    let found: [[AttachmentReport]] = await containerIndex().containers(called: word)
+      .map(\.attachments).filter { !$0.isEmpty }
+    guard found.count == 1, !found[0].contains(where: { $0.hostInterface == word }) else {
+      return word
+    }
+    return found[0][0].netns
   }
 
-  /// Needs at least the short ID, since a name like "db" is also a valid prefix.
-  private func attachments(withID word: String) async -> [AttachmentReport] {
-    let length: Int = max(word.utf8.count, DockerName.shortLength)
-    guard DockerName.isIdentifier(word, length: length) else { return [] }
-    return await attachments().filter { $0.container.map { word.hasPrefix($0) } == true }
+  private func container(withID word: String) async -> ContainerIndex.Container? {
+    guard ContainerIndex.isIDPrefix(word) else { return nil }
+    let found: [ContainerIndex.Container] = await containerIndex().containers(withID: word)
+    guard found.count == 1 else { return nil }
+    // The name of a host or service wins over an ID prefix.
+    let isHost: Bool = await meshReport()?.peers.contains { $0.nickname == word } ?? false
+    let isService: Bool = (try? await control.balancedService(word)) != nil
+    return isHost || isService ? nil : found[0]
+  }
+
+  private func containerIndex() async -> ContainerIndex {
+    ContainerIndex(
+      attachments: await attachments(), dns: await control.namesReport(withRemoved: false))
   }
 }

@@ -154,6 +154,7 @@ struct AttachCommand: ParsableCommand {
       valueName: "address"))
   var words: [String] = []
 
+  @OptionGroup var families: AddressFamilyOptions
   @OptionGroup var connection: APIClientOptions
 
   private var writesHosts: Bool { rewriteHosts || !addedHosts.isEmpty }
@@ -222,7 +223,9 @@ struct AttachCommand: ParsableCommand {
         try client.call(API.attach, request)
       }
     }
-    try connection.show(report, as: TextReport.text(attached:))
+    try connection.show(report) {
+      TextReport.text(attached: $0, ipv6: families.showsIPv6 ? $0.ipv6Prefix : nil)
+    }
     let files = ContainerEtcFiles(pid: report.pid ?? namespace.pid, netns: namespace.netns)
     if let server {
       let servers = server.containerNameservers.map { "nameserver \($0)\n" }

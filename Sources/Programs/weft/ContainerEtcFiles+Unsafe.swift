@@ -32,14 +32,18 @@ struct ContainerEtcFiles {
   /// The namespace name or the container's `/etc/hostname`; empty if unknown.
   var hostNames: [String] {
     if let label { return [label] }
-    let file = open("hostname", O_RDONLY)
-    guard file >= 0 else { return [] }
+    return (read("hostname") ?? "").split(whereSeparator: \.isWhitespace).prefix(1)
+      .map(String.init).filter(DockerName.isName)
+  }
+
+  /// Returns the first 4 KiB of a file, or nil if it cannot be opened.
+  func read(_ name: String) -> String? {
+    let file = open(name, O_RDONLY)
+    guard file >= 0 else { return nil }
     defer { close(file) }
-    var bytes = [UInt8](repeating: 0, count: 256)
-    let count = unsafe read(file, &bytes, 256)
-    let text = String(decoding: bytes.prefix(max(count, 0)), as: UTF8.self)
-    return text.split(whereSeparator: \.isWhitespace).prefix(1).map(String.init).filter(
-      DockerName.isName)
+    var bytes = [UInt8](repeating: 0, count: 4096)
+    let count = unsafe Glibc.read(file, &bytes, 4096)
+    return String(decoding: bytes.prefix(max(count, 0)), as: UTF8.self)
   }
 
   /// Writes a file, creating its directory if needed. On failure, prints the error and throws.
@@ -70,7 +74,7 @@ struct ContainerEtcFiles {
     guard directory >= 0 else { return -1 }
     defer { close(directory) }
     for part in folders {
-      _ = unsafe mkdirat(directory, part, 0o755)
+      if access & O_CREAT != 0 { _ = unsafe mkdirat(directory, part, 0o755) }
       let next = unsafe openat(directory, part, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC, 0)
       guard next >= 0 else { return -1 }
       close(directory)

@@ -2,6 +2,7 @@
 
 import ArgumentParser
 import ControlClient
+import Flows
 import Inet
 import ReportText
 import Reports
@@ -49,6 +50,7 @@ struct DetachCommand: ParsableCommand {
       valueName: "address"))
   var words: [String] = []
 
+  @OptionGroup var families: AddressFamilyOptions
   @OptionGroup var connection: APIClientOptions
 
   /// Returns nil unless the arguments name a Docker container.
@@ -75,16 +77,38 @@ struct DetachCommand: ParsableCommand {
 
   func run() throws {
     if let docker = try dockerRequest() {
-      return try connection.show(
-        API.detachDocker, docker, as: { line(of: $0, typed: docker.addresses) })
+      let taken = try connection.daemon.withClient { client throws(ControlClientError) in
+        try detach(docker, by: client)
+      }
+      return try connection.show(taken, as: { line(of: $0, typed: docker.addresses) })
     }
     let (request, typed) = (try request(), try words.map(ArgumentParsers.heldOrSubnet))
     try connection.show(API.detach, request, as: { line(of: $0, typed: typed) })
   }
 
+  /// Detaches Docker's container of that name or, if Docker has none, any other.
+  private func detach(
+    _ docker: DockerAttachRequest, by client: ControlClient
+  ) throws(ControlClientError) -> [AttachmentReport] {
+    do {
+      return try client.call(API.detachDocker, docker)
+    } catch {
+      guard case .refused = error,
+        let found = ContainerIndex(client).attachmentOutsideDocker(called: docker.container)
+      else { throw error }
+      var request = DetachRequest(
+        netns: found.process == nil ? found.netns : nil, pid: found.process)
+      request.arguments = docker.addresses
+      return try client.call(API.detach, request)
+    }
+  }
+
   private func line(of taken: [AttachmentReport], typed: [AddressArgument]) -> String {
     let usual: IPv4Prefix? =
       typed.contains(.defaultSubnet) ? try? connection.daemon.client.call(API.defaultSubnet) : nil
-    return TextReport.addresses(taken, typed: typed, defaultSubnet: usual)
+    let isOnOverlay: Bool = taken.allSatisfy { $0.vlan == nil }
+    return TextReport.addresses(
+      taken, typed: typed, defaultSubnet: usual,
+      ipv6: isOnOverlay ? families.prefix(connection.daemon) : nil)
   }
 }

@@ -48,6 +48,7 @@ struct ExposeCommand: ParsableCommand {
     help: "Preserve the source address of forwarded packets; both sides need routes via this host.")
   var withoutMasquerade: Bool = false
 
+  @OptionGroup var families: AddressFamilyOptions
   @OptionGroup var connection: APIClientOptions
 
   private var request: ExposeHostRequest {
@@ -59,6 +60,8 @@ struct ExposeCommand: ParsableCommand {
   }
 
   func run() throws {
-    try connection.show(API.expose, request, as: { TextReport.line(of: $0.addresses) })
+    try connection.show(
+      API.expose, request,
+      as: { TextReport.line(of: $0.addresses, ipv6: families.prefix(connection.daemon)) })
   }
 }

@@ -35,6 +35,7 @@ struct HideCommand: ParsableCommand {
       valueName: "address"), transform: ArgumentParsers.heldOrSubnet)
   var addresses: [AddressArgument] = []
 
+  @OptionGroup var families: AddressFamilyOptions
   @OptionGroup var connection: APIClientOptions
 
   private var request: UnexposeHostRequest {
@@ -48,7 +49,8 @@ struct HideCommand: ParsableCommand {
   func run() throws {
     let report: AddressOwnerReport = try connection.daemon.withClient(hide)
     Self.warnOfDocker(without: report.addresses)
-    try connection.show(report, as: { TextReport.line(of: $0.addresses) })
+    try connection.show(
+      report, as: { TextReport.line(of: $0.addresses, ipv6: families.prefix(connection.daemon)) })
   }
 
   /// Warns if a removed address is Docker's DNS server, as set by older versions of `weft env

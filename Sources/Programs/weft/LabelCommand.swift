@@ -22,7 +22,7 @@ struct LabelCommand: ParsableCommand {
         77    permission denied on weftd's socket
       """)
 
-  @Argument(help: "A local container, by name, address or network namespace.")
+  @Argument(help: "A local container, by name, ID, address or network namespace.")
   var container: String
 
   @Argument(help: "KEY=VALUE sets a label, KEY- removes it.")

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ArgumentParser
+import ControlClient
+import Flows
+import Glibc
 import Inet
 import Reports
 
@@ -38,7 +41,7 @@ struct DNSAddCommand: ParsableCommand {
   }
 
   func run() throws {
-    _ = try daemon.call(API.addNames, names.request)
+    _ = try daemon.call(API.addNames, names.request(resolvedBy: daemon.client))
   }
 }
 
@@ -68,10 +71,11 @@ struct DNSRemoveCommand: ParsableCommand {
   @OptionGroup var daemon: DaemonSocketOptions
 
   func run() throws {
-    let report = try daemon.call(API.removeNames, names.request)
+    let report = try daemon.call(API.removeNames, names.request(resolvedBy: daemon.client))
     guard report.removed == 0 else { return }
     StandardError.write(
       "weft: no such name was added on this host; 'weft status dns' shows which host owns it")
+    ContainerHints.show([names.request.container], daemon)
   }
 }
 
@@ -79,7 +83,7 @@ struct DNSLookupCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "dns-lookup",
     abstract: "Print the addresses of a name, or the name of an address.",
-    usage: "weft dns-lookup [--socket <path>] <name>",
+    usage: "weft dns-lookup [--ipv6] [--socket <path>] <name>",
     discussion: """
       Prints one address per line, or nothing if the name does not exist. Only names registered \
       with Weft are resolved.
@@ -99,6 +103,7 @@ struct DNSLookupCommand: ParsableCommand {
   @Argument(help: ArgumentHelp("A name, with or without the domain, or an address."))
   var name: String
 
+  @OptionGroup var families: AddressFamilyOptions
   @OptionGroup var daemon: DaemonSocketOptions
 
   func validate() throws {
@@ -106,8 +111,19 @@ struct DNSLookupCommand: ParsableCommand {
   }
 
   func run() throws {
-    let lines = try daemon.call(API.lookUp, name)
-    for line in lines { print(line) }
+    let embedded: IPv4Address? = IPv6Address(name).flatMap {
+      (try? daemon.client.call(API.allocation))?.ipv6Prefix?.embedded(in: $0)
+    }
+    let lines: [String] = try daemon.call(API.lookUp, embedded?.description ?? name)
+    for line in lines + ipv6Addresses(of: lines.compactMap { IPv4Address($0) }) { print(line) }
+    if lines.isEmpty, isatty(STDOUT_FILENO) == 1 { ContainerHints.show([name], daemon) }
+  }
+
+  private func ipv6Addresses(of addresses: [IPv4Address]) -> [String] {
+    guard let prefix: ContainerIPv6Prefix = families.prefix(daemon) else { return [] }
+    let external: [IPv4Address] = ((try? daemon.client.call(API.names))?.entries ?? [])
+      .filter { $0.container == "weave:extern" }.map(\.address)
+    return addresses.filter { !external.contains($0) }.map { "\(prefix.address(of: $0))" }
   }
 }
 
@@ -115,7 +131,7 @@ struct DNSLookupCommand: ParsableCommand {
 struct DNSRecordArguments: ParsableArguments {
   @Argument(
     help: ArgumentHelp(
-      "Addresses, followed by a container ID or a network namespace name.",
+      "Addresses, followed by a container's name or ID.",
       valueName: "ip-or-container"))
   var places: [String] = []
 
@@ -129,6 +145,18 @@ struct DNSRecordArguments: ParsableArguments {
     return DNSRecordRequest(
       hostname: hostname, container: places.dropFirst(addresses.count).first,
       addresses: addresses)
+  }
+
+  /// Replaces a DNS name or pod by the namespace. weftd resolves Docker's names and IDs.
+  func request(resolvedBy client: ControlClient) -> DNSRecordRequest {
+    var resolved: DNSRecordRequest = request
+    guard let word: String = resolved.container, resolved.addresses.isEmpty,
+      let found = ContainerIndex(client).attachmentOutsideDocker(called: word),
+      found.process == nil, word != ContainerNamespace.label(found.netns),
+      (try? client.call(API.names))?.entries?.contains(where: { $0.container == word }) == false
+    else { return resolved }
+    resolved.container = found.netns
+    return resolved
   }
 
   func validate() throws {

@@ -114,7 +114,9 @@ struct PolicyCommand: ParsableCommand {
       let question = PolicyTestRequest(from: from, to: to, port: port)
       try ArgumentParsers.check(question.numbers)
       let answers = try connection.daemon.call(API.testPolicies, question)
-      try connection.show(answers, as: { TextReport.text(ofAnswers: $0) })
+      try connection.show(answers) {
+        TextReport.text(ofAnswers: $0, names: .ofAddresses(connection.daemon.client))
+      }
       guard answers.allSatisfy(\.verdict.admits) else { throw ExitCode(2) }
     }
   }

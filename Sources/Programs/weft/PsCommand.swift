@@ -2,6 +2,7 @@
 
 import ArgumentParser
 import ControlClient
+import Flows
 import Glibc
 import Inet
 import Queries
@@ -116,6 +117,7 @@ struct PsCommand: ParsableCommand {
         || one.addresses.contains { addresses.contains("\($0.address)") }
     }
     guard named.isEmpty, addresses.isEmpty, !word.isEmpty else { return named }
-    return all.filter { $0.container?.hasPrefix(word.prefix(12)) == true }
+    return ContainerIndex(attachments: all, dns: try? client.call(API.names))
+      .containers(withID: word).flatMap(\.attachments)
   }
 }

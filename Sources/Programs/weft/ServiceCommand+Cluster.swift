@@ -60,7 +60,7 @@ extension ServiceCommand {
       try ArgumentParsers.check(service.validate)
       try connection.show(
         isNew ? API.addBalancedService : API.replaceBalancedService, service,
-        as: { TextReport.text(ofBalanced: [$0]) })
+        as: { TextReport.text(ofBalanced: [$0], names: .ofAddresses(connection.daemon.client)) })
     }
 
     private func read<Value: RawRepresentable<String>>(
@@ -128,9 +128,10 @@ extension ServiceCommand {
       balanced.contains { $0.service.name == name } && !own.contains { $0.service.name == name }
     }
 
-    var text: String {
+    func text(_ client: ControlClient) -> String {
       let further: [String] =
-        (balanced.isEmpty ? [] : [TextReport.text(ofBalanced: balanced)])
+        (balanced.isEmpty
+          ? [] : [TextReport.text(ofBalanced: balanced, names: .ofAddresses(client))])
         + (kubernetes.isEmpty ? [] : [TextReport.text(ofKubernetes: kubernetes)])
       let first: [String] =
         own.isEmpty && !further.isEmpty ? [] : [TextReport.text(ofServices: own)]

@@ -132,7 +132,9 @@ struct ServiceCommand: ParsableCommand {
     @OptionGroup var connection: APIClientOptions
 
     func run() throws {
-      try connection.show(connection.daemon.withClient(Listing.init), as: \.text)
+      try connection.show(connection.daemon.withClient(Listing.init)) {
+        $0.text(connection.daemon.client)
+      }
     }
   }
 }

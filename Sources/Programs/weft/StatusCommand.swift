@@ -19,9 +19,10 @@ struct StatusCommand: ParsableCommand {
 
   static let configuration = CommandConfiguration(
     commandName: "status",
-    abstract: "Show weftd's status: underlay, mesh, workers, ports, endpoints, drops.",
+    abstract: "Show problems, the hosts and the state of weftd.",
     discussion: """
-      Lines that start with 'Problem' describe a fault and how to fix it.
+      Lines that start with 'Problem' describe a fault and how to fix it. 'Hosts' has the path to \
+      each host, and 'Open' the ports that firewalls have to pass.
 
       --all-hosts shows the problems of every host, then one line for each host.
 
@@ -87,15 +88,20 @@ struct StatusCommand: ParsableCommand {
 
   func run() throws {
     switch topic {
-    case .macs: try show(API.listMACs) { TextReport.text($0) }
+    case .macs: try show(API.listMACs) { TextReport.text($0, names: names) }
     case .peers: try show(API.listPeers, as: WeaveCompatibleRenderer.peers)
     case .connections: try show(API.listConnections) { TextReport.text($0) }
     case .targets: try show(API.listTargets, as: WeaveCompatibleRenderer.targets)
     case .ipam: try show(API.allocation) { TextReport.text($0) }
     case .dns: try show(API.names) { TextReport.text($0) }
     case nil where hosts.allHosts: try showAll(API.status, as: \.overview)
-    case nil: try show(API.status) { TextReport.text($0) }
+    case nil: try show(API.status) { TextReport.text($0, names: names) }
     }
+  }
+
+  private var names: DisplayNames {
+    guard !hosts.allHosts, !WeaveCompatibility.isUsed else { return DisplayNames() }
+    return .ofInterfaces(connection.daemon.client, host: hosts.host)
   }
 
   private func showAll<Output>(

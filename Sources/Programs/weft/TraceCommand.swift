@@ -55,7 +55,7 @@ struct TraceCommand: ParsableCommand {
   @Option(
     help: ArgumentHelp(
       "Only frames received on this port.",
-      discussion: "An interface as in 'weft status', or a container as in 'weft ps'.",
+      discussion: "An interface as in 'weft status', or a container's name or ID.",
       valueName: "name"))
   var port: String?
 
@@ -87,7 +87,8 @@ struct TraceCommand: ParsableCommand {
           --port matches frames that a container sends; to see what it receives, trace the sender
 
           """
-        return TextReport.text(report) + (report.frames.isEmpty && request.port != nil ? hint : "")
+        return TextReport.text(report, names: .ofInterfaces(connection.daemon.client))
+          + (report.frames.isEmpty && request.port != nil ? hint : "")
       })
   }
 }

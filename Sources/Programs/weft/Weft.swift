@@ -8,7 +8,8 @@ import Reports
 // `Weft` lists the commands, which share `APIClientOptions`, `NamespaceOptions` and
 // `DNSRecordArguments`. `ErrorReporter` maps API errors to messages and exit codes. `Docker/` has
 // the proxy and OCI runtime wrapper, `Launch/` starts weftd, `Membership/` invites and removes
-// hosts, `Netavark/` is the Podman plugin, and `Observing/` has flows and captures.
+// hosts, `Netavark/` is the Podman plugin, `Observing/` has flows and captures, `Help/` has the
+// overview and the suggestions, and `BugReport/` writes the archive for maintainers.
 //
 // Start-up time matters, so `TidyTests` restricts this target's dependencies.
 
@@ -21,23 +22,11 @@ struct Weft: ParsableCommand {
       Commands talk to the local weftd over its unix socket, so most require root.
 
       EXAMPLES
-        weft init
-        weft invite
-        weft join
-        weft hosts
-        ip netns add c1
-        weft attach --netns c1
-        weft ps
-        weft expose
-        weft connect host-b
-        weft status connections
-        weft status ipam
-        weft dns-lookup c1
+        weft init               on the first host
+        weft invite             prints a token
+        weft join               on the next host; paste the token
+        eval $(weft env)        then 'docker run' as usual
         weft status
-        weft top
-        weft flows
-        weft trace --port c1
-        weft detach --netns c1
 
       ENVIRONMENT
         WEFT_SOCKET    path of weftd's socket; --socket takes precedence
@@ -54,20 +43,43 @@ struct Weft: ParsableCommand {
         77    permission denied on weftd's socket
       """,
     version: "weft \(Version.text)",
-    subcommands: [
-      InitCommand.self, InviteCommand.self, JoinCommand.self, HostsCommand.self,
-      RemoveCommand.self, RootCommand.self, RequireKeysCommand.self,
-      LaunchCommand.self, StopCommand.self, DoctorCommand.self,
-      AttachCommand.self, DetachCommand.self, PsCommand.self, ExposeCommand.self, HideCommand.self,
-      NetworksCommand.self, ConnectCommand.self, ForgetCommand.self,
-      PrimeCommand.self, RemovePeerCommand.self, ResetCommand.self, DNSAddCommand.self,
-      DNSRemoveCommand.self, DNSLookupCommand.self,
-      DNSArgsCommand.self, DNSBalanceCommand.self, StatusCommand.self, ReportCommand.self,
-      TraceCommand.self,
-      FlowsCommand.self, WhyCommand.self, CaptureCommand.self, UICommand.self,
-      TopCommand.self, ServiceCommand.self, PolicyCommand.self, LabelCommand.self, EnvCommand.self,
-      ProxyCommand.self,
-      VersionCommand.self,
+    groupedSubcommands: [
+      CommandGroup(
+        name: "Getting started",
+        subcommands: [
+          InitCommand.self, InviteCommand.self, JoinCommand.self, EnvCommand.self,
+          StatusCommand.self,
+        ]),
+      CommandGroup(
+        name: "Containers",
+        subcommands: [
+          PsCommand.self, AttachCommand.self, DetachCommand.self, LabelCommand.self,
+          NetworksCommand.self, ProxyCommand.self,
+        ]),
+      CommandGroup(
+        name: "Services, policies and names",
+        subcommands: [
+          ServiceCommand.self, PolicyCommand.self, ExposeCommand.self, HideCommand.self,
+          DNSLookupCommand.self, DNSAddCommand.self, DNSRemoveCommand.self, DNSBalanceCommand.self,
+        ]),
+      CommandGroup(
+        name: "Troubleshooting",
+        subcommands: [
+          DoctorCommand.self, WhyCommand.self, FlowsCommand.self, UICommand.self, TopCommand.self,
+          CaptureCommand.self, TraceCommand.self, BugReportCommand.self, VersionCommand.self,
+        ]),
+      CommandGroup(
+        name: "Hosts",
+        subcommands: [
+          HostsCommand.self, LaunchCommand.self, StopCommand.self, RemoveCommand.self,
+          ResetCommand.self, RootCommand.self, RequireKeysCommand.self,
+        ]),
+      CommandGroup(
+        name: "From Weave Net",
+        subcommands: [
+          ConnectCommand.self, ForgetCommand.self, RemovePeerCommand.self, PrimeCommand.self,
+          DNSArgsCommand.self, ReportCommand.self,
+        ]),
     ])
 
   static func main() {
@@ -84,9 +96,14 @@ struct Weft: ParsableCommand {
       NetavarkPlugin.answer(Array(words))
       ObsoleteCommand.answer(words.first ?? "", isHelpWanted: words.dropFirst().first == "--help")
     }
+    if [[], ["-h"], ["--help"], ["help"]].contains(words) { return print(CommandOverview.text) }
     do {
+      if let message: String = UnknownCommand.message(for: words) {
+        StandardError.write(TerminalSanitiser.line(message))
+        throw ExitCode.validationFailure
+      }
       var command = try parseAsRoot(Array(words))
-      try command.run()
+      try ContainerHints.run(&command)
     } catch {
       // Sanitise the message, because ArgumentParser echoes arguments verbatim.
       let (message, code) = (fullMessage(for: error), exitCode(for: error))

@@ -2,6 +2,7 @@
 
 import ArgumentParser
 import Reports
+import TOML
 
 /// `weave launch` flags and environment variables that do not apply to Weft.
 struct ObsoleteFlags {
@@ -81,7 +82,11 @@ struct ObsoleteFlags {
         if value == nil, flags.has(name + "=") { rest = rest.dropFirst() }
         if value != "false", flags.isRefused || !isQuiet { try flags.warn(of: name) }
       } else if word != "--" {
-        throw ValidationError("unknown option \(name): see 'weft launch --help'")
+        let known: [String] = LaunchCommand.helpMessage()
+          .split { $0 != "-" && !$0.isLetter && !$0.isNumber }
+          .filter { $0.hasPrefix("--") }.map(String.init)
+        let hint: String? = nearestWord(to: name, among: known).map { ". Did you mean '\($0)'?" }
+        throw ValidationError("unknown option \(name)\(hint ?? ": see 'weft launch --help'")")
       }
     }
     for flags in all where !isQuiet {

@@ -43,9 +43,12 @@ struct WhyCommand: ParsableCommand {
   func run() throws {
     let question = PolicyTestRequest(from: from, to: to, port: port)
     try ArgumentParsers.check(question.numbers)
-    let diagnosis: ConnectivityDiagnosis = try connection.daemon.withClient {
+    var diagnosis: ConnectivityDiagnosis = try connection.daemon.withClient {
       client throws(ControlClientError) in
       try ClusterDiagnosis(question, daemon: client).run()
+    }
+    if let sentence = ResolverCheck(connection.daemon.client)?.sentence(client: from, server: to) {
+      diagnosis.add(.note, "name", sentence)
     }
     try connection.show(diagnosis, as: \.text)
     if diagnosis.hasProblem { throw ExitCode(2) }

@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ControlClient
+import Flows
+import Inet
+import ReportText
+import Reports
+
+extension ContainerIndex {
+  /// Leaves out what weftd cannot tell, such as other hosts' containers while DNS is disabled.
+  init(_ client: ControlClient) {
+    self.init(
+      attachments: (try? client.call(API.listAttachments)) ?? [], dns: try? client.call(API.names))
+  }
+
+  /// Returns the attachment of the only local container called `word`, unless Docker runs it.
+  func attachmentOutsideDocker(called word: String) -> AttachmentReport? {
+    let found: [AttachmentReport] = containers(called: word).compactMap(\.attachments.first)
+    return found.count == 1 && found[0].container == nil ? found[0] : nil
+  }
+}
+
+extension DisplayNames {
+  /// The names of one host's containers, by interface.
+  static func ofInterfaces(_ daemon: ControlClient, host: String? = nil) -> DisplayNames {
+    let client = HostClient(daemon: daemon, host: host)
+    var names = DisplayNames()
+    for attachment in (try? client.call(API.listAttachments)) ?? [] {
+      names.byInterface[attachment.hostInterface] = attachment.title
+    }
+    return names
+  }
+
+  /// The names of all hosts' containers, by address.
+  static func ofAddresses(_ client: ControlClient) -> DisplayNames {
+    var names = DisplayNames()
+    for container in ContainerIndex(client).containers {
+      for address in container.addresses { names.byAddress[address] = container.names.first }
+    }
+    names.ipv6Prefix = (try? client.call(API.allocation))?.ipv6Prefix
+    return names
+  }
+}
+
+extension AttachmentReport {
+  /// The process, if the container was attached with `--pid`.
+  var process: Int32? { Int32(netns.trimmingPrefix("pid ")) }
+}

@@ -1,0 +1,42 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import TOML
+
+/// Suggests a command for a word that is none.
+enum UnknownCommand {
+  /// Other tools' words, with the commands that may be meant in order of preference.
+  private static let synonyms: [String: [String]] = [
+    "list": ["ls", "ps"], "ls": ["list", "ps"], "get": ["ls", "ps"], "containers": ["ps"],
+    "remove": ["rm"], "delete": ["rm", "remove"], "rm": ["remove"], "add": ["create", "apply"],
+    "create": ["apply", "init"], "nodes": ["hosts"], "peers": ["hosts"], "leave": ["reset"],
+    "up": ["launch"], "down": ["stop"], "info": ["status"], "token": ["invite"],
+    "policies": ["policy"], "observe": ["flows"], "tcpdump": ["capture"], "ping": ["why"],
+  ]
+
+  /// Returns nil if the leading words are valid commands.
+  static func message(for words: ArraySlice<String>) -> String? {
+    var (parent, path): (any ParsableCommand.Type, String) = (Weft.self, "weft")
+    for word in words.prefix(while: { !$0.hasPrefix("-") && $0 != "help" }) {
+      let commands: [any ParsableCommand.Type] = parent.configuration.subcommands
+      guard !commands.isEmpty else { return nil }
+      if let command = commands.first(where: {
+        $0._commandName == word || $0.configuration.aliases.contains(word)
+      }) {
+        (parent, path) = (command, "\(path) \(word)")
+        continue
+      }
+      let meant: [String] = candidates(for: word, among: commands.map { $0._commandName })
+      let list: String = listed(meant.map { "'\(path) \($0)'" }, "or")
+      return "\(path): no command '\(word)'. "
+        + (meant.isEmpty ? "'\(path) --help' lists the commands." : "Did you mean \(list)?")
+    }
+    return nil
+  }
+
+  private static func candidates(for word: String, among names: [String]) -> [String] {
+    if let synonym: String = synonyms[word]?.first(where: names.contains) { return [synonym] }
+    let longer: [String] = names.filter { word.count > 1 && $0.hasPrefix(word) }
+    return longer.isEmpty ? [nearestWord(to: word, among: names)].compactMap(\.self) : longer
+  }
+}
