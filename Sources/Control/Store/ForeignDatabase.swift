@@ -6,7 +6,7 @@ package enum ForeignDatabase {
     package let description: String
   }
 
-  /// Returns the text and blob values of a query with one parameter. Blocks while the program writes.
+  /// Returns the text and blob values of a query with one parameter. Waits for a writer.
   package static func values(
     of query: String, for key: String, at path: String
   ) throws(Failure) -> [[UInt8]] {

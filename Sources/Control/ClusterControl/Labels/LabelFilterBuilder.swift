@@ -124,7 +124,7 @@ struct LabelFilterBuilder {
     return ([entry.ports] + targets).map { .init(transport: transport.number, range: $0) }
   }
 
-  /// Admits the clients of published ports: the hosts, and addresses outside the container's network.
+  /// Admits the clients of published ports: the hosts, and addresses outside the network.
   private func publishingRules(
     _ labels: NetworkLabels, of declaration: ContainerDeclaration, in subnets: [IPv4Prefix]
   ) -> [FilterRule] {

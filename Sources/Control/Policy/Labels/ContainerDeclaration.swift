@@ -65,7 +65,7 @@ package struct ContainerDeclaration: Codable, Hashable, Sendable {
   package static func imageKeys(of all: [String: String], image: [String: String]) -> Set<String> {
     let stamp: String? = all[ownKeysLabel].flatMap { $0 == image[ownKeysLabel] ? nil : $0 }
     let listed: [Substring] = stamp?.split(separator: " ") ?? []
-    // Compose sets its own labels on each container, and also writes some into images that it builds.
+    // Compose sets its own labels on each container, and writes some into images that it builds.
     let isComposed: Bool = all.contains { $0.hasSuffix("compose.config-hash") && image[$0] != $1 }
     return Set(all.filter { image[$0] == $1 }.keys).filter {
       !listed.contains($0[...]) && !(isComposed && $0.hasPrefix("com.docker.compose."))

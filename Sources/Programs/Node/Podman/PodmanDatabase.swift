@@ -34,7 +34,7 @@ struct PodmanDatabase: Sendable {
   }
 
   private static let query: String =
-    "SELECT c.JSON, s.JSON FROM ContainerConfig c JOIN ContainerState s ON c.ID = s.ID WHERE c.ID = ?"
+    "SELECT c.JSON, s.JSON FROM ContainerConfig c JOIN ContainerState s USING (ID) WHERE c.ID = ?"
 
   let request: PodmanLabelsRequest
 
