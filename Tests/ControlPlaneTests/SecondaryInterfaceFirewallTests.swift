@@ -24,6 +24,8 @@ import Testing
     var error: HostNetworkError?
 
     func generation() -> UInt64? { transactions }
+    func add(_ addresses: Set<UnderlayAddress>, to set: ResolvedAddressSet) { transactions += 1 }
+    func servers() -> [UnderlayAddress: Bool] { [:] }
 
     func install(_ new: ContainerFirewall) throws(HostNetworkError) {
       if let error { throw error }
@@ -51,6 +53,7 @@ import Testing
       firewall = new
     }
 
+    func add(_ addresses: Set<UnderlayAddress>, to set: ResolvedAddressSet) {}
     func isIntact() -> Bool { !firewall.isEmpty }
     func filteredNamespaces() -> [NamespaceReference] { firewall.filteredNamespaces }
     func runningBridgePorts() -> Set<String> { ["veth1"] }

@@ -17,6 +17,7 @@ package struct SavedCluster {
   var containerIdentities: [String: ContainerIdentity] = [:]
   /// The directions restricted by policy, keyed by MAC address.
   var restrictions: [String: [FilterDirection]] = [:]
+  var resolvedNames: [String: Int] = [:]
   var kubernetes: KubernetesObjectCache?
   var records = KubernetesCachePersistence()
   /// The last stored value of `Tombstones.clock`.
@@ -32,6 +33,7 @@ package struct SavedCluster {
     containerIdentities = try stored.records(.labels, from: path)
     restrictions = try stored.records(.restriction, from: path)
     (kubernetes, records) = try KubernetesCachePersistence.read(stored, from: path)
+    resolvedNames = (try? stored.records(.resolvedName, from: path)) ?? [:]
     let clocks: [String: UInt32] = try stored.records(.clock, from: path)
     clock = Int(clocks[Self.clockName] ?? 0)
   }
@@ -42,6 +44,7 @@ package final class ClusterComponents {
   package let restrictions: FailClosedController
   package let directory: ClusterStateReplicator
   package let policies: PolicyController
+  package let egress: DomainEgressController
   package let sources = SourceIPPreserver()
   private let addresses: NodeAddressMonitor
   package let balancer = LoadBalancerController()
@@ -55,6 +58,7 @@ package final class ClusterComponents {
     restrictions = FailClosedController(options, saved: saved, dependencies)
     directory = ClusterStateReplicator(options, saved: saved, names: names, dependencies)
     policies = PolicyController(options)
+    egress = DomainEgressController(options, saved: saved, dependencies)
     addresses = NodeAddressMonitor(dependencies)
     checks = HealthChecker(dependencies)
   }
@@ -62,6 +66,7 @@ package final class ClusterComponents {
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
     restrictions.handle(event, at: now, &outbox)
     directory.handle(event, at: now, &outbox)
+    egress.handle(event, at: now, &outbox)
     sources.handle(event, at: now, &outbox)
     addresses.handle(event, at: now, &outbox)
     balancer.handle(event, at: now, &outbox)
@@ -73,6 +78,7 @@ package final class ClusterComponents {
   package func applyView(at now: MeshInstant, _ outbox: inout EventOutbox) {
     let view: ClusterView = directory.currentView
     policies.apply(view, at: now, &outbox)
+    egress.apply(view)
     // Before the balancer: the firewall must know a backend before traffic is directed to it.
     sources.apply(view, &outbox)
     addresses.apply(view, &outbox)
@@ -95,14 +101,17 @@ package final class ClusterComponents {
 
   package func problems(at now: MeshInstant, hasFirewall: Bool) -> [String] {
     restrictions.problems + directory.problems + policies.problems(at: now)
-      + balancer.problems(hasFirewall: hasFirewall) + health.problems
+      + balancer.problems(hasFirewall: hasFirewall) + health.problems + egress.problems
   }
 
   /// Evaluates a hypothetical connection against the policies.
   package func answers(
     to question: PolicyTestRequest
   ) throws(ControlPlaneError) -> [PolicyTestResult] {
-    do { return try policies.answers(to: question, frontends: balancer.frontends) } catch {
+    do {
+      return try policies.answers(
+        to: question, frontends: balancer.frontends, resolvedNames: egress.resolvedNames)
+    } catch {
       throw .request(error)
     }
   }

@@ -20,6 +20,8 @@ package struct ContainerFilterBuilder {
   private var labelFilters: LabelFilterBuilder
   /// Caches the policies that select each local container.
   var selections: Selections = [:]
+  /// The names that local containers have resolved, for `answer`.
+  package var resolvedNames: [IPv4Address: ResolvedNameCache] = [:]
   /// The rule groups that `filters()` used.
   private(set) var ruleGroups: Set<RuleGroup> = []
   /// The ports that `filters()` found without an identity, except for those in `view.held`.
@@ -215,6 +217,6 @@ package struct ContainerFilterBuilder {
     }
     let names = KubernetesNamesByAddress(view)
     (answer.fromPod, answer.toPod) = (names.pod(at: client), names.pod(at: server.address))
-    return answer
+    return applyResolvedNames(to: answer, egress: ends[0].egress, transport: transport)
   }
 }

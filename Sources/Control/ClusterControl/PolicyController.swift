@@ -179,11 +179,13 @@ extension PolicyController {
 
   /// Evaluates the policies for each connection that a test request matches.
   func answers(
-    to question: PolicyTestRequest, frontends: [Frontend]
+    to question: PolicyTestRequest, frontends: [Frontend],
+    resolvedNames: [IPv4Address: ResolvedNameCache] = [:]
   ) throws(RequestValidationError) -> [PolicyTestResult] {
     let (transport, port) = try question.numbers()
     var evaluator = evaluator(of: view)
     evaluator.compiler.omitted = omitted
+    evaluator.resolvedNames = resolvedNames
     let clients = try evaluator.addresses(of: question.from, field: "from")
     let source: IPv6Address? = IPv6Address(question.from)
     if let prefix, let part = ipv6Part(called: question.to, isPreferred: source != nil) {
@@ -206,6 +208,10 @@ extension PolicyController {
     let servers: [IPv4Address]
     if let service {
       servers = [service]
+    } else if let results = evaluator.answers(
+      from: clients, toDomain: question.to, port: port, transport: transport, in: view)
+    {
+      return results
     } else {
       servers = try evaluator.addresses(of: question.to, field: "to")
     }

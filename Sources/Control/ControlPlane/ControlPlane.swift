@@ -149,9 +149,10 @@ package actor ControlPlane {
       server.redirects = [DNSStatusReport.resolverAddress: HostRules.resolverBackend]
     }
     server.inheritedSockets = inherited?.ofHost ?? []
+    let egress = ControlPlaneEgressDelegate(control: self, logger: dependencies.logger)
     do throws(NameServerError) {
       dispatcher.names?.begin(
-        try NameServer(server, table: table) { [weak self] note in
+        try NameServer(server, table: table, egress: egress) { [weak self] note in
           self?.enqueue { $0.notify { $0.names?.serverReported(note, &$1) } }
         }, after: inherited)
     } catch {
@@ -212,6 +213,8 @@ package actor ControlPlane {
 
   private func closeStore() async {
     guard let store = storeState.writer else { return }
+    let resolved: [StoreChange] = dispatcher.cluster.egress.takeChanges(isFinal: true)
+    if !resolved.isEmpty { save(resolved, isAwaited: false) }
     // Close on another queue, because pending writes complete on the actor's queue.
     await withCheckedContinuation { continuation in
       DispatchQueue.global().async {

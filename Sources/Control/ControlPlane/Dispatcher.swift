@@ -184,6 +184,7 @@ final class Dispatcher {
     let now = dependencies.clock()
     repeat {
       while let message = outbox.next() { deliver(message, at: now, &outbox) }
+      cluster.egress.reconcile(self)
       tables.publish()
     } while outbox.published()
     secondaryInterfaces.reconcile(containers.all)
@@ -192,6 +193,8 @@ final class Dispatcher {
   /// Returns and clears the pending effects.
   func takeEffects() -> [Effect] {
     defer { effects = [] }
+    let resolved: [StoreChange] = cluster.egress.takeChanges()
+    if !resolved.isEmpty { effects.append(.save(resolved, isAwaited: false)) }
     return isRetired ? [] : effects
   }
 

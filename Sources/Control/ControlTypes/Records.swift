@@ -37,6 +37,8 @@ package enum StoreRecordKind: String, Sendable {
   case labels
   /// The directions in which the stored policies restrict a container, keyed by MAC address.
   case restriction
+  /// The expiry of an address that egress by name has allowed, keyed by `MAC ADDRESS NAME`.
+  case resolvedName = "resolved name"
   /// The head record of `KubernetesCachePersistence`.
   case kubernetes
   /// A `Workload`, keyed by `namespace/name`.

@@ -20,6 +20,8 @@ package struct PolicySuggestion {
     let selector: String
     /// The namespace of a container that is identified by address.
     var home: String?
+    /// Whether `selector` is an external DNS name.
+    var isDomain: Bool = false
 
     /// The namespace of the group's policy.
     var place: String { namespace ?? home ?? NetworkPolicy.defaultNamespace }
@@ -104,6 +106,11 @@ package struct PolicySuggestion {
       other = Group(
         title: other.title, namespace: nil, selector: "\"\(ipv6)/128\"", home: other.home)
     }
+    if direction == .egress, peer.kind == .other, let name = peer.name,
+      DomainPattern(name)?.isWildcard == false
+    {
+      other = Group(title: name, namespace: nil, selector: Self.quoted(name), isDomain: true)
+    }
     rules[own, default: [:]][direction, default: [:]][other, default: []].insert(port)
   }
 
@@ -176,6 +183,7 @@ package struct PolicySuggestion {
   }
 
   private static func entry(for peer: Group, in namespace: String) -> String {
+    guard !peer.isDomain else { return "domainNames: [\(peer.selector)]" }
     guard let other = peer.namespace else { return "ipBlock: {cidr: \(peer.selector)}" }
     let pods: String = "podSelector: {\(peer.selector)}"
     guard other != namespace else { return pods }

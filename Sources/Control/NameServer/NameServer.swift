@@ -43,7 +43,8 @@ public final class NameServer: Sendable {
   /// Starts the server threads; call `listen(at:)` next. `note` runs on those threads and must not
   /// block or stop the server.
   public init(
-    _ options: Options, table: NameTable, note: @escaping @Sendable (NameServerEvent) -> Void
+    _ options: Options, table: NameTable, egress: (any DNSEgressDelegate)? = nil,
+    note: @escaping @Sendable (NameServerEvent) -> Void
   ) throws(NameServerError) {
     guard options.port > 0, options.upstreamPort > 0 else { throw .portMissing }
     let sockets = try PolledUDPSocketSet()
@@ -57,7 +58,7 @@ public final class NameServer: Sendable {
     do {
       let side = try loop.submit {
         NIOLoopBound(
-          EventLoopState(options, loop, sockets, tables, tallies[0], quotaLog, note),
+          EventLoopState(options, loop, sockets, tables, tallies[0], quotaLog, egress, note),
           eventLoop: loop)
       }.wait()
       let handOver = EventLoopHandoff(loop: loop, side: side, quotaLog: quotaLog)
@@ -166,9 +167,10 @@ final class EventLoopState {
   init(
     _ options: NameServer.Options, _ loop: any EventLoop, _ sockets: PolledUDPSocketSet,
     _ tables: SharedNameTable, _ tally: QueryCounters, _ quotaLog: QuotaViolationLog,
-    _ note: @escaping @Sendable (NameServerEvent) -> Void
+    _ egress: (any DNSEgressDelegate)?, _ note: @escaping @Sendable (NameServerEvent) -> Void
   ) {
-    forwarder = UpstreamDNSForwarder(options, loop, sockets, tables, tally, quotaLog, note)
+    let gate = EgressGate(loop, tables, egress)
+    forwarder = UpstreamDNSForwarder(options, loop, sockets, tables, tally, quotaLog, gate, note)
     connections = DNSTCPConnectionTable(options, loop, tables, tally, quotaLog, forwarder)
     listeners = DNSListenerManager(options, loop, sockets, connections, note)
   }

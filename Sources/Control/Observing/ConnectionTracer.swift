@@ -43,6 +43,7 @@ struct ConnectionTracer {
       }
     }
     for var pair in select(pairs) {
+      if let domain: String = pair.toDomain, !checkDomain(domain, of: pair) { continue }
       let isIPv6: Bool = pair.toIPv6 != nil
       let typed: UnderlayAddress? = service == nil && isSecondary(to) ? UnderlayAddress(to) : nil
       let server = end(pair.to.address, at: typed ?? pair.toIPv6.map { UnderlayAddress($0) })
@@ -121,6 +122,25 @@ struct ConnectionTracer {
     if found.isEmpty { found = labels.addresses(ofHost: text).map(\.description) }
     if found.isEmpty, text == labels.hostName { return ["127.0.0.1"] }
     return 1...Self.pairCountMax ~= found.count ? found : [text]
+  }
+
+  /// Reports on an external name. Returns whether there is an address to go on with.
+  private mutating func checkDomain(_ domain: String, of pair: PolicyTestResult) -> Bool {
+    let client: ConnectionPath.End = end(pair.from, at: nil)
+    guard pair.to.address.bits == 0, pair.toIPv6 == nil else {
+      let address: String = pair.toIPv6?.description ?? "\(pair.to.address)"
+      diagnosis.add(.ok, "name", "\(client.title) has resolved \(domain) to \(address)")
+      return true
+    }
+    diagnosis.record(pair, from: client.title, to: domain)
+    guard pair.verdict.admits else { return false }
+    diagnosis.add(
+      .note, "name",
+      client.isLocal
+        ? "\(client.title) has not resolved \(domain) to an external IPv4 address yet; addresses of "
+          + "the overlay and the host need a selector or an ipBlock"
+        : "only the host of \(client.title) knows the addresses of \(domain); run `weft why` there")
+    return false
   }
 
   /// A stopped host does not announce its containers, but its DNS records remain for a while.

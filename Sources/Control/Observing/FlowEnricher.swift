@@ -14,7 +14,9 @@ final class FlowMetadata: Sendable {
 
   init(_ report: FlowReport) { self.report = report }
 
-  var knownEndCount: Int { [report.client, report.server].count { $0.kind != .other } }
+  var knownEndCount: Int {
+    [report.client, report.server].count { $0.kind != .other || $0.name != nil }
+  }
 
   func hasEnds(of other: FlowMetadata) -> Bool {
     report.client.name == other.report.client.name && report.server.name == other.report.server.name
@@ -66,6 +68,10 @@ struct FlowEnricher {
     if flow.service != nil || name != nil {
       report.service = FlowReport.Service(name: name, at: asked)
       report.service?.ipv6 = ipv6
+    }
+    if report.server.kind == .other {
+      let address = flow.server.ipv6.map { UnderlayAddress($0) } ?? UnderlayAddress(server.address)
+      report.server.name = flowLabels.domain(of: address, for: key.client)
     }
     evaluate(&report, key)
     if kinds.count >= Self.keptCountMax { kinds = [:] }

@@ -110,7 +110,13 @@ extension JSONValueWithPath {
     for (direction, end) in [("ingress", "from"), ("egress", "to")] {
       for rule in try spec[direction].items() {
         try rule.expect(keys: [end, "ports"])
-        for peer in try rule[end].items() { try peer.checkPeer() }
+        for peer in try rule[end].items() {
+          if peer["domainNames"].isGiven {
+            try peer.checkDomainNames(isEgress: end == "to", ports: rule["ports"])
+          } else {
+            try peer.checkPeer()
+          }
+        }
         for port in try rule["ports"].items() { try port.checkPort() }
       }
     }
@@ -164,8 +170,26 @@ extension JSONValueWithPath {
     }
   }
 
+  private func checkDomainNames(
+    isEgress: Bool, ports: JSONValueWithPath
+  ) throws(RequestValidationError) {
+    let names: JSONValueWithPath = self["domainNames"]
+    guard isEgress else { throw names.error("is only for egress", "an ipBlock or selectors") }
+    // An older host would apply the other key without the names.
+    guard case .object(let members) = value, members.count == 1 else {
+      throw error("has domainNames and another key", "domainNames as a list item of its own")
+    }
+    guard try !names.items().isEmpty else { throw names.unusable("a list of one or more") }
+    for name in try names.items() {
+      try name.expect(DomainPattern.accepted) { DomainPattern($0) != nil }
+    }
+    for port in try ports.items() where port["port"].value.string != nil {
+      throw port["port"].unusable("a number without quotes, because the rule has domainNames")
+    }
+  }
+
   private func checkPeer() throws(RequestValidationError) {
-    try expect(keys: ["podSelector", "namespaceSelector", "ipBlock"])
+    try expect(keys: ["podSelector", "namespaceSelector", "ipBlock", "domainNames"])
     let (pods, namespaces) = (self["podSelector"], self["namespaceSelector"])
     let block = self["ipBlock"]
     guard block.isGiven != (pods.isGiven || namespaces.isGiven) else {

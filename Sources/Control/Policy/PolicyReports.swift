@@ -32,7 +32,7 @@ package struct PolicyReport: Codable, Equatable, Sendable {
 package struct PolicyTestResult: Codable, Equatable, Sendable {
   package let from: IPv4Address
   package let to: SocketAddress
-  package let verdict: PolicyVerdict
+  package var verdict: PolicyVerdict
   /// The source pod as `namespace/name`, if any.
   package var fromPod: String?
   /// The destination pod as `namespace/name`, if any.
@@ -41,6 +41,8 @@ package struct PolicyTestResult: Codable, Equatable, Sendable {
   package var fromIPv6: IPv6Address?
   /// The destination address of an IPv6 test.
   package var toIPv6: IPv6Address?
+  /// The external name of the destination. `to` is 0.0.0.0 unless the client has resolved the name.
+  package var toDomain: String?
 
   package init(from: IPv4Address, to: SocketAddress, verdict: PolicyVerdict) {
     self.from = from
@@ -54,5 +56,6 @@ package struct PolicyTestResult: Codable, Equatable, Sendable {
     case toPod = "to_pod"
     case fromIPv6 = "from_ipv6"
     case toIPv6 = "to_ipv6"
+    case toDomain = "to_domain"
   }
 }

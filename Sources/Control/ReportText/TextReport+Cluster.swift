@@ -81,9 +81,12 @@ extension TextReport {
       let rules = [one.verdict.egress, one.verdict.ingress].map { $0.rule ?? "no policy" }
       let result = one.verdict.admits ? "admitted" : "refused"
       let from: String = one.fromIPv6?.description ?? "\(one.from)"
-      let to: String = one.toIPv6.map { "[\($0)]:\(one.to.port)" } ?? "\(one.to)"
+      let isUnresolved: Bool = one.to.address.bits == 0 && one.toIPv6 == nil
+      let host: String? = isUnresolved ? one.toDomain : one.toIPv6.map { "[\($0)]" }
+      let to: String = host.map { "\($0):\(one.to.port)" } ?? "\(one.to)"
+      let domain: String? = isUnresolved ? nil : one.toDomain
       let client: String? = one.fromPod ?? names.byAddress[one.from]
-      let server: String? = one.toPod ?? names.byAddress[one.to.address]
+      let server: String? = one.toPod ?? domain ?? names.byAddress[one.to.address]
       let ends = [(from, client), (to, server)].map { address, name in
         name.map { "\(address) (\($0))" } ?? address
       }

@@ -114,7 +114,7 @@ import Testing
         (completeFile + fileWithPorts + fileWithDPDK + fileWithKeys).contains("\(key.name) = "),
         "\(key.dottedName)")
     }
-    #expect(keys.count == 98)
+    #expect(keys.count == 99)
   }
 
   @Test func otherSpellingsOfTheSameTOMLMeanTheSame() throws {
@@ -154,7 +154,7 @@ import Testing
         ipam = { range = "10.40.0.0/13", default_subnet = '10.40.1.0/24', host_count = 0b101, \
         seed = [ "2::b" ], observer = true, takeover_hours = 4_8, ipv6_prefix = "FD00:7::/96" }
         dns = { domain = "rc\\u002elocal", addresses = [ '127.0.0.1' ], port = 5_353, \
-        ttl_seconds = 0x5, resolv_conf = "/etc/weft/resolv.conf" }
+        ttl_seconds = 0x5, resolv_conf = "/etc/weft/resolv.conf", egress_grace_seconds = 9_0 }
         docker = { plugin = "/run/plugin.sock", engine = '/run/engine.sock', \
         settings = '/d.json', proxy = false, attach_all = false, set_resolver = false, \
         rewrite_inspect = true }
@@ -299,6 +299,7 @@ let completeFile = """
   port = 5353
   ttl_seconds = 5
   resolv_conf = "/etc/weft/resolv.conf"
+  egress_grace_seconds = 90
 
   [docker]
   plugin = "/run/plugin.sock"

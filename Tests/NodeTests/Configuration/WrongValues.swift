@@ -201,6 +201,7 @@ let wrongValuesByKey: [String: [WrongValue]] = [
   ],
   "dns.port": numbers(1...65535, unit: "udp"),
   "dns.ttl_seconds": numbers(0...86_400, unit: "s"),
+  "dns.egress_grace_seconds": numbers(1...604_800, unit: "s"),
   "dns.resolv_conf": text + [
     .init("\"\"", "\"\" is not an absolute path"),
     .init("\"resolv.conf\"", "is not an absolute path"),

@@ -133,6 +133,10 @@ package final class DNSSchema: SectionSchema {
   package let resolverFile: Setting<String> = Setting(
     "resolv_conf", .filePath, default: "/etc/resolv.conf",
     help: "The file that lists the upstream servers for all other names. Reread when it changes.")
+
+  package let egressGraceSeconds: Setting<Int> = Setting(
+    "egress_grace_seconds", .integer(1...604_800), default: 3600,
+    help: "How long egress by name allows an unused address after the TTL of its record has ended.")
 }
 
 extension ConfigurationSection<IPAMSchema> {

@@ -43,7 +43,8 @@ extension ControlPlane {
     return FlowDisplayNames(
       view: view, names: dispatcher.traceNames, namePort: options.names?.config.port,
       peers: located,
-      nicknames: nicknames, hostName: options.mesh?.nickname ?? options.hostName)
+      nicknames: nicknames, hostName: options.mesh?.nickname ?? options.hostName,
+      resolvedNames: dispatcher.cluster.egress.resolvedNames)
   }
 
   /// Like `flowLabels()`, but first gives other hosts time to announce their containers.

@@ -29,12 +29,13 @@ package struct FlowDisplayNames: Sendable {
   let peers: [EndpointIndex: PeerName]
   package let nicknames: [PeerName: String]
   package let hostName: String
+  var resolvedNames: [IPv4Address: ResolvedNameCache] = [:]
 
   package var hasReportOnlyPolicies: Bool { !view.reportOnlyPolicies.isEmpty }
 
   package func isSame(as other: FlowDisplayNames) -> Bool {
     view == other.view && names.ports == other.names.ports && peers == other.peers
-      && nicknames == other.nicknames
+      && nicknames == other.nicknames && resolvedNames == other.resolvedNames
   }
 
   // MARK: Addresses
@@ -63,6 +64,11 @@ package struct FlowDisplayNames: Sendable {
       workload: view.workload(at: address),
       name: pod ?? name ?? member.names.first ?? port.flatMap(label), peer: home?.peer,
       isLocal: home?.isLocal == true)
+  }
+
+  /// Returns an external name that a local container has resolved to `server` under a policy.
+  package func domain(of server: UnderlayAddress, for client: IPv4Address) -> String? {
+    resolvedNames[client]?.name(of: server)
   }
 
   /// Returns all prefixes of the container interface that has `address`; empty if unknown.
@@ -195,6 +201,7 @@ package struct FlowPolicyEvaluator {
       view.policies += view.reportOnlyPolicies
     }
     evaluator = ContainerFilterBuilder(view, namePort: flowLabels.namePort)
+    evaluator.resolvedNames = flowLabels.resolvedNames
   }
 
   /// Returns the combined verdict of the client's egress and the server's ingress filter.

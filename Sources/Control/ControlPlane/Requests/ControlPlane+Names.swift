@@ -47,6 +47,12 @@ extension ControlPlane {
     let containers: AttachmentController = dispatcher.containers
     dispatcher.names?.record(
       verdict, behind: containers.ports(inNamespaces: paths).map(containers.interfaceName(of:)))
+    guard verdict.servers.first == DNSStatusReport.resolverAddress else { return }
+    notify { dispatcher, _ in
+      for port in containers.ports(inNamespaces: paths) {
+        dispatcher.secondaryInterfaces.addResolverClient(at: port)
+      }
+    }
   }
 
   /// Records Docker's configured DNS servers, and whether containers on its bridges query weftd.

@@ -42,6 +42,8 @@ public struct DNSClientProfiles: Equatable, Sendable {
   public var overlay: [IPv4Prefix] = []
   /// The profile for all other source addresses.
   public var others = DNSClientProfile(seesAllNetworks: true)
+  /// Only for containers whose external names concern a policy.
+  public var egress: [IPv4Address: DNSEgressPolicy] = [:]
 
   public init() {}
 

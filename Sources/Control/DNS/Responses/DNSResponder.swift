@@ -90,6 +90,9 @@ public struct DNSResponder: Sendable {
       case .elsewhere: draft.refuse(.refused)
       case .domain: draft.addAuthority(query, question, table, &memory)
       case .unknown where !table.isComplete: draft.refuse(.serverFailure, detail: .notReady)
+      // Docker may know the name, but is bypassed until the container is identified.
+      case .unknown where form == .short && table.clients.egress[source]?.isPending == true:
+        draft.refuse(.serverFailure, detail: .notReady)
       case .unknown:
         draft.code = .nameError
         draft.addAuthority(query, question, table, &memory)

@@ -78,8 +78,19 @@ public struct ForwardedQuery: Sendable, Equatable {
   /// Encodes an error response for the client.
   public func failure(_ code: ResponseCode) -> [UInt8] { reply(code, []) }
 
-  private func reply(_ code: ResponseCode, _ flags: DNSFlags) -> [UInt8] {
-    DNSMessage(
+  /// Encodes the response for a name that a policy denies, with the error "Blocked" (RFC 8914).
+  ///
+  /// After REFUSED, musl would abandon its search list and Docker would try its next server.
+  public func denial() -> [UInt8] {
+    reply(.nameError, .authoritative, options: [EDNSRecord.Option(code: 15, data: [0, 15])])
+  }
+
+  private func reply(
+    _ code: ResponseCode, _ flags: DNSFlags, options: [EDNSRecord.Option] = []
+  ) -> [UInt8] {
+    var extensions: EDNSRecord? = extensions
+    extensions?.options = options
+    return DNSMessage(
       identifier: identifier,
       flags: self.flags.subtracting(.authentic).union(flags).union([.response, .recursionAvailable]
       ),

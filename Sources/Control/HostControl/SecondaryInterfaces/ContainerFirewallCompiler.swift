@@ -19,6 +19,7 @@ struct ContainerFirewallCompiler {
   private typealias AddressSet = ContainerFirewall.AddressSet
   private typealias Rule = ContainerFirewall.Rule
 
+  var resolved: [PortIndex: SecondaryEgressState.AddressSets] = [:]
   private let peers: [Peer]
   private let host: AddressSet
   private let filters: [PortIndex: PortFilter]
@@ -46,9 +47,17 @@ struct ContainerFirewallCompiler {
     let dnsPort = IntervalSet([53...53])
     let fromHost: [Rule] = trustsHost ? [Rule(allows: true, peers: host)] : []
     let dnsToHost = Rule(allows: true, peers: host, ports: [6: dnsPort, 17: dnsPort])
-    for filter in ports.compactMap({ filters[$0] }) {
+    for port in ports {
+      guard let filter = filters[port] else { continue }
       if !filter.ingress.isEmpty { firewall.ingress.append(fromHost + rules(filter.ingress)) }
-      if !filter.egress.isEmpty { firewall.egress.append([dnsToHost] + rules(filter.egress)) }
+      guard !filter.egress.isEmpty else { continue }
+      // Only queries over the overlay are filtered by name.
+      let isFiltered: Bool = filter.externalNames != .all
+      let groups: [RuleGroup] = filter.egress.groups.filter {
+        !isFiltered || !$0.rules.allSatisfy { $0.name == FilterRule.resolverRule }
+      }
+      firewall.egress.append(
+        resolvedRules(at: port) + (isFiltered ? [] : [dnsToHost]) + rules(RuleList(groups: groups)))
     }
     // A container with one exempt port receives from every subnet on the overlay, too.
     let isolated: [IsolationRules.PermittedSourceAddresses] = ports.compactMap {
@@ -59,6 +68,14 @@ struct ContainerFirewallCompiler {
         outside: isolated.flatMap(\.addresses).map { IPv4Prefix($0.network, clamping: $0.length) })
     }
     return firewall
+  }
+
+  private func resolvedRules(at port: PortIndex) -> [Rule] {
+    (resolved[port] ?? []).map { ports, set in
+      var rule = Rule(allows: true, peers: AddressSet(), ports: ports.map(Self.ports))
+      rule.resolved = set
+      return rule
+    }
   }
 
   /// Includes overlay addresses: any process can bind to one and send through another interface.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import HostNetwork
+internal import Inet
 
 /// Keeps the host's tables for secondary interfaces equal to a `HostEndFirewall`.
 struct HostEndEnforcer {
@@ -30,6 +31,11 @@ struct HostEndEnforcer {
     wanted = new
     install(new)
     if isOptional { error = nil }
+  }
+
+  /// `set` must already contain the addresses.
+  mutating func add(_ addresses: Set<UnderlayAddress>, to set: ResolvedAddressSet) {
+    do { try connection?.add(addresses, to: set) } catch { if let wanted { install(wanted) } }
   }
 
   /// Retries with exponential backoff, and restores flushed tables. Call once per second.

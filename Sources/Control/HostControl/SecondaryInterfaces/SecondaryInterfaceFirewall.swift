@@ -1,14 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Config
 package import ControlEvents
 internal import ControlTypes
 package import Forwarding
 package import HostNetwork
-internal import Inet
+package import Inet
 internal import Logging
 package import Mesh
 internal import Reports
-internal import Routing
+package import Routing
 
 /// Enforces policies and isolation on container interfaces that bypass the data plane, such as the
 /// one on Docker's bridge, with nftables in the container's network namespace and on the host.
@@ -64,6 +65,7 @@ package final class SecondaryInterfaceFirewall: Component {
   /// A namespace into which Docker has yet to move Weft's first interface.
   private struct StartingContainer {
     let reference: NamespaceReference
+    var address: IPv4Address?
     var installed = ContainerFirewall()
   }
 
@@ -77,6 +79,9 @@ package final class SecondaryInterfaceFirewall: Component {
   /// Only for Docker's containers.
   private var bindings: [PortIndex: Bindings] = [:]
   private var hostEnds: HostEndEnforcer
+  private var egress = SecondaryEgressState()
+  /// Connections that add resolved addresses, by netnsid. Each closes after an idle second.
+  private var resolving: [Int32: (netfilter: any ContainerNetfilter, isIdle: Bool)] = [:]
   private var hasReconciled: Bool = false
   private var filters: [PortIndex: PortFilter] = [:]
   private var isolation = IsolationRules()
@@ -95,6 +100,7 @@ package final class SecondaryInterfaceFirewall: Component {
   }
 
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
+    trackEgress(event)
     switch event {
     case .configured: (isConfigured, needsGrouping) = (true, true)
     case .attached, .detached, .occupant(_, nil): needsGrouping = true
@@ -239,6 +245,7 @@ package final class SecondaryInterfaceFirewall: Component {
       let reference = NamespaceReference(path: record.namespacePath, inode: inode)
       starting[port] =
         previous[port]?.reference == reference ? previous[port] : .init(reference: reference)
+      starting[port]?.address = record.addresses.first?.address
     }
     let filtered: [StartingContainer] = previous.values.filter { !$0.installed.isEmpty }
     removeOrphans(among: filtered.map(\.reference))
@@ -311,6 +318,7 @@ package final class SecondaryInterfaceFirewall: Component {
       peers: multihomed.values.map {
         .init(overlay: $0.overlayAddresses, secondary: $0.secondaryAddresses)
       }, hostAddresses: hostAddresses, filters: filters, isolation: isolation)
+    compiler.resolved = egress.sets
     var firewalls: [Int32: ContainerFirewall] = [:]
     var host = HostEndFirewall()
     host.hostAddresses = hostAddresses
@@ -332,13 +340,16 @@ package final class SecondaryInterfaceFirewall: Component {
       }
       container.firewall = compiler.firewall(for: namespace.ports, trustsHost: trustsHost)
       firewalls[id] = container.firewall
+      firewalls[id]?.dns = egress.redirect(
+        for: namespace.ports, from: namespace.overlayAddresses.first)
       host.containers.append(container)
       if !container.firewall.isEmpty { host.filteredNamespaces += namespace.references }
     }
     hostEnds.enforce(host)
     install(firewalls)
     for (port, container) in starting {
-      let firewall: ContainerFirewall = compiler.firewall(for: [port], trustsHost: false)
+      var firewall: ContainerFirewall = compiler.firewall(for: [port], trustsHost: false)
+      firewall.dns = egress.redirect(for: [port], from: container.address)
       guard firewall != container.installed else { continue }
       // A lasting error is reported once the interface has arrived.
       try? connect(to: [container.reference]).install(firewall)
@@ -410,6 +421,74 @@ package final class SecondaryInterfaceFirewall: Component {
   ) {
     let path: String = namespace.first?.path ?? ""
     dependencies.logger.warning(message, metadata: ["netns": "\(path)", "problem": "\(error)"])
+  }
+}
+
+// MARK: - Egress by name
+
+extension SecondaryInterfaceFirewall {
+  package var secondaryAddresses: [UnderlayAddress] {
+    namespaces.values.flatMap(\.secondaryAddresses)
+  }
+
+  private func trackEgress(_ event: Event) {
+    switch event {
+    case .configured(let options) where !isConfigured:
+      if let port = options.names?.config.port { egress.resolverPort = port }
+    case .filters(let new): egress.track(new)
+    case .occupant(let port, nil): egress.forget(port)
+    case .second:
+      if egress.age() { needsCompiling = true }
+      resolving = resolving.filter { !$1.isIdle }.mapValues { ($0.netfilter, true) }
+    default: break
+    }
+  }
+
+  /// Records that Docker forwards the DNS queries of a container to Weft's resolver.
+  package func addResolverClient(at port: PortIndex) {
+    guard egress.resolverClients.insert(port).inserted, let filter = filters[port] else { return }
+    if filter.externalNames != .all { needsCompiling = true }
+  }
+
+  /// Replaces a port's resolved addresses at the next `reconcile`.
+  package func setResolved(_ new: ResolvedAddresses, at port: PortIndex) {
+    egress.setResolved(new, at: port)
+    needsCompiling = true
+  }
+
+  /// Allows further addresses immediately or, after an error, at the next `reconcile`.
+  package func addResolved(_ new: ResolvedAddresses, at port: PortIndex) {
+    for (ports, set) in egress.sets[port] ?? [] {
+      guard let addresses = new[ports] else { continue }
+      set.insert(addresses)
+      guard let (id, namespace) = multihomedNamespace(of: port) else { continue }
+      hostEnds.add(addresses, to: set)
+      do throws(HostNetworkError) {
+        let netfilter: any ContainerNetfilter =
+          if let open = resolving[id] { open.netfilter } else {
+            try connect(to: namespace.references)
+          }
+        resolving[id] = (netfilter, false)
+        try netfilter.add(addresses, to: set)
+        namespaces[id]?.generation = namespace.generation.map { $0 + 1 }
+      } catch {
+        namespaces[id]?.installed = nil
+        if namespace.error == nil { needsCompiling = true }
+      }
+    }
+  }
+
+  /// Returns the servers of a container's connections, each with whether any is still open.
+  package func servers(of port: PortIndex) -> [UnderlayAddress: Bool] {
+    guard let (_, namespace) = multihomedNamespace(of: port) else { return [:] }
+    do { return try connect(to: namespace.references).servers() } catch {
+      warn("cannot read container's connections", namespace.references, error)
+      return [:]
+    }
+  }
+
+  private func multihomedNamespace(of port: PortIndex) -> (key: Int32, value: Namespace)? {
+    namespaces.first { $1.isMultihomed && $1.ports.contains(port) }
   }
 }
 

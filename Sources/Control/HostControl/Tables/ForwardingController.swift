@@ -131,6 +131,18 @@ package final class ForwardingController: Component {
     }
   }
 
+  package func setResolved(_ new: ResolvedAddresses, at port: PortIndex) {
+    model.tracker.setResolved(new, at: port)
+  }
+
+  package func addResolved(_ new: ResolvedAddresses, at port: PortIndex) {
+    model.tracker.addResolved(new, at: port)
+  }
+
+  package func servers(of port: PortIndex) -> [UnderlayAddress: Bool] {
+    model.tracker.servers(of: port)
+  }
+
   /// Applies the workers' pending MAC learning events.
   private func learn(at now: MeshInstant) {
     var hints: [MACLearnEvent] = []

@@ -33,6 +33,8 @@ package struct ContainerFirewall: Equatable, Sendable {
     package let peers: AddressSet?
     /// Server ports by IP protocol number; nil matches any protocol.
     package let ports: [UInt8: IntervalSet]?
+    /// Further remote addresses.
+    package var resolved: ResolvedAddressSet?
 
     package init(allows: Bool, peers: AddressSet? = nil, ports: [UInt8: IntervalSet]? = nil) {
       (self.allows, self.peers, self.ports) = (allows, peers, ports)
@@ -46,10 +48,13 @@ package struct ContainerFirewall: Equatable, Sendable {
   /// Every list has to allow a connection. Within a list the first matching rule decides.
   package var ingress: [[Rule]] = []
   package var egress: [[Rule]] = []
+  package var dns: DNSRedirect?
 
   package init() {}
 
-  package var isEmpty: Bool { blockedSources.isEmpty && ingress.isEmpty && egress.isEmpty }
+  package var isEmpty: Bool {
+    blockedSources.isEmpty && ingress.isEmpty && egress.isEmpty && dns == nil
+  }
 }
 
 /// An open nftables connection to a container's network namespace, which it keeps alive.
@@ -61,4 +66,8 @@ package protocol ContainerNetfilter: AnyObject {
   func generation() throws(HostNetworkError) -> UInt64?
   /// Replaces Weft's table atomically; an empty firewall removes the table.
   func install(_ firewall: ContainerFirewall) throws(HostNetworkError)
+  /// Extends a set of the installed table, in one transaction.
+  func add(_ addresses: Set<UnderlayAddress>, to set: ResolvedAddressSet) throws(HostNetworkError)
+  /// Returns the servers of the tracked connections, each with whether any is still open.
+  func servers() throws(HostNetworkError) -> [UnderlayAddress: Bool]
 }

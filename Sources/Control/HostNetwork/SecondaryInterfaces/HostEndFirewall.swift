@@ -64,6 +64,8 @@ package struct HostEndFirewall: Equatable, Sendable {
 package protocol HostEndNetfilter: AnyObject {
   /// Updates each table atomically; an empty firewall removes the tables.
   func install(_ firewall: HostEndFirewall) throws(HostNetworkError)
+  /// Extends a set, if the bridge table has it.
+  func add(_ addresses: Set<UnderlayAddress>, to set: ResolvedAddressSet) throws(HostNetworkError)
   /// Returns false if rules were added or removed since `install`.
   func isIntact() throws(HostNetworkError) -> Bool
   /// Returns the `filteredNamespaces` that any daemon installed last.

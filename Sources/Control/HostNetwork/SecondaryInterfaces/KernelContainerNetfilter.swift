@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Inet
 internal import Nftables
 internal import Synchronization
 
@@ -15,7 +16,27 @@ final class KernelContainerNetfilter: ContainerNetfilter, Sendable {
     try socket.withLock { (socket) throws(HostNetworkError) in try socket.nftablesGeneration() }
   }
 
+  func add(_ addresses: Set<UnderlayAddress>, to set: ResolvedAddressSet) throws(HostNetworkError) {
+    try socket.withLock { (socket) throws(HostNetworkError) in
+      try socket.commit(set.commands(adding: addresses), to: Self.table)
+    }
+  }
+
+  func servers() throws(HostNetworkError) -> [UnderlayAddress: Bool] {
+    try socket.withLock { (socket) throws(HostNetworkError) in try socket.conntrackServers() }
+  }
+
   func install(_ firewall: ContainerFirewall) throws(HostNetworkError) {
+    do { try replaceTable(with: firewall) } catch {
+      // A kernel that refuses NAT or packet rewriting must still filter.
+      var reduced: ContainerFirewall = firewall
+      reduced.dns?.source = nil
+      if reduced != firewall { try? replaceTable(with: reduced) }
+      throw error
+    }
+  }
+
+  private func replaceTable(with firewall: ContainerFirewall) throws(HostNetworkError) {
     let contents: [NFTCommand] = firewall.isEmpty ? [] : ContainerNftTableBuilder(firewall).commands
     try socket.withLock { (socket) throws(HostNetworkError) in
       // A dump is much cheaper than a transaction that deletes.
@@ -38,6 +59,9 @@ private struct ContainerNftTableBuilder {
   init(_ firewall: ContainerFirewall) {
     addBaseChain(of: firewall, isInbound: true)
     addBaseChain(of: firewall, isInbound: false)
+    for chain in firewall.dns?.chains(exempting: firewall.exemptInterfaces) ?? [] {
+      builder.add(chain)
+    }
   }
 
   private mutating func addBaseChain(of firewall: ContainerFirewall, isInbound: Bool) {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Inet
 internal import Nftables
 
 /// Writes `BridgePortTable` and `PublishedPortTable` in the creating thread's network namespace.
@@ -12,6 +13,7 @@ final class KernelHostEndNetfilter: HostEndNetfilter {
   private var socket: NetlinkSocket
   private var ruleCounts: [NFTTable: Int] = [:]
   private var verifiedGeneration: UInt64?
+  private var resolvedSets: Set<String> = []
 
   init() throws(HostNetworkError) { socket = try NetlinkSocket(family: .netfilter) }
 
@@ -29,6 +31,12 @@ final class KernelHostEndNetfilter: HostEndNetfilter {
       }
     }
     try update(BridgePortTable.table, to: BridgePortTable(firewall).builder)
+  }
+
+  func add(_ addresses: Set<UnderlayAddress>, to set: ResolvedAddressSet) throws(HostNetworkError) {
+    guard resolvedSets.contains(set.name) else { return }
+    try socket.commit(set.commands(adding: addresses), to: BridgePortTable.table)
+    verifiedGeneration = verifiedGeneration.map { $0 + 1 }
   }
 
   func isIntact() throws(HostNetworkError) -> Bool {
@@ -68,6 +76,7 @@ final class KernelHostEndNetfilter: HostEndNetfilter {
   private func update(
     _ table: NFTTable, to builder: PolicyTableBuilder, moreRules: [NFTCommand] = []
   ) throws(HostNetworkError) {
+    if table == BridgePortTable.table { resolvedSets = builder.resolvedSets }
     let exists: Bool = try !names(of: .table, in: table).isEmpty
     guard !builder.chains.isEmpty else {
       ruleCounts[table] = nil

@@ -14,6 +14,7 @@ struct PolicyTableBuilder {
   private(set) var chains: [NFTChain] = []
   /// The sets that packets fill. An update of the table keeps their elements.
   private(set) var dynamicSets: Set<String> = []
+  private(set) var resolvedSets: Set<String> = []
   private var sets: [NFTCommand] = []
   private var setNames: [NFTFamily: [IntervalSet: String]] = [:]
 
@@ -61,7 +62,7 @@ struct PolicyTableBuilder {
         return NFTRule(
           .match(.transport, .number(UInt32(transport))), .matchAny(serverPort, values))
       }
-      for address in matches(peer, in: rule.peers) {
+      for address in matches(peer, in: rule.peers) + matches(peer, resolved: rule.resolved) {
         for port in ports ?? [NFTRule()] {
           rules.append(address.then(all: port).then(rule.allows ? .return : denial))
         }
@@ -80,6 +81,15 @@ struct PolicyTableBuilder {
     return families.filter { !$1.ranges.isEmpty }.map {
       NFTRule(.ipVersion($0), .lookup([field], in: declare($1, as: $0)))
     }
+  }
+
+  private mutating func matches(_ field: NFTField, resolved set: ResolvedAddressSet?) -> [NFTRule] {
+    guard let set else { return [] }
+    let versions: [NFTFamily] = [.ip, .ip6]
+    if resolvedSets.insert(set.name).inserted {
+      sets += versions.map { .addSet(set.declaration($0)) } + set.commands(adding: set.addresses)
+    }
+    return versions.map { NFTRule(.ipVersion($0), .lookup([field], in: set.declaration($0).name)) }
   }
 
   /// Returns the name of the set; equal sets are declared once.

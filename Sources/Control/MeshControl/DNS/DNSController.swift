@@ -30,6 +30,7 @@ package final class DNSController: Component {
   private var resolverClients: DNSClientProfileBuilder
   /// The last profiles from `resolverClients`.
   private var clients = DNSClientProfiles()
+  private var egress: [IPv4Address: DNSEgressPolicy] = [:]
   private var places: ResolverAddressBinder
   private var common: Set<GlobalDNSName> = []
   private var clockSkew = ClockSkewTracker()
@@ -120,9 +121,16 @@ package final class DNSController: Component {
     clients = changed ?? clients
     var table: NameTable = registry.table
     table.clients = clients
+    table.clients.egress = egress
     server.publish(table)
     // Add routes after publishing, or a new client could be answered with the wrong profile.
     if changed != nil { places.serve(resolverClients.addresses) }
+  }
+
+  package func setEgressPolicies(_ policies: [IPv4Address: DNSEgressPolicy]) {
+    guard policies != egress else { return }
+    egress = policies
+    publish()
   }
 
   package func recordFailure(_ error: NameServerError) {

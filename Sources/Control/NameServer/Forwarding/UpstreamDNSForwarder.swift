@@ -33,6 +33,7 @@ final class UpstreamDNSForwarder {
   private let tally: QueryCounters
   private let note: @Sendable (NameServerEvent) -> Void
   private let quotaLog: QuotaViolationLog
+  private let gate: EgressGate
   private var questions: UpstreamQueries<PendingQuery, UpstreamAddress>
   private var tables: SharedNameTable.Reader
   private var ports: UpstreamSourcePortPool
@@ -59,13 +60,14 @@ final class UpstreamDNSForwarder {
   init(
     _ options: NameServer.Options, _ loop: any EventLoop, _ sockets: PolledUDPSocketSet,
     _ tables: SharedNameTable, _ tally: QueryCounters, _ quotaLog: QuotaViolationLog,
-    _ note: @escaping @Sendable (NameServerEvent) -> Void
+    _ gate: EgressGate, _ note: @escaping @Sendable (NameServerEvent) -> Void
   ) {
     self.tables = SharedNameTable.Reader(tables)
     self.options = options
     self.loop = loop
     self.tally = tally
     self.quotaLog = quotaLog
+    self.gate = gate
     self.note = note
     var limits = UpstreamQueries<PendingQuery, UpstreamAddress>.Options()
     limits.timeout = options.timeout
@@ -81,6 +83,7 @@ final class UpstreamDNSForwarder {
   func close() {
     isClosed = true
     timer?.cancel()
+    gate.close()
     ports.close()
     // Dropping the pending queries releases their clients.
     questions = UpstreamQueries(servers: [], ports: [], random: SystemRandomNumberGenerator())
@@ -120,6 +123,19 @@ final class UpstreamDNSForwarder {
       deliver(query.failure(.refused), .refused, to: asker)
       return true
     }
+    gate.check(query.question.name, from: source) { [self] decision in
+      switch decision {
+      case .pass: forward(asker)
+      case .deny: send(query.denial(), .nameError, to: asker)
+      case .fail: send(query.failure(.serverFailure), .serverFailure, to: asker)
+      }
+    }
+    return true
+  }
+
+  private func forward(_ asker: PendingQuery) {
+    guard !isClosed else { return }
+    let (query, source): (ForwardedQuery, IPv4Address) = (asker.query, asker.source)
     let now = NIODeadline.time
     inspect(at: now)
     renewPorts(at: now)
@@ -129,7 +145,6 @@ final class UpstreamDNSForwarder {
       .compactMap { UpstreamAddress($0, port: options.upstreamPort) }
     perform(questions.sendQuery(query, for: asker, from: source, ownServers: servers, at: now))
     finish()
-    return true
   }
 
   /// Whether a query came from one of our own upstream ports, indicating a forwarding loop.
@@ -187,6 +202,17 @@ final class UpstreamDNSForwarder {
   }
 
   private func deliver(_ bytes: [UInt8], _ code: ResponseCode, to asker: PendingQuery) {
+    gate.check(response: bytes, for: asker.query.question.name, to: asker.source) { [self] in
+      switch $0 {
+      case .pass: send(bytes, code, to: asker)
+      // The daemon is handing over, and the client's retry will reach the successor.
+      case .deny where asker.client.transport == .udp: tally.count(.unsent)
+      case .deny, .fail: send(asker.query.failure(.serverFailure), .serverFailure, to: asker)
+      }
+    }
+  }
+
+  private func send(_ bytes: [UInt8], _ code: ResponseCode, to asker: PendingQuery) {
     tally.count(asker.query.question.type, code, over: asker.client.transport)
     switch asker.client {
     case .connection(let connection): connection.value.deliver(bytes)

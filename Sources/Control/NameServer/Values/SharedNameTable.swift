@@ -33,13 +33,13 @@ final class SharedNameTable: Sendable {
     }
 
     /// Switches to the latest table, at the cost of one atomic load if it is unchanged. Keeps the
-    /// old one rather than block on the lock.
-    mutating func refresh() {
+    /// old one rather than block on the lock, unless `mayBlock`.
+    mutating func refresh(mayBlock: Bool = false) {
       let newest = published.version.load(ordering: .acquiring)
-      guard newest != version, let table = published.table.withLockIfAvailable({ $0 }) else {
-        return
-      }
-      (self.version, self.table) = (newest, table)
+      guard newest != version else { return }
+      let latest: NameTable? =
+        mayBlock ? published.table.withLock { $0 } : published.table.withLockIfAvailable { $0 }
+      if let latest { (version, table) = (newest, latest) }
     }
   }
 }

@@ -91,7 +91,7 @@ func pair(_ upper: Int, _ lower: Int) -> UInt64 { UInt64(upper) << 32 | UInt64(l
 
 extension FilterRule.Ports {
   /// The range as classifier keys: `protocol << 16 | port`.
-  fileprivate var numbers: ClosedRange<UInt32> {
+  var numbers: ClosedRange<UInt32> {
     let base: UInt32 = UInt32(transport) << 16
     return (base + UInt32(range.lowerBound))...(base + UInt32(range.upperBound))
   }

@@ -77,6 +77,17 @@ public final class FilterController {
     if paths != image.returnPaths { (image.returnPaths, isPending) = (paths, true) }
   }
 
+  /// Replaces a port's resolved addresses at the next commit. `new` needs a key for each rule.
+  public func setResolved(_ new: ResolvedAddresses, at port: PortIndex) {
+    (image.resolved[port], isPending) = (new.isEmpty ? nil : new, true)
+  }
+
+  /// Allows further addresses immediately.
+  public func addResolved(_ new: ResolvedAddresses, at port: PortIndex) {
+    for (ports, addresses) in new { image.resolved[port]?[ports]?.formUnion(addresses) }
+    image.resolvedWriter.insert(new, at: port, seed: terms.seed)
+  }
+
   /// A warning if changes are still pending after a commit or the table cannot be shared.
   public var problem: String? {
     isPending ? "policy and service changes are not applied yet: free some memory" : placeProblem
@@ -96,6 +107,27 @@ public final class FilterController {
       guard let one = table.connection(in: slot), one.aliased == nil else { continue }
       if gone.contains(one.key.local.address) { table.remove(one) }
     }
+  }
+
+  /// Returns the servers of a port's tracked connections, each with whether any is still open.
+  public func servers(of port: PortIndex) -> [UnderlayAddress: Bool] {
+    typealias Mark = ConntrackEntry.Mark
+    guard let memory, let own = occupants[port]?.addresses.map(\.address) else { return [:] }
+    let table = ConntrackTable(memory.words)
+    var servers: [UnderlayAddress: Bool] = [:]
+    for slot in 0..<ConntrackTable.slotCount where table.isTaken(slot) {
+      guard let one = table.connection(in: slot), one.has(ConntrackEntry.Flag.openedHere),
+        own.contains(one.key.local.address)
+      else { continue }
+      let remote: IPv4Address = one.key.remote.address
+      let ipv6: IPv6Address? = image.prefix.flatMap {
+        one.key.isIPv6 ? table.expand(remote, $0) : nil
+      }
+      let server: UnderlayAddress = ipv6.map { UnderlayAddress($0) } ?? UnderlayAddress(remote)
+      let isOpen: Bool = one.marks & Mark.closed != Mark.closed && one.marks & Mark.reset == 0
+      servers[server] = isOpen || servers[server] == true
+    }
+    return servers
   }
 
   /// The names of the deny rules, by rule ID.
@@ -133,6 +165,9 @@ public final class FilterController {
       of: filters, at: occupants.mapValues(\.mac), usable, version: table.version)
     guard let copy = next else { return }
     (sweeper.pinned, terms.prefix) = (pinned, image.prefix)
+    for (port, addresses) in image.resolved {
+      image.resolvedWriter.insert(addresses, at: port, seed: table.seed)
+    }
     insertExistingConnections(in: table)
     writer.setFilter((copy, memory))
     (terms.seed, terms.version, isPending) = (table.seed, table.version, image.isFallback)

@@ -31,6 +31,9 @@ struct FilterTableBuilder {
   var returnPaths = GatewayReturnPaths()
   /// The IPv6 prefix of containers; nil without IPv6.
   var prefix: ContainerIPv6Prefix?
+  var resolved: [PortIndex: ResolvedAddresses] = [:]
+  /// Writes to the last image, whose tables start empty.
+  private(set) var resolvedWriter = ResolvedAddressWriter()
 
   /// The ID of each deny rule, by name. Missing rules use `sharedNumber`.
   private(set) var numbers: [String: UInt16] = [:]
@@ -59,7 +62,7 @@ struct FilterTableBuilder {
     let start: Int = (headLength + 127) / 128 * 128
     targets.track(wanted, returnPaths, at: start, room: maglevWordCountMax)
     var next: FilterTableBuilder = self
-    if let memory = next.write(filters, stations, version) {
+    if let memory = next.write(filters, stations, version, resolved: resolved) {
       (next.written, next.isFallback) = (filters, false)
       self = next
       return memory
@@ -79,6 +82,7 @@ struct FilterTableBuilder {
   /// Drops the cached state once no image is in use.
   mutating func clear() {
     (classifiers, written, targets, isFallback) = ([:], [:], FrontendTableBuilder(), false)
+    resolvedWriter = ResolvedAddressWriter()
   }
 
   private static func portCount(for filters: [PortIndex: PortFilter]) -> Int {
@@ -86,7 +90,8 @@ struct FilterTableBuilder {
   }
 
   private mutating func write(
-    _ filters: [PortIndex: PortFilter], _ stations: [PortIndex: MACAddress], _ version: UInt64
+    _ filters: [PortIndex: PortFilter], _ stations: [PortIndex: MACAddress], _ version: UInt64,
+    resolved: [PortIndex: ResolvedAddresses] = [:]
   ) -> AtomicWordsMapping? {
     let portCount: Int = Self.portCount(for: filters)
     var head = [UInt64](repeating: 0, count: targets.start)
@@ -107,7 +112,13 @@ struct FilterTableBuilder {
         targets.slots.count / 2 - 1)
     }
     append(filters, to: &draft)
-    guard let memory = allocate(draft.count) else { return nil }
+    resolvedWriter = ResolvedAddressWriter(resolved, portCount: portCount, at: draft.count)
+    if !resolved.isEmpty {
+      let place: Int = draft.append(resolvedWriter.head)
+      draft.head[FilterTables.HeaderOffset.resolved.rawValue] = UInt64(place)
+    }
+    guard let memory = allocate(draft.count + resolvedWriter.tableWordCount) else { return nil }
+    resolvedWriter.memory = memory
     let words: SharedAtomicWords = memory.words
     var place: Int = 0
     for piece in [draft.head] + draft.pieces {

@@ -17,6 +17,7 @@ public import Inet
 ///   A decision is 0 to allow, or the ID of the deny rule.
 /// - **IPv6 section**: the bitset of rules whose IPv4 addresses also apply to IPv6; the range
 ///   count; per sorted range a two-word start address and a bitset offset.
+/// - **Resolved addresses**: per port the offset of its `ResolvedAddressTable`, or 0.
 /// - **Targets**: a linear-probing hash table from a key to 1 (a replica) or to the offset of a
 ///   frontend, server or gateway.
 /// - **Frontend**: (`Algorithm` | affinity seconds << 8 | `restrictedFlag`, replica count);
@@ -42,6 +43,8 @@ public struct FilterTables: BitwiseCopyable, Sendable {
     case prefixHigh
     /// The low 64 bits of the cluster's IPv6 prefix.
     case prefixLow
+    /// The offset of the resolved addresses, or 0 without egress by name.
+    case resolved
     /// The start of the per-port entries.
     case ports
   }
@@ -170,10 +173,23 @@ public struct FilterTables: BitwiseCopyable, Sendable {
         let both = words[start &+ byAddress &+ index] & words[start &+ byPort &+ index]
         guard both != 0 else { continue }
         let rule = index &* 64 &+ both.trailingZeroBitCount
-        return UInt16(truncatingIfNeeded: words[ports &+ portCount &+ rule])
+        let decision = UInt16(truncatingIfNeeded: words[ports &+ portCount &+ rule])
+        guard decision != 0, direction == .egress else { return decision }
+        let peer = UnderlayAddress(key.remote.address)
+        return isResolved(peer, service: service, at: port) ? 0 : decision
       }
     }
     return 0
+  }
+
+  /// Whether a DNS response has allowed a destination for a port that has rules.
+  @inline(never)
+  private func isResolved(_ peer: UnderlayAddress, service: Int, at port: PortIndex) -> Bool {
+    let directory: Int = pair(HeaderOffset.resolved.rawValue).1
+    let start: Int = directory == 0 ? 0 : pair(directory &+ Int(port.number)).1
+    return start != 0
+      && ResolvedAddressTable(words, at: start, seed: connections.seed)
+        .allows(peer.mapped, service: UInt64(truncatingIfNeeded: service))
   }
 
   @inline(__always)
@@ -216,7 +232,9 @@ public struct FilterTables: BitwiseCopyable, Sendable {
         rules &= words[start &+ byPort &+ index]
         guard rules != 0 else { continue }
         let rule: Int = index &* 64 &+ rules.trailingZeroBitCount
-        return UInt16(truncatingIfNeeded: words[ports &+ portCount &+ rule])
+        let decision = UInt16(truncatingIfNeeded: words[ports &+ portCount &+ rule])
+        guard decision != 0, direction == .egress, peer.high != 0 else { return decision }
+        return isResolved(UnderlayAddress(peer), service: service, at: port) ? 0 : decision
       }
     }
     return 0

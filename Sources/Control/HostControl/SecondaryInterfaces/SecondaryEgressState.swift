@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Forwarding
+internal import HostNetwork
+internal import Inet
+internal import Reports
+internal import Routing
+
+/// The parts of container firewalls that egress by name adds: address sets and DNS redirects.
+struct SecondaryEgressState {
+  typealias AddressSets = [(ports: [FilterRule.Ports]?, set: ResolvedAddressSet)]
+
+  /// How long responses to redirected queries are expected after a redirect has ended.
+  private static let drainSeconds: Int = 3
+
+  private(set) var sets: [PortIndex: AddressSets] = [:]
+  var resolverPort: UInt16 = 53
+  /// The ports of containers that were created with Weft's resolver as `--dns`.
+  var resolverClients: Set<PortIndex> = []
+  private var redirected: Set<PortIndex> = []
+  /// The remaining seconds of each ended redirect.
+  private var draining: [PortIndex: Int] = [:]
+
+  mutating func setResolved(_ new: ResolvedAddresses, at port: PortIndex) {
+    let list: AddressSets = new.enumerated().map {
+      ($1.key, ResolvedAddressSet(name: "resolved_\(port.number)_\($0)", $1.value))
+    }
+    sets[port] = list.isEmpty ? nil : list
+  }
+
+  mutating func track(_ filters: [PortIndex: PortFilter]) {
+    let wanted = Set(filters.lazy.filter { $1.externalNames != .all }.map(\.key))
+    for port in redirected.subtracting(wanted) { draining[port] = Self.drainSeconds }
+    redirected = wanted
+  }
+
+  mutating func forget(_ port: PortIndex) {
+    resolverClients.remove(port)
+    redirected.remove(port)
+    draining[port] = nil
+  }
+
+  /// Call once per second. Returns whether a redirect has changed.
+  mutating func age() -> Bool {
+    defer { draining = draining.filter { $1 > 1 }.mapValues { $0 - 1 } }
+    return draining.values.contains(1)
+  }
+
+  func redirect(for ports: [PortIndex], from source: IPv4Address?) -> DNSRedirect? {
+    let resolver = SocketAddress(DNSStatusReport.resolverAddress, port: resolverPort)
+    guard !redirected.isDisjoint(with: ports) else {
+      let isDraining: Bool = ports.contains { draining[$0] != nil }
+      return isDraining ? DNSRedirect(.responses, to: resolver, from: source) : nil
+    }
+    let bypassesDocker: Bool = resolverClients.isDisjoint(with: ports)
+    return DNSRedirect(bypassesDocker ? .allServers : .externalServers, to: resolver, from: source)
+  }
+}

@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Inet
+internal import Nftables
+
+/// Leads the DNS queries of a container with secondary interfaces to Weft's resolver.
+///
+/// Docker's embedded server may forward queries from the host's network namespace, where no rule of
+/// the container applies, so that server is bypassed too.
+package struct DNSRedirect: Equatable, Sendable {
+  package enum Scope: Sendable {
+    /// Only completes the queries that were redirected earlier.
+    case responses
+    /// Spares Docker's server, which is known to forward from the container's namespace.
+    case externalServers
+    case allServers
+  }
+
+  private static let docker: NFTValue = .address(IPv4Address(bits: 0x7F00_000B))
+  private static let localhost: NFTValue = .address(IPv4Address(bits: 0x7F00_0001))
+
+  package var scope: Scope
+  let resolver: SocketAddress
+  /// An overlay address of the container. If nil, queries are blocked rather than redirected.
+  var source: IPv4Address?
+
+  package init(_ scope: Scope, to resolver: SocketAddress, from source: IPv4Address?) {
+    (self.scope, self.resolver, self.source) = (scope, resolver, source)
+  }
+
+  func chains(exempting interfaces: [InterfaceIndex]) -> [NFTChain] {
+    let toDocker = NFTRule(.ipVersion(.ip), .match(.destination, Self.docker))
+    let translation: NFTStatement = .dnat(
+      .value(.address(resolver.address)), port: .value(.port(resolver.port)))
+    var (chains, translations): ([NFTChain], [NFTRule]) = ([], [])
+    if scope == .allServers {
+      // Docker's server also answers at its real port.
+      chains.append(
+        NFTChain("dns_docker", .filter(.prerouting, priority: -300), rules: [toDocker.then(.drop)]))
+    }
+    guard let source else { return chains }
+    // The kernel does not route a loopback source off the host, and source NAT follows routing. The
+    // address is therefore rewritten before conntrack, and restored after it.
+    let responses: [NFTRule] = Self.dns(.sourcePort).map {
+      $0.then(
+        .match(.source, Self.docker), .match(.destination, .address(source)),
+        .setDestination(Self.localhost))
+    }
+    chains.append(NFTChain("dns_responses", .filter(.input, priority: 200), rules: responses))
+    if scope == .allServers {
+      let queries: [NFTRule] = Self.dns(.destinationPort).map {
+        $0.then(.match(.destination, Self.docker))
+      }
+      let rewrites: [NFTRule] = queries.map { $0.then(.setSource(.address(source))) }
+      chains.append(NFTChain("dns_queries", .filter(.output, priority: -300), rules: rewrites))
+      translations += queries.map { $0.then(translation) }
+    }
+    if scope != .responses {
+      translations += ([PolicyTableBuilder.loopback] + interfaces).map {
+        NFTRule(.match(.outputIndex, .index($0)), .accept)
+      }
+      translations += Self.dns(.destinationPort).map { $0.then(translation) }
+    }
+    let masquerade = NFTRule(
+      .ipVersion(.ip), .match(.destination, .address(resolver.address)), .wasDNATed, .masquerade)
+    // Docker's own NAT rules have the priorities -100 and 100.
+    return chains + [
+      NFTChain("dns_destination", .nat(.output, priority: -110), rules: translations),
+      NFTChain("dns_source", .nat(.postrouting, priority: 90), rules: [masquerade]),
+    ]
+  }
+
+  private static func dns(_ port: NFTField) -> [NFTRule] {
+    [NFTValue.udp, .tcp].map {
+      NFTRule(.ipVersion(.ip), .match(.transport, $0), .match(port, .port(53)))
+    }
+  }
+}

@@ -1,0 +1,143 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""The servers and clients of Tests/Clients/egress. The first argument names a function."""
+
+import ipaddress
+import itertools
+import os
+import socket
+import struct
+import sys
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+A, CNAME, AAAA = 1, 5, 28
+ROTATION = itertools.count(int(ipaddress.ip_address("198.19.0.1")))
+
+
+def wire(name):
+    return b"".join(bytes([len(label)]) + label.encode() for label in name.split(".")) + b"\0"
+
+
+def address_record(name, address):
+    packed = ipaddress.ip_address(address).packed
+    return name, A if len(packed) == 4 else AAAA, packed
+
+
+def records(name):
+    """The first label decides: `rotating`, `alias`, or an address with hyphens as separators."""
+    label = name.split(".")[0]
+    if label == "rotating":
+        return [address_record(name, next(ROTATION))]
+    if label == "alias":
+        return [
+            (name, CNAME, wire("edge.cdn.test")),
+            ("edge.cdn.test", CNAME, wire("node.cdn.test")),
+            address_record("node.cdn.test", "198.18.0.2"),
+            address_record("unrelated.test", "198.18.0.3"),
+        ]
+    try:
+        return [address_record(name, label.replace("-", ":" if "--" in label else "."))]
+    except ValueError:
+        return []
+
+
+def serve_dns(address, log_path):
+    server = socket.socket(type=socket.SOCK_DGRAM)
+    server.bind((address, 53))
+    with open(log_path, "a", buffering=1) as log:
+        while True:
+            query, client = server.recvfrom(1500)
+            labels, end = [], 12
+            while query[end]:
+                labels.append(query[end + 1 : end + 1 + query[end]].decode().lower())
+                end += 1 + query[end]
+            name = ".".join(labels)
+            print(name, file=log)
+            answers = [
+                wire(owner) + struct.pack("!HHIH", kind, 1, 1, len(data)) + data
+                for owner, kind, data in records(name)
+                if kind in (CNAME, query[end + 2])
+            ]
+            header = query[:2] + struct.pack("!5H", 0x8180, 1, len(answers), 0, 0)
+            server.sendto(header + query[12 : end + 5] + b"".join(answers), client)
+
+
+def serve_echo(*ports):
+    def echo(connection):
+        with connection:
+            while data := connection.recv(100):
+                connection.send(data)
+
+    def accept(port):
+        server = socket.create_server(("::", port), family=socket.AF_INET6, dualstack_ipv6=True)
+        while True:
+            threading.Thread(target=echo, args=server.accept()[:1]).start()
+
+    for port in ports:
+        threading.Thread(target=accept, args=[int(port)]).start()
+    threading.Event().wait()
+
+
+def resolve(server, name):
+    with socket.socket(type=socket.SOCK_DGRAM) as client:
+        client.settimeout(30)
+        client.connect((server, 53))
+        client.send(struct.pack("!6H", 1, 0x100, 1, 0, 0, 0) + wire(name) + bytes([0, A, 0, 1]))
+        response = client.recv(1500)
+    assert response[3] & 15 == 0 and response[7] == 1, f"no address for {name}"
+    return socket.inet_ntoa(response[-4:])
+
+
+def reach(*addresses):
+    for address in addresses:
+        with socket.create_connection((address, 443), 30) as connection:
+            connection.send(b"x")
+            assert connection.recv(1) == b"x"
+
+
+def refused(port, *addresses):
+    def connects(address):
+        try:
+            socket.create_connection((address, int(port)), 0.3).close()
+        except OSError:
+            return None
+        return address
+
+    reached = list(filter(None, ThreadPoolExecutor(100).map(connects, addresses)))
+    assert not reached, f"reached {reached} at port {port}"
+
+
+def rotate(server, count):
+    """Prints each address. With WEFT_SOAK, a retransmitted SYN counts as a refusal."""
+    for _ in range(int(count)):
+        address = resolve(server, "rotating.example.test")
+        start = time.monotonic()
+        reach(address)
+        assert not os.getenv("WEFT_SOAK") or time.monotonic() - start < 1, f"{address} was late"
+        print(address)
+
+
+def hold(server, name, path):
+    """Connects and creates the file. Uses the connection again once the file is gone."""
+    with socket.create_connection((resolve(server, name), 443), 30) as connection:
+        open(path, "w").close()
+        while os.path.exists(path):
+            time.sleep(0.1)
+        connection.send(b"x")
+        assert connection.recv(1) == b"x"
+
+
+def latency(server, count):
+    """Prints the median and the 99th percentile in microseconds."""
+    times = []
+    for _ in range(int(count)):
+        start = time.monotonic_ns()
+        resolve(server, "rotating.example.test")
+        times.append((time.monotonic_ns() - start) // 1000)
+    times.sort()
+    print(times[len(times) // 2], times[len(times) * 99 // 100])
+
+
+globals()[sys.argv[1]](*sys.argv[2:])
