@@ -70,6 +70,11 @@ private struct ContainerNftTableBuilder {
     var rules: [NFTRule] = ([PolicyTableBuilder.loopback] + firewall.exemptInterfaces).map {
       NFTRule(.match(isInbound ? .inputIndex : .outputIndex, .index($0)), .accept)
     }
+    // A starting container may send a query before the index of Weft's interface is known.
+    if firewall.exemptInterfaces.isEmpty, let resolver: IPv4Address = firewall.dns?.resolver.address
+    {
+      rules.append(NFTRule(.ipVersion(.ip), .match(peer, .address(resolver)), .accept))
+    }
     if isInbound {
       rules += builder.matches(peer, in: firewall.blockedSources).map { $0.then(.drop) }
     }
