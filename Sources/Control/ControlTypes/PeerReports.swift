@@ -24,6 +24,10 @@ extension ConnectionReport {
     return reports.map { report in
       var report: ConnectionReport = report
       let protection: PeerProtection? = report.peer.flatMap { mesh.protection[$0.name] }
+      // A direct path without a TCP session.
+      if report.state == .established, report.direction == nil {
+        (report.encrypted, report.security) = (true, report.peer.flatMap { security[$0.name] })
+      }
       report.authentication = protection?.authentication.rawValue
       report.protection = protection?.frames.rawValue
       return report

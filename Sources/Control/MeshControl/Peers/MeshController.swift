@@ -685,7 +685,7 @@ extension MeshController {
   package func securityReports(at now: MeshInstant) -> [PeerName: EncryptionReport] {
     let paths = paths
     var reports: [PeerName: EncryptionReport] = [:]
-    for neighbour in machine.forwarding.neighbours where neighbour.isEncrypted {
+    for neighbour in forwarding.neighbours where neighbour.isEncrypted {
       guard let carrier = paths.carrier(of: neighbour),
         let security = neighbour.link(by: carrier)?.security
       else { continue }
