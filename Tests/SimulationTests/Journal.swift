@@ -57,7 +57,7 @@ struct Journal {
       .overlayMTU,
       .keyUsed,
       .keysRead, .passwords, .passwordsDropped, .identity, .congested, .silentLinksWanted,
-      .onlyFamily:
+      .onlyFamily, .addresses, .directTraffic:
       "\(input)"
     }
   }
@@ -119,7 +119,7 @@ struct Journal {
       .underlayMTU,
       .overlayMTU, .onlyFamily,
       .keyUsed, .keysRead, .passwords, .passwordsDropped, .identity, .congested, .refuse, .digest,
-      .silentLinksWanted:
+      .silentLinksWanted, .addresses, .directTraffic:
       mix(5 << 32)
     }
   }
