@@ -245,7 +245,9 @@ extension MeshStateMachine {
       }
     } else {
       counts.refusals[ending.refusal.rawValue, default: 0] += 1
-      authenticationFailures.record(ending, of: connection, now: now)
+      authenticationFailures.record(ending, of: connection, now: now) { [connections] address in
+        connections.values.contains { $0.peering != nil && $0.remote.address == address }
+      }
     }
     if let target = connection.dialed { planNextDial(target, after: connection, ending) }
     isPlanNeeded = true

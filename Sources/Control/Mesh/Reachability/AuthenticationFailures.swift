@@ -17,13 +17,18 @@ struct AuthenticationFailures: Sendable {
   private var failures: [Failure] = []
 
   mutating func record(
-    _ ending: SessionCloseReason, of connection: MeshConnection, now: MeshInstant
+    _ ending: SessionCloseReason, of connection: MeshConnection, now: MeshInstant,
+    isConnected: (UnderlayAddress) -> Bool
   ) {
     let isCertain: Bool = [.password, .notAuthentic, .credential].contains(ending.refusal)
     // The end that notices a wrong password first resets the connection.
     guard isCertain || (ending.isClosed && connection.hasGreeted && connection.passwords != nil)
     else { return }
     let address: UnderlayAddress = connection.remote.address
+    // Duplicate sessions and those of a host with itself also end with a reset.
+    guard isCertain || (address != connection.local.address && !isConnected(address)) else {
+      return
+    }
     let earlier: Failure? = failures.first { $0.address == address && now < $0.expiry }
     let remedy: String = ending.remedy.map { "; \($0)" } ?? ""
     let certain: String? =
@@ -43,9 +48,8 @@ struct AuthenticationFailures: Sendable {
 
   mutating func forget(_ address: UnderlayAddress) { failures.removeAll { $0.address == address } }
 
-  /// A reset from a connected address is not reported, as duplicate sessions end that way.
-  func problems(now: MeshInstant, isConnected: (UnderlayAddress) -> Bool) -> [String] {
-    failures.filter { now < $0.expiry && ($0.isCertain || !isConnected($0.address)) }
+  func problems(now: MeshInstant) -> [String] {
+    failures.filter { now < $0.expiry }
       .map { "no connection with \($0.address): \($0.problem)" }.sorted()
   }
 }

@@ -24,9 +24,8 @@ extension MeshStateMachine {
 
   /// Returns a message for each failed authentication, for blocked UDP and for unwanted relaying.
   public func reachabilityProblems(now: MeshInstant) -> [String] {
-    authenticationFailures.problems(now: now) { address in
-      connections.values.contains { $0.peering != nil && $0.remote.address == address }
-    } + [udpProblem(now: now), relayProblem].compactMap(\.self)
+    authenticationFailures.problems(now: now)
+      + [udpProblem(now: now), relayProblem].compactMap(\.self)
   }
 
   func title(of peer: PeerName) -> String {
