@@ -6,8 +6,11 @@ import Testing
 
 @Suite struct ReachabilityTests {
   /// Host 2 dials host 1.
-  private func pair(isBlocked: Bool, password: String? = nil) -> MachineNetwork {
+  private func pair(
+    isBlocked: Bool, password: String? = nil, closed: Set<OverlayKind> = []
+  ) -> MachineNetwork {
     var network = MachineNetwork(seed: 1)
+    network.blockedOverlays = closed
     for number: UInt8 in 1...2 { network.addCurrent(number, password: password) }
     network.deafHosts = isBlocked ? [1, 2] : []
     network.connect(2, to: 1)
@@ -45,8 +48,9 @@ import Testing
     #expect(network.report(1).counts.terminations == 0)
   }
 
-  @Test func oneLostHeartbeatOpensNoStream() {
-    var network: MachineNetwork = pair(isBlocked: false)
+  @Test(arguments: [[], [.sleeve]] as [Set<OverlayKind>])
+  func oneLostHeartbeatOpensNoStream(closed: Set<OverlayKind>) {
+    var network: MachineNetwork = pair(isBlocked: false, closed: closed)
     network.deafHosts = [1, 2]
     network.run(for: .milliseconds(1100))
     network.deafHosts = []

@@ -7,6 +7,8 @@ struct UDPOutageDetector: Sendable {
   private static let lateAfter: Duration = HeartbeatMonitor.weftInterval + .milliseconds(250)
   private static let queryInterval: Duration = .milliseconds(200)
   private static let queryCountMax: Int = 2
+  /// Further queries once a working link is down, so that a burst of loss costs little time on TCP.
+  private static let recoveryQueryCount: Int = 6
 
   private(set) var isDown: Bool = false
   private(set) var deadline: MeshInstant?
@@ -23,9 +25,10 @@ struct UDPOutageDetector: Sendable {
       deadline = latest.advanced(by: Self.lateAfter)
     }
     guard deadline.isDue(now) else { return false }
-    isDown = queryCount == Self.queryCountMax
-    deadline = isDown ? nil : now.advanced(by: Self.queryInterval)
+    isDown = queryCount >= Self.queryCountMax
+    let countMax: Int = Self.queryCountMax + (heardAt == nil ? 0 : Self.recoveryQueryCount)
+    deadline = queryCount < countMax ? now.advanced(by: Self.queryInterval) : nil
     queryCount += 1
-    return !isDown
+    return deadline != nil
   }
 }

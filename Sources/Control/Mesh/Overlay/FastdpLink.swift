@@ -195,17 +195,17 @@ struct FastdpLink: Sendable {
     heartbeatMonitor.beat(now: now, isAligned: probeIntervals.isLargeMesh)
     let pause: Duration? =
       options.isQuiet && heartbeatMonitor.isAcknowledged ? probeIntervals.longHeartbeat : nil
-    let isShort: Bool = lengths.takeShort(pause: pause, now: now)
+    return [.probe(heartbeatProbe(isShort: lengths.takeShort(pause: pause, now: now)))]
+  }
+
+  func heartbeatProbe(isShort: Bool) -> OverlayProbe {
     // Cap the size, or the link would never come up for frames that do fit.
     let isPlain: Bool = exchange == nil && !remote.address.isIPv6
     let lengthMax = isPlain ? .max : max(ownLengthMax, Self.heartbeatLengthMin)
-    return [
-      .probe(
-        OverlayProbe(
-          overlay: .fastdp, peer: options.remote,
-          frameLength: isShort ? Self.heartbeatLengthMin : min(overlayMTU + 14, lengthMax),
-          connectionUID: options.connectionUID))
-    ]
+    return OverlayProbe(
+      overlay: .fastdp, peer: options.remote,
+      frameLength: isShort ? Self.heartbeatLengthMin : min(overlayMTU + 14, lengthMax),
+      connectionUID: options.connectionUID)
   }
 
   // MARK: Keys

@@ -85,8 +85,12 @@ public struct OverlaySelector: Sendable {
 
   var lacksUDP: Bool { fastdp?.isWorking != true && sleeve?.heartbeatMonitor.isWorking != true }
 
-  /// Sleeve heartbeats outside the schedule, for a peer that has missed one.
+  /// Heartbeats outside the schedule, for a peer that has missed one.
   var extraHeartbeats: [OverlayProbe] {
+    if let fastdp, fastdp.isWorking, sleeve?.heartbeatMonitor.isWorking != true {
+      // Short heartbeats would sustain a link that drops long frames.
+      return Array(repeating: fastdp.heartbeatProbe(isShort: false), count: 2)
+    }
     let heartbeat = OverlayProbe(
       overlay: .sleeve, peer: options.remote, frameLength: SleeveControlFrame.heartbeatLength,
       connectionUID: options.connectionUID)
