@@ -485,8 +485,8 @@ let upperTests: [Target] = [
   tests(
     "ControlAPITests",
     [
-      "Config", "ControlAPI", "ControlClient", "ControlPlane", "Forwarding", "Inet", "Mesh", "Node",
-      "ReportText", "Reports", "Sealing", "weft", logging, nioCore,
+      "Config", "ControlAPI", "ControlClient", "ControlPlane", "Flows", "Forwarding", "Inet",
+      "Mesh", "Node", "ReportText", "Reports", "Sealing", "weft", logging, nioCore,
     ]),
   tests(
     "NodeTests",

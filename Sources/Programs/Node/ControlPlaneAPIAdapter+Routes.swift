@@ -103,6 +103,7 @@ extension ControlPlaneAPIAdapter {
       }
       return access.report
     },
+    .pageSnapshot,
     .on(API.startCapture) { try await $0.capturer.begin($0.resolvingDockerNames(in: $1)) },
     .on(API.capture) { try await $0.capturer.report(of: $1) },
     .on(API.stopCapture) { try await $0.capturer.stop($1) },

@@ -5,6 +5,8 @@
 
 #pragma once
 
-const char* _Nonnull cpage_html(void);
-const char* _Nonnull cpage_style(void);
-const char* _Nonnull cpage_script(void);
+int cpage_count(void);
+
+// The index must be below cpage_count().
+const char* _Nonnull cpage_name(int index);
+const char* _Nonnull cpage_text(int index);

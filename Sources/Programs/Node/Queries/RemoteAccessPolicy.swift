@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Config
+import ControlAPI
 import Flows
 import Queries
 import Reports
@@ -13,7 +14,7 @@ struct RemoteAccessPolicy {
     API.listPeers.metadata, API.listTargets.metadata, API.allocation.metadata, API.names.metadata,
     API.listAttachments.metadata, API.listHostAttachments.metadata, API.locate.metadata,
     API.listFlows.metadata, API.summarizeFlows.metadata, API.startRecording.metadata,
-    API.diagnose.metadata, API.checkHost.metadata,
+    API.diagnose.metadata, API.checkHost.metadata, API.pageSnapshot.metadata,
   ]
   private static let captureRequests: [RequestMetadata] = [
     API.startCapture.metadata, API.capture.metadata, API.stopCapture.metadata,

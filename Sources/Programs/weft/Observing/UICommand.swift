@@ -9,7 +9,7 @@ struct UICommand: ParsableCommand {
     commandName: "ui", abstract: "Print the URL of the web UI, with its access token.",
     discussion: """
       weftd serves a read-only web UI if its configuration has a [ui] section. The UI shows the \
-      mesh, flows, rates, drops and problems. The token changes whenever weftd starts.
+      hosts, paths, containers and flows of the cluster. The token changes whenever weftd starts.
 
       EXAMPLES
         weft ui

@@ -6,7 +6,7 @@ import Inet
 import Mesh
 import Reports
 
-/// The data that the web UI displays. Not a stable API.
+/// What the web UI shows of the cluster without asking other hosts. Not a stable API.
 struct WebUIState: Encodable {
   struct Host: Encodable {
     let name: PeerName
@@ -16,37 +16,17 @@ struct WebUIState: Encodable {
     let links: [Int]
   }
 
-  /// A local container.
-  struct Container: Encodable {
-    let title: String
-    let attachment: AttachmentReport
-  }
-
-  /// The maximum number of rows in the flow summary.
-  private static let flowCountMax: Int = 200
-  /// How long flow recording stays on after each poll by the UI.
-  private static let recordingSeconds: UInt64 = 600
-
-  let status: StatusReport
   /// The local host comes first. Empty if the mesh is disabled.
   let hosts: [Host]
   let connections: [ConnectionReport]
-  let containers: [Container]
   let services: [BalancedServiceReport]
-  let flows: FlowQueryResponse
 
   init(of service: any ControlService & ServiceReporting & FlowMonitoringService) async {
+    // The replies appear in the next poll.
     await service.requestSilentLinks()
-    // Slower replies appear in the next poll.
-    try? await Task.sleep(for: .milliseconds(100))
-    flows = await service.flowSummary(
-      FlowQuery(count: Self.flowCountMax), recordingFor: Self.recordingSeconds)
     services = await service.balancedServices()
-    containers = await service.attachments().map { Container(title: $0.title, attachment: $0) }
     let mesh: MeshReport? = await service.meshReport()
-    let security: [PeerName: EncryptionReport] = await service.security()
-    let all: [ConnectionReport]? = mesh.map { ConnectionReport.all(in: $0, security: security) }
-    connections = all?.filter { !$0.isSelfConnection } ?? []
+    connections = await service.peerConnections(in: mesh)
     let peers = mesh?.peers ?? []
     let places: [PeerName: Int] = Dictionary(zip(peers.map(\.name), 0...)) { first, _ in first }
     hosts = peers.map { peer in
@@ -55,8 +35,15 @@ struct WebUIState: Encodable {
       return Host(
         name: peer.name, nickname: peer.nickname, links: working.compactMap { places[$0.peer] })
     }
-    // Fetch last, because the UI uses the response time as the counters' timestamp.
-    status = await service.status()
+  }
+}
+
+extension ControlService {
+  func peerConnections(in mesh: MeshReport?) async -> [ConnectionReport] {
+    guard let mesh else { return [] }
+    return await ConnectionReport.all(in: mesh, security: security()).filter {
+      !$0.isSelfConnection
+    }
   }
 }
 

@@ -5,6 +5,8 @@ package import Inet
 package import Logging
 import NIOCore
 import NIOHTTP1
+import Policy
+import Queries
 import Reports
 
 /// The web UI's listen address and access token.
@@ -33,14 +35,22 @@ package struct WebUIAccess: Sendable {
   }
 }
 
-/// Serves the web UI over TCP. Static files are public; `/state` requires the token.
+/// Serves the web UI over TCP. Static files are public; data requires the token.
 package struct WebUIServer: Sendable {
+  private enum Resource: String {
+    case state = "/state"
+    case snapshot = "/snapshot"
+    case policies = "/policies"
+    case verdict = "/verdict"
+  }
+
   /// The Content-Security-Policy: same-origin resources only, and no framing.
   private static let policy: String =
     "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:;"
     + " base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
   private let service: any ControlService & ServiceReporting & FlowMonitoringService
+  private let api: APIRequestRouter
   private let access: WebUIAccess
   private let files: [String: (type: String, text: String)]
   private let logger: Logger
@@ -54,6 +64,7 @@ package struct WebUIServer: Sendable {
     files: [String: (type: String, text: String)], logger: Logger
   ) {
     self.service = service
+    api = APIRequestRouter(service)
     self.access = access
     self.files = files
     self.logger = logger
@@ -89,11 +100,43 @@ package struct WebUIServer: Sendable {
         APIResponse(contentType: "\(file.type); charset=utf-8", body: Data(file.text.utf8))
       }
     }
-    guard request.path == "/state" else { return .text("there is no such path\n", status: 404) }
+    guard let resource = Resource(rawValue: request.path) else {
+      return .text("there is no such path\n", status: 404)
+    }
     guard access.admits(request.header("Authorization")) else {
       return .text(
         "`weft ui` prints the token\n", status: 401, headers: ["WWW-Authenticate": "Bearer"])
     }
-    return RequestHandler { _ in try await .json(WebUIState(of: service)) }
+    guard let query = FormParameters(encoded: request.query) else {
+      return .text("the parameters are not URL-encoded\n", status: 400)
+    }
+    return RequestHandler { _ in try await read(resource, query) }
+  }
+
+  private func read(_ resource: Resource, _ query: FormParameters) async throws -> APIResponse {
+    func value(_ name: String) -> String { query.values(of: name).first ?? "" }
+    switch resource {
+    case .state: return try await .json(WebUIState(of: service))
+    case .snapshot where value("host").isEmpty: return try await call(API.pageSnapshot, ())
+    case .snapshot:
+      var remote = try ClusterQuery(API.pageSnapshot, (), hosts: [value("host")])
+      remote.skipsSilentHosts = true
+      return try await call(API.query, remote)
+    case .policies: return try await call(API.listPolicies, ())
+    case .verdict:
+      let question = PolicyTestRequest(from: value("from"), to: value("to"), port: value("port"))
+      return try await call(API.testPolicies, question)
+    }
+  }
+
+  /// Passes on the JSON of this host's API without decoding it.
+  private func call<Input, Output>(
+    _ request: APIRequest<Input, Output>, _ input: Input
+  ) async throws -> APIResponse {
+    let parts: RequestParts = try request.input.encode(input)
+    let head = HTTPRequestHead(
+      version: .http1_1, method: HTTPMethod(rawValue: request.metadata.method.rawValue),
+      uri: request.metadata.target(for: parts))
+    return try await api.handler(for: head).respond(parts.body)
   }
 }

@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Describes the paths between hosts, from each host's own report or else from the mesh's topology.
+
+import { searchText } from "./filter.js";
+import { SEVERITY, entry, joined } from "./values.js";
+
+const DEGRADED = ["relayed", "over TCP", "pending", "restarting", "connecting"];
+
+function stateOf({ silent, via, state, path }) {
+  if (silent) return "silent";
+  if (via) return "relayed";
+  if (path?.kind === "tcp") return "over TCP";
+  return state === "established" ? "direct" : state;
+}
+
+/** Summarises all of a host's connections with one peer. */
+function describe(connections) {
+  const best = connections.find((one) => one.state === "established")
+    ?? connections.find((one) => one.via) ?? connections[0];
+  const state = best.path?.kind === "direct" && !best.silent ? "direct" : stateOf(best);
+  const cipher = best.security?.suite ?? (best.encrypted ? "encrypted" : "in clear");
+  return {
+    state, roundTrip: best.path?.round_trip_ms, mtu: best.path?.mtu ?? best.mtu,
+    remark: joined([
+      state === "silent" && "no heartbeats",
+      state === "relayed" && `through ${best.via?.nickname}`,
+      best.path?.advice ?? best.problem,
+      best.state === "established"
+        && joined([best.overlay, cipher, best.underlay === "kernel" && "kernel fast path"]),
+      best.overlay === "sleeve" && best.overlay_reason,
+    ], "; "),
+  };
+}
+
+function pathsFrom(host, byName, connections) {
+  const reports = new Map([...host.everLinked].map((name) => [name, []]));
+  for (const one of connections ?? []) {
+    entry(reports, one.peer?.name ?? one.address, () => []).push(one);
+  }
+  return [...reports].map(([name, all]) => {
+    const to = byName.get(name) ?? { title: all[0]?.peer?.nickname || name };
+    const isUp = host.links.has(name) && to.links?.has(host.name);
+    const path = all.length > 0 ? describe(all) : { state: isUp ? "connected" : "down" };
+    const tint = ["direct", "connected"].includes(path.state) ? "good"
+      : DEGRADED.includes(path.state) ? "doubtful" : "bad";
+    const text = searchText(host.title, to.title, path.state, path.remark);
+    return { ...path, from: host, to, tint, text };
+  });
+}
+
+/** Returns a path for each direction, worst first. */
+export function clusterPaths({ hosts, state }) {
+  const byName = new Map(hosts.map((host) => [host.name, host]));
+  return hosts.filter((host) => host.links)
+    .flatMap((host) => pathsFrom(host, byName, (host.isLocal ? state : host.snapshot)?.connections))
+    .sort((a, b) => SEVERITY[a.tint] - SEVERITY[b.tint]);
+}

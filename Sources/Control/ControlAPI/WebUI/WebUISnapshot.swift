@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Flows
+package import FoundationEssentials
+package import Reports
+
+/// One host's part of the web UI. The page of another version may read it, so only add fields.
+struct WebUISnapshot: Encodable {
+  struct Container: Encodable {
+    let title: String
+    let attachment: AttachmentReport
+    /// By the container, so the reverse of its port's counters.
+    let sentBytes: UInt64?
+    let receivedBytes: UInt64?
+  }
+
+  /// How long flow recording stays on after each snapshot.
+  private static let recordingSeconds: UInt64 = 600
+
+  let hostName: String
+  let version: String
+  let uptimeSeconds: UInt64
+  let problems: [String]
+  let frames: FrameAccountingReport
+  let kernelFrames: UInt64
+  let receivedBytes: UInt64
+  let drops: [DropReport]
+  let connections: [ConnectionReport]
+  let containers: [Container]
+  let flows: CompactFlowTable
+
+  init(of service: some ControlService & FlowMonitoringService) async {
+    flows = await CompactFlowTable(
+      service.flowSummary(FlowQuery(count: FlowQuery.countMax), recordingFor: Self.recordingSeconds)
+    )
+    connections = await service.peerConnections(in: service.meshReport())
+    let attachments: [AttachmentReport] = await service.attachments()
+    // Fetch last, because the UI uses the response time as the counters' timestamp.
+    let status: StatusReport = await service.status()
+    (hostName, version, uptimeSeconds) = (status.hostName, status.version, status.uptimeSeconds)
+    (problems, frames) = (status.problems, status.frames)
+    kernelFrames = status.fastPath?.carried ?? 0
+    receivedBytes = status.ports.reduce(0) { $0 &+ $1.receivedBytes }
+    drops = status.drops.filter { $0.frames > 0 }
+    let ports: [String: [PortReport]] = Dictionary(grouping: status.ports, by: \.interface)
+    containers = attachments.map {
+      let port: PortReport? = ports[$0.hostInterface]?.first
+      return Container(
+        title: $0.title, attachment: $0, sentBytes: port?.receivedBytes,
+        receivedBytes: port?.sentBytes)
+    }
+  }
+}
+
+extension API {
+  package static let pageSnapshot = APIRequest<Void, Data>(
+    .get, "/ui/snapshot", input: .empty, output: .bytes("application/json"),
+    summary: "Returns this host's part of the live page, in an internal format. Records flows.")
+}
+
+extension APIRoute where Service: ControlService & FlowMonitoringService {
+  package static var pageSnapshot: Self {
+    .on(API.pageSnapshot) { service, _ in try await JSONCoding.compact(WebUISnapshot(of: service)) }
+  }
+}
