@@ -69,7 +69,7 @@ extension ControlPlaneAPIAdapter {
     let name: String = await resolvingDockerNames(
       in: PolicyTestRequest(from: word, to: word, port: "")
     ).from
-    let service: String? = labels.balancedService(called: name)
+    let service: String? = labels.balancedService(called: name, by: "")
     let records: [IPv4Address] = ((try? await control.lookUp(name)) ?? []).compactMap {
       IPv4Address($0)
     }
