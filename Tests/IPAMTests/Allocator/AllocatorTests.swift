@@ -77,6 +77,14 @@ private struct Lone {
     #expect(host.allocate("last") == "10.32.0.2/28")
   }
 
+  @Test func aReservedSubnetServesOnlyItsOwnRequests() throws {
+    var host = Lone("10.32.0.0/28")
+    host.allocator.reservedSubnets = [try #require(IPv4Prefix("10.32.0.0/29"))]
+    for number in 8...14 { #expect(host.allocate("c\(number)") == "10.32.0.\(number)/28") }
+    #expect(host.allocate("last") == "waits")
+    #expect(host.allocate("inner", "10.32.0.0/29") == "10.32.0.1/29")
+  }
+
   @Test func aSubnetsFirstAndLastAddressAreNotGiven() {
     var host = Lone()
     #expect(host.allocate("c1", "10.32.0.8/30") == "10.32.0.9/30")
