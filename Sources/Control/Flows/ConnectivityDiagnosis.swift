@@ -173,6 +173,9 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
         return add(
           .problem, "host", "heartbeats from \(host) have just stopped; try again in 10 s")
       }
+      if direct.path?.kind == .tcp, let advice: String = direct.path?.advice {
+        return add(.note, "host", "frames pass to \(host) over TCP, which is slower; \(advice)")
+      }
       return add(.ok, "host", "frames pass to \(host), by \(direct.overlay ?? "its connection")")
     }
     if let via = connections.compactMap(\.via).first {
