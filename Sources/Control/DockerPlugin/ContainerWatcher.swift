@@ -27,6 +27,7 @@ package actor ContainerWatcher {
     /// The name in `docker ps`.
     var name: String?
     var stopSignal: String?
+    var composeAlias: DockerContainer.ComposeAlias?
     /// The keys of the labels that come from the image.
     var imageKeys: Set<String> = []
   }
@@ -287,7 +288,7 @@ package actor ContainerWatcher {
     known[short] = ContainerState(
       identifier: container.Id, sandbox: sandbox, names: names,
       hasOwnServers: !container.servers.isEmpty, name: container.name,
-      stopSignal: container.stopSignal)
+      stopSignal: container.stopSignal, composeAlias: container.composeAlias)
     for name in Array(gone) + Array(names) {
       let request = DNSRecordRequest(
         hostname: name.hostname, container: container.Id, addresses: [name.address])

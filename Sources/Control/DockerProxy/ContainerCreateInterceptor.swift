@@ -81,7 +81,7 @@ struct ContainerCreateInterceptor {
     request.markOwnLabels(nonce: .random(in: .min ... .max))
     if let domain = try domain(), settings.setsResolver {
       request.put(resolver: DNSStatusReport.resolverAddress)
-      request.withholdServiceAliases(where: ReplicaInterceptor(settings).isOverlay)
+      request.withholdServiceAliases(where: ReplicaInterceptor(settings).withholds)
       if isJoining {
         let network = ProxyNetwork(docker, driver: settings.driver)
         request.putHostName(in: domain, remapsUsers: try network.remapsUsers())

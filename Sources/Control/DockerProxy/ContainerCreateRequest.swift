@@ -96,11 +96,13 @@ struct ContainerCreateRequest {
       ([String(nonce, radix: 16)] + keys).joined(separator: " "))
   }
 
-  mutating func withholdServiceAliases(where isOverlay: (String) -> Bool) {
+  mutating func withholdServiceAliases(where isNeeded: (ServiceAliases, String) -> Bool) {
     guard case .object(let endpoints) = body["NetworkingConfig"]["EndpointsConfig"] else { return }
     let aliases = ServiceAliases(labels: labels)
     for (network, endpoint) in endpoints {
-      guard let changed = aliases.withhold(from: endpoint), isOverlay(network) else { continue }
+      guard let changed = aliases.withhold(from: endpoint), isNeeded(aliases, network) else {
+        continue
+      }
       body["NetworkingConfig"]["EndpointsConfig"][network] = changed
     }
   }

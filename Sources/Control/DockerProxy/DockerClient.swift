@@ -11,6 +11,7 @@ package struct DockerClient: Sendable {
     let Driver: String
     let Options: [String: String]?
     let Labels: [String: String]?
+    let IPAM: JSONValue?
   }
 
   private let socketPath: String

@@ -46,21 +46,27 @@ struct ReplicaInterceptor {
   func rewrite(connect message: BufferedHTTPMessage) -> [UInt8]? {
     guard var body = try? JSONCoding.decode(JSONValue.self, from: Data(message.content)),
       !body["EndpointConfig"]["Aliases"].elements.isEmpty,
-      let name = body["Container"].string, isOverlay(String(message.head.route[1])),
+      let name = body["Container"].string,
       let container: JSONValue = try? docker.get(
         "/containers/\(FormParameters.encoded(name))/json"),
       container["HostConfig"]["Dns"].elements.first == .text("\(DNSStatusReport.resolverAddress)"),
       case .object(let labels) = container["Config"]["Labels"],
-      let endpoint = ServiceAliases(labels: labels.compactMapValues(\.string))
-        .withhold(from: body["EndpointConfig"])
+      case let aliases = ServiceAliases(labels: labels.compactMapValues(\.string)),
+      let endpoint = aliases.withhold(from: body["EndpointConfig"]),
+      withholds(aliases, in: String(message.head.route[1]))
     else { return nil }
     body["EndpointConfig"] = endpoint
     return try? Array(JSONCoding.compact(body))
   }
 
   /// Excludes Swarm's networks, whose names Docker knows on all hosts.
-  func isOverlay(_ name: String) -> Bool {
-    guard let network = try? docker.network(name) else { return false }
-    return network.Driver == settings.driver && network.Options?["parent"] == nil
+  func withholds(_ aliases: ServiceAliases, in name: String) -> Bool {
+    guard let network = try? docker.network(name), network.Driver == settings.driver,
+      network.Options?["parent"] == nil
+    else { return false }
+    let client = ControlClient(socketPath: settings.daemonSocket, timeout: .seconds(5))
+    return aliases.areNeeded(ipam: network.IPAM ?? .null) {
+      (try? client.call(API.balancedService, $0))?.service.prefix?.address
+    }
   }
 }

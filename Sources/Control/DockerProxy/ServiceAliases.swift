@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Inet
 import Policy
 import Reports
 
@@ -12,8 +13,10 @@ package struct ServiceAliases {
   private static let option: String = "weft.aliases"
 
   private let names: [String]
+  private let declaresService: Bool
 
   init(labels: [String: String]) {
+    declaresService = labels[NetworkLabels.Key.service.rawValue] != nil
     names = [
       labels[ContainerDeclaration.composeServiceLabel]?.lowercased(),
       (try? NetworkLabels(labels))?.serviceName,
@@ -22,6 +25,18 @@ package struct ServiceAliases {
 
   package static func withheld(in options: [String: String]) -> [String] {
     options[option]?.split(separator: " ").map(String.init) ?? []
+  }
+
+  /// Whether to withhold the aliases in a network with these IPAM settings. Elsewhere Docker keeps
+  /// them, for clients that lack Weft's resolver and while weftd is down.
+  func areNeeded(ipam: JSONValue, serviceAddress: (String) -> IPv4Address?) -> Bool {
+    if declaresService || ipam["Options"][NetworkRequest.option].string != nil { return true }
+    let subnets: [IPv4Prefix] = ipam["Config"].elements.compactMap {
+      IPv4Prefix($0["Subnet"].string ?? "")
+    }
+    return names.compactMap(serviceAddress).contains { address in
+      subnets.isEmpty || subnets.contains { $0.contains(address) }
+    }
   }
 
   /// Returns nil if the endpoint has none of the aliases.

@@ -2,6 +2,7 @@
 
 package import ControlAPI
 import ControlPlane
+import HostNetwork
 import Inet
 import Policy
 import Reports
@@ -60,7 +61,42 @@ extension ContainerWatcher {
           + "images do not set, or use weft.allow"
       },
     ]
-    return problems.compactMap(\.self)
+    return await problems.compactMap(\.self) + aliasProblems()
+  }
+
+  /// Reports created services whose name Docker answers with a local container.
+  private func aliasProblems() async -> [String] {
+    var bypassed: Set<String> = []
+    for state in known.values {
+      guard let alias = state.composeAlias, let sandbox = state.sandbox,
+        let prefix = try? await service.control.balancedService(alias.name).service.prefix,
+        alias.subnets.contains(where: { $0.contains(prefix.address) }),
+        await service.control.networkStack(inNamespaces: [sandbox]) != nil
+      else { continue }
+      bypassed.insert(alias.name)
+    }
+    guard !bypassed.isEmpty, let domain = await service.nameService()?.domain else { return [] }
+    let zone: String = domain.split(separator: ".").joined(separator: ".")
+    return bypassed.sorted().prefix(8).map {
+      "Docker resolves \($0) to local containers, which bypasses the service; connect to "
+        + "\($0).\(zone), or recreate those containers after `eval $(weft env)`"
+    }
+  }
+}
+
+extension DockerContainer {
+  /// The name of a Compose service, and the subnets in which Docker's DNS answers that name.
+  struct ComposeAlias {
+    let name: String
+    let subnets: [IPv4Prefix]
+  }
+
+  var composeAlias: ComposeAlias? {
+    guard let name = Config.Labels?[ContainerDeclaration.composeServiceLabel] else { return nil }
+    let subnets: [IPv4Prefix] = (NetworkSettings.Networks ?? [:]).values
+      .filter { $0.Aliases?.contains(name) == true }
+      .compactMap { IPv4Prefix("\($0.IPAddress ?? "")/\($0.IPPrefixLen ?? 0)") }
+    return subnets.isEmpty ? nil : ComposeAlias(name: name.lowercased(), subnets: subnets)
   }
 }
 
