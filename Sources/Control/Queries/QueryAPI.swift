@@ -12,8 +12,15 @@ extension API {
       `response` or a `failure`.
       """, bodyLengthMax: 256 << 10)
 
-  package static let locate = APIRequest<String, [LocationReport]>(
-    .get, "/locations/{name}", input: .path, output: .json,
+  /// With `client`, the name is that client's destination, and a service precedes a container.
+  package static let locate = APIRequest<(name: String, client: String?), [LocationReport]>(
+    .get, "/locations/{name}",
+    input: APIRequestCodec<String>.path.form(
+      ["client"],
+      encode: { input in
+        let query: String? = input.client.map { FormParameters([("client", $0)]).encoded }
+        return RequestParts(path: [input.name], query: query ?? "")
+      }, decode: { (name: $0, client: $1.values(of: "client").first) }), output: .json,
     summary: "Lists the addresses of a container, a host or a service's replicas, with their hosts."
   )
 

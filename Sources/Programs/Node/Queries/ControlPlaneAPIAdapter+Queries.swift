@@ -14,7 +14,7 @@ import Reports
 extension ControlPlaneAPIAdapter {
   static let queryRoutes: [APIRoute<Self>] = [
     .on(API.query) { try await ClusterAnswer($0.ask($1)).splicedJSON() },
-    .on(API.locate) { await $0.locate($1) },
+    .on(API.locate) { await $0.locate($1.name, for: $1.client) },
     .on(API.checkHost) { service, _ in await service.doctor?.findings() ?? [] },
   ]
 
@@ -64,17 +64,19 @@ extension ControlPlaneAPIAdapter {
   }
 
   /// Resolves a name in the same order as `weft why`.
-  private func locate(_ word: String) async -> [LocationReport] {
+  private func locate(_ word: String, for client: String?) async -> [LocationReport] {
     let labels: FlowDisplayNames = await control.completeFlowLabels()
     let name: String = await resolvingDockerNames(
       in: PolicyTestRequest(from: word, to: word, port: "")
     ).from
-    let service: String? = labels.balancedService(called: name, by: "")
     let records: [IPv4Address] = ((try? await control.lookUp(name)) ?? []).compactMap {
       IPv4Address($0)
     }
     var addresses: [IPv4Address] =
       IPv6Address(name).map { [labels.embedded(in: $0)] } ?? labels.addresses(called: name)
+    let service: String? =
+      client != nil || addresses.isEmpty
+      ? labels.balancedService(called: name, by: client ?? "") : nil
     if let service {
       addresses = (try? await control.balancedService(service))?.replicas.map(\.address) ?? []
     } else if addresses.isEmpty {

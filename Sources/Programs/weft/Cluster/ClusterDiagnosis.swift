@@ -19,7 +19,9 @@ struct ClusterDiagnosis {
 
   init(_ question: PolicyTestRequest, daemon: ControlClient) {
     (self.question, self.daemon) = (question, daemon)
-    (clients, servers) = (daemon.locate(question.from), daemon.locate(question.to))
+    clients = daemon.locate(question.from)
+    let address: IPv4Address? = clients.first { !$0.isNameShared }?.address.address
+    servers = daemon.locate(question.to, for: address?.description ?? question.from)
   }
 
   func run() throws(ControlClientError) -> ConnectivityDiagnosis {

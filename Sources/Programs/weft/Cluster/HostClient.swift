@@ -57,10 +57,10 @@ extension ControlClient {
   }
 
   /// Finds a container, host or service. Asks the other hosts only if this host lacks the name.
-  func locate(_ name: String) -> [LocationReport] {
-    guard let known: [LocationReport] = try? call(API.locate, name) else { return [] }
+  func locate(_ name: String, for client: String? = nil) -> [LocationReport] {
+    guard let known: [LocationReport] = try? call(API.locate, (name, client)) else { return [] }
     guard known.isEmpty, UnderlayAddress(name) == nil else { return known }
-    let answers: [HostAnswer<[LocationReport]>] = (try? ask(API.locate, name).hosts) ?? []
+    let answers: [HostAnswer<[LocationReport]>] = (try? ask(API.locate, (name, nil)).hosts) ?? []
     return answers.flatMap { answer in
       (answer.response ?? []).filter(\.local).map { found in
         LocationReport(

@@ -93,7 +93,7 @@ struct CaptureCommand: ParsableCommand {
   ) throws(ControlClientError) -> (report: CaptureReport, host: String?) {
     do { return (try client.call(API.startCapture, request), host) } catch {
       guard case .refused = error, host == nil else { throw error }
-      let places: [LocationReport] = port.flatMap(client.daemon.locate).filter {
+      let places: [LocationReport] = port.flatMap { client.daemon.locate($0) }.filter {
         $0.kind == .container
       }
       guard let other: PeerName = places.first(where: { !$0.local })?.host else { throw error }
