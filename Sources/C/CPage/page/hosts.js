@@ -34,7 +34,7 @@ function drawHost(host, { x, y, degrees }, count) {
     svg("title", {}, `${host.title}: ${summary}`),
     svg("circle", { cx: x, cy: y, r: isSmall ? 11 : Math.min(7, 400 / count) }),
     svg("text", { ...place, class: isSmall || route.host === host.title ? "name" : "" },
-      cut(host.title, isSmall ? 18 : 11)));
+      cut(host.title, isSmall ? 18 : 10)));
 }
 
 function drawMesh(hosts, paths) {

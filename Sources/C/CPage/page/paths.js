@@ -28,7 +28,7 @@ function describe(connections) {
       best.path?.advice ?? best.problem,
       best.state === "established"
         && joined([best.overlay, cipher, best.underlay === "kernel" && "kernel fast path"]),
-      best.overlay === "sleeve" && best.overlay_reason,
+      best.overlay === "sleeve" && !best.encrypted && best.overlay_reason,
     ], "; "),
   };
 }
@@ -38,8 +38,10 @@ function pathsFrom(host, byName, connections) {
   for (const one of connections ?? []) {
     entry(reports, one.peer?.name ?? one.address, () => []).push(one);
   }
-  return [...reports].map(([name, all]) => {
+  return [...reports].flatMap(([name, all]) => {
     const to = byName.get(name) ?? { title: all[0]?.peer?.nickname || name };
+    // The other end's report is newer than the topology.
+    if (!connections && to.snapshot) return [];
     const isUp = host.links.has(name) && to.links?.has(host.name);
     const path = all.length > 0 ? describe(all) : { state: isUp ? "connected" : "down" };
     const tint = ["direct", "connected"].includes(path.state) ? "good"
@@ -49,7 +51,7 @@ function pathsFrom(host, byName, connections) {
   });
 }
 
-/** Returns a path for each direction, worst first. */
+/** Returns the paths as each host sees them, worst first. */
 export function clusterPaths({ hosts, state }) {
   const byName = new Map(hosts.map((host) => [host.name, host]));
   return hosts.filter((host) => host.links)

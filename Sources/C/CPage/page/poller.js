@@ -9,16 +9,14 @@ const REQUEST_COUNT_MAX = 4;
 /** A host is polled every 2 s, or less often to stay within this rate for the whole cluster. */
 const SNAPSHOTS_PER_SECOND = 6;
 
-class ConnectionError extends Error {}
-
 /** Throws an error whose message is meant for the user. */
 export async function request(path, parameters = {}) {
   const response = await fetch(`${path}?${new URLSearchParams(parameters)}`, {
     headers: { Authorization: `Bearer ${sessionStorage.getItem("token")}` },
-    signal: AbortSignal.timeout(parameters.host ? 30000 : 5000),
+    signal: AbortSignal.timeout(path === "state" ? 5000 : 30000),
   }).catch(() => null);
-  if (!response) throw new ConnectionError("weftd does not answer");
-  if (response.status === 401) throw new ConnectionError("open the URL that `weft ui` prints now");
+  if (!response) throw new Error("weftd does not answer");
+  if (response.status === 401) throw new Error("open the URL that `weft ui` prints now");
   const body = await response.json().catch(() => null);
   if (response.ok && body) return body;
   throw new Error(body?.error ?? `weftd's answer is unreadable (status ${response.status})`);
@@ -70,14 +68,20 @@ export class Poller {
     this.onChange();
   }
 
+  #host({ name, nickname }) {
+    const host = entry(this.hosts, name, () => ({ name, due: 0, everLinked: new Set() }));
+    host.title = nickname || name || (host.snapshot?.hostName ?? "this host");
+    return host;
+  }
+
   #updateHosts() {
     const peers = this.state.hosts.length > 0 ? this.state.hosts : [{ name: "", links: [] }];
+    for (const member of this.hosts.get(peers[0].name)?.snapshot?.peers ?? []) this.#host(member);
     for (const host of this.hosts.values()) host.links = null;
-    peers.forEach(({ name, nickname, links }, index) => {
-      const host = entry(this.hosts, name, () => ({ name, due: 0, everLinked: new Set() }));
-      host.title = nickname || name || (host.snapshot?.hostName ?? "this host");
+    peers.forEach((peer, index) => {
+      const host = this.#host(peer);
       host.isLocal = index === 0;
-      host.links = new Set(links.map((other) => peers[other].name));
+      host.links = new Set(peer.links.map((other) => peers[other].name));
       for (const other of host.links) host.everLinked.add(other);
     });
     for (const host of this.hosts.values()) {
@@ -105,7 +109,7 @@ export class Poller {
       this.#record(host, { ...snapshot, time: performance.now() }, undefined);
     } catch (error) {
       // If weftd itself is gone, the page keeps its last data.
-      if (!(error instanceof ConnectionError)) this.#record(host, undefined, error.message);
+      if (!this.error) this.#record(host, undefined, error.message);
     }
     host.isBusy = false;
     host.due = performance.now() + 1000 * Math.max(1, this.hosts.size / SNAPSHOTS_PER_SECOND);

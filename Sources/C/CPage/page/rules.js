@@ -29,7 +29,8 @@ function contains(subnet, address) {
 
 const namespaceOf = (policy) => policy.metadata.namespace ?? "default";
 const fullName = (policy) => `${namespaceOf(policy)}/${policy.metadata.name}`;
-const exactName = (endpoint) => endpoint.names?.find((name) => /^[\w.-]+$/.test(name));
+const exactName = ({ title, names = [] }) =>
+  [title, ...names].find((name) => names.includes(name) && /^[\w.-]+$/.test(name));
 
 function policyPeer(peer, { policy, source }) {
   const [role, name] = [roleOf(peer.labels), peer.kind !== "pod" && exactName(peer)];

@@ -6,7 +6,7 @@ import { html, tinted } from "./dom.js";
 import { link, route } from "./route.js";
 import { compareText } from "./values.js";
 
-const PAGE_LENGTH = 50;
+const PAGE_LENGTH = 25;
 
 const sortKey = (id, [title]) => `${id}.${title}`;
 

@@ -25,6 +25,8 @@ struct WebUISnapshot: Encodable {
   let kernelFrames: UInt64
   let receivedBytes: UInt64
   let drops: [DropReport]
+  /// Includes the members that are not connected.
+  let peers: [PeerReference]?
   let connections: [ConnectionReport]
   let containers: [Container]
   let flows: CompactFlowTable
@@ -39,6 +41,7 @@ struct WebUISnapshot: Encodable {
     let status: StatusReport = await service.status()
     (hostName, version, uptimeSeconds) = (status.hostName, status.version, status.uptimeSeconds)
     (problems, frames) = (status.problems, status.frames)
+    peers = status.mesh?.paths?.map(\.peer)
     kernelFrames = status.fastPath?.carried ?? 0
     receivedBytes = status.ports.reduce(0) { $0 &+ $1.receivedBytes }
     drops = status.drops.filter { $0.frames > 0 }
