@@ -137,8 +137,8 @@ struct ConnectionTracer {
     diagnosis.add(
       .note, "name",
       client.isLocal
-        ? "\(client.title) has not resolved \(domain) to an external IPv4 address yet; addresses of "
-          + "the overlay and the host need a selector or an ipBlock"
+        ? "\(client.title) has not resolved \(domain) to an external IPv4 address yet; addresses "
+          + "of the overlay and the host need a selector or an ipBlock"
         : "only the host of \(client.title) knows the addresses of \(domain); run `weft why` there")
     return false
   }

@@ -270,7 +270,7 @@ package final class DomainEgressController: Component {
       return []
     }
     return [
-      "egress by name has reached its limit of \(ResolvedNameCache.capacity) addresses for \(names),"
+      "egress by name is at its limit of \(ResolvedNameCache.capacity) addresses for \(names),"
         + " so the oldest expire early; lower dns.egress_grace_seconds, or use an ipBlock"
     ]
   }

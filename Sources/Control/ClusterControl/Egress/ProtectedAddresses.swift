@@ -13,6 +13,9 @@ struct ProtectedAddresses: Equatable {
   /// `local` has the addresses of the host and of its containers' secondary interfaces.
   init(_ view: ClusterView, ranges: [IPv4Prefix], local: [UnderlayAddress]) {
     (addresses, prefix) = (Set(local), view.prefix)
+    // The metadata services of AWS, Google Cloud and Alibaba Cloud that are not link-local.
+    let metadata: [String] = ["fd00:ec2::254", "fd20:ce::254", "100.100.100.200"]
+    addresses.formUnion(metadata.compactMap { UnderlayAddress($0) })
     let members: [ContainerRecord] = view.homes.flatMap(\.hostRecord.members) + view.ports.values
     let overlay: [IPv4Prefix] = members.flatMap(\.prefixes) + view.services.compactMap(\.prefix)
     subnets.formUnion((ranges + overlay).map { IPv4Prefix($0.network, clamping: $0.length) })
