@@ -86,6 +86,18 @@ import Testing
     #expect(isDirect(network) && path(network)?.route.remote == MachineNetwork.address(3))
   }
 
+  @Test func newSessionStillAcceptsTheFramesOfThePath() throws {
+    var network = join(internet: { $0.siteOfHost[3] = 2 })
+    let link = network.read(3)?.directLinks.values.first?.neighbour.sleeve
+    let key = try #require(link?.security?.sealing)
+    network.connect(2, to: 3)
+    let hasGap = network.run(atMost: .seconds(1)) {
+      $0.read(2)?.mergingDirectLinks { _ in true }.opens(key, from: 3, .sleeve) != true
+    }
+    network.run(for: .seconds(2))
+    #expect(!hasGap && network.read(2)?.directLinks == [:])
+  }
+
   @Test func nobodyIsProbedWithoutEncryptionOrDiscovery() {
     for network in [
       join(options: { $0.password = nil }), join(options: { $0.hasDiscovery = false }),

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import Inet
+import Sealing
 
 extension MeshForwardingState {
   /// An encrypted sleeve link to a peer without a TCP session. The topology omits such links.
@@ -20,6 +21,14 @@ extension MeshForwardingState {
     var merged: MeshForwardingState = self
     let connected = Set<PeerName>(neighbours.map(\.name))
     var routes: [PeerName: Peer] = Dictionary(peers.map { ($0.name, $0) }) { $1 }
+    // A new neighbour's link still accepts the frames in flight on the direct link.
+    for (index, one) in neighbours.enumerated() {
+      guard let key = directLinks[one.name]?.neighbour.sleeve?.security?.openings.first,
+        let own = one.sleeve?.security, own.suite == key.suite, own.openings.count == 1,
+        own.openings[0].identifier != key.identifier
+      else { continue }
+      merged.neighbours[index].sleeve?.security?.openings.append(key)
+    }
     for (name, link) in directLinks where !connected.contains(name) {
       var peer: Peer = routes[name] ?? Peer(name: name, shortID: nil, nextHop: nil, broadcast: [])
       var neighbour: Neighbour = link.neighbour

@@ -34,7 +34,11 @@ extension MeshStateMachine {
   // MARK: The set of peers
 
   private mutating func reconcileDirectPeers() {
-    for (name, peer) in direct.peers {
+    for name in forwarding.directLinks.keys
+    where direct.peers[name] == nil && sessionOfPeer[name] == nil {
+      removeDirectPeer(name)
+    }
+    for (name, peer) in direct.peers.sorted(by: { $0.key < $1.key }) {
       let known: PeerDescription? = topology.peers[name]
       let hasRestarted: Bool = known.map { $0.uid != 0 && $0.uid != peer.uid } ?? false
       let hasGossip: Bool = known != nil && routes.all.unicast[name] != nil
@@ -72,8 +76,16 @@ extension MeshStateMachine {
   }
 
   private mutating func removeDirectPeer(_ name: PeerName) {
-    (direct.peers[name], direct.deadlines[name]) = (nil, nil)
-    publish(nil, to: name)
+    var link: MeshForwardingState.DirectLink?
+    // The peer keeps sending on the path until its end of a new session is registered.
+    if direct.peers[name]?.path != nil, sessionOfPeer[name] != nil {
+      link = forwarding.directLinks[name]
+      link?.neighbour.chosen = nil
+      link?.neighbour.sleeve?.security?.sealing = nil
+    }
+    direct.peers[name] = nil
+    direct.deadlines[name] = link == nil ? nil : now.advanced(by: .seconds(2))
+    publish(link, to: name)
   }
 
   private mutating func renewCandidates() {
@@ -87,7 +99,9 @@ extension MeshStateMachine {
   // MARK: Timers
 
   private mutating func advanceDirectPeer(_ name: PeerName) {
-    guard var peer: DirectPeer = direct.peers.removeValue(forKey: name) else { return }
+    guard var peer: DirectPeer = direct.peers.removeValue(forKey: name) else {
+      return removeDirectPeer(name)
+    }
     var deadline: MeshInstant? = advanceSessions(of: &peer, name)
     if (peer.path?.downSince?.advanced(by: directPatience)).isDue(now)
       || peer.sessions.current == nil

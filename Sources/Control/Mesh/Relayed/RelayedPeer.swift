@@ -64,7 +64,8 @@ struct RelayedPeer: Sendable {
   private var currentExpiry: MeshInstant?
   private var previous: (key: FrameKey, until: MeshInstant)?
   private var timeout: Duration = timeoutMin
-  private var keyIdentifier: UInt8 = 0
+  /// Starts apart from the IDs of a neighbour's link, which inherits a direct link's receive key.
+  private var keyIdentifier: UInt8 = 63
   private let timeoutMax: Duration
 
   init(timeoutMax: Duration = .seconds(8)) { self.timeoutMax = timeoutMax }
