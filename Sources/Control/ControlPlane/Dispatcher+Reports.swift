@@ -90,7 +90,7 @@ extension Dispatcher {
     guard let mesh = meshReport() else { return nil }
     var summary = MeshSummaryReport(mesh)
     summary.membership = members?.report(in: mesh)
-    // Hosts that have left the topology are known as members or, without keys, as owners of addresses.
+    // Disconnected hosts are known as members or, without keys, as owners of addresses.
     let known: [PeerReference] =
       (try? members?.hosts(in: mesh))?.filter { $0.state == .member }
       .map { PeerReference(name: $0.name, nickname: $0.nickname) }

@@ -28,7 +28,7 @@ struct BugReportCollector {
     "network.txt": [
       "ip -d -s address", "ip route show table all", "ip rule", "ip -6 rule", "ip neighbour",
       "tc -s qdisc", "bpftool net", "cat /proc/net/snmp", "cat /etc/resolv.conf",
-      "sysctl -a -r ip_forward|all.forwarding|[.]rp_filter|conntrack_(count|max)|bridge-nf|gc_thresh",
+      "sysctl -a -r all.forwarding|[.]rp_filter|conntrack_(count|max)|bridge-nf|gc_thresh",
     ],
     "firewall.txt": ["nft list ruleset", "iptables-legacy-save", "ip6tables-legacy-save"],
   ]
@@ -96,7 +96,11 @@ struct BugReportCollector {
   }
 
   private func runTool(_ words: [String]) -> String {
-    output(of: ChildProgram(words[0]), Array(words.dropFirst()))
+    guard let tool = ChildProgram(words[0]) else { return output(of: nil, []) }
+    guard let timeout = ChildProgram("timeout") else {
+      return output(of: tool, Array(words.dropFirst()))
+    }
+    return output(of: timeout, ["-s", "KILL", "20", tool.path] + words.dropFirst())
   }
 
   private func output(of program: ChildProgram?, _ arguments: [String]) -> String {

@@ -10,7 +10,7 @@ struct BugReportCommand: ParsableCommand {
     commandName: "bugreport",
     abstract: "Write an archive to attach to a bug report.",
     discussion: """
-      Collects this host's versions, configuration, status, doctor's findings, metrics, recent logs, \
+      Collects this host's versions, configuration, status, doctor's findings, metrics, logs, \
       interfaces, routes and firewall rules. Works without a running weftd, and sends nothing.
 
       The archive has no passwords, keys, tokens, packets or flow records. It does have the names \

@@ -35,10 +35,11 @@ struct SecretRedactor {
   /// The configuration as dotted keys, without comments and without values that may be secrets.
   var configuration: String {
     file.values.map { key, value in
+      let isInlineTable: Bool = value.contains("{")
       let isSafe: Bool =
         !Self.isSensitive(key) || key == "mesh.rekey_seconds"
         || file.texts(of: key).allSatisfy { Self.isPath($0, for: key) }
-      return "\(key) = \(isSafe ? value : Self.mark)\n"
+      return "\(key) = \(isSafe && !isInlineTable ? value : Self.mark)\n"
     }.joined()
   }
 

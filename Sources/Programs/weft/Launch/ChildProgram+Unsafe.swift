@@ -11,7 +11,7 @@ struct ChildProgram {
   /// POSIX_SPAWN_SETSID, which the Glibc module does not export.
   private static let ownSession: Int32 = 0x80
 
-  private let path: String
+  let path: String
 
   /// Searches `folders`, then `PATH`, then the system directories.
   init?(_ name: String, preferring folders: [String] = []) {

@@ -20,8 +20,14 @@ struct ResolverCheck {
 
   /// Returns the finding for a client that connects to a server by name.
   func sentence(client: String, server: String) -> String? {
-    guard UnderlayAddress(server) == nil, index.containers(withID: server).isEmpty,
-      let attachment = index.containers(called: client).flatMap(\.attachments).first,
+    guard UnderlayAddress(server) == nil, index.containers(withID: server).isEmpty else {
+      return nil
+    }
+    let clients: [ContainerIndex.Container] = index.containers(called: client)
+    if !clients.isEmpty, clients.allSatisfy(\.attachments.isEmpty) {
+      return "the resolv.conf of \(client) is checked only by `weft why` on that container's host"
+    }
+    guard let attachment = clients.flatMap(\.attachments).first,
       attachment.pod == nil, attachment.memif == nil, attachment.dpdk == nil,
       attachment.vlan == nil, let used: [IPv4Address] = nameservers(of: attachment),
       !used.contains(where: {
