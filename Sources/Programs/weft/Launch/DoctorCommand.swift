@@ -154,7 +154,7 @@ struct DoctorCommand: ParsableCommand {
     }
     return HostCheckResult(
       .firewall, .note, "traffic to \(peer) uses sleeve: \(connection.overlayReason)",
-      advice: "to use VXLAN, allow UDP port mesh.port + 1, or ESP if a password is set")
+      advice: "to use VXLAN, allow UDP port mesh.port + 1, or ESP with keys or a password")
   }
 
   private static func text(_ findings: [HostCheckResult]) -> String {
