@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Flows
-package import FoundationEssentials
-package import Reports
+import FoundationEssentials
+import Reports
 
 /// One host's part of the web UI. The page of another version may read it, so only add fields.
 struct WebUISnapshot: Encodable {
@@ -53,12 +53,6 @@ struct WebUISnapshot: Encodable {
         receivedBytes: port?.sentBytes)
     }
   }
-}
-
-extension API {
-  package static let pageSnapshot = APIRequest<Void, Data>(
-    .get, "/ui/snapshot", input: .empty, output: .bytes("application/json"),
-    summary: "Returns this host's part of the live page, in an internal format. Records flows.")
 }
 
 extension APIRoute where Service: ControlService & FlowMonitoringService {

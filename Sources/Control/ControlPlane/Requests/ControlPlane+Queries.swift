@@ -26,7 +26,7 @@ extension ControlPlane {
   package var peerAccess: PeerAccess { dispatcher.options.config.api.peerAccess }
 
   package nonisolated func sendQueryMessage(_ payload: [UInt8], to peer: PeerName) {
-    enqueue { $0.send(.peers(.sendGossip(QueryInbox.channel, payload, to: .peer(peer)))) }
+    enqueue { $0.send(.peers(.sendGossip(.queries, payload, to: .peer(peer)))) }
   }
 
   package func clusterHosts() -> ClusterHosts {

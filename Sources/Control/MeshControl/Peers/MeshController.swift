@@ -88,7 +88,7 @@ package final class MeshController: Component {
     wanted.workerCount = dependencies.engine.workerCount
     wanted.traversalPorts = TraversalPorts.range
     wanted.channels.insert(CrashGateways.channel)
-    wanted.channels.insert(QueryInbox.channel)
+    wanted.channels.insert(.queries)
     wanted.shortID = inherited.first?.network.source
     machine = MeshStateMachine(wanted, random: random)
     transport.setLimitsBySource(identity != nil)

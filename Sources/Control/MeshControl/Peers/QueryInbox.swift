@@ -4,6 +4,11 @@ package import ControlEvents
 package import Inet
 package import Mesh
 
+extension GossipChannel {
+  /// Carries only unicasts, and so has no state or digest.
+  package static let queries = GossipChannel("weft-queries")
+}
+
 /// Passes the messages of cluster queries to a consumer off the control plane's queue.
 package final class QueryInbox: Component {
   package enum Item: Sendable {
@@ -12,8 +17,6 @@ package final class QueryInbox: Component {
     case peersLost([PeerName])
   }
 
-  /// Carries only unicasts, and so has no state or digest.
-  package static let channel = GossipChannel("weft-queries")
   private static let payloadLengthMax: Int = 65 << 10
 
   /// Senders repeat the messages that an overflow drops.
@@ -29,7 +32,7 @@ package final class QueryInbox: Component {
 
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
     switch event {
-    case .heard(let message) where message.channel == Self.channel:
+    case .heard(let message) where message.channel == GossipChannel.queries:
       guard message.way == .unicast, connected.contains(message.source),
         message.payload.count <= Self.payloadLengthMax
       else { return }

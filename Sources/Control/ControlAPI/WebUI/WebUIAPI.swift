@@ -1,0 +1,10 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import FoundationEssentials
+package import Reports
+
+extension API {
+  package static let pageSnapshot = APIRequest<Void, Data>(
+    .get, "/ui/snapshot", input: .empty, output: .bytes("application/json"),
+    summary: "Returns this host's part of the live page, in an internal format. Records flows.")
+}
