@@ -116,6 +116,8 @@ import Testing
     #expect(running.underlay.copiesDSCP == file.underlay.copiesDSCP)
     running.underlay.copiesDSCP = before.underlay.copiesDSCP
     #expect(running.underlay == before.underlay && running.workers == before.workers)
+    #expect(running.api.peerAccess == file.api.peerAccess)
+    running.api.peerAccess = before.api.peerAccess
     #expect(running.api == before.api)
     #expect(running.mesh.peers == file.mesh.peers && running.mesh.port == before.mesh.port)
   }
