@@ -190,7 +190,7 @@ struct TrafficMonitor: ~Copyable {
         continue
       }
       if snapshot.hasIsolatedPorts,
-        !IsolateStage.reaches(port, frame, from: origin, memory, snapshot)
+        !IsolateStage.floods(to: port, frame, from: origin, memory, snapshot)
       {
         continue
       }

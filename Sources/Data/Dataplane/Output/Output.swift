@@ -256,7 +256,7 @@ struct OutputStage: ~Copyable {
       let next = Location(PortIndex(floodPorts[index]))
       guard next != origin else { continue }
       if hasIsolatedPorts,
-        !IsolateStage.reaches(next.port, frame, from: origin, io.memory, snapshot)
+        !IsolateStage.floods(to: next.port, frame, from: origin, io.memory, snapshot)
       {
         continue
       }

@@ -85,6 +85,25 @@ public enum IsolateStage {
     }
   }
 
+  /// Whether a port gets a copy of a flooded frame.
+  ///
+  /// An isolated port may answer only for its own addresses, so ARP probes for other addresses are
+  /// withheld. Every attach in the cluster sends such probes.
+  @inline(never)
+  static func floods(
+    to port: PortIndex, _ frame: Frame, from origin: Location, _ memory: borrowing FrameMemory,
+    _ snapshot: ForwardingSnapshot
+  ) -> Bool {
+    guard let own = snapshot.guard(of: port) else { return true }
+    let bytes: Span<UInt8> = memory.bytes(of: frame)
+    if bytes.count >= 42, bytes.loadUInt16(at: 12) == arp, bytes.loadUInt32(at: 28) == 0,
+      !snapshot.has(bytes.loadUInt32(at: 38), own.addresses)
+    {
+      return false
+    }
+    return reaches(port, frame, from: origin, memory, snapshot)
+  }
+
   /// Whether a port may receive a frame.
   @inline(never)
   static func reaches(
