@@ -5,7 +5,7 @@ internal import Forwarding
 /// Decides after each iteration whether the worker continues, pauses or sleeps.
 ///
 /// An idle worker first spins with growing pauses, because the next frame often arrives within
-/// microseconds, and then sleeps. It sleeps sooner after a large GSO packet: bulk transfers
+/// microseconds, and then sleeps. It sleeps sooner during a stream: bulk transfers
 /// tolerate wakeup latency, and their processes may need this core.
 struct IdlePolicy {
   enum Action: Equatable {
@@ -20,7 +20,7 @@ struct IdlePolicy {
 
   /// Empty iterations before sleeping: tens of microseconds with a few ports.
   static var emptyPollsMax: Int { 400 }
-  /// Empty iterations before sleeping after a large GSO packet. Each costs system calls.
+  /// Empty iterations before sleeping during a stream. Each costs system calls.
   static var emptyPollsAfterStreamMax: Int { 1 }
   /// The maximum number of CPU pause instructions between iterations.
   static var pausesMax: Int { 16 }
@@ -29,8 +29,7 @@ struct IdlePolicy {
     self.mode = mode
   }
 
-  /// Returns the action after an iteration that received `drawn` frames. `isStream` indicates a
-  /// large GSO packet.
+  /// Returns the action after an iteration that received `drawn` frames.
   mutating func step(after drawn: Int, isStream: Bool = false) -> Action {
     guard drawn == 0 else {
       (emptyPolls, wasStream) = (0, isStream)

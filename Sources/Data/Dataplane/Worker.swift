@@ -31,7 +31,7 @@ public struct Worker: ~Copyable {
   var heldCount = 0
   /// A wrapping counter that schedules periodic work.
   private(set) var iterationNumber: UInt32 = 0
-  /// The last iteration that received a large GSO packet.
+  /// The last iteration that received a burst of a stream.
   var streamIteration: UInt32 = 1 << 31
   private(set) var isStopping = false
   /// Receives the frames of AF_PACKET ports. Nil until the punt path is opened.
@@ -72,8 +72,8 @@ public struct Worker: ~Copyable {
   /// Free chunks, for tests and status.
   public var framesFree: Int { io.memory.freeCount }
 
-  /// Whether a GSO packet of at least 32 KiB arrived in the last 64 iterations. The window spans
-  /// the ACKs in between.
+  /// Whether a large GSO packet, or a batch of full frames from a packet socket, arrived in the
+  /// last 64 iterations. The window spans the ACKs in between.
   var carriesStream: Bool { iterationNumber &- streamIteration < 64 }
 
   /// Receives and processes one batch from every polled queue, then flushes the queues.
@@ -132,6 +132,8 @@ public struct Worker: ~Copyable {
         let bytes = path.draw(
           lane, into: &batch, memory: &io.memory, losses: io.ports.losses(of: slot))
         io.ports.recordReceived(TransmitCounts(count: batch.count, bytes: bytes), at: slot)
+        // Without GRO, a stream arrives as single datagrams.
+        if bytes >= 1 << 14, !batch.isGSO { streamIteration = iterationNumber }
         drawn &+= max(serve(slot, snapshot: snapshot), 1)
       }
     }
