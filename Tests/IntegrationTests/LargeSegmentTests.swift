@@ -33,7 +33,7 @@ extension RealHosts {
       """
 
     /// Configuring a non-AES sleeve cipher selects ESP.
-    @Test(.timeLimit(.minutes(5)), arguments: ["sleeve", "esp", "sockets"])
+    @Test(.timeLimit(.minutes(5)), arguments: ["sleeve", "ring", "esp", "sockets"])
     func sealedStreamsAreCutAndJoined(way: String) throws {
       try MeshBed.run { bed in
         for number in [1, 2] {
@@ -42,6 +42,7 @@ extension RealHosts {
             mesh: way == "esp" ? "cipher = \"secretbox\"" : "")
           var text = try String(contentsOfFile: host.configFile, encoding: .utf8)
           if way == "sockets" { text.replace("mode = \"automatic", with: "mode = \"socket") }
+          if way == "ring" { text.replace("[underlay]", with: "[underlay]\ntransmit_ring = true") }
           // Host 2 runs a worker on each core and receives GRO packets.
           if number == 2, host.place.core > 0 { text.replace("cores = [", with: "cores = [0, ") }
           try host.namespace.run("ethtool -K eth0 gro \(number == 2 ? "on" : "off")")
@@ -51,6 +52,7 @@ extension RealHosts {
         let (one, far) = (try bed.attach(1, to: bed.hosts[0]), try bed.attach(2, to: bed.hosts[1]))
         let said = [
           "sleeve": "faster than fastdp", "esp": " fastdp ", "sockets": "kernel's sockets",
+          "ring": "faster than fastdp",
         ]
         try eventually("\(way) is chosen", within: .seconds(20)) {
           try bed.hosts[0].sendQuery(["status", "connections"]).output.contains(said[way] ?? "")
@@ -58,6 +60,7 @@ extension RealHosts {
         try exchange(one, far, datagrams: "train", size: 1201)
         let status = try bed.hosts[0].status()
         #expect(status.fast_path?.carried == 0 && status.dropped("piecesMissing") == 0)
+        #expect(try usedRingSlots(of: bed.hosts[0]) == (way == "ring" ? 32 : 0))
         // Over the two streams, each packet must have averaged more than two segments.
         for (container, direction) in [(one, "tx"), (far, "rx")] {
           let count = try container.namespace.run(
@@ -65,6 +68,21 @@ extension RealHosts {
           #expect(Int(count.dropLast()) ?? .max < transferLength / 1400, "\(direction) \(count)")
         }
       }
+    }
+
+    /// Counts the slots of the daemon's transmit rings whose `tp_len` is set.
+    private func usedRingSlots(of host: TestHost) throws -> Int? {
+      let script = """
+        import os, sys
+        memory, used = os.open(f"/proc/{sys.argv[1]}/mem", os.O_RDONLY), 0
+        for line in open(f"/proc/{sys.argv[1]}/maps"):
+            start, end = (int(word, 16) for word in line.split()[0].split("-"))
+            if "socket:" in line and end - start == 2 << 20:
+                used += sum(any(os.pread(memory, 4, at + 4)) for at in range(start, end, 65536))
+        print(used, end="")
+        """
+      let process = try #require(host.weftd).id
+      return Int(try host.namespace.run(["python3", "-c", script, "\(process)"]))
     }
 
     @Test(.timeLimit(.minutes(5))) func aNarrowPathIsNoBlackHole() throws {

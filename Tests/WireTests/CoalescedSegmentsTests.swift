@@ -50,6 +50,10 @@ struct CoalescedSegmentsTests {
       run.layout.cut(&span, piece: piece, data: range, of: 701)
       #expect(pieces[piece].starts(with: header))
     }
+    var header = Array(pieces[0][..<run.layout.headerLength])
+    var advanced = header.mutableSpan
+    run.layout.advance(&advanced, by: 300)
+    #expect(pieces[1].starts(with: header))
   }
 
   @Test(arguments: [false, true], [false, true])

@@ -26,6 +26,8 @@ public final class Engine: Sendable {
     public var underlayMode = XDPMode.automatic
     /// The XDP attach mode of access ports.
     public var stationMode = XDPMode.automatic
+    /// Whether an AF_PACKET underlay sends encrypted streams from a `TransmitRing`.
+    public var usesTransmitRing: Bool = false
     /// Used when the first DPDK port is opened.
     public var dpdk = DPDKOptions()
 

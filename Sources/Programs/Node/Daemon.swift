@@ -357,6 +357,7 @@ package struct Daemon: Sendable {
     var options = Engine.Options(
       cores: cores, idle: configuration.workers.idle, frameCount: configuration.workers.frames)
     options.underlayMode = configuration.underlay.xdp
+    options.usesTransmitRing = configuration.underlay.usesTransmitRing
     options.stationMode = configuration.attachments.xdp
     options.dpdk.usesHugePages = configuration.dpdk.usesHugePages
     options.dpdk.memoryMebibytes = configuration.dpdk.memoryMebibytes

@@ -16,6 +16,9 @@ public struct DatagramEncryptor: ~Copyable {
   /// The number of datagrams that can still be encrypted.
   public var remainingCount: Int { Int(truncatingIfNeeded: end &- number) }
 
+  /// Whether `seal` writes the plaintext into the datagram before it encrypts.
+  public var copiesPlaintext: Bool { attributes.suite != .aes256gcm }
+
   /// Encrypts `text` into a datagram that already holds the sender's name.
   ///
   /// Returns false, writing nothing, if no sequence number is left or the datagram is not exactly

@@ -160,6 +160,25 @@ public struct OffloadHeaderOffsets: BitwiseCopyable, Sendable, Equatable {
     bytes.store(flags, at: transport &+ TCPLayout.flags)
   }
 
+  /// Turns the headers of a segment into those of the next segment with the same length and flags.
+  /// The partial checksum stays valid.
+  @_lifetime(bytes: copy bytes)
+  public func advance(_ bytes: inout MutableSpan<UInt8>, by segmentSize: Int) {
+    if !isIPv6 {
+      let identification: Int = network &+ IPv4Layout.identification
+      let checksum: Int = network &+ IPv4Layout.headerChecksum
+      let old: UInt16 = bytes.span.loadUInt16(at: identification)
+      let updated: UInt16 = InternetChecksum.updated(
+        bytes.span.loadUInt16(at: checksum), replacing: old, with: old &+ 1)
+      bytes.store(old &+ 1, at: identification)
+      bytes.store(updated, at: checksum)
+    }
+    guard !isUDP else { return }
+    let sequence: Int = transport &+ TCPLayout.sequence
+    let number: UInt32 = bytes.span.loadUInt32(at: sequence)
+    bytes.store(number &+ UInt32(truncatingIfNeeded: segmentSize), at: sequence)
+  }
+
   /// Updates the headers for a new payload length. Leaves a partial checksum.
   @inline(__always)
   @_lifetime(bytes: copy bytes)

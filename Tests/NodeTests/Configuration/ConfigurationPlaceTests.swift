@@ -97,6 +97,7 @@ import Testing
     #expect(
       changes.waiting == [
         "underlay.interface", "underlay.mode", "underlay.vxlan_port", "underlay.xdp",
+        "underlay.transmit_ring",
         "workers.cores", "workers.idle", "workers.frames", "api.socket", "api.address",
         "attachments.xdp",
         "store.path", "mesh.name", "mesh.nickname", "mesh.port", "mesh.listen", "mesh.cipher",
@@ -142,6 +143,7 @@ private let changedFiles = [
   ("underlay.vxlan_port", "vxlan_port = 8472\n", ""),
   ("underlay.xdp", "xdp = \"generic\"", "xdp = \"native\""),
   ("underlay.copy_dscp", "copy_dscp = true", "copy_dscp = false"),
+  ("underlay.transmit_ring", "transmit_ring = true", "transmit_ring = false"),
   ("workers.cores", "cores = [3, 1]", "cores = [1, 3]"),
   ("workers.idle", "idle = \"spin\"", "idle = \"adaptive\""),
   ("workers.frames", "frames = 4096", "frames = 8192"),

@@ -114,7 +114,7 @@ import Testing
         (completeFile + fileWithPorts + fileWithDPDK + fileWithKeys).contains("\(key.name) = "),
         "\(key.dottedName)")
     }
-    #expect(keys.count == 99)
+    #expect(keys.count == 100)
   }
 
   @Test func otherSpellingsOfTheSameTOMLMeanTheSame() throws {
@@ -122,7 +122,7 @@ import Testing
       text: """
         underlay = { 'interface' = 'wan', mode = "socket", "vxlan\\u005fport" = 0x2118, \
         xdp = "generic", \
-        copy_dscp = true }
+        copy_dscp = true, transmit_ring = true }
         log_level = '''trace'''
         datapath = 'segments'
         workers.cores = [ # the slow ones stay free
@@ -247,6 +247,7 @@ let completeFile = """
   vxlan_port = 8472
   xdp = "generic"
   copy_dscp = true
+  transmit_ring = true
 
   [workers]
   cores = [3, 1]

@@ -43,6 +43,9 @@ let wrongValuesByKey: [String: [WrongValue]] = [
   "underlay.copy_dscp": [
     .init("\"true\"", "\"true\" is text, not a boolean; write it without")
   ],
+  "underlay.transmit_ring": [
+    .init("\"true\"", "\"true\" is text, not a boolean; write it without")
+  ],
   "underlay.memif": memifSockets + [.init("\"@wire\"", "is abstract")],
   "underlay.dpdk": devices,
   "port.dpdk": devices,

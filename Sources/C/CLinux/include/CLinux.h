@@ -12,6 +12,7 @@
 #include "clinux_netlink.h"
 #include "clinux_segments.h"
 #include "clinux_threads.h"
+#include "clinux_transmit_ring.h"
 #include "cmemif.h"
 #include "cnetfilter.h"
 #include "crelay.h"

@@ -47,6 +47,13 @@ package final class UnderlaySchema: SectionSchema {
       underlay applies the containers' QoS marks.
       """)
 
+  package let usesTransmitRing: Setting<Bool> = Setting(
+    "transmit_ring", .flag, default: false,
+    help: """
+      Encrypts streams into memory that the NIC reads without a copy. Enable this only for a NIC \
+      with `tx-udp-segmentation`.
+      """)
+
   package let memif: Setting<String?> = Setting(
     "memif", .memifSocket(MemifName.acceptedPath, hasNamespace: false), unset: "none",
     help: "The socket that the underlay's memif client connects to. Required in mode `memif`.")

@@ -28,6 +28,13 @@ struct BorrowedBuffer: BitwiseCopyable {
     return unsafe start + range.lowerBound
   }
 
+  /// The source and the target may overlap.
+  @inline(__always)
+  mutating func copy(from offset: Int, to target: Range<Int>) {
+    unsafe address(of: target)
+      .update(from: address(of: offset..<(offset &+ target.count)), count: target.count)
+  }
+
   @inline(__always)
   @_lifetime(borrow self)
   func bytes(_ range: Range<Int>) -> Span<UInt8> {

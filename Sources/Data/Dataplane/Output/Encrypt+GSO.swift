@@ -54,7 +54,7 @@ extension EncryptStage {
     return true
   }
 
-  /// Encrypts segments from number `first` on into scratch memory and sends them as one UDP GSO
+  /// Encrypts segments from number `first` on into one buffer and sends them as one UDP GSO
   /// packet, without a chunk or outer headers for each. Returns the number of the next segment.
   ///
   /// Returns nil, doing nothing, if too few segments are left or the port is not a packet socket.
@@ -70,13 +70,15 @@ extension EncryptStage {
       (Int(UInt16.max) &- hop.outerLength) / size)
     let slot: UInt16 = io.ports.slot(for: hop.port)
     guard AFPacketTransmitter.isLongEnoughForUnderlay(count: count, size: size),
-      slot < PortTable.capacity, case .afPacket = io.ports.driver(of: slot),
+      slot < PortTable.capacity, case .afPacket(let driver) = io.ports.driver(of: slot),
       hop.outerLength &+ size <= io.ports.frameLengthMax(of: slot),
       let headers = io.memory.allocateFrame(length: hop.outerLength)
     else { return nil }
     let (input, sender): (BorrowedBuffer, SleeveFields) =
       (records.borrowed.buffer, SleeveFields(sender: snapshot.name))
-    var output: BorrowedBuffer = io.scratch.lend()
+    let ring: TransmitRing? = sealer.copiesPlaintext ? nil : driver.queue.ring
+    var output: BorrowedBuffer =
+      ring?.lend(count &* size, after: hop.outerLength) ?? io.scratch.lend()
     var (length, isEncrypted): (Int, Bool) = (0, true)
     for number in first..<(first &+ count) {
       let record: Range<Int> = records.write(number, from: io.memory)
@@ -170,6 +172,14 @@ private struct SleeveSegmenter {
     let frameStart: Int = data.lowerBound &- layout.headerLength
     let start: Int = frameStart &- SleeveRecordHeader.length
     var buffer: BorrowedBuffer = borrowed.buffer
+    // Only the first and the last segment have flags or lengths of their own.
+    if case nil = destination, number > 1, (number &+ 1) &* offload.segmentSize < offload.dataLength
+    {
+      buffer.copy(from: start &- borrowed.stride, to: start..<data.lowerBound)
+      var head = buffer.mutableBytes(frameStart..<data.lowerBound)
+      layout.advance(&head, by: offload.segmentSize)
+      return start..<data.upperBound
+    }
     var header = buffer.mutableBytes(start..<frameStart)
     SleeveRecordFields(
       source: source, destination: destination ?? SleeveRecordFields.partialChecksumDestination,

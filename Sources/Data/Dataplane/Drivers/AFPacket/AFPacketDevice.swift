@@ -17,8 +17,12 @@ final class AFPacketDevice: PortDevice {
       path.sockets = try PacketSockets.open(uplink: port.request, workerCount: engine.workerCount)
     }
     guard !path.sockets.isEmpty else { throw EngineFailure("the engine has no punt path") }
+    let usesRing: Bool =
+      engine.options.usesTransmitRing && port.request.kind == .underlay && path.takesUDP
     for sockets in path.sockets {
-      try port.add(AFPacketQueueOwner(port.request, sockets, supportsUDPGSO: path.takesUDP))
+      let ring: TransmitRing? = usesRing ? try TransmitRing(on: port.request) : nil
+      try port.add(
+        AFPacketQueueOwner(port.request, sockets, supportsUDPGSO: path.takesUDP, ring: ring))
     }
   }
 
@@ -35,20 +39,26 @@ final class AFPacketQueueOwner: QueueOwner {
   let capabilities: QueueCapabilities
   private let sockets: PacketSockets
   private let memory: QueueMemory<AFPacketQueue>
+  private let ring: TransmitRing?
 
-  init(_ request: PortRequest, _ sockets: PacketSockets, supportsUDPGSO: Bool) {
+  /// Takes ownership of the ring.
+  init(_ request: PortRequest, _ sockets: PacketSockets, supportsUDPGSO: Bool, ring: TransmitRing?)
+  {
     let (isUplink, isUnderlay) = (request.vlanRole == .uplink, request.kind == .underlay)
     // Use the other lane's socket: a socket never receives its own frames, but a bridging container
     // may send them back.
     let exit = AFPacketTransmitter.Egress(
       descriptor: sockets.descriptors[isUnderlay ? 1 : 0],
       interface: Int32(clamping: request.interfaceIndex), isUnderlay: isUnderlay,
-      supportsUDPGSO: supportsUDPGSO, tag: request.tag)
+      supportsUDPGSO: supportsUDPGSO, tag: request.tag, ring: ring)
+    self.ring = ring
     self.sockets = sockets
     capabilities = QueueCapabilities(
       descriptor: isUplink ? exit.descriptor : nil, receives: isUplink, takesGSO: true)
     memory = QueueMemory(AFPacketQueue(sockets, exit: exit, receives: isUplink))
   }
+
+  deinit { ring?.close() }
 
   var driver: QueueDriverDispatch { .afPacket(memory.handle) }
 

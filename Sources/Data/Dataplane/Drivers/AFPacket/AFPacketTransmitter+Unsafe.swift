@@ -23,6 +23,7 @@ struct AFPacketTransmitter: ~Copyable {
     let supportsUDPGSO: Bool
     /// The VLAN ID to insert, or 0 for untagged frames.
     let tag: UInt16
+    var ring: TransmitRing?
   }
 
   private static var vectorCountMax: Int { 512 }
@@ -68,7 +69,12 @@ struct AFPacketTransmitter: ~Copyable {
     message.offloads = Self.offloads(offload.layout, size: offload.segmentSize)
     message.frame_count = UInt32(truncatingIfNeeded: offload.segmentCount)
     end(&message, first: head, exit, &memory)
-    call(exit, &flush)
+    if let ring = exit.ring, unsafe ring.send(messages, vectors) {
+      flush.calls &+= 1
+      (vectorCount, messageCount) = (0, 0)
+    } else {
+      call(exit, &flush)
+    }
     memory.give(packet)
   }
 

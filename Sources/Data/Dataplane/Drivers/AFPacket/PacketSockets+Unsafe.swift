@@ -127,6 +127,8 @@ struct AFPacketQueue: ~Copyable, WorkerQueue {
   /// Nil unless the port is a VLAN uplink.
   private let inbox: UnsafeMutablePointer<AFPacketReceiver>?
 
+  var ring: TransmitRing? { exit.ring }
+
   /// `sockets` must outlive the queue.
   init(_ sockets: PacketSockets, exit: AFPacketTransmitter.Egress, receives: Bool) {
     self.exit = exit
