@@ -141,8 +141,9 @@ struct IsolateTests {
   }
 
   @Test(arguments: [(2, [2, 4]), (3, [3, 4]), (9, [4])])
-  func probesSkipIsolatedPortsWithoutTheAddress(host: UInt8, reached: [Int]) throws {
-    let probe = Self.changed(Self.from(0, "0.0.0.0").arpRequest(), at: 38, [10, 40, 2, host])
+  func probesSkipIsolatedPortsWithoutTheAddress(host: Int, reached: [Int]) throws {
+    let probe = Self.changed(
+      Self.from(0, "0.0.0.0").arpRequest(), at: 38, [10, 40, 2, UInt8(host)])
     let sent = try Self.bridge().pass(probe, into: port(0))
     #expect((0..<5).filter { sent[port($0)] == [probe] } == reached)
   }

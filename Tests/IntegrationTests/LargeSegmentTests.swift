@@ -57,6 +57,9 @@ extension RealHosts {
         try eventually("\(way) is chosen", within: .seconds(20)) {
           try bed.hosts[0].sendQuery(["status", "connections"]).output.contains(said[way] ?? "")
         }
+        // On a busy machine, TCP would otherwise size its GSO packets for a slow link.
+        try one.namespace.run(
+          "sysctl -q net.ipv4.tcp_congestion_control=reno net.ipv4.tcp_min_tso_segs=8")
         try exchange(one, far, datagrams: "train", size: 1201)
         let status = try bed.hosts[0].status()
         #expect(status.fast_path?.carried == 0 && status.dropped("piecesMissing") == 0)
