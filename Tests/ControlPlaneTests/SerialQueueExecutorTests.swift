@@ -32,10 +32,32 @@ import Testing
     let counter = Counter()
     await withCheckedContinuation { (done: CheckedContinuation<Void, Never>) in
       counter.executor.queue.async {
-        counter.assumeIsolated { $0.add() }
+        counter.executor.run { counter.assumeIsolated { $0.add() } }
         done.resume()
       }
     }
     #expect(await counter.count == 1)
+  }
+
+  @Test func anotherThreadEntersOnlyAnIdleActor() {
+    let counter = Counter()
+    var counts: [Int] = []
+    func look() {
+      counter.executor.runIfIdle { counts.append(counter.assumeIsolated { $0.count }) }
+    }
+    let (entered, mayLeave) = (DispatchSemaphore(value: 0), DispatchSemaphore(value: 0))
+    counter.executor.queue.async {
+      counter.executor.run {
+        entered.signal()
+        mayLeave.wait()
+        counter.assumeIsolated { $0.add() }
+      }
+    }
+    entered.wait()
+    look()
+    mayLeave.signal()
+    counter.executor.queue.sync {}
+    look()
+    #expect(counts == [1])
   }
 }

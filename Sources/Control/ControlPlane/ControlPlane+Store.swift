@@ -105,7 +105,7 @@ extension ControlPlane {
         // Run inline if the queue is idle: a request is waiting, and waking another thread adds a
         // fifth to the write latency.
         if isAwaited, let self {
-          self.executor.queue.sync { self.assumeIsolated { $0.saveFinished(problem: nil) } }
+          self.executor.queue.sync { @Sendable in self.enter { $0.saveFinished(problem: nil) } }
         }
       // A failure may be reported synchronously on the actor's queue, so `sync` would deadlock.
       case .failure(let error):

@@ -149,7 +149,8 @@ package actor ControlPlane {
       server.redirects = [DNSStatusReport.resolverAddress: HostRules.resolverBackend]
     }
     server.inheritedSockets = inherited?.ofHost ?? []
-    let egress = ControlPlaneEgressDelegate(control: self, logger: dependencies.logger)
+    let egress = ControlPlaneEgressDelegate(
+      control: self, allowed: dispatcher.cluster.egress.index, logger: dependencies.logger)
     do throws(NameServerError) {
       dispatcher.names?.begin(
         try NameServer(server, table: table, egress: egress) { [weak self] note in
@@ -269,33 +270,33 @@ package actor ControlPlane {
   /// Sets up the worker, netlink and timer event sources on the actor's queue.
   private func watch() {
     let queue = executor.queue
-    let timer = DeadlineTimer(on: queue) { [weak self] in
-      self?.assumeIsolated { $0.pass(.due) }
+    let timer = DeadlineTimer(on: queue) { @Sendable [weak self] in
+      self?.enter { $0.pass(.due) }
     }
     listening.timer = timer
     let hints = DispatchSource.makeReadSource(
       fileDescriptor: dependencies.engine.learnEventFD, queue: queue)
-    hints.setEventHandler {
-      self.assumeIsolated {
+    hints.setEventHandler { @Sendable in
+      self.enter {
         $0.dependencies.engine.clearLearnEventFD()
         $0.pass(.workersReported)
       }
     }
     let news = DispatchSource.makeReadSource(fileDescriptor: monitors.hostDescriptor, queue: queue)
-    news.setEventHandler { self.assumeIsolated { $0.takeHostEvents() } }
+    news.setEventHandler { @Sendable in self.enter { $0.takeHostEvents() } }
     let containerNews = DispatchSource.makeReadSource(
       fileDescriptor: monitors.containerDescriptor, queue: queue)
-    containerNews.setEventHandler { self.assumeIsolated { $0.takeContainerEvents() } }
+    containerNews.setEventHandler { @Sendable in self.enter { $0.takeContainerEvents() } }
     let second = DispatchSource.makeTimerSource(queue: queue)
     second.schedule(deadline: .now() + 1, repeating: 1, leeway: .milliseconds(100))
-    second.setEventHandler { self.assumeIsolated { $0.tick() } }
+    second.setEventHandler { @Sendable in self.enter { $0.tick() } }
     let minute = DispatchSource.makeTimerSource(queue: queue)
     minute.schedule(deadline: .now() + 60, repeating: 60, leeway: .seconds(1))
-    minute.setEventHandler { self.assumeIsolated { $0.pass(.minute) } }
+    minute.setEventHandler { @Sendable in self.enter { $0.pass(.minute) } }
     listening.sources = [hints, news, containerNews, second, minute]
     if let descriptor = monitors.ipsecDescriptor {
       let ipsecNews = DispatchSource.makeReadSource(fileDescriptor: descriptor, queue: queue)
-      ipsecNews.setEventHandler { self.assumeIsolated { $0.takeIPsecEvents() } }
+      ipsecNews.setEventHandler { @Sendable in self.enter { $0.takeIPsecEvents() } }
       listening.sources.append(ipsecNews)
     }
     for source in listening.sources { source.activate() }
@@ -384,7 +385,13 @@ package actor ControlPlane {
 
   /// Runs `body` asynchronously on the actor's queue, in FIFO order.
   nonisolated func enqueue(_ body: @escaping @Sendable (isolated ControlPlane) -> Void) {
-    executor.queue.async { self.assumeIsolated(body) }
+    executor.queue.async { self.enter(body) }
+  }
+
+  /// Enters the actor from a closure on its queue. That closure must be `@Sendable`, or it would
+  /// inherit the actor's isolation before it has the executor's lock.
+  nonisolated func enter(_ body: (isolated ControlPlane) -> Void) {
+    executor.run { assumeIsolated(body) }
   }
 
   /// Resolves hostnames on background threads.

@@ -31,8 +31,8 @@ package protocol DomainEgressEnforcer {
 /// Allows each container the addresses that it has resolved, as far as its egress rules list their
 /// names (docs/internals/decisions/050-egress-by-name.md).
 package final class DomainEgressController: Component {
-  private static let timeToLiveMax: UInt32 = 86_400
-  /// Further responses in the same second share one write to the store.
+  /// Further responses in the same second share one write to the store, as do all responses of
+  /// the following seconds while that rate lasts.
   private static let savesPerSecond: Int = 8
   /// How long the status reports a full cache.
   private static let problemSeconds: Int = 600
@@ -48,6 +48,7 @@ package final class DomainEgressController: Component {
   private let hasResolver: Bool
   private let ranges: [IPv4Prefix]
   private let graceSeconds: Int
+  private let allowedIndex: AllowedAddressIndex
   private var view = ClusterView()
   private var filters: [PortIndex: PortFilter] = [:]
   private var interfaces: [PortIndex: Interface] = [:]
@@ -67,6 +68,7 @@ package final class DomainEgressController: Component {
     hasResolver = options.names != nil
     ranges = options.names?.zone.ranges ?? []
     graceSeconds = options.names?.config.egressGraceSeconds ?? 0
+    allowedIndex = AllowedAddressIndex(graceSeconds: graceSeconds, wallClock: dependencies.wallClock)
     caches = ResolvedNameCache.restore(saved.resolvedNames)
   }
 
@@ -76,7 +78,7 @@ package final class DomainEgressController: Component {
     case .filters(let new): (filters, needsRules) = (new, true)
     case .attached: needsRules = true
     case .hostChanged, .containersChanged: isProtectedStale = true
-    case .second: (needsSweep, saveCount) = (true, 0)
+    case .second: (needsSweep, saveCount) = (true, hasUnsaved ? Self.savesPerSecond - 1 : 0)
     default: break
     }
   }
@@ -91,9 +93,11 @@ package final class DomainEgressController: Component {
     (needsRules, needsSweep) = (false, false)
   }
 
+  package var isSaveDue: Bool { hasUnsaved && saveCount < Self.savesPerSecond }
+
   /// Returns the changes that are due for the store, or all changes if `isFinal`.
   package func takeChanges(isFinal: Bool = false) -> [StoreChange] {
-    guard hasUnsaved, isFinal || saveCount < Self.savesPerSecond else { return [] }
+    guard isFinal ? hasUnsaved : isSaveDue else { return [] }
     (hasUnsaved, saveCount) = (false, saveCount + 1)
     defer { caches = caches.filter { !$1.expiries.isEmpty } }
     return Array(caches.keys).flatMap { caches[$0]?.takeChanges(of: $0) ?? [] }
@@ -123,6 +127,7 @@ package final class DomainEgressController: Component {
         member: member, rules: rules, allowed: old?.allowed ?? [:], evictedAt: old?.evictedAt)
       if rules != old?.rules { updateAddresses(at: port, enforcer) }
     }
+    let previous: [IPv4Address: [PortIndex]] = clients
     clients = [:]
     let containers = Dictionary(grouping: members.keys, by: enforcer.namespace(of:))
     for (namespace, ports) in containers {
@@ -132,6 +137,7 @@ package final class DomainEgressController: Component {
         }
       }
     }
+    allowedIndex.removeClients { Set(clients[$0] ?? []) != Set(previous[$0] ?? []) }
     enforcer.setEgressPolicies(clients.compactMapValues { policy(of: $0, observed: observed) })
   }
 
@@ -148,6 +154,7 @@ package final class DomainEgressController: Component {
 
   private func updateAddresses(at port: PortIndex, _ enforcer: some DomainEgressEnforcer) {
     guard let interface = interfaces[port] else { return }
+    allowedIndex.removeClients { clients[$0]?.contains(port) == true }
     let cache: ResolvedNameCache = caches[interface.member.mac] ?? ResolvedNameCache()
     let allowed: ResolvedAddresses = interface.rules.addresses(in: cache)
     guard allowed != interface.allowed else { return }
@@ -157,14 +164,20 @@ package final class DomainEgressController: Component {
 
   // MARK: Responses
 
+  package var index: AllowedAddressIndex { allowedIndex }
+
   /// Whether a response would allow nothing new.
   package func isKnown(_ resolved: ResolvedName, to client: IPv4Address) -> Bool {
     (clients[client] ?? []).compactMap { interfaces[$0] }.allSatisfy { interface in
       !interface.rules.names.contains(resolved.name)
-        || resolved.addresses.allSatisfy {
-          caches[interface.member.mac]?.expiries[.init(name: resolved.name, address: $0)] != nil
-        }
+        || resolved.entries.allSatisfy { caches[interface.member.mac]?.expiries[$0] != nil }
     }
+  }
+
+  /// Whether `allow` would remove no address, and thus take effect without a snapshot.
+  package func canAllowInPlace(_ resolved: ResolvedName, for client: IPv4Address) -> Bool {
+    !isProtectedStale
+      && (clients[client] ?? []).allSatisfy { hasRoom(for: resolved.addresses.count, at: $0) }
   }
 
   /// Allows the addresses of a response, at the latest with the next snapshot.
@@ -172,10 +185,10 @@ package final class DomainEgressController: Component {
     _ resolved: ResolvedName, for client: IPv4Address, _ enforcer: some DomainEgressEnforcer
   ) {
     updateProtected(enforcer)
-    let entries: [ResolvedNameCache.Entry] = resolved.addresses
-      .filter { protected?.contains($0) == false }.map { .init(name: resolved.name, address: $0) }
-    let expiry: Int =
-      dependencies.wallClock() + Int(min(resolved.timeToLive, Self.timeToLiveMax)) + graceSeconds
+    let entries: [ResolvedNameCache.Entry] = resolved.entries.filter {
+      protected?.contains($0.address) == false
+    }
+    let expiry: Int = allowedIndex.expiry(of: resolved)
     for port in clients[client] ?? [] {
       guard let mac = interfaces[port]?.member.mac else { continue }
       makeRoom(for: entries.count { caches[mac]?.expiries[$0] == nil }, at: port, enforcer)
@@ -193,11 +206,26 @@ package final class DomainEgressController: Component {
     }
   }
 
+  /// Adds a response to `index`. Call after `allow`, once its changes are in effect.
+  package func confirm(_ resolved: ResolvedName, for client: IPv4Address) {
+    let macs: [MACAddress] = (clients[client] ?? []).compactMap { interfaces[$0]?.member.mac }
+    for entry in resolved.entries {
+      let expiries: [Int] = macs.compactMap { caches[$0]?.expiries[entry] }
+      guard expiries.count == macs.count, let earliest = expiries.min() else { continue }
+      allowedIndex.set(entry, expiry: earliest, for: client)
+    }
+  }
+
+  private func hasRoom(for count: Int, at port: PortIndex) -> Bool {
+    guard count > 0, let interface = interfaces[port] else { return true }
+    let cached: Int = caches[interface.member.mac]?.expiries.count ?? 0
+    let used: Int = interface.allowed.values.reduce(0) { $0 + $1.count }
+    return cached + count <= ResolvedNameCache.capacity
+      && used + count <= ResolvedAddressTable.capacity
+  }
+
   private func makeRoom(for count: Int, at port: PortIndex, _ enforcer: some DomainEgressEnforcer) {
-    guard count > 0, let mac = interfaces[port]?.member.mac else { return }
-    let used: Int = interfaces[port]?.allowed.values.reduce(0) { $0 + $1.count } ?? 0
-    let isFull: Bool = (caches[mac]?.expiries.count ?? 0) + count > ResolvedNameCache.capacity
-    guard isFull || used + count > ResolvedAddressTable.capacity else { return }
+    guard !hasRoom(for: count, at: port), let mac = interfaces[port]?.member.mac else { return }
     caches[mac]?.evict(servers: enforcer.servers(of: port))
     interfaces[port]?.evictedAt = dependencies.wallClock()
     updateAddresses(at: port, enforcer)

@@ -65,6 +65,10 @@ package struct ResolvedNameCache: Equatable, Sendable {
   }
 }
 
+extension ResolvedName {
+  var entries: [ResolvedNameCache.Entry] { addresses.map { .init(name: name, address: $0) } }
+}
+
 extension DomainName {
   /// The name as policies spell it: in lower case, without the trailing dot.
   var policyText: String { description.dropLast().lowercased() }

@@ -74,7 +74,7 @@ extension ControlPlane {
     }
     let nanoseconds = Int(timeout.nanoseconds)
     executor.queue.asyncAfter(deadline: .now() + .nanoseconds(nanoseconds)) {
-      self.assumeIsolated { $0.giveUp(number) }
+      self.enter { $0.giveUp(number) }
     }
   }
 

@@ -42,6 +42,7 @@ package final class SecondaryInterfaceFirewall: Component {
     /// Whether the namespace has had a secondary interface, or Docker can add one while weftd is
     /// down.
     var isMultihomed: Bool = false
+    var hasDriverEndpoint: Bool = false
     var secondaryAddresses: [UnderlayAddress] = []
     /// Nil if unknown, as after a restart.
     var installed: ContainerFirewall?
@@ -80,7 +81,8 @@ package final class SecondaryInterfaceFirewall: Component {
   private var bindings: [PortIndex: Bindings] = [:]
   private var hostEnds: HostEndEnforcer
   private var egress = SecondaryEgressState()
-  /// Connections that add resolved addresses, by netnsid. Each closes after an idle second.
+  /// Connections that add resolved addresses, by netnsid. Each keeps its namespace alive, and so
+  /// closes after an idle second unless Docker will report the container's exit.
   private var resolving: [Int32: (netfilter: any ContainerNetfilter, isIdle: Bool)] = [:]
   private var hasReconciled: Bool = false
   private var filters: [PortIndex: PortFilter] = [:]
@@ -207,6 +209,7 @@ package final class SecondaryInterfaceFirewall: Component {
     }
     for id in changed {
       let previous: Namespace? = namespaces.removeValue(forKey: id)
+      resolving[id] = nil
       guard let ports = overlayPorts[id] else {
         if let previous, previous.isMultihomed, previous.installed?.isEmpty != true {
           uninstall(from: previous.references)
@@ -218,6 +221,7 @@ package final class SecondaryInterfaceFirewall: Component {
       namespace.isMultihomed =
         previous?.isMultihomed == true
         || ports.contains { attachments[$0]?.report.isDockerEndpoint == true }
+      namespace.hasDriverEndpoint = ports.contains { attachments[$0]?.isDockerEndpoint == true }
       namespaces[id] = namespace
       pendingScans.insert(id)
     }
@@ -431,6 +435,8 @@ extension SecondaryInterfaceFirewall {
     namespaces.values.flatMap(\.secondaryAddresses)
   }
 
+  package var isUpToDate: Bool { !needsCompiling }
+
   private func trackEgress(_ event: Event) {
     switch event {
     case .configured(let options) where !isConfigured:
@@ -439,7 +445,8 @@ extension SecondaryInterfaceFirewall {
     case .occupant(let port, nil): egress.forget(port)
     case .second:
       if egress.age() { needsCompiling = true }
-      resolving = resolving.filter { !$1.isIdle }.mapValues { ($0.netfilter, true) }
+      resolving = resolving.filter { !$1.isIdle || namespaces[$0]?.hasDriverEndpoint == true }
+        .mapValues { ($0.netfilter, true) }
     default: break
     }
   }
@@ -472,6 +479,7 @@ extension SecondaryInterfaceFirewall {
         try netfilter.add(addresses, to: set)
         namespaces[id]?.generation = namespace.generation.map { $0 + 1 }
       } catch {
+        resolving[id] = nil
         namespaces[id]?.installed = nil
         if namespace.error == nil { needsCompiling = true }
       }

@@ -5,7 +5,7 @@ public import Inet
 internal import NIOCore
 internal import Synchronization
 
-/// The owner's part of egress by name. The methods run on a server thread and must not block.
+/// The owner's part of egress by name. The methods run on a server thread and must be brief.
 public protocol DNSEgressDelegate: Sendable {
   /// Allows the client to connect to the addresses. The response is withheld until `completion` is
   /// called, and discarded if the argument is false.
