@@ -13,8 +13,8 @@ struct ProtectedAddresses: Equatable {
   /// `local` has the addresses of the host and of its containers' secondary interfaces.
   init(_ view: ClusterView, ranges: [IPv4Prefix], local: [UnderlayAddress]) {
     (addresses, prefix) = (Set(local), view.prefix)
-    // The metadata services of AWS, Google Cloud and Alibaba Cloud that are not link-local.
-    let metadata: [String] = ["fd00:ec2::254", "fd20:ce::254", "100.100.100.200"]
+    // The metadata services of AWS, Google Cloud, Alibaba Cloud and Azure that are not link-local.
+    let metadata: [String] = ["fd00:ec2::254", "fd20:ce::254", "100.100.100.200", "168.63.129.16"]
     addresses.formUnion(metadata.compactMap { UnderlayAddress($0) })
     let members: [ContainerRecord] = view.homes.flatMap(\.hostRecord.members) + view.ports.values
     let overlay: [IPv4Prefix] = members.flatMap(\.prefixes) + view.services.compactMap(\.prefix)
