@@ -46,7 +46,11 @@ extension ContainerFilterBuilder {
       view.containerEntries[client].map { filter(of: $0.member, host: $0.home.addresses) }
         ?? PortFilter()
     }
-    guard filters.contains(where: { $0.externalNames == .listed }) else { return nil }
+    func isRestricted(_ filter: PortFilter) -> Bool {
+      filter.externalNames == .listed
+        || view.kubernetes != nil && !DomainRules(filter.egress).names.isEmpty
+    }
+    guard filters.contains(where: isRestricted) else { return nil }
     return zip(clients, filters).map { client, filter in
       let known: IPv4Address? = resolvedNames[client]?.expiries
         .filter { $0.key.name == name && !$0.key.address.isIPv6 }
@@ -56,6 +60,11 @@ extension ContainerFilterBuilder {
       let rules: [FilterRule] = DomainRules(filter.egress).matching(name, at: nil)
       if rules.isEmpty, filter.externalNames == .listed {
         result.verdict.egress = .init(admits: false, rule: filter.egress.first { !$0.admits }?.name)
+      } else if view.kubernetes != nil {
+        if !result.verdict.egress.admits, let rule = rules.first(for: transport, port) {
+          result.verdict.egress = .init(
+            admits: false, rule: "\(rule.name): domainNames allow nothing for pods; use an ipBlock")
+        }
       } else if known == nil, let rule = rules.first(for: transport, port) {
         result.verdict.egress = .init(admits: true, rule: rule.name)
       }

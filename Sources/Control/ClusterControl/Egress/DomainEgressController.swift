@@ -68,7 +68,8 @@ package final class DomainEgressController: Component {
     hasResolver = options.names != nil
     ranges = options.names?.zone.ranges ?? []
     graceSeconds = options.names?.config.egressGraceSeconds ?? 0
-    allowedIndex = AllowedAddressIndex(graceSeconds: graceSeconds, wallClock: dependencies.wallClock)
+    allowedIndex = AllowedAddressIndex(
+      graceSeconds: graceSeconds, wallClock: dependencies.wallClock)
     caches = ResolvedNameCache.restore(saved.resolvedNames)
   }
 
@@ -288,9 +289,13 @@ package final class DomainEgressController: Component {
     guard hasResolver, view.kubernetes == nil else {
       let byName = Set(filters.values.map(\.egress)).filter { !DomainRules($0).names.isEmpty }
       guard let names = list(filters.filter { byName.contains($1.egress) }.keys) else { return [] }
+      let rules = Set(byName.joined().filter { !$0.domainNames.isEmpty }.map(\.name))
+      let reason: String =
+        view.kubernetes == nil
+        ? "this host has no resolver; set dns.domain"
+        : "pods use the cluster's DNS, whose responses Weft does not read; use an ipBlock"
       return [
-        "egress by name allows nothing for \(names), because they do not use Weft's resolver; "
-          + (view.kubernetes == nil ? "set dns.domain" : "use an ipBlock for pods")
+        "the names in \(rules.sorted().abridged ?? "") allow nothing for \(names): \(reason)"
       ]
     }
     let since: Int = dependencies.wallClock() - Self.problemSeconds
