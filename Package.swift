@@ -209,6 +209,7 @@ let lowerLayers: [Target] = [
   shim("CIntrinsics"),
   shim("CDPDK"),
   shim("CCommit"),
+  shim("CFanotify"),
   shim("CWatch"),
   shim("CPage"),
   shim("CSodium", linking: ["sodium"]),
@@ -255,7 +256,7 @@ let upperLayers: [Target] = [
   // Layer 4: the control plane and the host's network.
   module(
     "HostNetwork",
-    ["APICore", "CLinux", "CMnl", "Forwarding", "Inet", "Nftables", "Wire", logging]),
+    ["APICore", "CFanotify", "CLinux", "CMnl", "Forwarding", "Inet", "Nftables", "Wire", logging]),
   module("Transport", ["CLinux", "Inet", "Mesh", "Wire", nioCore, nioPosix, logging]),
   module("NameServer", ["CLinux", "DNS", "Inet", nioCore, nioPosix], settings: quick),
   module("APICore", ["Inet"]),
@@ -456,9 +457,9 @@ let upperTests: [Target] = [
     "ControlPlaneTests",
     [
       "ClusterControl", "Config", "ControlEvents", "ControlPlane", "ControlPlaneTestSupport",
-      "ControlTypes", "Forwarding", "HostControl", "HostNetwork", "IPAM", "Inet", "Laboratory",
-      "Mesh", "MeshControl", "Policy", "ReportText", "Reports", "Routing", "Store", "Transport",
-      logging,
+      "ControlTypes", "DNS", "Forwarding", "HostControl", "HostNetwork", "IPAM", "Inet",
+      "Laboratory", "Mesh", "MeshControl", "Policy", "ReportText", "Reports", "Routing", "Store",
+      "Transport", logging,
     ]),
   tests("StoreTests", ["Inet", "Store"], resources: [.copy("Fixtures")]),
   tests(

@@ -20,7 +20,7 @@ enum LayerRules {
         0, .shared,
         [
           "CXDP", "CSQLite", "CSodium", "CCiphers", "CLinux", "CPrograms", "CIntrinsics",
-          "CLaboratory", "CCurl", "CMnl", "CYAML", "CDPDK", "CCommit", "CWatch",
+          "CLaboratory", "CCurl", "CMnl", "CYAML", "CDPDK", "CCommit", "CWatch", "CFanotify",
           "CPage",
         ]
       ),

@@ -45,6 +45,8 @@ package actor ControlPlane {
   var ports = ConfiguredPortReconciler()
   /// When each network that podman is still creating counts as removed.
   var unstoredPodmanNetworks: [String: MeshInstant] = [:]
+  /// See `holdStart(ofContainerIn:)`.
+  var startGate: (gate: FileOpenGate, expiry: MeshInstant)?
 
   /// The dispatch sources and listeners that wake the actor.
   private struct EventSources {
@@ -200,6 +202,7 @@ package actor ControlPlane {
 
   private func rejectRequests() {
     isStopping = true
+    startGate = nil
     listening.watcher?.stop()
     listening.health?.serve([:]) { _ in }
     for continuation in waiting.values { continuation.resume(returning: .failure(.stopping)) }
@@ -349,6 +352,7 @@ package actor ControlPlane {
   /// Runs pending effects and rearms the deadline timer.
   func settle() {
     for effect in dispatcher.takeEffects() { run(effect) }
+    removeUnusedStartGate()
     listening.timer?.set(dispatcher.deadline, now: dependencies.clock())
   }
 

@@ -36,7 +36,7 @@ package actor ContainerWatcher {
   let engine: DockerEngineClient
   private let networks: NetworkDriver
   private let driverName: String
-  private let resolver: DockerDNSSettingsSync
+  let resolver: DockerDNSSettingsSync
   let fixed: StaticIPReservations
   private let stopped: StoppedContainerRecovery
   let links: NamespaceSymlinks

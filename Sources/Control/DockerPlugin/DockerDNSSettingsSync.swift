@@ -16,6 +16,8 @@ actor DockerDNSSettingsSync {
   /// The short IDs of containers that reach Weft's resolver only through the host.
   private var resolverClients: Set<String> = []
   private(set) var servers: [IPv4Address] = []
+  /// Where Docker keeps the resolv.conf of its containers, among other data.
+  private(set) var dataRoot: String = "/var/lib/docker"
   private var told: (servers: [IPv4Address], isAskedOnHost: Bool) = ([], false)
 
   init(_ service: any DockerPluginBackend, settings: String, engineSocket: String) {
@@ -29,6 +31,7 @@ actor DockerDNSSettingsSync {
     commandLine = DockerdCommandLine(pidFile: pidFile) ?? commandLine
     let path: String = commandLine.values(of: "--config-file").last ?? settings
     guard let file = try? JSONValue(file: path) else { return }
+    dataRoot = commandLine.values(of: "--data-root").last ?? file["data-root"].string ?? dataRoot
     let texts: [String] =
       commandLine.values(of: "--dns") + file["dns"].elements.compactMap(\.string)
     servers = texts.flatMap { $0.split(separator: ",") }.compactMap { IPv4Address(String($0)) }

@@ -73,8 +73,7 @@ package struct DockerPluginDispatcher: Sendable {
     case "NetworkDriver.EndpointOperInfo": return DockerPluginResponse.EndpointInfo()
     case "NetworkDriver.Join":
       if let answer = try await watch?.join(read()) { return answer }
-      try await networks.identify(read(), as: watch?.labels.container(joining: read()))
-      return try await networks.join(read(), in: scope)
+      return try await join(read(), in: scope)
     case "NetworkDriver.DeleteEndpoint":
       try await watch?.drop(endpoint: read())
       try await networks.delete(endpoint: read())
@@ -92,5 +91,16 @@ package struct DockerPluginDispatcher: Sendable {
     default: throw ServiceError(.notFound, "this version of Weft does not support \(path)")
     }
     return DockerPluginResponse.Empty()
+  }
+
+  private func join(
+    _ request: DockerPluginRequest.Endpoint, in scope: Scope
+  ) async throws -> DockerPluginResponse.Join {
+    let container: DockerLabelReader.StartingContainer? = await watch?.labels.container(
+      joining: request)
+    await networks.identify(request, as: container)
+    let response: DockerPluginResponse.Join = try await networks.join(request, in: scope)
+    await watch?.holdStart(of: container?.identifier, in: request.sandboxKey)
+    return response
   }
 }

@@ -437,6 +437,19 @@ extension SecondaryInterfaceFirewall {
 
   package var isUpToDate: Bool { !needsCompiling }
 
+  /// The ports with restricted names whose namespace Docker has yet to create.
+  package var portsAwaitingRedirect: [PortIndex] {
+    awaitedPorts.filter { filters[$0]?.externalNames ?? .all != .all }
+  }
+
+  /// Makes the next `reconcile` cover the awaited namespaces that exist by now.
+  package func findNewNamespaces(_ attachments: [PortIndex: ContainerAttachment]) {
+    for path in awaitedPorts.compactMap({ attachments[$0]?.interface.record.namespacePath })
+    where (try? dependencies.host.containerNamespace(at: path)) != nil {
+      needsGrouping = true
+    }
+  }
+
   private func trackEgress(_ event: Event) {
     switch event {
     case .configured(let options) where !isConfigured:
