@@ -2,6 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The servers and clients of Tests/Clients/egress. The first argument names a function."""
 
+import ctypes
 import ipaddress
 import itertools
 import os
@@ -11,8 +12,10 @@ import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from statistics import median, quantiles
 
 A, CNAME, AAAA = 1, 5, 28
+LIBC = ctypes.CDLL(None)
 ROTATION = itertools.count(int(ipaddress.ip_address("198.19.0.1")))
 
 
@@ -129,15 +132,73 @@ def hold(server, name, path):
         assert connection.recv(1) == b"x"
 
 
-def latency(server, count):
-    """Prints the median and the 99th percentile in microseconds."""
-    times = []
-    for _ in range(int(count)):
+def enter(namespace):
+    with open(namespace) as file:
+        assert LIBC.setns(file.fileno(), 0) == 0, f"cannot enter {namespace}"
+
+
+def alternate(count, namespaces, measure):
+    """Returns the measurements of two namespaces, taken in the order A B, B A, A B."""
+    results = [], []
+    for turn in range(int(count)):
+        for side in (turn % 2, 1 - turn % 2):
+            enter(namespaces[side])
+            results[side].append(measure())
+    return results
+
+
+def latency(server, name, count, *namespaces):
+    """Prints by how many µs the first namespace is slower at p99, and then the details."""
+
+    def measure():
+        time.sleep(0.0005)
         start = time.monotonic_ns()
-        resolve(server, "rotating.example.test")
-        times.append((time.monotonic_ns() - start) // 1000)
-    times.sort()
-    print(times[len(times) // 2], times[len(times) * 99 // 100])
+        resolve(server, name)
+        return (time.monotonic_ns() - start) // 1000
+
+    ours, base = (quantiles(times, n=100) for times in alternate(count, namespaces, measure))
+    print(
+        f"{ours[98] - base[98]:.0f} µs more at p99 ({ours[98]:.0f} against {base[98]:.0f};",
+        f"median {ours[49]:.0f} against {base[49]:.0f})",
+    )
+
+
+def use_one_core():
+    """With both ends of a stream on one core, the rate reflects all the work for its packets."""
+    os.sched_setaffinity(0, [min(os.sched_getaffinity(0))])
+
+
+def serve_sink(port):
+    use_one_core()
+    server, buffer = socket.create_server(("", int(port))), bytearray(1 << 20)
+    while True:
+        with server.accept()[0] as connection:
+            while connection.recv_into(buffer):
+                pass
+
+
+def stream(address, port, count, *namespaces):
+    """Prints the median ratio of the first namespace's rate to the second's, and the details."""
+    use_one_core()
+    block = bytes(1 << 20)
+
+    def send(connection, seconds):
+        start, length = time.monotonic(), 0
+        while (elapsed := time.monotonic() - start) < seconds:
+            length += connection.send(block)
+        return length * 8 / elapsed / 1e9
+
+    def measure():
+        with socket.create_connection((address, int(port)), 30) as connection:
+            send(connection, 0.01)  # slow start
+            return send(connection, 0.03)
+
+    ours, base = alternate(count, namespaces, measure)
+    low, middle, high = quantiles(one / other for one, other in zip(ours, base))
+    print(
+        f"{middle:.3f} times the rate (quartiles {low:.2f} and {high:.2f};",
+        f"{median(ours):.1f} against {median(base):.1f} Gbit/s)",
+    )
 
 
 globals()[sys.argv[1]](*sys.argv[2:])
