@@ -192,9 +192,6 @@ package struct NFTBatch {
       if let value = element.value, case .map(let field) = set.kind {
         parts.append(.data(2, constant(value, for: field)))
       }
-      if let seconds = element.timeoutSeconds {
-        parts.append(.bytes(4, (UInt64(seconds) * 1000).networkBytes()))
-      }
       return .nested(1, parts)
     }
   }

@@ -87,8 +87,6 @@ package struct NFTElement: Equatable, Sendable {
   let key: [NFTValue]
   let value: NFTValue?
   let verdict: NFTVerdict?
-  /// Only in a dynamic set.
-  package var timeoutSeconds: UInt32?
 
   /// `key` has one value for each field of the set's key.
   package init(_ key: [NFTValue], value: NFTValue? = nil, verdict: NFTVerdict? = nil) {

@@ -25,14 +25,12 @@ struct StartingPortGuard {
     defer { isInherited = false }
     waiting = waiting.filter { ports.contains($0.key) }
     guard let netfilter = connect() else { return }
-    // Each start renews the timeout of the table.
-    let hasNewPorts: Bool = ports.contains { waiting[$0] == nil }
     for port in ports where waiting[port] == nil {
       waiting[port] = (try? netfilter.runningBridgePorts()).map { ($0, 0) }
     }
     let sets: [Set<String>] = waiting.values.filter { $0.seconds < Self.secondsMax }.map(\.running)
     let wanted: Set<String>? = sets.first.map { sets.reduce($0) { $0.intersection($1) } }
-    guard isInherited || hasNewPorts || wanted != installed else { return }
+    guard isInherited || wanted != installed else { return }
     do {
       try netfilter.blockBridgePorts(except: wanted)
       installed = wanted

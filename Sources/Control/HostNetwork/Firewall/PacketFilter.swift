@@ -55,6 +55,7 @@ package final class KernelPacketFilter: PacketFilter {
     for family in [NFTFamily.inet, .bridge] {
       try? netlink.commit(NFTCommand.removeTable, to: NFTTable(family, "weft_secondary"))
     }
+    try? netlink.commit(NFTCommand.removeTable, to: StartingPortTable.table)
   }
 
   package func protect(_ rules: HostRules) {

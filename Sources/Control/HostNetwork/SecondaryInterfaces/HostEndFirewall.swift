@@ -72,7 +72,6 @@ package protocol HostEndNetfilter: AnyObject {
   func filteredNamespaces() throws(HostNetworkError) -> [NamespaceReference]
   /// Returns the names of Docker's bridge ports whose containers have their interface.
   func runningBridgePorts() throws(HostNetworkError) -> Set<String>
-  /// Drops the IP packets of Docker's other bridge ports, including future ones, for a minute.
-  /// Nil ends that.
+  /// Drops the IP packets of Docker's other bridge ports, including future ones. Nil ends that.
   func blockBridgePorts(except running: Set<String>?) throws(HostNetworkError)
 }

@@ -64,14 +64,7 @@ final class KernelHostEndNetfilter: HostEndNetfilter {
   }
 
   func blockBridgePorts(except running: Set<String>?) throws(HostNetworkError) {
-    guard let running else { return try update(StartingPortTable.table, to: .init()) }
-    var routing = try NetlinkSocket()
-    var gateways: [UnderlayPrefix] = []
-    if let bridge: Link = try routing.link(named: StartingPortTable.gatewayBridge) {
-      gateways = try routing.underlayAddresses(of: bridge.index).map(\.prefix)
-    }
-    try update(
-      StartingPortTable.table, to: StartingPortTable.builder(except: running, gateways: gateways))
+    try update(StartingPortTable.table, to: running.map(StartingPortTable.builder) ?? .init())
   }
 
   private static func isValidComment(_ text: String) -> Bool {
