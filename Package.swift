@@ -262,7 +262,7 @@ let upperLayers: [Target] = [
   module("APICore", ["Inet"]),
   module("Reports", ["APICore", "Inet"]),
   module("ReportText", ["Inet", "Policy", "Reports"]),
-  module("Policy", ["APICore", "CYAML", "Inet"]),
+  module("Policy", ["APICore", "CYAML", "Inet", "TOML"]),
   module("Flows", ["APICore", "Inet", "Policy", "Reports"]),
   module("Queries", ["Inet", "Reports"]),
   module("PolicyRules", ["APICore", "Inet", "Policy", "Routing"]),

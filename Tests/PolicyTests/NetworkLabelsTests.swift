@@ -36,6 +36,23 @@ import Testing
     #expect(declaration?.hasPolicy == true && declaration?.service == nil)
   }
 
+  @Test(arguments: [
+    "weft.alow", "Weft.Allow", "weft_allow", "wfet.allow", "weft.allowed", "weft.ingress",
+    "weft.allow: db", "weft.allow ",
+  ])
+  func aMisspeltKeyClosesTheContainerUnlessItIsTheImages(key: String) {
+    let labels = [key: "db"]
+    let declaration = ContainerDeclaration(name: "c", labels: labels, image: [:])
+    #expect(declaration?.error?.contains("weft.allow instead") == true)
+    #expect(ContainerDeclaration.relevantKeys(of: labels) == [key])
+    #expect(ContainerDeclaration(name: "c", labels: labels, image: labels) == nil)
+  }
+
+  @Test(arguments: ["", "weft", "weft.own", "weft.proxy", "weft.server", "west.service", "allow"])
+  func otherKeysAreOrdinaryLabels(key: String) {
+    #expect(ContainerDeclaration(name: "c", labels: [key: "x"], image: [:]) == nil)
+  }
+
   @Test func labelsOfAnImageCountOnlyIfTheRequestRepeatsThem() {
     let image = [
       "weft.service": "80", "com.docker.compose.service": "web", "weft.own": "1 weft.service",

@@ -52,26 +52,11 @@ struct ContainerCreateInterceptor {
     guard let request = ContainerCreateRequest(target: message.head.target, body: message.content)
     else { return nil }
     do { _ = try NetworkLabels(request.labels) } catch { throw ProxyError(400, error.description) }
-    try Self.checkSpelling(of: request.labels.keys.sorted())
     if let rewritten = try attach(request, of: message) { return rewritten }
     guard let key = NetworkLabels.Key.allCases.first(where: { request.labels[$0.rawValue] != nil })
     else { return nil }
     let warning: String = "the label \(key.rawValue) has no effect without a Weft network"
     return RewrittenRequest(body: message.content, isJoining: false, warnings: [warning])
-  }
-
-  /// A misspelt policy label would leave the container unrestricted.
-  private static func checkSpelling(of keys: [String]) throws(ProxyError) {
-    for key in keys where key.utf8.count < 16 && NetworkLabels.Key(rawValue: key) == nil {
-      let given: String = key.lowercased()
-      guard given.hasPrefix("weft"),
-        let meant = NetworkLabels.Key.allCases.first(where: {
-          given.difference(from: $0.rawValue).count <= 2
-        })
-      else { continue }
-      throw ProxyError(
-        400, "unknown label \(key.debugDescription). Did you mean \(meant.rawValue)?")
-    }
   }
 
   private func attach(

@@ -45,7 +45,7 @@ package struct ContainerDeclaration: Codable, Hashable, Sendable {
     let inherited: Set<String> = Self.imageKeys(of: all, image: image)
     let own: [String: String] = all.filter { !inherited.contains($0.key) }
     let composed: String? = own[Self.composeServiceLabel]
-    let given: [String: String] = own.filter { NetworkLabels.Key(rawValue: $0.key) != nil }
+    let given: [String: String] = own.filter { NetworkLabels.Key(resembling: $0.key) != nil }
     if own[Self.namesLabel] == nil {
       imageNames = all[Self.namesLabel]?.split { $0 == "," || $0.isWhitespace }.prefix(64)
         .map { $0.prefix(255).lowercased() }
@@ -87,8 +87,9 @@ package struct ContainerDeclaration: Codable, Hashable, Sendable {
 
   /// The keys of `labels` whose origin matters, sorted.
   package static func relevantKeys(of labels: [String: String]) -> [String] {
-    (NetworkLabels.Key.allCases.map(\.rawValue) + [composeServiceLabel, namesLabel])
-      .filter { labels[$0] != nil }.sorted()
+    labels.keys.filter {
+      NetworkLabels.Key(resembling: $0) != nil || $0 == composeServiceLabel || $0 == namesLabel
+    }.sorted()
   }
 
   /// Nil if the container is closed.

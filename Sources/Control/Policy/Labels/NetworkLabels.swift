@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import APICore
+import TOML
 
 /// The parsed labels with which a container declares a service and a policy.
 package struct NetworkLabels: Equatable, Sendable {
@@ -12,6 +13,17 @@ package struct NetworkLabels: Equatable, Sendable {
 
     package init(_ direction: NetworkPolicy.Direction) {
       self = direction == .ingress ? .allow : .egress
+    }
+
+    /// The key that a text is or seems to mean, as `weft.alow`, `Weft_allow` or `weft.allow: db`.
+    init?(resembling text: String) {
+      let given: String = text.drop(while: \.isWhitespace).prefix(32).lowercased()
+      guard given.prefix(4).sorted() == "weft".sorted() else { return nil }
+      let word = String(
+        given.dropFirst(4).drop { !$0.isLetter }.prefix { $0 != ":" && !$0.isWhitespace })
+      let words: [String] = Self.allCases.map { String($0.rawValue.dropFirst("weft.".count)) }
+      guard let meant = nearestWord(to: word, among: words + ["ingress"]) else { return nil }
+      self.init(rawValue: "weft.\(meant == "ingress" ? "allow" : meant)")
     }
 
     fileprivate var accepted: String {
@@ -69,8 +81,13 @@ package struct NetworkLabels: Equatable, Sendable {
   /// A direction without an entry is unrestricted.
   package private(set) var rules: [NetworkPolicy.Direction: [LabelRule]] = [:]
 
-  /// Ignores all other keys.
+  /// Ignores unrelated keys. Throws for a misspelt key, which would leave a container unrestricted.
   package init(_ labels: [String: String]) throws(RequestValidationError) {
+    for text in labels.keys.sorted() where Key(rawValue: text) == nil {
+      guard let meant = Key(resembling: text) else { continue }
+      throw RequestValidationError(
+        "the label \(Self.quoted(text[...])) is unknown", accepted: "\(meant.rawValue) instead")
+    }
     for key in Key.allCases where labels[key.rawValue]?.utf8.count ?? 0 > Self.valueLengthMax {
       throw key.error("is longer than \(Self.valueLengthMax) bytes")
     }
