@@ -70,6 +70,24 @@ import Testing
     b.start(3, "web", ["weft.service": "80"])
     a.meet(b)
     #expect(a.services.first?.ports.first?.port == 80 && a.services == b.services)
+    b.pass(.occupant(PortIndex(3), nil))
+    a.meet(b)
+    #expect(a.services.first?.ports.first?.port == 81 && a.services == b.services)
+  }
+
+  @Test(arguments: [true, false])
+  func aPortIsPublishedWhileAnyReplicaAsksForIt(onOneHost: Bool) {
+    a.start(2, "web", ["weft.service": "80", "weft.publish": "443:80@\(b.name)"])
+    a.grant(100)
+    a.meet(b)
+    let mistaken = onOneHost ? a : b
+    mistaken.start(3, "web", ["weft.service": "80", "weft.publish": "443:80@typo"])
+    a.meet(b)
+    #expect(a.hostFrontends.isEmpty && b.hostFrontends.count == 1)
+    #expect(mistaken.parts.directory.problems.first?.contains("not published at typo") == true)
+    a.pass(.occupant(PortIndex(2), nil))
+    a.meet(b)
+    #expect(b.hostFrontends.isEmpty)
   }
 
   @Test func aHostCanDeclineToPublishForOthers() {

@@ -13,13 +13,28 @@ struct LabelService: Codable, Equatable {
   var allocatedAt: Int
   /// The values of `weft.service` and `weft.publish`.
   var labels: [String: String] = [:]
-  /// When `labels` first appeared, in Unix seconds. The newest labels win.
+  /// When `labels` first appeared, in Unix seconds. The newest labels of a replica win.
   var changedAt: Int = 0
   var project: String?
+  /// The entries of `weft.publish` of all replicas. Nil while the service has no replica.
+  var replicaEntries: [String]?
 
   var subnet: IPv4Prefix { address.subnetOfAddress }
   var id: String { Self.id(name, in: subnet) }
-  var published: [NetworkLabels.Port] { (try? NetworkLabels(labels))?.published ?? [] }
+
+  /// The ports that any replica publishes and the service has, beginning with those of `labels`.
+  var published: [NetworkLabels.Port] {
+    guard let newest = try? NetworkLabels(labels) else { return [] }
+    return newest.published
+      + (replicaEntries ?? []).compactMap(NetworkLabels.Port.init).filter {
+        !newest.published.contains($0) && newest.port(behind: $0) != nil
+      }
+  }
+
+  mutating func addReplicaEntries(_ entries: [String]) {
+    replicaEntries = Array(
+      Set(entries).union(replicaEntries ?? []).sorted().prefix(NetworkLabels.entryCountMax))
+  }
 
   /// Returns the name under which the service is listed, which no created service can have.
   static func id(_ name: String, in subnet: IPv4Prefix) -> String { "\(name)@\(subnet)" }
@@ -27,7 +42,9 @@ struct LabelService: Codable, Equatable {
   /// Resolves two announcements of one service in the same way on all hosts.
   func merged(with other: LabelService) -> LabelService {
     var result: LabelService = self
-    if labels != other.labels || changedAt != other.changedAt,
+    if (replicaEntries == nil) != (other.replicaEntries == nil) {
+      if replicaEntries == nil { result = other }
+    } else if labels != other.labels || changedAt != other.changedAt,
       (other.changedAt, other.text) > (changedAt, text)
     {
       result = other

@@ -106,10 +106,14 @@ struct LabelServiceRegistry {
         service.labels = isCurrent ? known.labels : wish.variants.first ?? [:]
         service.changedAt = known.changedAt
       }
+      service.replicaEntries = nil
+      service.addReplicaEntries(
+        wish.variants.flatMap { (try? NetworkLabels($0))?.published ?? [] }.map(\.description))
       own[id] = service
     }
     allocations = allocations.filter { wishes[$0.key] != nil && own[$0.key] == nil }
     all = own.merging(announced.map { ($0.id, $0) }) { $0.merged(with: $1) }
+    collectReplicaEntries(of: hosts)
     planServices(beside: created)
     if let local = hosts.first(where: \.isLocal) {
       trackExposure(of: local.hostRecord, beside: created, &outbox)
@@ -157,6 +161,7 @@ struct LabelServiceRegistry {
         used.contains(service.subnet) && !isNameWanted
         ? Self.lingerSeconds : Self.unusedLingerSeconds
       (own[id], vacantSince[id]) = time - since < limit ? (service, since) : (nil, nil)
+      own[id]?.replicaEntries = nil
     }
   }
 
@@ -178,6 +183,16 @@ struct LabelServiceRegistry {
 
   // MARK: Published ports
 
+  /// A lost host must not keep a port published that the other replicas have given up.
+  private mutating func collectReplicaEntries(of hosts: [ClusterView.HostEntry]) {
+    for id in all.keys { all[id]?.replicaEntries = own[id]?.replicaEntries }
+    for host in hosts where !host.isLocal && host.isReachable {
+      for service in host.hostRecord.labels?.services ?? [] {
+        if let entries = service.replicaEntries { all[service.id]?.addReplicaEntries(entries) }
+      }
+    }
+  }
+
   /// A host port goes to a created service, or else to the service that asked first.
   private mutating func planServices(beside created: some Sequence<BalancedService>) {
     var taken: [(port: PortMapping, owner: String)] = created.flatMap { service in
@@ -192,7 +207,7 @@ struct LabelServiceRegistry {
       var service = BalancedService(name: id)
       service.address = .address(one.address)
       service.ports = labels.ports.compactMap { PortMapping(rawValue: $0.mapping) }
-      for entry in labels.published where publishes(entry, of: id) {
+      for entry in one.published where publishes(entry, of: id) {
         guard let port = PortMapping(rawValue: entry.mapping) else { continue }
         guard let rival = taken.first(where: { $0.port.collides(with: port) })?.owner else {
           taken.append((port, id))
