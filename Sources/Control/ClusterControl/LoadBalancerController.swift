@@ -176,6 +176,13 @@ extension LoadBalancerController {
     return found
   }
 
+  /// The subnets in which services need an address of this host.
+  package var requiredSubnets: Set<IPv4Prefix> {
+    var hidden: ClusterView = catalog.view
+    hidden.own.addresses = []
+    return Set(reports.compactMap { BalancedServicePlan($0, in: hidden, gateway: nil).unexposed })
+  }
+
   private var publishers: [BalancedService] {
     publishing.sorted().compactMap { catalog.reports[$0]?.service }
   }

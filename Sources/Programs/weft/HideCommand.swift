@@ -14,7 +14,8 @@ struct HideCommand: ParsableCommand {
     discussion: """
       Undoes 'weft expose' for the given addresses, or for all. Prints the removed addresses in \
       the order given, separated by spaces and without prefix lengths. An address that the host \
-      does not have is not an error.
+      does not have is not an error. An address that a service or a named network needs is \
+      removed only if it is given.
 
       EXAMPLES
         weft hide
@@ -66,8 +67,16 @@ struct HideCommand: ParsableCommand {
     }
   }
 
+  private func hideAll(by client: ControlClient) throws(ControlClientError) -> AddressOwnerReport {
+    let report: AddressOwnerReport = try client.call(API.hide, request)
+    for kept in (try? client.call(API.listHostAttachments))?.flatMap(\.addresses) ?? [] {
+      StandardError.write("weft: kept \(kept), which a service or a named network needs")
+    }
+    return report
+  }
+
   private func hide(by client: ControlClient) throws(ControlClientError) -> AddressOwnerReport {
-    guard !addresses.isEmpty else { return try client.call(API.hide, request) }
+    guard !addresses.isEmpty else { return try hideAll(by: client) }
     let usual: IPv4Prefix? =
       addresses.contains(.defaultSubnet) ? try client.call(API.defaultSubnet) : nil
     let meant: [IPv4Prefix] = try client.call(API.listHostAttachments).flatMap(\.addresses).filter {

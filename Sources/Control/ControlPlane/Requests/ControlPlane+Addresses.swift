@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import ClusterControl
 internal import ControlEvents
 internal import Dispatch
 internal import Forwarding
@@ -197,8 +198,11 @@ extension ControlPlane {
     throw .stopping
   }
 
-  /// Removes the given overlay addresses from the host, or all if empty. Returns those removed.
-  package func hide(_ addresses: [IPv4Prefix]) async throws(ControlPlaneError) -> [IPv4Prefix] {
+  /// Removes the given overlay addresses from the host, or if empty all that nothing depends on.
+  /// Returns those removed.
+  package func hide(_ given: [IPv4Prefix]) async throws(ControlPlaneError) -> [IPv4Prefix] {
+    let addresses: [IPv4Prefix] = given.isEmpty ? dispatcher.dispensableHostAddresses : given
+    guard !addresses.isEmpty else { return [] }
     let hidden = Result { () throws(ControlPlaneError) in try dispatcher.hide(addresses) }
     settle()
     await awaitPacketFilter()
@@ -391,6 +395,20 @@ extension Dispatcher {
     defer { pass(.hostAddresses(hostPort.exposedAddresses)) }
     // Include addresses that weft0 already has, so that they are managed from now on.
     try hostPort.expose(prefixes)
+  }
+
+  /// The host's addresses, without those of services and the gateways of named networks.
+  fileprivate var dispensableHostAddresses: [IPv4Prefix] {
+    let exposed: [IPv4Prefix] = hostPort.exposedAddresses
+    let named: [IPv4Prefix] = networks?.reports.map(\.subnet) ?? []
+    let gateways: [IPv4Address] = containers.ports.compactMap { containers.report(of: $0)?.gateway }
+    var kept: Set<IPv4Address> = Set(gateways).filter { one in named.contains { $0.contains(one) } }
+    for subnet in cluster.balancer.requiredSubnets {
+      let inside: [IPv4Prefix] = exposed.filter { subnet.contains($0.address) }
+      let needed: IPv4Prefix? = inside.first { $0.length == subnet.length } ?? inside.first
+      if let needed { kept.insert(needed.address) }
+    }
+    return exposed.filter { !kept.contains($0.address) }
   }
 
   /// Removes the given overlay addresses from the host, or all if empty. Returns those removed.
