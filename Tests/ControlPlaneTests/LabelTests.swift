@@ -31,6 +31,22 @@ import Testing
     #expect(a.admits(3, port: 5432) && !a.admits(3, port: 22) && !a.admits(4, port: 5432))
   }
 
+  @Test func aNameThatHasNeverMatchedIsReported() {
+    func problems() -> [String] {
+      for _ in 0..<5 { a.meet(b) }
+      return a.parts.directory.problems
+    }
+    a.start(2, "db", ["weft.allow": "job, 192.0.2.1", "weft.egress": "example.com"])
+    b.start(4, "job", length: 24)
+    a.wait()
+    #expect(a.parts.directory.problems.isEmpty)
+    #expect(problems().map { $0.hasPrefix("the label weft.allow of db names 'job'") } == [true])
+    b.start(3, "job")
+    #expect(problems().isEmpty)
+    b.pass(.occupant(PortIndex(3), nil))
+    #expect(problems().isEmpty)
+  }
+
   @Test func aConnectionNeedsBothTheLabelAndTheAppliedPolicy() throws {
     a.start(2, "db", ["weft.allow": "web:1-2"])
     a.start(3, "web")

@@ -56,6 +56,7 @@ package final class ClusterStateReplicator: Component {
   private var localContainers: LocalContainers
   private var membership: MeshMembership
   private var labelServices: LabelServiceRegistry
+  private var unmatchedNames = UnmatchedLabelNames()
   /// The local host's contribution to the view.
   private var base = ClusterView()
   /// The last published view.
@@ -184,6 +185,7 @@ package final class ClusterStateReplicator: Component {
     case .peersForgotten(let peers): record(peers, arePresent: false)
     case .second:
       if labelServices.tick() { renew(&outbox) }
+      unmatchedNames.tick(view)
       if membership.endStartupGrace(at: now) && isAwake || pendingWork.activeSecondsLeft == 1 {
         renew(&outbox)
       }
@@ -335,6 +337,7 @@ package final class ClusterStateReplicator: Component {
       (pendingWork.wasInDoubt, pendingWork.wasAwake) = (isInDoubt, true)
       return outbox.send(.restrictions(.policiesInDoubt(isInDoubt)))
     }
+    unmatchedNames.viewChanged()
     guard isAwake else {
       // Withdraw the host record, which would go stale while idle.
       pendingWork.hostRecord.isWanted = false
@@ -499,7 +502,9 @@ extension ClusterStateReplicator {
 
   package var problems: [String] {
     let full = "the cluster has too many policies, services or labels; remove some"
-    let labels: [String] = hasLabels ? labelServices.problems(in: view) + view.labelProblems : []
+    let labels: [String] =
+      hasLabels
+      ? labelServices.problems(in: view) + view.labelProblems + unmatchedNames.problems : []
     return (pendingWork.overflow > 0 ? [full] + labels : labels)
       + [kubernetesReport?.problem].compactMap(\.self)
       + (pendingWork.refusal.seconds > 0 ? [pendingWork.refusal.problem] : [])

@@ -7,14 +7,9 @@ internal import Routing
 
 /// Compiles `weft.allow` and `weft.egress` for one cluster view.
 struct LabelFilterBuilder {
-  private struct Name: Hashable {
-    let text: String
-    let subnet: IPv4Prefix
-  }
-
   private let view: ClusterView
   /// Built at the first use.
-  private var addresses: [Name: [IPv4Address]]?
+  private var addresses: [ScopedName: [IPv4Address]]?
 
   init(_ view: ClusterView) { self.view = view }
 
@@ -101,7 +96,7 @@ struct LabelFilterBuilder {
       )
     }
     for subnet in subnets {
-      guard let found = containers(called: Name(text: name, subnet: subnet)) else { continue }
+      guard let found = containers(called: ScopedName(text: name, subnet: subnet)) else { continue }
       let service: LabelService? = view.labelServices[LabelService.id(name, in: subnet)]
       let mapped: [NetworkLabels.Port]? =
         ownPorts ?? (try? NetworkLabels(service?.labels ?? [:]))?.ports
@@ -140,23 +135,8 @@ struct LabelFilterBuilder {
     return [FilterRule(title, admits: true, peers: .merged(peers), ports: ports)]
   }
 
-  private mutating func containers(called name: Name) -> [IPv4Address]? {
-    if let addresses { return addresses[name] }
-    var index: [Name: [IPv4Address]] = [:]
-    for member in view.containerEntries.map(\.member) {
-      // Until a container is identified, any of its DNS names may come from its image.
-      let names: Set<String> = Set(member.labels == nil ? [] : member.names)
-        .subtracting(member.declaration?.imageNames?.map(view.short) ?? [])
-        .union(member.declaration?.names ?? [])
-      for prefix in member.prefixes
-      where view.containerEntries[prefix.address]?.member.mac == member.mac {
-        for text in names {
-          index[Name(text: text, subnet: prefix.subnetOfAddress), default: []].append(
-            prefix.address)
-        }
-      }
-    }
-    addresses = index
-    return index[name]
+  private mutating func containers(called name: ScopedName) -> [IPv4Address]? {
+    if addresses == nil { addresses = view.addressesByScopedName() }
+    return addresses?[name]
   }
 }

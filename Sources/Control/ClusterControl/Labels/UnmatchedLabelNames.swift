@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Inet
+internal import Policy
+
+/// Finds the names in local containers' policy labels that have never matched a container.
+///
+/// A name that has matched is spelt correctly, and may belong to a job that runs only at times.
+struct UnmatchedLabelNames {
+  /// Leaves time for the other containers of a project to start.
+  private static let graceSeconds: Int = 10
+
+  private struct Reference: Hashable {
+    let container: String
+    let key: NetworkLabels.Key
+    let name: String
+    let subnets: [IPv4Prefix]
+  }
+
+  private var matched: Set<Reference> = []
+  private var secondsUnmatched: [Reference: Int] = [:]
+  private var isStale: Bool = true
+
+  mutating func viewChanged() { isStale = true }
+
+  /// Call each second.
+  mutating func tick(_ view: ClusterView) {
+    secondsUnmatched = secondsUnmatched.mapValues { $0 + 1 }
+    guard isStale else { return }
+    isStale = false
+    let all: Set<Reference> = Set(view.own.members.flatMap { Self.references(of: $0, in: view) })
+    matched.formIntersection(all)
+    if matched.count < all.count {
+      let index: [ScopedName: [IPv4Address]] = view.addressesByScopedName()
+      for one in all
+      where one.subnets.contains(where: { index[ScopedName(text: one.name, subnet: $0)] != nil }) {
+        matched.insert(one)
+      }
+    }
+    secondsUnmatched = Dictionary(
+      uniqueKeysWithValues: all.subtracting(matched).map { ($0, secondsUnmatched[$0] ?? 0) })
+  }
+
+  var problems: [String] {
+    let problems: [String] = secondsUnmatched.filter { $1 >= Self.graceSeconds }.keys.map {
+      let subnets: String = $0.subnets.map(\.description).joined(separator: " or ")
+      return "the label \($0.key.rawValue) of \($0.container) names '\($0.name)', which is no "
+        + "container in \(subnets); start that container in the same network, or correct the label"
+    }
+    return Array(problems.sorted().prefix(8))
+  }
+
+  private static func references(of member: ContainerRecord, in view: ClusterView) -> [Reference] {
+    guard let declaration = member.declaration, declaration.hasPolicy else { return [] }
+    var found: [Reference] = []
+    for (direction, entries) in declaration.parsed?.rules ?? [:] {
+      for entry in entries {
+        let name: String
+        switch entry.peer {
+        case .name(let text): name = text
+        case .domain(let pattern) where view.short("\(pattern)") != "\(pattern)":
+          name = "\(pattern)"
+        case .any, .domain, .ipv4, .ipv6: continue
+        }
+        found.append(
+          Reference(
+            container: declaration.title, key: .init(direction), name: view.short(name),
+            subnets: member.subnets))
+      }
+    }
+    return found
+  }
+}
