@@ -27,7 +27,7 @@ package actor ContainerWatcher {
     /// The name in `docker ps`.
     var name: String?
     var stopSignal: String?
-    var composeAlias: DockerContainer.ComposeAlias?
+    var dockerNames: [DockerContainer.DockerResolvedName] = []
     /// The keys of the labels that come from the image.
     var imageKeys: Set<String> = []
   }
@@ -288,7 +288,7 @@ package actor ContainerWatcher {
     known[short] = ContainerState(
       identifier: container.Id, sandbox: sandbox, names: names,
       hasOwnServers: !container.servers.isEmpty, name: container.name,
-      stopSignal: container.stopSignal, composeAlias: container.composeAlias)
+      stopSignal: container.stopSignal, dockerNames: container.dockerNames)
     for name in Array(gone) + Array(names) {
       let request = DNSRecordRequest(
         hostname: name.hostname, container: container.Id, addresses: [name.address])

@@ -59,6 +59,8 @@ struct DockerContainer: Decodable, Sendable {
     /// Empty on an internal bridge network.
     let Gateway: String?
     let Aliases: [String]?
+    /// Each is `CONTAINER:ALIAS`.
+    let Links: [String]?
     let IPAMConfig: RequestedAddress?
     let DriverOpts: [String: String]?
 

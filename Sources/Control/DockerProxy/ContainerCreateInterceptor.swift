@@ -77,11 +77,15 @@ struct ContainerCreateInterceptor {
         + "{driver: \(settings.driver)}}"
       return RewrittenRequest(body: message.content, isJoining: false, warnings: [advice])
     }
-    let warnings: [String] = isJoining && networks.contains("bridge") ? bridgeWarnings() : []
+    var warnings: [String] = isJoining && networks.contains("bridge") ? bridgeWarnings() : []
     request.markOwnLabels(nonce: .random(in: .min ... .max))
     if let domain = try domain(), settings.setsResolver {
       request.put(resolver: DNSStatusReport.resolverAddress)
       request.withholdServiceAliases(where: ReplicaInterceptor(settings).withholds)
+      request.rewriteEndpoints(ReplicaInterceptor(settings).removingServiceLinks)
+      let resolvConf: Data = FileManager.default.contents(atPath: "/etc/resolv.conf") ?? Data()
+      warnings += request.nameWarnings(
+        in: domain, hostResolvConf: String(decoding: resolvConf, as: UTF8.self))
       if isJoining {
         let network = ProxyNetwork(docker, driver: settings.driver)
         request.putHostName(in: domain, remapsUsers: try network.remapsUsers())

@@ -107,6 +107,37 @@ struct ContainerCreateRequest {
     }
   }
 
+  mutating func rewriteEndpoints(_ rewrite: (JSONValue) -> JSONValue) {
+    guard case .object(let endpoints) = body["NetworkingConfig"]["EndpointsConfig"] else { return }
+    body["NetworkingConfig"]["EndpointsConfig"] = .object(endpoints.mapValues(rewrite))
+  }
+
+  /// Names the settings with which Docker answers a short name itself instead of asking Weft.
+  func nameWarnings(in domain: String, hostResolvConf: String) -> [String] {
+    var warnings: [String] = []
+    let own: [String?] = [name, body[anyCase: "Hostname"].string].map { $0?.lowercased() }
+    if let service = ContainerDeclaration(name: name ?? "", labels: labels, image: [:])?.service,
+      own.contains(service)
+    {
+      warnings.append(
+        "Docker resolves \(service) to this container, which bypasses the service; connect to "
+          + "\(service).\(domain), or give the container another name and hostname than the service"
+      )
+    }
+    let given: [String] = host[anyCase: "DnsOptions"].elements.compactMap(\.string)
+    let inherited: [String] = hostResolvConf.split(separator: "\n")
+      .filter { $0.hasPrefix("options") }.flatMap { $0.split(whereSeparator: \.isWhitespace) }
+      .map(String.init)
+    if (given.isEmpty ? inherited : given).contains(where: { $0.hasPrefix("ndots:") }),
+      host[anyCase: "DnsSearch"].elements.isEmpty
+    {
+      warnings.append(
+        "with the DNS option ndots, Docker does not ask Weft for short names; add --dns-search "
+          + "\(DNSStatusReport.searchDomain) (Compose: dns_search)")
+    }
+    return warnings
+  }
+
   /// Defaults the hostname to the container name, as Weave Net does.
   ///
   /// runc cannot set a domain name in a user namespace, so the domain is omitted there.

@@ -3,6 +3,7 @@
 import ControlClient
 import FoundationEssentials
 import Inet
+import Policy
 import Reports
 
 /// Handles the requests that connect or stop a container that may be a replica of a service.
@@ -50,13 +51,40 @@ struct ReplicaInterceptor {
       let container: JSONValue = try? docker.get(
         "/containers/\(FormParameters.encoded(name))/json"),
       container["HostConfig"]["Dns"].elements.first == .text("\(DNSStatusReport.resolverAddress)"),
-      case .object(let labels) = container["Config"]["Labels"],
-      case let aliases = ServiceAliases(labels: labels.compactMapValues(\.string)),
-      let endpoint = aliases.withhold(from: body["EndpointConfig"]),
-      withholds(aliases, in: String(message.head.route[1]))
+      case .object(let labels) = container["Config"]["Labels"]
     else { return nil }
+    let aliases = ServiceAliases(labels: labels.compactMapValues(\.string))
+    var endpoint: JSONValue = removingServiceLinks(from: body["EndpointConfig"])
+    if let changed = aliases.withhold(from: endpoint),
+      withholds(aliases, in: String(message.head.route[1]))
+    {
+      endpoint = changed
+    }
+    guard endpoint != body["EndpointConfig"] else { return nil }
     body["EndpointConfig"] = endpoint
     return try? Array(JSONCoding.compact(body))
+  }
+
+  /// Docker would answer the name of a service in Compose's `links` with the linked replica.
+  func removingServiceLinks(from endpoint: JSONValue) -> JSONValue {
+    let links: [JSONValue] = endpoint["Links"].elements
+    guard !links.isEmpty else { return endpoint }
+    var endpoint: JSONValue = endpoint
+    endpoint["Links"] = .list(links.filter { !isServiceLink($0.string ?? "") })
+    return endpoint
+  }
+
+  private func isServiceLink(_ link: String) -> Bool {
+    let parts: [String] = link.split(separator: ":").map(String.init)
+    guard parts.count == 2, DockerName.isName(parts[0]),
+      let target: JSONValue = try? docker.get("/containers/\(parts[0])/json"),
+      target["Config"]["Labels"][NetworkLabels.Key.service.rawValue] != .null,
+      case .object(let endpoints) = target["NetworkSettings"]["Networks"]
+    else { return false }
+    return endpoints.values.contains {
+      guard case .object(let options) = $0["DriverOpts"] else { return false }
+      return ServiceAliases.withheld(in: options.compactMapValues(\.string)).contains(parts[1])
+    }
   }
 
   /// Excludes Swarm's networks, whose names Docker knows on all hosts.

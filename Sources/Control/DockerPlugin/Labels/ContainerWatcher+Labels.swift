@@ -64,39 +64,64 @@ extension ContainerWatcher {
     return await problems.compactMap(\.self) + aliasProblems()
   }
 
-  /// Reports created services whose name Docker answers with a local container.
+  /// Reports services whose name Docker answers with a local container.
   private func aliasProblems() async -> [String] {
-    var bypassed: Set<String> = []
+    var bypassed: [String: DockerContainer.DockerResolvedName] = [:]
     for state in known.values {
-      guard let alias = state.composeAlias, let sandbox = state.sandbox,
-        let prefix = try? await service.control.balancedService(alias.name).service.prefix,
-        alias.subnets.contains(where: { $0.contains(prefix.address) }),
-        await service.control.networkStack(inNamespaces: [sandbox]) != nil
-      else { continue }
-      bypassed.insert(alias.name)
+      for name in state.dockerNames where await isService(name) {
+        guard let sandbox = state.sandbox,
+          await service.control.networkStack(inNamespaces: [sandbox]) != nil
+        else { continue }
+        bypassed[name.text] = name
+      }
     }
     guard !bypassed.isEmpty, let domain = await service.nameService()?.domain else { return [] }
     let zone: String = domain.split(separator: ".").joined(separator: ".")
-    return bypassed.sorted().prefix(8).map {
+    return bypassed.sorted { $0.key < $1.key }.prefix(8).map {
       "Docker resolves \($0) to local containers, which bypasses the service; connect to "
-        + "\($0).\(zone), or recreate those containers after `eval $(weft env)`"
+        + "\($0).\(zone), or \($1.remedy)"
     }
+  }
+
+  private func isService(_ name: DockerContainer.DockerResolvedName) async -> Bool {
+    for id in ["\(name.text)@\(name.subnet)"] + (name.isComposeService ? [name.text] : []) {
+      let prefix: IPv4Prefix? = try? await service.control.balancedService(id).service.prefix
+      if let prefix, name.subnet.contains(prefix.address) { return true }
+    }
+    return false
   }
 }
 
 extension DockerContainer {
-  /// The name of a Compose service, and the subnets in which Docker's DNS answers that name.
-  struct ComposeAlias {
-    let name: String
-    let subnets: [IPv4Prefix]
+  /// A name that Docker's DNS answers in a network without asking Weft.
+  struct DockerResolvedName {
+    let text: String
+    let subnet: IPv4Prefix
+    let isComposeService: Bool
+    let remedy: String
   }
 
-  var composeAlias: ComposeAlias? {
-    guard let name = Config.Labels?[ContainerDeclaration.composeServiceLabel] else { return nil }
-    let subnets: [IPv4Prefix] = (NetworkSettings.Networks ?? [:]).values
-      .filter { $0.Aliases?.contains(name) == true }
-      .compactMap { IPv4Prefix("\($0.IPAddress ?? "")/\($0.IPPrefixLen ?? 0)") }
-    return subnets.isEmpty ? nil : ComposeAlias(name: name.lowercased(), subnets: subnets)
+  var dockerNames: [DockerResolvedName] {
+    let composed: String? = Config.Labels?[ContainerDeclaration.composeServiceLabel]
+    return (NetworkSettings.Networks ?? [:]).values.flatMap { endpoint -> [DockerResolvedName] in
+      guard let address = IPv4Prefix("\(endpoint.IPAddress ?? "")/\(endpoint.IPPrefixLen ?? 0)")
+      else { return [] }
+      var remedies: [String: String] = [:]
+      for alias in endpoint.Aliases ?? [] {
+        remedies[alias] = "recreate those containers after `eval $(weft env)`"
+      }
+      for alias in endpoint.Links?.compactMap({ $0.split(separator: ":").last }) ?? [] {
+        remedies[String(alias)] = "remove that link of \(name)"
+      }
+      remedies[Config.Hostname ?? name] = "give \(name) another hostname"
+      remedies[name] = "give the container \(name) another name"
+      remedies[shortIdentifier] = nil
+      return remedies.map {
+        DockerResolvedName(
+          text: $0.lowercased(), subnet: IPv4Prefix(address.network, clamping: address.length),
+          isComposeService: $0 == composed, remedy: $1)
+      }
+    }
   }
 }
 
