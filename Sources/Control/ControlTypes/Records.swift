@@ -20,7 +20,7 @@ package enum StoreRecordKind: String, Sendable {
   case networkClaims = "network claims"
   /// The subnet of a named network, keyed by its name in podman.
   case podmanNetwork = "podman network"
-  /// The `ContainerDeclaration` of a Docker container with policy labels, keyed by short ID.
+  /// The `ContainerDeclaration` of a Docker container with Weft's labels, keyed by short ID.
   case dockerLabels = "docker labels"
   /// The `PodmanLabelsRequest` of a running replica, keyed by container ID.
   case podmanReplica = "podman replica"

@@ -141,7 +141,7 @@ package actor ContainerWatcher {
     Task { [stopped] in await stopped.startFailed() }
     let holding = await service.holders().compactMap { DockerName.container(linkedBy: $0.holder) }
     return Set(try await engine.running().map(Self.short) + holding)
-      .union(records.keys).union(known.keys).union(await labels.restrictedContainers)
+      .union(records.keys).union(known.keys).union(await labels.labelledContainers)
   }
 
   private func reconcile(at short: String) async {

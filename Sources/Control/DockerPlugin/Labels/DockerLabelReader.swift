@@ -40,8 +40,8 @@ actor DockerLabelReader {
 
   private let service: any DockerPluginBackend
   private let engine: DockerEngineClient
-  /// The containers with policy labels, including stopped ones, by short ID. Persisted.
-  private var restricted: [String: ContainerDeclaration]
+  /// The containers with `NetworkLabels`, including stopped ones, by short ID. Persisted.
+  private var labelled: [String: ContainerDeclaration]
   private var imageLabels: [String: [String: String]] = [:]
   private var isEngineUp: Bool = false
 
@@ -49,10 +49,12 @@ actor DockerLabelReader {
     _ service: any DockerPluginBackend, _ engine: DockerEngineClient,
     saved: [String: ContainerDeclaration]
   ) {
-    (self.service, self.engine, restricted) = (service, engine, saved)
+    (self.service, self.engine, labelled) = (service, engine, saved)
   }
 
-  var restrictedContainers: [String] { Array(restricted.keys) }
+  var labelledContainers: [String] { Array(labelled.keys) }
+
+  private var hasPolicies: Bool { labelled.values.contains(where: \.hasPolicy) }
 
   func setEngineUp(_ isUp: Bool) { isEngineUp = isUp }
 
@@ -66,7 +68,7 @@ actor DockerLabelReader {
   }
 
   func declaration(ofStarting identifier: String) async -> ContainerDeclaration? {
-    if let known = restricted[ContainerWatcher.short(identifier)] { return known }
+    if let known = labelled[ContainerWatcher.short(identifier)] { return known }
     guard let listed = await list(#"{"id":["\#(identifier)"]}"#) else {
       return isEngineUp ? .unknown : nil
     }
@@ -82,7 +84,7 @@ actor DockerLabelReader {
       let name = network?.Containers?.values.first(where: { $0.EndpointID == request.endpointID })?
         .Name,
       DockerName.isName(name), let listed = await list(#"{"name":["^/?\#(name)$"]}"#)
-    else { return StartingContainer(declaration: restricted.isEmpty ? nil : .unknown) }
+    else { return StartingContainer(declaration: hasPolicies ? .unknown : nil) }
     // Build steps and Swarm's load balancers have endpoints without a container.
     guard let summary = listed.first(where: { $0.Names?.contains("/\(name)") == true }) else {
       return StartingContainer()
@@ -117,10 +119,12 @@ actor DockerLabelReader {
     guard !ContainerDeclaration.relevantKeys(of: labels).isEmpty else { return nil }
     // Legacy links add names like /web/db.
     let name: Substring? = summary.Names?.map { $0.dropFirst() }.first { !$0.contains("/") }
-    let found = ContainerDeclaration(
-      name: String(name ?? ""), labels: labels,
-      image: try await self.labels(ofImage: summary.ImageID ?? ""))
-    await remember(found?.hasPolicy == true ? found : nil, of: ContainerWatcher.short(summary.Id))
+    let short: String = ContainerWatcher.short(summary.Id)
+    let image: [String: String]? = try await self.labels(ofImage: summary.ImageID ?? "")
+    // With containerd's store, rebuilding an image removes that of a running container.
+    if image == nil, let known = labelled[short] { return known }
+    let found = ContainerDeclaration(name: String(name ?? ""), labels: labels, image: image)
+    await remember(found?.hasLabels == true ? found : nil, of: short)
     return found
   }
 
@@ -135,8 +139,8 @@ actor DockerLabelReader {
   }
 
   private func remember(_ declaration: ContainerDeclaration?, of short: String) async {
-    guard restricted[short] != declaration else { return }
-    restricted[short] = declaration
+    guard labelled[short] != declaration else { return }
+    labelled[short] = declaration
     // The store retries a failed write and reports it in the status.
     try? await service.keep(labels: declaration, as: short)
   }
