@@ -51,6 +51,7 @@ struct ControlPlaneAPIAdapter: DockerPluginBackend {
     report.problems += outages.problems + (await hostProblems?.current() ?? [])
     report.problems += limitLog.problems + (await recorder.problems)
     if await control.isReset { report.problems.append(ControlPlane.resetNotice) }
+    report.problems += await podman.problems()
     report.docker = docker != nil
     if let docker { report.problems += await docker.watch.problems(settings: docker.settings) }
     return report

@@ -20,6 +20,8 @@ struct PodmanDatabase: Sendable {
     /// `GRAPHROOT/DRIVER-containers/ID/userdata`.
     let staticDir: String
     let healthcheck: Check?
+    /// A directory, or a keyword for the default file.
+    let healthLogDestination: String?
     let CreateCommand: [String]?
   }
 
@@ -43,6 +45,8 @@ struct PodmanDatabase: Sendable {
     let declaration: ContainerDeclaration?
     let observation: ReplicaTracker.Observation
     let files: [String]
+    /// Whether podman has truncated the health log to rewrite it.
+    var isPartial: Bool = false
   }
 
   /// Returns nil if podman has no such container, as for another runtime or a build step.
@@ -63,14 +67,19 @@ struct PodmanDatabase: Sendable {
   }
 
   private static var usualPaths: [String] {
-    let roots: [String] = ["/etc", "/usr/share"].compactMap { folder in
-      let data: Data? = FileManager.default.contents(atPath: "\(folder)/containers/storage.conf")
+    let roots: [String] = values(of: "graphroot", in: "storage") + ["/var/lib/containers/storage"]
+    // A transient store is in the temporary directory.
+    let others: [String] = ["static_dir", "tmp_dir"].flatMap { values(of: $0, in: "containers") }
+    return roots.flatMap { ["\($0)/db.sql", "\($0)/libpod/bolt_state.db"] }
+      + (others + ["/run/libpod"]).map { "\($0)/bolt_state.db" }
+  }
+
+  private static func values(of key: String, in file: String) -> [String] {
+    ["/etc", "/usr/share"].compactMap { folder in
+      let data: Data? = FileManager.default.contents(atPath: "\(folder)/containers/\(file).conf")
       let line: Substring? = String(decoding: data ?? Data(), as: UTF8.self).split(separator: "\n")
-        .first { $0.drop(while: \.isWhitespace).hasPrefix("graphroot") }
+        .first { $0.drop(while: \.isWhitespace).hasPrefix(key) }
       return line?.split { $0 == "\"" || $0 == "'" }.dropFirst().first.map(String.init)
-    }
-    return (roots + ["/var/lib/containers/storage"]).flatMap {
-      ["\($0)/db.sql", "\($0)/libpod/bolt_state.db"]
     }
   }
 
@@ -94,21 +103,27 @@ struct PodmanDatabase: Sendable {
     }
     let declaration = ContainerDeclaration(
       name: container.name, labels: container.labels ?? [:], image: image)
-    let log: String = "\(state.runDir ?? container.staticDir)/../healthcheck.log"
+    var log: String = "\(state.runDir ?? container.staticDir)/../healthcheck.log"
+    if let directory = container.healthLogDestination, directory.hasPrefix("/") {
+      log = "\(directory)/\(request.container)-healthcheck.log"
+    }
+    var isPartial: Bool = false
     var health: ContainerDeclaration.ReplicaState?
     switch state.state {
     case State.stopping: health = .stopping
     case State.paused: health = .failing
     case State.running where container.healthcheck?.Test?.first ?? "NONE" == "NONE": break
     case State.running:
-      health = .init(health: (try? JSONValue(file: log))?["Status"].string) ?? .starting
+      let status: String? = (try? JSONValue(file: log))?["Status"].string
+      isPartial = status == nil && FileManager.default.fileExists(atPath: log)
+      health = .init(health: status) ?? .starting
     default: health = .starting
     }
     return Reading(
       declaration: declaration,
       observation: .init(
         declaration, namespaces: [request.netns], process: state.pid ?? 0, health: health),
-      files: [path, "\(path)-wal", log])
+      files: [path, "\(path)-wal", log], isPartial: isPartial)
   }
 
   /// Returns nil if the image is in another store.

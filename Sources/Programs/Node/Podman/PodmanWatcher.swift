@@ -20,6 +20,8 @@ actor PodmanWatcher {
   private let replicas: ReplicaTracker
   /// The running replicas, by container ID. Persisted.
   private var followed: [String: PodmanLabelsRequest]
+  /// The containers that no database has, by namespace path.
+  private var unread: [String: PodmanLabelsRequest] = [:]
 
   init(_ control: ControlPlane, saved: [String: PodmanLabelsRequest]) {
     (self.control, replicas, followed) = (control, ReplicaTracker(control), saved)
@@ -30,9 +32,12 @@ actor PodmanWatcher {
 
   /// Throws for invalid labels, after closing the container.
   func apply(_ request: PodmanLabelsRequest) async throws(ServiceError) -> [String: String] {
-    guard let reading = try await Self.read(request), let declaration = reading.declaration else {
-      return [:]
-    }
+    let reading: PodmanDatabase.Reading? = try await Self.read(request)
+    await forgetDetached()
+    // A database that podman has open lacks only build steps.
+    let isVisible: Bool = request.database.map(FileManager.default.fileExists(atPath:)) == true
+    unread[request.netns] = reading == nil && !isVisible ? request : nil
+    guard let reading, let declaration = reading.declaration else { return [:] }
     do throws(ControlPlaneError) {
       guard try await replicas.record(reading.observation, of: request.container) else {
         throw .notAttached(request.netns)
@@ -48,6 +53,25 @@ actor PodmanWatcher {
     return declaration.labels ?? [:]
   }
 
+  func problems() async -> [String] {
+    await forgetDetached()
+    let names: [String] = unread.values.map { String($0.container.prefix(DockerName.shortLength)) }
+    guard let list = names.sorted().abridged else { return [] }
+    let remedy: String =
+      unread.values.compactMap(\.database).min().map { "let weftd read \($0)" }
+      ?? "set graphroot in storage.conf and let weftd read that directory"
+    return [
+      "Weft's labels have no effect on \(list), because podman's database was not found; "
+        + "\(remedy), then restart those containers"
+    ]
+  }
+
+  private func forgetDetached() async {
+    for path in unread.keys where await control.networkStack(inNamespaces: [path]) == nil {
+      unread[path] = nil
+    }
+  }
+
   private func follow(_ request: PodmanLabelsRequest) async {
     var (files, seen): ([String], [Date?]?) = ([], nil)
     while followed[request.container] == request {
@@ -55,7 +79,7 @@ actor PodmanWatcher {
       let times: [Date?] = files.map {
         try? FileManager.default.attributesOfItem(atPath: $0)[.modificationDate] as? Date
       }
-      if times != seen, let reading = try? await Self.read(request) {
+      if times != seen, let reading = try? await Self.read(request), !reading.isPartial {
         guard followed[request.container] == request,
           (try? await replicas.record(reading.observation, of: request.container)) != nil
         else { return }
