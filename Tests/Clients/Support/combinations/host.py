@@ -45,6 +45,18 @@ def policy_peer(selector):
     return {"ipBlock": {"cidr": selector.value, "except": excluded}}
 
 
+def label_entry(rule):
+    peer = rule.peers[0].value if rule.peers else "*"
+    ports = "".join(f":{port}/{protocol}" for port, protocol in rule.ports)
+    return (f"[{peer}]" if ":" in peer else peer) + ports
+
+
+def label_options(container):
+    keys = {"ingress": "weft.allow", "egress": "weft.egress"}
+    return "".join(f" --label '{keys[direction]}={','.join(map(label_entry, rules)) or 'none'}'"
+                   for direction, rules in container.label_rules.items())
+
+
 class Host:
     def __init__(self, name, pid, programs, cgroup):
         self.name, self.pid, self.programs, self.cgroup = name, pid, programs, cgroup
@@ -186,6 +198,7 @@ class Host:
             self.start_docker()
         container.docker_port = next(self.docker_ports)
         arguments = (f"-d --name {container.name} --label app={container.app}"
+                     f"{label_options(container)}"
                      f" -p {container.docker_port}:{PORTS[0][0]} box /busybox sleep 7200")
         container.bridge, container.routed_families = "docker0", (4,)
         if container.way == "docker proxy":

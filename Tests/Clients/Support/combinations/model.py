@@ -37,17 +37,23 @@ class Endpoint:
     routed_families: tuple = ()
     # The host's port that `docker run -p` forwards to the first of `PORTS`.
     docker_port: int = None
+    # The rules of `weft.allow` and `weft.egress`, by direction; each has at most one peer and port.
+    label_rules: dict = field(default_factory=dict)
 
 
 class Selector(NamedTuple):
     kind: str
     value: str = None
     excluded: str = None
+    # A name in a label means only the containers of this subnet.
+    subnet: str = None
 
     def matches(self, endpoint, family):
         if self.kind == "block":
             address = endpoint.addresses[family]
             return ip_address(address) in ip_network(self.value) and address != self.excluded
+        if self.subnet not in (None, endpoint.subnet):
+            return False
         return endpoint.app is not None and {
             "all": True,
             "app": endpoint.app == self.value,
@@ -132,6 +138,9 @@ class Model:
         return [host for host in self.underlay if host != self.failed_host]
 
     def end_admits(self, direction, endpoint, peer, family, port):
+        rules = endpoint.label_rules.get(direction)
+        if rules is not None and not any(rule.admits(peer, family, port) for rule in rules):
+            return False
         policies = [policy for policy in self.policies.values()
                     if policy.direction == direction and policy.subject.matches(endpoint, family)]
         return not policies or any(

@@ -9,7 +9,7 @@ import random
 import time
 from typing import NamedTuple
 
-from host import DOCKER_WAYS, NAMESPACE_WAYS, PATIENCE, Failure, wait_for
+from host import DOCKER_WAYS, NAMESPACE_WAYS, PATIENCE, Failure, label_options, wait_for
 from model import (
     ADDRESS_RANGE, IPV6_PREFIX, PORTS, SUBNETS, Endpoint, Model, Policy, Rule, Selector, Service)
 from judge import Judge
@@ -169,11 +169,16 @@ class Scenario:
             f"c{next(self.numbers)}", self.any_host().name,
             predecessor.subnet if predecessor else self.pick(self.subnets),
             app=self.pick(APPS), way=way, is_isolated=way in DOCKER_WAYS or self.chance(0.8))
+        if way in DOCKER_WAYS:
+            container.label_rules = {
+                direction: [self.any_label_rule(container) for _ in range(self.pick([0, 2, 3, 4]))]
+                for direction in ("ingress", "egress") if self.chance(0.35)}
         address = predecessor and predecessor.addresses[4]
         self.traffic.add(container.name, self.hosts[container.host].attach(container, address))
         self.model.containers[container.name] = container
         self.log(f"attach {container.name} on {container.host} by {way}: {container.addresses[4]},"
-                 f" app={container.app}{'' if container.is_isolated else ', not isolated'}")
+                 f" app={container.app}{'' if container.is_isolated else ', not isolated'}"
+                 f"{label_options(container)}")
 
     def remove_container(self):
         container = self.model.containers.pop(self.any_container().name)
@@ -224,6 +229,13 @@ class Scenario:
         container = self.any_container()
         return self.pick(2 * [self.any_selector(), Selector("block", self.pick(BLOCKS))]
                          + [Selector("block", container.subnet, container.addresses[4])])
+
+    def any_label_rule(self, container):
+        """A name may be that of a container which starts later, or of none."""
+        name = f"c{self.random.randint(1, CONTAINER_COUNT + 3)}"
+        peers = 3 * [[Selector("name", name, subnet=container.subnet)]]
+        return Rule(self.pick(peers + [[Selector("block", self.pick(BLOCKS))], []]),
+                    self.random.sample(PORTS, self.pick([0, 1])))
 
     def change_policy(self):
         host, name = self.any_host(), self.pick(["p1", "p2", "p3"])
