@@ -8,6 +8,8 @@ package import Mesh
 package protocol MeshTransport: Sendable {
   /// Connects and reports `MeshInput.dialed` or `.dialFailed`.
   func dial(_ session: SessionIdentifier, _ remote: UnderlaySocketAddress)
+  /// Like `dial`, but with full-size segments for throughput.
+  func dialFrameStream(_ session: SessionIdentifier, _ remote: UnderlaySocketAddress)
   /// Queues bytes. A long queue reports `MeshInput.congested`, and an overflow closes the session.
   func send(_ bytes: [UInt8], on session: SessionIdentifier)
   /// Acknowledges bytes of `MeshInput.received`, allowing more to be read.
@@ -32,6 +34,10 @@ package protocol MeshTransport: Sendable {
 
 extension MeshTransport {
   package var frameStreamCounts: MeshReport.FrameStreamCounts? { nil }
+
+  package func dialFrameStream(_ session: SessionIdentifier, _ remote: UnderlaySocketAddress) {
+    dial(session, remote)
+  }
 
   package func bridge(_ session: SessionIdentifier, after hello: [UInt8]) {}
 

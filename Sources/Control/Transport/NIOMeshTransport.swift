@@ -54,7 +54,11 @@ package final class NIOMeshTransport: MeshTransport {
 
   /// Connects to `remote`, using the listening address as the source.
   package func dial(_ session: SessionIdentifier, _ remote: Inet.UnderlaySocketAddress) {
-    perform { $0.dial(session, remote) }
+    perform { $0.dial(session, remote, mss: MeshTCPSocketOptions.sessionMSS) }
+  }
+
+  package func dialFrameStream(_ session: SessionIdentifier, _ remote: Inet.UnderlaySocketAddress) {
+    perform { $0.dial(session, remote, mss: nil) }
   }
 
   /// Queues bytes, or drops them if the session is closed.

@@ -57,6 +57,8 @@ extension MeshStateMachine {
     maintainFallback(of: session)
   }
 
+  public func isFrameStream(_ session: SessionIdentifier) -> Bool { streamOwners[session] != nil }
+
   /// Handles a transport event of a frame stream. Returns false for any other input.
   mutating func takeStreamEvent(_ input: MeshInput) -> Bool {
     switch input {

@@ -332,6 +332,8 @@ package final class MeshController: Component {
     var probes: [OverlayProbe] = []
     for effect in effects {
       switch effect {
+      case .dial(let link, let remote) where machine.isFrameStream(link):
+        transport.dialFrameStream(link, remote)
       case .dial(let link, let remote):
         let dial = PeerHostnameCache.PendingDial(link: link, remote: remote)
         if !targets.hold(dial, at: now) { transport.dial(link, remote) }

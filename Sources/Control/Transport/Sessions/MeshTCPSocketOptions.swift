@@ -4,11 +4,18 @@ internal import Glibc
 internal import Inet
 internal import NIOCore
 
-/// The socket options of mesh TCP connections. They are set after the TCP handshake, where a
-/// small receive buffer would limit the window scale of a future frame stream.
+/// The socket options of mesh TCP connections. Buffer sizes are set after the TCP handshake,
+/// where a small receive buffer would limit the window scale of a future frame stream.
 enum MeshTCPSocketOptions {
   /// The size of the reusable read buffer.
   static let readLength = 64 << 10
+
+  /// The MSS of a dialled session, which every IP path carries (RFC 9293, section 3.7.1).
+  ///
+  /// A path that drops long segments without an ICMP error would stall gossip while the overlay's
+  /// heartbeats still pass. Linux probes the MTU only by a sysctl for the whole host, and cannot
+  /// lower the MSS of a connected socket. The value in the SYN limits both directions.
+  static let sessionMSS: Int = 536
 
   static func sockets(_ options: TransportOptions) -> [(ChannelOptions.Types.SocketOption, Int)] {
     let length = options.bufferLength

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Glibc
 internal import Inet
 internal import Mesh
 internal import NIOCore
@@ -60,7 +61,8 @@ final class SessionTable {
     return handler
   }
 
-  func dial(_ session: SessionIdentifier, _ remote: Inet.UnderlaySocketAddress) {
+  /// Without `mss`, the kernel derives the segment size from the route.
+  func dial(_ session: SessionIdentifier, _ remote: Inet.UnderlaySocketAddress, mss: Int?) {
     guard sessions[session] == nil else { return }
     guard dialedCount < options.dialedSessionsMax else {
       counter.count { $0.dialsFailed += 1 }
@@ -70,7 +72,7 @@ final class SessionTable {
     let handler = SessionHandler(session, isDialed: true, table: self)
     insert(handler)
     do {
-      try connect(handler, to: remote).assumeIsolated().whenFailure { [self] error in
+      try connect(handler, to: remote, mss: mss).assumeIsolated().whenFailure { [self] error in
         ended(handler, reason: DisconnectReason.ofDial(error))
       }
     } catch {
@@ -79,7 +81,7 @@ final class SessionTable {
   }
 
   private func connect(
-    _ handler: SessionHandler, to remote: Inet.UnderlaySocketAddress
+    _ handler: SessionHandler, to remote: Inet.UnderlaySocketAddress, mss: Int?
   ) throws -> EventLoopFuture<any Channel> {
     let bound = NIOLoopBound(handler, eventLoop: loop)
     var bootstrap = ClientBootstrap(group: loop)
@@ -95,6 +97,9 @@ final class SessionTable {
           try channel.pipeline.syncOperations.addHandler(bound.value)
         }
       }
+    if let mss {
+      bootstrap = bootstrap.channelOption(.tcpOption(.init(rawValue: TCP_MAXSEG)), value: mss)
+    }
     if remote.address.isIPv6 {
       // IPV6_ADDR_PREFERENCES, IPV6_PREFER_SRC_PUBLIC: a temporary address would expire under the
       // session, and peers' firewalls do not know it.
