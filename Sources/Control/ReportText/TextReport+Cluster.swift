@@ -5,6 +5,17 @@ package import Policy
 package import Reports
 
 extension TextReport {
+  /// `weft networks`: one line for each named network.
+  package static func text(networks: [NetworkReport]) -> String {
+    var table = TextTable(columns: ["NETWORK", "SUBNET", "STATE", "HOSTS"].map { ($0, .left) })
+    for one in networks {
+      table.append([
+        one.name, "\(one.subnet)", one.state.rawValue, one.hosts.joined(separator: ", "),
+      ])
+    }
+    return lines(table.lines())
+  }
+
   /// `weft service ls`: one line for each service.
   package static func text(ofServices reports: [PortForwardReport]) -> String {
     var table = TextTable(

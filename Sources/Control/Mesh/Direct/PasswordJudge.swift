@@ -4,6 +4,9 @@ import Inet
 import Sealing
 
 /// Accepts a Noise key whose credential proves knowledge of a mesh password.
+///
+/// Direct paths use the Noise handshake also in a mesh without certificates. The credential is then
+/// a MAC that binds the host's name and public key to the password, so no other host can reuse it.
 struct PasswordJudge: PeerJudge {
   let passwords: PasswordRing
 

@@ -6,7 +6,8 @@ internal import Inet
 
 /// The underlay addresses that this host routes through `weft0`, as between two sites' LANs.
 ///
-/// Probes to such an address are answered through the relay, but a direct path would loop.
+/// Probes to such an address travel through the overlay and are answered, so the address looks like
+/// a direct path. Choosing that path would send the overlay's packets into the overlay itself.
 struct OverlayRoutedHosts {
   private static let countMax: Int = 4096
 
@@ -18,7 +19,8 @@ struct OverlayRoutedHosts {
 
   func contains(_ address: UnderlayAddress) -> Bool { hosts.contains(address) }
 
-  /// An address stays after its route is no longer tracked, so that no later round selects it.
+  /// Adds the hosts whose route has a source address of `weft0`. An address stays after its route
+  /// is no longer tracked, so that the next search for a path does not select the address again.
   mutating func record(_ ways: [UnderlayAddress: UnderlayPath]) {
     if hosts.count > Self.countMax { hosts = [] }
     for case (let host, .kernel(let route, _)) in ways where sources.contains(route.sourceAddress) {
