@@ -13,7 +13,7 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
     }
 
     package let level: Level
-    /// `name`, `service`, `subnet`, `policy`, `host`, `port` or `traffic`.
+    /// `name`, `service`, `subnet`, `policy`, `host`, `mtu`, `port` or `traffic`.
     package let topic: String
     /// The result and the suggested fix.
     package let sentence: String
@@ -176,7 +176,7 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
       if direct.path?.kind == .tcp, let advice: String = direct.path?.advice {
         return add(.note, "host", "frames pass to \(host) over TCP, which is slower; \(advice)")
       }
-      return add(.ok, "host", "frames pass to \(host), by \(direct.overlay ?? "its connection")")
+      return add(.ok, "host", "frames pass to \(host), by \(direct.overlay ?? "a direct path")")
     }
     if let via = connections.compactMap(\.via).first {
       return add(.ok, "host", "frames pass to \(host), through \(via.nickname)")
@@ -209,7 +209,7 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
   package mutating func record(
     registrant: PeerReference, of address: IPv4Address, connections: [ConnectionReport]
   ) {
-    let host: String = registrant.nickname.isEmpty ? "\(registrant.name)" : registrant.nickname
+    let host: String = registrant.title
     let own: [ConnectionReport] = connections.filter { $0.peer?.name == registrant.name }
     guard own.contains(where: { $0.state == .restarting }),
       !own.contains(where: { $0.state == .established })
@@ -226,7 +226,8 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
   /// Records the outcome of the most recent flow to each server. `listening` are the servers that
   /// are known to listen now.
   package mutating func record(
-    latest flows: [FlowReport], wasRecording: Bool, listening: Set<IPv4Address>
+    latest flows: [FlowReport], wasRecording: Bool, listening: Set<IPv4Address>,
+    title: (FlowReport.Endpoint) -> String
   ) {
     if flows.isEmpty {
       add(
@@ -237,7 +238,7 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
     }
     for flow in flows {
       let start: String =
-        "the connection to \(flow.server.title) at \(flow.time.dropFirst(11).prefix(8)) UTC"
+        "the connection to \(title(flow.server)) at \(flow.time.dropFirst(11).prefix(8)) UTC"
       switch (flow.verdict, flow.state) {
       // Only a note: the current policy verdict is a separate finding.
       case (.refused, _): add(.note, "traffic", "\(start) was refused: \(flow.rule ?? "")")
@@ -262,4 +263,18 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
 extension ConnectionReport {
   /// Whether the target is this host itself, which is common when all hosts share one peer list.
   package var isSelfConnection: Bool { problem.hasPrefix("this is ourselves") }
+
+  /// Returns a note if the path is too narrow for the containers' longest packets.
+  package func mtuFinding(overlayMTU: Int) -> HostCheckResult? {
+    // Sleeve reports this value until its first probe is answered.
+    let unmeasured: Int = 552
+    guard let peer, let mtu: Int = path?.mtu ?? mtu, mtu > unmeasured, mtu < overlayMTU else {
+      return nil
+    }
+    return HostCheckResult(
+      .mtu, .note,
+      "the path to \(peer.title) carries \(mtu) bytes, but containers send up to \(overlayMTU), so "
+        + "long packets are fragmented or lost",
+      advice: "raise the network's MTU, or set overlay.mtu = \(mtu) on all hosts")
+  }
 }

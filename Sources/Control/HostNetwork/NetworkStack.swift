@@ -22,6 +22,17 @@ package struct NetworkStack: Sendable {
     }
   }
 
+  /// Returns the IPv4 unicast routes that have a single output interface.
+  package func routes() throws(HostNetworkError) -> [(destination: IPv4Prefix, interface: String)] {
+    try run { () throws(HostNetworkError) in
+      var netlink = try NetlinkSocket()
+      let names = Dictionary(try netlink.links().map { ($0.index, $0.name) }) { $1 }
+      return try netlink.routes().filter { $0.kind == .unicast }.compactMap { route in
+        route.outInterface.flatMap { names[$0] }.map { (route.destination, $0) }
+      }
+    }
+  }
+
   /// Returns the addresses at which sockets listen on a TCP or UDP port.
   package func listenAddresses(
     port: UInt16, transport: UInt8

@@ -19,8 +19,8 @@ struct ConnectionPath {
     /// Empty unless the end is a container.
     let subnets: [IPv4Prefix]
     let isThisHost: Bool
+    let title: String
 
-    var title: String { party.name ?? interfaces.first?.title ?? "\(address)" }
     var isLocal: Bool { isThisHost || !interfaces.isEmpty }
     var isKnown: Bool { isLocal || party.kind != .other }
     var isContainer: Bool { !subnets.isEmpty }
@@ -35,6 +35,7 @@ struct ConnectionPath {
       interfaces = local.interfaces(ofContainerAt: id)
       subnets = interfaces.isEmpty ? labels.subnets(at: id) : interfaces.flatMap(\.addresses)
       isThisHost = interfaces.isEmpty && local.route(from: nil, to: address) == .local
+      title = labels.distinctName(of: party) ?? interfaces.first?.title ?? "\(address)"
     }
 
     func subnet(containing other: End) -> IPv4Prefix? {
@@ -142,6 +143,12 @@ struct ConnectionPath {
     // A container that sends through a secondary interface gets its replies there.
     case _ where server.isThisHost && client.isLocal: return nil
     case _ where isOnOverlay(other):
+      // `weft expose` cannot override a more specific route.
+      if let overlap = overlaps(of: other).first(where: {
+        $0.route.contains(other.party.address) && $0.route.length >= $0.subnet.length
+      }), !other.address.isIPv6 {
+        return (.problem, overlap.sentence(effect: "this host sends to \(title) by that route"))
+      }
       let subnet: String = other.subnets.first.map { " net:\(Self.text($0))" } ?? ""
       return (
         .problem, "this host has no address in the subnet of \(title); run `weft expose\(subnet)`"
@@ -157,7 +164,7 @@ struct ConnectionPath {
       && (end.party.kind != .other || labels.service(at: end.party.address) != nil)
   }
 
-  private static func text(_ subnet: IPv4Prefix) -> String { "\(subnet.network)/\(subnet.length)" }
+  static func text(_ subnet: IPv4Prefix) -> String { "\(subnet.network)/\(subnet.length)" }
 
   // MARK: Hosts and sockets
 
@@ -169,9 +176,14 @@ struct ConnectionPath {
     for (end, rule) in [(client, verdict.egress.rule), (server, verdict.ingress.rule)]
     where !end.isLocal {
       guard let peer = labels.owner(of: end.party.address)?.peer else { continue }
+      let own: [ConnectionReport] = connections.filter { $0.peer?.name == peer }
+      let known: PeerReference? = local.hosts.first { $0.name == peer && !$0.nickname.isEmpty }
       diagnosis.record(
-        host: labels.nicknames[peer] ?? "the host of \(end.title), \(peer)",
-        reachedBy: connections.filter { $0.peer?.name == peer }, needsDaemon: rule != nil)
+        host: labels.nicknames[peer] ?? known?.nickname ?? "the host of \(end.title), \(peer)",
+        reachedBy: own, needsDaemon: rule != nil)
+      if let small: HostCheckResult = own.first?.mtuFinding(overlayMTU: local.overlayMTU) {
+        diagnosis.add(.note, "mtu", small.sentence)
+      }
     }
   }
 
@@ -217,5 +229,15 @@ struct ConnectionPath {
         && client.interfaces.allSatisfy { $0.vlan == nil }
     }
     return local.source(routing: client.party.address, to: server.party.address) != nil
+  }
+}
+
+extension FlowDisplayNames {
+  /// Returns an end's name, with the address and host if another container has the same name.
+  func distinctName(of party: FlowReport.Endpoint) -> String? {
+    guard let name: String = party.name, party.kind == .container else { return party.name }
+    let own: [IPv4Address] = subnets(at: party.address).map(\.address) + [party.address]
+    guard !addresses(called: name).allSatisfy(own.contains) else { return name }
+    return "\(name) (\(party.address)\(party.host.map { " on \($0)" } ?? ""))"
   }
 }

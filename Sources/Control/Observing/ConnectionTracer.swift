@@ -32,7 +32,7 @@ struct ConnectionTracer {
     if let name: String = labels.balancedService(called: to, by: from) {
       let report: BalancedServiceReport = try await control.balancedService(name)
       diagnosis.record(report, port: port, transport: transport) { [labels] in
-        labels.party(at: $0).title
+        labels.distinctName(of: labels.party(at: $0)) ?? "\($0)"
       }
       service = report
     }
@@ -101,6 +101,7 @@ struct ConnectionTracer {
     let latest: [FlowReport] = await latestFlow(of: pair)
     flows += latest
     let wasAnswered: Bool = latest.contains { $0.state != .unanswered && $0.state != .rejected }
+    path.checkOverlaps(wasAnswered: wasAnswered, &diagnosis)
     if path.checkServer(
       port: pair.to.port, transport: transport, wasAnswered: wasAnswered, &diagnosis)
     {

@@ -31,6 +31,8 @@ extension ConnectivityDiagnosis {
       return
     }
     self = tracer.diagnosis
-    record(latest: tracer.flows, wasRecording: wasRecording, listening: tracer.listening)
+    record(latest: tracer.flows, wasRecording: wasRecording, listening: tracer.listening) {
+      labels.distinctName(of: $0) ?? $0.title
+    }
   }
 }

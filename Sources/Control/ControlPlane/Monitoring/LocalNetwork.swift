@@ -26,6 +26,9 @@ package struct LocalNetwork: Sendable {
 
   /// Whether the cluster view lists all containers, which it cannot for a VTEP or Weave Net router.
   package let knowsAllContainers: Bool
+  package let overlayMTU: Int
+  /// Includes the hosts that are disconnected.
+  package let hosts: [PeerReference]
   fileprivate let attachments: [(report: AttachmentReport, stack: NetworkStack?)]
   fileprivate let rules: FirewallRules
 
@@ -53,6 +56,17 @@ package struct LocalNetwork: Sendable {
       container.map { interfaces(ofContainerAt: $0).map(\.interface) } ?? ["weft0"]
     return own.contains(found.interface)
       ? .overlay(source: found.sourceAddress) : .other(interface: found.interface)
+  }
+
+  /// Returns the host's routes to other networks that overlap a subnet, the most specific first.
+  package func routes(
+    overlapping subnet: IPv4Prefix
+  ) -> [(destination: IPv4Prefix, interface: String)] {
+    ((try? NetworkStack.host.routes()) ?? []).filter { destination, interface in
+      // Shorter prefixes are the default route, or a VPN's replacement for that route.
+      interface != "weft0" && destination.length >= 8
+        && (destination.contains(subnet.network) || subnet.contains(destination.network))
+    }.sorted { $0.destination.length > $1.destination.length }
   }
 
   /// Returns the addresses at which a local container or the host listens, or nil if unknown.
@@ -122,6 +136,7 @@ extension ControlPlane {
     LocalNetwork(
       knowsAllContainers: dispatcher.cluster.directory.hasAllHostRecords
         && dispatcher.options.config.vteps.isEmpty,
+      overlayMTU: dispatcher.underlay.overlayMTU, hosts: clusterHosts().all,
       attachments: dispatcher.containers.all.compactMap { port, attachment in
         dispatcher.attachmentReport(of: port).map {
           ($0, NetworkStack.behind(attachment.interface))

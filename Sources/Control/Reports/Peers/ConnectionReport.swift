@@ -8,6 +8,9 @@ package struct PeerReference: Codable, Sendable, Hashable {
   /// Empty if unknown.
   package var nickname: String
 
+  /// The nickname or, if that is unknown, the name.
+  package var title: String { nickname.isEmpty ? name.description : nickname }
+
   package init(name: PeerName, nickname: String) {
     self.name = name
     self.nickname = nickname
