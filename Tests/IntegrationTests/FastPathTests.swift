@@ -16,7 +16,7 @@ extension RealHosts {
         try one.ping(near, count: 20)
         #expect(try bed.a.carried() - before.0 == 140)
         #expect(try bed.b.carried() - before.1 == 100)
-        #expect(try bed.a.statusText().contains("carried by the kernel; with 192.0.2.2"))
+        #expect(try bed.a.statusText().contains("within this host and to 192.0.2.2"))
         near.namespace.delete()
         try eventually("nothing keeps a container alive") { try bed.a.attachments().count == 1 }
         try Testbed.expectBalance(bed.a)

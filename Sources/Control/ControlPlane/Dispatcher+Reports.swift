@@ -96,7 +96,7 @@ extension Dispatcher {
       .map { PeerReference(name: $0.name, nickname: $0.nickname) }
       ?? allocationReport()?.shares.map(\.owner) ?? []
     var listed = Set(mesh.peers.map(\.name) + mesh.paths.keys)
-    let advice: String = "run 'weft launch' there, or open TCP \(summary.port) to that host"
+    let advice: String = MeshPathStatus.adviceForSilentHost(port: summary.port)
     for peer in known where listed.insert(peer.name).inserted {
       summary.paths?.append(
         PeerPathReport(peer: peer, path: PathReport(kind: .unreachable, advice: advice)))

@@ -16,11 +16,14 @@ extension TextReport {
     if paths.count > texts.count {
       texts.append("and \(paths.count - texts.count) more: see 'weft status connections'")
     }
-    let ports: String =
-      "TCP \(mesh.port) and UDP \(mesh.port)-\(mesh.port &+ 1) in firewalls between the hosts"
-      + (mesh.encrypted ? "; ESP is optional" : "")
+    let ports: String = "TCP \(mesh.port) and UDP \(mesh.port)-\(mesh.port &+ 1)"
+    let isHealthy: Bool =
+      !paths.isEmpty && status.problems.isEmpty && paths.allSatisfy { $0.path.kind == .direct }
+    let firewall: String =
+      isHealthy
+      ? "no change needed; hosts connect on \(ports)" : "hosts need \(ports) to reach each other"
     return [("Hosts", "\(mesh.peer.nickname): this host")] + texts.map { ("", $0) }
-      + [("Open", ports)]
+      + [("Firewall", firewall)]
   }
 
   static func roundTrip(of path: PathReport) -> String? {
@@ -28,19 +31,16 @@ extension TextReport {
   }
 
   private static func line(of report: PeerPathReport) -> String {
-    func title(_ peer: PeerReference) -> String {
-      peer.nickname.isEmpty ? peer.name.description : peer.nickname
-    }
     let path: PathReport = report.path
     let kind: String =
       switch path.kind {
       case .direct: "direct"
-      case .relayed: "relayed by \(report.via.map(title) ?? "another host")"
+      case .relayed: "relayed by \(report.via?.title ?? "another host")"
       case .tcp: "over TCP"
       case .unreachable: "no path"
       }
     let facts: [String?] = [kind, roundTrip(of: path), path.mtu.map { "MTU \($0)" }]
-    return "\(title(report.peer)): " + facts.compactMap(\.self).joined(separator: ", ")
+    return "\(report.peer.title): " + facts.compactMap(\.self).joined(separator: ", ")
       + (path.advice.map { "; \($0)" } ?? "")
   }
 }

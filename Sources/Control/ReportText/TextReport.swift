@@ -94,7 +94,8 @@ extension TextReport {
     let parts =
       daemon(status) + underlay(status) + mesh(status.mesh)
       + allocation(status.allocation, besides: status.problems) + names(status.names)
-      + fastPath(status.fastPath) + cluster(status.cluster) + filter(status.filter) + totals(status)
+      + fastPath(status.fastPath, isEncrypted: status.mesh?.encrypted == true)
+      + cluster(status.cluster) + filter(status.filter) + totals(status)
     for (label, value) in parts {
       table.append([label.isEmpty ? "" : "\(label):", value])
     }
@@ -199,13 +200,18 @@ extension TextReport {
   }
 
   /// The kernel fast path lines of `weft status`.
-  static func fastPath(_ report: FastPathReport?) -> [(String, String)] {
+  static func fastPath(_ report: FastPathReport?, isEncrypted: Bool) -> [(String, String)] {
     guard let report else { return [] }
     let shown = report.hosts.prefix(4).map(\.description).joined(separator: " ")
     let more = report.hosts.count > 4 ? " and \(report.hosts.count - 4) more" : ""
-    let hosts = report.hosts.isEmpty ? "no other host" : shown + more
-    return [("Fast path", "\(report.carried) frames carried by the kernel; with \(hosts)")]
-      + (report.reason.isEmpty ? [] : [("", report.reason)])
+    let scope: String =
+      report.hosts.isEmpty
+      ? "used only within this host" + (isEncrypted ? "; weftd encrypts traffic to others" : "")
+      : "used within this host and to \(shown)\(more)"
+    return [
+      ("Fast path", "\(report.carried) frames forwarded in the kernel, bypassing weftd"),
+      ("", report.reason.isEmpty ? scope : report.reason),
+    ]
       + (report.lost == 0 ? [] : [("", "\(report.lost) lost because the workers were overloaded")])
   }
 }

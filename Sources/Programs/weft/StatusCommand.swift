@@ -22,7 +22,7 @@ struct StatusCommand: ParsableCommand {
     abstract: "Show problems, the hosts and the state of weftd.",
     discussion: """
       Lines that start with 'Problem' describe a fault and how to fix it. 'Hosts' has the path to \
-      each host, and 'Open' the ports that firewalls have to pass.
+      each host, and 'Firewall' the ports that hosts need.
 
       --all-hosts shows the problems of every host, then one line for each host.
 

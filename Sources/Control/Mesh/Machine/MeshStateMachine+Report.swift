@@ -22,7 +22,8 @@ extension MeshStateMachine {
     }
     report.connections =
       sessionOfPeer.sorted { $0.key < $1.key }.compactMap { line($0.value) }
-      + dialScheduler.report(dialSchedulerState(withDiscovery: false), now: now)
+      + dialScheduler.report(
+        dialSchedulerState(withDiscovery: false), omitting: optionalDialAddresses, now: now)
     report.silentLinks = silentLinks.current(at: now)
     report.targets = dialScheduler.targets.map(\.text)
     report.counts = countsSoFar
@@ -80,6 +81,17 @@ extension MeshStateMachine {
     topology.peers[peer]?.nickname ?? direct.peers[peer]?.nickname ?? ""
   }
 
+  /// The discovered addresses of peers that have gossip and a direct path without a session. Dials
+  /// to a host behind NAT keep failing, which is no fault.
+  private var optionalDialAddresses: Set<UnderlaySocketAddress> {
+    let served = Set(direct.peers.filter { $1.hasGossip && $1.path?.canCarry == true }.keys)
+    guard !served.isEmpty else { return [] }
+    let addresses: [UnderlaySocketAddress] =
+      discover().filter { served.contains($0.peer) }.map(\.address)
+      + served.compactMap { formerPeers[$0] }
+    return Set(addresses.filter { dialScheduler.candidates[$0]?.isUserMade == false })
+  }
+
   private var countsSoFar: MeshReport.Counts {
     connections.values.reduce(into: counts) { sum, connection in
       if let overlay = connection.peering?.overlay { sum.overlays.add(overlay.counts) }
@@ -107,14 +119,16 @@ extension MeshStateMachine {
 
 extension DialScheduler {
   /// Returns the status of all dial targets that are not connected.
-  func report(_ view: MeshState, now: MeshInstant) -> [MeshReport.Connection] {
+  func report(
+    _ view: MeshState, omitting omitted: Set<UnderlaySocketAddress> = [], now: MeshInstant
+  ) -> [MeshReport.Connection] {
     let names = targets.filter(\.addresses.isEmpty).map { target in
       var line = MeshReport.Connection(address: target.text, isOutbound: true, state: .failed)
       line.problem = "the name does not resolve yet; retrying"
       return line
     }
     let addresses = candidates.sorted { Self.precedes($0.key, $1.key) }.compactMap {
-      line($0.key, $0.value, view, now: now)
+      omitted.contains($0.key) ? nil : line($0.key, $0.value, view, now: now)
     }
     return names + addresses
   }

@@ -12,6 +12,11 @@ public struct MeshPathStatus: Sendable, Equatable {
   public var mtu: Int?
   /// What to change for a better path.
   public var advice: String?
+
+  /// The advice for a host that does not answer, which is more often down than filtered.
+  public static func adviceForSilentHost(port: UInt16) -> String {
+    "weftd does not answer: run 'weft launch' there or, if weftd is running, open TCP \(port)"
+  }
 }
 
 extension MeshStateMachine {
@@ -45,6 +50,10 @@ extension MeshStateMachine {
     else {
       let decliner: PeerName? = routes.all.unicast[peer.name].flatMap {
         $0 != peer.name && topology.peers[$0]?.declinesToRelay == true ? $0 : nil
+      }
+      if decliner == nil, own?.isSilent(at: now) ?? true {
+        return MeshPathStatus(
+          kind: .unreachable, advice: MeshPathStatus.adviceForSilentHost(port: options.port))
       }
       return MeshPathStatus(
         kind: .unreachable,

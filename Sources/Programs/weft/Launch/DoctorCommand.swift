@@ -2,6 +2,7 @@
 
 import ArgumentParser
 import ControlClient
+import Flows
 import Glibc
 import Inet
 import Queries
@@ -128,33 +129,36 @@ struct DoctorCommand: ParsableCommand {
     let paths: [HostCheckResult] = ((try? client.call(API.listConnections)) ?? []).compactMap {
       Self.finding(of: $0, overlayMTU: Int(status.overlayMTU))
     }
+    let hosts: [PeerPathReport] = status.mesh?.paths ?? []
+    let missing: [HostCheckResult] = hosts.filter { $0.path.kind == .unreachable }.map {
+      HostCheckResult(.daemon, .note, "no path to \($0.peer.title)", advice: $0.path.advice ?? "")
+    }
+    let hasRelayedPath: Bool = hosts.contains { $0.path.kind == .relayed }
     return [HostCheckResult(.daemon, .ok, "weftd \(status.version) runs")]
-      + [status.nat?.finding].compactMap(\.self)
-      + status.problems.map { HostCheckResult(.daemon, .problem, $0) } + paths
+      + [status.nat?.finding(hasRelayedPath: hasRelayedPath)].compactMap(\.self)
+      + status.problems.map { HostCheckResult(.daemon, .problem, $0) } + missing + paths
   }
 
   private static func finding(of connection: ConnectionReport, overlayMTU: Int) -> HostCheckResult?
   {
     let peer: String = connection.peer?.nickname ?? connection.address ?? "a peer"
+    guard !connection.isSelfConnection else { return nil }
     guard connection.problem.isEmpty else {
       return HostCheckResult(
         .daemon, connection.state == .established ? .problem : .note,
         "\(peer): \(connection.problem)", advice: "also run 'weft doctor' on that host")
     }
     guard connection.state == .established else { return nil }
-    if let mtu = connection.mtu, mtu < overlayMTU {
-      return HostCheckResult(
-        .mtu, .note, "the path to \(peer) carries \(mtu) bytes of containers' \(overlayMTU)",
-        advice: "set overlay.mtu = \(mtu) on all hosts")
-    }
+    if let small: HostCheckResult = connection.mtuFinding(overlayMTU: overlayMTU) { return small }
+    // Between Weft hosts, encrypted sleeve is about as fast as ESP, which does not pass a NAT.
     guard connection.overlay == "sleeve", connection.path?.kind != .tcp,
-      !connection.overlayReason.contains("faster")
+      connection.encrypted != true || connection.security?.suite == "secretbox"
     else {
       return nil
     }
     return HostCheckResult(
       .firewall, .note, "traffic to \(peer) uses sleeve: \(connection.overlayReason)",
-      advice: "to use VXLAN, allow UDP port mesh.port + 1, or ESP with keys or a password")
+      advice: "to use VXLAN, allow UDP port mesh.port + 1, or ESP with a password")
   }
 
   private static func text(_ findings: [HostCheckResult]) -> String {

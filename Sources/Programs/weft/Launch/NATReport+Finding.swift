@@ -3,8 +3,8 @@
 import Reports
 
 extension NATReport {
-  /// The line of `weft doctor`.
-  var finding: HostCheckResult {
+  /// The line of `weft doctor`. No kind of NAT needs attention unless a path is relayed.
+  func finding(hasRelayedPath: Bool) -> HostCheckResult {
     let kind: String =
       switch mapping {
       case .untranslated: "no NAT"
@@ -14,7 +14,7 @@ extension NATReport {
       case .undetermined: "behind a NAT that changes ports, possibly for each peer"
       }
     let text: String = "\(kind): a peer sees this host at \(address)"
-    guard mapping == .endpointDependent || mapping == .undetermined else {
+    guard hasRelayedPath, mapping == .endpointDependent || mapping == .undetermined else {
       return HostCheckResult(.nat, .ok, text)
     }
     return HostCheckResult(
