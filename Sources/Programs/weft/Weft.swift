@@ -97,16 +97,19 @@ struct Weft: ParsableCommand {
       ObsoleteCommand.answer(words.first ?? "", isHelpWanted: words.dropFirst().first == "--help")
     }
     if [[], ["-h"], ["--help"], ["help"]].contains(words) { return print(CommandOverview.text) }
+    var parsed: (any ParsableCommand.Type)?
     do {
       if let message: String = UnknownCommand.message(for: words) {
         StandardError.write(TerminalSanitiser.line(message))
         throw ExitCode.validationFailure
       }
       var command = try parseAsRoot(Array(words))
+      parsed = type(of: command)
       try ContainerHints.run(&command)
     } catch {
       // Sanitise the message, because ArgumentParser echoes arguments verbatim.
-      let (message, code) = (fullMessage(for: error), exitCode(for: error))
+      let message: String = UsageError.message(for: error, in: parsed, words: words)
+      let code: ExitCode = exitCode(for: error)
       if code.isSuccess || message.isEmpty { exit(withError: error) }
       StandardError.write(message)
       exit(withError: code)
