@@ -47,9 +47,23 @@ extension API {
     .delete, "/captures/{id}", input: .path, output: .json,
     summary: "Stops a capture. Keep fetching its frames until it has `ended`.")
 
-  package static let capturedFrames = APIRequest<String, Data>(
-    .get, "/captures/{id}/frames", input: .path, output: .bytes("application/x-pcapng"),
-    summary: "Returns the next pcapng blocks, possibly none.")
+  package static let capturedFrames = APIRequest<(id: String, offset: UInt64?), Data>(
+    .get, "/captures/{id}/frames",
+    input: APIRequestCodec<String>.path.form(
+      ["offset"],
+      encode: { RequestParts(path: [$0.id], query: $0.offset.map { "offset=\($0)" } ?? "") },
+      decode: { id, parameters in
+        guard let text: String = parameters.values(of: "offset").first else { return (id, nil) }
+        guard let offset = UInt64(text) else {
+          throw RequestValidationError(
+            "invalid value for 'offset'", field: "offset", accepted: "a number of bytes")
+        }
+        return (id, offset)
+      }), output: .bytes("application/x-pcapng"),
+    summary: """
+      Returns the next pcapng blocks, possibly none. With `offset`, the number of bytes received \
+      so far, a request whose response was lost can be repeated.
+      """)
 }
 
 extension APIRequestCodec<FormParameters> {

@@ -29,6 +29,10 @@ package actor PacketCapturer {
     let lostBefore: UInt64
     var fetchedAt: UInt64
     var isStopped: Bool = false
+    /// The number of bytes that fetches have returned.
+    var fetchedLength: UInt64 = 0
+    /// The last of those bytes, for a client that has not received them.
+    var lastResponse: [UInt8] = []
   }
 
   /// In bytes.
@@ -142,15 +146,24 @@ package actor PacketCapturer {
     return try report(of: id)
   }
 
-  /// Returns the next complete pcapng blocks, or nothing after waiting 0.2 s.
-  package func fetch(_ id: String) async throws(FlowOrCaptureError) -> [UInt8] {
+  /// Returns the next complete pcapng blocks, or nothing after waiting 0.2 s. `offset` is the
+  /// number of bytes that the client has received.
+  package func fetch(_ id: String, at offset: UInt64?) async throws(FlowOrCaptureError) -> [UInt8] {
     for _ in 0..<20 {
-      guard try !report(of: id).ended else { break }
+      let hasEnded: Bool = try report(of: id).ended
       session?.fetchedAt = clock.now()
       if session?.hasEnough == true { _ = try await stop(id) }
-      guard var own = session.take() else { break }
+      if let offset, let session, offset != session.fetchedLength {
+        guard offset == session.fetchedLength - UInt64(session.lastResponse.count) else {
+          throw .conflict("the capture is at offset \(session.fetchedLength), not \(offset)")
+        }
+        return session.lastResponse
+      }
+      guard !hasEnded, var own = session.take() else { break }
       drain(&own)
       let bytes: [UInt8] = own.writer.take()
+      own.fetchedLength += UInt64(bytes.count)
+      own.lastResponse = offset == nil ? [] : bytes
       session = own
       guard bytes.isEmpty else { return bytes }
       guard (try? await Task.sleep(for: .milliseconds(10))) != nil else { break }

@@ -107,7 +107,7 @@ extension ControlPlaneAPIAdapter {
     .on(API.startCapture) { try await $0.capturer.begin($0.resolvingDockerNames(in: $1)) },
     .on(API.capture) { try await $0.capturer.report(of: $1) },
     .on(API.stopCapture) { try await $0.capturer.stop($1) },
-    .on(API.capturedFrames) { Data(try await $0.capturer.fetch($1)) },
+    .on(API.capturedFrames) { Data(try await $0.capturer.fetch($1.id, at: $1.offset)) },
   ]
 }
 

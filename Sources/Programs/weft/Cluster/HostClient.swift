@@ -2,6 +2,7 @@
 
 import ControlClient
 import FoundationEssentials
+import Glibc
 import Inet
 import Queries
 import Reports
@@ -11,6 +12,8 @@ struct HostClient {
   let daemon: ControlClient
   /// Nil for this host.
   var host: String?
+  /// Decides whether to repeat a request that the host has left unanswered for some time.
+  var keepsTrying: (_ silence: Duration) -> Bool = { _ in false }
 
   func isServed() -> Bool { daemon.isServed() }
 
@@ -18,11 +21,20 @@ struct HostClient {
     _ request: APIRequest<Input, Output>, _ input: Input
   ) throws(ControlClientError) -> Output {
     guard let host else { return try daemon.call(request, input) }
-    let answer: HostAnswer<Output>? = try daemon.ask(request, input, hosts: [host]).hosts.first
-    guard let response: Output = answer?.response else {
-      throw .refused(status: 502, ErrorReport(error: answer?.failureText ?? "no answer"))
+    let start: ContinuousClock.Instant = .now
+    // A host that has just reconnected counts as too old until its greeting arrives.
+    let transient: [HostFailure.Reason?] = [.timeout, .disconnected, .busy, .tooOld]
+    var hasWarned: Bool = false
+    while true {
+      let answer: HostAnswer<Output>? = try daemon.ask(request, input, hosts: [host]).hosts.first
+      if let response: Output = answer?.response { return response }
+      guard transient.contains(answer?.failure?.reason), keepsTrying(.now - start) else {
+        throw .refused(status: 502, ErrorReport(error: answer?.failureText ?? "no answer"))
+      }
+      if !hasWarned { StandardError.write("weft: waiting for \(answer?.title ?? host) to answer") }
+      hasWarned = true
+      usleep(250_000)
     }
-    return response
   }
 
   func call<Output: Codable & Sendable>(

@@ -14,7 +14,8 @@ struct CaptureCommand: ParsableCommand {
     abstract: "Capture traffic as pcapng, for Wireshark, tshark or tcpdump.",
     usage: """
       weft capture [--port <name>] [--peer <name>] [-w <file>] [-c <count>]
-        [-s <bytes>] [--seconds <n>] [--host <name>] [--socket <path>] [<filter> ...]
+        [-s <bytes>] [--seconds <n>] [--host <name>] [--socket <path>]
+        [<container> ...] [<filter> ...]
       """,
     discussion: """
       Captures frames on any type of port, from the workers and the kernel fast path, decrypted \
@@ -22,14 +23,14 @@ struct CaptureCommand: ParsableCommand {
       port or peer (as the interface) and its direction; a dropped frame has the drop reason as a \
       comment.
 
-      By default, every frame is captured once, on ingress. With --port or --peer, both ingress \
-      and egress of those are captured. Only one capture can run at a time.
+      By default, every frame is captured once, on ingress. With containers, --port or --peer, \
+      both ingress and egress of those are captured. Only one capture can run at a time.
 
       A container on another host is captured there, if that host's configuration has \
-      api.peer_access = "capture".
+      api.peer_access = "capture". The capture survives a minute without contact to that host.
 
       EXAMPLES
-        weft capture --port web -w web.pcapng
+        weft capture web -w web.pcapng
         weft capture --peer host-b tcp port 5432 | tcpdump -n -r -
         weft capture | tshark -r - -Y frame.comment -T fields -e ip.src -e frame.comment
 
@@ -72,8 +73,31 @@ struct CaptureCommand: ParsableCommand {
 
   @OptionGroup var daemon: DaemonSocketOptions
 
-  @Argument(help: "A filter in tcpdump syntax; see pcap-filter(7).")
+  @Argument(help: "Containers, as for --port, then a filter in tcpdump syntax; see pcap-filter(7).")
   var filter: [String] = []
+
+  /// Splits the arguments. Words that form a valid filter are never taken for containers.
+  private func containersAndFilter() throws(RequestValidationError) -> ([String], [[UInt32]]?) {
+    for (index, word) in filter.enumerated() {
+      do {
+        let text: String = filter[index...].joined(separator: " ")
+        return (Array(filter[..<index]), try PcapFilter.compile(text))
+      } catch {
+        if isContainer(word) { continue }
+        guard !word.contains(" "), (try? PcapFilter.compile(word)) == nil else { throw error }
+        ContainerHints.show([word], daemon)
+        throw RequestValidationError(
+          "there is no container '\(word)', and \(error.message)",
+          accepted: "a container, --port INTERFACE, --peer HOST, or a filter as in pcap-filter(7)")
+      }
+    }
+    return (filter, nil)
+  }
+
+  private func isContainer(_ word: String) -> Bool {
+    !ContainerIndex(daemon.client).containers(called: word).isEmpty
+      || daemon.client.locate(word).contains { $0.kind == .container }
+  }
 
   private func request() throws -> CaptureRequest {
     var request = CaptureRequest()
@@ -81,7 +105,9 @@ struct CaptureCommand: ParsableCommand {
     // As in tcpdump, 0 means no limit.
     request.snapLength = snapLength == 0 ? nil : snapLength
     try ArgumentParsers.check { () throws(RequestValidationError) in
-      if !filter.isEmpty { request.filter = try PcapFilter.compile(filter.joined(separator: " ")) }
+      let (containers, program): ([String], [[UInt32]]?) = try containersAndFilter()
+      request.ports += containers
+      if let program { request.filter = program }
       try request.check()
     }
     return request
@@ -93,7 +119,7 @@ struct CaptureCommand: ParsableCommand {
   ) throws(ControlClientError) -> (report: CaptureReport, host: String?) {
     do { return (try client.call(API.startCapture, request), host) } catch {
       guard case .refused = error, host == nil else { throw error }
-      let places: [LocationReport] = port.flatMap { client.daemon.locate($0) }.filter {
+      let places: [LocationReport] = request.ports.flatMap { client.daemon.locate($0) }.filter {
         $0.kind == .container
       }
       guard let other: PeerName = places.first(where: { !$0.local })?.host else { throw error }
@@ -126,15 +152,24 @@ struct CaptureCommand: ParsableCommand {
     if output.isOpen { StandardError.write("weft: capturing") }
     let end: ContinuousClock.Instant = .now + .seconds(seconds ?? .max)
     var isStopped: Bool = false
-    while !report.ended {
-      try daemon.withHost(started.host) { client throws(ControlClientError) in
+    var received: UInt64 = 0
+    // weftd discards a capture that is not fetched for a minute.
+    let client = HostClient(daemon: daemon.client, host: started.host) { silence in
+      silence < .seconds(60) && !interruption.hasCome
+    }
+    do throws(ControlClientError) {
+      while !report.ended {
         if !isStopped, interruption.hasCome || !output.isOpen || .now >= end {
           (report, isStopped) = (try client.call(API.stopCapture, report.id), true)
         }
-        let bytes: Data = try client.call(API.capturedFrames, report.id)
+        let offset: UInt64? = started.host == nil ? nil : received
+        let bytes: Data = try client.call(API.capturedFrames, (report.id, offset))
         output.write(bytes)
+        received += UInt64(bytes.count)
         if bytes.isEmpty { report = try client.call(API.capture, report.id) }
       }
+    } catch {
+      throw ErrorReporter.exit(error)
     }
     if let problem = output.problem {
       StandardError.write("weft: \(problem)")
