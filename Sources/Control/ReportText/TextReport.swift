@@ -91,10 +91,11 @@ package enum TextReport {
 extension TextReport {
   private static func overview(_ status: StatusReport) -> [String] {
     var table = TextTable([.right, .left], separator: " ")
+    let isEncrypted: Bool = status.mesh?.encrypted == true && status.mesh?.trustedSubnets == nil
     let parts =
       daemon(status) + underlay(status) + mesh(status.mesh)
       + allocation(status.allocation, besides: status.problems) + names(status.names)
-      + fastPath(status.fastPath, isEncrypted: status.mesh?.encrypted == true)
+      + fastPath(status.fastPath, isEncrypted: isEncrypted)
       + cluster(status.cluster) + filter(status.filter) + totals(status)
     for (label, value) in parts {
       table.append([label.isEmpty ? "" : "\(label):", value])
