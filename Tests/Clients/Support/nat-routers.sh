@@ -15,7 +15,7 @@
 #     per-host    address-dependent               address- and port-dependent
 #     random      address- and port-dependent     address- and port-dependent
 #     ipv6        `random` for IPv4, and a stateful firewall for IPv6
-#     no-udp      UDP is dropped
+#     no-udp      UDP and ESP are dropped
 
 declare -A site=()   # by machine, the number of its site
 declare -A router=() # by host, the router on its LAN
@@ -172,7 +172,7 @@ make_site() {
         198.51.100.${site[$1]} : jhash ip daddr . udp sport mod 60000 seed 1 offset 1024"
       ;;
     ipv6) add_ipv6 "$1" ;;
-    no-udp) on "$nat" nft add rule inet lab forward meta l4proto udp drop ;;
+    no-udp) on "$nat" nft add rule inet lab forward meta l4proto "{ udp, esp }" drop ;;
     *) fail "there is no kind of NAT '$2'; Support/nat-routers.sh lists them" ;;
   esac
 }

@@ -58,6 +58,18 @@ import Testing
     #expect(network.hosts[2]?.dials.count == 1)
   }
 
+  @Test func blockedUDPIsAProblemEvenIfESPPasses() {
+    var network: MachineNetwork = pair(isBlocked: false, password: "secret", closed: [.sleeve])
+    #expect(network.kind(1, 2) == .direct && network.problems(1) == [])
+    network.run(for: .seconds(5))
+    for host: UInt8 in 1...2 {
+      #expect(network.problems(host).first?.contains("answers on ESP but not on UDP") == true)
+    }
+    network.blockedOverlays = []
+    network.run(for: .seconds(3))
+    #expect(network.problems(1) + network.problems(2) == [])
+  }
+
   @Test func aDeadHostStillTimesOutAfterEightSeconds() {
     var network: MachineNetwork = pair(isBlocked: false)
     network.stop(2, isSilent: true)

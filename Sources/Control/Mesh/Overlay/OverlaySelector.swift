@@ -85,6 +85,11 @@ public struct OverlaySelector: Sendable {
 
   var lacksUDP: Bool { fastdp?.isWorking != true && sleeve?.heartbeatMonitor.isWorking != true }
 
+  /// Whether ESP, which is an IP protocol of its own, passes a firewall that drops sleeve.
+  var hasOnlyESP: Bool {
+    options.key != nil && chosen == .fastdp && sleeve?.heartbeatMonitor.isWorking == false
+  }
+
   /// Heartbeats outside the schedule, for a peer that has missed one.
   var extraHeartbeats: [OverlayProbe] {
     if let fastdp, fastdp.isWorking, sleeve?.heartbeatMonitor.isWorking != true {

@@ -30,7 +30,7 @@ extension MeshStateMachine {
   /// Returns a message for each failed authentication, for blocked UDP and for unwanted relaying.
   public func reachabilityProblems(now: MeshInstant) -> [String] {
     authenticationFailures.problems(now: now)
-      + [udpProblem(now: now), relayProblem].compactMap(\.self)
+      + [udpProblem(now: now), espProblem(now: now), relayProblem].compactMap(\.self)
   }
 
   func title(of peer: PeerName) -> String {
@@ -72,10 +72,31 @@ extension MeshStateMachine {
       + "\(connection.remote.address)"
   }
 
-  private func udpProblem(now: MeshInstant) -> String? {
-    let blocked: [SessionIdentifier] = sessions {
-      $0.peering?.overlay.lacksUDP == true && !$0.isSilent(at: now)
+  /// Returns the live sessions that match and have had time to verify their overlays.
+  private func settledSessions(
+    now: MeshInstant, where matches: (MeshConnection.PeerState) -> Bool
+  ) -> [SessionIdentifier] {
+    sessions {
+      $0.peering.map(matches) == true && !$0.isSilent(at: now)
         && $0.beganAt.duration(to: now) >= Self.udpProblemDelay
+    }
+  }
+
+  private func espProblem(now: MeshInstant) -> String? {
+    let blocked: [SessionIdentifier] = settledSessions(now: now) {
+      $0.fallback != nil && $0.overlay.hasOnlyESP
+    }
+    guard let connection: MeshConnection = blocked.first.flatMap({ connections[$0] }),
+      let name: PeerName = connection.peering?.features.name
+    else { return nil }
+    return "\(title(of: name)) answers on ESP but not on UDP, which is faster and finds direct "
+      + "paths: \(udpAdvice(for: connection))"
+      + (blocked.count > 1 ? ", and likewise for \(blocked.count - 1) more" : "")
+  }
+
+  private func udpProblem(now: MeshInstant) -> String? {
+    let blocked: [SessionIdentifier] = settledSessions(now: now) {
+      $0.overlay.lacksUDP
     }
     guard let connection: MeshConnection = blocked.first.flatMap({ connections[$0] }),
       let peering = connection.peering
