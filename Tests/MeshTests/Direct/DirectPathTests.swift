@@ -12,7 +12,8 @@ import Testing
 
   private func join(
     _ kinds: [SimulatedNAT.Kind] = [.masquerade, .masquerade], hasKeys: Bool = false,
-    seed: UInt64 = 1, internet change: (inout SimulatedInternet) -> Void = { _ in },
+    onSockets: Set<UInt8> = [], seed: UInt64 = 1,
+    internet change: (inout SimulatedInternet) -> Void = { _ in },
     options: (inout MeshStateMachine.Options) -> Void = { _ in }
   ) -> MachineNetwork {
     var (network, internet) = (MachineNetwork(seed: seed), SimulatedInternet())
@@ -28,6 +29,7 @@ import Testing
         $0.traversalPorts = 61_184..<62_208
         options(&$0)
       }
+      if onSockets.contains(number) { network.give(.canSearchPorts(false), to: number) }
       if number > 1 { network.connect(number, to: 1) }
     }
     network.run(for: .seconds(5))
@@ -132,6 +134,20 @@ import Testing
     network.give(.directTraffic([MachineNetwork.name(2): 1 << 40]), to: 3)
     network.run(for: .seconds(5))
     expectDirect(&network, seconds: 1)
+  }
+
+  @Test(arguments: [[], [2], [3]] as [Set<UInt8>])
+  func neitherEndPaysForASearchThatSocketsCannotSend(onSockets: Set<UInt8>) throws {
+    var network = join(onSockets: onSockets, internet: { $0.mtu = 0 })
+    network.run(for: .seconds(10))
+    let any = PathCandidates(reflected: [MachineNetwork.address(9)], mapping: .portPreserving)
+    for number: UInt8 in 2...3 {
+      var searches = try #require(network.hosts[number]?.machine.direct.host.searches)
+      let left: Int = (0..<9).count { _ in
+        searches.admit(searcher: any, listener: any, hasTraffic: false, now: network.now)
+      }
+      #expect(left == onSockets.count)
+    }
   }
 
   @Test func narrowPathCarriesOnlyOnceItIsMeasured() {

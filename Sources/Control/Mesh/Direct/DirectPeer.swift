@@ -10,6 +10,8 @@ struct DirectPeers: Sendable {
   var host = PathFinder.Host()
   /// The underlay addresses of this host.
   var addresses: [UnderlayAddress] = []
+  /// See `MeshInput.canSearchPorts`.
+  var canSearch: Bool = true
   /// The static Noise key for password handshakes, created on first use.
   var key: KeyPair?
   /// When each peer next needs `advanceDirectPeer`.

@@ -114,7 +114,8 @@ extension MeshStateMachine {
     }
     return PathCandidates(
       local: Self.shortlist(own.map { UnderlaySocketAddress($0, port: options.port) }),
-      reflected: Self.shortlist(reflected), mapping: mapping(seenAs: Array(ports.values)))
+      reflected: Self.shortlist(reflected), mapping: mapping(seenAs: Array(ports.values)),
+      canSearch: direct.canSearch)
   }
 
   private func mapping(seenAs ports: [UInt16]) -> NATMapping {

@@ -13,7 +13,7 @@ struct PathFinder: Sendable {
     var openPortCount: Int = 0
   }
 
-  /// The pause after each failed round. From 35 s on, routers forget the earlier probes.
+  /// The pause after each failed round. From 35 s on, Linux routers forget earlier probes.
   private static let pauses: [Int] = [0, 0, 1, 2, 4, 8, 35, 0, 0, 35, 60, 120]
   private static let busyPauseMax: Int = 35
   private static let busyPeriod: Duration = .seconds(60)
@@ -53,11 +53,16 @@ struct PathFinder: Sendable {
 
   private var hasTraffic: Bool { busyUntil != nil || remote.hasTraffic }
 
+  /// Whether the first search has passed, possibly as a plain round for lack of budget.
+  private var hasMissedSearch: Bool {
+    failureCount > 2 || (failureCount > 0 && round?.role ?? .plain == .plain)
+  }
+
   /// See `PathProber.recordSent`. New traffic ends the backoff.
   mutating func recordSent(_ count: UInt64, now: MeshInstant) -> Bool {
     if busyUntil.isDue(now) { busyUntil = nil }
     guard prober.recordSent(count, now: now) else { return false }
-    if busyUntil == nil, !prober.hasPath, failureCount > 2 { restart(now: now) }
+    if busyUntil == nil, !prober.hasPath, hasMissedSearch { restart(now: now) }
     busyUntil = now.advanced(by: Self.busyPeriod)
     return true
   }
@@ -158,7 +163,7 @@ struct PathFinder: Sendable {
     _ offer: PathOffer, _ host: inout Host, random: inout some RandomNumberGenerator,
     now: MeshInstant
   ) {
-    let isNewlyBusy: Bool = offer.hasTraffic && !hasTraffic && failureCount > 2
+    let isNewlyBusy: Bool = offer.hasTraffic && !hasTraffic && hasMissedSearch
     if isNewlyBusy || offer.candidates.adds(to: remote.candidates) { failureCount = 0 }
     (remote, prober.localCandidates) = (offer, offer.candidates.local)
     if offer.role == .listener { openFoundPort(offer.port, host, now: now) }

@@ -27,6 +27,8 @@ struct PathCandidates: Sendable, Equatable {
   /// The source addresses that neighbours see.
   var reflected: [UnderlaySocketAddress] = []
   var mapping: NATMapping = .untranslated
+  /// Whether the host can be the searcher of a port search.
+  var canSearch: Bool = true
 
   var all: [UnderlaySocketAddress] { local + reflected.filter { !local.contains($0) } }
 
@@ -57,7 +59,8 @@ struct PathOffer: Sendable, Equatable {
   var port: UInt16 = 0
 
   var bytes: [UInt8] {
-    let flags: UInt8 = (hasPath ? 1 : 0) | (finishesChecksums ? 2 : 0) | (hasTraffic ? 4 : 0)
+    var flags: UInt8 = (hasPath ? 1 : 0) | (finishesChecksums ? 2 : 0) | (hasTraffic ? 4 : 0)
+    if !candidates.canSearch { flags |= 8 }
     var bytes: [UInt8] = round.bigEndianBytes + port.bigEndianBytes
     bytes += [completedSteps, role.rawValue, flags, workerCount, candidates.mapping.rawValue]
     bytes += [UInt8(candidates.local.count), UInt8(candidates.reflected.count)]
@@ -73,7 +76,7 @@ extension PathOffer {
       max(bytes[11], bytes[12]) <= PathCandidates.countMax
     else { return nil }
     var rest: ArraySlice<UInt8> = bytes.dropFirst(Self.headerLength)
-    var candidates = PathCandidates(mapping: mapping)
+    var candidates = PathCandidates(mapping: mapping, canSearch: bytes[8] & 8 == 0)
     for index: UInt8 in 0..<bytes[11] + bytes[12] {
       guard let one = UnderlaySocketAddress(wireBytes: rest) else { return nil }
       rest = rest.dropFirst(UnderlaySocketAddress.wireLength)

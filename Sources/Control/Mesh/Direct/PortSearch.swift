@@ -13,19 +13,17 @@ struct PortSearch: Sendable {
   static func openPortCountMax(hasTraffic: Bool) -> Int { hasTraffic ? 24 : 12 }
 
   private var needed = TokenBucket(countMax: 12, pause: .seconds(60))
-  private var promising = TokenBucket(countMax: 12, pause: .seconds(300))
-  private var speculative = TokenBucket(countMax: 8, pause: .seconds(900))
+  /// Small, because a carrier's NAT may limit a site's mappings (RFC 6888, REQ-4).
+  private var idle = TokenBucket(countMax: 2, pause: .seconds(300))
 
   /// Returns false if the search is hopeless or over budget.
   mutating func admit(
     searcher: PathCandidates, listener: PathCandidates, hasTraffic: Bool, now: MeshInstant
   ) -> Bool {
     guard searcher.outside != nil, listener.outside != nil, searcher.mapping != .untranslated,
-      listener.mapping != .endpointDependent
+      searcher.canSearch, listener.mapping != .endpointDependent
     else { return false }
-    if hasTraffic, needed.take(now: now) { return true }
-    return listener.mapping.isPredictable && !searcher.mapping.isPredictable
-      ? promising.take(now: now) : speculative.take(now: now)
+    return (hasTraffic && needed.take(now: now)) || idle.take(now: now)
   }
 
   static func searcherRoutes(

@@ -206,7 +206,9 @@ package final class MeshController: Component {
       overlayRouted.record(all)
       let before = ways
       ways = all.filter { lastEmitted.hosts.contains($0.key) }
-      if ways != before { emitMeshState(&outbox) }
+      guard ways != before else { break }
+      emitMeshState(&outbox)
+      if let can: Bool = paths.canSearchPorts { take(.canSearchPorts(can), at: now, &outbox) }
     default: break
     }
   }

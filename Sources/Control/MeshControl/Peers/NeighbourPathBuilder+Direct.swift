@@ -10,6 +10,12 @@ internal import Sealing
 
 // Direct links, whose probes go to addresses that the forwarding tables do not have.
 extension NeighbourPathBuilder {
+  /// Whether the workers build their own IPv4 headers; nil while no neighbour is reached by IPv4.
+  var canSearchPorts: Bool? {
+    let open: [UnderlayPath] = ways.filter { !$0.isIPv6 && $1.isOpen }.map(\.value)
+    return open.isEmpty ? nil : open.contains { if case .direct = $0 { true } else { false } }
+  }
+
   private func transmitKey(of link: MeshForwardingState.DirectLink?) -> UInt16? {
     link?.neighbour.sleeve?.security?.sealing.flatMap { places[$0] }
   }
