@@ -22,6 +22,19 @@ struct AgeingTests {
     #expect(reader.refresh().station(2)?.location == port(0))
   }
 
+  @Test func activityIsReportedOnceAndStillKeepsTheStation() throws {
+    let memory = try roomySnapshotMemory()
+    var model = try model(memory)
+    let reader = SnapshotReader(memory: memory, worker: 0)
+    reader.goOnline()
+    model.learn(1, at: port(0), 0)
+    _ = model.commit()
+    reader.mark(entry: try #require(reader.refresh().station(1)).entry)
+    let found = [port(1), port(0), port(0)].map { model.takeActive(among: [$0], nowSeconds: 500) }
+    model.sweep(nowSeconds: 700)
+    #expect(found == [[], [port(0)], []] && model.stationCount == 1)
+  }
+
   @Test func seenMarkKeepsAStationForAnotherFullAge() throws {
     let memory = try roomySnapshotMemory()
     var model = try model(memory)

@@ -185,6 +185,8 @@ package indirect enum ForwardingRequest {
   case claimed(ARPClaim, holder: PortIndex)
   /// Requests a `MeshRequest.readers` reply with the snapshot generations in use.
   case readersWanted
+  /// Requests a `MeshInput.relayedTraffic` reply about these peers.
+  case trafficWanted([PeerName])
 }
 
 /// A consumer of next-hop resolution.

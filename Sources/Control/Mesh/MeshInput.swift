@@ -33,6 +33,8 @@ public enum MeshInput: Sendable {
   case addresses([UnderlayAddress])
   /// Once a second, the packets encrypted with each direct link's and end-to-end transmit key.
   case directTraffic([PeerName: UInt64])
+  /// Once a second, those of `MeshForwardingState.uncountedPeers` whose frames have arrived.
+  case relayedTraffic([PeerName])
   /// Whether the underlay can send from ports without a socket, as a port search does.
   case canSearchPorts(Bool)
   /// The MTU of container interfaces changed.

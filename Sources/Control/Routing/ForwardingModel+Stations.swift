@@ -90,6 +90,18 @@ extension ForwardingModel {
     }
   }
 
+  /// Returns the locations from which the workers have seen a frame since the last call or sweep.
+  public mutating func takeActive(
+    among locations: Set<Location>, nowSeconds: UInt64
+  ) -> Set<Location> {
+    let memory: SnapshotMemory = memory
+    let seen: [MACAddress: MACTable.Entry] = macTable.entries.filter {
+      locations.contains($1.location) && memory.takeSeenFlag(entry: $1.number)
+    }
+    for mac in seen.keys { macTable.refresh(mac, nowSeconds: nowSeconds) }
+    return Set(seen.values.map(\.location))
+  }
+
   /// Writes a MAC entry to the snapshot and the table. Returns false, changing neither, if entry
   /// numbers or pages have run out.
   private mutating func store(

@@ -150,6 +150,19 @@ import Testing
     }
   }
 
+  @Test(arguments: [UInt8(2), 3], [2, 4])
+  func relayedTrafficEndsTheBackoffButAFewFloodsDoNot(host: UInt8, seconds: Int) {
+    var network = join([.portRestricted, .random], internet: { $0.mtu = 0 })
+    network.run(for: .seconds(180))
+    network.internet?.mtu = 1500
+    for _ in 0..<seconds {
+      network.give(.relayedTraffic(network.read(host)?.uncountedPeers ?? []), to: host)
+      network.run(for: .seconds(1))
+    }
+    network.run(for: .seconds(5))
+    #expect(isDirect(network) == (seconds == 4))
+  }
+
   @Test func narrowPathCarriesOnlyOnceItIsMeasured() {
     var network = join(internet: { $0.mtu = 1400 })
     #expect(hops(network) == [1, 1])

@@ -128,7 +128,18 @@ package final class ForwardingController: Component {
     case .readersWanted:
       outbox.send(
         .peers(.readers(published: isPublished ? model.generation : nil, oldest: model.oldestRead)))
+    case .trafficWanted(let names):
+      outbox.send(.peers(.mesh(.relayedTraffic(takeActivePeers(among: names, at: now)))))
     }
+  }
+
+  private func takeActivePeers(among names: [PeerName], at now: MeshInstant) -> [PeerName] {
+    var watched: [Location: PeerName] = [:]
+    for name in names {
+      if let index: EndpointIndex = peers[name] { watched[Location(peer: index)] = name }
+    }
+    return model.takeActive(among: Set(watched.keys), nowSeconds: now.seconds)
+      .compactMap { watched[$0] }
   }
 
   package func setResolved(_ new: ResolvedAddresses, at port: PortIndex) {

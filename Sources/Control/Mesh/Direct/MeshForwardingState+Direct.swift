@@ -14,6 +14,11 @@ extension MeshForwardingState {
     public var searchTarget: UnderlayAddress?
   }
 
+  /// The relayed peers whose traffic no key counts, because frames are encrypted hop by hop.
+  public var uncountedPeers: [PeerName] {
+    directLinks.filter { !$1.neighbour.isEstablished && endToEnd[$0]?.sealing == nil }.keys.sorted()
+  }
+
   /// Adds the direct links as neighbours, and routes unicast over those that `canSend` accepts.
   /// Floods stay on the broadcast trees, unless no relay reaches the peer.
   public func mergingDirectLinks(canSend: (Neighbour) -> Bool) -> MeshForwardingState {

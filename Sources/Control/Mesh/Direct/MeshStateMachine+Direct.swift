@@ -236,6 +236,10 @@ extension MeshStateMachine {
     }
   }
 
+  mutating func recordRelayedTraffic(from names: [PeerName]) {
+    for name in names { updateDirectPeer(name) { $0.finder.recordReceived(now: $1) } }
+  }
+
   mutating func directPathsTooLong(to address: UnderlayAddress, pathMTU: Int) {
     for (name, peer) in direct.peers where peer.path?.route.remote.address == address {
       updateDirectPeer(name) { $0.finder.prober.tooLong(pathMTU: pathMTU, now: $1) }

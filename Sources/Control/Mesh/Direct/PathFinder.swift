@@ -30,8 +30,10 @@ struct PathFinder: Sendable {
   private var failureCount: Int = 0
   private var roundAt: MeshInstant? = MeshInstant(nanoseconds: 0)
   private var hadPath: Bool = false
-  /// Nil unless this host has recently sent frames to the peer.
+  /// Nil unless this host has recently exchanged frames with the peer.
   private var busyUntil: MeshInstant?
+  /// The seconds with received frames that occasional floods, such as ARP, can account for.
+  private var floodAllowance = TokenBucket(countMax: 3, pause: .seconds(10))
   /// Bounds the probes that the peer can cause.
   private var rounds = TokenBucket(countMax: 12, pause: .seconds(2))
 
@@ -58,13 +60,23 @@ struct PathFinder: Sendable {
     failureCount > 2 || (failureCount > 0 && round?.role ?? .plain == .plain)
   }
 
-  /// See `PathProber.recordSent`. New traffic ends the backoff.
+  /// See `PathProber.recordSent`.
   mutating func recordSent(_ count: UInt64, now: MeshInstant) -> Bool {
     if busyUntil.isDue(now) { busyUntil = nil }
     guard prober.recordSent(count, now: now) else { return false }
+    recordTraffic(now: now)
+    return true
+  }
+
+  /// Records a second in which relayed frames arrived from the peer.
+  mutating func recordReceived(now: MeshInstant) {
+    if !floodAllowance.take(now: now) { recordTraffic(now: now) }
+  }
+
+  /// New traffic ends the backoff.
+  private mutating func recordTraffic(now: MeshInstant) {
     if busyUntil == nil, !prober.hasPath, hasMissedSearch { restart(now: now) }
     busyUntil = now.advanced(by: Self.busyPeriod)
-    return true
   }
 
   // MARK: Timers

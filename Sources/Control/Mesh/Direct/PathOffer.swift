@@ -52,7 +52,7 @@ struct PathOffer: Sendable, Equatable {
   /// Whether the sender's pings on a direct path are answered.
   var hasPath: Bool = false
   var finishesChecksums: Bool = false
-  /// Whether the sender has recently sent frames to the receiver.
+  /// Whether the sender has recently exchanged frames with the receiver.
   var hasTraffic: Bool = false
   var workerCount: UInt8 = 0
   /// The searcher's first local port; from the listener, the port whose probe arrived, or 0.

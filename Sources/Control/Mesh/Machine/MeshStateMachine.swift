@@ -215,6 +215,7 @@ public struct MeshStateMachine: Sendable {
     case .onlyFamily(let family): (options.onlyFamily, isPlanNeeded) = (family, true)
     case .addresses(let addresses): addressesChanged(addresses)
     case .directTraffic(let counts): recordDirectTraffic(counts)
+    case .relayedTraffic(let names): recordRelayedTraffic(from: names)
     case .canSearchPorts(let can): (direct.canSearch, direct.isStale) = (can, true)
     case .overlayMTU(let mtu): overlayChanged(mtu)
     case .keyUsed(let peer, let overlay): keyUsed(peer, overlay)

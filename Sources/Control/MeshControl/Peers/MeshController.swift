@@ -283,6 +283,8 @@ package final class MeshController: Component {
         .compactMap { $0.flatMap(keys.sealedCount) }.reduce(0, &+)
     }
     if !counts.isEmpty { take(.directTraffic(counts), at: now, &outbox) }
+    let uncounted: [PeerName] = machine.forwarding.uncountedPeers
+    if !uncounted.isEmpty { outbox.send(.tables(.trafficWanted(uncounted))) }
   }
 
   /// Applies reloaded settings.
