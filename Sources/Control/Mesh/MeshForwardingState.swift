@@ -64,6 +64,8 @@ public struct MeshForwardingState: Sendable, Equatable {
     public var fastdp: Link?
     /// The sleeve link; nil if not negotiated or disabled.
     public var sleeve: Link?
+    /// A direct link that carries the frames instead of `sleeve`, whose heartbeats do not pass.
+    public var directPath: Link?
     /// The active overlay; nil until the connection is established.
     public var chosen: OverlayKind?
     /// Whether this is a Weft peer whose ports do not accept GSO packets.

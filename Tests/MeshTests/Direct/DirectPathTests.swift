@@ -100,6 +100,28 @@ import Testing
     #expect(!hasGap && network.read(2)?.directLinks == [:])
   }
 
+  /// The simulation passes TCP to a private address, but no UDP.
+  @Test(arguments: [false, true])
+  func sessionWithoutUDPUsesThePathAndTCPOnlyWhileThePathIsCut(hasKeys: Bool) {
+    var network = join(
+      hasKeys: hasKeys, options: { ($0.hasFrameStreams, $0.rekeyInterval) = (true, .seconds(20)) })
+    func kinds(_ network: MachineNetwork) -> [MeshPathStatus.Kind?] {
+      [2, 3].map { network.report($0).paths[MachineNetwork.name(5 - $0)]?.kind }
+    }
+    network.connect(2, to: 3)
+    expectDirect(&network, seconds: 70)
+    #expect(network.isFullMesh([1, 2, 3]) && network.notes(2, "direct path ended") == [])
+    #expect(network.hosts[2]?.machine.reachabilityProblems(now: network.now) == [])
+    let neighbour = network.read(2)?.mergingDirectLinks { _ in true }.neighbours.last
+    #expect(neighbour?.directPath?.security?.sealing == neighbour?.sleeve?.security?.sealing)
+    network.internet?.mtu = 0
+    network.run(for: .seconds(20))
+    #expect(kinds(network) == [.tcp, .tcp])
+    network.internet?.mtu = 1500
+    network.run(for: .seconds(60))
+    #expect(kinds(network) == [.direct, .direct] && network.report(2).counts.terminations == 0)
+  }
+
   @Test func nobodyIsProbedWithoutEncryptionOrDiscovery() {
     for network in [
       join(options: { $0.password = nil }), join(options: { $0.hasDiscovery = false }),

@@ -336,8 +336,10 @@ struct MachineNetwork {
     guard [6783, port].contains(destination.port), !cuts.contains([number, other].sorted()) else {
       return
     }
-    if let key = own?.security?.sealing,
-      link(read(other), number)?.security?.openings.contains(where: { $0.isSame(as: key) }) != true
+    if let key = own?.security?.sealing
+      ?? hosts[number]?.machine.forwarding.directTransmitKey(to: probe.peer),
+      link(read(other)?.mergingDirectLinks { _ in true }, number)?.security?.openings.contains(
+        where: { $0.isSame(as: key) }) != true
     {
       return unopenedCount += 1
     }

@@ -4,7 +4,7 @@ import Inet
 import Sealing
 import Wire
 
-/// The direct paths to all peers without a TCP session.
+/// The direct paths to all peers that no session's UDP reaches.
 struct DirectPeers: Sendable {
   var peers: [PeerName: DirectPeer] = [:]
   var host = PathFinder.Host()
@@ -20,7 +20,7 @@ struct DirectPeers: Sendable {
   var isStale: Bool = false
 }
 
-/// The keys and the path of one peer without a TCP session.
+/// The keys and the path of one such peer.
 struct DirectPeer: Sendable {
   let uid: UInt64
   var nickname: String

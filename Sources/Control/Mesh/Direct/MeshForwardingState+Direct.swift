@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import Inet
-import Sealing
+public import Sealing
 
 extension MeshForwardingState {
-  /// An encrypted sleeve link to a peer without a TCP session. The topology omits such links.
+  /// An encrypted sleeve link to a peer that no session's UDP reaches. The topology omits it.
   public struct DirectLink: Sendable, Equatable {
     /// Established while frames should use the link.
     public var neighbour: Neighbour
@@ -17,6 +17,15 @@ extension MeshForwardingState {
   /// The relayed peers whose traffic no key counts, because frames are encrypted hop by hop.
   public var uncountedPeers: [PeerName] {
     directLinks.filter { !$1.neighbour.isEstablished && endToEnd[$0]?.sealing == nil }.keys.sorted()
+  }
+
+  /// Returns the transmit key of a direct link. A peer has only one sleeve link in the data plane,
+  /// so a session's key takes precedence.
+  public func directTransmitKey(to name: PeerName) -> FrameKey? {
+    guard let own: FrameKey = directLinks[name]?.neighbour.sleeve?.security?.sealing else {
+      return nil
+    }
+    return neighbours.first { $0.name == name }?.sleeve?.security?.sealing ?? own
   }
 
   /// Adds the direct links as neighbours, and routes unicast over those that `canSend` accepts.
@@ -33,6 +42,15 @@ extension MeshForwardingState {
         own.openings[0].identifier != key.identifier
       else { continue }
       merged.neighbours[index].sleeve?.security?.openings.append(key)
+    }
+    for (index, one) in neighbours.enumerated() where one.isEncrypted {
+      guard let direct: Neighbour = directLinks[one.name]?.neighbour, direct.isEstablished,
+        canSend(direct)
+      else { continue }
+      merged.neighbours[index].directPath = direct.sleeve
+      merged.neighbours[index].directPath?.security?.sealing = directTransmitKey(to: one.name)
+      merged.neighbours[index].chosen = .sleeve
+      routes[one.name]?.nextHop = one.name
     }
     for (name, link) in directLinks where !connected.contains(name) {
       var peer: Peer = routes[name] ?? Peer(name: name, shortID: nil, nextHop: nil, broadcast: [])

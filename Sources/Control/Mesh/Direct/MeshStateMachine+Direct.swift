@@ -3,7 +3,7 @@
 import Inet
 import Sealing
 
-// Direct paths to peers without a TCP session (docs/internals/direct-paths.md).
+// Direct paths to peers that no session's UDP reaches (docs/internals/direct-paths.md).
 extension MeshStateMachine {
   /// The head start of discovery, which usually makes a new peer a neighbour.
   private var directDelay: Duration { .milliseconds(250 + 50 * sessionOfPeer.count) }
@@ -58,8 +58,19 @@ extension MeshStateMachine {
     if !direct.peers.isEmpty { renewCandidates() }
   }
 
+  /// A router may forward only TCP, so a session replaces a path only once its own UDP passes.
+  private func needsDirectPath(_ name: PeerName) -> Bool {
+    guard let session: SessionIdentifier = sessionOfPeer[name] else { return true }
+    guard let connection: MeshConnection = connections[session], supportsReflection(connection),
+      let overlay: OverlaySelector = connection.peering?.overlay,
+      overlay.stream != .unused || (overlay.lacksUDP && direct.peers[name]?.path != nil),
+      let suite: CipherSuite = overlay.sleeveLink?.security?.suite
+    else { return false }
+    return suite != .secretbox
+  }
+
   private func mayHaveDirectPath(_ name: PeerName) -> Bool {
-    sessionOfPeer[name] == nil && options.hasDiscovery && options.overlays.contains(.sleeve)
+    needsDirectPath(name) && options.hasDiscovery && options.overlays.contains(.sleeve)
       && (options.passwords != nil || standing(of: name) == .certified) && !isRemoved(name)
   }
 
@@ -77,7 +88,7 @@ extension MeshStateMachine {
 
   private mutating func removeDirectPeer(_ name: PeerName) {
     var link: MeshForwardingState.DirectLink?
-    // The peer keeps sending on the path until its end of a new session is registered.
+    // The peer keeps sending on the path until its end of the session is established.
     if direct.peers[name]?.path != nil, sessionOfPeer[name] != nil {
       link = forwarding.directLinks[name]
       link?.neighbour.chosen = nil
@@ -109,8 +120,10 @@ extension MeshStateMachine {
       peer.finder.prober.path = nil
     }
     guard peer.hasGossip || peer.path != nil else { return removeDirectPeer(name) }
-    peer.finder.prober.advance(
-      underlayMTU: options.underlayMTU, overlayMTU: options.overlayMTU, now: now)
+    // A neighbour also relays frames, which end-to-end encryption lengthens.
+    let wantedMTU: Int =
+      sessionOfPeer[name] == nil ? options.overlayMTU : min(options.underlayMTU, 65_000)
+    peer.finder.prober.advance(underlayMTU: options.underlayMTU, overlayMTU: wantedMTU, now: now)
     if peer.hasGossip, peer.sessions.current?.isInstalled == true {
       if var offer: PathOffer = peer.finder.advance(&direct.host, random: &random, now: now) {
         offer.workerCount = UInt8(clamping: options.workerCount ?? 1)
@@ -153,6 +166,7 @@ extension MeshStateMachine {
     forwarding.directLinks[name] = link
     direct.host.openPortCount = forwarding.directLinks.values.count { $0.traversalPort != nil }
     if !effects.contains(.forwardingChanged) { effects.append(.forwardingChanged) }
+    if hasIdentity, sessionOfPeer[name] != nil { maintainRelayedPeers() }
     let isUsed: Bool = link?.neighbour.isEstablished == true
     guard isUsed != (former?.neighbour.isEstablished == true) else { return }
     direct.host.candidates.mapping = candidates.mapping
@@ -220,6 +234,20 @@ extension MeshStateMachine {
       return counts.unknownDatagrams += 1
     }
     updateDirectPeer(frame.peer) { $0.finder.receive(frame, now: $1) }
+  }
+
+  /// Passes a neighbour's frame to its direct path. Returns false if the session needs the frame.
+  mutating func takePathProbe(_ frame: OverlayControlFrame, on session: SessionIdentifier) -> Bool {
+    guard frame.overlay == .sleeve, forwarding.directLinks[frame.peer] != nil,
+      let uid: UInt64 = connections[session]?.peering?.uid
+    else { return false }
+    // MTU probes do not say which of the two they belong to.
+    if frame.content == .lengthTest { receiveDirect(frame) }
+    guard case .heartbeat(let bits, _) = frame.content, bits != uid,
+      bits ^ ~uid >= UInt64(LanePortMonitor.laneCount)
+    else { return false }
+    receiveDirect(frame)
+    return true
   }
 
   mutating func directKeysInstalled(except missing: Set<PeerName>) {

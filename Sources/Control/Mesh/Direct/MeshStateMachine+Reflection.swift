@@ -20,7 +20,7 @@ struct AddressReflection: Sendable {
 
 // Learns this host's public addresses, and replaces the sessions that a NAT or a move has broken.
 extension MeshStateMachine {
-  private func supportsReflection(_ connection: MeshConnection) -> Bool {
+  func supportsReflection(_ connection: MeshConnection) -> Bool {
     options.traversalPorts != nil
       && connection.peering?.features.extensions.contains(HandshakeFeatureFlag.paths) == true
   }

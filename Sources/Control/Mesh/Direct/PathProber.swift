@@ -37,6 +37,9 @@ struct PathProber: Sendable {
     return output
   }
 
+  /// Keeps a session's heartbeat, which shares the path's key, from counting as traffic.
+  mutating func countSessionProbe() { probeCount &+= 1 }
+
   // MARK: Sending
 
   mutating func send(_ probe: PathProbe, on route: PathRoute, timeToLive: UInt8? = nil) {

@@ -28,6 +28,7 @@ extension MeshStateMachine {
     deadlineChanged(of: session)
     let use: FrameStreamUse = fallback.use
     guard use != connections[session]?.peering?.overlay.stream else { return }
+    direct.isStale = true
     withOverlay(of: session) { $0.setStream(use) }
   }
 

@@ -9,6 +9,7 @@ extension MeshStateMachine {
   /// Handles a received heartbeat or MTU probe.
   mutating func receive(_ special: OverlayControlFrame) {
     guard let session = sessionOfPeer[special.peer] else { return receiveDirect(special) }
+    guard !takePathProbe(special, on: session) else { return }
     let now = now
     connections[session]?.seen(special, now: now)
     withOverlay(of: session) { $0.receive(special, now: now) }

@@ -189,6 +189,9 @@ public struct MeshStateMachine: Sendable {
     // It must also know a link before probes are sent on it.
     for probe in probes where sessionOfPeer[probe.peer] != nil || probe.route != nil {
       effects.append(.probe(probe))
+      if probe.route == nil, probe.overlay == .sleeve {
+        direct.peers[probe.peer]?.finder.prober.countSessionProbe()
+      }
     }
     effects += ownerEffects
     defer {

@@ -96,7 +96,7 @@ extension MeshStateMachine {
 
   private func udpProblem(now: MeshInstant) -> String? {
     let blocked: [SessionIdentifier] = settledSessions(now: now) {
-      $0.overlay.lacksUDP
+      $0.overlay.lacksUDP && direct.peers[$0.features.name]?.path?.canCarry != true
     }
     guard let connection: MeshConnection = blocked.first.flatMap({ connections[$0] }),
       let peering = connection.peering

@@ -32,7 +32,9 @@ extension MeshStateMachine {
     let former: RelayedPeers = relayed
     relayed = RelayedPeers()
     let limits: [PeerName: Int] = forwarding.neighbours.reduce(into: [:]) { limits, one in
-      limits[one.name] = (one.chosen == .fastdp ? one.fastdp : one.sleeve)?.frameLengthMax
+      let direct: MeshForwardingState.Neighbour? = forwarding.directLinks[one.name]?.neighbour
+      let hop: MeshForwardingState.Neighbour = direct.flatMap { $0.isEstablished ? $0 : nil } ?? one
+      limits[one.name] = (hop.chosen == .fastdp ? hop.fastdp : hop.sleeve)?.frameLengthMax
     }
     var all: [PeerName: MeshForwardingState.EndToEnd] = [:]
     for route in hasIdentity ? forwarding.peers : [] {

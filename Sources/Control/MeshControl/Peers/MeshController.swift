@@ -279,7 +279,7 @@ package final class MeshController: Component {
   private func reportDirectTraffic(at now: MeshInstant, _ outbox: inout EventOutbox) {
     let counts: [PeerName: UInt64] = machine.forwarding.directLinks.mapValues { link in
       let relayed: FrameKey? = machine.forwarding.endToEnd[link.neighbour.name]?.sealing
-      return [link.neighbour.sleeve?.security?.sealing, relayed]
+      return [machine.forwarding.directTransmitKey(to: link.neighbour.name), relayed]
         .compactMap { $0.flatMap(keys.sealedCount) }.reduce(0, &+)
     }
     if !counts.isEmpty { take(.directTraffic(counts), at: now, &outbox) }
@@ -431,7 +431,7 @@ package final class MeshController: Component {
         connectionUID: $0.connectionUID, isFragmentable: $0.isFragmentable, lane: $0.lane)
       guard let route: PathRoute = $0.route else { return order }
       guard !overlayRouted.contains(route.remote.address) else { return nil }
-      order.path = paths.probePath(of: $0, on: machine.forwarding.directLinks[$0.peer])
+      order.path = paths.probePath(of: $0, in: machine.forwarding)
       return order.path == nil ? nil : order
     }
     // Loss is tolerable, because probes are repeated.
@@ -497,9 +497,11 @@ package final class MeshController: Component {
     let ended: [PeerName] = absent.filter { name in !neighbours.contains { $0.name == name } }
       .sorted()
     emitForgotten(ended, &outbox)
-    keys.track(neighbours, endToEnd: machine.forwarding.endToEnd)
     let direct = machine.forwarding.directLinks.values
-    let hosts: Set<UnderlayAddress> = neighbours.addresses.union(direct.compactMap(\.searchTarget))
+    // A direct link's keys stay installed beside a session's: a reinstalled key would reuse nonces.
+    let links: [MeshForwardingState.Neighbour] = neighbours + direct.map(\.neighbour)
+    keys.track(links, endToEnd: machine.forwarding.endToEnd)
+    let hosts: Set<UnderlayAddress> = links.addresses.union(direct.compactMap(\.searchTarget))
     emit(hosts, as: \.hosts, &outbox) { .reach($0, for: .neighbour) }
     let ports: [UInt16] = otherPorts + Set(direct.compactMap(\.traversalPort)).sorted()
     emit(ports, as: \.ports, &outbox) { .meshPorts($0) }
@@ -538,7 +540,7 @@ package final class MeshController: Component {
     meshState.actAsGateway(to: Set(gateways.clients.keys))
     meshState.keepStations(behind: restarting.awaitedPeers)
     if machine.hasIdentity { paths.addEndToEnd(to: &meshState) { machine.endToEnd(with: $0) } }
-    paths.addDirectLinks(machine.forwarding.directLinks, to: &meshState)
+    paths.addDirectLinks(of: machine.forwarding, to: &meshState)
     outbox.send(.tables(.meshState(meshState)))
   }
 
@@ -668,6 +670,11 @@ extension MeshController {
     to neighbour: MeshForwardingState.Neighbour, _ paths: NeighbourPathBuilder,
     in connection: inout MeshReport.Connection
   ) {
+    var neighbour: MeshForwardingState.Neighbour = neighbour
+    if let direct = machine.forwarding.directLinks[neighbour.name]?.neighbour, direct.isEstablished {
+      neighbour = direct
+      connection.overlayReason = "on a direct path, because UDP to the session's address is blocked"
+    }
     guard neighbour.sleeve?.bridge == nil else { return connection.underlay = "tcp" }
     let carrier = paths.carrier(of: neighbour)
     if let carrier, carrier != neighbour.chosen {

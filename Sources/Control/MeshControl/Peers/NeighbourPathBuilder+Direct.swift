@@ -16,12 +16,12 @@ extension NeighbourPathBuilder {
     return open.isEmpty ? nil : open.contains { if case .direct = $0 { true } else { false } }
   }
 
-  private func transmitKey(of link: MeshForwardingState.DirectLink?) -> UInt16? {
-    link?.neighbour.sleeve?.security?.sealing.flatMap { places[$0] }
+  private func transmitKey(to name: PeerName, in forwarding: MeshForwardingState) -> UInt16? {
+    forwarding.directTransmitKey(to: name).flatMap { places[$0] }
   }
 
   /// Returns nil if the probe cannot be sent. The kernel routes probes to unresolved addresses.
-  func probePath(of probe: OverlayProbe, on link: MeshForwardingState.DirectLink?) -> ProbePath? {
+  func probePath(of probe: OverlayProbe, in forwarding: MeshForwardingState) -> ProbePath? {
     guard let route: PathRoute = probe.route else { return nil }
     let (remote, network) = (route.remote, VirtualNetwork(bits: 0))
     var path: TunnelEndpointPath =
@@ -31,20 +31,20 @@ extension NeighbourPathBuilder {
         destination: remote.address,
         destinationPort: remote.port, network: network, innerLengthMax: 0)
     path.underlayPort = path.underlayPort ?? .sockets
-    let hasSocket: Bool = route.localPort == nil || route.localPort == link?.traversalPort
+    let hasSocket: Bool =
+      route.localPort == nil || route.localPort == forwarding.directLinks[probe.peer]?.traversalPort
     guard hasSocket || path.underlayPort != .sockets else { return nil }
-    path.sealing = transmitKey(of: link)
+    path.sealing = transmitKey(to: probe.peer, in: forwarding)
     path.timeToLive = probe.timeToLive ?? path.timeToLive
     return path.probePath(sourcePort: route.localPort ?? sleevePort)
   }
 
   /// Completes the direct links and their peers, after `addEndToEnd`.
-  func addDirectLinks(
-    _ links: [PeerName: MeshForwardingState.DirectLink], to state: inout MeshTableState
-  ) {
+  func addDirectLinks(of forwarding: MeshForwardingState, to state: inout MeshTableState) {
+    let links: [PeerName: MeshForwardingState.DirectLink] = forwarding.directLinks
     guard !links.isEmpty else { return }
     for (index, link) in state.links.enumerated() where link.name.overlay == .sleeve {
-      state.links[index].receives.probeKey = transmitKey(of: links[link.name.peer])
+      state.links[index].receives.probeKey = transmitKey(to: link.name.peer, in: forwarding)
     }
     let flooded = Set<PeerName>(state.flood)
     for (index, peer) in state.peers.enumerated()

@@ -28,13 +28,16 @@ struct NeighbourPathBuilder {
   func path(
     to neighbour: MeshForwardingState.Neighbour, by overlay: OverlayKind, isForProbes: Bool = false
   ) -> TunnelEndpointPath? {
-    guard let link = neighbour.link(by: overlay) else { return nil }
+    let direct: MeshForwardingState.Neighbour.Link? =
+      overlay == .sleeve && !isForProbes ? neighbour.directPath : nil
+    guard let link = direct ?? neighbour.link(by: overlay) else { return nil }
     let bridge: UnderlaySocketAddress? = isForProbes ? nil : link.bridge
     guard let remote: UnderlaySocketAddress = bridge ?? link.remote else { return nil }
     let way: UnderlayPath? = bridge.map(Self.loopback) ?? ways[remote.address]
     let lengthMax = isForProbes ? link.probeLengthMax : link.frameLengthMax
     var path = way?.path(
-      to: remote, from: (bridge ?? neighbour.local).address, network: VirtualNetwork(bits: 0),
+      to: remote, from: direct == nil ? (bridge ?? neighbour.local).address : .any,
+      network: VirtualNetwork(bits: 0),
       innerLengthMax: lengthMax)
     let sealing = link.security?.sealing.flatMap { places[$0] }
     // Never fall back to plaintext because a key is missing.
