@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Inet
-import Mesh
+@testable import Mesh
 import TestSupport
 import Testing
 
@@ -92,6 +92,19 @@ import Testing
     #expect(all.isExpected(Self.peer) && all.added(to: Self.alone) == Self.alone)
     let end = (0..<20).first { all.advance(to: Self.at($0)).hasEnded }
     #expect(end == 8 && !all.isExpected(Self.peer))
+  }
+
+  @Test func peerOnADirectPathIsExpectedFromTheLossOfThePath() {
+    var state = Self.alone
+    let neighbour = Self.connected().neighbours[0]
+    state.directLinks[Self.peer] = MeshForwardingState.DirectLink(neighbour: neighbour)
+    var all = Self.after(state)
+    all.expectUpgrade(of: neighbour)
+    all.track(state, at: Self.at(0))
+    #expect(all.awaitedPeers.isEmpty)
+    state.directLinks[Self.peer]?.neighbour.chosen = nil
+    all.track(state, at: Self.at(0))
+    #expect(all.awaitedPeers == [Self.peer])
   }
 
   @Test func peersOfAPredecessorAreAwaitedForAMoment() {

@@ -291,7 +291,7 @@ final class Dispatcher {
   /// Workers, mesh sessions and the DNS server continue with their current state.
   func retire() {
     isRetired = true
-    peers?.retire()
+    run { peers?.retire(&$0) }
     dependencies.engine.kernelTable?.retire()
     containers.closeExclusivePorts()
     for port in PortIndex.uplinks.map({ PortIndex($0) }) + [.sockets]

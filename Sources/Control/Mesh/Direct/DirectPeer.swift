@@ -50,7 +50,7 @@ struct DirectPeer: Sendable {
         LinkLanes(remoteWorkerCount: Int(finder.remote.workerCount), arePortsOpen: false)
       })
     let neighbour = MeshForwardingState.Neighbour(
-      name: name, connectionUID: 0, local: UnderlaySocketAddress(UnderlayAddress.any, port: 0),
+      name: name, connectionUID: uid, local: UnderlaySocketAddress(UnderlayAddress.any, port: 0),
       isEncrypted: true, fastdp: nil, sleeve: sleeve,
       chosen: path?.canCarry == true ? .sleeve : nil,
       finishesChecksums: path != nil && finder.remote.finishesChecksums)

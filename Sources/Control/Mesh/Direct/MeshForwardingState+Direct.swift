@@ -6,7 +6,7 @@ public import Sealing
 extension MeshForwardingState {
   /// An encrypted sleeve link to a peer that no session's UDP reaches. The topology omits it.
   public struct DirectLink: Sendable, Equatable {
-    /// Established while frames should use the link.
+    /// Established while frames should use the link. The connection UID is the peer's UID.
     public var neighbour: Neighbour
     /// A local port that must receive datagrams, besides the mesh port.
     public var traversalPort: UInt16?

@@ -88,6 +88,7 @@ package final class MeshController: Component {
     wanted.workerCount = dependencies.engine.workerCount
     wanted.traversalPorts = TraversalPorts.range
     wanted.channels.insert(CrashGateways.channel)
+    wanted.channels.insert(GracefulRestartMessage.upgradeChannel)
     wanted.channels.insert(.queries)
     wanted.shortID = inherited.first?.network.source
     machine = MeshStateMachine(wanted, random: random)
@@ -126,7 +127,7 @@ package final class MeshController: Component {
   }
 
   /// Releases the listening port to a new daemon and announces the upgrade. Sessions stay open.
-  package func retire() {
+  package func retire(_ outbox: inout EventOutbox) {
     transport.stopListening()
     remembered = nil
     let neighbours: [MeshForwardingState.Neighbour] = machine.forwarding.neighbours.filter(
@@ -135,6 +136,20 @@ package final class MeshController: Component {
       neighbours.flatMap { one in
         one.overlays.map { GracefulRestartMessage.upgrade.probe(for: one.name, by: $0) }
       })
+    let overTCP: [PeerName] = neighbours.filter { $0.sleeve?.bridge != nil }.map(\.name)
+    for name in Set(overTCP).union(machine.forwarding.directLinks.keys).sorted() {
+      outbox.send(.peers(.sendGossip(GracefulRestartMessage.upgradeChannel, [], to: .peer(name))))
+    }
+  }
+
+  private func expectUpgrade(of peer: PeerName) {
+    let known: MeshForwardingState = machine.forwarding
+    guard
+      let one = known.neighbours.first(where: { $0.name == peer })
+        ?? known.directLinks[peer]?.neighbour,
+      restarting.expectUpgrade(of: one)
+    else { return }
+    dependencies.logger.info("peer is upgrading", metadata: ["peer": "\(peer)"])
   }
 
   package func end() { transport.stop() }
@@ -200,6 +215,8 @@ package final class MeshController: Component {
       emitMeshState(&outbox)
     case .heard(let message) where message.channel == CrashGateways.channel:
       handleGatewayMessage(message, &outbox)
+    case .heard(let message) where message.channel == GracefulRestartMessage.upgradeChannel:
+      if message.way == .unicast { expectUpgrade(of: message.source) }
     case .underlay(let facts): track(facts, at: now, &outbox)
     case .overlayAddresses(let addresses): overlayRouted = OverlayRoutedHosts(sources: addresses)
     case .ways(let all):
@@ -404,11 +421,7 @@ package final class MeshController: Component {
       if case .heartbeat(let number, _) = frame.content,
         let signal = GracefulRestartMessage(rawValue: number)
       {
-        if signal == .upgrade,
-          let one = machine.forwarding.neighbours.first(where: { $0.name == frame.peer })
-        {
-          restarting.expectUpgrade(of: one)
-        }
+        if signal == .upgrade { expectUpgrade(of: frame.peer) }
         if restarting.handle(signal, from: frame.peer, at: now) { syncForwarding(&outbox) }
         // A beacon shows that the peer's daemon is running, but it may have no target to dial.
         if signal == .beacon, restarting.contains(frame.peer) {
@@ -671,7 +684,8 @@ extension MeshController {
     in connection: inout MeshReport.Connection
   ) {
     var neighbour: MeshForwardingState.Neighbour = neighbour
-    if let direct = machine.forwarding.directLinks[neighbour.name]?.neighbour, direct.isEstablished {
+    if let direct = machine.forwarding.directLinks[neighbour.name]?.neighbour, direct.isEstablished
+    {
       neighbour = direct
       connection.overlayReason = "on a direct path, because UDP to the session's address is blocked"
     }

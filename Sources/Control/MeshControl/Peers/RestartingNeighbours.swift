@@ -18,6 +18,9 @@ enum GracefulRestartMessage: UInt64 {
   /// The sender is being replaced, and the new daemon connects as soon as this session ends.
   case upgrade
 
+  /// An empty unicast on this channel stands for `upgrade` where a heartbeat may not arrive.
+  static let upgradeChannel = GossipChannel("weft-upgrade")
+
   /// Returns the heartbeat that carries this signal to a neighbour.
   func probe(for peer: PeerName, by overlay: OverlayKind = .fastdp) -> OverlayProbe {
     OverlayProbe(
@@ -171,7 +174,13 @@ struct RestartingNeighbours {
         keep(path, isConfirmed: false, at: now)
       }
     }
-    for (name, number) in upgrading where neighbours[name]?.connectionUID != number {
+    for (name, number) in upgrading {
+      // A direct link outlasts its peer's daemon, so the loss of all paths counts as its end.
+      let direct: MeshForwardingState.Neighbour? = forwarding.directLinks[name]?.neighbour
+      let hasPath: Bool = direct?.isEstablished == true || peers[name]?.nextHop != nil
+      guard (neighbours[name] ?? (hasPath ? direct : nil))?.connectionUID != number else {
+        continue
+      }
       (upgrading[name], awaited[name]) = (nil, 0)
       if deadline == nil { deadline = now }
     }
@@ -226,8 +235,10 @@ struct RestartingNeighbours {
     kept = kept.filter { !isForbidden($0.value.path.neighbour) }
   }
 
-  mutating func expectUpgrade(of neighbour: MeshForwardingState.Neighbour) {
-    upgrading[neighbour.name] = neighbour.connectionUID
+  /// Returns false for a repeated announcement.
+  @discardableResult
+  mutating func expectUpgrade(of neighbour: MeshForwardingState.Neighbour) -> Bool {
+    upgrading.updateValue(neighbour.connectionUID, forKey: neighbour.name) == nil
   }
 
   /// Handles a restart signal. Returns whether a retained path was dropped or a crash was found.
