@@ -26,16 +26,25 @@ import Testing
     #expect(received == sent)
   }
 
+  @Test func congestionControlRestartsOncePerIdlePeriod() {
+    var tuning = FrameStreamTuning()
+    let restarts: [Bool] = [4, 1 << 20, 1 << 20, 4, 4].map {
+      tuning.recordSent($0)
+      return tuning.endInterval()
+    }
+    #expect(restarts == [false, false, false, true, false])
+  }
+
   @Test func aStreamWithoutTheHelloIsRejected() {
     var decoder = FrameStreamDecoder(after: Array("hello".utf8))
     let isAccepted: Bool = decoder.append(record.bytes)
     #expect(!isAccepted && !decoder.hasBegun)
   }
 
-  @Test(arguments: [(0, 256), (10, 11)])
+  @Test(arguments: [(0, 1024), (10, 11)])
   func theQueueDropsWhenLongOrOld(millisecondsApart: Int, keptCount: Int) {
     var queue = FrameStreamQueue()
-    let count: Int = (0..<1000).count {
+    let count: Int = (0..<2000).count {
       queue.append(record, now: start + .milliseconds(Int64($0 * millisecondsApart)))
     }
     #expect(count == keptCount)

@@ -29,6 +29,7 @@ final class FrameBridge: ChannelInboundHandler {
   private var report: ((Event) -> Void)?
   private var decoder: FrameStreamDecoder
   private var queue = FrameStreamQueue()
+  private var tuning = FrameStreamTuning()
   private var socket: ChannelHandlerContext?
   private var isWriting: Bool = false
   private var silentIntervalCount: Int64 = 0
@@ -46,9 +47,7 @@ final class FrameBridge: ChannelInboundHandler {
   }
 
   func start() {
-    for (option, value) in MeshTCPSocketOptions.frameStream {
-      try? stream.syncOptions?.setOption(option, value: value)
-    }
+    FrameStreamTuning.configure(stream)
     scheduleKeepalive()
     if decoder.hasBegun { openSocket() }
   }
@@ -90,6 +89,7 @@ final class FrameBridge: ChannelInboundHandler {
         return
       }
       scheduleKeepalive()
+      if tuning.endInterval() { FrameStreamTuning.restartBBR(of: stream) }
       if decoder.hasBegun, queue.append(FrameStreamRecord(), now: .now()) { writeQueue() }
     }
   }
@@ -157,6 +157,7 @@ final class FrameBridge: ChannelInboundHandler {
   private func writeQueue() {
     guard !isWriting, let bytes: ByteBuffer = queue.takeAll() else { return }
     isWriting = true
+    tuning.recordSent(bytes.readableBytes)
     stream.writeAndFlush(bytes).assumeIsolated().whenSuccess { [self] in
       isWriting = false
       writeQueue()

@@ -45,10 +45,11 @@ struct FrameStreamDecoder {
   }
 }
 
-/// The records that wait for the TCP socket. The queue is short, so that the containers' own
+/// The records that wait for the TCP socket. The wait is short, so that the containers' own
 /// congestion control sees loss instead of a growing delay.
 struct FrameStreamQueue {
-  static let lengthMax: Int = 256 << 10
+  /// Holds the burst of a container whose acknowledgements a retransmission has held back.
+  static let lengthMax: Int = 1 << 20
   static let delayMax: TimeAmount = .milliseconds(100)
 
   private var output = ByteBuffer()

@@ -25,12 +25,6 @@ enum MeshTCPSocketOptions {
     ]
   }
 
-  /// Clears `SO_BUF_LOCK`, so that the buffers grow with the path, and limits unsent data.
-  static let frameStream: [(ChannelOptions.Types.SocketOption, Int)] = [
-    (.socketOption(.init(rawValue: 72)), 0),
-    (.tcpOption(.init(rawValue: TCP_NOTSENT_LOWAT)), 64 << 10),
-  ]
-
   /// Sets `SO_LINGER` to 0, so that closing discards unsent data and sends a reset.
   static func discardAtClose(_ channel: any Channel) -> EventLoopFuture<Void> {
     guard let provider = channel as? any SocketOptionProvider else {
