@@ -70,6 +70,32 @@ import Testing
     #expect(network.problems(1) + network.problems(2) == [])
   }
 
+  /// A container whose first ARP request is lost repeats it only after a second.
+  @Test(arguments: [false, true])
+  func aJoiningHostHasRoutesAndKeysRightAfterItsFirstLink(isBlocked: Bool) {
+    var network = MachineNetwork(seed: 1)
+    for number: UInt8 in 1...3 {
+      network.add(number) {
+        ($0.hasFrameStreams, $0.hasDiscovery) = (true, false)
+        $0.identity = ListJudge(certified: [1, 2, 3]).identity(number)
+      }
+    }
+    network.connect(2, to: 1)
+    network.run(for: .seconds(20))
+    network.deafHosts = isBlocked ? [3] : []
+    network.connect(3, to: 1)
+    let hasLink: Bool = network.run(atMost: .milliseconds(300)) { !$0.established(3).isEmpty }
+    let began: MeshInstant = network.now
+    _ = network.run(atMost: .seconds(5)) { all in
+      [2, 3].allSatisfy {
+        all.hosts[$0]?.machine.protection[MachineNetwork.name(5 - $0)]?.frames == .endToEnd
+      }
+    }
+    let delay: Duration = began.duration(to: network.now)
+    #expect(hasLink)
+    #expect(delay < .milliseconds(90))
+  }
+
   @Test func aDeadHostStillTimesOutAfterEightSeconds() {
     var network: MachineNetwork = pair(isBlocked: false)
     network.stop(2, isSilent: true)

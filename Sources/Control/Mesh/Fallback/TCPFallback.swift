@@ -38,9 +38,10 @@ struct TCPFallback: Sendable {
   private var openedAt: MeshInstant?
 
   /// A host that connects to many peers at once is slow to confirm its overlays.
-  init(isLargeMesh: Bool, now: MeshInstant) {
-    detector = UDPOutageDetector(
-      firstQueryAt: now.advanced(by: .milliseconds(isLargeMesh ? 2000 : 300)))
+  /// One that `isJoining` a cluster has no relay to use meanwhile.
+  init(isLargeMesh: Bool, isJoining: Bool, now: MeshInstant) {
+    let delay: Duration = .milliseconds(isLargeMesh ? 2000 : isJoining ? 50 : 300)
+    detector = UDPOutageDetector(firstQueryAt: now.advanced(by: delay), isHurried: isJoining)
   }
 
   var isWanted: Bool { detector.isDown || isDownAtPeer }

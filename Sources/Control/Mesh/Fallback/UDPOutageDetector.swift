@@ -10,12 +10,16 @@ struct UDPOutageDetector: Sendable {
   /// Further queries once a working link is down, so that a burst of loss costs little time on TCP.
   private static let recoveryQueryCount: Int = 6
 
+  private let isHurried: Bool
   private(set) var isDown: Bool = false
   private(set) var deadline: MeshInstant?
   private var heardAt: MeshInstant?
   private var queryCount: Int = 0
 
-  init(firstQueryAt: MeshInstant) { deadline = firstQueryAt }
+  /// `isHurried` halves the query interval until UDP has worked once.
+  init(firstQueryAt: MeshInstant, isHurried: Bool) {
+    (deadline, self.isHurried) = (firstQueryAt, isHurried)
+  }
 
   /// Returns whether to ask the peer for heartbeats. `latest` is the arrival of the last heartbeat
   /// on an overlay that works in both directions.
@@ -27,7 +31,8 @@ struct UDPOutageDetector: Sendable {
     guard deadline.isDue(now) else { return false }
     isDown = queryCount >= Self.queryCountMax
     let countMax: Int = Self.queryCountMax + (heardAt == nil ? 0 : Self.recoveryQueryCount)
-    deadline = queryCount < countMax ? now.advanced(by: Self.queryInterval) : nil
+    let interval: Duration = Self.queryInterval / (isHurried && heardAt == nil ? 2 : 1)
+    deadline = queryCount < countMax ? now.advanced(by: interval) : nil
     queryCount += 1
     return deadline != nil
   }

@@ -40,9 +40,17 @@ extension MeshStateMachine {
     if merge.leftOutCount > 0 { recordLeftOut(merge.leftOutCount) }
     topologyChannel.scheduleCollection(now: now)
     if merge.isOwnChanged { topologyChanged(about: [], isUrgent: merge.isRenumbered) }
-    if !merge.changed.isEmpty { routes.invalidate(now: now, fastConvergence: fastInterval) }
+    if !merge.found.isEmpty { newPeerWindow.begin(now: now) }
+    if !merge.changed.isEmpty { routes.invalidate(now: now, fastConvergence: routeInterval) }
     if !merge.found.isEmpty { ownerEffects.append(.peersFound(merge.found.sorted())) }
     return merge
+  }
+
+  /// A late route loses a new host's first ARP request, which is repeated only after a second.
+  private var routeInterval: Duration? {
+    let pause: Duration? = newPeerWindow.pause(parts: 16, now: now)
+    return [fastInterval, pause.map { max($0, .milliseconds(4 * topology.peers.count)) }]
+      .compactMap(\.self).min()
   }
 
   private func isPreviousRun(_ peer: PeerDescription) -> Bool {

@@ -113,10 +113,13 @@ extension MeshStateMachine {
     let hasFallback: Bool =
       options.hasFrameStreams && features.extensions.contains(HandshakeFeatureFlag.stream)
       && overlayOptions.hasFastHeartbeats && overlay.sleeveLink != nil
+    let isJoining: Bool = hasIdentity && connection.isOutbound && sessionOfPeer.isEmpty
     return MeshConnection.PeerState(
       features: features, uid: uid, overlay: overlay,
       reauthentication: reauthentication(features, connection),
-      fallback: hasFallback ? TCPFallback(isLargeMesh: probeIntervals.isLargeMesh, now: now) : nil,
+      fallback: hasFallback
+        ? TCPFallback(isLargeMesh: probeIntervals.isLargeMesh, isJoining: isJoining, now: now)
+        : nil,
       heartbeatAt: now.advanced(
         by: overlayOptions.isQuiet ? MeshTiming.heartbeatPending : MeshTiming.heartbeat),
       isQuiet: overlayOptions.isQuiet)

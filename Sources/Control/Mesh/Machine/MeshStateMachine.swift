@@ -110,6 +110,8 @@ public struct MeshStateMachine: Sendable {
   var fastConvergence = FastConvergenceWindow()
   /// Opens on the first connection to a previously unreachable peer.
   var joining = FastConvergenceWindow()
+  /// Opens when gossip adds a peer, whose first link is announced by both ends in turn.
+  var newPeerWindow = FastConvergenceWindow()
   /// Whether gossip has mentioned a previous run of this peer.
   var isRestarted = false
   var routes: MeshRouteCache
