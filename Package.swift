@@ -516,8 +516,8 @@ let fuzzTargets = Target.target(
   dependencies: [
     "CLinux", "ClusterControl", "Config", "ControlTypes", "DNS", "Dataplane",
     "DataplaneTestSupport", "Forwarding", "Gob", "HostNetwork", "Inet", "Membership", "Mesh",
-    "Policy", "Reports",
-    "Routing", "Sealing", "TOML", "TestSupport", "Wire",
+    "Policy", "Queries", "Reports", "Routing", "Sealing", "TOML", "TestSupport", "Transport",
+    "Wire", nioCore,
   ],
   path: "Tests/Fuzz/FuzzTargets", swiftSettings: common)
 

@@ -62,6 +62,14 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
   case token
   /// Handshake credentials and membership gossip.
   case certificate
+  /// The candidates in an offer of a direct path.
+  case candidates
+  /// The search for a direct path, driven by a peer's offers and probes.
+  case probes
+  /// The records of frames over TCP.
+  case stream
+  /// The client and the server of API requests through the mesh.
+  case requests
 
   package func run(_ bytes: [UInt8]) throws {
     switch self {
@@ -92,6 +100,10 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
     case .answer: try FuzzTarget.answer(bytes)
     case .token: try FuzzTarget.token(bytes)
     case .certificate: try FuzzTarget.certificate(bytes)
+    case .candidates: try FuzzTarget.candidates(bytes)
+    case .probes: try FuzzTarget.probes(bytes)
+    case .stream: try FuzzTarget.stream(bytes)
+    case .requests: try FuzzTarget.requests(bytes)
     }
   }
 }

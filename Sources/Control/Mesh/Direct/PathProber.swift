@@ -96,7 +96,7 @@ struct PathProber: Sendable {
   }
 
   mutating func receiveLengthProbe(_ frame: OverlayControlFrame, now: MeshInstant) {
-    guard answers.take(now: now) else { return }
+    guard frame.source.isCandidate, answers.take(now: now) else { return }
     let mtu = UInt16(clamping: frame.frameLength - EthernetHeader.length)
     send(PathProbe(kind: .lengthVerified, value: mtu), on: route(to: frame.source))
   }
