@@ -14,6 +14,8 @@ struct HostEndEnforcer {
   private var connection: (any HostEndNetfilter)?
   private var wanted: HostEndFirewall?
   private(set) var error: HostNetworkError?
+  /// Whether `add` has failed, so that the next `enforce` must rewrite the tables.
+  private(set) var lacksAddresses: Bool = false
   private var failingSeconds: Int = 0
 
   init(_ host: any HostNetworking) { self.host = host }
@@ -25,17 +27,17 @@ struct HostEndEnforcer {
 
   mutating func enforce(_ firewall: HostEndFirewall) {
     let new: HostEndFirewall = firewall.isEmpty ? HostEndFirewall() : firewall
-    guard new != wanted else { return }
+    guard new != wanted || lacksAddresses else { return }
     // A host without restricted containers needs no nftables.
     let isOptional: Bool = new.isEmpty && wanted == nil
-    wanted = new
+    (wanted, lacksAddresses) = (new, false)
     install(new)
     if isOptional { error = nil }
   }
 
   /// `set` must already contain the addresses.
   mutating func add(_ addresses: Set<UnderlayAddress>, to set: ResolvedAddressSet) {
-    do { try connection?.add(addresses, to: set) } catch { if let wanted { install(wanted) } }
+    do { try connection?.add(addresses, to: set) } catch { lacksAddresses = true }
   }
 
   /// Retries with exponential backoff, and restores flushed tables. Call once per second.

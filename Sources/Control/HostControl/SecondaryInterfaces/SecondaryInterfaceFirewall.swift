@@ -483,6 +483,7 @@ extension SecondaryInterfaceFirewall {
       set.insert(addresses)
       guard let (id, namespace) = multihomedNamespace(of: port) else { continue }
       hostEnds.add(addresses, to: set)
+      if hostEnds.lacksAddresses { needsCompiling = true }
       do throws(HostNetworkError) {
         let netfilter: any ContainerNetfilter =
           if let open = resolving[id] { open.netfilter } else {
