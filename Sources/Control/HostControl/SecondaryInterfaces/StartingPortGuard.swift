@@ -16,8 +16,13 @@ struct StartingPortGuard {
   private var installed: Set<String>?
   /// A crashed daemon may have left a table.
   private var isInherited: Bool = true
+  /// For replacing that table, one each second. Bounded, since a kernel may lack nftables.
+  private var retriesLeft: Int = 60
 
-  mutating func tick() { for port in waiting.keys { waiting[port]?.seconds += 1 } }
+  mutating func tick() {
+    for port in waiting.keys { waiting[port]?.seconds += 1 }
+    if retriesLeft > 0 { (isInherited, retriesLeft) = (true, retriesLeft - 1) }
+  }
 
   /// Only a failed removal is retried. `HostEndEnforcer` reports a lack of nftables.
   mutating func update(_ ports: [PortIndex], _ connect: () -> (any HostEndNetfilter)?) {
@@ -33,7 +38,7 @@ struct StartingPortGuard {
     guard isInherited || wanted != installed else { return }
     do {
       try netfilter.blockBridgePorts(except: wanted)
-      installed = wanted
+      (installed, retriesLeft) = (wanted, 0)
     } catch {
       for port in waiting.keys { waiting[port]?.seconds = Self.secondsMax }
     }
