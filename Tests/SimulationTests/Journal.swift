@@ -57,7 +57,7 @@ struct Journal {
       .overlayMTU,
       .keyUsed,
       .keysRead, .passwords, .passwordsDropped, .identity, .congested, .silentLinksWanted,
-      .onlyFamily, .addresses, .directTraffic:
+      .onlyFamily, .addresses, .directTraffic, .relayedTraffic, .canSearchPorts:
       "\(input)"
     }
   }
@@ -119,7 +119,7 @@ struct Journal {
       .underlayMTU,
       .overlayMTU, .onlyFamily,
       .keyUsed, .keysRead, .passwords, .passwordsDropped, .identity, .congested, .refuse, .digest,
-      .silentLinksWanted, .addresses, .directTraffic:
+      .silentLinksWanted, .addresses, .directTraffic, .relayedTraffic, .canSearchPorts:
       mix(5 << 32)
     }
   }
