@@ -10,6 +10,7 @@
 #include "cwatch_flows.h"
 
 #define SECOND 1000000000ull
+#define SLOT_COUNT (CWATCH_BUCKET_COUNT * CWATCH_BUCKET_LENGTH)
 #define LENGTH ((CWATCH_BUCKET_COUNT + 1) * sizeof(struct cwatch_bucket))
 
 struct cwatch_table {
@@ -125,11 +126,33 @@ static void show(cwatch_visitor* visit, void* context, const struct cwatch_flow*
   visit(context, &copy, slot, has_ended);
 }
 
+/// Returns `slot`, or the start of the next occupied bucket if `slot` begins an empty one.
+///
+/// Most buckets are empty, and their tags are too far apart for the hardware prefetcher.
+static uint32_t skip_empty_buckets(const struct cwatch_table* table, uint32_t slot) {
+  if (slot % CWATCH_BUCKET_LENGTH != 0)
+    return slot;
+  uint32_t index = slot / CWATCH_BUCKET_LENGTH;
+  for (; index < CWATCH_BUCKET_COUNT; index++) {
+    // Without locality, so that the sweep does not evict a worker's data.
+    const __u64* ahead = table->buckets[(index + 16) % CWATCH_BUCKET_COUNT].tags;
+    __builtin_prefetch(ahead, 0, 0);
+    __builtin_prefetch(ahead + CWATCH_BUCKET_LENGTH - 1, 0, 0);
+    __u64 tags = CWATCH_FREE;
+    for (int place = 0; place < CWATCH_BUCKET_LENGTH; place++)
+      tags |= __atomic_load_n(&table->buckets[index].tags[place], __ATOMIC_RELAXED);
+    if (tags != CWATCH_FREE)
+      break;
+  }
+  return index * CWATCH_BUCKET_LENGTH;
+}
+
 void cwatch_table_sweep(struct cwatch_table* table, uint64_t now, bool is_last,
                         cwatch_visitor* visit, void* context) {
   bool is_crowded = table->count > CWATCH_SHARE / 2;
   table->count = 0;
-  for (uint32_t slot = 0; slot < CWATCH_BUCKET_COUNT * CWATCH_BUCKET_LENGTH; slot++) {
+  for (uint32_t slot = skip_empty_buckets(table, 0); slot < SLOT_COUNT;
+       slot = skip_empty_buckets(table, slot + 1)) {
     struct cwatch_bucket* bucket = &table->buckets[slot / CWATCH_BUCKET_LENGTH];
     __u64* tag = &bucket->tags[slot % CWATCH_BUCKET_LENGTH];
     struct cwatch_flow* flow = &bucket->flows[slot % CWATCH_BUCKET_LENGTH];
@@ -150,7 +173,8 @@ void cwatch_table_sweep(struct cwatch_table* table, uint64_t now, bool is_last,
 }
 
 void cwatch_table_list(const struct cwatch_table* table, cwatch_visitor* visit, void* context) {
-  for (uint32_t slot = 0; slot < CWATCH_BUCKET_COUNT * CWATCH_BUCKET_LENGTH; slot++) {
+  for (uint32_t slot = skip_empty_buckets(table, 0); slot < SLOT_COUNT;
+       slot = skip_empty_buckets(table, slot + 1)) {
     const struct cwatch_bucket* bucket = &table->buckets[slot / CWATCH_BUCKET_LENGTH];
     const struct cwatch_flow* flow = &bucket->flows[slot % CWATCH_BUCKET_LENGTH];
     if (__atomic_load_n(&bucket->tags[slot % CWATCH_BUCKET_LENGTH], __ATOMIC_ACQUIRE) &&
