@@ -27,7 +27,7 @@ package final class AllowedAddressIndex: Sendable {
     (self.graceSeconds, self.wallClock) = (graceSeconds, wallClock)
   }
 
-  /// Until when the addresses of a response must stay allowed.
+  /// Returns the time until which the addresses in a DNS response must stay allowed.
   func expiry(of resolved: ResolvedName) -> Int {
     wallClock() + Int(min(resolved.timeToLive, Self.timeToLiveMax)) + graceSeconds
   }

@@ -13,7 +13,7 @@ struct PortSearch: Sendable {
   static func openPortCountMax(hasTraffic: Bool) -> Int { hasTraffic ? 24 : 12 }
 
   private var needed = TokenBucket(countMax: 12, pause: .seconds(60))
-  /// Small, because a carrier's NAT may limit a site's mappings (RFC 6888, REQ-4).
+  /// Idle peers get few searches: a carrier's NAT may limit a site's mappings (RFC 6888, REQ-4).
   private var idle = TokenBucket(countMax: 2, pause: .seconds(300))
 
   /// Returns false if the search is hopeless or over budget.

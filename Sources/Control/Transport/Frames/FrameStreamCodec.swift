@@ -48,7 +48,7 @@ struct FrameStreamDecoder {
 /// The records that wait for the TCP socket. The wait is short, so that the containers' own
 /// congestion control sees loss instead of a growing delay.
 struct FrameStreamQueue {
-  /// Holds the burst of a container whose acknowledgements a retransmission has held back.
+  /// A retransmission delays ACKs, and containers then send a burst that must fit the queue.
   static let lengthMax: Int = 1 << 20
   static let delayMax: TimeAmount = .milliseconds(100)
 
