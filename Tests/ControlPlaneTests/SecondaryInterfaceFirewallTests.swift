@@ -63,7 +63,7 @@ import Testing
   private final class Machine: IdleHost, @unchecked Sendable {
     let tables = HostTables()
     let containers = (0..<8).map { _ in Container() }
-    var attachments: [PortIndex: HostControl.ContainerAttachment] = [:]
+    var attachments = AttachmentTable()
     lazy var part = SecondaryInterfaceFirewall(Dependencies(engine: Engine(), host: self))
 
     func addresses(of index: InterfaceIndex?) -> [IPv4Prefix] { [read("172.17.0.1/16")] }
@@ -100,7 +100,7 @@ import Testing
       _ number: UInt8, subnet: Int = 0, isBridged: Bool = true, isDocker: Bool = false,
       isAwaited: Bool = false
     ) throws -> Container {
-      let link = try hostEnd(of: 9, in: number)
+      let link = try Link.hostEnd(of: 9, in: Int32(number))
       let record = AttachmentRecord(
         containerInterface: "ethwe", mac: MACAddress(bits: UInt64(number)),
         addresses: [read("10.40.\(subnet).\(number)/24")],
@@ -116,19 +116,8 @@ import Testing
       return container
     }
 
-    func hostEnd(of index: Int32, in number: UInt8) throws -> Link {
-      // An RTM_NEWLINK message for interface 1, called "v".
-      let bytes: [UInt8] = [
-        40, 0, 0, 0, 16, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0,
-        0, 0, 6, 0, 3, 0, 118, 0, 0, 0,
-      ]
-      var link = try #require(try Link(NetlinkReply.parse(bytes, call: "test")[0]))
-      (link.peerIndex, link.peerNamespace) = (InterfaceIndex(rawValue: index), Int32(number))
-      return link
-    }
-
     func detach(_ number: UInt16) throws {
-      let attachment = attachments.removeValue(forKey: PortIndex(number))
+      let attachment = attachments[PortIndex(number)].take()
       pass(.detached(try #require(attachment).report, isWanted: true))
     }
 
@@ -206,7 +195,7 @@ import Testing
     let record = AttachmentRecord(
       containerInterface: "eth1", mac: MACAddress(bits: 7), addresses: [], namespaceInode: 2,
       namespacePath: "/run/netns/c2", vlan: VLAN(100, on: "eth0"))
-    let interface = ContainerInterface(hostEnd: try host.hostEnd(of: 11, in: 2), record: record)
+    let interface = ContainerInterface(hostEnd: try Link.hostEnd(of: 11, in: 2), record: record)
     host.attachments[PortIndex(7)] = HostControl.ContainerAttachment(interface, at: PortIndex(7))
     host.part.vlanAttachmentChanged()
     host.part.reconcile(host.attachments)
@@ -246,7 +235,7 @@ import Testing
     let server = try host.attach(2)
     host.allow()
     #expect(!server.firewall.isEmpty && !host.tables.firewall.isEmpty)
-    host.attachments = [:]
+    host.attachments = AttachmentTable()
     host.part = SecondaryInterfaceFirewall(Dependencies(engine: Engine(), host: host))
     host.pass(.configured(.plain))
     #expect(server.firewall.isEmpty && host.tables.firewall.isEmpty)

@@ -7,26 +7,6 @@ package import Policy
 package import Reports
 internal import Routing
 
-/// A container interface as replicated between hosts. The field names are persisted.
-package struct ContainerRecord: Codable, Equatable {
-  package let mac: MACAddress
-  package let addresses: [IPv4Address]
-  /// DNS names, lowercased and without the domain.
-  package var names: [String] = []
-  /// Nil until the container's identity is known.
-  package var labels: [String: String]?
-  /// The Kubernetes pod, as `namespace/name`.
-  package var pod: String?
-  /// The prefix lengths of `addresses`. Nil if the host runs an older version.
-  package var lengths: [UInt8]?
-  package var declaration: ContainerDeclaration?
-
-  /// The addresses with their prefix lengths; empty if the lengths are unknown.
-  package var prefixes: [IPv4Prefix] {
-    zip(addresses, lengths ?? []).map { IPv4Prefix($0, clamping: $1) }
-  }
-}
-
 /// The state that a host announces about itself. The field names are persisted.
 package struct HostRecord: Codable, Equatable {
   /// The host's own overlay addresses.

@@ -52,8 +52,6 @@ package final class FailClosedController: Component {
     var containerIdentity: ContainerIdentity?
     /// The directions whose rules the store has lost.
     var lost: Set<FilterDirection> = []
-    /// The directions restricted by the current filter.
-    var filtered: Set<FilterDirection> = []
     /// The directions that policies restricted again while rules were lost.
     var ruled: Set<FilterDirection> = []
     /// Whether obsolete markers may remain.
@@ -75,6 +73,8 @@ package final class FailClosedController: Component {
   /// The store read error, unless `IPAMController` reports it.
   private let storeFailure: String?
   private var subjects: [PortIndex: TrackedContainer] = [:]
+  /// The directions restricted by each container's current filter.
+  private var filtered: [PortIndex: Set<FilterDirection>] = [:]
   private var ports: [MACAddress: PortIndex] = [:]
   /// The persisted restrictions, keyed by MAC address.
   private var stored: [String: [FilterDirection]]
@@ -102,8 +102,11 @@ package final class FailClosedController: Component {
       mark(port, &outbox)
     case .configured: complete(&outbox)
     case .filters(let filters):
-      for port in subjects.filter({ $1.filtered != filters[$0]?.directions ?? [] }).keys {
-        subjects[port]?.filtered = filters[port]?.directions ?? []
+      let changed: [PortIndex] = subjects.keys.filter {
+        filtered[$0] ?? [] != filters[$0]?.directions ?? []
+      }
+      for port in changed {
+        filtered[port] = filters[port]?.directions
         mark(port, &outbox)
       }
       if policies.isInDoubt { emitHeld(&outbox) }
@@ -151,6 +154,7 @@ package final class FailClosedController: Component {
   ) {
     guard let identity else {
       guard let gone = subjects.removeValue(forKey: port) else { return }
+      filtered[port] = nil
       ports = ports.filter { $0.value != port }
       store([], as: gone.key, &outbox)
       if lastEmitted[port] != nil { emitHeld(&outbox) }
@@ -250,14 +254,15 @@ package final class FailClosedController: Component {
   /// Otherwise a block caused by missing labels would outlast restoring the original store.
   private func mark(_ port: PortIndex, mayRemove: Bool = false, _ outbox: inout EventOutbox) {
     guard inherited == nil, var subject = subjects[port], var marks = subject.marks else { return }
+    let restricted: Set<FilterDirection> = filtered[port] ?? []
     let directions: Set<FilterDirection> =
-      subject.lost.isEmpty ? subject.filtered : subject.filtered.intersection(subject.ruled)
+      subject.lost.isEmpty ? restricted : restricted.intersection(subject.ruled)
     var wanted: Set<String> = Set(directions.map(marks.name))
     if policies.isUnsaved, !wanted.isEmpty { wanted.insert(marks.unsavedName) }
     var surplus = Set(FilterDirection.allCases.map(marks.name) + [marks.unsavedName])
       .intersection(marks.names).subtracting(wanted)
     if !subject.lost.isEmpty {
-      surplus.subtract(subject.lost.union(subject.filtered).map(marks.name) + [marks.unsavedName])
+      surplus.subtract(subject.lost.union(restricted).map(marks.name) + [marks.unsavedName])
     }
     do throws(HostNetworkError) {
       let host: any HostNetworking = dependencies.host

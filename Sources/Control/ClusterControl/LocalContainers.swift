@@ -134,7 +134,7 @@ struct LocalContainers {
     guard old != new else { return }
     members[port] = new
     labelledMembers[port] = new?.declaration?.hasLabels == true ? new : nil
-    if let old, let index = identifiedMembers.firstIndex(of: old) {
+    if let old, let index = identifiedMembers.firstIndex(where: { $0 === old }) {
       identifiedMembers.remove(at: index)
     }
     guard let new, new.labels != nil || new.declaration != nil else { return }

@@ -164,7 +164,7 @@ extension ControlPlane {
     guard !ports.isBusy, !isStopping else { return }
     ports.isBusy = true
     defer { ports.isBusy = false }
-    let plan = ports.plan(dispatcher.containers.all.mapValues(\.interface.record))
+    let plan = ports.plan(dispatcher.containers.all.byPort.mapValues(\.interface.record))
     for index in plan.detach {
       let name = dispatcher.containers.interfaceName(of: index)
       do throws(ControlPlaneError) {
@@ -197,7 +197,9 @@ extension ControlPlane {
   func reconcilePorts() {
     guard !ports.isBusy, ports.isDue || !ports.isEmpty else { return }
     ports.record(
-      attachedCount: dispatcher.containers.all.values.count { $0.interface.record.isConfigured })
+      attachedCount: dispatcher.containers.all.byPort.values.count {
+        $0.interface.record.isConfigured
+      })
     if ports.isDue { Task { await syncPorts(mayWait: true) } }
   }
 

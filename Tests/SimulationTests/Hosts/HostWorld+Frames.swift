@@ -77,8 +77,8 @@ extension HostWorld {
       request.isolated = containers[container].isIsolated
       let report = try daemon.dispatcher.attach(
         request.validated(), allocated: isAllocated ? [address] : [], isRetry: false)
-      try daemon.dispatcher.giveNames(["c\(container)"], to: report)
-      daemon.dispatcher.introduce(report, as: request)
+      request.names = ["c\(container)"]
+      try daemon.dispatcher.introduce(report, as: request)
     } catch {
       fail("container \(container) cannot be attached to host \(machine.number): \(error)")
     }

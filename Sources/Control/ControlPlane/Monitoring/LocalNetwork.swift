@@ -137,7 +137,7 @@ extension ControlPlane {
       knowsAllContainers: dispatcher.cluster.directory.hasAllHostRecords
         && dispatcher.options.config.vteps.isEmpty,
       overlayMTU: dispatcher.underlay.overlayMTU, hosts: clusterHosts().all,
-      attachments: dispatcher.containers.all.compactMap { port, attachment in
+      attachments: dispatcher.containers.all.byPort.compactMap { port, attachment in
         dispatcher.attachmentReport(of: port).map {
           ($0, NetworkStack.behind(attachment.interface))
         }

@@ -216,14 +216,17 @@ extension Dispatcher {
     }
   }
 
-  /// Sets a newly attached container's identity. Docker containers get theirs from Docker later.
-  func introduce(_ report: AttachmentReport, as request: AttachRequest) {
-    guard !report.isDockerEndpoint else { return }
-    // All interfaces share the labels; otherwise an extra interface could bypass policies.
-    let ports: [PortIndex] = containers.ports(ofContainerBehind: report.hostInterface)
-    let containerIdentity: ContainerIdentity = cluster.directory.containerIdentity(
-      for: request, at: ports)
-    for port in ports { pass(.introduced(port, containerIdentity)) }
+  /// Sets a newly attached container's names and labels. Docker reports its labels later.
+  func introduce(_ report: AttachmentReport, as request: AttachRequest) throws(ControlPlaneError) {
+    // One pass, so that the filters are computed once for names and labels.
+    try run { outbox throws(ControlPlaneError) in
+      try names?.give(request.names, to: report, isReplacing: false, &outbox)
+      guard !report.isDockerEndpoint else { return }
+      // All interfaces share the labels; otherwise an extra interface could bypass policies.
+      let ports: [PortIndex] = containers.ports(ofContainerBehind: report.hostInterface)
+      let identity: ContainerIdentity = cluster.directory.containerIdentity(for: request, at: ports)
+      for port in ports { outbox.emit(.introduced(port, identity)) }
+    }
   }
 
   /// Updates the labels on all of a container's interfaces and returns the resulting set.

@@ -18,8 +18,7 @@ extension ControlPlane {
         if let options = request.resolver {
           dispatcher.run { dispatcher.names?.choose(options, for: report.mac, &$0) }
         }
-        try dispatcher.giveNames(request.names, to: report)
-        dispatcher.introduce(report, as: request)
+        try dispatcher.introduce(report, as: request)
       }
     } catch .notSaved {
       // Applied but not yet persisted, which the status reports.

@@ -26,7 +26,7 @@ package final class AttachmentController: Component {
   private var maker: InterfaceFactory
   private var faults: PortFaultInjection
   private var overlayMTU = 0
-  private var attachments: [PortIndex: ContainerAttachment] = [:]
+  private var attachments = AttachmentTable()
   /// The port number at which the background check resumes.
   private var nextCheck: UInt16 = 0
   private var conflicts = AddressConflicts()
@@ -60,7 +60,7 @@ package final class AttachmentController: Component {
     case .underlay(let facts): overlayMTU = facts.overlayMTU
     case .faults(let wanted):
       faults.set(wanted)
-      for port in attachments.keys { applyFaults(to: port) }
+      for port in attachments.byPort.keys { applyFaults(to: port) }
     case .portOpened(let port, _): if attachments[port] != nil { applyFaults(to: port) }
     case .portClosing(let port): close(port, at: now, &outbox)
     case .hostChanged(let events):
@@ -76,7 +76,8 @@ package final class AttachmentController: Component {
       firstFilters.isAsking = true
       checkEnvironment(at: now, &outbox)
       guard !conflicts.rivals.isEmpty else { return }
-      let held = Set(attachments.values.flatMap { $0.interface.record.addresses.map(\.address) })
+      let held = Set(
+        attachments.byPort.values.flatMap { $0.interface.record.addresses.map(\.address) })
       let due = conflicts.track(held: held.contains, now: now.seconds)
       if !due.isEmpty { outbox.send(.hostPort(.askFor(due))) }
     default: break
@@ -174,10 +175,12 @@ package final class AttachmentController: Component {
     // Ports are allocated lowest first, so a window of port numbers is mostly occupied.
     let count = AttachmentController.checksPerSecond
     let window =
-      attachments.count <= count ? PortIndex.containers : nextCheck..<nextCheck + UInt16(count)
-    nextCheck = attachments.keys.contains { $0.number >= window.upperBound } ? window.upperBound : 0
+      attachments.byPort.count <= count
+      ? PortIndex.containers : nextCheck..<nextCheck + UInt16(count)
+    nextCheck =
+      attachments.byPort.keys.contains { $0.number >= window.upperBound } ? window.upperBound : 0
     var due: [PortIndex] = []
-    for (port, one) in attachments {
+    for (port, one) in attachments.byPort {
       let isTurn = window.contains(port.number) && one.needsPolling(dependencies)
       if isTurn || one.problem != nil || one.mtu != one.servedMTU { due.append(port) }
     }
@@ -461,7 +464,7 @@ package final class AttachmentController: Component {
 
   /// Closes the ports that two daemons cannot share: all except those with a tc filter.
   package func closeExclusivePorts() {
-    for (port, attachment) in attachments where attachment.isOpen {
+    for (port, attachment) in attachments.byPort where attachment.isOpen {
       let hasFilter: Bool =
         attachment.interface.record.isVeth
         && dependencies.engine.status(of: port)?.mode == .segments
@@ -472,7 +475,7 @@ package final class AttachmentController: Component {
   /// Closes all ports and deletes their veth pairs. Continues after errors and returns them.
   package func removeAll() -> [(what: String, problem: String)] {
     var left: [(String, String)] = []
-    for attachment in attachments.values.sorted(by: { $0.port.number < $1.port.number }) {
+    for attachment in attachments.byPort.values.sorted(by: { $0.port.number < $1.port.number }) {
       for failure in dependencies.engine.closePort(attachment.port, keepsProgram: true) {
         left.append(("a port", "\(failure)"))
       }
@@ -483,7 +486,7 @@ package final class AttachmentController: Component {
         left.append((attachment.interface.hostEnd, "\(error)"))
       }
     }
-    attachments = [:]
+    attachments = AttachmentTable()
     return left
   }
 }
@@ -491,14 +494,16 @@ package final class AttachmentController: Component {
 // MARK: - Reports
 
 extension AttachmentController {
-  package var isEmpty: Bool { attachments.isEmpty }
+  package var isEmpty: Bool { attachments.byPort.isEmpty }
 
-  package var ports: [PortIndex] { attachments.keys.sorted { $0.number < $1.number } }
+  package var ports: [PortIndex] { attachments.byPort.keys.sorted { $0.number < $1.number } }
 
-  package var all: [PortIndex: ContainerAttachment] { attachments }
+  package var all: AttachmentTable { attachments }
 
   /// The largest MTU of any overlay container.
-  package var longestMTU: Int { attachments.values.filter { $0.vlan == nil }.map(\.mtu).max() ?? 0 }
+  package var longestMTU: Int {
+    attachments.byPort.values.filter { $0.vlan == nil }.map(\.mtu).max() ?? 0
+  }
 
   /// Attachments and addresses removed externally since startup.
   package var lossCounts: (attachments: UInt64, addresses: UInt64) {
@@ -507,7 +512,7 @@ extension AttachmentController {
 
   /// Returns the port of the named host-side veth.
   package func port(behind hostEnd: String) -> PortIndex? {
-    attachments.values.first { $0.interface.hostEnd == hostEnd }?.port
+    attachments.ports(with: .hostEndName(hostEnd)).first
   }
 
   /// Returns the name of a port's host-side veth.
@@ -531,7 +536,7 @@ extension AttachmentController {
 
   /// Describes the container with this MAC address for use in messages.
   package func place(of mac: MACAddress) -> String? {
-    attachments.values.first { $0.interface.record.mac == mac }?.place
+    attachments.attachments(with: .mac(mac)).first?.place
   }
 
   /// The current address conflicts, each with the local owner and the conflicting MAC address.
@@ -549,17 +554,17 @@ extension AttachmentController {
   package func ports(ofContainerBehind hostEnd: String) -> [PortIndex] {
     let own: ContainerAttachment? = port(behind: hostEnd).flatMap { all[$0] }
     guard let namespace = own?.interface.record.container else { return [] }
-    return Array(all.filter { $1.matches(namespace) && !$1.isDockerEndpoint }.keys)
+    return all.attachments(with: .container(namespace)).filter { !$0.isDockerEndpoint }.map(\.port)
   }
 
   /// Returns the ports of the containers with these namespace paths.
   package func ports(inNamespaces paths: [String]) -> [PortIndex] {
-    all.compactMap { paths.contains($1.interface.record.namespacePath) ? $0 : nil }
+    all.byPort.compactMap { paths.contains($1.interface.record.namespacePath) ? $0 : nil }
   }
 
   /// Throws if any container is attached to the overlay rather than a VLAN.
   package func checkNoneIsOnOverlay() throws(ControlPlaneError) {
-    guard all.values.allSatisfy({ $0.vlan != nil }) else {
+    guard all.byPort.values.allSatisfy({ $0.vlan != nil }) else {
       throw .alreadyAttached(
         "containers on this host still have addresses; detach them first (see `weft ps`), or run "
           + "`weft reset --force`")

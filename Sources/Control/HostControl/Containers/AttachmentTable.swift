@@ -1,178 +1,110 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import ControlEvents
-package import ControlTypes
+internal import ControlTypes
 package import Forwarding
-package import HostNetwork
+internal import HostNetwork
 package import Inet
-package import Reports
 
-/// Lookups and conflict checks on the attachment table.
-extension [PortIndex: ContainerAttachment] {
+/// The attachments of this host, indexed so that a request or netlink event touches only the
+/// containers that it concerns.
+package struct AttachmentTable {
+  /// A property by which attachments are found. Several attachments can share a key.
+  enum Key: Hashable {
+    /// An `AttachmentRecord.container`.
+    case container(UInt64)
+    /// An address on the overlay or on any VLAN.
+    case address(IPv4Address)
+    case mac(MACAddress)
+    case hostEndName(String)
+    case hostEndIndex(InterfaceIndex)
+    /// The runtime has yet to move the interface into its container.
+    case awaited
+  }
+
+  package private(set) var byPort: [PortIndex: ContainerAttachment] = [:]
+  /// The interfaces in each network namespace, by netnsid. An unchanged namespace keeps its
+  /// storage, and so compares equal to an earlier copy in constant time.
+  private(set) var byNamespace: [Int32: [PortIndex: ContainerInterface]] = [:]
+  private var index: [Key: Set<PortIndex>] = [:]
+
+  package internal(set) subscript(port: PortIndex) -> ContainerAttachment? {
+    get { byPort[port] }
+    set {
+      let old: ContainerInterface? = byPort[port]?.interface
+      byPort[port] = newValue
+      guard old != newValue?.interface else { return }
+      if let old { removeFromIndex(old, at: port) }
+      if let newValue { addToIndex(newValue.interface, at: port) }
+    }
+  }
+
+  private mutating func addToIndex(_ interface: ContainerInterface, at port: PortIndex) {
+    for key in Self.keys(of: interface) { index[key, default: []].insert(port) }
+    if let id = interface.peer?.namespace { byNamespace[id, default: [:]][port] = interface }
+  }
+
+  private mutating func removeFromIndex(_ interface: ContainerInterface, at port: PortIndex) {
+    for key in Self.keys(of: interface) {
+      index[key]?.remove(port)
+      if index[key]?.isEmpty == true { index[key] = nil }
+    }
+    guard let id = interface.peer?.namespace else { return }
+    byNamespace[id]?[port] = nil
+    if byNamespace[id]?.isEmpty == true { byNamespace[id] = nil }
+  }
+
+  private static func keys(of interface: ContainerInterface) -> [Key] {
+    let record: AttachmentRecord = interface.record
+    var keys: [Key] = [
+      .container(record.container), .mac(record.mac), .hostEndName(interface.hostEnd),
+      .hostEndIndex(interface.hostEndIndex),
+    ]
+    if record.isAwaited { keys.append(.awaited) }
+    return keys + record.addresses.map { .address($0.address) }
+  }
+
+  // MARK: Lookups
+
+  /// Returns the ports in ascending order.
+  func ports(with key: Key) -> [PortIndex] { index[key]?.sorted { $0.number < $1.number } ?? [] }
+
+  func attachments(with key: Key) -> [ContainerAttachment] {
+    ports(with: key).compactMap { byPort[$0] }
+  }
+
   var freePort: PortIndex? {
-    PortIndex.containers.lazy.map { PortIndex($0) }.first { self[$0] == nil }
+    PortIndex.containers.lazy.map { PortIndex($0) }.first { byPort.index(forKey: $0) == nil }
   }
 
-  /// Returns the port of a container's interface. `namespace` is an `AttachmentRecord.container`.
-  package func port(in namespace: UInt64, interface: String?, on vlan: VLAN? = nil) -> PortIndex? {
-    values.first { $0.matches(namespace, meantBy: interface) && $0.vlan == vlan }?.port
-  }
-
-  /// Returns the ports that could conflict with a request. Callers recheck them first, because
-  /// their containers may have exited unnoticed.
-  package func ports(
-    concernedBy request: AttachRequest.Validated, in namespace: UInt64
-  ) -> [PortIndex] {
-    values.filter { attachment in
-      attachment.matches(namespace, request.interface)
-        || request.addresses.contains { attachment.has($0.address, on: request.vlan) }
-        || attachment.interface.record.mac == request.mac
-    }.map(\.port)
-  }
-
-  /// Throws if another local container has one of the requested IP or MAC addresses.
-  package func check(
-    _ request: AttachRequest.Validated, in namespace: UInt64
-  ) throws(ControlPlaneError) {
-    let others = values.filter {
-      $0.vlan == request.vlan && !$0.matches(namespace, meantBy: request.interface)
-    }
-    for address in request.addresses.map(\.address) {
-      if let holder = others.first(where: { $0.has(address, on: request.vlan) }) {
-        throw .alreadyAttached(
-          "\(address) is in use: \(holder.place) has it; give another address, or detach that one")
-      }
-    }
-    guard let mac = request.mac else { return }
-    if let twin = others.first(where: { $0.interface.record.mac == mac }) {
-      throw .alreadyAttached(
-        "the MAC address \(mac) is in use: \(twin.place) has it; give another one, or none")
-    }
-  }
-
-  /// Throws the retryable `addressTaken` if the host or another local container has an allocated
-  /// address.
-  package func check(
-    allocated: [IPv4Prefix], for request: AttachRequest.Validated, in namespace: UInt64,
-    host: (addresses: [IPv4Address], mac: MACAddress?)
-  ) throws(ControlPlaneError) {
-    for address in allocated.map(\.address) {
-      let holder = values.first {
-        $0.has(address) && !$0.matches(namespace, meantBy: request.interface)
-      }
-      let own = host.addresses.contains(address) ? host.mac : nil
-      guard let mac = holder?.interface.record.mac ?? own else { continue }
-      throw .addressTaken(
-        ARPClaim(address: address, mac: mac),
-        "\(address) is in use: \(holder?.place ?? "weft0 of this host") has it")
-    }
-  }
-
-  /// Throws if a request is incompatible with the existing attachment at `port`.
-  package func check(
-    _ request: AttachRequest.Validated, fits port: PortIndex, isIsolated: Bool
-  ) throws(ControlPlaneError) {
-    guard let known = self[port] else { return }
-    if known.interface.record.isConfigured != request.isConfigured {
-      if !request.isConfigured { try checkChangeable(port) }
-      throw .alreadyAttached("\(known.place) was attached by a request; detach it first")
-    }
-    if let wanted = request.isIsolated, wanted != known.interface.record.isIsolated,
-      wanted != isIsolated
-    {
-      throw .alreadyAttached(
-        "the container is attached with a different isolation setting; detach it first")
-    }
-    guard request.bandwidth == nil else {
-      throw .alreadyAttached(
-        "\(known.place) is attached, and bandwidth limits cannot be added later; detach it first")
-    }
-    guard let memif = request.memif else { return }
-    let mac = known.interface.record.mac
-    guard memif == known.memif, request.mac ?? mac == mac else {
-      throw .alreadyAttached(
-        "\(known.place) is attached, but not with this socket and MAC address; detach it first, or"
-          + " give another interface")
-    }
-  }
-
-  /// Throws if the port is managed by the configuration file.
-  package func checkChangeable(_ port: PortIndex) throws(ControlPlaneError) {
-    guard let known = self[port], known.interface.record.isConfigured else { return }
-    throw .alreadyAttached(
-      "\(known.place) is a [[port]] of the configuration; change it there, and reload weftd")
-  }
-
-  /// Throws if a container has one of the addresses already.
-  package func check(_ addresses: [IPv4Prefix], areNewAt port: PortIndex) throws(ControlPlaneError)
-  {
-    guard let record = self[port]?.interface.record,
-      let twice = addresses.first(where: record.addresses.contains)
-    else { return }
-    throw .alreadyAttached(
-      "\(twice) is on \(record.containerInterface) of \(record.namespacePath) already;"
-        + " detach it first")
-  }
-
-  /// Resolves a detach request to ports and addresses, where an empty list means all. Throws if
-  /// nothing matches or a port is managed by the configuration file.
-  package func addresses(
-    meantBy request: DetachRequest, in inode: UInt64?, at namespace: ContainerNamespace,
-    defaultSubnet: IPv4Prefix?
-  ) throws(ControlPlaneError) -> [(port: PortIndex, addresses: [IPv4Prefix])] {
-    let found = ports(in: inode, path: namespace.networkNamespacePath).compactMap { self[$0] }
-      .filter {
-        (request.interface == nil || request.interface == $0.interface.record.containerInterface)
-          && (request.memif == nil || request.memif == $0.memif)
-      }
-    guard !found.isEmpty else { throw .notAttached("\(namespace)") }
-    for attachment in found { try checkChangeable(attachment.port) }
-    return found.compactMap { attachment in
-      let meant =
-        request.addresses
-        + attachment.interface.record.addresses.filter { held in
-          request.subnets.contains { $0.means(held, defaultSubnet: defaultSubnet) }
-        }
-      return meant.isEmpty && !request.subnets.isEmpty ? nil : (attachment.port, meant)
-    }
-  }
-
-  /// Returns the sorted ports in a namespace. Matches by `path` if the namespace is gone (nil
-  /// `inode`).
-  private func ports(in inode: UInt64?, path: String) -> [PortIndex] {
-    values.filter { attachment in
-      inode.map { attachment.matches($0) } ?? (attachment.interface.record.namespacePath == path)
-    }.map(\.port).sorted { $0.number < $1.number }
+  /// Returns the container that has an address on the overlay.
+  package func holder(of address: IPv4Address) -> ContainerAttachment? {
+    attachments(with: .address(address)).first { $0.vlan == nil }
   }
 
   /// Returns the ports affected by a host netlink event.
-  package func ports(concernedBy event: NetworkEvent) -> [PortIndex] {
-    let changed: InterfaceIndex
+  func ports(concernedBy event: NetworkEvent) -> [PortIndex] {
     switch event {
-    case .linkRemoved(let index, _): changed = index
-    case .linkChanged(let link): changed = link.index
-    case .overflow: return Array(keys)
-    case .addressChanged, .neighbourChanged, .routeChanged, .ipv6Changed: return []
+    case .linkRemoved(let index, _): ports(with: .hostEndIndex(index))
+    case .linkChanged(let link): ports(with: .hostEndIndex(link.index))
+    case .overflow: Array(byPort.keys)
+    case .addressChanged, .neighbourChanged, .routeChanged, .ipv6Changed: []
     }
-    return values.filter { $0.interface.hostEndIndex == changed }.map(\.port)
   }
 
-  package func ports(concernedBy event: ContainerNetlinkEvent) -> [PortIndex] {
-    if case .rerouted = event { return [] }
-    guard case .changed(let index, let namespace) = event else { return Array(keys) }
-    let peer = ContainerInterface.Peer(index: index, namespace: namespace)
-    return values.filter { $0.interface.peer == peer || $0.interface.record.isAwaited }
-      .map(\.port)
+  func ports(concernedBy event: ContainerNetlinkEvent) -> [PortIndex] {
+    switch event {
+    case .changed(let index, let namespace):
+      ports(with: .awaited)
+        + byNamespace[namespace, default: [:]].filter { $1.peer?.index == index }.keys
+    case .overflow: Array(byPort.keys)
+    case .rerouted: []
+    }
   }
 
   /// Returns the ports whose routes may have changed. A link that goes down loses its routes
   /// without a route notification.
-  package func ports(reroutedBy event: ContainerNetlinkEvent) -> [PortIndex] {
+  func ports(reroutedBy event: ContainerNetlinkEvent) -> [PortIndex] {
     guard case .rerouted(let namespace) = event else { return ports(concernedBy: event) }
-    return values.filter { $0.interface.peer?.namespace == namespace }.map(\.port)
-  }
-
-  package func holder(of address: IPv4Address) -> ContainerAttachment? {
-    values.first { $0.has(address) }
+    return Array(byNamespace[namespace, default: [:]].keys)
   }
 }

@@ -261,11 +261,6 @@ package struct ContainerAttachment {
     matches(inode, name) && (name != nil || interface.record.isVeth)
   }
 
-  /// Whether the container has the address on a VLAN or, if nil, on the overlay.
-  func has(_ address: IPv4Address, on network: VLAN? = nil) -> Bool {
-    vlan == network && interface.record.addresses.contains { $0.address == address }
-  }
-
   /// Whether Docker moves the interface into the container, and back out when it exits.
   package var isDockerEndpoint: Bool {
     DockerEndpoint.isBehind(

@@ -16,7 +16,7 @@ struct ExistingConnectionScanner {
 
   /// Takes the current set of filtered ports and scans those that are new.
   mutating func track(
-    _ ports: Set<PortIndex>, _ attachments: [PortIndex: ContainerAttachment],
+    _ ports: Set<PortIndex>, _ attachments: AttachmentTable,
     _ dependencies: Dependencies,
     _ outbox: inout EventOutbox
   ) {

@@ -57,10 +57,6 @@ package final class SecondaryInterfaceFirewall: Component {
     var references: [NamespaceReference] {
       interfaces.map { .init(path: $0.record.namespacePath, inode: $0.record.namespaceInode) }
     }
-
-    func has(_ interface: ContainerInterface, at port: PortIndex) -> Bool {
-      ports.firstIndex(of: port).map { interfaces[$0] == interface } == true
-    }
   }
 
   /// A namespace into which Docker has yet to move Weft's first interface.
@@ -73,6 +69,8 @@ package final class SecondaryInterfaceFirewall: Component {
   private let dependencies: Dependencies
   /// By netnsid.
   private var namespaces: [Int32: Namespace] = [:]
+  /// The interfaces from which `namespaces` was built.
+  private var grouped: [Int32: [PortIndex: ContainerInterface]] = [:]
   private var starting: [PortIndex: StartingContainer] = [:]
   /// The ports whose namespace Docker has yet to create.
   private var awaitedPorts: [PortIndex] = []
@@ -142,7 +140,7 @@ package final class SecondaryInterfaceFirewall: Component {
   }
 
   /// Brings all tables up to date with the events so far.
-  package func reconcile(_ attachments: [PortIndex: ContainerAttachment]) {
+  package func reconcile(_ attachments: AttachmentTable) {
     guard isConfigured else { return }
     if needsGrouping { group(attachments) }
     if !hasReconciled { removeOrphans(among: hostEnds.inheritedNamespaces()) }
@@ -156,7 +154,7 @@ package final class SecondaryInterfaceFirewall: Component {
 
   /// Removes all tables, when the daemon stops and detaches its containers.
   package func removeAll() {
-    group([:])
+    group(AttachmentTable())
     startingPorts.update([]) { try? hostEnds.connect() }
     hostEnds.enforce(HostEndFirewall())
   }
@@ -182,49 +180,14 @@ package final class SecondaryInterfaceFirewall: Component {
 
   // MARK: Discovery
 
-  private func group(_ attachments: [PortIndex: ContainerAttachment]) {
-    var overlayPorts = [Int32: [PortIndex]](minimumCapacity: attachments.count)
-    var vlanInterfaces: [Int32: [InterfaceIndex]] = [:]
-    var changed: Set<Int32> = []
-    var awaited: [PortIndex: AttachmentRecord] = [:]
-    for port in attachments.keys.sorted(by: { $0.number < $1.number }) {
-      guard let interface = attachments[port]?.interface, interface.record.isVeth else { continue }
-      guard !interface.record.isAwaited else {
-        awaited[port] = interface.record
-        continue
-      }
-      guard let peer = interface.peer, let id = peer.namespace else { continue }
-      guard interface.record.vlan == nil else {
-        vlanInterfaces[id, default: []].append(peer.index)
-        continue
-      }
-      overlayPorts[id, default: []].append(port)
-      if namespaces[id]?.has(interface, at: port) != true { changed.insert(id) }
+  private func group(_ attachments: AttachmentTable) {
+    for (id, interfaces) in attachments.byNamespace where grouped[id] != interfaces {
+      updateNamespace(id, from: attachments)
     }
-    for (id, namespace) in namespaces
-    where namespace.ports != overlayPorts[id]
-      || namespace.vlanInterfaces != vlanInterfaces[id] ?? []
-    {
-      changed.insert(id)
+    for id in grouped.keys where attachments.byNamespace[id] == nil {
+      updateNamespace(id, from: attachments)
     }
-    for id in changed {
-      let previous: Namespace? = namespaces.removeValue(forKey: id)
-      resolving[id] = nil
-      guard let ports = overlayPorts[id] else {
-        if let previous, previous.isMultihomed, previous.installed?.isEmpty != true {
-          uninstall(from: previous.references)
-        }
-        continue
-      }
-      var namespace = Namespace(ports: ports, vlanInterfaces: vlanInterfaces[id] ?? [])
-      namespace.interfaces = ports.compactMap { attachments[$0]?.interface }
-      namespace.isMultihomed =
-        previous?.isMultihomed == true
-        || ports.contains { attachments[$0]?.report.isDockerEndpoint == true }
-      namespace.hasDriverEndpoint = ports.contains { attachments[$0]?.isDockerEndpoint == true }
-      namespaces[id] = namespace
-      pendingScans.insert(id)
-    }
+    grouped = attachments.byNamespace
     needsCompiling = true
     bindings = bindings.filter { attachments[$0.key] != nil }
     for namespace in namespaces.values where namespace.isMultihomed {
@@ -233,14 +196,37 @@ package final class SecondaryInterfaceFirewall: Component {
         bindings[port] = .awaited(seconds: 0, isInherited: !hasReconciled)
       }
     }
-    findStartingContainers(among: awaited)
+    findStartingContainers(among: attachments.attachments(with: .awaited))
+  }
+
+  private func updateNamespace(_ id: Int32, from attachments: AttachmentTable) {
+    let veths: [ContainerAttachment] = attachments.byNamespace[id, default: [:]]
+      .filter { $1.record.isVeth && !$1.record.isAwaited }
+      .keys.sorted { $0.number < $1.number }.compactMap { attachments[$0] }
+    let overlay: [ContainerAttachment] = veths.filter { $0.vlan == nil }
+    let previous: Namespace? = namespaces.removeValue(forKey: id)
+    resolving[id] = nil
+    guard !overlay.isEmpty else {
+      if let previous, previous.isMultihomed, previous.installed?.isEmpty != true {
+        uninstall(from: previous.references)
+      }
+      return
+    }
+    var namespace = Namespace(ports: overlay.map(\.port), interfaces: overlay.map(\.interface))
+    namespace.vlanInterfaces = veths.filter { $0.vlan != nil }.compactMap(\.interface.peer?.index)
+    namespace.isMultihomed =
+      previous?.isMultihomed == true || overlay.contains { $0.report.isDockerEndpoint }
+    namespace.hasDriverEndpoint = overlay.contains(where: \.isDockerEndpoint)
+    namespaces[id] = namespace
+    pendingScans.insert(id)
   }
 
   /// Docker 28 creates the namespace before it joins a network, and starts the process afterwards.
-  private func findStartingContainers(among awaited: [PortIndex: AttachmentRecord]) {
+  private func findStartingContainers(among awaited: [ContainerAttachment]) {
     let previous: [PortIndex: StartingContainer] = starting
     (starting, awaitedPorts) = ([:], [])
-    for (port, record) in awaited where record.vlan == nil {
+    for (port, record) in awaited.map({ ($0.port, $0.interface.record) })
+    where record.isVeth && record.vlan == nil {
       guard let inode = try? dependencies.host.containerNamespace(at: record.namespacePath) else {
         awaitedPorts.append(port)
         continue
@@ -443,7 +429,7 @@ extension SecondaryInterfaceFirewall {
   }
 
   /// Makes the next `reconcile` cover the awaited namespaces that exist by now.
-  package func findNewNamespaces(_ attachments: [PortIndex: ContainerAttachment]) {
+  package func findNewNamespaces(_ attachments: AttachmentTable) {
     for path in awaitedPorts.compactMap({ attachments[$0]?.interface.record.namespacePath })
     where (try? dependencies.host.containerNamespace(at: path)) != nil {
       needsGrouping = true

@@ -27,6 +27,8 @@ package final class DNSController: Component {
   private var condition = DNSServerStatus()
   private var exchange: InitialSyncTimer
   private var namedContainers = NamedContainers()
+  /// True until the attachments of the previous daemon have been taken over.
+  private var isRestoring: Bool = true
   private var resolverClients: DNSClientProfileBuilder
   /// The last profiles from `resolverClients`.
   private var clients = DNSClientProfiles()
@@ -187,7 +189,9 @@ package final class DNSController: Component {
     case .serviceAddressesChanged(let changes):
       // Services of labels, named NAME@SUBNET, arrive as `DNSControlRequest.networkService`.
       registry.setOverrides(changes.filter { !$0.key.contains("@") }.mapValues { $0?.address })
-    case .configured: removeStaleNames()
+    case .configured:
+      isRestoring = false
+      removeStaleNames()
     case .minute:
       registry.sweep(wallClock: wallClock)
       clockSkew.age()
@@ -379,9 +383,8 @@ package final class DNSController: Component {
   package func container(of report: AttachmentReport) -> String {
     let usual = namedContainers.identifier(of: report)
     let addresses = Set(report.addresses.map(\.address))
-    guard !namedContainers.isPresent(usual), registry.hostnames(of: usual).isEmpty else {
-      return usual
-    }
+    guard isRestoring, !namedContainers.isPresent(usual), registry.hostnames(of: usual).isEmpty
+    else { return usual }
     return registry.containers.first { container in
       (container == report.netns || container.hasPrefix(report.netns + " "))
         && !registry.addresses(ofContainer: container).isDisjoint(with: addresses)

@@ -266,7 +266,8 @@ public final class FilterController {
 extension ForwardingModel {
   /// Replaces all port filters at the next commit.
   public mutating func setFilters(_ filters: [PortIndex: PortFilter]) {
-    let wanted = filters.filter { $0.value != PortFilter() }
+    let empty = PortFilter()
+    let wanted = filters.values.contains(empty) ? filters.filter { $1 != empty } : filters
     if wanted != tracker.filters { tracker.filters = wanted }
   }
 

@@ -135,7 +135,9 @@ struct FilterTableBuilder {
   private mutating func append(
     _ filters: [PortIndex: PortFilter], to draft: inout FilterImageSections
   ) {
-    let lists: Set<RuleList> = Set(filters.values.flatMap { [$0.ingress, $0.egress] })
+    var ports: [PortFilter: [PortIndex]] = [:]
+    for (port, filter) in filters { ports[filter, default: []].append(port) }
+    let lists: Set<RuleList> = Set(ports.keys.flatMap { [$0.ingress, $0.egress] })
     let runs: [[RuleGroup]] = Self.runs(of: lists)
     number(Set(runs.joined().flatMap { $0.rules.filter { !$0.admits }.map(\.name) }))
     let (known, numbers) = (classifiers, numbers)
@@ -159,9 +161,11 @@ struct FilterTableBuilder {
       let other: UInt64 = own.compactMap(\.other).first ?? 0
       places[list] = draft.append([pair(own.count, Int(other))] + own.map { UInt64($0.place) })
     }
-    for (port, filter) in filters {
-      draft.head[FilterTables.HeaderOffset.ports.rawValue + Int(port.number) * 2] = pair(
-        places[filter.ingress] ?? 0, places[filter.egress] ?? 0)
+    for (filter, sharing) in ports {
+      let word: UInt64 = pair(places[filter.ingress] ?? 0, places[filter.egress] ?? 0)
+      for port in sharing {
+        draft.head[FilterTables.HeaderOffset.ports.rawValue + Int(port.number) * 2] = word
+      }
     }
   }
 

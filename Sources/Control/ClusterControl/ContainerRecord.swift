@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Inet
+package import Policy
+
+/// A container interface as replicated between hosts. The field names are persisted.
+///
+/// An immutable class, because each cluster view copies and compares the records of all containers.
+package final class ContainerRecord: Codable, Equatable, Sendable {
+  package let mac: MACAddress
+  package let addresses: [IPv4Address]
+  /// DNS names, lowercased and without the domain.
+  package let names: [String]
+  /// Nil until the container's identity is known.
+  package let labels: [String: String]?
+  /// The Kubernetes pod, as `namespace/name`.
+  package let pod: String?
+  /// The prefix lengths of `addresses`. Nil if the host runs an older version.
+  package let lengths: [UInt8]?
+  package let declaration: ContainerDeclaration?
+
+  init(
+    mac: MACAddress, addresses: [IPv4Address], names: [String], labels: [String: String]?,
+    pod: String? = nil, lengths: [UInt8]? = nil, declaration: ContainerDeclaration? = nil
+  ) {
+    self.mac = mac
+    self.addresses = addresses
+    self.names = names
+    self.labels = labels
+    self.pod = pod
+    self.lengths = lengths
+    self.declaration = declaration
+  }
+
+  /// The addresses with their prefix lengths; empty if the lengths are unknown.
+  package var prefixes: [IPv4Prefix] {
+    zip(addresses, lengths ?? []).map { IPv4Prefix($0, clamping: $1) }
+  }
+
+  package static func == (left: ContainerRecord, right: ContainerRecord) -> Bool {
+    if left === right { return true }
+    return left.mac == right.mac && left.addresses == right.addresses && left.names == right.names
+      && left.labels == right.labels && left.pod == right.pod && left.lengths == right.lengths
+      && left.declaration == right.declaration
+  }
+}
