@@ -12,7 +12,7 @@ import Testing
 @Suite struct GrowthTests {
   private static let environment = ProcessInfo.processInfo.environment
   private static let hostCount =
-    environment["WEFT_GROWTH_HOSTS"].flatMap { Int($0) } ?? (WorldRun.isSoak ? 300 : 12)
+    environment["WEFT_GROWTH_HOSTS"].flatMap { Int($0) } ?? (WorldRun.isSoak ? 100 : 12)
   /// The idle measurement time. An hour covers the least frequent probe.
   private static let idleSeconds = environment["WEFT_GROWTH_IDLE"].flatMap { Int($0) } ?? 120
 

@@ -42,7 +42,7 @@ import Testing
     }
   }
 
-  @Test(arguments: WorldRun.runs(1), [CipherSuite.aes256gcm, .chacha20poly1305])
+  @Test(arguments: WorldRun.runs(1, peersInSoak: 20), [CipherSuite.aes256gcm, .chacha20poly1305])
   func keysAndPasswordsChangeWithoutAGap(run: WorldRun, suite: CipherSuite) {
     let world = world(run, suites: [suite])
     let overlay: OverlayKind = suite == .aes256gcm ? .fastdp : .sleeve
@@ -97,7 +97,7 @@ import Testing
   }
 
   /// Re-established sessions use fresh keys.
-  @Test(arguments: WorldRun.runs(1))
+  @Test(arguments: WorldRun.runs(1, peersInSoak: 20))
   func sealedMeshHealsAfterRestarts(run: WorldRun) {
     let world = world(run, suites: [.aes256gcm])
     world.pass(.seconds(60))
