@@ -3,7 +3,7 @@
 # The usual targets; what they do is in .ci/run, so that CI and people run the same.
 
 .PHONY: help build quick test check demo bench soak chaos install uninstall deb rpm tarball image
-.PHONY: manifests plugin clean soak-parts
+.PHONY: manifests plugin clean soak-parts bench-clients
 
 help: ## list the targets
 	@sed -nE 's/^([a-z-]+):.*## (.*)/  make \1\t\2/p' Makefile
@@ -28,6 +28,11 @@ bench: build ## measure this machine: .build/bench.html and docs/reference/perfo
 		--html .build/bench.html
 	@.build/release/pktbench report .build/bench.json --svg docs/reference/performance.svg \
 		--markdown docs/reference/performance.md README.md
+
+bench-clients: build ## hold NAT paths, egress by name and queries to their speed targets
+	@WEFT_SOAK=1 .ci/run install
+	@status=0; for client in nat closed-udp egress queries; do \
+		Tests/Clients/$$client speed || status=1; done; exit $$status
 
 soak: ## make check with full counts, the fuzzer, all real clients and the package
 	@.ci/run soak $(PARTS)

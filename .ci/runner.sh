@@ -207,8 +207,10 @@ note_failures() {
     sed "s/^/$1: /" >>"$scratch/failures" || true
 }
 
+# Considers only the counts of the current step.
 no_failures() {
-  awk '{ failed += $3 } END { exit failed > 0 }' "$scratch/counts"
+  tail -n "+$(($(<"$scratch/counted-before") + 1))" "$scratch/counts" |
+    awk '{ failed += $3 } END { exit failed > 0 }'
 }
 
 # "12 0 1" as people read it.
@@ -284,10 +286,12 @@ fingerprint() {
   } | sha1sum | cut -d ' ' -f 1
 }
 
+is_preparation() { [[ $1 =~ ^(install|build|compile)$ ]]; }
+
 # Whether an earlier whole run passed this step on the same tree. A checkpoint holds the step's test
 # counts. The steps that prepare the machine and the build always run.
 has_passed() {
-  [[ -n ${WEFT_CHECKPOINTS-} && -e $WEFT_CHECKPOINTS/$1 && ! $1 =~ ^(install|build|compile)$ ]]
+  [[ -n ${WEFT_CHECKPOINTS-} && -e $WEFT_CHECKPOINTS/$1 ]] && ! is_preparation "$1"
 }
 
 run_step() {
@@ -300,7 +304,7 @@ run_step() {
   fi
   echo "== $step"
   touch "$scratch/counts"
-  counted_before=$(wc -l <"$scratch/counts")
+  counted_before=$(wc -l <"$scratch/counts" | tee "$scratch/counted-before")
   if [[ -n $beside && $step != compile && " ${later_steps[*]} " == *" $step "* ]]; then
     wait "$beside" || true
     beside=
@@ -344,7 +348,7 @@ interrupted() {
 help() {
   echo "steps:"
   sed -nE '/^# [a-z]+: /{ N; s/^# ([a-z]+): (.*)\nstep_.*/  \1\t\2/p; }' "$root/.ci/run"
-  echo "clients:SCRIPT and vm:PART run one part of these steps"
+  echo "clients:SCRIPT, vm:PART and test:PART run one part of these steps"
   echo "without a step: everything"
 }
 
@@ -352,7 +356,7 @@ run_steps() {
   local step has_tests=
   for step in "$@"; do
     if ! declare -F "step_${step%%:*}" >/dev/null ||
-      [[ $step == *:* && ! $step =~ ^(clients|vm):. ]]; then
+      [[ $step == *:* && ! $step =~ ^(clients|vm|test):. ]]; then
       echo ".ci/run: there is no step \"$step\"" >&2
       help >&2
       return 2
@@ -361,19 +365,24 @@ run_steps() {
       tidy | changed | test | clients | sanitize | hostile | bench) has_tests=yes ;;
     esac
   done
-  local status=0
+  local status=0 failed=()
   for step in "$@"; do
     if [[ $step == clients* && " $* " == *" build $step "* ]]; then
       build_beside "$@"
       if [[ " $* " == *" clients "*"vm "* ]]; then has_passed vm || start_machine; fi
     fi
-    run_step "$step" || { status=$?; break; }
+    run_step "$step" && continue
+    status=$?
+    failed+=("$step")
+    # A soak runs unattended for hours, and its parts are independent.
+    if [[ -z ${WEFT_SOAK-} ]] || is_preparation "$step"; then break; fi
   done
   end_group "$beside"
   end_group "$machine"
   beside=
   machine=
   if [[ -e $scratch/failures ]]; then cat "$scratch/failures" >&2; fi
+  if ((status != 0)); then echo "== failed: ${failed[*]}" >&2; fi
   if [[ -n $has_tests ]]; then
     mkdir -p .build
     sum "$status" >"$totals"

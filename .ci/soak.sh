@@ -6,7 +6,7 @@
 # Holds a directory of checkpoints for each tree, until a whole soak has passed.
 soak_checkpoints=$root/.build/soak
 
-# A client script that lacks a tool succeeds with one skipped test, which does not count as passed.
+# A script that lacks a tool succeeds with one skipped test, which does not count as passed.
 soak_state() {
   if grep -qsx '[^ ]* 0 0 1' "$WEFT_CHECKPOINTS/$1"; then
     echo skipped
@@ -29,7 +29,7 @@ run_soak_parts() {
     fi
     # With these steps in the list, `run_steps` builds the tests while the clients run.
     if [[ $part == clients:* && " ${steps[*]} " != *" build "* ]]; then steps+=(build); fi
-    if [[ $part == test ]]; then steps+=(compile); fi
+    if [[ $part == test:* && " ${steps[*]} " != *" compile "* ]]; then steps+=(compile); fi
     steps+=("$part")
   done
   mkdir -p "$WEFT_CHECKPOINTS"
