@@ -182,5 +182,17 @@ struct ContainerCreateInterceptor {
         hostname: container.Config.Hostname, domain: container.Config.Domainname),
       isMoved: hasLateNamespace && isOnOverlay != true)
     try network.connect(identifier, options: endpoint.options)
+    if container.NetworkSettings.Networks?["bridge"] != nil { try leaveDisabledBridge(identifier) }
+  }
+
+  /// With `dockerd --bridge none`, starting a container on the default bridge disables all of the
+  /// container's networks for good.
+  private func leaveDisabledBridge(_ identifier: String) throws(ProxyError) {
+    guard try docker.network("bridge") == nil else { return }
+    let request: JSONValue = .object(["Container": .text(identifier), "Force": .flag(true)])
+    do { _ = try docker.send("POST", "/networks/bridge/disconnect", request) } catch {
+      throw ProxyError(
+        500, "the container cannot leave Docker's disabled bridge: \(error.message); use --network")
+    }
   }
 }
