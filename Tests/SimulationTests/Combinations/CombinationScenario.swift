@@ -145,9 +145,18 @@ final class CombinationScenario {
     model.containers.removeAll { $0.host == machine.number }
     world.kill(machine, isDark: true)
     checker.check(model)
+    // The probes can miss the dead replicas by chance, before heartbeats have timed out.
+    for _ in 0..<90 where world.living.contains(where: seesAllHostsServing) {
+      world.pass(.seconds(1))
+    }
     restart()
     world.start(machine)
     while model.containers.count < count { try addContainer() }
+  }
+
+  private func seesAllHostsServing(_ machine: HostWorld.Machine) -> Bool {
+    let hosts = machine.daemon?.dispatcher.cluster.directory.currentView.homes ?? []
+    return hosts.count { $0.availability == .serving } == world.machines.count
   }
 
   // MARK: Policies and services
