@@ -8,7 +8,8 @@ import Testing
 @testable import HostNetwork
 
 @Suite struct AttachmentTableTests {
-  private let (first, second) = (PortIndex(2), PortIndex(3))
+  private let first = PortIndex(2)
+  private let second = PortIndex(3)
 
   private func attachment(
     at port: PortIndex, address: UInt32, namespace: Int32, isAwaited: Bool = false
