@@ -87,7 +87,9 @@ public struct Batch: ~Copyable {
   /// The security association of each ESP packet.
   var associations = [64 of InboundSAIdentifier](
     repeating: InboundSAIdentifier(address: .any, identifier: 0))
-  /// The ingress link of each sleeve datagram or heartbeat.
+  /// Whether the frames are the records of sleeve datagrams.
+  var isUnpacked: Bool = false
+  /// The ingress link of each sleeve datagram, record or heartbeat.
   var links = [64 of EndpointIndex](repeating: EndpointIndex(0))
   /// MAC table keys of the source addresses.
   public var sourceKeys = [64 of UInt64](repeating: 0)
@@ -106,6 +108,11 @@ public struct Batch: ~Copyable {
 
   @inline(__always)
   var isGSO: Bool { if case .some = offload { true } else { false } }
+
+  /// Identifies the neighbour from which the frame of a mesh peer came.
+  mutating func previousHop(of row: Int) -> UInt32 {
+    isUnpacked ? UInt32(links[row].number) : senders[address: row].digest
+  }
 
   /// Removes the GSO state; the caller must then consume the packet in row 0.
   @inline(__always)
@@ -126,6 +133,7 @@ public struct Batch: ~Copyable {
   public mutating func begin(from origin: Location) {
     relayCount = 0
     encryptedCount = 0
+    isUnpacked = false
     for row in rows {
       verdicts[row] = .undecided
       origins[row] = origin.bits

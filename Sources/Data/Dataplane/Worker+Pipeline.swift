@@ -190,6 +190,7 @@ extension Worker {
       for row in batch.rows {
         (batch.verdicts[row], batch.origins[row]) = (verdict, ingress.origin.bits)
         (batch.destinationKeys[row], batch.networks[row]) = (receiver, ingress.network)
+        batch.links[row] = batch.links[0]
       }
       deliver(isFromUnderlay: false, NoOpObserver.self, snapshot: snapshot)
     }

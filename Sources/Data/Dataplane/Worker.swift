@@ -50,8 +50,7 @@ public struct Worker: ~Copyable {
   /// - `learnEventFD`: signalled after new learning events and control frames, or -1.
   init(
     _ ends: WorkerResources, snapshot: SnapshotMemory, index: Int, learnEventFD: CInt,
-    keys: FrameKeys,
-    handoff: consuming HandoffRings
+    keys: FrameKeys, loops: FloodLoopDetector, handoff: consuming HandoffRings
   ) {
     io = StageResources(
       memory: FrameMemory(memory: ends.frames), ports: ends.ports, counters: ends.counters,
@@ -59,7 +58,7 @@ public struct Worker: ~Copyable {
     reader = SnapshotReader(memory: snapshot, worker: index)
     decrypt = DecryptStage(keys: keys)
     hints = LearnEventSender(ring: ends.hints.producerHalf())
-    output = OutputStage(worker: index, keys: keys)
+    output = OutputStage(worker: index, keys: keys, loops: loops)
     heartbeats = HeartbeatStage(ends)
     tracer = Tracer(desk: ends.trace, worker: index)
     commands = ends.commands.consumerHalf()

@@ -21,6 +21,8 @@ public final class WorkerResources: Sendable {
   let commands: RingMemory<WorkerCommand>
   let controlFrames: RingMemory<ControlFrame>
   let controlRequests: RingMemory<ControlFrameRequest>
+  /// The table of `FloodLoopDetector` if this is the only worker.
+  private let recentFloods: AtomicWordsMapping
   /// Where in `counterMemory` the counters of ports begin.
   private let firstPortWord: Int
 
@@ -37,6 +39,7 @@ public final class WorkerResources: Sendable {
     commands = try RingMemory(capacity: WorkerResources.commandCapacity, name: "weft-commands")
     controlFrames = try RingMemory(capacity: WorkerResources.controlCapacity, name: "weft-reports")
     controlRequests = try RingMemory(capacity: WorkerResources.controlCapacity, name: "weft-orders")
+    recentFloods = try AtomicWordsMapping(count: FloodLoopDetector.entryCount)
     trace = try TraceControl()
     let worker = CounterBlock.wordCount(for: WorkerCounter.blockCount)
     let done = CounterBlock.wordCount(for: 1)
@@ -79,9 +82,10 @@ public final class WorkerResources: Sendable {
     if let handOver {
       handoff = HandoffRings(worker: index, memory: handOver, wakeEvents: wakeEvents)
     }
+    let loops = FloodLoopDetector(entries: (handOver?.recentFloods ?? recentFloods).words)
     return Worker(
       self, snapshot: snapshot, index: index, learnEventFD: learnEventFD, keys: keys,
-      handoff: handoff)
+      loops: loops, handoff: handoff)
   }
 
   /// Returns the consumer end of the MAC learning ring. Call only once.

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Forwarding
 internal import Glibc
 public import Tables
 
@@ -39,10 +40,13 @@ public final class HandoffMemory: Sendable {
   private static let entriesOffset = 1024
 
   public let workerCount: Int
+  /// The table of `FloodLoopDetector`, as copies of one flood can reach different workers.
+  let recentFloods: AtomicWordsMapping
   private let memory: MappedMemory
 
   public init(workerCount: Int) throws(MemoryError) {
     self.workerCount = workerCount
+    recentFloods = try AtomicWordsMapping(count: FloodLoopDetector.entryCount)
     memory = try MappedMemory(
       length: HandoffMemory.length(workerCount: workerCount), name: "weft-hand-over")
   }

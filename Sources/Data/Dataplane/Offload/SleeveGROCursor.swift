@@ -114,7 +114,8 @@ struct SleeveGROCursor {
     let fields = SleeveRecordFields(
       source: segments.source, destination: snapshot.name, frameLength: 0)
     batch.append(
-      packet, SleeveRecordVerdict(fields, from: snapshot.endpoints[Int(link.number)], snapshot))
+      packet, SleeveRecordVerdict(fields, from: snapshot.endpoints[Int(link.number)], snapshot),
+      via: link)
     batch.offload = segments.offload
   }
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import CIntrinsics
 internal import Forwarding
 internal import Inet
 internal import Sealing
@@ -54,12 +55,14 @@ extension ForwardingSnapshot {
 struct OutputStage: ~Copyable {
   private var encrypt: EncryptStage
   private var packer: SleevePacker
+  private let loops: FloodLoopDetector
   var endToEnd: EndToEndStage
   var unresolved = UnresolvedFrames()
   /// Limits the rate of ICMP errors about frames that are too long.
   var answers = TokenBucket()
 
-  init(worker: Int, keys: FrameKeys) {
+  init(worker: Int, keys: FrameKeys, loops: FloodLoopDetector) {
+    self.loops = loops
     encrypt = EncryptStage(worker: worker, keys: keys)
     packer = SleevePacker(worker: worker)
     endToEnd = EndToEndStage(worker: worker, keys: keys)
@@ -127,6 +130,8 @@ struct OutputStage: ~Copyable {
       io.drop(frame, .linkLocal)
     } else if let uplink = verdict.floodedUplink {
       flood(frame, ingress, on: uplink, &io, snapshot: snapshot)
+    } else if ingress.origin.isPeer, isLooping(row, of: &batch, io.memory, snapshot) {
+      io.drop(frame, .meshLoop)
     } else if ingress.origin.isPeer,
       MACAddress(bits: batch.destinationKeys[row]).bits & ~1 == MACQuery.requestGroup
     {
@@ -238,6 +243,20 @@ struct OutputStage: ~Copyable {
   }
 
   // MARK: Floods
+
+  /// Whether this host has already relayed a peer's flood. A host that relays none of that peer's
+  /// floods is in no loop.
+  @inline(never)
+  private func isLooping(
+    _ row: Int, of batch: inout Batch, _ memory: borrowing FrameMemory,
+    _ snapshot: ForwardingSnapshot
+  ) -> Bool {
+    let source: ShortID = batch.networks[row].source
+    guard let peer = snapshot.peer(source), !peer.relayPlaces(of: snapshot.relays.count).isEmpty
+    else { return false }
+    let hash: UInt64 = FloodLoopDetector.hash(of: batch.frames[row], from: source, in: memory)
+    return !loops.admits(hash, from: batch.previousHop(of: row), at: cintrinsics_ticks())
+  }
 
   /// Floods a frame to all other local ports and over the overlay. Local frames go to the endpoint
   /// flood list, a peer's frames follow that peer's broadcast tree, and a static VTEP's frames go

@@ -80,7 +80,7 @@ struct SleeveUnpackStage: ~Copyable {
           fields.destination = snapshot.name
           _ = io.memory.finishChecksum(of: frame)
         }
-        batch.append(frame, SleeveRecordVerdict(fields, from: link, snapshot))
+        batch.append(frame, SleeveRecordVerdict(fields, from: link, snapshot), via: datagram.link)
       } else {
         io.counters.add(1, dropped: .noFrameForCopy)
       }
@@ -300,9 +300,9 @@ struct SleeveRecordVerdict {
 extension Batch {
   /// Appends the frame of a sleeve record, in the state that `DecapStage` leaves VXLAN in.
   @inline(__always)
-  mutating func append(_ frame: Frame, _ fate: SleeveRecordVerdict) {
+  mutating func append(_ frame: Frame, _ fate: SleeveRecordVerdict, via link: EndpointIndex) {
     (verdicts[count], origins[count]) = (fate.verdict, fate.origin.bits)
-    networks[count] = fate.network
+    (networks[count], links[count], isUnpacked) = (fate.network, link, true)
     if fate.isIndirect { indirectRows |= 1 &<< UInt64(truncatingIfNeeded: count) }
     if fate.verdict.relayed != nil { relayCount &+= 1 }
     append(frame)
