@@ -32,6 +32,12 @@ import Testing
       }
     }
   }
+
+  /// A host forgets a donation in a reset, rejoins, and restarts during a second reset.
+  @Test func interruptedResetKeepsUnconfirmedRangesUnused() throws {
+    var episode = Episode(seed: 159, isLogging: false)
+    try episode.play(steps: Self.episodeLength)
+  }
 }
 
 /// One simulation run: random operations and faults, then recovery and final checks.

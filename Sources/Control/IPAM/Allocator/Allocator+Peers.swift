@@ -192,7 +192,8 @@ extension AddressAllocator {
     for (peer, dispute) in disputes.sorted(by: { $0.key < $1.key }) {
       for range in dispute.ranges { ring.assign(range, to: peer, above: dispute.version) }
     }
-    takeovers = [:]
+    // The withheld ranges stay ours, and must stay unused if the host restarts with this state.
+    takeovers = takeovers.filter { $0.key == name }
     disputes = [:]
     ring.transfer(from: name, to: heir, except: withheld)
     announceLeave()
