@@ -10,19 +10,19 @@ import Testing
 struct FloodLoopTests {
   private let request = FrameBuilder().arpRequest()
 
-  /// Workers read the real clock, so a stall can outlast an entry. Of several rounds, some drop.
   @Test func floodThatReturnsOverVXLANIsDropped() throws {
     let bench = try MeshBench()
-    for _ in 0..<3 {
-      for neighbour in [1, 2] { try bench.pass(request, via: neighbour, from: 1) }
-    }
-    #expect(try bench.bridge.account.dropped(.meshLoop) > 0)
+    bench.bridge.worker.simulateTime(nanoseconds: 0)
+    let sent = try [1, 2, 1].map { try bench.pass(request, via: $0, from: 1) }
+    #expect(sent.map(\.isEmpty) == [false, true, false])
+    #expect(try bench.bridge.account.dropped(.meshLoop) == 1)
   }
 
   @Test func floodThatReturnsOverSleeveIsDropped() throws {
     let bench = try UnpackBench()
-    let sent = try [1, 2, 1, 2, 1, 2].map { try bench.pass([(1, 0, request)], via: $0) }
-    #expect(!sent[0].isEmpty && sent.contains { $0.isEmpty })
+    bench.bridge.worker.simulateTime(nanoseconds: 0)
+    let sent = try [1, 2, 1].map { try bench.pass([(1, 0, request)], via: $0) }
+    #expect(sent.map(\.isEmpty) == [false, true, false])
     #expect(try bench.isInOrder())
   }
 

@@ -264,6 +264,7 @@ final class HostWorld {
   func runIteration(_ machine: Machine) {
     guard let daemon = machine.daemon else { return }
     let engine = daemon.engine
+    engine.setTime(nanoseconds: now.nanoseconds)
     engine.runIteration()
     for departure in engine.takeDepartures() { leave(departure, machine) }
     if let problem = engine.problem { fail("host \(machine.number), \(problem)") }

@@ -84,6 +84,10 @@ final class SimulatedEngine: IdleEngine, @unchecked Sendable {
     return workers[flow % open.queueCount].arrive(bytes, at: port)
   }
 
+  func setTime(nanoseconds: UInt64) {
+    for worker in workers { worker.setTime(nanoseconds: nanoseconds) }
+  }
+
   /// Runs all workers until idle.
   func runIteration() {
     var count = 1

@@ -85,6 +85,8 @@ final class SimulatedWorker {
     return true
   }
 
+  func setTime(nanoseconds: UInt64) { worker.simulateTime(nanoseconds: nanoseconds) }
+
   /// Runs one iteration, collects the sent frames and returns the amount of work done.
   func runIteration() -> Int {
     let count = worker.runIteration()

@@ -56,6 +56,8 @@ struct OutputStage: ~Copyable {
   private var encrypt: EncryptStage
   private var packer: SleevePacker
   private let loops: FloodLoopDetector
+  /// Replaces the processor's clock for `loops`.
+  var simulatedTicks: UInt64?
   var endToEnd: EndToEndStage
   var unresolved = UnresolvedFrames()
   /// Limits the rate of ICMP errors about frames that are too long.
@@ -255,7 +257,8 @@ struct OutputStage: ~Copyable {
     guard let peer = snapshot.peer(source), !peer.relayPlaces(of: snapshot.relays.count).isEmpty
     else { return false }
     let hash: UInt64 = FloodLoopDetector.hash(of: batch.frames[row], from: source, in: memory)
-    return !loops.admits(hash, from: batch.previousHop(of: row), at: cintrinsics_ticks())
+    let now: UInt64 = simulatedTicks ?? cintrinsics_ticks()
+    return !loops.admits(hash, from: batch.previousHop(of: row), at: now)
   }
 
   /// Floods a frame to all other local ports and over the overlay. Local frames go to the endpoint
