@@ -6,7 +6,8 @@ internal import Forwarding
 ///
 /// An idle worker first spins with growing pauses, because the next frame often arrives within
 /// microseconds, and then sleeps. It sleeps sooner during a stream: bulk transfers
-/// tolerate wakeup latency, and their processes may need this core.
+/// tolerate wakeup latency, and their processes may need this core. Control frames and commands
+/// predict no further frame. A spin after each would cost an idle host in proportion to its peers.
 struct IdlePolicy {
   enum Action: Equatable {
     case again
@@ -16,29 +17,44 @@ struct IdlePolicy {
 
   private let mode: IdleMode
   private var emptyPolls = 0
-  private var wasStream: Bool = false
+  private var emptyPollsLimit: Int = IdlePolicy.emptyPollsMax
+  private var dataFrameCount: UInt64 = 0
+  private var housekeepingTicks: UInt64 = 0
 
-  /// Empty iterations before sleeping: tens of microseconds with a few ports.
+  /// Empty iterations before sleeping: up to half a millisecond, depending on the CPU.
   static var emptyPollsMax: Int { 400 }
-  /// Empty iterations before sleeping during a stream. Each costs system calls.
-  static var emptyPollsAfterStreamMax: Int { 1 }
+  /// Empty iterations before sleeping during a stream or without data frames. Each costs system
+  /// calls.
+  static var emptyPollsMin: Int { 1 }
   /// The maximum number of CPU pause instructions between iterations.
   static var pausesMax: Int { 16 }
+  /// About one second of the timestamp counter.
+  static var housekeepingInterval: UInt64 { 1 << 31 }
 
   init(mode: IdleMode) {
     self.mode = mode
   }
 
-  /// Returns the action after an iteration that received `drawn` frames.
-  mutating func step(after drawn: Int, isStream: Bool = false) -> Action {
+  /// Grants one full spin per `housekeepingInterval`, because the worker counts iterations to move
+  /// idle ports to epoll, to lower fill targets and to wake a stalled driver.
+  mutating func recordWakeup(at ticks: UInt64) {
+    guard ticks &- housekeepingTicks >= Self.housekeepingInterval else { return }
+    (housekeepingTicks, emptyPollsLimit) = (ticks, Self.emptyPollsMax)
+  }
+
+  /// Returns the action after an iteration that handled `drawn` frames. `dataFrameCount` is the
+  /// worker's running total.
+  mutating func step(after drawn: Int, dataFrameCount: UInt64, isStream: Bool = false) -> Action {
     guard drawn == 0 else {
-      (emptyPolls, wasStream) = (0, isStream)
+      if dataFrameCount != self.dataFrameCount {
+        (self.dataFrameCount, emptyPolls) = (dataFrameCount, 0)
+        emptyPollsLimit = isStream ? Self.emptyPollsMin : Self.emptyPollsMax
+      }
       return .again
     }
     emptyPolls &+= 1
-    let limit: Int = wasStream ? IdlePolicy.emptyPollsAfterStreamMax : IdlePolicy.emptyPollsMax
-    if mode == .adaptive && emptyPolls > limit {
-      (emptyPolls, wasStream) = (0, false)
+    if mode == .adaptive && emptyPolls > emptyPollsLimit {
+      (emptyPolls, emptyPollsLimit) = (0, Self.emptyPollsMin)
       return .sleep
     }
     return .pause(min(emptyPolls, IdlePolicy.pausesMax))

@@ -80,6 +80,13 @@ public struct Worker: ~Copyable {
   /// last 64 iterations. The window spans the ACKs in between.
   var carriesStream: Bool { iterationNumber &- streamIteration < 64 }
 
+  /// The frames received so far, except for heartbeats and probes.
+  var dataFrameCount: UInt64 {
+    io.counters.value(at: WorkerCounter.received.rawValue)
+      &+ io.counters.value(at: WorkerCounter.takenOver.rawValue)
+      &- io.counters.value(at: WorkerCounter.punted.rawValue)
+  }
+
   /// Receives and processes one batch from every polled queue, then flushes the queues.
   ///
   /// Returns the number of frames handled, or at least 1 if work is still pending.
@@ -156,6 +163,9 @@ public struct Worker: ~Copyable {
   /// Resumes polling idle ports that have become readable.
   @inline(__always)
   mutating func pollReady() { io.ports.pollReady(memory: &io.memory) }
+
+  /// Makes the next iteration read the punt sockets, which are skipped at times while idle.
+  func wakePuntPath() { puntPath?.wake() }
 
   /// Enables wakeups from ports and other workers. Returns false if a frame is already pending.
   mutating func enterSleep() -> Bool {

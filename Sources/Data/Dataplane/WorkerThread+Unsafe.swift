@@ -66,13 +66,16 @@ final class WorkerThread: @unchecked Sendable {
         box.worker.io.counters.add(ended &- started, to: WorkerCounter.busyTicks.rawValue)
       }
       started = ended
-      switch box.policy.step(after: drawn, isStream: box.worker.carriesStream) {
+      let action: IdlePolicy.Action = box.policy.step(
+        after: drawn, dataFrameCount: box.worker.dataFrameCount, isStream: box.worker.carriesStream)
+      switch action {
       case .again: break
       case .pause(let count): for _ in 0..<count { cintrinsics_pause() }
       case .sleep where box.worker.io.ports.alwaysPolledCount > 0: break
       case .sleep:
         sleep(box)
         started = cintrinsics_ticks()
+        box.policy.recordWakeup(at: started)
       }
     }
     box.worker.reader.goOffline()
@@ -91,7 +94,10 @@ final class WorkerThread: @unchecked Sendable {
     let ready = maySleep ? unsafe poll(box.waiting.baseAddress, nfds_t(count), milliseconds) : 0
     box.worker.wakeUp()
     box.worker.reader.goOnline()
-    if ready > 0, unsafe box.waiting[1].revents != 0 { box.worker.pollReady() }
+    if ready > 0, unsafe box.waiting[1].revents != 0 {
+      box.worker.pollReady()
+      box.worker.wakePuntPath()
+    }
     if ready > 0, unsafe box.waiting[0].revents != 0 { clinux_event_clear(box.commandEvent) }
   }
 }

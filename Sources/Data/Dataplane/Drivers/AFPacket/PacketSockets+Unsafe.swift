@@ -105,6 +105,11 @@ struct PuntReader: BitwiseCopyable {
   func refill(_ lane: Int, isWorkerBusy: Bool) {
     unsafe inboxes[lane].refill(isWorkerBusy: isWorkerBusy)
   }
+
+  func wake() {
+    for lane in 0..<Self.laneCount { unsafe inboxes[lane].wake() }
+  }
+
   func nextPort(_ lane: Int) -> PortIndex? { unsafe inboxes[lane].nextPort }
 
   func draw(
