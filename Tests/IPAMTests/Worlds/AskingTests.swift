@@ -178,6 +178,40 @@ import Testing
     #expect(world.hosts[1].allocator?.ring.owners == [World.name(1)])
   }
 
+  /// Host 0 has lost its store and leaves while host 2 cannot confirm its ranges.
+  private func leavingWithUnconfirmedRanges() throws -> World {
+    var world = try threeHosts(owners: [0, 1, 2])
+    world.islands = [0, 0, 1]
+    try world.crash(0)
+    (world.hosts[0].disk, world.hosts[0].isLate) = (.init(), true)
+    try world.start(0)
+    try world.run(for: .seconds(5))
+    let now = world.now
+    try world.act(0) { $0.leave(at: now) }
+    try world.run(for: .seconds(5))
+    try #require(world.hosts[0].allocator?.isHandedOver == false)
+    return world
+  }
+
+  @Test func rangesThatAreConfirmedAfterLeavingAreHandedOver() throws {
+    var world = try leavingWithUnconfirmedRanges()
+    world.islands = [0, 0, 0]
+    try world.connect()
+    try world.run(for: .seconds(40))
+    #expect(world.hosts[0].allocator?.isHandedOver == true)
+    #expect(world.hosts[1].allocator?.ring.owners == [World.name(1), World.name(2)])
+  }
+
+  @Test func unconfirmedRangesStayUnusedAfterAnInterruptedReset() throws {
+    var world = try leavingWithUnconfirmedRanges()
+    let unconfirmed = try #require(world.hosts[1].allocator?.ring.ranges(of: World.name(0)))
+    try world.crash(0)
+    try world.start(0)
+    try world.allocate(0, "c")
+    try world.run(for: .seconds(40))
+    #expect(!unconfirmed.isEmpty && !world.users.keys.contains { unconfirmed.contains($0) })
+  }
+
   /// The donation would be erased with the host's store, and the addresses allocated twice.
   @Test func aHostThatHasLeftGivesNoSpaceAway() throws {
     var world = try twoHosts()

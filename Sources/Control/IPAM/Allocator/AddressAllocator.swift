@@ -202,6 +202,7 @@ public struct AddressAllocator: Sendable {
   /// Runs after every change: reclaims ranges, updates free space, serves requests and sets timers.
   mutating func settle() {
     reclaim()
+    passOnConfirmedRanges()
     updateSpace()
     serve()
     plan()

@@ -220,11 +220,19 @@ extension AddressAllocator {
     plan()
   }
 
-  /// Hands over donations that arrive after this host has left.
-  mutating func passOn(_ gifts: [AddressRange]) {
-    guard !gifts.isEmpty, let heir = nextSuccessor() else { return }
-    for gift in gifts { ring.assign(gift, to: heir) }
+  /// Hands over ranges that are donated or confirmed after this host has left.
+  mutating func passOn(_ ranges: [AddressRange]) {
+    guard !ranges.isEmpty, let heir = nextSuccessor() else { return }
+    for range in ranges { ring.assign(range, to: heir) }
     announceLeave()
+  }
+
+  /// Hands over the ranges that were still unconfirmed when this host left.
+  mutating func passOnConfirmedRanges() {
+    guard hasLeft, !farewell.isEmpty else { return }
+    let unconfirmed: [AddressRange] =
+      takeovers.values.flatMap(\.ranges) + disputes.values.flatMap(\.ranges)
+    passOn(ring.ranges(of: name).subtracting(unconfirmed.joined()))
   }
 
   /// Whether all reachable peers have acknowledged `leave`. Do not delete the saved state earlier,
