@@ -25,7 +25,8 @@ final class World {
   }
 
   /// A mesh state machine and its simulated environment.
-  struct Host {
+  /// A class, because reading a member of an array element would copy the whole state machine.
+  final class Host {
     var options: MeshStateMachine.Options
     var machine: MeshStateMachine
     let address: UnderlaySocketAddress
@@ -57,6 +58,13 @@ final class World {
     var dialCount = 0
     /// Logged warning counts, by message.
     var warnings: [String: Int] = [:]
+
+    init(
+      options: MeshStateMachine.Options, machine: MeshStateMachine, address: UnderlaySocketAddress
+    ) {
+      (self.options, self.machine, self.address) = (options, machine, address)
+      tally = Tally(own: options.name)
+    }
   }
 
   /// One end of a TCP connection.
@@ -66,7 +74,8 @@ final class World {
     var other: SessionEnd { SessionEnd(session: session, side: 1 - side) }
   }
 
-  enum Event {
+  /// Indirect, because the event queue moves its entries often.
+  indirect enum Event {
     case input(host: Int, incarnation: Int, MeshInput)
     /// An encrypted control frame.
     case sealed(host: Int, incarnation: Int, OverlayControlFrame, Seal)
@@ -137,7 +146,7 @@ final class World {
     hosts.append(
       Host(
         options: options, machine: machine(options, shortID: shortID),
-        address: Self.address(number + 1), tally: Tally(own: options.name)))
+        address: Self.address(number + 1)))
     names.insert(options.name)
     return number
   }

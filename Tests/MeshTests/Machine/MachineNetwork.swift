@@ -53,6 +53,8 @@ struct MachineNetwork {
   private var acceptedCount: UInt64 = 1 << 63
   /// The delay before the data plane applies a forwarding change.
   var keyDelay = Duration.zero
+  /// How late timers fire, as on hosts that are short of processor time.
+  var timerDelay = Duration.zero
   /// Probes that the receiver had no key for.
   private(set) var unopenedCount = 0
 
@@ -184,6 +186,7 @@ struct MachineNetwork {
 
   private var nextMoment: MeshInstant? {
     let deadlines = hosts.values.filter(\.isUp).compactMap(\.machine.nextDeadline)
+      .map { $0.advanced(by: timerDelay) }
     return ([events.first?.at].compactMap(\.self) + deadlines).min()
   }
 
@@ -193,7 +196,8 @@ struct MachineNetwork {
       return happen(first.event)
     }
     for (number, host) in hosts.sorted(by: { $0.key < $1.key }) where host.isUp {
-      guard let deadline = host.machine.nextDeadline, deadline <= now else { continue }
+      guard let deadline = host.machine.nextDeadline, deadline.advanced(by: timerDelay) <= now
+      else { continue }
       give(.deadline, to: number)
       if let next = hosts[number]?.machine.nextDeadline {
         #expect(next > now, "host \(number) would spin, \(random)")

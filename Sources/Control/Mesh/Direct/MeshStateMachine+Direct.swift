@@ -70,8 +70,8 @@ extension MeshStateMachine {
   }
 
   private func mayHaveDirectPath(_ name: PeerName) -> Bool {
-    needsDirectPath(name) && options.hasDiscovery && options.overlays.contains(.sleeve)
-      && (options.passwords != nil || standing(of: name) == .certified) && !isRemoved(name)
+    (options.passwords != nil || standing(of: name) == .certified) && needsDirectPath(name)
+      && options.hasDiscovery && options.overlays.contains(.sleeve) && !isRemoved(name)
   }
 
   private mutating func addDirectPeer(_ name: PeerName) {
@@ -154,7 +154,9 @@ extension MeshStateMachine {
     let deadline: MeshInstant? = peer.sessions.deadline.earlier(peer.upgradeDeadline)
     guard peer.hasGossip else { return deadline }
     emit(.paths, statuses.map(\.payload), to: .peer(name))
-    if peer.sessions.handshakeAt <= now {
+    if peer.sessions.handshakeAt <= now, peer.sessions.current == nil, hasDiscoveryBacklog {
+      peer.sessions.scheduleHandshake(at: now.advanced(by: directDelay + overloadBackoff))
+    } else if peer.sessions.handshakeAt <= now {
       beginHandshake(with: &peer.sessions, directTerms(with: name))
     }
     return deadline.earlier(peer.sessions.handshakeAt)

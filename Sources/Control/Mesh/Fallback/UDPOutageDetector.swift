@@ -6,6 +6,8 @@
 struct UDPOutageDetector: Sendable {
   private static let lateAfter: Duration = HeartbeatMonitor.weftInterval + .milliseconds(250)
   private static let queryInterval: Duration = .milliseconds(200)
+  /// Leaves time to open a stream before a link that has worked times out.
+  private static let graceMax: Duration = .seconds(2)
   private static let queryCountMax: Int = 2
   /// Further queries once a working link is down, so that a burst of loss costs little time on TCP.
   private static let recoveryQueryCount: Int = 6
@@ -15,6 +17,7 @@ struct UDPOutageDetector: Sendable {
   private(set) var deadline: MeshInstant?
   private var heardAt: MeshInstant?
   private var queryCount: Int = 0
+  private var hadGrace: Bool = false
 
   /// `isHurried` halves the query interval until UDP has worked once.
   init(firstQueryAt: MeshInstant, isHurried: Bool) {
@@ -22,13 +25,19 @@ struct UDPOutageDetector: Sendable {
   }
 
   /// Returns whether to ask the peer for heartbeats. `latest` is the arrival of the last heartbeat
-  /// on an overlay that works in both directions.
-  mutating func update(heardAt latest: MeshInstant?, now: MeshInstant) -> Bool {
+  /// on an overlay that works in both directions. An overloaded host reads heartbeats late, so the
+  /// first query waits for `grace`.
+  mutating func update(heardAt latest: MeshInstant?, grace: Duration, now: MeshInstant) -> Bool {
     if let latest, heardAt.map({ $0 < latest }) ?? true {
-      (heardAt, queryCount, isDown) = (latest, 0, false)
+      (heardAt, queryCount, isDown, hadGrace) = (latest, 0, false, false)
       deadline = latest.advanced(by: Self.lateAfter)
     }
     guard deadline.isDue(now) else { return false }
+    if grace > .zero, queryCount == 0, !hadGrace {
+      deadline = now.advanced(by: heardAt == nil ? grace : min(grace, Self.graceMax))
+      hadGrace = true
+      return false
+    }
     isDown = queryCount >= Self.queryCountMax
     let countMax: Int = Self.queryCountMax + (heardAt == nil ? 0 : Self.recoveryQueryCount)
     let interval: Duration = Self.queryInterval / (isHurried && heardAt == nil ? 2 : 1)

@@ -6,6 +6,8 @@ import Inet
 struct TopologyGossipScheduler: Sendable {
   /// Payloads already merged, which can be skipped until a peer is removed.
   var merged = GossipDeduplicationCache()
+  /// The minimum batching delay while the host is overloaded.
+  var backoff: Duration = .zero
   /// The other peers to include in the next announcement.
   private var announced: Set<PeerName> = []
   /// When to announce local topology changes, or nil if there are none.
@@ -33,7 +35,7 @@ struct TopologyGossipScheduler: Sendable {
     about names: some Sequence<PeerName>, isUrgent: Bool = false, now: MeshInstant
   ) {
     announced.formUnion(names)
-    let usual = announceAt ?? now.advanced(by: MeshTiming.announcement)
+    let usual = announceAt ?? now.advanced(by: max(MeshTiming.announcement, backoff))
     announceAt = usual
     guard isUrgent else { return }
     let earliest = announcedAt?.advanced(by: MeshTiming.announcement) ?? now
@@ -42,6 +44,7 @@ struct TopologyGossipScheduler: Sendable {
 
   /// Brings a scheduled announcement forward to at most `pause` after the previous one.
   mutating func expedite(pause: Duration, now: MeshInstant) {
+    let pause: Duration = max(pause, backoff)
     let earliest = max(now.advanced(by: .milliseconds(1)), announcedAt?.advanced(by: pause) ?? now)
     announceAt = announceAt.map { min($0, earliest) }
   }
@@ -62,7 +65,7 @@ struct TopologyGossipScheduler: Sendable {
   mutating func passOn(_ names: Set<PeerName>, from neighbour: PeerName, now: MeshInstant) {
     guard !names.isEmpty else { return }
     for name in names { heard[name] = neighbour }
-    updatesAt = updatesAt ?? now.advanced(by: MeshTiming.news)
+    updatesAt = updatesAt ?? now.advanced(by: max(MeshTiming.news, backoff))
   }
 
   /// Whether any received updates still need recipients.
@@ -121,7 +124,7 @@ struct TopologyGossipScheduler: Sendable {
 
   /// Schedules garbage collection, as an update may have made peers unreachable.
   mutating func scheduleCollection(now: MeshInstant) {
-    collectAt = collectAt ?? now.advanced(by: MeshTiming.collection)
+    collectAt = collectAt ?? now.advanced(by: max(MeshTiming.collection, backoff))
   }
 
   /// Clears the garbage collection timer.

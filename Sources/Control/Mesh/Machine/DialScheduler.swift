@@ -15,6 +15,10 @@ struct DialScheduler: Sendable {
     var onlyFamily: AddressFamily?
     /// How many more connections the limit allows.
     var room = Int.max
+    /// Limits the dials of discovered addresses; nil in a small mesh.
+    var pacer: DiscoveryPacer?
+    /// Higher addresses are dialled first, so that two hosts seldom dial each other at once.
+    var localAddress: UnderlayAddress?
 
     /// Whether this host has an address of the same family.
     func canReach(_ remote: UnderlaySocketAddress) -> Bool {
@@ -47,6 +51,12 @@ struct DialScheduler: Sendable {
     var isUserMade: Bool
     /// Enables fast redialling after the peer closes an established connection, as on a restart.
     var fastConvergence = FastConvergenceWindow()
+
+    /// Whether a dial at `time` bypasses the pacer: the address is configured, or its peer may be
+    /// restarting.
+    func isUrgent(at time: MeshInstant) -> Bool {
+      isUserMade || fastConvergence.pause(parts: 1, now: time) != nil
+    }
   }
 
   /// The maximum number of discovered addresses tracked.
@@ -139,9 +149,13 @@ struct DialScheduler: Sendable {
       guard case .waiting(let until?) = candidate.phase, until <= now,
         !isConnected(candidate, view)
       else { continue }
-      due.append(ScheduledDial(address: address, at: until, isUserMade: candidate.isUserMade))
+      due.append(
+        ScheduledDial(
+          address: address, at: until, isUrgent: candidate.isUrgent(at: until),
+          isBelowLocal: view.localAddress.map { address.address < $0 } ?? false))
     }
     due.sort()
+    if let pacer = view.pacer { room = min(room, due.count(where: \.isUrgent) + pacer.allowance) }
     room = max(0, min(room, due.count))
     return due.prefix(room).map(\.address)
   }
@@ -154,7 +168,8 @@ struct DialScheduler: Sendable {
       guard case .waiting(let until?) = candidate.phase, !isConnected(candidate, view) else {
         continue
       }
-      next = min(next ?? until, until)
+      let resumesAt: MeshInstant? = candidate.isUrgent(at: until) ? nil : view.pacer?.resumesAt
+      next = next.earlier(max(until, resumesAt ?? until))
     }
     return next
   }
@@ -288,16 +303,18 @@ struct DialScheduler: Sendable {
     }
   }
 
-  /// A due connection attempt. Configured targets sort first, then the longest waiting, to avoid
+  /// A due connection attempt. Urgent ones sort first, then the longest waiting, to avoid
   /// starvation.
   private struct ScheduledDial: Comparable {
     let address: UnderlaySocketAddress
     let at: MeshInstant
-    let isUserMade: Bool
+    let isUrgent: Bool
+    let isBelowLocal: Bool
 
     static func < (left: ScheduledDial, right: ScheduledDial) -> Bool {
-      if left.isUserMade != right.isUserMade { return left.isUserMade }
+      if left.isUrgent != right.isUrgent { return left.isUrgent }
       if left.at != right.at { return left.at < right.at }
+      if left.isBelowLocal != right.isBelowLocal { return right.isBelowLocal }
       return DialScheduler.precedes(left.address, right.address)
     }
   }

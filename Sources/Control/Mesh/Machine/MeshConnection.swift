@@ -4,16 +4,18 @@ import Inet
 
 /// A TCP session with another peer. When the handshake completes it gains a `peering`, joins the
 /// topology and starts its overlays.
+///
+/// Every dictionary lookup copies a connection, so the large members are `CopyOnWrite`.
 struct MeshConnection: Sendable {
   /// The connection state that exists only after the handshake.
   struct PeerState: Sendable {
-    let features: HandshakeFeatures
+    @CopyOnWrite private(set) var features: HandshakeFeatures
     /// The connection UID, identical at both ends.
     let uid: UInt64
-    var overlay: OverlaySelector
+    @CopyOnWrite var overlay: OverlaySelector
     /// Password rotation state; nil if unsupported on this connection.
-    var reauthentication: Reauthentication?
-    var upgrade = SessionUpgrade()
+    @CopyOnWrite var reauthentication: Reauthentication?
+    @CopyOnWrite var upgrade = SessionUpgrade()
     /// Nil unless both ends have the feature `stream`.
     var fallback: TCPFallback?
     /// Whether an overlay has been confirmed to work.
@@ -59,14 +61,14 @@ struct MeshConnection: Sendable {
   /// Our passwords at the start of the session.
   let passwords: PasswordRing?
   let beganAt: MeshInstant
-  var codec: SessionCodec
+  @CopyOnWrite var codec: SessionCodec
   /// What the peer proved by Noise; nil for a password or open session.
-  var credential: PeerCredential?
+  @CopyOnWrite var credential: PeerCredential?
   /// Nil until the handshake completes.
   var peering: PeerState?
   var reflection = AddressReflection()
   /// Set while the handshake is on hold for a duplicate peer name check.
-  var nameConflict: PendingNameConflict?
+  @CopyOnWrite var nameConflict: PendingNameConflict?
   /// The first bytes of an inbound connection; nil once the connection is known to be a session.
   var streamHello: [UInt8]?
   /// Whether enough bytes have arrived for the protocol header and encryption flag.

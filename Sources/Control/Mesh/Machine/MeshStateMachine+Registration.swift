@@ -190,6 +190,7 @@ extension MeshStateMachine {
     nameConflicts.forget { $0.concerns(features.name, at: connection.remote.address) }
     connections[session]?.peering = peering
     sessionOfPeer[features.name] = session
+    if !connection.isOutbound { inboundHosts[features.name] = connection.remote.address }
     if let target = connection.dialed { dialScheduler.connected(target, session) }
     topology.addConnection(
       to: PeerDescription(
@@ -226,11 +227,13 @@ extension MeshStateMachine {
   ) {
     let name = peering.features.name
     guard sessionOfPeer[name] == session else { return }
-    sessionOfPeer[name] = nil
+    (sessionOfPeer[name], inboundHosts[name]) = (nil, nil)
     topologyChannel.leave(name)
     endComparing(with: name)
-    discoveredAddresses = nil
+    if !isReplaced { discoveredAddresses = nil }
     topology.removeConnection(with: name)
+    // Frames for this next hop are lost until the routes change.
+    if peering.isEstablished, !isReplaced { routes.backoff = .zero }
     topologyChanged(about: [name])
     isForwardingStale = true
     if isReplaced { topologyChannel.scheduleCollection(now: now) } else { collectGarbage() }

@@ -13,6 +13,11 @@ extension MeshStateMachine {
 
   var probeIntervals: ProbeIntervals { ProbeIntervals(neighbourCount: sessionOfPeer.count) }
 
+  /// Whether the mesh is large enough for its dials and gossip to overload a host.
+  var isPaced: Bool { topology.peers.count >= 16 }
+
+  var overloadBackoff: Duration { isPaced ? overload.backoff : .zero }
+
   /// Records a connection's new deadline. The global deadline only moves earlier here, so that only
   /// the timer input scans all connections.
   mutating func deadlineChanged(of session: SessionIdentifier) {
@@ -24,6 +29,8 @@ extension MeshStateMachine {
   /// Runs all expired timers.
   mutating func advance() {
     let now = now
+    if let due = nextDeadline, due <= now { overload.record(lateness: due.duration(to: now)) }
+    (routes.backoff, topologyChannel.backoff) = (overloadBackoff, overloadBackoff)
     if !contests.isEmpty { resolveNameConflicts() }
     let due: [SessionIdentifier] = deadlines.compactMap { $0.value <= now ? $0.key : nil }
     for session in due.sorted(by: { $0.number < $1.number }) {

@@ -2,7 +2,7 @@
 
 public import Inet
 
-// Derives routes, forwarding state and discovered addresses from the topology.
+// Derives routes and forwarding state from the topology.
 extension MeshStateMachine {
   /// Schedules a route update and an announcement after our own description changed. `isUrgent`
   /// means that VXLAN frames are lost until peers learn of it.
@@ -120,102 +120,5 @@ extension MeshStateMachine {
     neighbour.outlivesDaemon =
       options.outlivesDaemon && words.contains(HandshakeFeatureFlag.restart)
     return neighbour
-  }
-
-  // MARK: Peer discovery
-
-  func dialSchedulerState(withDiscovery: Bool) -> DialScheduler.MeshState {
-    var view = DialScheduler.MeshState()
-    view.connected = sessionOfPeer
-    if options.connectionCountMax > 0 {
-      view.room = max(0, options.connectionCountMax - sessionOfPeer.count)
-    }
-    guard withDiscovery else { return view }
-    // An interface other than the underlay may have the other address family.
-    if connections.values.allSatisfy({ $0.local.address.family == options.onlyFamily }) {
-      view.onlyFamily = options.onlyFamily
-    }
-    for connection in connections.values where connection.peering != nil && !connection.isOutbound {
-      view.inboundHosts.insert(connection.remote.address)
-    }
-    if options.hasDiscovery, view.room > 0 {
-      let found = (discoveredAddresses ?? []).filter { sessionOfPeer[$0.peer] == nil }.map(
-        \.address)
-      view.discovered = Set(found).union(
-        lostInboundPeers.addresses(except: sessionOfPeer, now: now))
-      view.discovered.formUnion(formerPeers.filter { sessionOfPeer[$0.key] == nil }.values)
-    }
-    return view
-  }
-
-  /// A peer address learned from the topology.
-  struct DiscoveredAddress: Hashable {
-    let peer: PeerName
-    let address: UnderlaySocketAddress
-  }
-
-  /// Returns the advertised addresses of peers that are not our neighbours.
-  ///
-  /// A peer can advertise any number of bogus peers, so addresses are taken round-robin by next
-  /// hop, starting with each neighbour's own connections.
-  func discover() -> [DiscoveredAddress] {
-    let distant: Set<PeerName> = Set(topology.peers.keys).subtracting(sessionOfPeer.keys)
-      .subtracting([options.name])
-    guard !distant.isEmpty else { return [] }
-    var said: [PeerName: [[PeerDescription.Connection]]] = [:]
-    var heard = said
-    for (name, peer) in topology.peers.sorted(by: { $0.key < $1.key }) where name != options.name {
-      let others = peer.connections.filter { distant.contains($0.peer) }
-        .prefix(DialScheduler.discoveredCountMax)
-      guard !others.isEmpty else { continue }
-      if sessionOfPeer[name] != nil {
-        said[name] = [Array(others)]
-      } else {
-        heard[routes.all.unicast[name] ?? .unknown, default: []].append(Array(others))
-      }
-    }
-    let neighbours = Set(said.keys).union(heard.keys).sorted()
-    let lists = neighbours.map { (said[$0] ?? []).joined() + (heard[$0] ?? []).interleaved() }
-    var found: Set<UnderlaySocketAddress> = []
-    var discoveredAddresses: Set<DiscoveredAddress> = []
-    var read: Set<AdvertisedAddress> = []
-    for connection in lists.interleaved().prefix(Self.addressesLookedAtMax) {
-      guard found.count < DialScheduler.discoveredCountMax else { break }
-      let mention = AdvertisedAddress(connection)
-      guard !read.contains(mention), let address = address(discovered: connection) else { continue }
-      read.insert(mention)
-      found.insert(address)
-      discoveredAddresses.insert(DiscoveredAddress(peer: connection.peer, address: address))
-    }
-    return Array(discoveredAddresses)
-  }
-
-  /// A deduplication key, so that an address advertised by hundreds of peers is parsed once.
-  private struct AdvertisedAddress: Hashable {
-    let peer: PeerName
-    let isOutbound: Bool
-    /// Excludes the ephemeral port of an inbound connection.
-    let address: String
-
-    init(_ connection: PeerDescription.Connection) {
-      (peer, isOutbound) = (connection.peer, connection.isOutbound)
-      let text: String = connection.address
-      let end: String.Index? = isOutbound ? nil : text.utf8.lastIndex(of: UInt8(ascii: ":"))
-      address = end.map { String(decoding: text.utf8[..<$0], as: UTF8.self) } ?? text
-    }
-  }
-
-  /// The limit on advertised connections scanned. It is high because most are duplicates.
-  private static var addressesLookedAtMax: Int { 1 << 16 }
-
-  /// Returns the address to dial for an advertised connection, or nil if it is invalid.
-  private func address(discovered connection: PeerDescription.Connection) -> UnderlaySocketAddress?
-  {
-    guard var address = UnderlaySocketAddress(connection.address), address.address.isUnicast else {
-      return nil
-    }
-    // An inbound connection has an ephemeral port; assume that the peer listens on ours.
-    if !connection.isOutbound { address.port = options.port }
-    return address.port == 0 ? nil : address
   }
 }

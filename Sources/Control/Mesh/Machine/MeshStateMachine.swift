@@ -114,6 +114,7 @@ public struct MeshStateMachine: Sendable {
   var newPeerWindow = FastConvergenceWindow()
   /// Whether gossip has mentioned a previous run of this peer.
   var isRestarted = false
+  var overload = OverloadDetector()
   var routes: MeshRouteCache
   var topologyChannel = TopologyGossipScheduler()
   var wantedPeers = PendingPeerFetches()
@@ -125,6 +126,7 @@ public struct MeshStateMachine: Sendable {
   /// Duplicate suppression for channels that are only relayed.
   var seen = GossipDeduplicationCache()
   var dialScheduler: DialScheduler
+  var discoveryPacer = DiscoveryPacer()
   /// The time of the next connection attempt, if scheduled.
   var dialAt: MeshInstant?
   /// The cached result of `discover()`; nil if stale.
@@ -134,6 +136,8 @@ public struct MeshStateMachine: Sendable {
   var connections: [SessionIdentifier: MeshConnection] = [:]
   /// The registered session of each neighbour.
   var sessionOfPeer: [PeerName: SessionIdentifier] = [:]
+  /// The source address of each neighbour whose session is inbound.
+  var inboundHosts: [PeerName: UnderlayAddress] = [:]
   /// The session that each frame stream belongs to.
   var streamOwners: [SessionIdentifier: SessionIdentifier] = [:]
   var echoes = PeerEchoes()
@@ -266,17 +270,6 @@ public struct MeshStateMachine: Sendable {
     settleDirectPeers()
     describeWanted()
     queryOwners()
-  }
-
-  private mutating func dialDueCandidates() {
-    isPlanNeeded = false
-    if discoveredAddresses == nil, options.hasDiscovery { discoveredAddresses = discover() }
-    for address in dialScheduler.plan(dialSchedulerState(withDiscovery: true), now: now) {
-      let session: SessionIdentifier = nextOutboundSession()
-      dialScheduler.dialing(address, session)
-      effects.append(.dial(session, address))
-    }
-    dialAt = dialScheduler.nextDeadline(dialSchedulerState(withDiscovery: false))
   }
 
   mutating func nextOutboundSession() -> SessionIdentifier {

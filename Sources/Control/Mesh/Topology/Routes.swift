@@ -60,6 +60,8 @@ struct MeshRouteCache: Sendable {
   var established: Routes
   /// When to recompute the frame routes; nil if they are current.
   private(set) var dueAt: MeshInstant?
+  /// The minimum interval while the host is overloaded.
+  var backoff: Duration = .zero
   private var isGossipStale = false
   private var calculatedAt: MeshInstant?
   /// The topology's connection count at the last calculation.
@@ -82,7 +84,7 @@ struct MeshRouteCache: Sendable {
   /// nanoseconds per step and a few hundred per connection.
   private func pause(atLeast least: Duration) -> Duration {
     let work = Duration.nanoseconds(max(20 * established.stepCount, 2000 * connectionCount))
-    return min(max(work, least), MeshTiming.routesMax)
+    return min(max(work, least, backoff), MeshTiming.routesMax)
   }
 
   /// Recomputes the gossip routes if they are stale.

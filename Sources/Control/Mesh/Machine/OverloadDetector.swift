@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Infers from late timers that the control plane is short of processor time.
+///
+/// Announcements and route calculations are paced by the clock, so a starved host would spend a
+/// growing share of its time on them. Its heartbeats would then be late, and the lost connections
+/// would cause more announcements.
+struct OverloadDetector: Sendable {
+  static let backoffMax: Duration = .seconds(4)
+  /// The lateness of timers on a host that is not overloaded.
+  private static let tolerance: Duration = .milliseconds(25)
+  /// Keeps a single stall, such as a slow system call, within the tolerance.
+  private static let sampleMax: Duration = .milliseconds(200)
+  private static let backoffFactor: Int = 40
+
+  /// An exponentially weighted moving average.
+  private var lateness: Duration = .zero
+
+  mutating func record(lateness sample: Duration) {
+    lateness += (min(sample, Self.sampleMax) - lateness) / 8
+  }
+
+  /// The minimum interval of deferrable work; zero unless the host is overloaded.
+  var backoff: Duration {
+    min(max(lateness - Self.tolerance, .zero) * Self.backoffFactor, Self.backoffMax)
+  }
+}

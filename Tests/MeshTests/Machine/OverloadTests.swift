@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Inet
+import Testing
+
+@testable import Mesh
+
+@Suite struct OverloadTests {
+  private let numbers = Array(UInt8(1)...18)
+  private let start = MeshInstant(nanoseconds: 1)
+
+  private func network(timerDelay: Duration) -> MachineNetwork {
+    var network = MachineNetwork(seed: 1)
+    network.timerDelay = timerDelay
+    for number in numbers { network.add(number) }
+    for number in numbers.dropFirst() { network.connect(number, to: 1) }
+    return network
+  }
+
+  @Test func hostsThatStartTogetherSeldomDialEachOtherTwice() {
+    var network = network(timerDelay: .zero)
+    network.run(for: .seconds(3))
+    #expect(network.isFullMesh(numbers))
+    let dialCount = network.hosts.values.map(\.dials.count).reduce(0, +)
+    #expect(dialCount <= numbers.count * (numbers.count - 1) / 2 * 5 / 4)
+    #expect(network.hosts.values.allSatisfy { $0.machine.overloadBackoff == .zero })
+  }
+
+  @Test func hostsWithLateTimersBackOffAndStillConnect() {
+    var network = network(timerDelay: .milliseconds(200))
+    network.run(for: .seconds(12))
+    #expect(network.isFullMesh(numbers))
+    #expect(network.hosts.values.allSatisfy { $0.machine.routes.backoff > .seconds(1) })
+    #expect(numbers.allSatisfy { network.read($0)?.peers.allSatisfy { $0.nextHop != nil } == true })
+  }
+
+  @Test func backoffIsBoundedAndEnds() {
+    var detector = OverloadDetector()
+    detector.record(lateness: .seconds(60))
+    #expect(detector.backoff == .zero)
+    for _ in 0..<100 { detector.record(lateness: .seconds(60)) }
+    #expect(detector.backoff == OverloadDetector.backoffMax)
+    for _ in 0..<32 { detector.record(lateness: .milliseconds(1)) }
+    #expect(detector.backoff == .zero)
+  }
+
+  @Test func pendingDialsHoldBackDiscoveredAddressesButNotConfiguredOnes() {
+    var pacer = DiscoveryPacer()
+    pacer.beginRound(pendingCount: DiscoveryPacer.dialsPerRound, now: start)
+    let view = DialScheduler.MeshState(discovered: [MachineNetwork.address(3)], pacer: pacer)
+    var scheduler = DialScheduler(port: 6783)
+    #expect(scheduler.plan(view, now: start).isEmpty)
+    #expect(pacer.resumesAt != nil && scheduler.nextDeadline(view) == pacer.resumesAt)
+    scheduler.connect([MachineNetwork.target(2)], isReplacing: false, now: start)
+    #expect(scheduler.plan(view, now: start) == [MachineNetwork.address(2)])
+  }
+
+  @Test func overloadDelaysTheTCPFallbackOnlyOnce() {
+    var detector = UDPOutageDetector(firstQueryAt: start, isHurried: false)
+    var now = start
+    for _ in 0..<10 where !detector.isDown {
+      now = detector.deadline ?? now
+      _ = detector.update(heardAt: nil, grace: .seconds(4), now: now)
+    }
+    #expect(detector.isDown && start.duration(to: now) == .milliseconds(4400))
+  }
+}
