@@ -9,6 +9,9 @@ totals=.build/test-totals
 child=
 beside=
 machine=
+# The signal that ends those groups. SIGTERM is passed on as it is, because a run that a script has
+# started in the background ignores SIGINT.
+stop_signal=INT
 
 # Swift's crash reporter can hold the output open for ever after a crash; errors are shown anyway.
 export SWIFT_BACKTRACE=${SWIFT_BACKTRACE:-enable=no}
@@ -325,6 +328,7 @@ run_step() {
     fi
   else
     echo "== $step: failed after $((SECONDS - started)) s" >&2
+    if no_failures; then echo "$step 0 1 0" >>"$scratch/counts"; fi
   fi
   return "$status"
 }
@@ -332,7 +336,7 @@ run_step() {
 # Ends a process group: politely, so that it can remove its namespaces, and after a while by force.
 end_group() {
   if [[ -z $1 ]]; then return; fi
-  kill -INT -- "-$1" 2>/dev/null || true
+  kill "-$stop_signal" -- "-$1" 2>/dev/null || true
   timeout 20 tail --pid="$1" -f /dev/null || true
   kill -KILL -- "-$1" 2>/dev/null || true
 }
@@ -438,7 +442,8 @@ main() {
 
   scratch=$(mktemp -d)
   trap 'rm -rf "$scratch"' EXIT
-  trap interrupted INT TERM
+  trap interrupted INT
+  trap 'stop_signal=TERM; interrupted' TERM
 
   case ${1-} in
     '') run_everything ;;
