@@ -472,9 +472,9 @@ let upperTests: [Target] = [
     "FastPathTests",
     [
       "CLinux", "CPrograms", "CXDP", "ClusterControl", "Config", "ControlEvents",
-      "ControlPlane", "ControlPlaneTestSupport", "ControlTypes", "DataplaneTestSupport", "FastPath",
-      "Forwarding", "HostControl", "HostNetwork", "Inet", "Laboratory", "Mesh", "MeshControl",
-      "Reports", "Routing", "Watching", "Wire", logging,
+      "ControlPlane", "ControlPlaneTestSupport", "ControlTypes", "Dataplane",
+      "DataplaneTestSupport", "FastPath", "Forwarding", "HostControl", "HostNetwork", "Inet",
+      "Laboratory", "Mesh", "MeshControl", "Reports", "Routing", "Watching", "Wire", logging,
     ]),
   tests(
     "ObservingTests",
