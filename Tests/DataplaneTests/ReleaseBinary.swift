@@ -3,13 +3,15 @@
 import Foundation
 
 /// Inspects the release build of weftd with nm and objdump.
-struct ReleaseBinary {
+final class ReleaseBinary {
   struct Missing: Error, CustomStringConvertible {
     let description: String
   }
 
   private let path: String
   private let symbols: [String: Range<UInt64>]
+  /// Disassembled functions by address.
+  private var listings: [UInt64: String] = [:]
 
   init() throws {
     let package = URL(filePath: #filePath).deletingLastPathComponent()
@@ -37,12 +39,25 @@ struct ReleaseBinary {
     guard let range = symbols[function] else {
       throw Missing(description: "\(path) has no symbol \(function); is it stripped?")
     }
-    return try ReleaseBinary.run(
+    if listings[range.lowerBound] == nil { try disassembleFunctions(near: range) }
+    guard let listing = listings[range.lowerBound] else {
+      throw Missing(description: "objdump printed no function at the address of \(function)")
+    }
+    // Code without a symbol may follow the function.
+    return listing.components(separatedBy: " \(String(range.upperBound, radix: 16)):\t")[0]
+  }
+
+  /// Covers 64 KiB, because every run of objdump first sorts all symbols.
+  private func disassembleFunctions(near range: Range<UInt64>) throws {
+    let near = symbols.values.filter { $0.lowerBound >> 16 == range.lowerBound >> 16 }
+    let start = near.map(\.lowerBound).reduce(range.lowerBound, min)
+    let end = near.map(\.upperBound).reduce(range.upperBound, max)
+    let text = try ReleaseBinary.run(
       "objdump",
-      [
-        "-d", "--no-show-raw-insn", "--start-address=\(range.lowerBound)",
-        "--stop-address=\(range.upperBound)", path,
-      ])
+      ["-d", "--no-show-raw-insn", "--start-address=\(start)", "--stop-address=\(end)", path])
+    for listing in text.components(separatedBy: "\n\n") {
+      if let address = UInt64(listing.prefix(16), radix: 16) { listings[address] = listing }
+    }
   }
 
   /// Returns the address range of each function symbol that has a size.
