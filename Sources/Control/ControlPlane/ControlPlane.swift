@@ -104,12 +104,13 @@ package actor ControlPlane {
     beside predecessor: (any DrainingDaemon)? = nil
   ) async throws(ControlPlaneError) {
     if let firewall = dispatcher.firewall { packetFilter?.protect(firewall.hostRules) }
+    let inputs = MeshInputQueue()
     do throws(ControlPlaneError) {
       try dispatcher.start(after: beginning.targets, beside: predecessor, random: beginning.random)
       {
         address throws in
         try self.beginning.openTransport(address) { [weak self] input in
-          self?.enqueue { $0.send(.peers(.mesh(input))) }
+          if inputs.append(input) { self?.enqueue { $0.receive(from: inputs) } }
         }
       }
     } catch {
@@ -339,6 +340,14 @@ package actor ControlPlane {
     default: guard !isStopping else { return }
     }
     dispatcher.send(message)
+    settle()
+  }
+
+  private func receive(from queue: MeshInputQueue) {
+    let (inputs, hasMore) = queue.takeBatch()
+    defer { if hasMore { enqueue { $0.receive(from: queue) } } }
+    guard !isStopping || isRetired else { return }
+    dispatcher.receive(inputs)
     settle()
   }
 

@@ -190,6 +190,20 @@ final class Dispatcher {
     secondaryInterfaces.reconcile(containers.all)
   }
 
+  /// Delivers inputs of the mesh transport and publishes the forwarding tables once, so that the
+  /// cost per input falls as a backlog grows.
+  func receive(_ inputs: [MeshInput]) {
+    let now: MeshInstant = dependencies.clock()
+    var outbox = EventOutbox()
+    peers?.beginBatch()
+    for input in inputs {
+      outbox.send(.peers(.mesh(input)))
+      while let message = outbox.next() { deliver(message, at: now, &outbox) }
+    }
+    peers?.endBatch(&outbox)
+    pass(&outbox)
+  }
+
   /// Returns and clears the pending effects.
   func takeEffects() -> [Effect] {
     defer { effects = [] }

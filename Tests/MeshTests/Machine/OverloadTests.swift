@@ -40,7 +40,7 @@ import Testing
     #expect(detector.backoff == .zero)
     for _ in 0..<100 { detector.record(lateness: .seconds(60)) }
     #expect(detector.backoff == OverloadDetector.backoffMax)
-    for _ in 0..<32 { detector.record(lateness: .milliseconds(1)) }
+    for _ in 0..<40 { detector.record(lateness: .milliseconds(1)) }
     #expect(detector.backoff == .zero)
   }
 

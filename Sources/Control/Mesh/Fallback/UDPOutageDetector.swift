@@ -7,7 +7,7 @@ struct UDPOutageDetector: Sendable {
   private static let lateAfter: Duration = HeartbeatMonitor.weftInterval + .milliseconds(250)
   private static let queryInterval: Duration = .milliseconds(200)
   /// Leaves time to open a stream before a link that has worked times out.
-  private static let graceMax: Duration = .seconds(2)
+  private static let graceMax: Duration = .seconds(3)
   private static let queryCountMax: Int = 2
   /// Further queries once a working link is down, so that a burst of loss costs little time on TCP.
   private static let recoveryQueryCount: Int = 6

@@ -17,10 +17,10 @@ struct DiscoveryPacer: Sendable {
 
   func isRoundOver(at now: MeshInstant) -> Bool { roundEnd == nil || roundEnd.isDue(now) }
 
-  /// `pendingCount` is the number of earlier dials that count against the new round.
+  /// `pendingCount` is the number of unfinished sessions that count against the new round.
   mutating func beginRound(pendingCount: Int, now: MeshInstant) {
     allowance = max(0, Self.dialsPerRound - pendingCount)
-    // A host that waits for earlier dials is overloaded, and should not check often.
+    // A host that waits for such sessions is overloaded, and should not check often.
     roundEnd = now.advanced(by: Self.roundLength * (pendingCount > 0 ? 10 : 1))
   }
 

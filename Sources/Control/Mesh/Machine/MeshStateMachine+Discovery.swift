@@ -9,7 +9,7 @@ extension MeshStateMachine {
     if discoveredAddresses == nil, options.hasDiscovery { discoveredAddresses = discover() }
     if isPaced, discoveryPacer.isRoundOver(at: now) {
       discoveryPacer.beginRound(
-        pendingCount: overloadBackoff > .zero ? unestablishedOutboundCount : 0, now: now)
+        pendingCount: overloadBackoff > .zero ? unestablishedCount : 0, now: now)
     }
     for address in dialScheduler.plan(dialSchedulerState(withDiscovery: true), now: now) {
       let session: SessionIdentifier = nextOutboundSession()
@@ -26,10 +26,11 @@ extension MeshStateMachine {
   }
 
   /// Excludes unanswered TCP connects, which are common behind NAT, and sessions that are stuck.
-  /// Neither kind takes processor time.
-  private var unestablishedOutboundCount: Int {
+  /// Neither kind takes processor time. Inbound handshakes are excluded because
+  /// anyone can open them.
+  private var unestablishedCount: Int {
     connections.values.count {
-      $0.isOutbound && $0.peering?.isEstablished != true
+      ($0.isOutbound || $0.peering != nil) && $0.peering?.isEstablished != true
         && $0.beganAt.duration(to: now) < MeshTiming.handshake
     }
   }

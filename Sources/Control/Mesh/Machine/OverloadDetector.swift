@@ -8,16 +8,18 @@
 struct OverloadDetector: Sendable {
   static let backoffMax: Duration = .seconds(4)
   /// The lateness of timers on a host that is not overloaded.
-  private static let tolerance: Duration = .milliseconds(25)
-  /// Keeps a single stall, such as a slow system call, within the tolerance.
-  private static let sampleMax: Duration = .milliseconds(200)
-  private static let backoffFactor: Int = 40
+  private static let tolerance: Duration = .milliseconds(5)
+  /// Bounds the time until the backoff ends.
+  private static let sampleMax: Duration = .milliseconds(400)
+  private static let backoffFactor: Int = 32
 
   /// An exponentially weighted moving average.
   private var lateness: Duration = .zero
 
   mutating func record(lateness sample: Duration) {
-    lateness += (min(sample, Self.sampleMax) - lateness) / 8
+    // A single stall, such as a slow system call, causes hardly any backoff.
+    let credible: Duration = max(lateness, Self.tolerance) * 8
+    lateness += (min(sample, credible, Self.sampleMax) - lateness) / 8
   }
 
   /// The minimum interval of deferrable work; zero unless the host is overloaded.

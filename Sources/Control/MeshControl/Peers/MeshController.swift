@@ -35,6 +35,8 @@ package final class MeshController: Component {
   private var ways: [UnderlayAddress: UnderlayPath] = [:]
   private var overlayRouted = OverlayRoutedHosts(sources: [])
   private var copiesDSCP: Bool
+  private var isInBatch: Bool = false
+  private var isMeshStateDeferred: Bool = false
   /// The values last sent, used to suppress duplicates.
   private var lastEmitted = CachedInputs()
 
@@ -417,6 +419,8 @@ package final class MeshController: Component {
   private func takeControlFrames(at now: MeshInstant, _ outbox: inout EventOutbox) {
     var frames: [OverlayControlFrame] = []
     dependencies.engine.takeControlFrames { frames.append(OverlayControlFrame($0)) }
+    beginBatch()
+    defer { endBatch(&outbox) }
     for frame in frames {
       if case .heartbeat(let number, _) = frame.content,
         let signal = GracefulRestartMessage(rawValue: number)
@@ -546,8 +550,17 @@ package final class MeshController: Component {
     outbox.send(.underlay(request(value)))
   }
 
+  /// Defers updates of the forwarding tables. Call `endBatch` before the tables are published.
+  package func beginBatch() { isInBatch = true }
+
+  package func endBatch(_ outbox: inout EventOutbox) {
+    isInBatch = false
+    if isMeshStateDeferred { emitMeshState(&outbox) }
+  }
+
   private func emitMeshState(_ outbox: inout EventOutbox) {
-    guard let name = options.name else { return }
+    isMeshStateDeferred = isInBatch
+    guard !isInBatch, let name = options.name else { return }
     var meshState: MeshTableState = paths.meshState(
       of: forwarding, name: name, otherPorts: otherPorts)
     meshState.actAsGateway(to: Set(gateways.clients.keys))
