@@ -268,7 +268,9 @@ package final class MeshController: Component {
   private func advance(to now: MeshInstant, _ outbox: inout EventOutbox) {
     for dial in targets.advance(to: now) { transport.dial(dial.link, dial.remote) }
     lookUp(&outbox)
-    if let deadline = keys.deadline, deadline <= now { outbox.send(.tables(.readersWanted)) }
+    if let deadline = keys.deadline, deadline <= now {
+      outbox.sendOncePublished(.tables(.readersWanted))
+    }
     if let deadline = restarting.deadline, deadline <= now {
       takeControlFrames(at: now, &outbox)
       let (hasEnded, probes) = restarting.advance(to: now)
@@ -283,7 +285,7 @@ package final class MeshController: Component {
 
   /// Retries pending key work and rekeys links that are running out of nonces.
   private func recheck(at now: MeshInstant, _ outbox: inout EventOutbox) {
-    if keys.areReadersWanted { outbox.send(.tables(.readersWanted)) }
+    if keys.areReadersWanted { outbox.sendOncePublished(.tables(.readersWanted)) }
     for neighbour in machine.forwarding.neighbours where neighbour.isEncrypted {
       for overlay in neighbour.overlays {
         guard let key = neighbour.link(by: overlay)?.security?.openings.first,
