@@ -186,6 +186,7 @@ final class Dispatcher {
       while let message = outbox.next() { deliver(message, at: now, &outbox) }
       cluster.egress.reconcile(self)
       tables.publish()
+      peers?.tablesPublished()
     } while outbox.published()
     secondaryInterfaces.reconcile(containers.all)
   }

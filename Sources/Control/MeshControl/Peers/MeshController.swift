@@ -37,6 +37,8 @@ package final class MeshController: Component {
   private var copiesDSCP: Bool
   private var isInBatch: Bool = false
   private var isMeshStateDeferred: Bool = false
+  /// Whether the keys may have changed since the forwarding tables were last published.
+  private var hasUnpublishedKeys: Bool = false
   /// The values last sent, used to suppress duplicates.
   private var lastEmitted = CachedInputs()
 
@@ -251,6 +253,9 @@ package final class MeshController: Component {
       // Redial now instead of waiting out the backoff.
       if !targets.texts.isEmpty { connect(targets.texts, isReplacing: false, at: now, &outbox) }
     case .encryptedPacketsKnown(let areKnown): keys.recordIdentifiers(areTold: areKnown)
+    case .readers where hasUnpublishedKeys:
+      // That snapshot may still name a retired key, which must not be zeroed while in use.
+      outbox.sendOncePublished(.tables(.readersWanted))
     case .readers(let published, let oldest):
       if keys.readers(published: published, oldest: oldest, at: now) {
         take(.keysRead(except: peersWithoutKeys), at: now, &outbox)
@@ -520,6 +525,7 @@ package final class MeshController: Component {
     // A direct link's keys stay installed beside a session's: a reinstalled key would reuse nonces.
     let links: [MeshForwardingState.Neighbour] = neighbours + direct.map(\.neighbour)
     keys.track(links, endToEnd: machine.forwarding.endToEnd)
+    hasUnpublishedKeys = true
     let hosts: Set<UnderlayAddress> = links.addresses.union(direct.compactMap(\.searchTarget))
     emit(hosts, as: \.hosts, &outbox) { .reach($0, for: .neighbour) }
     let ports: [UInt16] = otherPorts + Set(direct.compactMap(\.traversalPort)).sorted()
@@ -559,6 +565,9 @@ package final class MeshController: Component {
     isInBatch = false
     if isMeshStateDeferred { emitMeshState(&outbox) }
   }
+
+  /// Call when the forwarding tables have received all messages and have attempted to publish.
+  package func tablesPublished() { hasUnpublishedKeys = false }
 
   private func emitMeshState(_ outbox: inout EventOutbox) {
     isMeshStateDeferred = isInBatch

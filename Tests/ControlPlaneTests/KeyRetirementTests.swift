@@ -1,0 +1,71 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Config
+import ControlPlaneTestSupport
+import Inet
+import Mesh
+import Sealing
+import Synchronization
+import TestSupport
+import Testing
+import Transport
+
+@testable import ControlEvents
+@testable import ControlTypes
+@testable import MeshControl
+
+@Suite struct KeyRetirementTests {
+  private final class Engine: IdleEngine {
+    private let removals = Mutex(0)
+    var removedCount: Int { removals.withLock { $0 } }
+    func addKey(_ key: FrameKey) -> UInt16? { 1 }
+    func removeKey(_ place: UInt16) { removals.withLock { $0 += 1 } }
+  }
+
+  private final class Session: MeshTransport {
+    private let sent = Mutex<[[UInt8]]>([])
+    func take() -> [[UInt8]] { sent.withLock { exchange(&$0, with: []) } }
+    func send(_ bytes: [UInt8], on link: SessionIdentifier) { sent.withLock { $0.append(bytes) } }
+    func dial(_ link: SessionIdentifier, _ remote: UnderlaySocketAddress) {}
+    func consumed(_ count: Int, on link: SessionIdentifier) {}
+    func close(_ link: SessionIdentifier) {}
+    func stop() {}
+  }
+
+  private let clock = FakeClock()
+
+  private func host(_ number: UInt64, _ session: Session, _ engine: Engine) -> MeshController {
+    var mesh = Configuration.Mesh(nickname: "host")
+    mesh.name = PeerName(bits: number)
+    mesh.password = Password(Array("a long enough password".utf8))
+    return MeshController(
+      mesh, name: PeerName(bits: number), vxlanPort: 4789, copiesDSCP: false,
+      facts: UnderlayProperties(overlayMTU: 1376), channels: [], transport: session,
+      random: SeededGenerator(seed: number), Dependencies(engine: engine, clock: clock))
+  }
+
+  @Test func keyIsZeroedOnlyWhenEveryWorkerHasASnapshotWithoutIt() throws {
+    let (fromA, fromB, engine) = (Session(), Session(), Engine())
+    let (a, b) = (host(1, fromA, engine), host(2, fromB, Engine()))
+    let atA = try #require(UnderlaySocketAddress("192.0.2.1:6783"))
+    let atB = try #require(UnderlaySocketAddress("192.0.2.2:6783"))
+    let (dialed, accepted) = (SessionIdentifier(1), SessionIdentifier(1 << 63 | 1))
+    var outbox = EventOutbox()
+    a.connect(["192.0.2.2"], isReplacing: false, at: clock.now, &outbox)
+    a.handle(.mesh(.dialed(dialed, remote: atB, local: atA)), at: clock.now, &outbox)
+    b.handle(.mesh(.accepted(accepted, remote: atA, local: atB)), at: clock.now, &outbox)
+    for _ in 0..<8 {
+      for one in fromA.take() { b.handle(.mesh(.received(accepted, one)), at: clock.now, &outbox) }
+      for one in fromB.take() { a.handle(.mesh(.received(dialed, one)), at: clock.now, &outbox) }
+    }
+    a.tablesPublished()
+
+    a.handle(.mesh(.closed(dialed, reason: "reset")), at: clock.now, &outbox)
+    a.handle(.readers(published: 1, oldest: 1), at: clock.now, &outbox)
+    a.tablesPublished()
+    a.handle(.readers(published: 2, oldest: 1), at: clock.now, &outbox)
+    #expect(engine.removedCount == 0)
+    a.handle(.readers(published: 2, oldest: 2), at: clock.now, &outbox)
+    #expect(engine.removedCount > 0)
+  }
+}
