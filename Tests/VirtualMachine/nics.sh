@@ -175,8 +175,21 @@ exchange_checked() {
   inside c1 ping -q -c 100 -A -w 60 -s 1372 "$(cat /run/b.address)" >/tmp/pings
   grep -q '100 packets transmitted, 100 packets received' /tmp/pings || fail "$(cat /tmp/pings)"
   for host in $hosts; do
-    await 30 is_nic_well "$host" $(($1 * 1024)) "$2" ||
-      fail "host $host: $(xargs -0 </run/complaints)"
+    await 30 is_nic_well "$host" $(($1 * 1024)) "$2" && continue
+    describe_underlays
+    fail "host $host: $(xargs -0 </run/complaints)"
+  done
+}
+
+# Shows on which side frames are lost.
+describe_underlays() {
+  local host
+  for host in $hosts; do
+    echo "-- the underlay of host $host:"
+    read_status "$host" &&
+      jq -Mc '.port, .frames, .connections[], (.drops[] | select(.frames > 0))' "/run/$host.json"
+    ip -n "$host" -brief link
+    ip -n "$host" neighbour
   done
 }
 
