@@ -126,10 +126,11 @@ read_status() {
       | .port = (.ports[] | select(.kind == "underlay" and .mode != "sockets"))' >"/run/$1.json"
 }
 
-# What an e1000 has counted as missed before the first stream is not held against a host.
+# QEMU's e1000 does not clear its register of missed frames when it is read, so DPDK adds the same
+# frames again and again. Frames that were missed before the first stream make that count useless.
 note_lost() {
   read_status "$1"
-  jq '.port.kernel_drops | add' "/run/$1.json" >"/run/$1.lost"
+  jq '.port.kernel_drops.rx_ring_full' "/run/$1.json" >"/run/$1.lost"
   echo "   host $1 begins with $(cat "/run/$1.lost") frames missed"
 }
 
@@ -149,7 +150,8 @@ nic_complaints='
   (.losses.underlay | select(. != $closed) | "its underlay was closed \(.) times"),
   (.port | select([.received_bytes, .sent_bytes] | min < $bytes)
     | "the streams went past its NIC: \(.)"),
-  (.port.kernel_drops | select($whole and add > $lost) | "frames were lost: \(.)"),
+  (.port.kernel_drops | if $lost > 0 then del(.rx_ring_full) else . end
+    | select($whole and add > 0) | "frames were lost: \(.)"),
   (.drops[] | select($whole and .frames > 0 and (.reason | test("alformed|hecksum|nvalid|Missing")))
     | "frames were dropped: \(.)"),
   ([.connections[] | select(.state == "established")] | map("\(.overlay) \(.security.protocol)")
