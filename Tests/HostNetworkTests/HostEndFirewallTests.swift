@@ -48,6 +48,9 @@ extension KernelTests {
         }
         try host.ip("link add br0 address 02:00:00:00:00:09 up type bridge mcast_snooping 0")
         try assign(9, to: host, on: "br0")
+        // Otherwise conntrack reassembles the fragments before the bridge forwards them.
+        try host.execute(
+          "sysctl -e net.bridge.bridge-nf-call-iptables=0 net.bridge.bridge-nf-call-ip6tables=0")
         var firewall = HostEndFirewall()
         firewall.hostAddresses = [try underlay(network + "9")]
         for number in 1...3 {

@@ -56,6 +56,10 @@ extension NFTBatch {
     case .snat(let address): translate(isDestination: false, to: address, port: nil)
     case .dnat(let address, let port): translate(isDestination: true, to: address, port: port)
     case .masquerade: emit("masq", [:])
+    case .randomizeSourcePort:
+      load([.source])
+      // The flag is NF_NAT_RANGE_PROTO_RANDOM_FULLY.
+      emit("nat", [1: 0, 2: UInt32(ipVersion.rawValue), 3: Self.first, 7: 16])
     case .reject where table.family == .inet || table.family == .bridge:
       emit("reject", [1: 2], [.bytes(2, [1])])  // NFT_REJECT_ICMPX_PORT_UNREACH
     case .reject: emit("reject", [1: 0], [.bytes(2, [isIPv6() ? 4 : 3])])
@@ -148,6 +152,12 @@ extension NFTBatch {
     case .dscp:
       load(.network, offset: isIPv6() ? 0 : 1, length: length, into: register)
       mask(isIPv6() ? [0x0f, 0xc0] : [0xfc], in: register)
+    case .fragmentOffset where isIPv6():
+      emit("exthdr", [1: register, 3: 2, 4: 2], [.bytes(2, [44])])
+      mask([0xff, 0xf8], in: register)
+    case .fragmentOffset:
+      load(.network, offset: 6, length: length, into: register)
+      mask([0x1f, 0xff], in: register)
     case .sourcePort, .icmpType: load(.transport, offset: 0, length: length, into: register)
     case .destinationPort: load(.transport, offset: 2, length: length, into: register)
     case .tcpHandshakeFlags:

@@ -237,6 +237,7 @@ package struct NFTBatch {
     case .source, .destination, .originalDestination:
       isIPv6() ? NFTDataType(id: 8, length: 16) : NFTDataType(id: 7, length: 4)
     case .dscp: NFTDataType(id: 36, length: isIPv6() ? 2 : 1)
+    case .fragmentOffset: NFTDataType(id: 4, length: 2)
     case .transport: NFTDataType(id: 12, length: 1)
     case .sourcePort, .destinationPort, .originalPort: NFTDataType(id: 13, length: 2)
     case .icmpType: NFTDataType(id: isIPv6() ? 29 : 14, length: 1)

@@ -48,6 +48,8 @@ package enum NFTStatement: Equatable, Sendable {
   case snat(NFTNATOperand)
   case dnat(NFTNATOperand, port: NFTNATOperand? = nil)
   case masquerade
+  /// Source NAT to a random port of the same address.
+  case randomizeSourcePort
   /// Answers with ICMP "port unreachable".
   case reject
   case resetTCP
@@ -94,6 +96,8 @@ package enum NFTField: Hashable, Sendable {
   case inputInterface, outputInterface
   case inputIndex, outputIndex
   case source, destination, dscp
+  /// Nonzero in all fragments but the first. An unfragmented IPv6 packet matches no value.
+  case fragmentOffset
   /// `meta l4proto`. Match it before a port or an ICMP type.
   case transport
   case sourcePort, destinationPort, icmpType

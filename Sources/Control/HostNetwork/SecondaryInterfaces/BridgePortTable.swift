@@ -119,7 +119,7 @@ struct BridgePortTable {
     let record = NFTRule(.match(.transport, not: .tcp), .verdict(.goto("\(name)_record")))
     let tracking: (replies: [NFTRule], requests: [NFTRule]) = trackingRules(direction)
     let untracked: [NFTRule] =
-      [NFTRule(.match(.transport, .tcp))]
+      [NFTRule(.match(.transport, .tcp))] + Self.laterFragments
       + Self.versions.map { NFTRule(.ipVersion($0), .match(.transport, .icmp)) }
     let recording: [NFTRule] = untracked + tracking.replies + tracking.requests
     builder.add(NFTChain("\(name)_record", rules: recording.map { $0.then(.return) }))
@@ -140,7 +140,13 @@ struct BridgePortTable {
           to: "\(name)_policy_\($0)", $1, direction.peer, .destinationPort,
           denial: .verdict(.goto("\(name)_denied"))))
     }
-    return requestPolicy + [record]
+    return Self.laterFragments.map { $0.then(.accept) } + requestPolicy + [record]
+  }
+
+  /// The first fragment decides for the whole datagram. In the others, many kernels would read
+  /// payload as ports.
+  private static let laterFragments: [NFTRule] = versions.map {
+    NFTRule(.ipVersion($0), .match(.fragmentOffset, not: .number(0)))
   }
 
   /// TCP segments that do not open a connection, and echo replies.
@@ -152,16 +158,12 @@ struct BridgePortTable {
       )
     }
 
-  /// Accepts ARP, neighbour discovery, ICMP errors and later fragments; drops everything else.
+  /// Accepts ARP, neighbour discovery and ICMP errors; drops everything else.
   private static let exemptions: [NFTRule] = [
     NFTRule(.match(.etherType, .number(0x0806)), .accept),
     PolicyTableBuilder.discovery.then(.accept),
     icmp(.ip, types: [3, 11, 12]).then(.accept),
     icmp(.ip6, types: [1, 2, 3, 4]).then(.accept),
-    // Only the first fragment has a transport header, and decides for the whole datagram.
-    NFTRule(.match(.sourcePort, .ports(0...UInt16.max)), .drop),
-    NFTRule(.ipVersion(.ip), .accept),
-    NFTRule(.ipVersion(.ip6), .accept),
     NFTRule(.drop),
   ]
 
