@@ -116,12 +116,14 @@ extension KernelTests {
         }
         // This fails if the client has lost its affinity.
         try upgraded.execute("nft delete \(client)")
-        // Frontends on loopback were added later.
+        // These chains were added later.
         let hasHostPort = rules.hostFrontends.contains {
           $0.key.address == nil && $0.targets != [:]
         }
         let added =
-          hasHostPort ? ["loopback_frontends", "loopback_replies", "loopback_requests"] : []
+          ["loopback_clients"]
+          + (hasHostPort ? ["loopback_frontends", "loopback_replies", "loopback_requests"] : [])
+          + ["stray_resets"]
         for host in [fresh, upgraded] {
           let differing = try listing(host, family).symmetricDifference(released)
           #expect(differing.map { $0.dropFirst().first ?? "" }.sorted() == added, "\(differing)")

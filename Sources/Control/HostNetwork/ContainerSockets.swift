@@ -14,18 +14,20 @@ struct ContainerSockets {
   private var listening: Set<UInt32> = []
   /// The local addresses of the listening sockets, including loopback, keyed like `listening`.
   private var listenAddresses: [UInt32: [UnderlayAddress]] = [:]
-  private var ephemeralPortMin: UInt16 = 32_768
+  private let ephemeralPortMin: UInt16 = ephemeralPorts().lowerBound
 
   /// The read limit per file in bytes, about 100,000 sockets.
   private static let lengthMax: Int = 16 << 20
 
+  /// Returns the ports that may be ephemeral in the calling thread's namespace.
+  static func ephemeralPorts() -> PartialRangeFrom<UInt16> {
+    let range: String? = try? Sysctl("net/ipv4/ip_local_port_range").value()
+    return (range.flatMap { UInt16($0.prefix(while: \.isNumber)) } ?? 32_768)...
+  }
+
   /// Reads the calling thread's namespace. IPv6 sockets may also hold IPv4 connections.
   static func read() throws(HostNetworkError) -> ContainerSockets {
     var sockets = ContainerSockets()
-    let range: String? = try Sysctl("net/ipv4/ip_local_port_range").value()
-    if let first = range.flatMap({ UInt16($0.prefix(while: \.isNumber)) }) {
-      sockets.ephemeralPortMin = first
-    }
     for (name, transport) in [("tcp", UInt8(6)), ("tcp6", 6), ("udp", 17), ("udp6", 17)] {
       let (path, limit): (String, Int) = ("/proc/thread-self/net/\(name)", 4096)
       var text: String = ""

@@ -84,6 +84,9 @@ package struct FirewallRules: Equatable, Sendable {
   package var prefix: ContainerIPv6Prefix?
   package var host = HostRules()
   var dockerBridges: [String] = []
+  /// Whether conntrack ignores connections whose handshake it has missed. The resets that end such
+  /// connections after a reboot are then invalid, too.
+  var isConntrackStrict: Bool = false
 
   package init() {}
 
@@ -97,12 +100,14 @@ package struct FirewallRules: Equatable, Sendable {
     }
   }
 
-  /// Returns Docker's default bridges and its network bridges (`br-` plus twelve hex digits).
   static func dockerBridges(among links: [Link]) -> [String] {
-    links.map(\.name).sorted().filter {
-      defaultBridges.contains($0)
-        || $0.hasPrefix("br-") && $0.dropFirst(3).count(where: \.isHexDigit) == 12
-    }
+    links.map(\.name).sorted().filter(isDockerBridge)
+  }
+
+  /// Matches Docker's default bridges and its network bridges (`br-` plus twelve hex digits).
+  package static func isDockerBridge(_ name: String) -> Bool {
+    defaultBridges.contains(name)
+      || name.hasPrefix("br-") && name.dropFirst(3).count(where: \.isHexDigit) == 12
   }
 
   private static let defaultBridges: [String] = ["docker0", "docker_gwbridge"]
@@ -185,6 +190,9 @@ extension FirewallRules {
         rules: [
           NFTRule(.toOverlay, .match(.transport, .icmp), .match(.icmpType, .icmpRedirect), .drop)
         ]),
+      NFTChain(
+        "stray_resets", .filter(.postrouting, priority: 0),
+        rules: isConntrackStrict ? [] : Self.strayResets),
       // Before conntrack and after NAT respectively; see `PublishedPort`.
       NFTChain("from_loopback", .filter(.output, priority: -300), rules: loopback),
       NFTChain(
@@ -194,12 +202,41 @@ extension FirewallRules {
       NFTChain("to_servers", rules: toServers),
     ]
     return all.filter { if case .nat = $0.kind { true } else { !$0.rules.isEmpty } }
-      + loopbackFrontendChains
+      + loopbackFrontendChains + loopbackClientChains
+  }
+
+  /// A segment outside conntrack's window skips NAT. Its receiver has no such socket and answers
+  /// with a reset without ACK, which would end the real connection.
+  private static let strayResets: [NFTRule] = [.match(.sourceType, .local), .toOverlay].map {
+    (path: NFTStatement) in
+    NFTRule(
+      .match(.transport, .tcp), .match(.tcpHandshakeFlags, .number(0)), .state([.invalid]), path,
+      .drop)
+  }
+
+  private var loopbackFrontends: [ServiceFrontend] {
+    hostFrontends.filter { $0.key.address == nil && !$0.targets.isEmpty }
+  }
+
+  /// Moves a loopback client whose ephemeral port is a published one to another port. The stateless
+  /// rules for loopback would otherwise take its server's replies for requests.
+  private var loopbackClientChains: [NFTChain] {
+    let ports: [NFTValue] =
+      publications.filter { $0.fromLoopback != nil }.map(\.range)
+      + loopbackFrontends.map { .port($0.key.port) }
+    guard !ports.isEmpty else { return [] }
+    var seen: Set<NFTValue> = []
+    let rule = NFTRule(
+      .match(.source, .loopback), .match(.destination, .localhost),
+      .matchAny(.transport, [.tcp, .udp, .sctp]),
+      .matchAny(.sourcePort, ports.filter { seen.insert($0).inserted }),
+      .randomizeSourcePort)
+    return [NFTChain("loopback_clients", .nat(.postrouting, priority: 98), rules: [rule])]
   }
 
   /// Serves node ports and the published ports of services at 127.0.0.1, as `PublishedPort` does.
   private var loopbackFrontendChains: [NFTChain] {
-    let served = hostFrontends.filter { $0.key.address == nil && !$0.targets.isEmpty }
+    let served: [ServiceFrontend] = loopbackFrontends
     guard let host = exposures.first?.prefix.address, !served.isEmpty else { return [] }
     let port: [NFTField] = [.transport, .destinationPort]
     let request = NFTRule(

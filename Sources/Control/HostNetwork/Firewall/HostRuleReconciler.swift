@@ -7,7 +7,7 @@ internal import Nftables
 /// Syncs the table `inet weft_host`, IP forwarding and the host's route to the resolver.
 struct HostRuleReconciler {
   /// The installed chains, and the table's digest.
-  private var written: (chains: [NFTChain], digest: Int?)?
+  private var written: (chains: [NFTChain], digest: Int)?
   /// The ruleset generation at which `written` was last verified.
   private var generation: UInt64?
 
@@ -52,9 +52,14 @@ struct HostRuleReconciler {
       return
     }
     written = nil
-    func replace(by chains: [NFTChain]) throws(HostNetworkError) {
-      let additions: [NFTCommand] = chains.isEmpty ? [] : [.addTable] + NFTCommand.add(chains)
+    func replace(by supported: [NFTChain]) throws(HostNetworkError) {
+      let additions: [NFTCommand] = supported.isEmpty ? [] : [.addTable] + NFTCommand.add(supported)
       try filter.commit(NFTCommand.removeTable + additions, to: HostRules.table)
+      // Another program may already have flushed the table. The next sync then writes it again.
+      guard let found = try? NftablesSnapshot(of: HostRules.table),
+        found.entryCount == supported.reduce(0, { $0 + $1.rules.count })
+      else { return }
+      written = (chains, found.digest)
     }
     do throws(HostNetworkError) {
       try replace(by: chains)
@@ -62,7 +67,6 @@ struct HostRuleReconciler {
       // A kernel without NAT masquerades no container, so it needs no NAT chain.
       try replace(by: chains.filter { if case .nat = $0.kind { false } else { true } })
     }
-    written = (chains, digest)
   }
 
   private var digest: Int? { (try? NftablesSnapshot(of: HostRules.table))?.digest }

@@ -19,8 +19,17 @@ enum Netfilter {
     return (bytes, Dictionary(uniqueKeysWithValues: used))
   }
 
-  /// Whether a process has bound the port on any host address. `isIPv6` includes IPv6-only sockets.
+  /// Whether a process listens on the port at any address. `isIPv6` includes IPv6-only sockets.
   static func isTaken(port: UInt16, isUDP: Bool, isIPv6: Bool = false) -> Bool {
+    guard isBound(port: port, isUDP: isUDP, isIPv6: isIPv6) else { return false }
+    // The ephemeral port of an outgoing connection is bound, too.
+    guard ContainerSockets.ephemeralPorts().contains(port),
+      let sockets: ContainerSockets = try? ContainerSockets.read()
+    else { return true }
+    return !sockets.listenAddresses(port: port, transport: isUDP ? 17 : 6).isEmpty
+  }
+
+  private static func isBound(port: UInt16, isUDP: Bool, isIPv6: Bool) -> Bool {
     let kind = isUDP ? SOCK_DGRAM : SOCK_STREAM
     let descriptor = socket(
       isIPv6 ? AF_INET6 : AF_INET, Int32(kind.rawValue | SOCK_CLOEXEC.rawValue), 0)

@@ -26,13 +26,19 @@ package struct PublishedPort: Equatable, Sendable {
   }
 
   /// One frontend per UDP port and address, for finding stale conntrack entries.
-  var udpFrontends: [ServiceFrontend] {
+  func udpFrontends(in prefix: ContainerIPv6Prefix?) -> [ServiceFrontend] {
     guard binding.transport == .udp else { return [] }
-    let addresses: [IPv4Address?] = binding.hostAddress.map { [$0] } ?? [nil, Self.localhost]
+    var ipv6: [IPv4Address: IPv6Address]?
+    if let bound: IPv6Address = binding.hostIPv6, bound != .unspecified {
+      ipv6 = [prefix?.embedded(in: bound) ?? StaleNATFlowMatcher.placeholder(for: bound): bound]
+    }
+    let addresses: [IPv4Address?] =
+      (binding.hostAddress ?? ipv6?.keys.first).map { [$0] } ?? [nil, Self.localhost]
     return ports.flatMap { hostPort, port in
       addresses.map { address in
         var entrance = ServiceFrontend(address, port: hostPort, isUDP: true)
         entrance.targets[SocketAddress(target, port: port)] = 1
+        entrance.ipv6 = ipv6
         if keepsSource { entrance.localTargets = entrance.targets }
         return entrance
       }
@@ -89,7 +95,7 @@ extension PublishedPort {
     .match(.transport, binding.transport == .tcp ? .tcp : binding.transport == .udp ? .udp : .sctp)
   }
 
-  private var range: NFTValue {
+  var range: NFTValue {
     let last = UInt16(clamping: binding.hostPorts.upperBound - 1)
     return .ports(binding.hostPort...max(binding.hostPort, last))
   }

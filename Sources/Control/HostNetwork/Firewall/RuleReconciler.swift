@@ -16,6 +16,8 @@ struct RuleReconciler {
   private var seen: (generation: UInt64, ruleset: ThirdPartyRuleset)?
   /// The NAT rules that all UDP conntrack entries are known to match.
   private var followed: StaleNATFlowMatcher.Translations?
+  /// Other UDP frontends that may have conntrack entries. Nil until the installed table was read.
+  private var formerFrontends: Set<SocketAddress>?
   /// Whether `followed` corresponds to `written`.
   private var isFollowed: Bool = false
   private let isIPv6: Bool
@@ -40,6 +42,7 @@ struct RuleReconciler {
       var netlink = try NetlinkSocket()
       let links = rules.isEmpty && rules.bridgesResolver == nil ? [] : try netlink.links()
       rules.dockerBridges = FirewallRules.dockerBridges(among: links)
+      rules.isConntrackStrict = (try? Sysctl("net/netfilter/nf_conntrack_tcp_loose").value()) == "0"
       // A cluster-wide published port must not divert the clients of a local process.
       let taken = rules.hostFrontends.filter {
         $0.yieldsToListeners
@@ -48,9 +51,14 @@ struct RuleReconciler {
       if !taken.isEmpty { rules.hostFrontends.removeAll(where: taken.contains) }
       var filter = try NetlinkSocket(family: .netfilter)
       var generation = try filter.nftablesGeneration()
+      if formerFrontends == nil {
+        formerFrontends = (try? StaleNATFlowMatcher.installedFrontends(isIPv6: isIPv6)) ?? []
+      }
       if seen?.generation != generation {
         seen = nil
-        findings.wasChanged = !verify()
+        let state: TableState = verify()
+        findings.wasChanged = state == .modified
+        if state == .unreadable { generation = nil }
       }
       let count: UInt64 = try write(rules, &filter)
       // A large update frees many MiB of small allocations, which malloc would retain.
@@ -60,7 +68,9 @@ struct RuleReconciler {
         (generation, ownGenerations) = (start + count, start...start + count)
       }
       // Read a large table back only once it has stopped changing.
-      if written?.digest == nil, count == 0 || Self.isSmall(rules), !verify() { generation = nil }
+      if written?.digest == nil, count == 0 || Self.isSmall(rules), verify() != .intact {
+        generation = nil
+      }
       if !isFollowed {
         findings.blockers = [deleteStaleFlows(to: rules, &netlink)].compactMap(\.self)
       }
@@ -68,7 +78,9 @@ struct RuleReconciler {
       let uplink = try? netlink.socketRoute(to: UnderlayAddress(IPv4Address.defaultRouteProbe))?
         .interface
       findings.blockers += try admit(
-        ThirdPartyFirewalls(rules, uplink: uplink, isIPv6: isIPv6), in: generation, &filter)
+        ThirdPartyFirewalls(rules, uplink: uplink, isIPv6: isIPv6),
+        DockerReplyExceptions(rules, links: links, isIPv6: isIPv6, &netlink), in: generation,
+        &filter)
       findings.blockers += taken.map {
         "port \($0.key.port) is not published here because it is in use; see `ss -lntup`"
       }
@@ -83,20 +95,25 @@ struct RuleReconciler {
     rules.hostFrontends.count + (rules.servers?.all.count ?? 0) <= smallCount
   }
 
-  /// Returns whether the table is unmodified. If not, schedules a full rewrite.
-  private mutating func verify() -> Bool {
+  private enum TableState { case intact, modified, unreadable }
+
+  /// Reads the table back, and schedules a full rewrite if it was modified.
+  private mutating func verify() -> TableState {
+    guard let (rules, digest) = written, !rules.isEmpty else { return .intact }
     // The dump fails under continuous external writes. The next sync retries.
-    guard let (rules, digest) = written, !rules.isEmpty,
-      let found = try? NftablesSnapshot(isIPv6: isIPv6)
-    else {
-      return true
-    }
+    guard let found = try? NftablesSnapshot(isIPv6: isIPv6) else { return .unreadable }
     guard digest.map({ $0 == found.digest }) ?? (found.entryCount == rules.entryCount) else {
-      (written, followed) = (nil, nil)
-      return false
+      written = nil
+      forgetTranslations()
+      return .modified
     }
     written?.digest = found.digest
-    return true
+    return .intact
+  }
+
+  private mutating func forgetTranslations() {
+    if let followed { formerFrontends?.formUnion(followed.frontends) }
+    followed = nil
   }
 
   /// Returns the number of transactions.
@@ -129,7 +146,7 @@ struct RuleReconciler {
       }
     } catch {
       // The table was modified concurrently, or has contents that cannot be removed incrementally.
-      followed = nil
+      forgetTranslations()
       try run(NftablesUpdate(replacingBy: rules))
     }
     written = (rules, nil)
@@ -141,7 +158,8 @@ struct RuleReconciler {
     to rules: FirewallRules, _ netlink: inout NetlinkSocket
   ) -> String? {
     let wanted = StaleNATFlowMatcher.Translations(rules)
-    isFollowed = wanted == followed || followed == nil && rules.isEmpty
+    let former: Set<SocketAddress> = formerFrontends ?? []
+    isFollowed = former.isEmpty && (wanted == followed || followed == nil && rules.isEmpty)
     guard !isFollowed else { return nil }
     do throws(HostNetworkError) {
       var local = Set(try netlink.addresses(of: nil).map(\.prefix.address))
@@ -152,12 +170,12 @@ struct RuleReconciler {
           for: [followed, wanted].compactMap(\.self), own: own)
         local = Set(
           rules.exposures.map(\.prefix.address) + [StaleNATFlowMatcher.localIPv6Placeholder])
+        local.formUnion(own.compactMap { shorten?($0) })
       }
-      try ConntrackFlow.delete(
-        shortening: shorten,
-        where: StaleNATFlowMatcher(before: followed, now: wanted, local: local).contains
-      )
-      (followed, isFollowed) = (wanted, true)
+      let matcher = StaleNATFlowMatcher(
+        before: followed, formerFrontends: former, now: wanted, local: local)
+      try ConntrackFlow.delete(shortening: shorten, where: matcher.contains)
+      (followed, formerFrontends, isFollowed) = (wanted, [], true)
       return nil
     } catch {
       return "cannot flush UDP flows to removed targets: \(error); use a kernel with "
@@ -170,7 +188,8 @@ struct RuleReconciler {
   ///
   /// `generation` predates these writes, so any write makes the next sync a full one.
   private mutating func admit(
-    _ others: ThirdPartyFirewalls, in generation: UInt64?, _ filter: inout NetlinkSocket
+    _ others: ThirdPartyFirewalls, _ replies: DockerReplyExceptions, in generation: UInt64?,
+    _ filter: inout NetlinkSocket
   ) throws(HostNetworkError) -> [String] {
     var ruleset: ThirdPartyRuleset
     if let seen { ruleset = seen.ruleset } else { ruleset = try ThirdPartyRuleset.nftables() }
@@ -179,8 +198,14 @@ struct RuleReconciler {
       try filter.commit(commands, to: NFTTable(isIPv6 ? .ip6 : .ip, "filter"))
       ruleset = try ThirdPartyRuleset.nftables()
     }
+    let exceptions: [NFTCommand] = replies.commands(for: ruleset)
+    if !exceptions.isEmpty {
+      // Docker may just have deleted the rule that marks the position. The next sync retries.
+      try? filter.commit(exceptions, to: replies.table)
+      ruleset = try ThirdPartyRuleset.nftables()
+    }
     seen = generation.map { ($0, ruleset) }
     ruleset.tables += ThirdPartyRuleset.Table.legacy()
-    return others.blockers(in: ruleset)
+    return others.blockers(in: ruleset) + replies.blockers(in: ruleset)
   }
 }

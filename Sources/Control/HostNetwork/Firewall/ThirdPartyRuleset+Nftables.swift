@@ -69,6 +69,18 @@ extension ThirdPartyRuleset {
   }
 }
 
+extension ChainRule {
+  /// Reads one chain of any table. Conditions on sets are unknown.
+  static func read(chain: String, of table: NFTTable) throws(HostNetworkError) -> [ChainRule] {
+    var netlink = try NetlinkSocket(family: .netfilter)
+    var decoder = try NftablesRuleDecoder(table, interfaceName: { _ in nil }, dump: { _ in [] })
+    let objects: [NftablesObject] = try netlink.dump(NftablesQuery(kind: .rule, table: table)) {
+      $0[type: 2]?.text == chain ? $0 : nil
+    }
+    return objects.flatMap { decoder.rules(of: $0) }
+  }
+}
+
 extension ThirdPartyRuleset.BaseChain {
   fileprivate init?(chain: NftablesObject) {
     guard let hook = chain[type: 4]?.children.number(1), hook < ThirdPartyRuleset.Table.hooks.count,

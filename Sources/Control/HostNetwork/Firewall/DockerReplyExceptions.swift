@@ -1,0 +1,94 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Inet
+internal import Nftables
+
+/// Lets replies from the overlay reach clients on Docker's bridges whose addresses were preserved.
+///
+/// Since version 28, Docker drops packets for a container's address in the iptables table `raw`
+/// unless they come from its bridge. That table precedes conntrack and cannot recognise a reply, so
+/// the exceptions cover all packets from `weft0`. Weft's forward chain drops the new connections.
+struct DockerReplyExceptions {
+  private static let baseChain: String = "PREROUTING"
+  private static let ownChain: String = "WEFT-REPLIES"
+
+  let table: NFTTable
+  private let bridges: [String]
+  /// Packets for a gateway, which is the host itself, get no exception.
+  private var subnets: [(text: String, gateway: NFTValue, subnet: NFTValue)] = []
+
+  init(
+    _ rules: FirewallRules, links: [Link], isIPv6: Bool, _ netlink: inout NetlinkSocket
+  ) throws(HostNetworkError) {
+    (table, bridges) = (NFTTable(isIPv6 ? .ip6 : .ip, "raw"), rules.dockerBridges)
+    let keepsSources: Bool =
+      rules.servers != nil || !rules.localPods.isEmpty
+      || rules.publications.contains(where: \.keepsSource)
+    guard keepsSources, !rules.isEmpty else { return }
+    for link in links where bridges.contains(link.name) {
+      if isIPv6 {
+        for own in try netlink.ipv6Addresses(of: link.index) where !own.address.isLinkLocal {
+          subnets.append(("\(own)", .address6(own.address), .prefix6(own)))
+        }
+      } else {
+        for own in try netlink.addresses(of: link.index).map(\.prefix) {
+          subnets.append(("\(own)", .address(own.address), .prefix(own)))
+        }
+      }
+    }
+  }
+
+  /// Returns the commands that put the exceptions before Docker's rules; empty if up to date.
+  func commands(for ruleset: ThirdPartyRuleset) -> [NFTCommand] {
+    guard let chains = chains(in: ruleset, isLegacy: false), chains[Self.baseChain] != nil else {
+      return []
+    }
+    let present: [ChainRule] = chains[Self.baseChain] ?? []
+    let jumps: [ChainRule] = present.filter { $0.action == .jump(Self.ownChain) }
+    let isReached: Bool = present.prefix { !isDockersDrop($0) }.contains(where: jumps.contains)
+    // The comments identify the rules, because IPv6 matches are not parsed.
+    let installed: [String]? = chains[Self.ownChain]?.compactMap(\.comment)
+    if subnets.isEmpty ? installed == nil : isReached && installed == subnets.map(\.text) {
+      return []
+    }
+    var commands: [NFTCommand] = jumps.map { .deleteRule(handle: $0.handle, chain: Self.baseChain) }
+    commands += [.addChain(Self.ownChain, .regular), .flushChain(Self.ownChain)]
+    guard !subnets.isEmpty else { return commands + [.deleteChain(Self.ownChain)] }
+    for (text, gateway, subnet) in subnets {
+      commands += [
+        .addRule(NFTRule(.match(.destination, gateway), .return), chain: Self.ownChain),
+        .addRule(
+          NFTRule(.match(.destination, subnet), .accept), chain: Self.ownChain, comment: text),
+      ]
+    }
+    let next: UInt64? = present.first(where: isDockersDrop)?.handle
+    let jump = NFTRule(.fromOverlay, .jump(Self.ownChain))
+    return commands + [.addRule(jump, chain: Self.baseChain, before: next)]
+  }
+
+  /// Returns a status message if legacy iptables, which Weft does not write, lacks the exceptions.
+  func blockers(in ruleset: ThirdPartyRuleset) -> [String] {
+    let fromOverlay: ChainRule.Condition = .word(.input, [FirewallRules.interface])
+    let deciding: ChainRule? = chains(in: ruleset, isLegacy: true)?[Self.baseChain]?.first {
+      isDockersDrop($0) || $0.action == .accept && $0.conditions.contains(fromOverlay)
+    }
+    guard deciding?.action == .refuse, !subnets.isEmpty else { return [] }
+    return [
+      "Docker drops the replies of published ports to its own containers; run: iptables-legacy -t"
+        + " raw -I \(Self.baseChain) -i \(FirewallRules.interface)"
+        + " -d \(subnets.map(\.text).joined(separator: ",")) -m addrtype ! --dst-type LOCAL"
+        + " -j ACCEPT"
+    ]
+  }
+
+  private func chains(in ruleset: ThirdPartyRuleset, isLegacy: Bool) -> [String: [ChainRule]]? {
+    ruleset.tables.first {
+      $0.family == table.family.name && $0.name == table.name && $0.isLegacy == isLegacy
+    }?.chains
+  }
+
+  private func isDockersDrop(_ rule: ChainRule) -> Bool {
+    rule.action == .refuse
+      && bridges.contains { rule.conditions.contains(.word(.input, [$0], isNegated: true)) }
+  }
+}
