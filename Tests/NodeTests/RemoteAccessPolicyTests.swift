@@ -15,6 +15,6 @@ import Testing
   /// A longer list is a deliberate decision.
   @Test func onlyRecordingAndDiagnosisUseAnotherMethodThanGET() {
     let others = RemoteAccessPolicy.readRequests.filter { $0.method != .get }
-    #expect(others.map(\.path) == ["/flows/recording", "/diagnosis"])
+    #expect(others.map(\.path) == ["/flows/recording", "/diagnosis", "/policies/test"])
   }
 }

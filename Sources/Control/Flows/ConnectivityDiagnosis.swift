@@ -264,6 +264,11 @@ extension ConnectionReport {
   /// Whether the target is this host itself, which is common when all hosts share one peer list.
   package var isSelfConnection: Bool { problem.hasPrefix("this is ourselves") }
 
+  /// The peer's address without the port, while the connection is established.
+  package var underlayAddress: UnderlayAddress? {
+    state == .established ? address.flatMap { UnderlaySocketAddress($0) }?.address : nil
+  }
+
   /// Returns a note if the path is too narrow for the containers' longest packets.
   package func mtuFinding(overlayMTU: Int) -> HostCheckResult? {
     // Sleeve reports this value until its first probe is answered.

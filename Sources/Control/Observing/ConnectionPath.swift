@@ -82,7 +82,7 @@ struct ConnectionPath {
       own.isLocal ? local.route(from: own.container, to: other.address) : .unknown
     guard !own.isThisHost else { return hostRoute(route, to: other, called: title) }
     guard own.isContainer, route != .local else { return nil }
-    if case .other(let interface) = route, !isOnOverlay(other) {
+    if case .other(let interface, _) = route, !isOnOverlay(other) {
       let isSeparated: Bool =
         other.isContainer && own.subnet(containing: other) == nil
         && own.interfaces.contains { $0.isolated == true }
@@ -109,8 +109,10 @@ struct ConnectionPath {
   private func offLinkRoute(
     _ route: LocalNetwork.Route, from own: End, to other: End, called title: String
   ) -> Finding {
+    let subject: String =
+      title == "\(other.address)" ? title : "\(title) has \(other.address), which"
     let fact: String =
-      "\(title) has \(other.address), which is outside the subnet of \(own.title),"
+      "\(subject) is outside the subnet of \(own.title),"
       + " \(own.subnets.map(Self.text).joined(separator: " and "))"
     let gateway: IPv4Address? = own.interfaces.compactMap(\.gateway).first
     let isSeparated: Bool =
@@ -122,7 +124,7 @@ struct ConnectionPath {
     case .overlay where !isSeparated, .unknown where !other.isContainer:
       let router: String = gateway.map { "the gateway \($0)" } ?? "a gateway"
       return (.note, "\(fact); it is reachable only if \(router) forwards the traffic")
-    case .other(let interface) where other.isThisHost:
+    case .other(let interface, _) where other.isThisHost:
       return (.note, "\(fact); \(own.title) reaches its host through \(interface)")
     default:
       return (

@@ -3,12 +3,13 @@
 import ControlPlane
 import Flows
 import Inet
+import Mesh
 import Policy
 import Reports
 
 /// Follows a hypothetical connection through names, services and this host's NAT to its servers.
 struct ConnectionTracer {
-  /// The maximum number of client-server pairs, and of targets of a forwarded port, to report on.
+  /// The maximum number of client-server pairs to report on.
   private static let pairCountMax: Int = 8
 
   let control: ControlPlane
@@ -23,6 +24,23 @@ struct ConnectionTracer {
   var flows: [FlowReport] = []
   /// The servers that were found listening.
   var listening: Set<IPv4Address> = []
+  /// The maximum number of targets of a forwarded port to report on.
+  var targetCountMax: Int = 8
+  /// Whether the client's address at a forwarded port is unknown, which ends the trace.
+  var lacksClientAddress: Bool = false
+  /// The policy verdicts in `diagnosis`.
+  private(set) var verdicts: [PolicyTestResult] = []
+
+  init(
+    control: ControlPlane, recorder: FlowRecorder, transport: UInt8
+  ) async throws(ControlPlaneError) {
+    (self.control, self.recorder, self.transport) = (control, recorder, transport)
+    labels = await control.completeFlowLabels()
+    guard let mesh = await control.meshReport() else { throw .noMesh }
+    local = await control.localNetwork()
+    connections = ConnectionReport.all(in: mesh).filter { !$0.isSelfConnection }
+    localPeer = mesh.peers.first?.name
+  }
 
   /// `forwarder` is this host's address, if the connection has already passed a forwarded port.
   mutating func trace(
@@ -38,7 +56,7 @@ struct ConnectionTracer {
     }
     var pairs: [PolicyTestResult] = []
     for server in service == nil ? await resolve(to) : [to] {
-      for client in await resolve(from) {
+      for client in forwarder == nil ? await resolve(from) : [from] {
         pairs += try await test(from: client, to: server, port: port)
       }
     }
@@ -52,6 +70,13 @@ struct ConnectionTracer {
       }
       var client = end(pair.from, at: pair.fromIPv6.map { UnderlayAddress($0) })
       let isOwn: Bool = client.isThisHost && forwarder == nil
+      if forwarder == nil, !checkBridge(of: client, to: frontend ?? server) { continue }
+      var forwarder: ConnectionPath.End? = forwarder
+      if let frontend, forwarder == nil, !client.isKnown, server.subnet(containing: client) == nil,
+        local.forwards(frontend.party.address), local.keepsSource(for: server.party.address)
+      {
+        forwarder = hostEnd(facing: frontend)
+      }
       if let source = translatedSource(of: client, to: frontend ?? server, forwarder: forwarder) {
         let address: UnderlayAddress = labels.address(source, isIPv6: isIPv6)
         client = end(source, at: address)
@@ -77,27 +102,27 @@ struct ConnectionTracer {
     _ pair: PolicyTestResult, from client: ConnectionPath.End, to server: ConnectionPath.End,
     through frontend: ConnectionPath.End?, forwarder: ConnectionPath.End?
   ) async throws(ControlPlaneError) {
+    let isToHost: Bool = forwarder == nil && server.isThisHost
+    let apparent: ConnectionPath.End? = isToHost ? apparentClient(client, at: server) : client
+    let sender: ConnectionPath.End = client.isLocal ? client : apparent ?? client
     // Behind a forwarded port, packets travel between this host and the server.
     let path = ConnectionPath(
-      client: forwarder.map { hostEnd(facing: frontend ?? server) ?? $0 } ?? client, server: server,
+      client: forwarder.map { hostEnd(facing: frontend ?? server) ?? $0 } ?? sender, server: server,
       labels: labels, local: local)
     path.checkRoutes(through: frontend, &diagnosis)
-    var verdict: PolicyVerdict = pair.verdict
-    // The client's egress rules applied to the forwarded port, and its own host is always admitted.
-    if forwarder != nil { verdict.egress = .init(admits: true, rule: nil) }
-    if client.isThisHost, server.isLocal, !verdict.ingress.admits {
-      verdict.ingress = .init(admits: true, rule: "own host")
-    }
-    let targets = forwarder == nil && server.isThisHost ? forwarding(of: pair, from: client) : nil
-    if targets == nil || verdict.egress.rule != nil {
-      diagnosis.record(
-        PolicyTestResult(from: pair.from, to: pair.to, verdict: verdict), from: client.title,
-        to: server.title)
-    }
+    let result: PolicyTestResult = effective(
+      pair, from: client, to: server, isForwarded: forwarder != nil)
+    let verdict: PolicyVerdict = result.verdict
+    let onward: Forwarding? =
+      isToHost ? forwarding(ofPort: pair.to.port, at: server, from: apparent ?? client) : nil
+    if onward == nil || verdict.egress.rule != nil { record(result, from: client, to: server) }
     if verdict.admits { checkReportOnlyPolicies(pair) }
     path.checkHosts(connections, verdict: verdict, &diagnosis)
     if !server.isKnown, path.isServerOnLink { await checkRegistrant(of: pair.to.address) }
-    if let targets { return try await follow(targets, of: pair.to.port, along: path) }
+    if let onward {
+      return try await follow(
+        onward, ofPort: pair.to.port, at: server, from: client, seenAs: apparent)
+    }
     let latest: [FlowReport] = await latestFlow(of: pair)
     flows += latest
     let wasAnswered: Bool = latest.contains { $0.state != .unanswered && $0.state != .rejected }
@@ -107,6 +132,26 @@ struct ConnectionTracer {
     {
       listening.insert(pair.to.address)
     }
+  }
+
+  /// The client's egress rules applied to the forwarded port, and a server admits its own host.
+  func effective(
+    _ pair: PolicyTestResult, from client: ConnectionPath.End, to server: ConnectionPath.End,
+    isForwarded: Bool
+  ) -> PolicyTestResult {
+    var result: PolicyTestResult = pair
+    if isForwarded { result.verdict.egress = .init(admits: true, rule: nil) }
+    if client.isThisHost, server.isLocal, !result.verdict.ingress.admits {
+      result.verdict.ingress = .init(admits: true, rule: "own host")
+    }
+    return result
+  }
+
+  mutating func record(
+    _ result: PolicyTestResult, from client: ConnectionPath.End, to server: ConnectionPath.End
+  ) {
+    verdicts.append(result)
+    diagnosis.record(result, from: client.title, to: server.title)
   }
 
   // MARK: Names
@@ -189,7 +234,7 @@ struct ConnectionTracer {
 
   // MARK: Pairs
 
-  private func end(_ id: IPv4Address, at address: UnderlayAddress?) -> ConnectionPath.End {
+  func end(_ id: IPv4Address, at address: UnderlayAddress?) -> ConnectionPath.End {
     ConnectionPath.End(id, at: address ?? UnderlayAddress(id), labels, local)
   }
 
@@ -197,7 +242,7 @@ struct ConnectionTracer {
     transport == 1 ? "icmp" : "\(port)/\(FlowReport.transport(transport))"
   }
 
-  private func test(
+  func test(
     from: String, to: String, port: UInt16
   ) async throws(ControlPlaneError) -> [PolicyTestResult] {
     try await control.test(PolicyTestRequest(from: from, to: to, port: portText(port)))
@@ -235,57 +280,5 @@ struct ConnectionTracer {
     let all: [FlowReport] = await recorder.page(query).flows
       .filter { $0.server.address == pair.to.address }
     return all.filter { $0.server.ipv6 == pair.toIPv6 && $0.client.ipv6 == pair.fromIPv6 }.suffix(1)
-  }
-
-  // MARK: NAT
-
-  /// Returns this host at the overlay address from which it sends to `other`.
-  private func hostEnd(facing other: ConnectionPath.End) -> ConnectionPath.End? {
-    guard case .overlay(let source) = local.route(from: nil, to: other.address) else { return nil }
-    return end(source.ipv4 ?? labels.embedded(in: source.mapped), at: source)
-  }
-
-  /// Returns the overlay address that stands for a client that is this host or routes through it.
-  private mutating func translatedSource(
-    of client: ConnectionPath.End, to server: ConnectionPath.End, forwarder: ConnectionPath.End?
-  ) -> IPv4Address? {
-    guard !client.isThisHost else { return hostEnd(facing: server)?.party.address }
-    let isOnOverlay: Bool = server.isContainer || labels.service(at: server.party.address) != nil
-    guard forwarder == nil, !client.isKnown, isOnOverlay, server.subnet(containing: client) == nil,
-      let source = local.source(routing: client.party.address, to: server.party.address),
-      source != client.party.address, hostEnd(facing: server) != nil
-    else { return nil }
-    diagnosis.add(
-      .note, "subnet",
-      "\(client.title) needs a route to \(server.address) through this host, which masquerades it")
-    return source
-  }
-
-  private func forwarding(
-    of pair: PolicyTestResult, from client: ConnectionPath.End
-  ) -> [(target: SocketAddress, source: IPv4Address?)]? {
-    // A port that exists only at an overlay address, as an import's does, is closed to the outside.
-    let isClosed: Bool = !client.isKnown && labels.owner(of: pair.to.address) != nil
-    return local.forwarding(
-      ofPort: pair.to.port, at: isClosed || pair.to.address.bits == 0 ? nil : pair.to.address,
-      transport: FlowReport.transport(transport), from: pair.from)
-  }
-
-  /// Continues behind a published port, an export or an import.
-  private mutating func follow(
-    _ targets: [(target: SocketAddress, source: IPv4Address?)], of port: UInt16,
-    along path: ConnectionPath
-  ) async throws(ControlPlaneError) {
-    let list: String? = targets.map { "\($0.target)" }.abridged
-    diagnosis.add(
-      list == nil ? .problem : .ok, "service",
-      list.map { "this host forwards port \(port) to \($0)" }
-        ?? "port \(port) of this host has no target; see `weft service ls`")
-    for (target, source) in targets.prefix(Self.pairCountMax) {
-      let client: UnderlayAddress =
-        source.map { labels.address($0, isIPv6: path.client.address.isIPv6) } ?? path.client.address
-      try await trace(
-        from: "\(client)", to: "\(target.address)", port: target.port, forwarder: path.server)
-    }
   }
 }

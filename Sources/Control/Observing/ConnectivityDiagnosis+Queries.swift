@@ -3,7 +3,6 @@
 package import ControlPlane
 package import Flows
 import Inet
-import Mesh
 package import Policy
 import Reports
 
@@ -16,12 +15,11 @@ extension ConnectivityDiagnosis {
     do { (transport, port) = try question.numbers() } catch { throw .control(.request(error)) }
     let wasRecording: Bool = await recorder.emptyPage.recordingSeconds != nil
     _ = try? await recorder.sendQuery(forSeconds: FlowRecorder.onDemandSeconds)
-    let labels: FlowDisplayNames = await control.completeFlowLabels()
-    guard let mesh = await control.meshReport() else { throw .control(.noMesh) }
-    var tracer = ConnectionTracer(
-      control: control, recorder: recorder, labels: labels, local: await control.localNetwork(),
-      connections: ConnectionReport.all(in: mesh).filter { !$0.isSelfConnection },
-      localPeer: mesh.peers.first?.name, transport: transport)
+    var tracer: ConnectionTracer
+    do {
+      tracer = try await ConnectionTracer(
+        control: control, recorder: recorder, transport: transport)
+    } catch { throw .control(error) }
     do throws(ControlPlaneError) {
       try await tracer.trace(from: question.from, to: question.to, port: port)
     } catch {
@@ -32,7 +30,7 @@ extension ConnectivityDiagnosis {
     }
     self = tracer.diagnosis
     record(latest: tracer.flows, wasRecording: wasRecording, listening: tracer.listening) {
-      labels.distinctName(of: $0) ?? $0.title
+      tracer.labels.distinctName(of: $0) ?? $0.title
     }
   }
 }

@@ -60,7 +60,9 @@ extension ControlPlaneAPIAdapter {
 
   private static let clusterRoutes: [APIRoute<Self>] = [
     .on(API.listPolicies) { service, _ in await service.control.policyReports() },
-    .on(API.testPolicies) { try await $0.control.test($0.resolvingDockerNames(in: $1)) },
+    .on(API.testPolicies) {
+      try await $0.resolvingDockerNames(in: $1).verdicts(control: $0.control, recorder: $0.recorder)
+    },
     .on(API.label) { try await $0.control.label($0.resolvingDockerNames(in: $1)) },
     .on(API.applyPolicies) { try await $0.control.apply($1, reportOnly: false) },
     .on(API.removePolicy) { try await $0.control.removePolicy($1, reportOnly: false) },

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ArgumentParser
+import ControlClient
 import Policy
 import ReportText
 import Reports
@@ -113,7 +114,11 @@ struct PolicyCommand: ParsableCommand {
     func run() throws {
       let question = PolicyTestRequest(from: from, to: to, port: port)
       try ArgumentParsers.check(question.numbers)
-      let answers = try connection.daemon.call(API.testPolicies, question)
+      let (answers, advice): ([PolicyTestResult], String?) = try connection.daemon.withClient {
+        client throws(ControlClientError) in
+        try ClusterDiagnosis.verdicts(for: question, daemon: client)
+      }
+      if let advice { StandardError.write(TerminalSanitiser.line("weft: \(advice)")) }
       try connection.show(answers) {
         TextReport.text(ofAnswers: $0, names: .ofAddresses(connection.daemon.client))
       }

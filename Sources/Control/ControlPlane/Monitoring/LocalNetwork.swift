@@ -21,7 +21,7 @@ package struct LocalNetwork: Sendable {
     case local
     case overlay(source: UnderlayAddress)
     /// Through an interface that is not Weft's.
-    case other(interface: String)
+    case other(interface: String, source: UnderlayAddress)
   }
 
   /// Whether the cluster view lists all containers, which it cannot for a VTEP or Weave Net router.
@@ -31,6 +31,7 @@ package struct LocalNetwork: Sendable {
   package let hosts: [PeerReference]
   fileprivate let attachments: [(report: AttachmentReport, stack: NetworkStack?)]
   fileprivate let rules: FirewallRules
+  fileprivate let multihomed: [HostEndFirewall.Container]
 
   /// Returns all interfaces of the local container that has an address.
   package func interfaces(ofContainerAt address: IPv4Address) -> [AttachmentReport] {
@@ -45,6 +46,11 @@ package struct LocalNetwork: Sendable {
       .report.addresses.first?.address
   }
 
+  /// Whether a local container has the address on a secondary interface.
+  package func isSecondary(_ address: UnderlayAddress) -> Bool {
+    multihomed.contains { $0.secondaryAddresses.contains(address) }
+  }
+
   /// Looks up a route in a local container or, if `container` is nil, on the host.
   package func route(from container: IPv4Address?, to address: UnderlayAddress) -> Route {
     guard let stack: NetworkStack = stack(of: container) else { return .unknown }
@@ -55,7 +61,8 @@ package struct LocalNetwork: Sendable {
     let own: [String] =
       container.map { interfaces(ofContainerAt: $0).map(\.interface) } ?? ["weft0"]
     return own.contains(found.interface)
-      ? .overlay(source: found.sourceAddress) : .other(interface: found.interface)
+      ? .overlay(source: found.sourceAddress)
+      : .other(interface: found.interface, source: found.sourceAddress)
   }
 
   /// Returns the host's routes to other networks that overlap a subnet, the most specific first.
@@ -80,6 +87,43 @@ package struct LocalNetwork: Sendable {
   /// Whether the host's firewall chooses the replica for the host's connections to a service.
   package func balances(_ service: IPv4Address) -> Bool {
     rules.hostFrontends.contains { $0.key.address == service }
+  }
+
+  /// Whether the host's firewall also chooses the replica for clients that route through the host.
+  package func forwards(_ service: IPv4Address) -> Bool {
+    rules.hostFrontends.contains { $0.key.address == service && !$0.isHostOnly }
+  }
+
+  /// Whether the policies of a replica see the external clients that this host forwards.
+  package func keepsSource(for replica: IPv4Address) -> Bool {
+    rules.servers?.all.contains(replica) == true
+  }
+
+  package func isExposed(at address: IPv4Address) -> Bool {
+    rules.exposures.contains { $0.prefix.address == address }
+  }
+
+  /// Returns the name of the Docker bridge that leads to an address.
+  package func dockerBridge(of address: UnderlayAddress) -> String? {
+    guard case .other(let name, _) = route(from: nil, to: address) else { return nil }
+    return FirewallRules.isDockerBridge(name) ? name : nil
+  }
+
+  /// Returns where a port of `docker run -p` leads: the container's overlay address and port, and
+  /// the address of its secondary interface.
+  package func dockerTarget(
+    ofPort port: UInt16, at address: UnderlayAddress, transport: UInt8
+  ) -> (container: SocketAddress, address: UnderlayAddress)? {
+    for container in multihomed {
+      let ports: [UInt16] = container.bindings.compactMap {
+        $0.target(ofPort: port, at: address, transport: transport)
+      }
+      guard let target = ports.first, let overlay = container.overlayAddresses.first?.ipv4,
+        let secondary = container.secondaryAddresses.first(where: { !$0.isIPv6 })
+      else { continue }
+      return (SocketAddress(overlay, port: target), secondary)
+    }
+    return nil
   }
 
   /// Whether the host's firewall drops what is routed between two addresses of the overlay.
@@ -141,6 +185,7 @@ extension ControlPlane {
         dispatcher.attachmentReport(of: port).map {
           ($0, NetworkStack.behind(attachment.interface))
         }
-      }, rules: dispatcher.firewall?.currentRules ?? FirewallRules())
+      }, rules: dispatcher.firewall?.currentRules ?? FirewallRules(),
+      multihomed: dispatcher.secondaryInterfaces.multihomedContainers)
   }
 }

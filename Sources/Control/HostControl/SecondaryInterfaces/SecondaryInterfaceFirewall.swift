@@ -78,6 +78,7 @@ package final class SecondaryInterfaceFirewall: Component {
   /// Only for Docker's containers.
   private var bindings: [PortIndex: Bindings] = [:]
   private var hostEnds: HostEndEnforcer
+  private var containers: [HostEndFirewall.Container] = []
   private var egress = SecondaryEgressState()
   /// Connections that add resolved addresses, by netnsid. Each keeps its namespace alive, and so
   /// closes after an idle second unless Docker will report the container's exit.
@@ -158,6 +159,9 @@ package final class SecondaryInterfaceFirewall: Component {
     startingPorts.update([]) { try? hostEnds.connect() }
     hostEnds.enforce(HostEndFirewall())
   }
+
+  /// The containers that have a secondary interface, as of the last `reconcile`.
+  package var multihomedContainers: [HostEndFirewall.Container] { containers }
 
   package var problems: [String] {
     guard let error = hostEnds.error else { return containerProblems }
@@ -299,6 +303,7 @@ package final class SecondaryInterfaceFirewall: Component {
   private func installAll() {
     let multihomed: [Int32: Namespace] = namespaces.filter(\.value.isMultihomed)
     guard !multihomed.isEmpty || !starting.isEmpty else {
+      containers = []
       return hostEnds.enforce(HostEndFirewall())
     }
     if let prefixes = try? dependencies.host.underlayAddresses(of: nil) {
@@ -335,6 +340,7 @@ package final class SecondaryInterfaceFirewall: Component {
       host.containers.append(container)
       if !container.firewall.isEmpty { host.filteredNamespaces += namespace.references }
     }
+    containers = host.containers
     hostEnds.enforce(host)
     install(firewalls)
     for (port, container) in starting {

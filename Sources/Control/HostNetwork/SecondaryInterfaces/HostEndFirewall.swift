@@ -25,6 +25,14 @@ package struct RuntimePortBinding: Equatable, Sendable {
     (self.hostAddress, self.hostPort) = (hostAddress, hostPort)
     (self.containerPort, self.transport) = (containerPort, transport)
   }
+
+  /// Returns the container's port, if this binding forwards `port` at `address`.
+  package func target(ofPort port: UInt16, at address: UnderlayAddress, transport: UInt8) -> UInt16?
+  {
+    let isBound: Bool =
+      hostAddress == address || hostAddress.isAny && hostAddress.isIPv6 == address.isIPv6
+    return isBound && port == hostPort && transport == self.transport ? containerPort : nil
+  }
 }
 
 /// The rules for secondary interfaces that the host enforces, out of the containers' reach.

@@ -3,6 +3,7 @@
 import Config
 import ControlAPI
 import Flows
+import Policy
 import Queries
 import Reports
 
@@ -14,7 +15,8 @@ struct RemoteAccessPolicy {
     API.listPeers.metadata, API.listTargets.metadata, API.allocation.metadata, API.names.metadata,
     API.listAttachments.metadata, API.listHostAttachments.metadata, API.locate.metadata,
     API.listFlows.metadata, API.summarizeFlows.metadata, API.startRecording.metadata,
-    API.diagnose.metadata, API.checkHost.metadata, API.pageSnapshot.metadata,
+    API.diagnose.metadata, API.testPolicies.metadata, API.checkHost.metadata,
+    API.pageSnapshot.metadata,
   ]
   private static let captureRequests: [RequestMetadata] = [
     API.startCapture.metadata, API.capture.metadata, API.stopCapture.metadata,

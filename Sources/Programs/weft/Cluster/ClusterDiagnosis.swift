@@ -16,12 +16,15 @@ struct ClusterDiagnosis {
   private let daemon: ControlClient
   private let clients: [LocationReport]
   private let servers: [LocationReport]
+  /// The other host whose underlay address is the destination.
+  private let hostAtDestination: PeerReference?
 
   init(_ question: PolicyTestRequest, daemon: ControlClient) {
     (self.question, self.daemon) = (question, daemon)
     clients = daemon.locate(question.from)
     let address: IPv4Address? = clients.first { !$0.isNameShared }?.address.address
     servers = daemon.locate(question.to, for: address?.description ?? question.from)
+    hostAtDestination = daemon.peer(at: question.to)
   }
 
   func run() throws(ControlClientError) -> ConnectivityDiagnosis {
@@ -36,6 +39,13 @@ struct ClusterDiagnosis {
     var diagnosis: ConnectivityDiagnosis = try daemon.call(API.diagnose, wording(for: \.local))
     var hosts: [PeerName] = remoteHosts(of: clients)
     hosts += remoteHosts(of: servers).filter { !hosts.contains($0) }
+    if let owner: PeerReference = hostAtDestination {
+      if clients.isEmpty {
+        diagnosis.add(.note, "host", advice(toAsk: owner))
+      } else if !hosts.contains(owner.name) {
+        hosts.append(owner.name)
+      }
+    }
     for host in hosts {
       let answers: ClusterAnswer<ConnectivityDiagnosis> = try daemon.ask(
         API.diagnose, wording { $0.host == host }, hosts: ["\(host)"])
@@ -45,11 +55,34 @@ struct ClusterDiagnosis {
           continue
         }
         // Another host cannot tell how a host or an external client enters the overlay.
-        let knowsClient: Bool = clients.contains { $0.kind == .container || $0.host == host }
+        let knowsClient: Bool =
+          host == hostAtDestination?.name
+          || clients.contains { $0.kind == .container || $0.host == host }
         diagnosis.merge(remote, from: answer.title, onlyTopic: knowsClient ? nil : "port")
       }
     }
     return diagnosis
+  }
+
+  /// Returns the policy verdicts, including those behind a port that another host forwards.
+  static func verdicts(
+    for question: PolicyTestRequest, daemon: ControlClient
+  ) throws(ControlClientError) -> (results: [PolicyTestResult], advice: String?) {
+    let direct: [PolicyTestResult] = try daemon.call(API.testPolicies, question)
+    guard direct.allSatisfy(\.verdict.admits),
+      let owner: PeerReference = daemon.peer(at: question.to)
+    else { return (direct, nil) }
+    let cluster = ClusterDiagnosis(question, daemon: daemon)
+    guard !cluster.clients.isEmpty,
+      let remote: [PolicyTestResult] = try? daemon.ask(
+        API.testPolicies, cluster.wording { $0.host == owner.name }, hosts: ["\(owner.name)"]
+      ).hosts.first?.response
+    else { return (direct, cluster.advice(toAsk: owner)) }
+    return (direct + remote.filter { $0.to != direct.first?.to }, nil)
+  }
+
+  private func advice(toAsk host: PeerReference) -> String {
+    "only \(host.title) knows where its port \(question.port) leads; run this command there"
   }
 
   private func remoteHosts(of places: [LocationReport]) -> [PeerName] {
@@ -68,5 +101,16 @@ struct ClusterDiagnosis {
     return PolicyTestRequest(
       from: address(among: clients, facing: servers) ?? question.from,
       to: address(among: servers, facing: clients) ?? question.to, port: question.port)
+  }
+}
+
+extension ControlClient {
+  /// Returns the connected host that has an underlay address, unless hosts behind NAT share it.
+  fileprivate func peer(at text: String) -> PeerReference? {
+    guard let address = UnderlayAddress(text), let all = try? call(API.listConnections, ()) else {
+      return nil
+    }
+    let peers: [PeerReference] = all.filter { $0.underlayAddress == address }.compactMap(\.peer)
+    return peers.count == 1 ? peers.first : nil
   }
 }

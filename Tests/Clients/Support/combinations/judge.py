@@ -13,7 +13,7 @@ from host import PATIENCE, Failure, wait_for
 from model import ADDRESS_RANGE, SUBNETS, Endpoint, dual_stack
 from traffic import Attempt
 
-BALANCED_PATHS = ("service", "published")
+BALANCED_PATHS = ("service", "published", "published to Docker")
 ATTEMPTS_PER_SERVICE = 4
 # For each path: connections kept open across the next change, and questions for each command.
 KEPT_COUNT, QUESTION_COUNT = 6, 2
@@ -173,7 +173,8 @@ class Judge:
             if ":" not in target and self.random.random() < 0.5:
                 named = self.model.containers | self.model.services
                 client = probe.client if probe.client in named else client
-                target = probe.target if probe.target in named else target
+                if probe.path in ("overlay", "service") and probe.target in named:
+                    target = probe.target
             host = self.hosts[self.random.choice(expectation.hosts)]
             for name, verdict in ("policy test", expectation.policy_test), ("why", expectation.why):
                 if verdict is not None and (name, probe.path) not in self.wrong_verdicts:

@@ -122,8 +122,8 @@ class Expectation(NamedTuple):
 
 
 class Model:
-    def __init__(self, hosts, families, keeps_source):
-        self.families = families
+    def __init__(self, hosts, families, keeps_source, underlay_family):
+        self.families, self.underlay_family = families, underlay_family
         self.keeps_source = keeps_source
         self.underlay = {host: {4: f"192.0.2.{number}", 6: f"2001:db8::{number}"}
                          for number, host in enumerate(hosts, 1)}
@@ -202,12 +202,15 @@ class Model:
     def docker_port(self, client, server, family, port):
         is_neighbour = client.host == server.host and client.docker_port and family == 4
         if server.docker_port and (client is self.outside or is_neighbour):
-            works = server.is_listening and self.end_admits("ingress", server, client, family, port)
+            admits = self.end_admits("ingress", server, client, family, port)
+            works = admits and server.is_listening
             # Docker's version and settings decide whether its own containers and IPv6 get through.
-            must_succeed = works and client is self.outside and family == 4
+            is_certain = client is self.outside and family == 4
             yield (Probe("docker -p", client.name, server.name, self.underlay[server.host][family],
                          server.docker_port, port[1]),
-                   Expectation(frozenset([server.name] if works else []), must_succeed))
+                   Expectation(frozenset([server.name] if works else []), works and is_certain,
+                               admits, works, client.addresses[family],
+                               (server.host,) if is_certain else ()))
 
     def external(self, client, family, port):
         if client.app:
@@ -253,9 +256,29 @@ class Model:
         for host in self.running_hosts() if service.published_port else []:
             replicas = [one for one in self.replicas(service)
                         if service.mode == "ingress" or one.host == host]
-            is_masqueraded = replicas and not self.keeps_source
-            client = self.gateways[host, service.subnet] if is_masqueraded else self.outside
-            expected = self.balanced(client, service, replicas, family, port)
-            yield (Probe("published", "outside", service.name, self.underlay[host][family],
-                         service.published_port, port[1]),
-                   Expectation(expected.servers, expected.must_succeed))
+            entrance = Endpoint("entrance", addresses=self.underlay[host])
+            # Docker's containers reach the hosts through their bridge.
+            bridged = [one for one in self.containers.values()
+                       if one.docker_port and family == 4 and one.host != self.failed_host]
+            for client in [self.outside, *bridged]:
+                is_masqueraded = replicas and not self.keeps_source
+                seen = (self.gateways[host, service.subnet] if is_masqueraded
+                        else self.seen_by(host, client))
+                expected = self.balanced(seen, service, replicas, family, port)
+                published_port = (service.published_port, port[1])
+                if not self.end_admits("egress", client, entrance, family, published_port):
+                    expected = Expectation(frozenset(), False, False, False)
+                # A host knows only the address from which a peer has connected.
+                is_known = client.host in (None, host) or self.underlay_family == family
+                yield (Probe("published" if client is self.outside else "published to Docker",
+                             client.name, service.name, entrance.addresses[family],
+                             *published_port),
+                       expected._replace(source=client.addresses[family],
+                                         hosts=(host,) if is_known else ()))
+
+    def seen_by(self, host, client):
+        """Returns a client as it arrives at an underlay address of a host: without its labels."""
+        if client is self.outside:
+            return client
+        addresses = client.bridge_addresses if client.host == host else self.underlay[client.host]
+        return Endpoint("bridged", addresses=addresses)

@@ -15,7 +15,8 @@ from model import (
 from judge import Judge
 
 APPS = ["web", "web", "db"]
-BLOCKS = [*SUBNETS, "192.0.2.254/32", "0.0.0.0/0", IPV6_PREFIX, "2001:db8::254/128", "::/0"]
+BLOCKS = [*SUBNETS, "192.0.2.254/32", "192.0.2.0/30", "172.16.0.0/12", "0.0.0.0/0", IPV6_PREFIX,
+          "2001:db8::254/128", "::/0"]
 CONTAINER_COUNT = 6
 # The default subnet, and the subnets of containers. Consecutive seeds take these in turn.
 LAYOUTS = [(ADDRESS_RANGE, SUBNETS), (SUBNETS[0], SUBNETS), (ADDRESS_RANGE, 2 * [ADDRESS_RANGE])]
@@ -46,7 +47,8 @@ class Scenario:
         self.exposed_subnets = [self.default_subnet, subnets[1]]
         # Most containers share a subnet, so that policies decide most connections.
         self.subnets = subnets + 3 * [self.pick(subnets)]
-        self.model = Model(hosts, self.features.families, self.features.keeps_source)
+        self.model = Model(hosts, self.features.families, self.features.keeps_source,
+                           self.features.underlay_family)
         self.judge = Judge(self.model, hosts, traffic, seed)
         self.numbers = itertools.count(1)
         self.start_time = time.monotonic()
