@@ -335,7 +335,8 @@ run_step() {
 
 # Ends a process group: politely, so that it can remove its namespaces, and after a while by force.
 end_group() {
-  if [[ -z $1 ]]; then return; fi
+  # In a trap, a bare `return` has the status of the interrupted command.
+  if [[ -z $1 ]]; then return 0; fi
   kill "-$stop_signal" -- "-$1" 2>/dev/null || true
   timeout 20 tail --pid="$1" -f /dev/null || true
   kill -KILL -- "-$1" 2>/dev/null || true
