@@ -134,6 +134,15 @@ note_lost() {
   echo "   host $1 begins with $(cat "/run/$1.lost") frames missed"
 }
 
+# If both hosts dial at once, one session is dropped, and its last heartbeats fail authentication.
+note_refused() {
+  if grep -q 'another connection with' "/run/$1.log"; then
+    weft "$1" status connections --json | jq '[.[].security.refused.not_authentic] | add // 0'
+  else
+    echo 0
+  fi >"/run/$1.refused"
+}
+
 # HOST QUESTION
 says() { weft "$1" status --json | jq -e "$2"; }
 
@@ -157,13 +166,15 @@ nic_complaints='
   ([.connections[] | select(.state == "established")] | map("\(.overlay) \(.security.protocol)")
     | select(. != [{ESP: "fastdp esp", sleeve: "sleeve sleeve", VXLAN: "fastdp null"}[$overlay]])
     | "its connections are \(.)"),
-  (.connections[].security.refused | select(. and add > 0) | "packets were refused: \(.)"),
+  (.connections[].security.refused | select(. and add > $refused)
+    | "packets were refused: \(.)"),
   (.frames | select((.balanced and .held == 0) | not) | "its frames do not add up: \(.)")'
 
 # HOST BYTES WHOLE; whole if nothing has happened that loses frames.
 complain_of_nic() {
   read_status "$1" && jq -r --arg way "$(way "$1")" --arg overlay "$overlay" --argjson bytes "$2" \
     --argjson whole "$3" --argjson lost "$(cat "/run/$1.lost")" \
+    --argjson refused "$(cat "/run/$1.refused")" \
     --argjson closed "$(cat "/run/$1.closed")" "$nic_complaints" "/run/$1.json"
 }
 is_nic_well() { complain_of_nic "$@" >/run/complaints 2>&1 && [ ! -s /run/complaints ]; }
@@ -172,6 +183,7 @@ is_nic_well() { complain_of_nic "$@" >/run/complaints 2>&1 && [ ! -s /run/compla
 exchange_checked() {
   local host
   await 120 answers c1 c2.weave.local || fail "c1 does not reach c2 by its name"
+  for host in $hosts; do note_refused "$host"; done
   transfer c1 c2 c1.weave.local "$1"
   transfer c2 c1 c2.weave.local "$1"
   inside c1 ping -q -c 100 -A -w 60 -s 1372 "$(cat /run/b.address)" >/tmp/pings
