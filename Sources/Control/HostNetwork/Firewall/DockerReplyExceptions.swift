@@ -17,21 +17,21 @@ struct DockerReplyExceptions {
   /// Packets for a gateway, which is the host itself, get no exception.
   private var subnets: [(text: String, gateway: NFTValue, subnet: NFTValue)] = []
 
-  init(
-    _ rules: FirewallRules, links: [Link], isIPv6: Bool, _ netlink: inout NetlinkSocket
-  ) throws(HostNetworkError) {
+  init(_ rules: FirewallRules, links: [Link], isIPv6: Bool, _ netlink: inout NetlinkSocket) {
     (table, bridges) = (NFTTable(isIPv6 ? .ip6 : .ip, "raw"), rules.dockerBridges)
     let keepsSources: Bool =
       rules.servers != nil || !rules.localPods.isEmpty
       || rules.publications.contains(where: \.keepsSource)
     guard keepsSources, !rules.isEmpty else { return }
+    // The query fails for a bridge that Docker has deleted in the meantime.
     for link in links where bridges.contains(link.name) {
       if isIPv6 {
-        for own in try netlink.ipv6Addresses(of: link.index) where !own.address.isLinkLocal {
+        for own in (try? netlink.ipv6Addresses(of: link.index)) ?? []
+        where !own.address.isLinkLocal {
           subnets.append(("\(own)", .address6(own.address), .prefix6(own)))
         }
       } else {
-        for own in try netlink.addresses(of: link.index).map(\.prefix) {
+        for own in (try? netlink.addresses(of: link.index))?.map(\.prefix) ?? [] {
           subnets.append(("\(own)", .address(own.address), .prefix(own)))
         }
       }
