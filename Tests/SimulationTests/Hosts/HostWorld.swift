@@ -78,6 +78,8 @@ final class HostWorld {
   var ledger = FrameLedger()
   /// If set, receives IP frames delivered to containers instead of `ledger`.
   var witness: ((_ container: Int, _ bytes: [UInt8]) -> Void)?
+  /// Called after each control plane step, before the workers run.
+  var afterTurn: ((Machine) -> Void)?
   /// Scenario changes so far.
   var changeCount = 0
   /// The first failure.
@@ -235,6 +237,7 @@ final class HostWorld {
     daemon.turnCount += 1
     for effect in daemon.dispatcher.takeEffects() { run(effect, on: machine, of: daemon) }
     if let error = log.firstError { fail(error) }
+    afterTurn?(machine)
     if let deadline = daemon.dispatcher.deadline,
       daemon.deadlineAt.map({ deadline < $0 }) ?? true
     {

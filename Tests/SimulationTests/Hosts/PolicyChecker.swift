@@ -85,6 +85,13 @@ final class PolicyChecker {
   init(_ world: HostWorld) {
     self.world = world
     world.witness = { [unowned self] in evaluate($1, at: $0) }
+    // A policy ends the fail-closed state even if it is replaced before the next probe.
+    world.afterTurn = { [unowned self] machine in
+      let isClosed = zip(self.world.containers, standings).contains {
+        $0.host == machine.number && !$1.closed.isEmpty
+      }
+      if isClosed { listing(of: machine) }
+    }
   }
 
   /// What `weft policy ls` and `weft service ls` show on a host.
