@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Inet
+import TestSupport
 import Testing
 
 @testable import IPAM
@@ -103,6 +104,22 @@ import Testing
     #expect(conflicts(world) == [] && world.users.count == 3)
     let rings = world.running.compactMap { world.hosts[$0].allocator?.ring.entries.map(\.peer) }
     #expect(Set(rings).count == 1 && rings.first?.contains(lost) == false)
+  }
+
+  @Test(arguments: UInt64(1)...20)
+  func simultaneousTakeoversFinishWithoutRetries(seed: UInt64) throws {
+    var world = try world(7)
+    // Messages arrive in order, as in a session.
+    (world.random, world.delayMax) = (SeededGenerator(seed: seed), 1)
+    let (lost, now) = (world.hosts[0].name, world.now)
+    try world.lose(0)
+    for host in world.running.shuffled(using: &world.random) {
+      try world.act(host) { try $0.takeOver(lost, at: now) }
+    }
+    try world.run(for: AddressAllocator.retryInterval / 2)
+    for host in world.running {
+      #expect(world.hosts[host].allocator?.takeovers[lost]?.awaits == [])
+    }
   }
 
   @Test func aHostThatWasTakenOverByMistakeKeepsWhatIsInUse() throws {

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Config
-import Foundation
 import IPAM
 import Inet
 import Reports
@@ -13,25 +12,14 @@ import Testing
 @testable import MeshControl
 
 /// Address allocation from a small range under random faults.
-///
-/// `WEFT_WORLD_STEPS` sets the total step count: a million with `WEFT_SOAK=1`.
 @Suite struct AddressWorldTests {
-  private static let environment = ProcessInfo.processInfo.environment
-  private static let stepCount =
-    environment["WEFT_WORLD_STEPS"].flatMap { Int($0) }
-    ?? (environment["WEFT_SOAK"] == "1" ? 1_000_000 : 10_000)
-  private static let episodeLength = 1000
-
-  @Test func noAddressIsGivenTwiceAndNoneIsLost() {
-    let one = Self.environment["WEFT_WORLD_SEED"].flatMap { UInt64($0) }
-    for seed in one.map({ $0...$0 }) ?? 1...UInt64(max(1, Self.stepCount / Self.episodeLength)) {
-      let story = AddressStory(seed: seed)
-      story.play(steps: Self.episodeLength)
-      story.heal()
-      #expect(
-        story.world.problem == nil, "WEFT_WORLD_SEED=\(seed) .ci/swift test --filter AddressWorld")
-      if one != nil { print(story.world.log.text) }
-    }
+  /// Seed 323: five hosts take the same peer over at once, and tie repeatedly.
+  @Test(arguments: HostWorldRun.seeds(usually: 1, inSoak: 1000, known: Array(1...8) + [323]))
+  func noAddressIsGivenTwiceAndNoneIsLost(run: HostWorldRun) {
+    let story = AddressStory(seed: run.seed)
+    story.play(steps: 1000)
+    story.heal()
+    story.world.expectSound("AddressWorldTests", run)
   }
 }
 

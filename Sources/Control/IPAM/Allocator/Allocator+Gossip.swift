@@ -83,6 +83,8 @@ extension AddressAllocator {
     } else {
       let isLate = hasLeft && !ring.isEmpty
       let earlier = isLate ? ring.ranges(of: name) : []
+      // Peers that have the loser's entries can confirm a takeover only with the next version.
+      if ring.winsTie(against: theirs, for: name) { requestConfirmations() }
       adopt(ring.isEmpty ? theirs : ring.merging(theirs, for: name), from: source)
       if isLate { passOn(ring.ranges(of: name).subtracting(earlier)) }
     }

@@ -158,6 +158,12 @@ extension AddressAllocator {
     finishTakeover(of: peer)
   }
 
+  /// Queries the peers that have yet to confirm a takeover.
+  mutating func requestConfirmations() {
+    let awaited = Set<PeerName>(takeovers.values.flatMap(\.awaits))
+    for peer in awaited.sorted() { sendQuery(peer) }
+  }
+
   mutating func finishTakeover(of peer: PeerName) {
     guard let takeover = takeovers[peer], takeover.awaits.isEmpty || takeover.ranges.isEmpty
     else { return }

@@ -54,8 +54,7 @@ extension AddressAllocator {
         sendQuery(peer)
       }
     }
-    let awaited = takeovers.values.reduce(into: Set()) { $0.formUnion($1.awaits) }
-    for peer in awaited.sorted() { sendQuery(peer) }
+    requestConfirmations()
   }
 
   /// Ends a lasting ownership conflict by yielding all addresses that are not allocated here.

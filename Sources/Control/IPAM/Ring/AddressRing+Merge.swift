@@ -39,6 +39,15 @@ extension AddressRing {
     return ring
   }
 
+  /// Whether a merge keeps an entry of `me` that `other` gives to a peer with the same version.
+  func winsTie(against other: AddressRing, for me: PeerName) -> Bool {
+    entries.contains { mine in
+      guard mine.peer == me, let index = other.index(covering: mine.token) else { return false }
+      let theirs: RingEntry = other.entries[index]
+      return theirs.token == mine.token && theirs.version == mine.version && me < theirs.peer
+    }
+  }
+
   /// Chooses between two entries for the same token.
   private static func newer(
     _ mine: RingEntry, _ theirs: RingEntry, for me: PeerName
