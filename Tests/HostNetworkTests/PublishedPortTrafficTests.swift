@@ -198,5 +198,22 @@ extension KernelTests {
         #expect(try bed.host.execute("\(raw) -S") == dockers)
       }
     }
+
+    @Test func refusedReplyExceptionsAreReported() throws {
+      try withNamespaces(3) { made in
+        var bed = try PublishingHost(made)
+        try bed.publish([PortBinding(hostPort: 53, port: 53, transport: .udp)], keepsSource: true)
+        try bed.host.execute("iptables-nft -t raw -A PREROUTING -d 192.0.2.2 ! -i docker0 -j DROP")
+        // The kernel refuses a jump to a base chain.
+        try bed.host.execute(
+          "nft 'add chain raw WEFT-REPLIES { type filter hook input priority 0; }'")
+        let result = try bed.host.run { [rules = bed.rules] () throws(HostNetworkError) in
+          var reconciler = RuleReconciler(isIPv6: false)
+          return reconciler.enforce(rules.share(ofIPv6: false))
+        }
+        #expect(result.failure == nil)
+        #expect(result.blockers.first?.hasPrefix("cannot update the chain WEFT-REPLIES") == true)
+      }
+    }
   }
 }

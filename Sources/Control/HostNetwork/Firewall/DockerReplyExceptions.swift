@@ -12,7 +12,7 @@ struct DockerReplyExceptions {
   private static let baseChain: String = "PREROUTING"
   private static let ownChain: String = "WEFT-REPLIES"
 
-  let table: NFTTable
+  private let table: NFTTable
   private let bridges: [String]
   /// Packets for a gateway, which is the host itself, get no exception.
   private var subnets: [(text: String, gateway: NFTValue, subnet: NFTValue)] = []
@@ -38,8 +38,28 @@ struct DockerReplyExceptions {
     }
   }
 
+  /// Brings the exceptions up to date. Returns a status message if the kernel refuses them.
+  func write(
+    updating ruleset: inout ThirdPartyRuleset, _ filter: inout NetlinkSocket
+  ) throws(HostNetworkError) -> [String] {
+    let changes: [NFTCommand] = commands(for: ruleset)
+    guard !changes.isEmpty else { return [] }
+    let before: [ChainRule]? = chains(in: ruleset, isLegacy: false)?[Self.baseChain]
+    var failure: HostNetworkError?
+    do { try filter.commit(changes, to: table) } catch { failure = error }
+    ruleset = try ThirdPartyRuleset.nftables()
+    // Docker may just have deleted the rule that marks the position. The next sync retries.
+    guard let failure, chains(in: ruleset, isLegacy: false)?[Self.baseChain] == before else {
+      return []
+    }
+    return [
+      "cannot update the chain \(Self.ownChain), which lets Docker's containers reach published"
+        + " ports: \(failure); see `nft list table \(table.family.name) raw`"
+    ]
+  }
+
   /// Returns the commands that put the exceptions before Docker's rules; empty if up to date.
-  func commands(for ruleset: ThirdPartyRuleset) -> [NFTCommand] {
+  private func commands(for ruleset: ThirdPartyRuleset) -> [NFTCommand] {
     guard let chains = chains(in: ruleset, isLegacy: false), chains[Self.baseChain] != nil else {
       return []
     }

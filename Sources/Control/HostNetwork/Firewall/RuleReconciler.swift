@@ -198,14 +198,9 @@ struct RuleReconciler {
       try filter.commit(commands, to: NFTTable(isIPv6 ? .ip6 : .ip, "filter"))
       ruleset = try ThirdPartyRuleset.nftables()
     }
-    let exceptions: [NFTCommand] = replies.commands(for: ruleset)
-    if !exceptions.isEmpty {
-      // Docker may just have deleted the rule that marks the position. The next sync retries.
-      try? filter.commit(exceptions, to: replies.table)
-      ruleset = try ThirdPartyRuleset.nftables()
-    }
+    let failures: [String] = try replies.write(updating: &ruleset, &filter)
     seen = generation.map { ($0, ruleset) }
     ruleset.tables += ThirdPartyRuleset.Table.legacy()
-    return others.blockers(in: ruleset) + replies.blockers(in: ruleset)
+    return others.blockers(in: ruleset) + replies.blockers(in: ruleset) + failures
   }
 }
