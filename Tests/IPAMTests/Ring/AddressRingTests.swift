@@ -17,6 +17,17 @@ private func ring(_ entries: (UInt32, PeerName, UInt32, UInt32)...) -> AddressRi
 }
 
 @Suite struct AddressRingTests {
+  /// Otherwise two peers would exchange their rings without a pause.
+  @Test(arguments: zip([7, IPAMMessageLimits.version], [true, false]))
+  func aTieAtTheVersionLimitSupersedesNothing(version: UInt32, supersedes: Bool) {
+    let (winner, loser) = (PeerName(bits: 1), PeerName(bits: 2))
+    var ours = AddressRing(allocationRange: AddressRange(0, 16), dividedAmong: [winner])
+    ours.entries[0].version = version
+    var theirs = ours
+    theirs.entries[0].peer = loser
+    #expect(ours.merging(theirs, for: winner).supersedesEntries(of: winner, in: ours) == supersedes)
+  }
+
   @Test func theFirstRingIsHalvedForHalvesOfThePeers() {
     let two = AddressRing(allocationRange: allocationRange, dividedAmong: [b, a, b])
     #expect(two.seeds == [a, b])

@@ -83,9 +83,10 @@ extension AddressAllocator {
     } else {
       let isLate = hasLeft && !ring.isEmpty
       let earlier = isLate ? ring.ranges(of: name) : []
-      // Peers that have the loser's entries can confirm a takeover only with the next version.
-      if ring.winsTie(against: theirs, for: name) { requestConfirmations() }
-      adopt(ring.isEmpty ? theirs : ring.merging(theirs, for: name), from: source)
+      let merged: AddressRing = ring.isEmpty ? theirs : ring.merging(theirs, for: name)
+      // After a tie, peers with the loser's entries need the new version to confirm a takeover.
+      if merged.supersedesEntries(of: name, in: ring) { requestConfirmations() }
+      adopt(merged, from: source)
       if isLate { passOn(ring.ranges(of: name).subtracting(earlier)) }
     }
     incompatiblePeers[source] = nil

@@ -39,12 +39,11 @@ extension AddressRing {
     return ring
   }
 
-  /// Whether a merge keeps an entry of `me` that `other` gives to a peer with the same version.
-  func winsTie(against other: AddressRing, for me: PeerName) -> Bool {
-    entries.contains { mine in
-      guard mine.peer == me, let index = other.index(covering: mine.token) else { return false }
-      let theirs: RingEntry = other.entries[index]
-      return theirs.token == mine.token && theirs.version == mine.version && me < theirs.peer
+  /// Whether this result of a merge has raised the version of an entry that `me` already owned.
+  func supersedesEntries(of me: PeerName, in earlier: AddressRing) -> Bool {
+    earlier.entries.contains { old in
+      guard old.peer == me, let index = index(covering: old.token) else { return false }
+      return entries[index].peer == me && entries[index].version > old.version
     }
   }
 
