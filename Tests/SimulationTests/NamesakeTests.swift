@@ -23,7 +23,8 @@ import Testing
     return time == nil ? nil : world
   }
 
-  @Test(arguments: WorldRun.runs(2), [0, 1])
+  /// Seeds 14 and 46: retransmissions delay the answer of the first host.
+  @Test(arguments: WorldRun.runs(2, known: [14, 46]), [0, 1])
   func whoeverIsThereFirstStaysAndBothAreNamed(run: WorldRun, hub: Int) throws {
     guard let world = chain(run) else { return }
     let name = World.name(3)

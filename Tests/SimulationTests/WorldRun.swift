@@ -18,17 +18,18 @@ struct WorldRun: Sendable, CustomTestStringConvertible {
 
   static let isSoak = environment["WEFT_SOAK"] == "1"
 
-  /// Returns `count` small runs, or with `WEFT_SOAK=1` 100 runs, two of them with `peersInSoak`.
+  /// Returns `count` small runs and those of the `known` regression seeds, or with `WEFT_SOAK=1`
+  /// 100 runs, two of them with `peersInSoak`.
   ///
   /// `WEFT_WORLD_SEED` selects one seed and `WEFT_WORLD_PEERS` the size. The cost is roughly
   /// cubic: one test with 50 peers can take minutes.
-  static func runs(_ count: Int, peersInSoak: Int = 50) -> [WorldRun] {
+  static func runs(_ count: Int, peersInSoak: Int = 50, known: [UInt64] = []) -> [WorldRun] {
     let size = environment["WEFT_WORLD_PEERS"].flatMap { Int($0) }.map { max(8, $0) }
     if let seed = environment["WEFT_WORLD_SEED"].flatMap({ UInt64($0) }) {
       return [WorldRun(seed: seed, peerCount: size ?? 10)]
     }
     guard isSoak else {
-      return (0..<count).map { WorldRun(seed: UInt64($0) + 1, peerCount: size ?? 10) }
+      return (Array(1...UInt64(count)) + known).map { WorldRun(seed: $0, peerCount: size ?? 10) }
     }
     return (1...100).map { WorldRun(seed: $0, peerCount: size ?? ($0 <= 2 ? peersInSoak : 10)) }
   }

@@ -52,8 +52,11 @@ enum MeshTiming {
   static let nameConflict = Duration.seconds(21)
   /// The name conflict timeout for a Weft neighbour, just above its overlay heartbeat timeout.
   static let nameConflictFastTimeout = Duration.seconds(9)
-  /// The name conflict timeout for a non-neighbour, which must answer the probe.
-  static let nameConflictRemoteTimeout = Duration.milliseconds(500)
+  /// The name conflict timeout for a non-neighbour, which must answer the probe. It allows for
+  /// several long hops and TCP retransmissions.
+  static let nameConflictRemoteTimeout = Duration.seconds(3)
+  /// The name conflict timeout for a non-neighbour that has probably restarted.
+  static let nameConflictRestartTimeout = Duration.milliseconds(500)
   /// The interval between periodic gossip rounds.
   static let gossip = Duration.seconds(30)
   /// The batching delay for announcing local topology changes.

@@ -21,8 +21,10 @@ extension MeshStateMachine {
     {
       return false
     }
+    let wait: Duration =
+      neighbour.map { timeout(for: $0) } ?? timeout(forDistant: features.name, claimedFrom: address)
     let nameConflict = PendingNameConflict(
-      features, now: now, timeout: timeout(for: neighbour), isDistant: neighbour == nil)
+      features, now: now, timeout: wait, isDistant: neighbour == nil)
     connections[session]?.nameConflict = nameConflict
     contests.append(session)
     // If the host has rebooted, its kernel resets the old connection in response.
@@ -35,11 +37,17 @@ extension MeshStateMachine {
   }
 
   /// Returns how long to wait for proof that the existing peer with a duplicate name is alive.
-  private func timeout(for neighbour: HandshakeFeatures?) -> Duration {
-    guard let neighbour else { return MeshTiming.nameConflictRemoteTimeout }
+  private func timeout(for neighbour: HandshakeFeatures) -> Duration {
     let hasFastHeartbeats =
       options.hasFastHeartbeats && neighbour.extensions.contains(HandshakeFeatureFlag.lively)
     return hasFastHeartbeats ? MeshTiming.nameConflictFastTimeout : MeshTiming.nameConflict
+  }
+
+  /// A claim from the peer's known address is probably a restart, which should not wait long.
+  private func timeout(forDistant name: PeerName, claimedFrom address: UnderlayAddress) -> Duration
+  {
+    addresses(ofDistant: name).contains(address) && !nameConflicts.contains(name, now: now)
+      ? MeshTiming.nameConflictRestartTimeout : MeshTiming.nameConflictRemoteTimeout
   }
 
   // MARK: Resolution
@@ -51,16 +59,16 @@ extension MeshStateMachine {
     for session in waiting {
       guard var nameConflict = connections[session]?.nameConflict else { continue }
       let rival = rival(of: nameConflict)
-      if let rival, nameConflict.isDistant {
+      if let rival, nameConflict.isDistant, let neighbour = connections[rival]?.peering?.features {
         // The existing peer has just become a neighbour; monitor it directly.
-        let neighbour = connections[rival]?.peering?.features
         nameConflict.begin(now: now, timeout: timeout(for: neighbour), isDistant: false)
         connections[session]?.nameConflict = nameConflict
         deadlineChanged(of: session)
       }
+      let isGone: Bool = nameConflict.isDistant ? !knows(nameConflict.features.name) : rival == nil
       if let holder = holder(against: nameConflict) {
         refuse(session, nameConflict.features, for: holder.host, uid: holder.uid)
-      } else if nameConflict.until <= now || (rival == nil && !nameConflict.isDistant) {
+      } else if nameConflict.until <= now || isGone {
         admitSession(nameConflict, on: session)
       } else {
         contests.append(session)
@@ -81,8 +89,8 @@ extension MeshStateMachine {
       return (PeerNameConflicts.Host(nickname: known.nickname, address: address), known.uid)
     }
     guard nameConflict.isDistant, let answer = nameConflict.answer else { return nil }
-    let host = PeerNameConflicts.Host(nickname: answer.nickname, address: addressOfDistant(name))
-    return (host, answer.uid)
+    let address: UnderlayAddress = addresses(ofDistant: name).min() ?? .any
+    return (PeerNameConflicts.Host(nickname: answer.nickname, address: address), answer.uid)
   }
 
   /// Returns our session to a peer with the same name but a different UID.
@@ -182,12 +190,11 @@ extension MeshStateMachine {
     }
   }
 
-  /// Returns a non-neighbour's address from the topology, or 0.0.0.0 if unknown.
-  private func addressOfDistant(_ name: PeerName) -> UnderlayAddress {
+  /// Returns the addresses at which other peers see a non-neighbour.
+  private func addresses(ofDistant name: PeerName) -> [UnderlayAddress] {
     let others = topology.peers.values.filter { $0.name != options.name }
-    let addresses = others.lazy.flatMap(\.connections).filter { $0.peer == name }
+    return others.compactMap { $0.connection(with: name) }
       .compactMap { UnderlaySocketAddress($0.address)?.address }
-    return addresses.min() ?? UnderlayAddress.any
   }
 
   /// Returns the session to the next hop towards a peer.

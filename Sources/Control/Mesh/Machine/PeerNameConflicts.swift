@@ -53,6 +53,10 @@ struct PeerNameConflicts: Sendable {
     return known == nil
   }
 
+  func contains(_ name: PeerName, now: MeshInstant) -> Bool {
+    pairs.contains { $0.pair.name == name && $0.seenAt.duration(to: now) < Self.memory }
+  }
+
   mutating func forget(where isOver: (Pair) -> Bool) {
     if !pairs.isEmpty { pairs.removeAll { isOver($0.pair) } }
   }
