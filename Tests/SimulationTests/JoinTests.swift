@@ -15,7 +15,7 @@ import Testing
     world.pass(world.now.duration(to: last))
     let numbers = world.living
     let time = world.pass(atMost: .seconds(10)) {
-      $0.isFullMesh(numbers) && $0.disagreement(among: numbers) == nil
+      $0.isFullMesh(numbers) && (run.isMixed || $0.disagreement(among: numbers) == nil)
     }
     guard world.isSound(in: test) else { return }
     guard let time else {
@@ -24,6 +24,10 @@ import Testing
       return world.fail("no mesh after 10 s: \(problem), missing \(missing)", in: test)
     }
     world.figure("joined", time)
+    // Hosts without digests get updates from random neighbours, and the rest in a later round.
+    _ = world.pass(atMost: MeshTiming.gossip) { $0.disagreement(among: numbers) == nil }
+    guard world.isSound(in: test), let problem = world.disagreement(among: numbers) else { return }
+    world.fail("no agreement after a gossip round: \(problem)", in: test)
   }
 
   @Test func equalSeedsLeadToEqualEvents() {
