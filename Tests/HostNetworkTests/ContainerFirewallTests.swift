@@ -124,6 +124,22 @@ extension KernelTests {
         #expect(try [81, 82, 65535].map(inbound) == [true, false, true])
         #expect(try [53, 80].map(outbound) == [true, false])
 
+        // Every list has to allow a connection, whatever its position.
+        for position in 0...1 {
+          var narrowed = firewall
+          narrowed.ingress.insert(
+            [.init(allows: true, ports: [17: IntervalSet([81...82])]), .init(allows: false)],
+            at: position)
+          try netfilter.install(narrowed)
+          #expect(try [80, 81, 82].map(inbound) == [false, true, false])
+        }
+
+        // No rule overtakes a rule with the other verdict.
+        firewall.egress[0].insert(.init(allows: false, peers: remote), at: 0)
+        firewall.egress[0].insert(.init(allows: true, peers: others), at: 0)
+        try netfilter.install(firewall)
+        #expect(try !outbound(53))
+
         firewall.blockedSources = remote
         try netfilter.install(firewall)
         #expect(try !inbound(81))

@@ -111,8 +111,18 @@ extension KernelTests {
         #expect(try probe(friend, host, network + "9", 8081) == "")
         #expect(try probe(stranger, host, network + "9", 8080) == "")
         #expect(try probe(stranger, host, network + "9", 8082) == open)
+        try host.ip("link set lo up")
+        #expect(try probe(host, host, network + "9", 8081) == open)
 
+        // Only a port that every list opens to everybody goes unchecked.
+        let toAll = ContainerFirewall.Rule(allows: true, ports: [6: IntervalSet([81...81])])
+        firewall.containers[0].firewall.ingress[0].insert(toAll, at: 1)
         try install()
+        #expect(try probe(stranger, host, network + "9", 8081) == "tcp")
+        #expect(try !host.execute("nft list map inet weft_secondary ports").contains("tcp . 8081"))
+        firewall.containers[0].firewall.ingress.append(try only(80)[0] + [toAll])
+        try install()
+        #expect(try probe(stranger, host, network + "9", 8081) == "")
         #expect(
           try host.execute("nft list ruleset").contains("2 . 53 "), "requests outlast updates")
         try assign(2, to: stranger)

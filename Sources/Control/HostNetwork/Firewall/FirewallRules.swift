@@ -210,7 +210,7 @@ extension FirewallRules {
   private static let strayResets: [NFTRule] = [.match(.sourceType, .local), .toOverlay].map {
     (path: NFTStatement) in
     NFTRule(
-      .match(.transport, .tcp), .match(.tcpHandshakeFlags, .number(0)), .state([.invalid]), path,
+      .state([.invalid]), .match(.transport, .tcp), .match(.tcpHandshakeFlags, .number(0)), path,
       .drop)
   }
 

@@ -133,12 +133,11 @@ struct BridgePortTable {
     let replies: [NFTRule] = (Self.statelessReplies + tracking.replies).map {
       $0.then(.verdict(.goto("\(name)_reply")))
     }
-    builder.add(NFTChain("\(name)_denied", rules: replies + Self.exemptions))
+    let denial: NFTStatement = builder.denial(name, replies + Self.exemptions)
     let requestPolicy: [NFTRule] = lists.enumerated().map {
       NFTRule(
         builder.jump(
-          to: "\(name)_policy_\($0)", $1, direction.peer, .destinationPort,
-          denial: .verdict(.goto("\(name)_denied"))))
+          to: "\(name)_policy_\($0)", $1, direction.peer, .destinationPort, denial: denial))
     }
     return Self.laterFragments.map { $0.then(.accept) } + requestPolicy + [record]
   }

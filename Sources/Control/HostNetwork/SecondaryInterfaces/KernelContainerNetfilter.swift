@@ -80,18 +80,18 @@ private struct ContainerNftTableBuilder {
     }
     // Isolation alone does not enable conntrack.
     if !firewall.ingress.isEmpty || !firewall.egress.isEmpty {
-      rules.append(PolicyTableBuilder.discovery.then(.accept))
-      rules.append(NFTRule(.state([.related]), .accept))
-      let reply = NFTRule(.match(.direction, .reply))
-      for (index, list) in (isInbound ? firewall.egress : firewall.ingress).enumerated() {
-        rules.append(
-          reply.then(builder.jump(to: "\(name)_replies_\(index)", list, peer, .sourcePort)))
-      }
-      rules.append(reply.then(.accept))
-      for (index, list) in (isInbound ? firewall.ingress : firewall.egress).enumerated() {
-        rules.append(
-          NFTRule(builder.jump(to: "\(name)_policy_\(index)", list, peer, .destinationPort)))
-      }
+      let exemptions: [NFTRule] = [PolicyTableBuilder.discovery, NFTRule(.state([.related]))]
+      let denial: NFTStatement = builder.denial(
+        name, exemptions.map { $0.then(.accept) } + [NFTRule(.drop)])
+      let replies: String = "\(name)_replies"
+      let replyRules: [NFTRule] = builder.rules(
+        applying: isInbound ? firewall.egress : firewall.ingress, named: replies, peer, .sourcePort,
+        denial: denial)
+      builder.add(NFTChain(replies, rules: replyRules))
+      rules.append(NFTRule(.match(.direction, .reply), .verdict(.goto(replies))))
+      rules += builder.rules(
+        applying: isInbound ? firewall.ingress : firewall.egress, named: "\(name)_policy", peer,
+        .destinationPort, denial: denial)
     }
     // Between conntrack (-200) and destination NAT (-100); after source NAT (100).
     let kind: NFTChain.Kind =

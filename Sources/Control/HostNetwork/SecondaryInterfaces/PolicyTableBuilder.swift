@@ -48,13 +48,39 @@ struct PolicyTableBuilder {
     return .verdictMap(key, name)
   }
 
+  /// Adds a chain for denied packets, and returns the `denial` that leads there. Exemptions in such
+  /// a chain cost allowed packets nothing.
+  mutating func denial(_ name: String, _ rules: [NFTRule]) -> NFTStatement {
+    chains.append(NFTChain("\(name)_denied", rules: rules))
+    return .verdict(.goto("\(name)_denied"))
+  }
+
   /// Adds a chain that returns the packets that `list` allows and gives the others `denial`.
   mutating func jump(
     to name: String, _ list: [ContainerFirewall.Rule], _ peer: NFTField, _ serverPort: NFTField,
     denial: NFTStatement = .drop
   ) -> NFTStatement {
+    add(NFTChain(name, rules: rules(for: list, peer, serverPort, denial: denial)))
+    return .jump(name)
+  }
+
+  /// Returns the contents of a chain that applies all `lists`. The last list needs no jump.
+  mutating func rules(
+    applying lists: [[ContainerFirewall.Rule]], named name: String, _ peer: NFTField,
+    _ serverPort: NFTField, denial: NFTStatement
+  ) -> [NFTRule] {
+    let jumps: [NFTRule] = lists.dropLast().enumerated().map {
+      NFTRule(jump(to: "\(name)_\($0)", $1, peer, serverPort, denial: denial))
+    }
+    return jumps + rules(for: lists.last ?? [], peer, serverPort, denial: denial)
+  }
+
+  private mutating func rules(
+    for list: [ContainerFirewall.Rule], _ peer: NFTField, _ serverPort: NFTField,
+    denial: NFTStatement
+  ) -> [NFTRule] {
     var rules: [NFTRule] = []
-    for rule in list {
+    for rule in Self.busiestFirst(list) {
       let ports: [NFTRule]? = rule.ports?.map { (transport: UInt8, set: IntervalSet) in
         let values: [NFTValue] = set.ranges.map {
           .ports(UInt16(clamping: $0.lowerBound)...UInt16(clamping: $0.upperBound))
@@ -64,12 +90,23 @@ struct PolicyTableBuilder {
       }
       for address in matches(peer, in: rule.peers) + matches(peer, resolved: rule.resolved) {
         for port in ports ?? [NFTRule()] {
-          rules.append(address.then(all: port).then(rule.allows ? .return : denial))
+          rules.append(port.then(all: address).then(rule.allows ? .return : denial))
         }
       }
     }
-    chains.append(NFTChain(name, rules: rules))
-    return .jump(name)
+    return rules
+  }
+
+  /// Reverses each run of rules with the same verdict, because a list begins with the built-in
+  /// rules for the host and DNS, which match little traffic.
+  private static func busiestFirst(_ list: [ContainerFirewall.Rule]) -> [ContainerFirewall.Rule] {
+    var ordered: [ContainerFirewall.Rule] = []
+    var runStart: Int = 0
+    for rule in list {
+      if rule.allows != ordered.last?.allows { runStart = ordered.count }
+      ordered.insert(rule, at: runStart)
+    }
+    return ordered
   }
 
   /// Returns one match for each family that has addresses.
@@ -79,7 +116,11 @@ struct PolicyTableBuilder {
     guard let addresses else { return [NFTRule()] }
     let families: [(NFTFamily, IntervalSet)] = [(.ip, addresses.ipv4), (.ip6, addresses.ipv6)]
     return families.filter { !$1.ranges.isEmpty }.map {
-      NFTRule(.ipVersion($0), .lookup([field], in: declare($1, as: $0)))
+      NFTRule(
+        .ipVersion($0),
+        $1.ranges.count == 1
+          ? .matchAny(field, Self.values(of: $1, as: $0))
+          : .lookup([field], in: declare($1, as: $0)))
     }
   }
 
@@ -96,17 +137,20 @@ struct PolicyTableBuilder {
   private mutating func declare(_ addresses: IntervalSet, as family: NFTFamily) -> String {
     if let name = setNames[family]?[addresses] { return name }
     let name: String = "\(family == .ip ? "ipv4" : "ipv6")_\(setNames[family]?.count ?? 0)"
-    let values: [NFTValue] = addresses.ranges.map {
+    let set = NFTSet(name, key: [.source], kind: .intervals, ipVersion: family)
+    add(set, Self.values(of: addresses, as: family).map { NFTElement([$0]) })
+    setNames[family, default: [:]][addresses] = name
+    return name
+  }
+
+  private static func values(of addresses: IntervalSet, as family: NFTFamily) -> [NFTValue] {
+    addresses.ranges.map {
       guard family == .ip else {
         return .range6(IPv6Address(number: $0.lowerBound)...IPv6Address(number: $0.upperBound))
       }
       let first = IPv4Address(bits: UInt32(clamping: $0.lowerBound))
       return .range(first...IPv4Address(bits: UInt32(clamping: $0.upperBound)))
     }
-    let set = NFTSet(name, key: [.source], kind: .intervals, ipVersion: family)
-    add(set, values.map { NFTElement([$0]) })
-    setNames[family, default: [:]][addresses] = name
-    return name
   }
 }
 

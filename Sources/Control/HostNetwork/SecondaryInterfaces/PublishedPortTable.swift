@@ -24,30 +24,35 @@ struct PublishedPortTable {
 
   /// Matches the host's port, which covers `docker-proxy`.
   private mutating func addBoundPorts(of servers: [HostEndFirewall.Container]) {
-    // One check for each container and host address. Several checks can share a port.
-    var checks: [[NFTRule]] = []
-    var checksByPort: [[NFTValue]: [Int]] = [:]
-    for server in servers {
-      for (address, bindings) in Dictionary(grouping: server.bindings, by: \.hostAddress) {
-        for binding in bindings { checksByPort[binding.key, default: []].append(checks.count) }
-        let isWildcard: Bool = address.ipv4.map { $0.bits == 0 } ?? (address.mapped.number == 0)
-        let destination = NFTRule(
-          .ipVersion(address.ipVersion),
-          isWildcard ? .match(.destinationType, .local) : .match(.destination, .anyAddress(address))
-        )
-        let lists: [[Rule]] = server.ingress.map { $0.map { Self.translate($0, by: bindings) } }
-        checks.append(jumps(to: "binding_\(checks.count)", lists).map(destination.then(all:)))
-      }
-    }
-    guard !checks.isEmpty else { return }
     let exemptions: [NFTRule] = [
       NFTRule(.match(.inputIndex, .index(PolicyTableBuilder.loopback)), .return),
       NFTRule(.match(.direction, .reply), .return),
     ]
+    // One check for each container and host address. Several checks can share a port.
+    var checks: [[NFTRule]] = []
+    var checksByPort: [[NFTValue]: [Int]] = [:]
+    for server in servers {
+      let restricted: [RuntimePortBinding] = server.bindings.filter { binding in
+        !server.ingress.allSatisfy { Self.allowsAnyClient($0, at: binding) }
+      }
+      for (address, bindings) in Dictionary(grouping: restricted, by: \.hostAddress) {
+        for binding in bindings { checksByPort[binding.key, default: []].append(checks.count) }
+        let isWildcard: Bool = address.ipv4.map { $0.bits == 0 } ?? (address.mapped.number == 0)
+        let name: String = "binding_\(checks.count)"
+        let family = NFTRule(.ipVersion(address.ipVersion))
+        let destination: NFTRule =
+          isWildcard ? family : family.then(.match(.destination, .anyAddress(address)))
+        let drop: NFTRule = family.then(isWildcard ? .match(.destinationType, .local) : nil, .drop)
+        let denial: NFTStatement = builder.denial(name, exemptions + [drop])
+        let lists: [[Rule]] = server.ingress.map { $0.map { Self.translate($0, by: bindings) } }
+        checks.append(jumps(to: name, lists, denial: denial).map(destination.then(all:)))
+      }
+    }
+    guard !checks.isEmpty else { return }
     var names: [[Int]: String] = [:]
     for (number, group) in Set(checksByPort.values).enumerated() {
       names[group] = "port_\(number)"
-      builder.add(NFTChain("port_\(number)", rules: exemptions + group.flatMap { checks[$0] }))
+      builder.add(NFTChain("port_\(number)", rules: group.flatMap { checks[$0] }))
     }
     let dispatch: NFTStatement = builder.dispatch(
       "ports", on: [.transport, .destinationPort], to: checksByPort.compactMapValues { names[$0] })
@@ -87,9 +92,18 @@ struct PublishedPortTable {
     builder.add(NFTChain("routed", .nat(.postrouting, priority: 50), rules: exemptions + rules))
   }
 
-  private mutating func jumps(to name: String, _ lists: [[Rule]]) -> [NFTRule] {
+  private mutating func jumps(
+    to name: String, _ lists: [[Rule]], denial: NFTStatement = .drop
+  ) -> [NFTRule] {
     lists.enumerated().map {
-      NFTRule(builder.jump(to: "\(name)_policy_\($0)", $1, .source, .destinationPort))
+      NFTRule(
+        builder.jump(to: "\(name)_policy_\($0)", $1, .source, .destinationPort, denial: denial))
+    }
+  }
+
+  private static func allowsAnyClient(_ list: [Rule], at binding: RuntimePortBinding) -> Bool {
+    list.prefix(while: \.allows).contains { rule in
+      rule.peers == nil && rule.ports.map(binding.leads(to:)) ?? true
     }
   }
 
@@ -97,8 +111,7 @@ struct PublishedPortTable {
   private static func translate(_ rule: Rule, by bindings: [RuntimePortBinding]) -> Rule {
     guard let ports = rule.ports else { return rule }
     var ranges: [UInt8: [ClosedRange<UInt128>]] = [:]
-    for binding in bindings
-    where ports[binding.transport]?.contains(UInt128(binding.containerPort)) == true {
+    for binding in bindings where binding.leads(to: ports) {
       let port = UInt128(binding.hostPort)
       ranges[binding.transport, default: []].append(port...port)
     }
@@ -109,4 +122,8 @@ struct PublishedPortTable {
 extension RuntimePortBinding {
   /// The protocol and the host port.
   var key: [NFTValue] { [.number(UInt32(transport)), .port(hostPort)] }
+
+  fileprivate func leads(to ports: [UInt8: IntervalSet]) -> Bool {
+    ports[transport]?.contains(UInt128(containerPort)) == true
+  }
 }
