@@ -134,6 +134,21 @@ extension KernelTests {
           #expect(try [80, 81, 82].map(inbound) == [false, true, false])
         }
 
+        // Prefixes, other ranges and sets; the client has the offset 1.
+        let base = try #require((remote.ipv4.ranges + remote.ipv6.ranges).first).lowerBound - 1
+        let offsets: [[ClosedRange<UInt128>]] = [
+          [0...3], [2...3], [1...2], [2...5], [0...0, 2...3], [1...1, 4...7, 9...9, 11...12],
+        ]
+        for ranges in offsets {
+          let set = IntervalSet(ranges.map { base + $0.lowerBound...base + $0.upperBound })
+          var peers = remote
+          if remote.ipv4.ranges.isEmpty { peers.ipv6 = set } else { peers.ipv4 = set }
+          var ranged = firewall
+          ranged.ingress = [[.init(allows: true, peers: peers), .init(allows: false)]]
+          try netfilter.install(ranged)
+          #expect(try inbound(81) == ranges[0].contains(1), "\(ranges)")
+        }
+
         // No rule overtakes a rule with the other verdict.
         firewall.egress[0].insert(.init(allows: false, peers: remote), at: 0)
         firewall.egress[0].insert(.init(allows: true, peers: others), at: 0)

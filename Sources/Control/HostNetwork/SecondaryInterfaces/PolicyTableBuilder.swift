@@ -88,7 +88,9 @@ struct PolicyTableBuilder {
         return NFTRule(
           .match(.transport, .number(UInt32(transport))), .matchAny(serverPort, values))
       }
-      for address in matches(peer, in: rule.peers) + matches(peer, resolved: rule.resolved) {
+      // A few comparisons are faster than a lookup, but each would repeat the match of the ports.
+      let peers: [NFTRule] = matches(peer, in: rule.peers, inlineLimit: ports == nil ? 3 : 1)
+      for address in peers + matches(peer, resolved: rule.resolved) {
         for port in ports ?? [NFTRule()] {
           rules.append(port.then(all: address).then(rule.allows ? .return : denial))
         }
@@ -109,18 +111,18 @@ struct PolicyTableBuilder {
     return ordered
   }
 
-  /// Returns one match for each family that has addresses.
+  /// Returns alternative matches that together cover the addresses. A family with more than
+  /// `inlineLimit` ranges gets a set.
   mutating func matches(
-    _ field: NFTField, in addresses: ContainerFirewall.AddressSet?
+    _ field: NFTField, in addresses: ContainerFirewall.AddressSet?, inlineLimit: Int = 1
   ) -> [NFTRule] {
     guard let addresses else { return [NFTRule()] }
     let families: [(NFTFamily, IntervalSet)] = [(.ip, addresses.ipv4), (.ip6, addresses.ipv6)]
-    return families.filter { !$1.ranges.isEmpty }.map {
-      NFTRule(
-        .ipVersion($0),
-        $1.ranges.count == 1
-          ? .matchAny(field, Self.values(of: $1, as: $0))
-          : .lookup([field], in: declare($1, as: $0)))
+    return families.flatMap { (family: NFTFamily, set: IntervalSet) -> [NFTRule] in
+      if set.ranges.count > inlineLimit {
+        return [NFTRule(.ipVersion(family), .lookup([field], in: declare(set, as: family)))]
+      }
+      return Self.values(of: set, as: family).map { NFTRule(.ipVersion(family), .match(field, $0)) }
     }
   }
 
@@ -149,7 +151,11 @@ struct PolicyTableBuilder {
         return .range6(IPv6Address(number: $0.lowerBound)...IPv6Address(number: $0.upperBound))
       }
       let first = IPv4Address(bits: UInt32(clamping: $0.lowerBound))
-      return .range(first...IPv4Address(bits: UInt32(clamping: $0.upperBound)))
+      let last = IPv4Address(bits: UInt32(clamping: $0.upperBound))
+      // The kernel has a fast path for masks of four bytes, and none for ranges.
+      let prefix = IPv4Prefix(first, clamping: UInt8((first.bits ^ last.bits).leadingZeroBitCount))
+      let isPrefix: Bool = prefix.network == first && prefix.broadcast == last
+      return isPrefix ? .prefix(prefix) : .range(first...last)
     }
   }
 }
