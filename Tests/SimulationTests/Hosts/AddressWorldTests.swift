@@ -29,6 +29,8 @@ private final class AddressStory {
   private var given: [IPv4Address: (host: Int, holder: String)] = [:]
   /// Permanently lost hosts.
   private var gone: [PeerName] = []
+  /// The hosts that have restarted or joined since the beginning.
+  private var started: Set<PeerName> = []
   private var holderCount = 0
   /// The usable addresses in `HostWorld.allocation`.
   private static let addressCount = 126
@@ -89,6 +91,7 @@ private final class AddressStory {
   private func restart(_ machine: HostWorld.Machine) {
     world.clock.skews[machine.number] = chance(20_000) - 10_000
     world.start(machine)
+    if let name = machine.options.mesh?.name { started.insert(name) }
     for (address, owner) in given where owner.host == machine.number {
       let held = machine.daemon?.dispatcher.addresses?.addresses(of: owner.holder).map(\.address)
       if held != [address] { world.fail("\(owner) has lost \(address)") }
@@ -111,9 +114,27 @@ private final class AddressStory {
   }
 
   /// The takeover is rejected until the host notices that the peers are gone.
+  ///
+  /// As the manual requires, the host must have heard of all remaining hosts. It cannot wait for
+  /// one that joined beyond a partition and got space from the lost host.
   private func removeGone(on machine: HostWorld.Machine) {
-    for name in gone { _ = try? machine.daemon?.dispatcher.takeOver("\(name)") }
+    guard started.isSubset(of: gone + knownHosts(of: machine)) else { return }
+    for name in gone {
+      let count = (try? machine.daemon?.dispatcher.takeOver("\(name)")) ?? 0
+      if count > 0 { world.log.record("host \(machine.number) takes \(count) over from \(name)") }
+    }
     world.settle(machine)
+  }
+
+  private func knownHosts(of machine: HostWorld.Machine) -> [PeerName] {
+    var options = machine.options
+    let rows = (try? machine.disk.open(for: &options))?.addresses.rows ?? [:]
+    return rows.values.compactMap { row in
+      switch row {
+      case .peer(let name, _), .ring(let name, _, _): name
+      default: nil
+      }
+    }
   }
 
   /// Ends all faults, and expects that a minute later one host can allocate every free address.
