@@ -52,6 +52,9 @@ struct ClusterDiagnosis {
       for answer in answers.hosts {
         guard let remote: ConnectivityDiagnosis = answer.response else {
           diagnosis.add(.note, "host", "no diagnosis from \(answer.failureText ?? "")")
+          if let owner: PeerReference = hostAtDestination, owner.name == host {
+            diagnosis.add(.note, "host", advice(toAsk: owner))
+          }
           continue
         }
         // Another host cannot tell how a host or an external client enters the overlay.
