@@ -149,6 +149,15 @@ extension KernelTests {
           #expect(try inbound(81) == ranges[0].contains(1), "\(ranges)")
         }
 
+        var everybody = ContainerFirewall.AddressSet()
+        everybody.ipv4 = IntervalSet([0...0xFFFF_FFFF])
+        everybody.ipv6 = IntervalSet([0...UInt128.max])
+        var open = firewall
+        open.ingress = [[.init(allows: true, peers: everybody), .init(allows: false)]]
+        try netfilter.install(open)
+        #expect(try inbound(82))
+        #expect(try container.execute("nft list ruleset").contains("ip saddr 0.0.0.0/0 return"))
+
         // No rule overtakes a rule with the other verdict.
         firewall.egress[0].insert(.init(allows: false, peers: remote), at: 0)
         firewall.egress[0].insert(.init(allows: true, peers: others), at: 0)

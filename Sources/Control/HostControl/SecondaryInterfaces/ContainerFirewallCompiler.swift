@@ -57,7 +57,7 @@ struct ContainerFirewallCompiler {
         !isFiltered || !$0.rules.allSatisfy { $0.name == FilterRule.resolverRule }
       }
       firewall.egress.append(
-        resolvedRules(at: port) + (isFiltered ? [] : [dnsToHost]) + rules(RuleList(groups: groups)))
+        (isFiltered ? [] : [dnsToHost]) + resolvedRules(at: port) + rules(RuleList(groups: groups)))
     }
     // A container with one exempt port receives from every subnet on the overlay, too.
     let isolated: [IsolationRules.PermittedSourceAddresses] = ports.compactMap {
