@@ -28,6 +28,8 @@ import Testing
         $0.suites = suites
         $0.canUseESP = suites.contains(.aes256gcm)
         $0.rekeyInterval = interval
+        // As in weftd, a host asks for late heartbeats. Otherwise three lost ones end a link.
+        $0.hasFrameStreams = true
       }
       if number > 0 { world.connect(number, to: [world.random.number(below: number)]) }
     }
@@ -55,7 +57,9 @@ import Testing
     changePasswords(world)
     world.pass(.seconds(150))
     guard world.isSound(in: test) else { return }
-    if world.losses.count > lossCount { return world.fail("connections were lost", in: test) }
+    if let loss = world.losses.dropFirst(lossCount).first {
+      return world.fail("a connection was lost: \(loss)", in: test)
+    }
     if !areConnected(world, by: overlay) { return world.fail("not all by \(overlay)", in: test) }
     // A peer with only the old password is rejected.
     let stranger = world.add { $0.passwords = Self.ring("old") }
