@@ -44,6 +44,14 @@ import Testing
     #expect(detector.backoff == .zero)
   }
 
+  @Test func stallsThatAreFarApartCauseNoBackoff() {
+    var detector = OverloadDetector()
+    detector.record(lateness: .seconds(1))
+    for _ in 0..<170 { detector.record(lateness: .zero) }
+    detector.record(lateness: .seconds(1))
+    #expect(detector.backoff == .zero)
+  }
+
   @Test func pendingDialsHoldBackDiscoveredAddressesButNotConfiguredOnes() {
     var pacer = DiscoveryPacer()
     pacer.beginRound(pendingCount: DiscoveryPacer.dialsPerRound, now: start)

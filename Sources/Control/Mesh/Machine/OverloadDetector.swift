@@ -24,6 +24,8 @@ struct OverloadDetector: Sendable {
 
   /// The minimum interval of deferrable work; zero unless the host is overloaded.
   var backoff: Duration {
-    min(max(lateness - Self.tolerance, .zero) * Self.backoffFactor, Self.backoffMax)
+    let excess: Duration = lateness - Self.tolerance
+    // Less than the clock's resolution would yield deadlines that are already due.
+    return excess < .nanoseconds(1) ? .zero : min(excess * Self.backoffFactor, Self.backoffMax)
   }
 }
