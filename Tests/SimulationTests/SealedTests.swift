@@ -100,8 +100,8 @@ import Testing
     }
   }
 
-  /// Re-established sessions use fresh keys.
-  @Test(arguments: WorldRun.runs(1, peersInSoak: 20))
+  /// Re-established sessions use fresh keys. Seed 4: one input admits and replaces a session.
+  @Test(arguments: WorldRun.runs(1, peersInSoak: 20, known: [4]))
   func sealedMeshHealsAfterRestarts(run: WorldRun) {
     let world = world(run, suites: [.aes256gcm])
     world.pass(.seconds(60))

@@ -232,6 +232,8 @@ extension MeshStateMachine {
     heldKeyControls.removeAll { $0.session == session }
     if let peering = connection.peering {
       counts.terminations += 1
+      // Queued heartbeats must not leave on the links of a session that replaces this one.
+      probes.removeAll { $0.route == nil && $0.connectionUID == peering.uid }
       if var fallback: TCPFallback = peering.fallback { closeStream(of: &fallback) }
       counts.overlays.add(peering.overlay.counts)
       if ending.isClosed {
