@@ -129,7 +129,11 @@ package final class MemorySwitch {
 
   /// Sets the neighbours, mapping each peer number to whether its frames must be encrypted.
   package func setNeighbours(_ sealed: [Int: Bool]) {
-    let all = sealed.map { (options.underlay(peerAddress($0.key)), $0.value) }
+    setSources(sealed.mapValues { $0 ? .encrypted : .unencrypted })
+  }
+
+  package func setSources(_ sources: [Int: NeighbourSource]) {
+    let all = sources.map { (options.underlay(peerAddress($0.key)), $0.value) }
     model.setNeighbours(Dictionary(uniqueKeysWithValues: all))
   }
 

@@ -88,7 +88,7 @@ enum Site {
     return MeshTableState(
       name: name(0), shortID: ShortID(MemorySwitch.meshShortIDs[0]),
       vxlanPort: MemorySwitch.meshPort, sleevePort: 6783, otherPorts: [],
-      sources: [one: false, three: true], links: [],
+      sources: [one: .unencrypted, three: .encrypted], links: [],
       peers: (1...3).map {
         MeshTableState.Peer(
           name: name($0), shortID: ShortID(MemorySwitch.meshShortIDs[$0]),

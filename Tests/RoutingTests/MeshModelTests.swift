@@ -179,11 +179,11 @@ struct MeshModelTests {
     var model = try model(memory)
     let addresses = (0..<600).map { UnderlayAddress(bits: 0x0A00_0000 + $0) }
     model.setNeighbours(
-      Dictionary(uniqueKeysWithValues: addresses[0..<400].map { ($0, false) }))
+      Dictionary(uniqueKeysWithValues: addresses[0..<400].map { ($0, .unencrypted) }))
     publish(&model)
     #expect(refresh().sources.count == 402)
     model.setNeighbours(
-      Dictionary(uniqueKeysWithValues: addresses[200..<600].map { ($0, false) }))
+      Dictionary(uniqueKeysWithValues: addresses[200..<600].map { ($0, .unencrypted) }))
     publish(&model)
     let snapshot = refresh()
     for (number, address) in addresses.enumerated() {

@@ -80,8 +80,8 @@ package struct MeshTableState {
   package var sleevePort: UInt16
   /// Additional VXLAN ports.
   package var otherPorts: [UInt16]
-  /// The accepted underlay source addresses, and whether each must use encryption.
-  package var sources: [UnderlayAddress: Bool]
+  /// The accepted underlay source addresses.
+  package var sources: [UnderlayAddress: NeighbourSource]
   package var links: [Link]
   package var peers: [Peer]
   /// The neighbours that receive locally originated floods.
@@ -89,7 +89,7 @@ package struct MeshTableState {
 
   package init(
     name: PeerName, shortID: ShortID? = nil, vxlanPort: UInt16, sleevePort: UInt16,
-    otherPorts: [UInt16], sources: [UnderlayAddress: Bool], links: [Link], peers: [Peer],
+    otherPorts: [UInt16], sources: [UnderlayAddress: NeighbourSource], links: [Link], peers: [Peer],
     flood: [PeerName]
   ) {
     self.name = name

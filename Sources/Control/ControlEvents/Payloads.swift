@@ -19,11 +19,14 @@ package struct UnderlayProperties: Equatable {
   package var onlyFamily: AddressFamily?
   /// The underlay interface's addresses that receive mesh traffic.
   package var addresses: [UnderlayAddress]
+  /// The underlay interface's name, or nil if the interface is unconfigured or missing.
+  package var interface: String?
 
   package init(
     overlayMTU: Int, outerMTU: Int? = nil, onlyFamily: AddressFamily? = nil,
-    addresses: [UnderlayAddress] = []
+    addresses: [UnderlayAddress] = [], interface: String? = nil
   ) {
+    self.interface = interface
     self.addresses = addresses
     self.overlayMTU = overlayMTU
     self.outerMTU = outerMTU

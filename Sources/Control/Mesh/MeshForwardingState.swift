@@ -60,6 +60,9 @@ public struct MeshForwardingState: Sendable, Equatable {
     public var local: UnderlaySocketAddress
     /// Whether frames must be encrypted on every overlay.
     public var isEncrypted: Bool
+    /// Set if only `mesh.trusted_subnets` leaves frames unencrypted: the remote address of the
+    /// session, from which frames must come.
+    public var trustedAddress: UnderlayAddress?
     /// The VXLAN link; nil if not negotiated or disabled.
     public var fastdp: Link?
     /// The sleeve link; nil if not negotiated or disabled.

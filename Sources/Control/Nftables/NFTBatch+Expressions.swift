@@ -26,6 +26,7 @@ extension NFTBatch {
       lookUp([.text(1, set)], negated: negated)
     case .state(let states): matchConnection(key: 0, anyOf: states.reduce(0) { $0 | $1.rawValue })
     case .wasDNATed: matchConnection(key: 2, anyOf: 0x20)
+    case .wasNotDNATed: matchConnection(key: 2, anyOf: 0x20, negated: true)
     case .below(let field, let limit):
       load([field])
       // The kernel compares bytes, so the number is converted to network order.
@@ -106,10 +107,10 @@ extension NFTBatch {
     }
   }
 
-  private mutating func matchConnection(key: UInt32, anyOf bits: UInt32) {
+  private mutating func matchConnection(key: UInt32, anyOf bits: UInt32, negated: Bool = false) {
     load("ct", key: key)
     mask(bits.hostBytes)
-    compare(.notEqual, [0, 0, 0, 0])
+    compare(negated ? .equal : .notEqual, [0, 0, 0, 0])
   }
 
   private mutating func compare(_ comparison: Comparison, _ value: [UInt8]) {
@@ -166,6 +167,7 @@ extension NFTBatch {
     case .etherType: load("meta", key: 1, into: register)
     case .sourceType: emit("fib", [1: register, 2: 3, 3: 1])
     case .destinationType: emit("fib", [1: register, 2: 3, 3: 2])
+    case .reversePath: emit("fib", [1: register, 2: 1, 3: 9])
     case .direction: load("ct", key: 1, into: register)
     case .originalDestination: emit("ct", [1: register, 2: isIPv6() ? 22 : 20], original)
     case .originalPort: emit("ct", [1: register, 2: 12], original)

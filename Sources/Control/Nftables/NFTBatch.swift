@@ -233,7 +233,7 @@ package struct NFTBatch {
   mutating func dataType(of field: NFTField) -> NFTDataType {
     switch field {
     case .inputInterface, .outputInterface: NFTDataType(id: 41, length: 16, order: .host)
-    case .inputIndex, .outputIndex: NFTDataType(id: 20, length: 4, order: .host)
+    case .inputIndex, .outputIndex, .reversePath: NFTDataType(id: 20, length: 4, order: .host)
     case .source, .destination, .originalDestination:
       isIPv6() ? NFTDataType(id: 8, length: 16) : NFTDataType(id: 7, length: 4)
     case .dscp: NFTDataType(id: 36, length: isIPv6() ? 2 : 1)

@@ -32,8 +32,8 @@ package enum NFTStatement: Equatable, Sendable {
   case lookup([NFTField], in: String, negated: Bool = false)
   /// The connection is in any of these states.
   case state(Set<NFTConnectionState>)
-  /// `ct status dnat`.
-  case wasDNATed
+  /// `ct status dnat`, and its negation.
+  case wasDNATed, wasNotDNATed
   /// Compares a counter, a random number or a hash.
   case below(NFTField, UInt32)
   /// Adds the field's value to a dynamic set or restarts its timeout. No match if the set is full.
@@ -107,6 +107,9 @@ package enum NFTField: Hashable, Sendable {
   case etherType
   /// The route type of the address (`fib saddr type`), such as `.local`.
   case sourceType, destinationType
+  /// `fib saddr . iif oif`: 0 unless the route to the source uses the input interface. Linux 5.10
+  /// has it only in the prerouting hook.
+  case reversePath
   /// `.original` or `.reply`.
   case direction
   /// As the client sent them, before NAT.
@@ -135,6 +138,7 @@ package enum NFTValue: Hashable, Sendable {
   package static let sctp: Self = .number(132)
   package static let icmp: Self = .versioned(ipv4: 1, ipv6: 58)
   package static let icmpRedirect: Self = .versioned(ipv4: 5, ipv6: 137)
+  package static let unicast: Self = .number(1)
   package static let local: Self = .number(2)
   package static let original: Self = .number(0)
   package static let reply: Self = .number(1)

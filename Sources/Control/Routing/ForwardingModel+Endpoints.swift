@@ -200,6 +200,7 @@ extension ForwardingModel {
       record.opening = endpoint.reception.opening ?? EndpointRecord.noKey
       record.previousReceiveKey = endpoint.reception.previousReceiveKey ?? EndpointRecord.noKey
       record.isReceiving = endpoint.reception.isReceiving
+      record.isTrusted = endpoint.reception.isTrusted
       if let key: UInt16 = endpoint.reception.probeKey { record.sealing = key }
     }
     if endpoint.isPeer { record.apply(endpoint.endToEnd) }

@@ -15,10 +15,10 @@ extension ForwardingModel {
     var otherPorts: [UInt16] = []
     /// The peers that receive locally originated floods.
     var flood: Set<EndpointIndex> = []
-    /// The accepted source addresses, and whether each requires encryption.
-    var neighbours: [UnderlayAddress: Bool] = [:]
+    /// The accepted source addresses.
+    var neighbours: [UnderlayAddress: NeighbourSource] = [:]
     /// The neighbours in the snapshot.
-    var writtenNeighbours: [UnderlayAddress: Bool] = [:]
+    var writtenNeighbours: [UnderlayAddress: NeighbourSource] = [:]
     /// Whether `neighbours` differs from `writtenNeighbours`.
     var areNeighboursPending = false
     /// The desired lookup keys of peers and links.
@@ -190,8 +190,8 @@ extension ForwardingModel {
     isFloodPending = true
   }
 
-  /// Sets the source addresses accepted for mesh packets, and whether each requires encryption.
-  public mutating func setNeighbours(_ addresses: [UnderlayAddress: Bool]) {
+  /// Sets the source addresses accepted for mesh packets.
+  public mutating func setNeighbours(_ addresses: [UnderlayAddress: NeighbourSource]) {
     mesh.neighbours = addresses
     mesh.areNeighboursPending = addresses != mesh.writtenNeighbours
   }
@@ -311,12 +311,11 @@ extension ForwardingModel {
       guard writer.removeNeighbour(address) else { return }
       mesh.writtenNeighbours[address] = nil
     }
-    for (address, isEncrypted) in mesh.neighbours
-    where mesh.writtenNeighbours[address] != isEncrypted {
+    for (address, source) in mesh.neighbours where mesh.writtenNeighbours[address] != source {
       guard hasReservedPages(sourcePages.adding(to: sourceCount)) else { return }
       isChanged = true
-      guard writer.setNeighbour(address, isEncrypted: isEncrypted) else { return }
-      mesh.writtenNeighbours[address] = isEncrypted
+      guard writer.setNeighbour(address, source) else { return }
+      mesh.writtenNeighbours[address] = source
       sourcePages.track(count: sourceCount)
     }
     mesh.areNeighboursPending = false

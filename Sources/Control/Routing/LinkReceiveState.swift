@@ -12,6 +12,8 @@ public struct LinkReceiveState: Sendable, Equatable {
   public var probeKey: UInt16?
   /// The ESP SPIs of the receive keys; VXLAN only.
   public var identifiers: [UInt32] = []
+  /// See `EndpointRecord.isTrusted`.
+  public var isTrusted: Bool = false
 
   public init() {}
 

@@ -36,7 +36,7 @@ public struct EndpointRecord: BitwiseCopyable, Sendable {
   public var fragmentPort = PortIndex(0)
   /// The peer's short ID, or `PeerEntry.nobody`.
   public var shortID: UInt16 = PeerEntry.nobody
-  /// Bit 0 is `mayFragment`, and bit 1 is `isReceiving`.
+  /// Bit 0 is `mayFragment`, bit 1 `isReceiving`, and bit 2 `isTrusted`.
   @usableFromInline var flags: UInt8 = 0
   public var endToEnd = EndToEndRules(rawValue: 0)
   /// The index of a link's receive key or of a peer's end-to-end receive key, or `noKey`.
@@ -79,6 +79,14 @@ public struct EndpointRecord: BitwiseCopyable, Sendable {
   public var isReceiving: Bool {
     get { flags & 2 != 0 }
     set { flags = newValue ? flags | 2 : flags & ~2 }
+  }
+
+  /// For links: whether the link is unencrypted within a trusted subnet, so that only its source
+  /// address and ingress port authenticate a packet.
+  @inlinable
+  public var isTrusted: Bool {
+    get { flags & 4 != 0 }
+    set { flags = newValue ? flags | 4 : flags & ~4 }
   }
 
   /// The outer destination address.
@@ -134,8 +142,7 @@ public enum SnapshotTableKey {
   @inline(__always)
   public static func security(_ identifier: UInt32) -> UInt64 { 1 << 60 | UInt64(identifier) }
 
-  /// The source table key for a neighbour's address. The value is 1 if the neighbour must encrypt,
-  /// otherwise 0.
+  /// The source table key that maps a neighbour's address to a `NeighbourSource`.
   @inlinable
   @inline(__always)
   public static func neighbour(_ address: IPv4Address) -> UInt64 {

@@ -152,10 +152,10 @@ public struct SnapshotWriter: ~Copyable {
   /// The maximum length of `relays` in `setPeers(_:relays:)`.
   public static var relayCountMax: Int { PagedArrayWriter<UInt16>.capacity }
 
-  /// Accepts mesh packets from `address`, only in ESP if `isEncrypted`.
-  public mutating func setNeighbour(_ address: UnderlayAddress, isEncrypted: Bool = false) -> Bool {
+  /// Accepts mesh packets from `address`.
+  public mutating func setNeighbour(_ address: UnderlayAddress, _ source: NeighbourSource) -> Bool {
     sources.store(
-      isEncrypted ? 1 : 0, for: SnapshotTableKey.neighbour(address, seed: sources.header.seed),
+      source.bits, for: SnapshotTableKey.neighbour(address, seed: sources.header.seed),
       arena: &arena)
   }
 

@@ -257,6 +257,7 @@ extension HostRules {
   fileprivate init(_ options: ControlPlaneOptions) {
     self.init()
     underlay = options.config.underlay.interface
+    trustedSubnets = options.mesh?.trustedSubnets ?? []
     resolver = options.names.map {
       SocketAddress(DNSStatusReport.resolverAddress, port: $0.config.port)
     }
@@ -264,9 +265,7 @@ extension HostRules {
       guardedTCPPorts = [mesh.port]
     }
     // VTEPs and trusted subnets are authenticated only by source address, even with a password.
-    if !guardedTCPPorts.isEmpty || !options.config.vteps.isEmpty
-      || options.mesh?.trustedSubnets.isEmpty == false
-    {
+    if !guardedTCPPorts.isEmpty || !options.config.vteps.isEmpty || !trustedSubnets.isEmpty {
       guardedUDPPorts = Set(UnderlaySettings(options).udpPorts(besides: []))
     }
   }

@@ -50,7 +50,7 @@ struct FastPathTableWriter {
     for peer in meshState.peers where peer.isNeighbour && !peer.lacksGSO {
       guard let index = indices[peer.name], let number = peer.shortID, number != own,
         owners[number]?.count == 1, var path = peer.path,
-        meshState.sources[path.destination] == false
+        meshState.sources[path.destination] == .unencrypted
       else { continue }
       path.network = VirtualNetwork(from: own, to: number)
       let isAtOtherPort = meshState.otherPorts.contains(path.destinationPort)

@@ -238,7 +238,8 @@ extension UnderlayController {
     UnderlayProperties(
       overlayMTU: interface.overlayMTU, outerMTU: interface.outerMTU,
       onlyFamily: interface.onlyFamily,
-      addresses: settings.socketAddress.isAny ? interface.ownAddresses : [settings.socketAddress])
+      addresses: settings.socketAddress.isAny ? interface.ownAddresses : [settings.socketAddress],
+      interface: interface.link?.name)
   }
 
   /// The MTU for newly attached containers.

@@ -11,6 +11,8 @@ package struct HostRules: Equatable, Sendable {
   /// local containers.
   package var guardedTCPPorts: Set<UInt16> = []
   package var guardedUDPPorts: Set<UInt16> = []
+  /// Sources that are accepted at `guardedUDPPorts` only on the interface that leads to them.
+  package var trustedSubnets: [UnderlayPrefix] = []
   /// Never treated as a container bridge.
   package var underlay: String?
   /// The address at which the host's own processes reach the DNS server, or nil without DNS.
@@ -28,7 +30,7 @@ package struct HostRules: Equatable, Sendable {
 
   /// Returns the table's chains. `restricted` are the families whose forwarding Weft has enabled.
   func chains(_ bridges: HostBridges, restricting restricted: [NFTFamily]) -> [NFTChain] {
-    (guardChains(bridges) + resolverChains + [Self.transitChain(bridges, restricted)])
+    (guardChains(bridges) + resolverChains + [sourceChain, Self.transitChain(bridges, restricted)])
       .filter { !$0.rules.isEmpty }
   }
 
@@ -49,6 +51,28 @@ package struct HostRules: Equatable, Sendable {
         "mesh_egress", .nat(.postrouting, priority: -150),
         rules: matches.map { $0.then(.matchAny(.outputInterface, inner, negated: true), .drop) }),
     ]
+  }
+
+  /// Strict reverse path filtering (RFC 3704) for the sources that may send unencrypted frames: the
+  /// trusted subnets, and this host's own frame streams.
+  private var sourceChain: NFTChain {
+    // The sockets also receive broadcast and multicast. Only forwarded packets are "unicast".
+    let toMesh = NFTRule(
+      .match(.transport, .udp),
+      .matchAny(.destinationPort, guardedUDPPorts.sorted().map(NFTValue.port)),
+      .match(.destinationType, not: .unicast))
+    let forged: [NFTRule] = trustedSubnets.map { subnet in
+      let prefix: NFTValue =
+        subnet.ipv4.map(NFTValue.prefix)
+        ?? .prefix6(IPv6Prefix(subnet.address.mapped, clamping: subnet.length))
+      return NFTRule(.ipVersion(subnet.ipv4 == nil ? .ip6 : .ip), .match(.source, prefix))
+        .then(all: toMesh).then(.match(.reversePath, .number(0)), .drop)
+    }
+    let own: NFTRule = toMesh.then(
+      .match(.inputInterface, not: .name("lo")), .match(.sourceType, .local), .drop)
+    return NFTChain(
+      "mesh_sources", .filter(.prerouting, priority: -310),
+      rules: forged.isEmpty ? [] : forged + [own])
   }
 
   /// Redirects the host's queries before conntrack, and restores the replies after conntrack.

@@ -10,6 +10,9 @@ extension MeshStateMachine {
   mutating func receive(_ special: OverlayControlFrame) {
     guard let session = sessionOfPeer[special.peer] else { return receiveDirect(special) }
     guard !takePathProbe(special, on: session) else { return }
+    if let trusted = connections[session]?.trustedAddress, trusted != special.source.address {
+      return counts.overlays.foreignSpecials += 1
+    }
     let now = now
     connections[session]?.seen(special, now: now)
     withOverlay(of: session) { $0.receive(special, now: now) }
@@ -125,6 +128,12 @@ extension MeshStateMachine {
 }
 
 extension MeshConnection {
+  /// See `MeshForwardingState.Neighbour.trustedAddress`.
+  var trustedAddress: UnderlayAddress? {
+    guard let peering, peering.overlay.key == nil, codec.sessionKey != nil else { return nil }
+    return remote.address
+  }
+
   /// Whether any overlay of this connection sends to `address`.
   fileprivate func isReached(at address: UnderlayAddress) -> Bool {
     guard let overlay = peering?.overlay else { return false }

@@ -117,6 +117,7 @@ extension MeshStateMachine {
       lacksGSO: !words.isEmpty && !words.contains(HandshakeFeatureFlag.segments),
       dropsECN: !words.isEmpty && !words.contains(HandshakeFeatureFlag.ecn),
       finishesChecksums: words.contains(HandshakeFeatureFlag.checksums))
+    neighbour.trustedAddress = connection.trustedAddress
     neighbour.outlivesDaemon =
       options.outlivesDaemon && words.contains(HandshakeFeatureFlag.restart)
     return neighbour

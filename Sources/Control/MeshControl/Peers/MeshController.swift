@@ -85,7 +85,8 @@ package final class MeshController: Component {
           || options.trustedSubnets.contains { $0.contains(one.remote.address) }
       }
     restarting = RestartingNeighbours(
-      inheriting: inherited, peers: table?.inheritance?.peers ?? [],
+      inheriting: inherited, areTrusted: wanted.requiresEncryption,
+      peers: table?.inheritance?.peers ?? [],
       timeout: .seconds(leaseSeconds ?? ControlPlaneOptions.defaultLeaseSeconds),
       at: dependencies.clock())
     (wanted.outlivesDaemon, wanted.prefix) = (leaseSeconds != nil, dependencies.prefix)
@@ -346,6 +347,7 @@ package final class MeshController: Component {
       take(.onlyFamily(facts.onlyFamily), at: now, &outbox)
     }
     if facts.addresses != before.addresses { take(.addresses(facts.addresses), at: now, &outbox) }
+    if facts.interface != before.interface { emitMeshState(&outbox) }
     if facts.overlayMTU != before.overlayMTU {
       take(.overlayMTU(facts.overlayMTU), at: now, &outbox)
     }
@@ -585,7 +587,8 @@ package final class MeshController: Component {
     NeighbourPathBuilder(
       ways: ways, places: keys.numbers, sleevePort: options.port,
       sendsUDPGSO: dependencies.engine.kernelTable?.sendsUDPGSO == true, copiesDSCP: copiesDSCP,
-      workerCount: dependencies.engine.workerCount)
+      workerCount: dependencies.engine.workerCount, underlayInterface: lastEmitted.facts.interface,
+      listenAddress: options.bindAddress)
   }
 
   /// Additional VXLAN receive ports, each one above the mesh port of a dialled peer.

@@ -22,6 +22,9 @@ struct NeighbourPathBuilder {
   /// Whether the inner DSCP is copied to the outer header, which sleeve does not support.
   let copiesDSCP: Bool
   let workerCount: Int
+  var underlayInterface: String?
+  /// `mesh.listen`.
+  var listenAddress: UnderlayAddress = .any
 
   /// Returns the path to a neighbour over an overlay, or nil if it is unusable. `isForProbes`
   /// selects the length limit for control frames.
@@ -139,7 +142,7 @@ struct NeighbourPathBuilder {
     }
     return MeshTableState(
       name: name, shortID: forwarding.shortID, vxlanPort: MeshUDPPorts.vxlan(sleevePort),
-      sleevePort: sleevePort, otherPorts: otherPorts, sources: forwarding.neighbours.sources,
+      sleevePort: sleevePort, otherPorts: otherPorts, sources: sources(of: forwarding.neighbours),
       links: links, peers: peers, flood: reachable(forwarding.broadcast))
   }
 
@@ -164,10 +167,44 @@ struct NeighbourPathBuilder {
   ) -> LinkReceiveState {
     let openings = neighbour.link(by: overlay)?.security?.openings ?? []
     let known = openings.compactMap { key in places[key].map { (key, $0) } }
-    return LinkReceiveState(
+    var state = LinkReceiveState(
       isReceiving: !neighbour.isEncrypted || !known.isEmpty, opening: known.first?.1,
       previousReceiveKey: known.dropFirst().first?.1,
       identifiers: overlay == .fastdp ? known.map(\.0.identifier) : [])
+    state.isTrusted = neighbour.trustedAddress != nil
+    return state
+  }
+
+  /// Returns the accepted sources of VXLAN, and of the sleeve datagrams of trusted links.
+  private func sources(
+    of neighbours: [MeshForwardingState.Neighbour]
+  ) -> [UnderlayAddress: NeighbourSource] {
+    var sources: [UnderlayAddress: NeighbourSource] = [:]
+    for one in neighbours where one.fastdp != nil && one.trustedAddress == nil {
+      for address in [one].addresses where sources[address] != .encrypted {
+        sources[address] = one.isEncrypted ? .encrypted : .unencrypted
+      }
+    }
+    // If neighbours share an address, require encryption if either does.
+    for address in neighbours.compactMap(\.trustedAddress) where sources[address] != .encrypted {
+      sources[address] =
+        isBehindUnderlayInterface(address) ? .unencrypted : .unencrypted(onlyThrough: .sockets)
+    }
+    let own: UnderlayAddress =
+      listenAddress.isAny ? UnderlayAddress(IPv4Address(bits: 0x7F00_0001)) : listenAddress
+    if sources[own] == nil, neighbours.contains(where: { $0.trustedAddress != nil }) {
+      sources[own] = .frameStreams(through: .sockets)
+    }
+    return sources
+  }
+
+  /// The underlay port bypasses netfilter, where `HostRules` checks the reverse path for sockets.
+  private func isBehindUnderlayInterface(_ address: UnderlayAddress) -> Bool {
+    switch ways[address] {
+    case .direct?: true
+    case .kernel(let route, _)?: route.interface == underlayInterface
+    case .none(_)?, nil: false
+    }
   }
 }
 
@@ -179,19 +216,12 @@ extension MeshForwardingState.Neighbour {
 }
 
 extension [MeshForwardingState.Neighbour] {
-  /// The accepted VXLAN source addresses, and whether each must use encryption.
-  fileprivate var sources: [UnderlayAddress: Bool] {
-    let sources = filter { $0.fastdp != nil }.flatMap { neighbour in
-      [neighbour.fastdp?.remote?.address, neighbour.sleeve?.remote?.address].compactMap(\.self)
-        .map { ($0, neighbour.isEncrypted) }
-    }
-    // If neighbours share an address, require encryption if either does.
-    return Dictionary(sources) { $0 || $1 }
-  }
-
   /// The neighbours' underlay addresses.
   var addresses: Set<UnderlayAddress> {
-    Set(flatMap { [$0.fastdp?.remote?.address, $0.sleeve?.remote?.address] }.compactMap(\.self))
+    let all: [UnderlayAddress?] = flatMap {
+      [$0.fastdp?.remote?.address, $0.sleeve?.remote?.address, $0.trustedAddress]
+    }
+    return Set(all.compactMap(\.self))
   }
 }
 

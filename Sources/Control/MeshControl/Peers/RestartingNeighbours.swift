@@ -82,10 +82,11 @@ struct RestartingNeighbours {
   /// Peers expected to reconnect after an upgrade of either end, with the probe intervals elapsed.
   private var awaited: [PeerName: Int] = [:]
 
-  /// Retains the old daemon's neighbours, and expects its other `peers` to reconnect.
+  /// Retains the old daemon's neighbours, and expects its other `peers` to reconnect. In a mesh
+  /// that requires encryption, the neighbours `areTrusted`.
   init(
-    inheriting neighbours: [InheritedFastPathState.Neighbour], peers: [PeerName] = [],
-    timeout: Duration, at now: MeshInstant
+    inheriting neighbours: [InheritedFastPathState.Neighbour], areTrusted: Bool = false,
+    peers: [PeerName] = [], timeout: Duration, at now: MeshInstant
   ) {
     self.timeout = timeout
     for one in neighbours {
@@ -96,6 +97,7 @@ struct RestartingNeighbours {
         name: one.name, connectionUID: 0, local: one.local, isEncrypted: false, fastdp: link,
         sleeve: nil, chosen: .fastdp, dropsECN: one.dropsECN)
       neighbour.outlivesDaemon = true
+      if areTrusted { neighbour.trustedAddress = one.remote.address }
       keep(
         ConnectedPath(neighbour: neighbour, shortID: one.network.destination), isConfirmed: true,
         at: now)

@@ -118,7 +118,7 @@ struct EndToEndStage: ~Copyable {
       return false
     }
     let sender: UnderlayAddress = batch.senders[address: row]
-    guard snapshot.neighbour(at: sender) == 1 else {
+    guard snapshot.neighbour(at: sender) == .encrypted else {
       return link.record.acceptsUnencrypted && link.record.isFrom(sender)
     }
     // Only ESP is accepted from this sender, so the row has an authenticated SPI.

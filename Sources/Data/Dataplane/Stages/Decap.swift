@@ -248,16 +248,19 @@ public enum DecapStage {
     if verdict != .undecided { batch.relayCount &+= 1 }
   }
 
-  /// Returns `undecided` for local delivery, a relay verdict or a drop. Sets `origin` to the source
-  /// peer.
+  /// Returns `undecided` for local delivery, a relay verdict or a drop. Changes `origin` from the
+  /// ingress port to the source peer.
   @inline(__always)
   private static func evaluate(
     _ opened: OuterHeaderFields, isEncrypted: Bool, _ origin: inout UInt32,
     _ snapshot: ForwardingSnapshot
   ) -> Verdict {
-    let neighbour = snapshot.neighbour(at: opened.source)
-    guard neighbour != PagedTableReader.missing else { return .drop(.endpointUnknown) }
-    guard neighbour == 0 || isEncrypted else { return .drop(.notSealed) }
+    guard let neighbour = snapshot.neighbour(at: opened.source) else {
+      return .drop(.endpointUnknown)
+    }
+    guard isEncrypted || neighbour.acceptsUnencrypted(through: Location(bits: origin).port) else {
+      return .drop(.notSealed)
+    }
     let own = snapshot.shortID
     let (source, destination) = (opened.network.source, opened.network.destination)
     guard own != source.number else { return .drop(.meshLoop) }
@@ -272,8 +275,8 @@ public enum DecapStage {
     return relay(to: EndpointIndex(receiver.endpoint), opened, snapshot)
   }
 
-  /// Accepts a packet from an unknown address only if it may be a heartbeat to this host on an
-  /// unencrypted link. The neighbour's address may have changed.
+  /// Accepts a packet from an unknown address only if it may be a heartbeat to this host in an open
+  /// mesh. The neighbour's address may have changed.
   @inline(never)
   private static func evaluateUnknownSender(
     _ opened: OuterHeaderFields, _ batch: inout Batch, _ row: Int, _ memory: borrowing FrameMemory,
@@ -288,7 +291,7 @@ public enum DecapStage {
       opened.network.destination.number == snapshot.shortID,
       let sender = snapshot.peer(opened.network.source),
       let link = snapshot.linkByVXLAN(to: EndpointIndex(sender.endpoint)),
-      link.record.acceptsUnencrypted
+      link.record.acceptsUnencrypted, !link.record.isTrusted
     else { return .drop(.endpointUnknown) }
     batch.origins[row] = Location(peer: EndpointIndex(sender.endpoint)).bits
     return .undecided

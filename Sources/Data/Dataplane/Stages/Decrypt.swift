@@ -202,8 +202,26 @@ struct DecryptStage: ~Copyable {
       batch.verdicts[row] = .drop(.endpointUnknown)
       return
     }
+    guard !record.isTrusted || Self.isFromTrustedSource(row, of: record, &batch, snapshot) else {
+      batch.verdicts[row] = .drop(.notSealed)
+      return
+    }
     batch.links[row] = link
     gatherDatagram(row, ReceiveKeyIndices(record), &batch, &io)
+  }
+
+  /// Whether a datagram of a trusted link comes from the neighbour's address or a frame stream.
+  ///
+  /// Until the link is resolved, the address of any trusted neighbour passes.
+  @inline(never)
+  private static func isFromTrustedSource(
+    _ row: Int, of link: EndpointRecord, _ batch: inout Batch, _ snapshot: ForwardingSnapshot
+  ) -> Bool {
+    let sender: UnderlayAddress = batch.senders[address: row]
+    let port: PortIndex = Location(bits: batch.origins[row]).port
+    guard let source: NeighbourSource = snapshot.neighbour(at: sender) else { return false }
+    return source == .frameStreams(through: port)
+      || source.acceptsUnencrypted(through: port) && (!link.isResolved || link.isFrom(sender))
   }
 
   private mutating func gatherDatagram(

@@ -64,8 +64,8 @@ public enum ParseStage {
 
   /// Returns the link to `peer` if a heartbeat from `source` can have come directly from it.
   ///
-  /// Unencrypted links accept any address, since addresses can change and prove nothing. The
-  /// control plane checks the connection ID.
+  /// Unencrypted links accept any address that `DecapStage` has admitted, since addresses can
+  /// change. The control plane checks the connection ID.
   private static func link(
     from peer: EndpointIndex, at source: UnderlayAddress, _ snapshot: ForwardingSnapshot
   ) -> EndpointIndex? {
@@ -73,17 +73,17 @@ public enum ParseStage {
     let record = link.record
     if record.acceptsUnencrypted || record.isFrom(source) { return link.index }
     // An unresolved link has no known address, so only require a source that must encrypt.
-    let isEncrypted = snapshot.neighbour(at: source) == 1
+    let isEncrypted = snapshot.neighbour(at: source) == .encrypted
     return !record.isResolved && isEncrypted ? link.index : nil
   }
 }
 
 extension ForwardingSnapshot {
-  /// Looks up a neighbour by address: 1 if it must encrypt, 0 if not, or
-  /// `PagedTableReader.missing`.
+  /// Returns nil if no neighbour has the address.
   @inline(__always)
-  func neighbour(at address: UnderlayAddress) -> UInt64 {
-    sources.value(for: SnapshotTableKey.neighbour(address, seed: sources.seed))
+  func neighbour(at address: UnderlayAddress) -> NeighbourSource? {
+    let bits: UInt64 = sources.value(for: SnapshotTableKey.neighbour(address, seed: sources.seed))
+    return bits == PagedTableReader.missing ? nil : NeighbourSource(bits: bits)
   }
 
   /// Returns the VXLAN link to a peer, or nil if it is not a neighbour.

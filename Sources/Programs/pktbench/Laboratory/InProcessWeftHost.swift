@@ -252,7 +252,9 @@ extension InProcessWeftHost {
         identifiers: securityAssociations.map(\.identifier)))
     model.setPeer(peer, shortID: number, path: path, broadcast: [])
     model.setMeshFlood([peer])
-    if link.overlay == .vxlan { model.setNeighbours([UnderlayAddress(tunnel.remote): keys != nil]) }
+    if link.overlay == .vxlan {
+      model.setNeighbours([UnderlayAddress(tunnel.remote): keys == nil ? .unencrypted : .encrypted])
+    }
     return peer
   }
 
