@@ -103,7 +103,7 @@ extension KernelTests {
       try withNamespaces { made in
         let (upgraded, fresh) = (made[0], made[1])
         try upgraded.execute("nft -f \(fixture.path)")
-        let released = try listing(upgraded, family)
+        let released = try listing(upgraded, family).map(Self.withRoutedClients)
         let set = try #require(rules.hostFrontends.last?.clientSets.first)
         let client = "element \(family) weft \(set) '{ \(isIPv6 ? "2001:db8::9" : "192.0.2.9") }'"
         try upgraded.execute("nft add \(client)")
@@ -129,6 +129,21 @@ extension KernelTests {
           #expect(differing.map { $0.dropFirst().first ?? "" }.sorted() == added, "\(differing)")
         }
       }
+    }
+
+    /// Since 0.5.0, routed clients keep their source too, unless their subnet is not masqueraded.
+    private static func withRoutedClients(_ words: [String]) -> [String] {
+      var text = words.joined(separator: " ")
+      for (family, subnet) in [("ip", "10.32.1.0/24"), ("ip6", "fd00:1::a20:100/120")] {
+        let toServer = "oifname \"weft0\" \(family) daddr . \(family) daddr @servers"
+        let toLocal = "\(family) daddr @local_servers"
+        text.replace("ct status dnat \(toServer)", with: toServer)
+        text.replace(
+          toLocal,
+          with: "iifname != \"weft0\" fib saddr type != local ct status ! dnat "
+            + "\(family) daddr \(subnet) return \(toLocal)")
+      }
+      return text.split(separator: " ").map(String.init)
     }
 
     @Test func changedTableIsLikeOneThatIsWrittenAnew() throws {

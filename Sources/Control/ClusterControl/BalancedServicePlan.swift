@@ -23,7 +23,7 @@ struct BalancedServicePlan {
     let weights: Weights = serving(report.replicas)
     addFrontends(report, at: prefix, weights, gateway: gateway)
     addHostFrontends(report, at: prefix, weights)
-    addHostOnlyFrontends(report, at: prefix, weights)
+    addAddressFrontends(report, at: prefix, weights)
   }
 
   private func availability(of replica: BalancedServiceReport.Replica) -> HostAvailability {
@@ -74,18 +74,21 @@ struct BalancedServicePlan {
     }
   }
 
-  /// Balances the host's own connections in nftables if a replica is external, because the kernel
-  /// drops its own packets when the switch returns them for routing.
-  private mutating func addHostOnlyFrontends(
+  /// Balances connections to the service's address in nftables where the switch cannot:
+  ///
+  /// - the host's own if a replica is external, because the kernel drops its own packets when the
+  ///   switch returns them for routing;
+  /// - routed ones with `firewall.keep_source`, because source NAT depends on the replica.
+  private mutating func addAddressFrontends(
     _ report: BalancedServiceReport, at prefix: IPv4Prefix, _ weights: Weights
   ) {
-    guard weights.keys.contains(where: { view.containerEntries[$0] == nil }),
-      view.isExposed(to: report.service)
-    else { return }
+    var clients: ServiceFrontend.Clients = view.own.gateway == nil ? [] : .routed
+    if weights.keys.contains(where: { view.containerEntries[$0] == nil }) { clients.insert(.host) }
+    guard !clients.isEmpty, view.isExposed(to: report.service) else { return }
     let keepers = report.replicas.filter { $0.state == .up || isDraining($0) }
     for port in report.service.ports {
       var frontend = ServiceFrontend(prefix.address, port: port.port, isUDP: port.isUDP)
-      (frontend.isHostOnly, frontend.choice) = (true, report.service.balance.choices.kernel)
+      (frontend.clients, frontend.choice) = (clients, report.service.balance.choices.kernel)
       for (address, weight) in weights {
         frontend.targets[SocketAddress(address, port: port.target)] = weight
       }

@@ -163,7 +163,7 @@ extension LoadBalancerController {
       """
     }
     return (unexposed + rivals + [large, subnetProblem].compactMap(\.self)).sorted()
-      + (hasFirewall || plan.hostFrontends.allSatisfy(\.isHostOnly) ? [] : [closed])
+      + (hasFirewall || plan.hostFrontends.allSatisfy { $0.clients != .all } ? [] : [closed])
   }
 }
 

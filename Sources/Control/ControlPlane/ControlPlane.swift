@@ -117,6 +117,7 @@ package actor ControlPlane {
       await abandon()
       throw error
     }
+    assumeGateways()
     recoverHostAddresses()
     dispatcher.names?.awaitNeighbours()
     watch()
@@ -130,6 +131,17 @@ package actor ControlPlane {
     while dispatcher.names?.isComplete == false { try? await Task.sleep(for: .milliseconds(10)) }
     answerNames(at: predecessor.takeNameSockets())
     settle()
+  }
+
+  /// Versions before 0.5.0 routed for every host address and did not record who had asked for it.
+  /// An address in a named network is taken to be Weft's own, and any other that of `weft expose`.
+  private func assumeGateways() {
+    let named: [IPv4Prefix] = dispatcher.networks?.claimedSubnets ?? []
+    let stored: [IPv4Prefix] = dispatcher.addresses?.addresses(of: AddressOwnerReport.host) ?? []
+    let exposed: [IPv4Prefix] = stored.filter { one in
+      !named.contains { $0.length == one.length && $0.contains(one.address) }
+    }
+    dispatcher.run { dispatcher.firewall?.assumeGateways(exposed, &$0) }
   }
 
   /// Keeps the addresses of an exposed host whose store has lost them, so that they are not

@@ -52,6 +52,7 @@ extension Dispatcher {
     report.problems += vlans.problems + (dependencies.engine.kernelTable?.problems ?? [])
     report.problems += tables.problems { place(at: $0) }
     report.fastPath = dependencies.engine.kernelTable?.report
+    if let subnets = firewall?.gatewaySubnets, !subnets.isEmpty { report.gateways = subnets }
     report.frames.received += report.fastPath?.carried ?? 0
     report.frames.sent += report.fastPath?.carried ?? 0
     report.nat = peers?.natReport

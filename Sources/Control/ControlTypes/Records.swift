@@ -10,6 +10,8 @@ package enum StoreRecordKind: String, Sendable {
   case service
   /// `false`, keyed by a host address that was exposed without masquerading.
   case masquerade
+  /// One record, with the host addresses that route for other machines.
+  case gateways
   /// A `PublishedPorts.Record`, keyed by container MAC address.
   case publishedPorts = "published ports"
   /// A Docker network, keyed by ID.

@@ -379,7 +379,7 @@ actor NetworkDriver {
     {
       // The host needs a return route.
       try await service.step { () throws(ServiceError) in
-        _ = try await service.expose(ExposeHostRequest(addresses: [.subnet(network.subnet)]))
+        _ = try await service.expose(.forOwnUse([.subnet(network.subnet)]))
       }
     }
     return usual

@@ -38,16 +38,28 @@ extension ConnectionTracer {
     return source
   }
 
-  /// Reports a plain Docker container that sends to the overlay, other than to a service's address.
-  mutating func checkBridge(of client: ConnectionPath.End, to server: ConnectionPath.End) -> Bool {
-    guard !client.isKnown, !local.forwards(server.party.address), hostEnd(facing: server) != nil,
-      local.source(routing: client.party.address, to: server.party.address) != nil,
-      let bridge: String = local.dockerBridge(of: client.address)
+  /// Reports a client that this host does not route into the overlay: a plain Docker container, or
+  /// another machine if the host is no gateway.
+  mutating func checkRouting(of client: ConnectionPath.End, to server: ConnectionPath.End) -> Bool {
+    let address: IPv4Address = server.party.address
+    guard !client.isKnown, !local.forwardsDockerBridges(to: address),
+      hostEnd(facing: server) != nil,
+      local.source(routing: client.party.address, to: address) != nil
+    else { return true }
+    if let bridge: String = local.dockerBridge(of: client.address) {
+      diagnosis.add(
+        .problem, "subnet",
+        "this host drops connections from \(bridge) to the overlay; attach \(client.title) with "
+          + "`weft attach`, or use a published port")
+      return false
+    }
+    guard !client.isThisHost, !server.isThisHost, hostEnd(facing: client) == nil,
+      let subnet: IPv4Prefix = local.unroutedSubnet(of: address)
     else { return true }
     diagnosis.add(
       .problem, "subnet",
-      "this host drops connections from \(bridge) to the overlay; attach \(client.title) with "
-        + "`weft attach`, or use a published port")
+      "this host is no gateway to \(subnet), and drops what \(client.title) routes there; use a "
+        + "published port, or run `weft expose net:\(subnet)`")
     return false
   }
 

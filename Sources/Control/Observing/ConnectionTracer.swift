@@ -70,12 +70,14 @@ struct ConnectionTracer {
       }
       var client = end(pair.from, at: pair.fromIPv6.map { UnderlayAddress($0) })
       let isOwn: Bool = client.isThisHost && forwarder == nil
-      if forwarder == nil, !checkBridge(of: client, to: frontend ?? server) { continue }
+      if forwarder == nil, !checkRouting(of: client, to: frontend ?? server) { continue }
       var forwarder: ConnectionPath.End? = forwarder
-      if let frontend, forwarder == nil, !client.isKnown, server.subnet(containing: client) == nil,
-        local.forwards(frontend.party.address), local.keepsSource(for: server.party.address)
-      {
-        forwarder = hostEnd(facing: frontend)
+      let replica: IPv4Address = server.party.address
+      let keepsSource: Bool =
+        frontend.map { local.forwards($0.party.address) && local.keepsSource(for: replica) }
+        ?? local.hasReturnPath(from: replica)
+      if keepsSource, forwarder == nil, !client.isKnown, server.subnet(containing: client) == nil {
+        forwarder = hostEnd(facing: frontend ?? server)
       }
       if let source = translatedSource(of: client, to: frontend ?? server, forwarder: forwarder) {
         let address: UnderlayAddress = labels.address(source, isIPv6: isIPv6)

@@ -109,7 +109,10 @@ extension TextReport {
       ("Version", status.version), ("Host", status.hostName),
       ("Uptime", duration(status.uptimeSeconds)),
     ]
-    return (head.isEmpty ? [] : head + [("", "")]) + facts + [("", "")]
+    let gateway: [(String, String)] = (status.gateways ?? []).map {
+      ("Gateway", "other machines can route into \($0) through this host")
+    }
+    return (head.isEmpty ? [] : head + [("", "")]) + facts + gateway + [("", "")]
   }
 
   private static func underlay(_ status: StatusReport) -> [(String, String)] {

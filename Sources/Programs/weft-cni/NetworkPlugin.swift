@@ -152,7 +152,7 @@ struct NetworkPlugin {
       // The gateway must be in the container's subnet for replies to be routed back.
       let own = wanted.first.map { IPv4Prefix($0.network, clamping: $0.length) } ?? subnet
       home.gateway = try asking { () throws(ControlClientError) in
-        try client.call(API.expose, ExposeHostRequest(addresses: own.map { [.subnet($0)] } ?? []))
+        try client.call(API.expose, ExposeHostRequest.forOwnUse(own.map { [.subnet($0)] } ?? []))
           .addresses.first?.address
       }
       home.isOurs = true

@@ -15,7 +15,8 @@ struct ExposeCommand: ParsableCommand {
       have the same syntax as in 'weft attach'; by default, one is allocated from the default \
       subnet.
 
-      The host also routes between these subnets and external networks, with masquerading.
+      The host also becomes a gateway: any machine with a route through it reaches these subnets, \
+      with masquerading.
 
       EXAMPLES
         weft expose

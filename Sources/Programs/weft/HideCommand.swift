@@ -15,7 +15,7 @@ struct HideCommand: ParsableCommand {
       Undoes 'weft expose' for the given addresses, or for all. Prints the removed addresses in \
       the order given, separated by spaces and without prefix lengths. An address that the host \
       does not have is not an error. An address that a service or a named network needs is \
-      removed only if it is given.
+      removed only if it is given; otherwise it stays, but is no longer a gateway.
 
       EXAMPLES
         weft hide

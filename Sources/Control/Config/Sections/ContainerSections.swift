@@ -100,8 +100,9 @@ package final class FirewallSchema: SectionSchema {
   package let keepsSource: Setting<Bool> = Setting(
     "keep_source", .flag, default: false,
     help: """
-      Applies policies to the original client of published ports, node ports and exports, not to \
-      the forwarding host. Both hosts must enable the key; `weft launch` does so on a new host.
+      Applies policies to the original client of published ports, node ports, exports and routed \
+      connections, not to the forwarding host. Both hosts must enable the key; `weft init`, `join` \
+      and `launch` do so on a new host.
       """)
 
   package let publishesForPeers: Setting<Bool> = Setting(

@@ -86,17 +86,34 @@ package struct LocalNetwork: Sendable {
 
   /// Whether the host's firewall chooses the replica for the host's connections to a service.
   package func balances(_ service: IPv4Address) -> Bool {
-    rules.hostFrontends.contains { $0.key.address == service }
+    translates(.host, to: service)
   }
 
-  /// Whether the host's firewall also chooses the replica for clients that route through the host.
-  package func forwards(_ service: IPv4Address) -> Bool {
-    rules.hostFrontends.contains { $0.key.address == service && !$0.isHostOnly }
+  /// Whether the host's firewall chooses the replica for clients that route through the host.
+  package func forwards(_ service: IPv4Address) -> Bool { translates(.routed, to: service) }
+
+  package func forwardsDockerBridges(to service: IPv4Address) -> Bool {
+    translates(.dockerBridges, to: service)
+  }
+
+  private func translates(_ clients: ServiceFrontend.Clients, to service: IPv4Address) -> Bool {
+    rules.hostFrontends.contains { $0.key.address == service && $0.clients.contains(clients) }
+  }
+
+  /// Returns the server's subnet, if the host has an address there that is no gateway.
+  package func unroutedSubnet(of server: IPv4Address) -> IPv4Prefix? {
+    guard let own = rules.exposure(to: server), !own.isGateway else { return nil }
+    return IPv4Prefix(own.prefix.network, clamping: own.prefix.length)
   }
 
   /// Whether the policies of a replica see the external clients that this host forwards.
   package func keepsSource(for replica: IPv4Address) -> Bool {
     rules.servers?.all.contains(replica) == true
+  }
+
+  /// Whether a container's replies to a routed client return through this host without a route.
+  package func hasReturnPath(from server: IPv4Address) -> Bool {
+    keepsSource(for: server) && rules.exposure(to: server)?.masquerades == true
   }
 
   package func isExposed(at address: IPv4Address) -> Bool {
@@ -134,9 +151,8 @@ package struct LocalNetwork: Sendable {
   /// Returns the source address with which a connection that this host routes from outside reaches
   /// a container, or nil if the host has no address in the container's subnet.
   package func source(routing client: IPv4Address, to server: IPv4Address) -> IPv4Address? {
-    exposure(to: server).map {
-      $0.masquerades && !rules.localPods.contains(server) ? $0.prefix.address : client
-    }
+    let isKept: Bool = rules.localPods.contains(server) || keepsSource(for: server)
+    return rules.exposure(to: server).map { $0.masquerades && !isKept ? $0.prefix.address : client }
   }
 
   /// Returns the targets of a port of this host, or nil if the port is not forwarded. `source` is
@@ -148,18 +164,12 @@ package struct LocalNetwork: Sendable {
       return nil
     }
     return found.targets.map { target in
-      let own: IPv4Prefix? = exposure(to: target.address)?.prefix
+      let own: IPv4Prefix? = rules.exposure(to: target.address)?.prefix
       let isOtherSubnet: Bool = separates(client) && own?.contains(client) != true
       let backends: Set<IPv4Address>? = isOtherSubnet ? rules.servers?.local : rules.servers?.all
       let keepsSource: Bool =
         backends?.contains(target.address) == true || found.keepsSource && !separates(client)
       return (target, keepsSource ? nil : (own ?? rules.exposures.first?.prefix)?.address)
-    }
-  }
-
-  private func exposure(to address: IPv4Address) -> FirewallRules.ExposedAddress? {
-    rules.exposures.filter { $0.prefix.contains(address) }.max {
-      $0.prefix.length < $1.prefix.length
     }
   }
 

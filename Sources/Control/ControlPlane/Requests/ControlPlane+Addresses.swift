@@ -157,9 +157,10 @@ extension ControlPlane {
       try self.dispatcher.expose(addresses)
       return AddressListValidator.arranged(wanted.addresses, found, as: arguments)
     }
-    if let isOn = request.masquerade, dispatcher.firewall != nil {
+    if request.isGateway || request.masquerade != nil, dispatcher.firewall != nil {
       try await changeFirewall { firewall, outbox in
-        firewall.setMasquerade(isOn, of: exposed, &outbox)
+        if let isOn = request.masquerade { firewall.setMasquerade(isOn, of: exposed, &outbox) }
+        if request.isGateway { firewall.setGateway(true, of: exposed, &outbox) }
       }
     }
     await awaitPacketFilter()
@@ -199,8 +200,12 @@ extension ControlPlane {
   }
 
   /// Removes the given overlay addresses from the host, or if empty all that nothing depends on.
-  /// Returns those removed.
+  /// Returns those removed. The addresses that then remain no longer route for other machines.
   package func hide(_ given: [IPv4Prefix]) async throws(ControlPlaneError) -> [IPv4Prefix] {
+    if given.isEmpty, dispatcher.firewall != nil {
+      let exposed: [IPv4Prefix] = dispatcher.hostPort.exposedAddresses
+      try await changeFirewall { $0.setGateway(false, of: exposed, &$1) }
+    }
     let addresses: [IPv4Prefix] = given.isEmpty ? dispatcher.dispensableHostAddresses : given
     guard !addresses.isEmpty else { return [] }
     let hidden = Result { () throws(ControlPlaneError) in try dispatcher.hide(addresses) }

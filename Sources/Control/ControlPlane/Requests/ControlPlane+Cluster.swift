@@ -196,8 +196,7 @@ extension ControlPlane {
   /// Assigns the host an address in a service's subnet. The status reports it as missing until
   /// then.
   func expose(forServicesIn subnet: IPv4Prefix) async {
-    do { _ = try await assignHostAddresses(ExposeHostRequest(addresses: [.subnet(subnet)])) } catch
-    {
+    do { _ = try await assignHostAddresses(.forOwnUse([.subnet(subnet)])) } catch {
       dependencies.logger.warning("not exposed", metadata: ["problem": "\(error)"])
     }
   }

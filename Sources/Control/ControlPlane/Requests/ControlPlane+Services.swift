@@ -23,7 +23,7 @@ extension ControlPlane {
     try dispatcher.cluster.balancer.checkRoom(for: service)
     try checkPortUnbound(port: service.port, isUDP: service.transport == .udp)
     if dispatcher.hostPort.exposedAddresses.isEmpty {
-      _ = try await assignHostAddresses(ExposeHostRequest())
+      _ = try await assignHostAddresses(.forOwnUse())
     }
     try await changeFirewall { (firewall, outbox) throws(ControlPlaneError) in
       try firewall.check(service)

@@ -14,9 +14,13 @@ package import Store
 
 /// The firewall settings that persist across restarts.
 package struct SavedFirewall {
+  static let gatewaysName: String = "addresses"
+
   var services: [String: PortForwardRequest] = [:]
   /// Keyed by host address. The default is to masquerade.
   var masquerades: [String: Bool] = [:]
+  /// The host addresses that route for other machines. Nil in a store from before version 0.5.0.
+  var gateways: Set<IPv4Address>?
   /// Keyed by container MAC address.
   var published: [String: PublishedPorts.Record] = [:]
 
@@ -26,6 +30,7 @@ package struct SavedFirewall {
     services = try stored.records(.service, from: path)
     masquerades = try stored.records(.masquerade, from: path)
     published = try stored.records(.publishedPorts, from: path)
+    gateways = try stored.records(.gateways, from: path)[Self.gatewaysName]
   }
 }
 
@@ -87,6 +92,7 @@ package final class FirewallController: Component {
     switch event {
     case .hostAddresses(let prefixes):
       setMasquerade(true, of: exposed.filter { !prefixes.contains($0) }, &outbox)
+      setGateway(false, of: exposed.filter { !prefixes.contains($0) }, &outbox)
       exposed = prefixes
     case .isolation(let rules): isolated = rules.subnets
     case .occupant(let port, let occupant):
@@ -179,10 +185,16 @@ package final class FirewallController: Component {
     (rules.nameServer, rules.bridgesResolver) = (nameServer, bridgesResolver)
     guard !exposed.isEmpty else { return rules }
     rules.exposures = exposed.map {
-      FirewallRules.ExposedAddress($0, masquerades: wanted.masquerades["\($0.address)"] ?? true)
+      FirewallRules.ExposedAddress(
+        $0, masquerades: wanted.masquerades["\($0.address)"] ?? true,
+        isGateway: wanted.gateways?.contains($0.address) == true)
     }
     (rules.unrouted, rules.prefix) = (isolated, prefix)
-    rules.hostFrontends = hostFrontends
+    // Destination NAT would admit routed clients where the host is no gateway.
+    rules.hostFrontends = hostFrontends.removing { [rules] frontend in
+      let exposure = frontend.key.address.flatMap(rules.exposure(to:))
+      return exposure?.isGateway == true && exposure?.masquerades == true ? [] : .routed
+    }
     rules.publications = published.publications(from: exposed)
     (rules.localPods, rules.servers) = (pods.wanted, servers)
     rules.redirections = services.map { report in
@@ -203,6 +215,24 @@ package final class FirewallController: Component {
       wanted.masquerades[name] = value
       outbox.save([StoreChange(.masquerade, name, value)])
     }
+  }
+
+  /// Sets whether host addresses route for other machines, effective at the next sync.
+  package func setGateway(_ isOn: Bool, of prefixes: [IPv4Prefix], _ outbox: inout EventOutbox) {
+    guard let before: Set<IPv4Address> = wanted.gateways else { return }
+    let addresses: [IPv4Address] = prefixes.map(\.address)
+    saveGateways(isOn ? before.union(addresses) : before.subtracting(addresses), &outbox)
+  }
+
+  /// Takes these addresses as the gateways, unless the store already lists them.
+  package func assumeGateways(_ prefixes: [IPv4Prefix], _ outbox: inout EventOutbox) {
+    if wanted.gateways == nil { saveGateways(Set(prefixes.map(\.address)), &outbox) }
+  }
+
+  private func saveGateways(_ addresses: Set<IPv4Address>, _ outbox: inout EventOutbox) {
+    guard addresses != wanted.gateways else { return }
+    wanted.gateways = addresses
+    outbox.save([StoreChange(.gateways, SavedFirewall.gatewaysName, addresses.sorted())])
   }
 
   /// Throws if a service conflicts with another or exceeds the limit. An identical one is accepted.
@@ -282,6 +312,13 @@ extension FirewallController {
 
   /// Whether a sync is in progress.
   package var isChecking: Bool { openCount > 0 }
+
+  /// The subnets into which other machines may route.
+  package var gatewaySubnets: [IPv4Prefix] {
+    exposed.filter { wanted.gateways?.contains($0.address) == true }.map {
+      IPv4Prefix($0.network, clamping: $0.length)
+    }
+  }
 
   package var currentRules: FirewallRules { rules }
 

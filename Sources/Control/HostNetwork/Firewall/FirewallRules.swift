@@ -11,10 +11,13 @@ package struct FirewallRules: Equatable, Sendable {
     package let prefix: IPv4Prefix
     /// Whether traffic routed into or out of the subnet by this host is masqueraded.
     package let masquerades: Bool
+    /// Whether other machines may route into the subnet. Otherwise they reach only forwarded ports.
+    package let isGateway: Bool
 
-    package init(_ prefix: IPv4Prefix, masquerades: Bool) {
+    package init(_ prefix: IPv4Prefix, masquerades: Bool, isGateway: Bool = true) {
       self.prefix = prefix
       self.masquerades = masquerades
+      self.isGateway = isGateway
     }
   }
 
@@ -100,6 +103,18 @@ package struct FirewallRules: Equatable, Sendable {
     }
   }
 
+  /// The host address that serves a destination: the one with the longest prefix.
+  package func exposure(to address: IPv4Address) -> ExposedAddress? {
+    orderedExposures.first { $0.prefix.contains(address) }
+  }
+
+  /// Longest prefix first, and gateways before other addresses of the same length.
+  private var orderedExposures: [ExposedAddress] {
+    (exposures.filter(\.isGateway) + exposures.filter { !$0.isGateway }).sorted {
+      $0.prefix.length > $1.prefix.length
+    }
+  }
+
   static func dockerBridges(among links: [Link]) -> [String] {
     links.map(\.name).sorted().filter(isDockerBridge)
   }
@@ -111,6 +126,11 @@ package struct FirewallRules: Equatable, Sendable {
   }
 
   private static let defaultBridges: [String] = ["docker0", "docker_gwbridge"]
+
+  /// One match for each name, because nft 1.0.6 cannot list a set of wildcards.
+  static var fromDockerBridges: [NFTStatement] {
+    (defaultBridges + ["br-*"]).map { .match(.inputInterface, .name($0)) }
+  }
 }
 
 // MARK: - nftables rules
@@ -183,6 +203,7 @@ extension FirewallRules {
       NFTChain(
         "refused_input", .filter(.input, priority: 0),
         rules: hostFrontends.replaceProxy ? hostFrontends.inputRefusals : []),
+      NFTChain("own_addresses", .filter(.input, priority: 0), rules: ownAddressGuard),
       // A client following an ICMP redirect would bypass NAT, and the sysctl cannot disable
       // redirects for one interface alone.
       NFTChain(
@@ -278,7 +299,7 @@ extension FirewallRules {
   private static let keep: NFTStatement = .snat(.field(.source))
   private static let toPod: NFTStatement = .lookup([.destination], in: "pods")
   private static let toServer = NFTRule(
-    .wasDNATed, .toOverlay, .lookup([.destination, .destination], in: "servers"),
+    .toOverlay, .lookup([.destination, .destination], in: "servers"),
     .lookup([.source, .destination], in: "servers", negated: true))
 
   private func isUnrouted(_ field: NFTField, negated: Bool = false) -> NFTStatement {
@@ -287,12 +308,20 @@ extension FirewallRules {
 
   /// Sets a DSCP mark on connections for which the backend's port must record a return path.
   ///
-  /// Backends whose default route is this host need none. Clients from other subnets are excluded
-  /// for remote backends, whose isolation would drop them.
+  /// Backends whose default route is this host need none, nor do clients that are routed without
+  /// masquerading. Clients from other subnets are excluded for remote backends, whose isolation
+  /// would drop them.
   private var toServers: [NFTRule] {
     guard servers != nil else { return [] }
     let mark: NFTStatement = .setDSCP(FilterTables.returnCodepoint)
     var rules: [NFTRule] = [.fromOutside.then(Self.toPod, .return)] + publicationExemptions
+    for (index, one) in orderedExposures.enumerated() where !one.masquerades {
+      let nested: [NFTStatement] = orderedExposures[..<index].filter(\.masquerades).map {
+        .match(.destination, not: $0.subnet)
+      }
+      let routed: NFTRule = .fromOutside.then(.wasNotDNATed, .match(.destination, one.subnet))
+      rules.append(nested.reduce(routed) { $0.then($1) }.then(.return))
+    }
     rules.append(NFTRule(.lookup([.destination], in: "local_servers"), mark, .return))
     rules += exposures.map {
       NFTRule(.match(.source, $0.subnet), .match(.destination, $0.subnet), mark, .return)
@@ -320,8 +349,7 @@ extension FirewallRules {
   /// The forward chain. Traffic between Docker bridges and the overlay is limited to services and
   /// published ports.
   ///
-  /// Outgoing bridges are matched by exact name, because the host's uplink may be `br-ex`. Each has
-  /// its own rule, because nft 1.0.6 cannot list a set of wildcards.
+  /// Outgoing bridges are matched by exact name, because the host's uplink may be `br-ex`.
   private var forwarded: [NFTRule] {
     // Mark every UDP packet, as the flow may have moved between hosts, unless it already has a
     // DSCP.
@@ -332,9 +360,7 @@ extension FirewallRules {
     var rules: [NFTRule] =
       servers == nil ? [] : marked.map { $0.then(all: Self.toServer).then(.jump("to_servers")) }
     rules += [NFTRule(.state([.established, .related]), .accept), NFTRule(.wasDNATed, .accept)]
-    for bridge in Self.defaultBridges + ["br-*"] {
-      rules.append(NFTRule(.match(.inputInterface, .name(bridge)), .toOverlay, .drop))
-    }
+    rules += Self.fromDockerBridges.map { NFTRule($0, .toOverlay, .drop) }
     for bridge in Self.defaultBridges + dockerBridges.filter({ !Self.defaultBridges.contains($0) })
     {
       rules.append(NFTRule(.fromOverlay, .match(.outputInterface, .name(bridge)), .drop))
@@ -343,7 +369,29 @@ extension FirewallRules {
       rules.append(
         NFTRule(.fromOverlay, .toOverlay, isUnrouted(.source), isUnrouted(.destination), .drop))
     }
-    return rules + hostFrontends.refusals
+    return rules + hostFrontends.refusals + inboundRouting
+  }
+
+  /// Closes the addresses that are no gateways to other machines: the DNS server listens there.
+  private var ownAddressGuard: [NFTRule] {
+    let own: [IPv4Address] = exposures.filter { !$0.isGateway }.map(\.prefix.address)
+    guard !own.isEmpty else { return [] }
+    let inner: [String] = [Self.interface, "lo"] + Self.defaultBridges + dockerBridges
+    return [
+      NFTRule(
+        .to(own), .state([.new]),
+        .matchAny(.inputInterface, Set(inner).sorted().map(NFTValue.name), negated: true), .drop)
+    ]
+  }
+
+  /// Drops what other machines route into the overlay, except into the subnets of gateways.
+  private var inboundRouting: [NFTRule] {
+    let inbound = NFTRule(.match(.inputInterface, not: .name(Self.interface)), .toOverlay)
+    guard exposures.contains(where: \.isGateway) else { return [inbound.then(.drop)] }
+    guard exposures.contains(where: { !$0.isGateway }) else { return [] }
+    return orderedExposures.map {
+      inbound.then(.match(.destination, $0.subnet), $0.isGateway ? .accept : .drop)
+    }
   }
 
   private func destinations(from overlay: NFTStatement?) -> [NFTRule] {
@@ -366,9 +414,9 @@ extension FirewallRules {
         .wasDNATed, .to($0.targets), $0.transport, .match(.destinationPort, .port($0.targetPort)))
     }
     redirected += hostFrontends.entered + publications.filter { !$0.keepsSource }.map(\.entered)
-    // Longest prefix first: a container can reach only the host address in its own subnet, and
-    // `masquerade` picks the first that matches.
-    let ordered = exposures.sorted { $0.prefix.length > $1.prefix.length }
+    // A container can reach only the host address in its own subnet, and `masquerade` picks the
+    // first that matches.
+    let ordered: [ExposedAddress] = orderedExposures
     var rules: [NFTRule] = [NFTRule(.match(.destination, .multicast), .return)] + keptSources
     for one in ordered {
       let inwards = NFTRule(.toOverlay, .match(.destination, one.subnet))

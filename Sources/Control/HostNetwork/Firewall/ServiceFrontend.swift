@@ -37,6 +37,20 @@ package struct ServiceFrontend: Equatable, Sendable {
     }
   }
 
+  /// Whose connections nftables translates. The switch balances the others.
+  package struct Clients: OptionSet, Sendable {
+    package let rawValue: UInt8
+
+    package init(rawValue: UInt8) { self.rawValue = rawValue }
+
+    /// The host's own processes, over IPv4.
+    package static let host = Self(rawValue: 1)
+    /// What the host routes, other than from Docker's bridges.
+    package static let routed = Self(rawValue: 2)
+    package static let dockerBridges = Self(rawValue: 4)
+    package static let all: Self = [.host, .routed, .dockerBridges]
+  }
+
   /// Session affinity: pins each client address to one backend.
   package struct Affinity: Equatable, Sendable {
     /// Frontends in the same group share their affinity entries.
@@ -64,8 +78,7 @@ package struct ServiceFrontend: Equatable, Sendable {
   package var sources: [IPv4Prefix] = []
   /// Whether to drop rather than reject connections when there is no backend.
   package var isSilent: Bool = false
-  /// Whether only the host's own connections over IPv4 are translated.
-  package var isHostOnly: Bool = false
+  package var clients: Clients = .all
   /// Whether this is a Kubernetes frontend, which takes its port even if a process listens there.
   package var isOfKubernetes: Bool = false
   /// Set for a Kubernetes IPv6 frontend; see `Frontend.ipv6`. Non-Kubernetes frontends are
@@ -86,6 +99,18 @@ package struct ServiceFrontend: Equatable, Sendable {
   /// Whether an existing flow to this backend is still valid.
   func leads(to target: SocketAddress) -> Bool {
     targets[target] != nil || localTargets?[target] != nil || keepers.contains(target)
+  }
+}
+
+extension [ServiceFrontend] {
+  /// Leaves some clients to the switch, for the frontends that do not serve all clients.
+  package func removing(_ unserved: (ServiceFrontend) -> ServiceFrontend.Clients) -> Self {
+    guard contains(where: { $0.clients != .all }) else { return self }
+    return compactMap { original in
+      var frontend: ServiceFrontend = original
+      if frontend.clients != .all { frontend.clients.subtract(unserved(original)) }
+      return frontend.clients.isEmpty ? nil : frontend
+    }
   }
 }
 
@@ -141,11 +166,11 @@ extension ServiceFrontend {
   /// The names of the session affinity sets, one per backend.
   var clientSets: Set<String> {
     guard affinity != nil else { return [] }
-    return Set((Array(targets.keys) + Array((localTargets ?? [:]).keys)).compactMap(clients))
+    return Set((Array(targets.keys) + Array((localTargets ?? [:]).keys)).compactMap(affinitySet))
   }
 
   var chain: NFTChain {
-    var rules: [NFTRule] = isHostOnly ? [NFTRule(.match(.sourceType, not: .local), .return)] : []
+    var rules: [NFTRule] = otherClients.map { NFTRule($0, .return) }
     let subnets: [NFTValue] = sources.map(NFTValue.prefix) + ipv6Sources.map(NFTValue.prefix6)
     if !subnets.isEmpty { rules.append(NFTRule(.matchAny(.source, subnets, negated: true), .drop)) }
     if let localTargets, !targets.isEmpty {
@@ -156,7 +181,13 @@ extension ServiceFrontend {
     return NFTChain(key.name, rules: rules)
   }
 
-  private func clients(of target: SocketAddress) -> String? {
+  private var otherClients: [NFTStatement] {
+    guard clients.contains(.routed) else { return [.match(.sourceType, not: .local)] }
+    return (clients.contains(.host) ? [] : [.match(.sourceType, .local)])
+      + (clients.contains(.dockerBridges) ? [] : FirewallRules.fromDockerBridges)
+  }
+
+  private func affinitySet(of target: SocketAddress) -> String? {
     affinity.map { "\(Self.clientsPrefix)\($0.group.name)_\(target.address)_\(target.port)" }
   }
 
@@ -173,7 +204,7 @@ extension ServiceFrontend {
         .value(.address(target.address)), port: .value(.port(target.port)))
       rest -= Int(weight)
       plain.append(start.then(share, dnat))
-      guard let affinity, let set = clients(of: target) else { continue }
+      guard let affinity, let set = affinitySet(of: target) else { continue }
       let update: NFTStatement = .update(set: set, .source, seconds: affinity.seconds)
       kept.append(start.then(.lookup([.source], in: set), update, dnat))
       chosen.append(start.then(share, update, dnat))

@@ -369,5 +369,10 @@ package final class NetworkController: Component {
     table.networks.map(\.report).sorted { $0.name < $1.name }
   }
 
+  /// The subnets that any host has claimed, known as soon as the store is read.
+  package var claimedSubnets: [IPv4Prefix] {
+    ([own] + others.values).flatMap(\.claims).map(\.subnet)
+  }
+
   package var problems: [String] { table.problems }
 }

@@ -5,7 +5,9 @@ package import Inet
 extension API {
   package static let expose = APIRequest<ExposeHostRequest, AddressOwnerReport>(
     .post, "/expose", input: .json { try $0.check() }, output: .json, traits: [.cancellable],
-    summary: "Gives the host addresses on the overlay, and returns them.")
+    summary:
+      "Gives the host addresses on the overlay, and returns them. Unless `gateway` is false, other "
+      + "machines may then route through the host.")
 
   package static let hide = APIRequest<UnexposeHostRequest, AddressOwnerReport>(
     .delete, "/expose", input: .json { try $0.check() }, output: .json,

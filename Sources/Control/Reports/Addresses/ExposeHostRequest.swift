@@ -11,6 +11,11 @@ package struct ExposeHostRequest: StrictRequest {
   /// Whether to masquerade traffic forwarded to and from the exposed subnets. Nil keeps the current
   /// setting, initially true.
   package var masquerade: Bool?
+  /// Nil stands for true, and is not encoded, so that older daemons accept the request.
+  private var gateway: Bool?
+
+  /// Whether other machines may route into the subnets. False keeps the current setting.
+  package var isGateway: Bool { gateway ?? true }
 
   package init(addresses: [AddressArgument] = [], hostname: String? = nil, masquerade: Bool? = nil)
   {
@@ -19,14 +24,22 @@ package struct ExposeHostRequest: StrictRequest {
     self.masquerade = masquerade
   }
 
+  /// Asks for addresses that Weft itself needs: for published ports, DNS or containers' way out.
+  package static func forOwnUse(_ addresses: [AddressArgument] = []) -> Self {
+    var request = Self(addresses: addresses)
+    request.gateway = false
+    return request
+  }
+
   package static let fields = [
     (name: "addresses", accepted: AttachRequest.accepted("addresses")),
     (name: "hostname", accepted: DNSRecordRequest.accepted("hostname")),
     (name: "masquerade", accepted: "true or false"),
+    (name: "gateway", accepted: "true or false"),
   ]
 
   private enum CodingKeys: String, CodingKey {
-    case addresses, hostname, masquerade
+    case addresses, hostname, masquerade, gateway
   }
 
   package init(from decoder: any Decoder) throws {
@@ -35,6 +48,7 @@ package struct ExposeHostRequest: StrictRequest {
     addresses = try container.decodeIfPresent([AddressArgument].self, forKey: .addresses) ?? []
     hostname = try container.decodeIfPresent(String.self, forKey: .hostname)
     masquerade = try container.decodeIfPresent(Bool.self, forKey: .masquerade)
+    gateway = try container.decodeIfPresent(Bool.self, forKey: .gateway)
   }
 
   package func check() throws(RequestValidationError) {

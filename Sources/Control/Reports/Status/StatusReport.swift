@@ -36,6 +36,8 @@ package struct StatusReport: Codable, Sendable, Equatable {
   package var fastPath: FastPathReport?
   /// Whether Docker integration is enabled; nil from older daemons.
   package var docker: Bool?
+  /// The subnets into which this host routes for other machines; nil if there are none.
+  package var gateways: [IPv4Prefix]?
   package var losses: ResourceLossReport
   package var frames: FrameAccountingReport
   /// All drop reasons, including those with a zero count.
@@ -71,7 +73,7 @@ package struct StatusReport: Codable, Sendable, Equatable {
 
   private enum CodingKeys: String, CodingKey {
     case version, problems, underlay, workers, ports, endpoints, macs, budget, mesh, nat
-    case allocation, names, losses, frames, drops, tables, filter, cluster, docker
+    case allocation, names, losses, frames, drops, tables, filter, cluster, docker, gateways
     case fastPath = "fast_path"
     case hostName = "host_name"
     case uptimeSeconds = "uptime_seconds"

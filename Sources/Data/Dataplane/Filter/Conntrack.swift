@@ -269,13 +269,13 @@ struct Conntrack: BitwiseCopyable {
   ) -> ConntrackEntry? {
     guard let holder = holder(of: key) else { return nil }
     let flags = tables.stamp(of: port) | Flag.passes(.egress) | Flag.translated
-    let isKept = client == key.remote.address
+    let keepsPort: Bool = client == key.remote.address || !key.hasTranslatablePorts
     for turn in 0..<(key.hasTranslatablePorts ? Self.portTryCount : 1) {
       // Stay below the gateway's ephemeral port range.
       let other = 1024 &+ UInt16(key.hash(seed: turn) >> 49) % (32_768 - 1024)
       let seen = ConnectionKey(
         local: key.local,
-        remote: isKept && turn == 0 ? key.remote : SocketAddress(client, port: other),
+        remote: SocketAddress(client, port: keepsPort && turn == 0 ? key.remote.port : other),
         transport: key.transport)
       let answers = ConntrackEntry(seen, as: key, flags: flags, receiver: gateway)
       guard connections.rival(of: answers) == nil else { continue }

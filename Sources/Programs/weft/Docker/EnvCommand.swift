@@ -113,7 +113,7 @@ struct EnvCommand: ParsableCommand {
     after["default-runtime"] = .text(Self.name)
     try check(after, beside: status)
     guard let server else { return after }
-    _ = try daemon.call(API.expose, ExposeHostRequest())
+    _ = try daemon.call(API.expose, ExposeHostRequest.forOwnUse())
     try write(.object(["dns": server]), to: receipt)
     return after
   }

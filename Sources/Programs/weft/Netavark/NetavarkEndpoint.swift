@@ -132,7 +132,7 @@ struct NetavarkEndpoint {
   }
 
   private func expose(_ addresses: [AddressArgument]) throws -> IPv4Address? {
-    try client.call(API.expose, ExposeHostRequest(addresses: addresses)).addresses.first?.address
+    try client.call(API.expose, ExposeHostRequest.forOwnUse(addresses)).addresses.first?.address
   }
 
   /// Returns the container's static addresses in the subnet, or else a dynamic one.

@@ -391,7 +391,7 @@ public struct FilterTables: BitwiseCopyable, Sendable {
     let (network, mask) = pair(server)
     if Int(key.remote.address.bits) & mask == network { return key.remote.address }
     let list = place(of: Self.key(ofGateway: gateway))
-    guard list != 0, key.hasTranslatablePorts else { return nil }
+    guard list != 0 else { return nil }
     for index in 0..<pair(list).1 {
       let address = pair(list &+ 1 &+ index).1
       if address & mask == network { return IPv4Address(bits: UInt32(truncatingIfNeeded: address)) }
