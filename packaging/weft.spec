@@ -48,7 +48,7 @@ if [ "$1" = 1 ]; then
   if [ ! -e /etc/weft/weft.toml ]; then
     install -D -m 644 /usr/share/weft/weft.toml /etc/weft/weft.toml
   fi
-  echo "Start Weft by 'weft launch', or join another host by 'weft launch HOST'."
+  echo "Create a cluster with 'weft init', or join one with 'weft join'."
 elif [ -d /run/systemd/system ] && systemctl --quiet is-active weft.service; then
   /usr/share/weft/upgrade /usr || :
 elif [ -S /run/weft/weft.sock ]; then

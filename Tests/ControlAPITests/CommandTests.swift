@@ -233,10 +233,11 @@ import Testing
     ] {
       let outcome = try await Self.run(arguments, socket: "/nonexistent/weft.sock")
       #expect(outcome.code == 69 && outcome.output == "")
+      // The command in between depends on this machine's /etc/weft.
       #expect(
-        outcome.errors
-          == "weft: weftd does not answer on /nonexistent/weft.sock: run 'weft launch', or "
-          + "give --socket or WEFT_SOCKET\n")
+        outcome.errors.hasPrefix(
+          "weft: weftd does not answer on /nonexistent/weft.sock: run 'weft "))
+      #expect(outcome.errors.hasSuffix("', or give --socket or WEFT_SOCKET\n"))
     }
   }
 

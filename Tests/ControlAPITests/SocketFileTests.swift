@@ -187,6 +187,6 @@ import Testing
     }
     #expect(
       "\(ControlClientError.notRunning(path: "/s"))"
-        == "weftd does not answer on /s: run 'weft launch', or give --socket or WEFT_SOCKET")
+        == "weftd does not answer on /s: start Weft on this host, or give --socket or WEFT_SOCKET")
   }
 }

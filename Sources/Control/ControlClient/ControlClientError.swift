@@ -15,10 +15,14 @@ package enum ControlClientError: Error, Equatable, Sendable, CustomStringConvert
   /// The connection failed or the response was malformed.
   case broken(path: String, reason: String)
 
+  package static func notRunningMessage(_ path: String, advice: String) -> String {
+    "weftd does not answer on \(path): \(advice), or give --socket or WEFT_SOCKET"
+  }
+
   package var description: String {
     switch self {
     case .notRunning(let path):
-      "weftd does not answer on \(path): run 'weft launch', or give --socket or WEFT_SOCKET"
+      Self.notRunningMessage(path, advice: "start Weft on this host")
     case .permissionDenied(let path):
       "no permission to open \(path): run as root"
     case .unusablePath(let path):

@@ -6,6 +6,7 @@ internal import FoundationEssentials
 package import HostNetwork
 internal import Inet
 internal import Membership
+internal import Reports
 internal import TOML
 internal import Tuning
 
@@ -38,13 +39,30 @@ package struct ConfigurationLoader: Sendable {
     // A killed daemon's tunnel sockets linger until the new daemon closes them.
     let hasLeftovers: Bool = ports.isEmpty && facts.interfaces.contains("weft-gate")
     facts.udpReceivers.removeAll { isServed || hasLeftovers || ports.contains($0.port) }
+    let configuration: Configuration
     do {
-      return try Configuration.load(
+      configuration = try Configuration.load(
         path: path, against: facts, environment: ProcessInfo.processInfo.environment, waits: waits
       ) { try KeyDirectory($0)?.check(configuredName: $0.name).values ?? [:] }
     } catch {
       throw DaemonError(.configuration, "\(error)")
     }
+    try checkNotOpened(configuration)
+    return configuration
+  }
+
+  /// Refuses an open mesh beside a member's keys, as after the file was lost or reinstalled.
+  private func checkNotOpened(_ configuration: Configuration) throws(DaemonError) {
+    let keys: String = URL(filePath: path).deletingLastPathComponent().path + "/keys"
+    guard configuration.hasMesh, !configuration.mesh.isEncrypted,
+      !configuration.mesh.acceptsOpenPeers,
+      FileManager.default.fileExists(atPath: "\(keys)/\(KeyFiles.membership)")
+    else { return }
+    throw DaemonError(
+      .configuration,
+      "\(path): this host is a member of a cluster, but the file names no keys, so any host could "
+        + "connect: restore the host's own file, or run 'weft launch --force' to write one with "
+        + "the keys in \(keys); for an open mesh, set mesh.accept_open_peers = true")
   }
 }
 

@@ -68,7 +68,12 @@ struct APIClientOptions: ParsableArguments {
 enum ErrorReporter {
   /// Prints the error and returns an exit code for the caller to throw.
   static func exit(_ error: ControlClientError) -> ExitCode {
-    StandardError.write(TerminalSanitiser.line("weft: \(error)"))
+    var message: String = "\(error)"
+    if case .notRunning(let path) = error {
+      message = ControlClientError.notRunningMessage(
+        path, advice: "run \(InstalledHost.current.startCommand)")
+    }
+    StandardError.write(TerminalSanitiser.line("weft: \(message)"))
     return code(error)
   }
 

@@ -55,7 +55,7 @@ enum DockerProxyShellCommands {
         advice = "run 'weft launch' as root"
       }
     } else {
-      advice = "run 'weft launch' first"
+      advice = "run \(InstalledHost(file: file).startCommand) first"
     }
     StandardError.write(
       "weft: the Docker proxy is not running, so containers will not join the overlay: \(advice)")

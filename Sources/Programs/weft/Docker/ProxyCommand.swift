@@ -39,7 +39,8 @@ struct ProxyCommand: ParsableCommand {
   func run() throws {
     try LaunchFailure.reportingErrors {
       guard let file = try GeneratedConfigFile.read(config) else {
-        throw LaunchFailure("there is no \(config): run 'weft launch', or give --config")
+        throw LaunchFailure(
+          "there is no \(config): run \(InstalledHost.current.startCommand), or give --config")
       }
       guard let settings = file.proxySettings else {
         return print("the proxy is disabled in \(config)")

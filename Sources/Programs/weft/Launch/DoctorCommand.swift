@@ -108,19 +108,27 @@ struct DoctorCommand: ParsableCommand {
       return try errand.answer(about: config ?? GeneratedConfigFile.path)
     }
     let interface: String? = UnderlayDetection.interface(towards: [], isQuiet: true)
-    let first = GeneratedConfigFile(
-      [.text("underlay", "interface", interface)].compactMap { $0 })
+    let host = InstalledHost(file: file)
+    let entries: [GeneratedConfigFile.Entry?] = [
+      .text("underlay", "interface", interface),
+      .text("mesh", "keys_directory", host.isMember ? host.keysDirectory : nil),
+    ]
+    let first = GeneratedConfigFile(entries.compactMap(\.self))
     let found: [HostCheckResult] = try errand.answer(about: Array(first.text.utf8))
-    return found.map {
-      $0.check == .configuration && $0.level == .ok
-        ? HostCheckResult(.configuration, .ok, "as 'weft launch' would write it") : $0
-    }
+    let summary: HostCheckResult =
+      host.isMember
+      ? HostCheckResult(
+        .configuration, .problem, "this member of a cluster has lost its configuration",
+        advice: "restore \(GeneratedConfigFile.path), or run: weft stop; weft launch")
+      : HostCheckResult(.configuration, .ok, "the defaults for this host")
+    return found.map { $0.check == .configuration && $0.level == .ok ? summary : $0 }
   }
 
   private func ofDaemon(_ client: HostClient) -> [HostCheckResult] {
     guard client.isServed() else {
       let text: String = "weftd is not running, so the paths to peers are not measured"
-      return [HostCheckResult(.daemon, .note, text, advice: "run: weft launch")]
+      let advice: String = "run \(InstalledHost.current.startCommand)"
+      return [HostCheckResult(.daemon, .note, text, advice: advice)]
     }
     let status: StatusReport
     do { status = try client.call(API.status) } catch {

@@ -21,7 +21,8 @@ struct LaunchCommand: ParsableCommand {
       systemd, enables and starts weft.service. Accepts the flags of 'weave launch'.
 
       The mesh is open, or protected by a shared password. For a new cluster, prefer 'weft init', \
-      which gives each host a key.
+      which gives each host a key. A host that has a key always uses it, even if its \
+      configuration was lost.
 
       Without peers or settings, the existing configuration is used. With any, the file is \
       regenerated and only the password and the keys are kept. Replacing a file that you have \
@@ -118,7 +119,8 @@ struct LaunchCommand: ParsableCommand {
     }
     var all =
       settings + (try options.docker()) + mesh(peers, isEncrypted: password != nil, old: old)
-    all += options.firewall(after: old)
+    let isRestored: Bool = InstalledHost(file: old).hasLostConfiguration
+    all += options.firewall(after: isRestored ? nil : old)
     if options.interface == nil {
       let hosts = (resume ? old?.peers ?? [] : peers).map(\.host)
       let found = UnderlayDetection.interface(towards: options.host.map { [$0] } ?? hosts)
@@ -140,7 +142,23 @@ struct LaunchCommand: ParsableCommand {
       return try start(old, draft: nil)
     }
     let draft = StagedConfiguration(file: file, password: password, old: old)
+    if isRestored { explainRestoration() }
     try start(file, draft: draft.changesSomething ? draft : nil, move: move)
+  }
+
+  private func explainRestoration() {
+    print(
+      """
+      This host has lost its configuration, but is a member of a cluster. It starts with its key
+      and the cluster's settings; flags that only this host had must be given again.
+      """)
+    guard options.password == nil, options.passwordFile == nil else { return }
+    let path: String = StagedConfiguration.passwordPath
+    print(
+      "If some peers have no key yet, run 'weft stop', "
+        + (FileManager.default.fileExists(atPath: path)
+          ? "and launch again with --password-file \(path)."
+          : "set mesh.accept_open_peers in the new file, and launch again."))
   }
 
   /// Looks for a stopped Weave Net to migrate, on the first launch or with `--weave-data`.
@@ -150,7 +168,7 @@ struct LaunchCommand: ParsableCommand {
     guard !noWeave || weaveData == nil else {
       throw ValidationError("give only one of --weave-data and --no-weave")
     }
-    let isFirst = old?.isPackageDefault != false
+    let isFirst = old?.isPackageDefault != false && !InstalledHost(file: old).isMember
     // Without the migrated configuration, weftd would run those containers without the password.
     if WeaveMigration.hasBegun, isFirst {
       throw LaunchFailure(
@@ -172,13 +190,12 @@ struct LaunchCommand: ParsableCommand {
     let peers = (resume ? old?.peers ?? [] : []) + peers
     // Omitting the password flag must not disable encryption.
     let kept = options.noPassword ? nil : old?.texts(of: "mesh.password_file").first
-    // Nor must it open a member's mesh. After a reset, the host is no member.
-    let keys: String = old?.texts(of: "mesh.keys_directory").first ?? KeyFiles.defaultDirectory
-    let isMember: Bool = FileManager.default.fileExists(atPath: "\(keys)/\(KeyFiles.membership)")
+    // Nor must it, or a lost file, open a member's mesh.
+    let host = InstalledHost(file: old)
     let acceptsOpenPeers: String? = old?.texts(of: "mesh.accept_open_peers").first
     return [
-      .text("mesh", "keys_directory", isMember && old?.usesKeys == true ? keys : nil),
-      .plain("mesh", "accept_open_peers", isMember ? acceptsOpenPeers : nil),
+      .text("mesh", "keys_directory", host.isMember ? host.keysDirectory : nil),
+      .plain("mesh", "accept_open_peers", host.isMember ? acceptsOpenPeers : nil),
       .list("mesh", "peers", peers.isEmpty ? nil : peers.map(\.description)),
       .text("mesh", "password_file", isEncrypted ? StagedConfiguration.passwordPath : kept),
     ].compactMap { $0 }

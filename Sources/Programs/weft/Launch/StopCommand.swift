@@ -55,7 +55,7 @@ struct StopCommand: ParsableCommand {
       guard !toWeave else { return try giveBack() }
       print(
         didRun
-          ? "Weft has stopped; \(startCommand) starts it again."
+          ? "Weft has stopped; \(InstalledHost.current.startCommand) starts it again."
           : "Weft is not running; nothing is forwarded any more.")
       if path == own, LaunchOptions.variable("DOCKER_HOST") == DockerProxyLauncher.address {
         StandardError.write(
@@ -75,14 +75,6 @@ struct StopCommand: ParsableCommand {
     for message in docker.disconnectContainers(fromDriver: file.dockerDriver) {
       StandardError.write("weft: \(message)")
     }
-  }
-
-  /// After a reset, a configuration with keys cannot start until the host has a new certificate.
-  private var startCommand: String {
-    guard let keys = (try? GeneratedConfigFile.read())?.texts(of: "mesh.keys_directory").first,
-      !FileManager.default.fileExists(atPath: "\(keys)/\(KeyFiles.membership)")
-    else { return "'weft launch'" }
-    return "'weft join' or 'weft init'"
   }
 
   /// Rolls back to Weave Net and removes the configuration, so that the next launch migrates again.

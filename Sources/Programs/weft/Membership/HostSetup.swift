@@ -35,15 +35,11 @@ struct HostSetup {
     }
   }
 
-  private var directory: String {
-    file?.texts(of: "mesh.keys_directory").first ?? KeyFiles.defaultDirectory
-  }
+  private var directory: String { InstalledHost(file: file).keysDirectory }
 
   var membership: MembershipReport? { (try? service.client.call(API.status))?.mesh?.membership }
 
-  var hasCertificate: Bool {
-    FileManager.default.fileExists(atPath: "\(directory)/\(KeyFiles.membership)")
-  }
+  var hasCertificate: Bool { InstalledHost(file: file).isMember }
 
   /// Whether a reload can add keys, which needs a running daemon that has only a password.
   private var canReload: Bool { status?.mesh?.encrypted == true && status?.mesh?.membership == nil }
