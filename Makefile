@@ -3,7 +3,7 @@
 # The usual targets; what they do is in .ci/run, so that CI and people run the same.
 
 .PHONY: help build quick test check demo bench soak chaos install uninstall deb rpm tarball image
-.PHONY: manifests plugin clean soak-parts bench-clients
+.PHONY: manifests plugin clean soak-night soak-parts bench-clients
 
 help: ## list the targets
 	@sed -nE 's/^([a-z-]+):.*## (.*)/  make \1\t\2/p' Makefile
@@ -15,9 +15,9 @@ quick: ## linters, house rules and unit tests for what has changed
 	@.ci/run lint tidy changed
 
 test: ## linters and tests; the last line counts them
-	@.ci/run install format bpf build clients $(AFTER_CLIENTS) compile test bench $(AFTER_TESTS)
+	@.ci/run install format bpf build clients compile test bench
 
-check: ## all that CI runs: make test, Debian's own kernel, sanitizers, make demo
+check: ## all that CI runs: make test and make demo
 	@.ci/run
 
 demo: ## two hosts with two containers each, on this machine
@@ -29,13 +29,14 @@ bench: build ## measure this machine: .build/bench.html and docs/reference/perfo
 	@.build/release/pktbench report .build/bench.json --svg docs/reference/performance.svg \
 		--markdown docs/reference/performance.md README.md
 
-bench-clients: build ## hold NAT paths, egress by name and queries to their speed targets
-	@WEFT_SOAK=1 .ci/run install
-	@status=0; for client in nat closed-udp egress queries; do \
-		Tests/Clients/$$client speed || status=1; done; exit $$status
+bench-clients: ## hold restarts, NAT paths, queries, the proxy and more to their speed targets
+	@.ci/run install:soak speed
 
-soak: ## make check with full counts, the fuzzer, all real clients and the package
+soak: ## required for a release: upgrades, virtual machines, sanitizers, fuzzer, slow clients
 	@.ci/run soak $(PARTS)
+
+soak-night: ## all tests at full counts; takes many hours
+	@.ci/run night $(PARTS)
 
 soak-parts: ## list the parts that make soak PARTS="..." takes, and which have passed
 	@.ci/run soak list

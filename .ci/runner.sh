@@ -4,14 +4,19 @@
 # The machinery of .ci/run, which lists the steps: running them, counting tests, and ending all that
 # was started.
 
-totals=.build/test-totals
-# Process groups that an interrupt ends: the step that runs, and builds and the step vm beside it.
-child=
+# The steps that run, by process group, and the group of the builds beside them. An interrupt ends
+# them all.
+declare -A running=()
 beside=
-machine=
-# The signal that ends those groups. SIGTERM is passed on as it is, because a run that a script has
-# started in the background ignores SIGINT.
-stop_signal=INT
+# By step, when it began.
+declare -A started=()
+failed_steps=()
+# Where a run within the step `make` leaves its counts.
+totals=${WEFT_TOTALS-}
+unset WEFT_TOTALS
+# The signal that ends those groups. SIGINT is only passed on, because a run that a script has
+# started in the background ignores it.
+stop_signal=TERM
 
 # Swift's crash reporter can hold the output open for ever after a crash; errors are shown anyway.
 export SWIFT_BACKTRACE=${SWIFT_BACKTRACE:-enable=no}
@@ -62,7 +67,7 @@ build_compile() {
 
 build_sanitize() {
   build_sanitized address
-  if [[ -n ${WEFT_SOAK-} ]]; then build_sanitized thread; fi
+  build_sanitized thread
 }
 
 # Tests for one sanitizer: those that it has something to say about.
@@ -198,7 +203,7 @@ counted() {
     echo ".ci/run: $name: no test ran" >&2
     counts="0 1 ${counts##* }"
   fi
-  echo "$name $counts" >>"$scratch/counts"
+  echo "$name $counts" >>"$step_counts"
   if [[ $counts != *" 0 "* ]]; then note_failures "$name" "$log"; fi
   echo "== $name: $(spelled "$counts")"
 }
@@ -211,9 +216,21 @@ note_failures() {
 }
 
 # Considers only the counts of the current step.
-no_failures() {
-  tail -n "+$(($(<"$scratch/counted-before") + 1))" "$scratch/counts" |
-    awk '{ failed += $3 } END { exit failed > 0 }'
+no_failures() { awk '{ failed += $3 } END { exit failed > 0 }' "$step_counts"; }
+
+# counted_script NAME COMMAND...: a script is one test, which has passed only if its last line says
+# so and it has skipped no part (Tests/Clients/verdict.sh).
+counted_script() {
+  local name=$1 log=$step_counts.log counts="0 1 0"
+  if "${@:2}" | tee "$log"; then
+    if grep -aq '^[a-z0-9-]*: SKIPPED' "$log"; then
+      counts="0 0 1"
+    elif [[ $(tail -n 1 "$log") == *": PASS" ]]; then
+      counts="1 0 0"
+    fi
+  fi
+  echo "$name $counts" >>"$step_counts"
+  no_failures
 }
 
 # "12 0 1" as people read it.
@@ -223,33 +240,16 @@ spelled() {
   echo "$passed passed, $failed failed, $skipped skipped"
 }
 
-# The sum over all runs of tests; a step that failed otherwise is one failure, as a last line
-# without any would look like success.
+# The sum over the tests of all steps.
 sum() {
-  local status=$1 counts=/dev/null
-  if [[ -e $scratch/counts ]]; then counts=$scratch/counts; fi
-  awk -v status="$status" '
-    { passed += $2; failed += $3; skipped += $4 }
-    END {
-      if (status != 0 && failed == 0) failed = 1
-      print passed + 0, failed + 0, skipped + 0
-    }' "$counts"
+  cat /dev/null "$scratch"/counts/*.counts 2>/dev/null |
+    awk '{ passed += $2; failed += $3; skipped += $4 }
+      END { print passed + 0, failed + 0, skipped + 0 }' || true
 }
 
 # --- Running them --------------------------------------------------------------------------------
 
-# Runs a command in a process group of its own, so that an interrupt reaches all that it started
-# and nothing else, and waits for it.
-guarded() {
-  local status=0
-  set -m
-  "$@" &
-  child=$!
-  set +m
-  wait "$child" || status=$?
-  child=
-  return "$status"
-}
+counts_of() { echo "$scratch/counts/$1.counts"; }
 
 # Starts the background builds for the given steps that are among `later_steps`.
 build_beside() {
@@ -266,21 +266,6 @@ build_beside() {
   set +m
 }
 
-# Begins the step vm early: it leaves a core free, and so do the steps before it.
-start_machine() {
-  set -m
-  "$root/.ci/run" --step vm "$scratch" >"$scratch/vm.log" 2>&1 &
-  machine=$!
-  set +m
-}
-
-# Seconds that everything took which this process has waited for, on all cores together.
-processor_time() {
-  local fields
-  read -ra fields <<<"$(sed 's/.*) //' "/proc/$$/stat")"
-  echo $(((fields[13] + fields[14]) / $(getconf CLK_TCK)))
-}
-
 # Identifies the working tree, uncommitted files included, and the variables that change the tests.
 fingerprint() {
   {
@@ -289,7 +274,10 @@ fingerprint() {
   } | sha1sum | cut -d ' ' -f 1
 }
 
-is_preparation() { [[ $1 =~ ^(install|build|compile)$ ]]; }
+is_preparation() { [[ $1 =~ ^(install|build|compile|release)(:|$) ]]; }
+
+# Client scripts mostly wait, so they run side by side, unless WEFT_SOAK makes them judge times.
+is_shared() { [[ $1 == clients:* && -z ${WEFT_SOAK-} ]]; }
 
 # Whether an earlier whole run passed this step on the same tree. A checkpoint holds the step's test
 # counts. The steps that prepare the machine and the build always run.
@@ -297,103 +285,165 @@ has_passed() {
   [[ -n ${WEFT_CHECKPOINTS-} && -e $WEFT_CHECKPOINTS/$1 ]] && ! is_preparation "$1"
 }
 
-run_step() {
-  local step=$1 started=$SECONDS before counted_before status=0
-  before=$(processor_time)
+# Whether the step ran no test, or was a script that skipped a part.
+was_skipped() { grep -qsx '[^ ]* 0 0 [1-9][0-9]*' "$(counts_of "$1")"; }
+
+# Starts a step in a process group of its own, so that an interrupt reaches all that it started and
+# nothing else. The output of a step that runs beside others is shown when the step ends.
+start_step() {
+  local step=$1
   if has_passed "$step"; then
     echo "== $step: passed earlier on this tree"
-    cat "$WEFT_CHECKPOINTS/$step" >>"$scratch/counts"
+    cp "$WEFT_CHECKPOINTS/$step" "$(counts_of "$step")"
     return
   fi
-  echo "== $step"
-  touch "$scratch/counts"
-  counted_before=$(wc -l <"$scratch/counts" | tee "$scratch/counted-before")
-  if [[ -n $beside && $step != compile && " ${later_steps[*]} " == *" $step "* ]]; then
+  started[$step]=$SECONDS
+  : >"$(counts_of "$step")"
+  if ! is_shared "$step"; then echo "== $step"; fi
+  if [[ -n $beside && $step =~ ^(sanitize|fuzz|speed|vm) ]]; then
     wait "$beside" || true
     beside=
   fi
-  if [[ $step == vm && -n $machine ]]; then
-    wait "$machine" || status=$?
-    machine=
-    cat "$scratch/vm.log"
+  set -m
+  if is_shared "$step"; then
+    "$root/.ci/run" --step "$step" "$scratch" >"$scratch/$step.output" 2>&1 &
   else
-    # A process of its own, because bash forgets `set -e` in whatever is followed by ||.
-    guarded "$root/.ci/run" --step "$step" "$scratch" || status=$?
+    "$root/.ci/run" --step "$step" "$scratch" &
   fi
-  if ((status == 0)); then
-    echo "== $step: done in $((SECONDS - started)) s," \
-      "with $(($(processor_time) - before)) s of processor time"
+  running[$!]=$step
+  set +m
+}
+
+# end_step STEP STATUS
+end_step() {
+  local step=$1 seconds=$((SECONDS - ${started[$1]})) step_counts
+  step_counts=$(counts_of "$step")
+  if is_shared "$step"; then echo "== $step" && cat "$scratch/$step.output"; fi
+  if (($2 != 0)); then
+    echo "== $step: failed after $seconds s" >&2
+    failed_steps+=("$step")
+    # A last line without a failure would look like success.
+    if no_failures; then echo "$step 0 1 0" >>"$step_counts"; fi
+  elif was_skipped "$step"; then
+    echo "== $step: SKIPPED, wholly or in part, after $seconds s"
+  else
+    echo "== $step: done in $seconds s"
     if [[ ${WEFT_CHECKPOINTS-} == */"$(fingerprint)" ]]; then
-      tail -n "+$((counted_before + 1))" "$scratch/counts" >"$WEFT_CHECKPOINTS/$step"
+      cp "$step_counts" "$WEFT_CHECKPOINTS/$step"
     fi
-  else
-    echo "== $step: failed after $((SECONDS - started)) s" >&2
-    if no_failures; then echo "$step 0 1 0" >>"$scratch/counts"; fi
   fi
-  return "$status"
+}
+
+# Waits until at most so many steps run.
+await_steps() {
+  local group step status
+  while ((${#running[@]} > $1)); do
+    for group in "${!running[@]}"; do
+      if ((${#running[@]} > 1)) && kill -0 "$group" 2>/dev/null; then continue; fi
+      step=${running[$group]} status=0
+      wait "$group" || status=$?
+      unset "running[$group]"
+      end_step "$step" "$status"
+      continue 2
+    done
+    sleep 0.2
+  done
 }
 
 # Ends a process group: politely, so that it can remove its namespaces, and after a while by force.
 end_group() {
+  local seconds=20
   # In a trap, a bare `return` has the status of the interrupted command.
   if [[ -z $1 ]]; then return 0; fi
   kill "-$stop_signal" -- "-$1" 2>/dev/null || true
-  timeout 20 tail --pid="$1" -f /dev/null || true
+  # A run within the step `make` needs its own 20 s for its steps.
+  if [[ ${running[$1]-} == make:* ]]; then seconds=30; fi
+  timeout "$seconds" tail --pid="$1" -f /dev/null || true
   kill -KILL -- "-$1" 2>/dev/null || true
 }
 
-interrupted() {
-  trap '' INT TERM
-  end_group "$beside"
-  end_group "$machine"
-  end_group "$child"
-  exit 130
+# Ends all that still runs, and shows what the unfinished scripts have printed.
+clean_up() {
+  local group enders=()
+  trap '' INT TERM HUP PIPE
+  for group in "$beside" "${!running[@]}"; do
+    end_group "$group" &
+    enders+=($!)
+  done
+  wait "${enders[@]}" || true
+  for group in "${!running[@]}"; do
+    tail -v -n 200 "$scratch/${running[$group]}.output" 2>/dev/null || true
+  done
+  rm -rf "$scratch"
 }
 
 help() {
   echo "steps:"
   sed -nE '/^# [a-z]+: /{ N; s/^# ([a-z]+): (.*)\nstep_.*/  \1\t\2/p; }' "$root/.ci/run"
-  echo "clients:SCRIPT, vm:PART and test:PART run one part of these steps"
+  echo "clients:SCRIPT[:PART,...], speed:SCRIPT:PART, vm:PART and test:PART run parts of those"
   echo "without a step: everything"
 }
 
-run_steps() {
-  local step has_tests=
+# Prints the steps, with `clients` and `speed` replaced by their scripts. Fails for an unknown step.
+expand_steps() {
+  local step
   for step in "$@"; do
     if ! declare -F "step_${step%%:*}" >/dev/null ||
-      [[ $step == *:* && ! $step =~ ^(clients|vm|test):. ]]; then
+      [[ $step == *:* && ! $step =~ ^(install|make|clients|speed|vm|test):. ]]; then
       echo ".ci/run: there is no step \"$step\"" >&2
       help >&2
       return 2
     fi
-    case ${step%%:*} in
-      tidy | changed | test | clients | sanitize | hostile | bench) has_tests=yes ;;
+    case $step in
+      clients) printf 'clients:%s\n' "${clients[@]}" ;;
+      speed) printf 'speed:%s\n' "${benchmarks[@]}" ;;
+      *) echo "$step" ;;
     esac
   done
-  local status=0 failed=()
-  for step in "$@"; do
-    if [[ $step == clients* && " $* " == *" build $step "* ]]; then
-      build_beside "$@"
-      if [[ " $* " == *" clients "*"vm "* ]]; then has_passed vm || start_machine; fi
-    fi
-    run_step "$step" && continue
-    status=$?
-    failed+=("$step")
-    # A soak runs unattended for hours, and its parts are independent.
-    if [[ -z ${WEFT_SOAK-} ]] || is_preparation "$step"; then break; fi
-  done
-  end_group "$beside"
-  end_group "$machine"
-  beside=
-  machine=
-  if [[ -e $scratch/failures ]]; then cat "$scratch/failures" >&2; fi
-  if ((status != 0)); then echo "== failed: ${failed[*]}" >&2; fi
-  if [[ -n $has_tests ]]; then
-    mkdir -p .build
-    sum "$status" >"$totals"
-    spelled "$(<"$totals")"
+}
+
+# run_steps LINES [keep-going]: a failure stops the run, once the steps of its kind have ended.
+run_steps() {
+  local steps step previous=
+  mapfile -t steps <<<"$1"
+  # Steps that run side by side must not each begin the build.
+  if [[ $1 =~ (^|$'\n')clients: && " ${steps[*]} " != *" build "* ]]; then
+    steps=(build "${steps[@]}")
   fi
-  return "$status"
+  for step in "${steps[@]}"; do
+    if is_shared "$step" && is_shared "$previous"; then
+      await_steps $((client_lanes - 1))
+    else
+      await_steps 0
+      if ((${#failed_steps[@]} > 0)) && [[ ${step%%:*} != "${previous%%:*}" || $step == make:* ]]
+      then
+        if [[ ${2-} != keep-going ]] || is_preparation "${failed_steps[-1]}"; then break; fi
+      fi
+      if [[ $step == clients:* && $previous == @(build|release) ]]; then
+        build_beside "${steps[@]}"
+      fi
+    fi
+    start_step "$step"
+    previous=$step
+  done
+  await_steps 0
+  end_group "$beside"
+  beside=
+}
+
+# Names the steps that failed or were skipped, and ends with the counts, except after the demo.
+report() {
+  local step skipped=() counts
+  if [[ -e $scratch/failures ]]; then cat "$scratch/failures" >&2; fi
+  for step in "${!started[@]}"; do
+    if was_skipped "$step"; then skipped+=("$step"); fi
+  done
+  if ((${#skipped[@]} > 0)); then echo "== skipped, wholly or in part: ${skipped[*]}"; fi
+  if ((${#failed_steps[@]} > 0)); then echo "== failed: ${failed_steps[*]}" >&2; fi
+  counts=$(sum)
+  if [[ -n $totals ]]; then echo "all $counts" >"$totals"; fi
+  if [[ $counts != "0 0 0" && ! -v 'started[demo]' ]]; then spelled "$counts"; fi
+  ((${#failed_steps[@]} == 0))
 }
 
 # The tree that is checked out, if nothing is changed in it; nothing else is remembered as green.
@@ -403,34 +453,24 @@ clean_tree() {
 }
 
 run_everything() {
-  local status=0 counts tree
+  local tree
   tree=$(clean_tree)
-  rm -f "$totals"
   if [[ -z ${CI-} ]]; then
     WEFT_CHECKPOINTS=$root/.build/checkpoints/$(fingerprint)
     export WEFT_CHECKPOINTS
     mkdir -p "$WEFT_CHECKPOINTS"
   fi
   # Make itself may be among what is missing.
-  run_step install || status=$?
-  # In one run with the tests, beside which the sanitizers' builds are made.
-  if ((status == 0)); then
-    guarded make --no-print-directory test AFTER_CLIENTS=vm AFTER_TESTS=sanitize || status=$?
-  fi
-  if [[ -e $totals ]]; then echo "all $(<"$totals")" >"$scratch/counts"; fi
-  if ((status == 0)); then guarded make --no-print-directory demo || status=$?; fi
-  counts=$(sum "$status")
-  if ((status == 0)); then rm -rf .build/checkpoints; fi
-  if ((status == 0)) && [[ -n $tree && $(clean_tree) == "$tree" ]]; then
-    echo "$tree" >.build/passed
-  fi
-  spelled "$counts"
-  return "$status"
+  run_steps $'install\nmake:test\nmake:demo'
+  report || return
+  rm -rf .build/checkpoints
+  if [[ -n $tree && $(clean_tree) == "$tree" ]]; then echo "$tree" >.build/passed; fi
 }
 
 main() {
   if [[ ${1-} == --step ]]; then
     scratch=$3
+    step_counts=$(counts_of "$2")
     trap 'exit 130' INT TERM
     if [[ $2 == *:* ]]; then "step_${2%%:*}" "${2#*:}"; else "step_$2"; fi
     exit
@@ -441,15 +481,21 @@ main() {
     exit
   fi
 
+  local steps
   scratch=$(mktemp -d)
-  trap 'rm -rf "$scratch"' EXIT
-  trap interrupted INT
-  trap 'stop_signal=TERM; interrupted' TERM
+  mkdir "$scratch/counts"
+  trap clean_up EXIT
+  trap 'stop_signal=INT; exit 130' INT
+  trap 'exit 130' TERM HUP PIPE
 
   case ${1-} in
     '') run_everything ;;
     help) help ;;
-    soak) soak "${@:2}" ;;
-    *) run_steps "$@" ;;
+    soak | night) soak "$@" ;;
+    *)
+      steps=$(expand_steps "$@")
+      run_steps "$steps"
+      report
+      ;;
   esac
 }

@@ -1,66 +1,96 @@
 # SPDX-License-Identifier: Apache-2.0
 # shellcheck shell=bash disable=SC2154
 #
-# `.ci/run soak`: lists the parts of the soak, runs some of them, or resumes the whole soak.
+# The two soaks. `.ci/run soak` is required for a release: it takes at most two hours, and fails if
+# a part is skipped. `.ci/run night` has every part at full counts, and takes many hours.
 
-# Holds a directory of checkpoints for each tree, until a whole soak has passed.
-soak_checkpoints=$root/.build/soak
+# Upgrades from the last release, and meshes with its hosts.
+mixed_parts=(
+  'clients:package:service,released,keys' clients:combinations clients:growth:mixed
+  clients:{outsiders,restarts,host-network,ipv6-underlay,queries}:release clients:membership:chain
+)
+# The parts of CI's scripts that CI leaves out, and clients that are slow to set up.
+slow_parts=(
+  clients:{newer-dockers,podman,chaos}
+  'clients:docker:choices,policies,recipes,restarts,crowd,compose,swarm'
+  'clients:articles:subnets,others,proxy,restarts,compose,settings,reset'
+  'clients:labels:names,page,restarts,crash' 'clients:compose:application,restart,partition'
+  'clients:membership:open,files,clocks' 'clients:ipv6-underlay:narrower,drivers'
+  'clients:mistakes:udp,mtu' clients:{keyed-mesh:encrypted,restarts:lease,names:compose}
+  clients:{drops,firewalls,resolvers,prometheus,page,bench-page}
+)
+release_parts=(
+  "${mixed_parts[@]}" "${slow_parts[@]}" sanitize fuzz hostile
+  vm:{default,nics,kernel:bullseye,firewall:bullseye} speed:launch:speed
+)
 
-# A script that lacks a tool succeeds with one skipped test, which does not count as passed.
+night_parts=(
+  format bpf "${clients[@]/#/clients:}" "${benchmarks[@]/#/speed:}"
+  clients:{drops,firewalls,resolvers,prometheus,libmemif,runtimes,package,from-weave,bench-page}
+  clients:{newer-dockers,podman,growth,chaos,combinations,page}
+  clients:kubernetes{,-scale,-services,-dual-stack,-keys}
+  vm:{default,nics,pair,vhost,weave} vm:{kernel,firewall}:{bullseye,trixie}
+  test:{integration,unit,mesh,hosts,names,growth} sanitize fuzz hostile bench
+)
+
+# `outdated` means passed on another tree.
 soak_state() {
-  if grep -qsx '[^ ]* 0 0 1' "$WEFT_CHECKPOINTS/$1"; then
-    echo skipped
-  elif has_passed "$1"; then
+  if has_passed "$1"; then
     echo passed
-  elif compgen -G "$soak_checkpoints/*/$1" >/dev/null; then
+  elif compgen -G "${WEFT_CHECKPOINTS%/*}/*/$1" >/dev/null; then
     echo outdated
   else
     echo pending
   fi
 }
 
-# Runs these parts, even if they have passed before.
+# Runs these parts, and continues after a failure.
 run_soak_parts() {
-  local part steps=(install)
-  for part in "$@"; do
-    if [[ " ${soak_parts[*]} " != *" $part "* ]]; then
-      echo ".ci/run: the soak has no part \"$part\"; make soak-parts lists them" >&2
-      return 2
-    fi
-    # With these steps in the list, `run_steps` builds the tests while the clients run.
-    if [[ $part == clients:* && " ${steps[*]} " != *" build "* ]]; then steps+=(build); fi
-    if [[ $part == test:* && " ${steps[*]} " != *" compile "* ]]; then steps+=(compile); fi
-    steps+=("$part")
-  done
+  local steps=(install:soak build) lines
+  if [[ " $* " == *" clients:"* && $WEFT_EARLIER_WEFTD == "$last_release"/* ]]; then
+    steps+=(release)
+  fi
   mkdir -p "$WEFT_CHECKPOINTS"
-  rm -f "${@/#/$WEFT_CHECKPOINTS/}"
-  run_steps "${steps[@]}"
+  lines=$(expand_steps "${steps[@]}" "$@")
+  run_steps "$lines" keep-going
 }
 
-# Parts that passed on another tree run last, so that the part that failed is tried first after a
-# fix, and a complete soak still covers one tree.
-resume_soak() {
-  local part pending=() outdated=()
-  for part in "${soak_parts[@]}"; do
-    case $(soak_state "$part") in
-      passed) run_step "$part" ;;
-      outdated) outdated+=("$part") ;;
-      *) pending+=("$part") ;;
-    esac
-  done
-  run_soak_parts "${pending[@]}" "${outdated[@]}"
-  rm -rf "$soak_checkpoints"
-}
-
-soak() {
+# A release needs every part to have run.
+fail_skipped_parts() {
   local part
-  WEFT_CHECKPOINTS=$soak_checkpoints/$(fingerprint)
+  for part in "${!started[@]}"; do
+    was_skipped "$part" || continue
+    echo ".ci/run: a release needs the part $part, which was skipped" >&2
+    failed_steps+=("$part")
+    echo "$part 0 1 0" >"$(counts_of "$part")"
+  done
+}
+
+# soak KIND [list | PART...]: without parts, it runs all that have not passed on this tree.
+soak() {
+  local kind=$1 part parts=("${release_parts[@]}") last_release=$root/.build-released/last
+  shift
+  if [[ $kind == night ]]; then
+    export WEFT_SOAK=1
+    parts=("${night_parts[@]}")
+  else
+    export WEFT_CHAOS_MINUTES=${WEFT_CHAOS_MINUTES:-5} WEFT_FUZZ_SECONDS=${WEFT_FUZZ_SECONDS:-15}
+  fi
+  export WEFT_EARLIER_WEFTD=${WEFT_EARLIER_WEFTD:-$last_release/weftd}
+  export WEFT_RELEASED=${WEFT_RELEASED:-$last_release/weft.deb}
+  export WEFT_DEBIAN_ROOT=${WEFT_DEBIAN_ROOT:-$root/.build/debian}
+  WEFT_CHECKPOINTS=$root/.build/$kind/$(fingerprint)
   export WEFT_CHECKPOINTS
-  case ${1-} in
-    '') resume_soak ;;
-    list)
-      for part in "${soak_parts[@]}"; do printf '%-32s%s\n' "$part" "$(soak_state "$part")"; done
-      ;;
-    *) run_soak_parts "$@" ;;
-  esac
+  if [[ ${1-} == list ]]; then
+    for part in "${parts[@]}"; do printf '%-10s%s\n' "$(soak_state "$part")" "$part"; done
+  elif (($# > 0)); then
+    rm -f "${@/#/$WEFT_CHECKPOINTS/}"
+    run_soak_parts "$@"
+    report
+  else
+    run_soak_parts "${parts[@]}"
+    if [[ $kind == soak ]]; then fail_skipped_parts; fi
+    report
+    rm -rf "$root/.build/$kind"
+  fi
 }

@@ -12,7 +12,9 @@
 # Who reads this file is at the top of the checkout afterwards, with the programs of .build/release
 # or WEFT_BIN_DIR in its PATH.
 
-title=${0##*/}
+# shellcheck source=Tests/Clients/verdict.sh
+source "$(dirname "${BASH_SOURCE[0]}")/verdict.sh"
+
 script=$(realpath "$0")
 top=$(realpath "$(dirname "${BASH_SOURCE[0]}")/../..")
 cd "$top" || exit
@@ -38,11 +40,6 @@ more_logs() { :; }                 # shows what else explains a failure
 
 say() { echo "== $SECONDS s: $*"; }
 
-fail() {
-  echo "$title: FAIL: $*" >&2
-  exit 1
-}
-
 # within SECONDS COMMAND...: tries until it succeeds. What it printed last is in $scratch/last.
 within() {
   local end=$((SECONDS + $1))
@@ -64,14 +61,31 @@ prints() {
 # expect PATTERN COMMAND...: fails unless it prints that.
 expect() { prints "$@" >&2 || fail "'${*:2}' does not print '$1'"; }
 
-# need TOOL...: fails without root, Weft's programs or one of these.
+# quietly COMMAND...: shows its output only if it fails.
+quietly() { "$@" >"$scratch/last" 2>&1 || fail "$*: $(<"$scratch/last")"; }
+
+# need TOOL...: fails without root or Weft's programs, and skips the script without one of these.
 need() {
   local tool
   ((EUID == 0)) || fail "it makes namespaces: run it as root"
   [[ -x $programs/weft && -x $programs/weftd ]] || fail "$programs lacks programs: run make build"
   for tool in "$@"; do
-    command -v "$tool" >/dev/null || fail "$tool is missing: run WEFT_SOAK=1 .ci/run install"
+    command -v "$tool" >/dev/null || skip_rest "$tool is missing: run .ci/run install:soak"
   done
+}
+
+# Skips a part unless WEFT_EARLIER_WEFTD names the weftd of a release, beside its other programs.
+has_release() {
+  if [[ -x ${WEFT_EARLIER_WEFTD-} ]]; then return; fi
+  skip "WEFT_EARLIER_WEFTD names no weftd of a release; .ci/build-release builds one"
+  false
+}
+
+# release_is_before VERSION
+release_is_before() {
+  local version
+  read -r version _ < <("$WEFT_EARLIER_WEFTD" --version)
+  ! printf '%s\n' "$1" "$version" | sort -CV
 }
 
 # --- Both kinds ----------------------------------------------------------------------------------
@@ -210,6 +224,25 @@ join_machines() {
   nsenter --target "${first[$1]}" --net ip link add eth0 type veth peer eth0 netns "${first[$2]}"
   plug "$1" 1
   plug "$2" 2
+}
+
+# make_lan NAME...: replaces all machines with these, at 192.0.2.1 and up on the bridge `wire` of
+# the machine `switch`.
+make_lan() {
+  local name number=0
+  for name in "${!keeper[@]}"; do
+    power_off "$name"
+    rm -r "${scratch:?}/$name"{,.ready}
+  done
+  make_machine switch
+  on switch ip link add wire up type bridge
+  for name in "$@"; do
+    make_machine "$name"
+    nsenter --target "${first[switch]}" --net \
+      ip link add "to-$name" up master wire type veth peer eth0 netns "${first[$name]}"
+    plug "$name" $((++number))
+    no_offloads "$name"
+  done
 }
 
 # start MACHINE PROGRAM ARGUMENT...: a daemon, which writes to $scratch/MACHINE-PROGRAM.log.

@@ -20,10 +20,7 @@ skip_without() {
   done
   ((EUID == 0)) || missing+=("the rights of root")
   ((${#missing[@]} > 0)) || return 0
-  echo "$title: NOTHING WAS TESTED; missing: ${missing[*]}"
-  echo "$title: name their folders in WEFT_TOOLS_PATH and WEFT_CNI_PLUGINS"
-  echo "$title: SKIPPED"
-  exit 0
+  skip_rest "missing: ${missing[*]}; name their folders in WEFT_TOOLS_PATH and WEFT_CNI_PLUGINS"
 }
 
 api() {

@@ -8,7 +8,7 @@ nebula=${WEFT_NEBULA:-/usr/bin}
 
 has_nebula() {
   if [[ -x $nebula/nebula ]]; then return; fi
-  say "NOT COMPARED WITH NEBULA: install Debian's nebula, or set WEFT_NEBULA"
+  skip "not compared with Nebula: install Debian's nebula, or set WEFT_NEBULA"
   false
 }
 

@@ -1,0 +1,52 @@
+# SPDX-License-Identifier: Apache-2.0
+# shellcheck shell=bash
+#
+# The outcome of a test script. Its last line is "NAME: PASS" only if every part ran and passed, and
+# "NAME: SKIPPED" if a part could not run. A script that fails exits with 1.
+
+title=${0##*/}
+skipped_count=0
+too_slow=() # the measurements that missed their bars
+
+fail() {
+  echo "$title: FAIL: $*" >&2
+  exit 1
+}
+
+# skip REASON: a part cannot run. Not for use in a subshell.
+skip() {
+  echo "$title: SKIPPED: $*"
+  skipped_count=$((skipped_count + 1))
+}
+
+# skip_rest REASON: ends the script.
+skip_rest() {
+  skip "$@"
+  finish
+  exit
+}
+
+# include SCRIPT ARGUMENT...: runs another script, whose skipped parts count as this script's.
+include() {
+  local line
+  while IFS= read -r line; do
+    case $line in
+      *": PASS" | *": SKIPPED") continue ;;
+      *": SKIPPED: "*) skipped_count=$((skipped_count + 1)) ;;
+    esac
+    echo "$line"
+  done < <("$@")
+  wait $!
+}
+
+# bar DESCRIPTION FIGURE CONDITION: fails the script at its end, unless the figure meets a condition
+# like '<= 200'. Only for benchmarks, which have an idle machine.
+bar() {
+  echo "$1: $2 (bar: $3)"
+  jq -en "$2 $3" >/dev/null || too_slow+=("$1 is $2, not $3")
+}
+
+finish() {
+  ((${#too_slow[@]} == 0)) || fail "$(printf '%s; ' "${too_slow[@]}")is the machine idle?"
+  if ((skipped_count == 0)); then echo "$title: PASS"; else echo "$title: SKIPPED"; fi
+}
