@@ -60,7 +60,7 @@ glibc_of() {
 # Something about the last commit; nothing outside of a checkout.
 commit() { git -c safe.directory="$top" -C "$top" log -1 --format="$1" 2>/dev/null || true; }
 
-# What packages of the programs in a folder are called, as 0.4.0+git20261226130328.d86341fc.
+# What packages of the programs in a folder are called, as 0.5.0+git20261226130328.d86341fc.
 #
 # It is taken from weftd, so it is true of programs that were built elsewhere. A later commit has a
 # higher one, and that of a tag has nothing behind the number. Where the commit does not say what

@@ -3,5 +3,5 @@
 /// Weft's release version.
 package enum Version {
   /// `major.minor.patch`.
-  package static let text = "0.4.0"
+  package static let text = "0.5.0"
 }
