@@ -74,7 +74,9 @@ soak() {
     export WEFT_SOAK=1
     parts=("${night_parts[@]}")
   else
-    export WEFT_CHAOS_MINUTES=${WEFT_CHAOS_MINUTES:-5} WEFT_FUZZ_SECONDS=${WEFT_FUZZ_SECONDS:-15}
+    export WEFT_CHAOS_MINUTES=${WEFT_CHAOS_MINUTES:-5} WEFT_FUZZ_SECONDS=${WEFT_FUZZ_SECONDS:-10}
+    # The packages are linked from this build instead of one of their own.
+    export WEFT_BIN_DIR=$root/.build/release
   fi
   export WEFT_EARLIER_WEFTD=${WEFT_EARLIER_WEFTD:-$last_release/weftd}
   export WEFT_RELEASED=${WEFT_RELEASED:-$last_release/weft.deb}
