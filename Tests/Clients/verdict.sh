@@ -46,6 +46,9 @@ bar() {
   jq -en "$2 $3" >/dev/null || too_slow+=("$1 is $2, not $3")
 }
 
+# Like `bar`, for a test that otherwise runs beside others: only WEFT_SOAK judges the figure.
+soak_bar() { if [[ -n ${WEFT_SOAK-} ]]; then bar "$@"; else echo "$1: $2"; fi; }
+
 finish() {
   ((${#too_slow[@]} == 0)) || fail "$(printf '%s; ' "${too_slow[@]}")is the machine idle?"
   if ((skipped_count == 0)); then echo "$title: PASS"; else echo "$title: SKIPPED"; fi
