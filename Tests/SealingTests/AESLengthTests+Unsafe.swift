@@ -12,6 +12,25 @@ import Testing
 @Suite struct AESLengthTests {
   private let capacity = 65_536
 
+  @Test func theSelfTestFindsAFaultAtOneLength() throws {
+    try #require(cciphers_portable_has_aes() && cciphers_has_aes())
+    #expect(!cciphers_has_own_aes_failed())
+    let wrongSeal: cciphers_seal = unsafe {
+      unsafe cciphers_aes256gcm_seal($0, $1, $2, $3, $4, $5, $6, $7)
+      if $6 == 513 { unsafe $5?[512] ^= 1 }
+    }
+    let laxOpen: cciphers_open = unsafe {
+      unsafe cciphers_aes256gcm_open($0, $1, $2, $3, $4, $5, $6) || $5 == 17
+    }
+    let results = unsafe [
+      cciphers_matches_libsodium(
+        cciphers_aes256gcm_expand, cciphers_aes256gcm_seal, cciphers_aes256gcm_open),
+      cciphers_matches_libsodium(cciphers_aes256gcm_expand, wrongSeal, cciphers_aes256gcm_open),
+      cciphers_matches_libsodium(cciphers_aes256gcm_expand, cciphers_aes256gcm_seal, laxOpen),
+    ]
+    #expect(results == [true, false, false])
+  }
+
   @Test func everyLengthMatchesLibsodium() throws {
     try #require(cciphers_portable_has_aes() && cciphers_has_aes())
     var generator = SeededGenerator(seed: 3)

@@ -22,6 +22,7 @@ static IMB_MGR* library;
 static uint32_t refused_version;
 /// Whether AES-256-GCM comes from `gcm_vaes.c` instead of the library.
 static bool uses_vaes;
+static bool has_vaes_failed;
 
 /// Whether `version` is in `CCIPHERS_KNOWN_RELEASES`, at any patch level.
 ///
@@ -76,6 +77,11 @@ static void prepare(void) {
   // The library's 512-bit code is wider, but release 1.3 writes a global variable in every call.
   uses_vaes = cciphers_vaes_is_supported() &&
               (architecture != IMB_ARCH_AVX512 || version < IMB_VERSION(1, 4, 0));
+  if (!uses_vaes)
+    return;
+  uses_vaes =
+      cciphers_matches_libsodium(cciphers_vaes_expand, cciphers_vaes_seal, cciphers_vaes_open);
+  has_vaes_failed = !uses_vaes;
 }
 
 static void load(void) {
@@ -91,6 +97,21 @@ bool cciphers_has_aes(void) {
 uint32_t cciphers_refused_version(void) {
   load();
   return refused_version;
+}
+
+void cciphers_use_libraries_only(void) {
+  load();
+  uses_vaes = has_vaes_failed = false;
+}
+
+bool cciphers_uses_own_aes(void) {
+  load();
+  return uses_vaes;
+}
+
+bool cciphers_has_own_aes_failed(void) {
+  load();
+  return has_vaes_failed;
 }
 
 /// Zeroes memory without being optimised away. Short lengths need no function call.
@@ -179,6 +200,12 @@ bool cciphers_chacha20poly1305_open(const uint8_t* key, const uint8_t* nonce,
 bool cciphers_has_aes(void) { return cciphers_portable_has_aes(); }
 
 uint32_t cciphers_refused_version(void) { return 0; }
+
+void cciphers_use_libraries_only(void) {}
+
+bool cciphers_uses_own_aes(void) { return false; }
+
+bool cciphers_has_own_aes_failed(void) { return false; }
 
 void cciphers_aes256gcm_expand(const uint8_t* key, void* expanded) {
   cciphers_portable_aes256gcm_expand(key, expanded);

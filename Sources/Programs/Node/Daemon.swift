@@ -16,6 +16,7 @@ internal import Mesh
 internal import Observing
 internal import Reports
 internal import Routing
+internal import Sealing
 internal import Store
 internal import Transport
 
@@ -95,6 +96,7 @@ package struct Daemon: Sendable {
     let readiness: ReadyFile? = isRolling ? ReadyFile() : nil
     configuration.remarks.log(to: logger)
     warnIfNoCoreIsLeft()
+    if configuration.mesh.usesLibraryCiphers { CipherSuite.useLibrariesOnly() }
     let shortage = Daemon.openFileLimitError(
       limit: SystemInfo.raiseOpenFileLimit(), workers: cores.count,
       cores: cores.count + coresLeft.count)

@@ -33,6 +33,15 @@ extension CipherSuite {
       + " Weft knows only the memory layout of releases \(CCIPHERS_KNOWN_RELEASES)"
   }
 
+  /// Whether AES-256-GCM is Weft's own code instead of a library's.
+  public static var usesOwnAES: Bool { cciphers_uses_own_aes() }
+
+  /// Whether Weft's own AES-256-GCM is unused because it disagreed with libsodium.
+  public static var hasOwnAESFailed: Bool { cciphers_has_own_aes_failed() }
+
+  /// Call before any key exists.
+  public static func useLibrariesOnly() { cciphers_use_libraries_only() }
+
   /// The supported suites in order of preference.
   public static var available: [CipherSuite] {
     [.aes256gcm, .chacha20poly1305, .secretbox].filter(\.isAvailable)

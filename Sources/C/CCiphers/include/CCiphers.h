@@ -3,7 +3,7 @@
 // AES-256-GCM and ChaCha20-Poly1305 from Intel's vectorised libIPSec_MB. If the CPU lacks AES or
 // the library version is unknown, AES-256-GCM is unavailable and ChaCha20-Poly1305 falls back to
 // libsodium. On arm64 both use libsodium, which has AES there only from 1.0.19.
-// On most CPUs with VAES, AES-256-GCM comes from `gcm_vaes.c`.
+// On most CPUs with VAES, AES-256-GCM comes from `gcm_vaes.c`, once that has agreed with libsodium.
 //
 // Operations work in place. Nonces are 12 bytes and tags 16. Initialise libsodium and call
 // `cciphers_has_aes` first; the AES functions require it to have returned true. All functions are
@@ -31,6 +31,25 @@ bool cciphers_has_aes(void);
 /// Returns the library version (`major << 16 | minor << 8 | patch`) if it was rejected as unknown
 /// or for exceeding `CCIPHERS_KEY_ROOM`, otherwise 0.
 uint32_t cciphers_refused_version(void);
+
+/// Rules out `gcm_vaes.c`. Call before any key is expanded and before other threads use a cipher.
+void cciphers_use_libraries_only(void);
+
+/// Whether AES-256-GCM comes from `gcm_vaes.c`.
+bool cciphers_uses_own_aes(void);
+
+/// Whether `gcm_vaes.c` is unused because it could not be shown to agree with libsodium.
+bool cciphers_has_own_aes_failed(void);
+
+typedef void (*cciphers_expand)(const uint8_t*, void*);
+typedef void (*cciphers_seal)(const void*, const uint8_t*, const uint8_t*, uint64_t, const uint8_t*,
+                              uint8_t*, uint64_t, uint8_t*);
+typedef bool (*cciphers_open)(const void*, const uint8_t*, const uint8_t*, uint64_t, uint8_t*,
+                              uint64_t, const uint8_t*);
+
+/// Whether an implementation of the three functions below gives libsodium's results for 640 lengths
+/// and rejects a wrong tag for each. False if libsodium has no AES.
+bool cciphers_matches_libsodium(cciphers_expand expand, cciphers_seal seal, cciphers_open open);
 
 /// Expands a 32-byte key into a buffer of `CCIPHERS_KEY_ROOM` bytes.
 void cciphers_aes256gcm_expand(const uint8_t* key, void* expanded);

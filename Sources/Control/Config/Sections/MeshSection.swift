@@ -130,9 +130,18 @@ package final class MeshSchema: SectionSchema {
       routers always use secretbox.
       """)
 
+  package let usesLibraryCiphers: Setting<Bool> = Setting(
+    "library_ciphers", .flag, default: false,
+    help: """
+      Takes AES-256-GCM from a library even on CPUs with VAES, where Weft's own code is faster.
+      """)
+
   package let rekeySeconds: Setting<Int> = Setting(
     "rekey_seconds", .integer(1...86_400, unit: "seconds"), default: 3600, reload: .always,
-    help: "The lifetime of a frame encryption key between Weft hosts. Rekeying loses no frames.")
+    help: """
+      The lifetime of a frame encryption key between Weft hosts. Hosts with keys also repeat their \
+      handshake at this interval, and at least hourly. Neither loses a frame.
+      """)
 
   package let hasDiscovery: Setting<Bool> = Setting(
     "discovery", .flag, default: true,

@@ -18,7 +18,19 @@ extension HostFacts {
   }
 
   private var ciphers: [HostCheckResult] {
-    guard let cipherProblem, configuration.mesh.isEncrypted else { return [] }
+    guard configuration.mesh.isEncrypted else { return [] }
+    if usesOwnAES {
+      return [HostCheckResult(.configuration, .ok, "Weft's own AES-256-GCM agrees with libsodium")]
+    }
+    if hasOwnAESFailed {
+      return [
+        HostCheckResult(
+          .configuration, .problem,
+          "Weft's own AES-256-GCM disagrees with libsodium on this CPU, so a library is used",
+          advice: "report this with 'weft bugreport', and set mesh.library_ciphers = true")
+      ]
+    }
+    guard let cipherProblem else { return [] }
     return [
       HostCheckResult(
         .configuration, .problem,

@@ -55,6 +55,8 @@ struct HostFacts {
   var isClockSynchronised: Bool?
   /// Why the cipher library is unavailable, if it is.
   var cipherProblem: String?
+  var usesOwnAES: Bool = false
+  var hasOwnAESFailed: Bool = false
   /// Kernel tables that drop packets when full, each with its sysctl.
   var tables: [(name: String, count: Int, limit: Int, setting: String)] = []
 }
@@ -67,6 +69,9 @@ extension HostFacts {
     supportsMultiBuffer = UMEM.isMultiBufferSupported
     isClockSynchronised = KernelFeatureProbes.isClockSynchronised
     cipherProblem = CipherSuite.libraryProblem
+    if !configuration.mesh.usesLibraryCiphers {
+      (usesOwnAES, hasOwnAESFailed) = (CipherSuite.usesOwnAES, CipherSuite.hasOwnAESFailed)
+    }
     try? checkNetwork()
     filter = try? ThirdPartyRuleset.read()
     if !configuration.firewall.isEnabled, let filter, let names = DNSOptions(configuration) {
