@@ -19,7 +19,7 @@ struct AccountingTests {
     ![
       .nobodyToFloodTo, .nextHopUnresolved, .portGone, .faultInjected, .handOverRingFull,
       .controlRingFull, .piecesMissing, .keyMissing, .descriptorInvalid, .linkDown,
-      .congestionWithoutECN,
+      .congestionWithoutECN, .floodLimited,
     ].contains($0)
   }
 

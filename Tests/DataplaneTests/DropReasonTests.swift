@@ -37,6 +37,7 @@ struct DropReasonTests {
     case .handOverRingFull: try unwanted()
     case .faultInjected: try lost()
     case .congestionWithoutECN: (try ECNTests.provoked(), 1)
+    case .floodLimited: try FloodLimiterTests.provoked()
     case .nestedTag: (try VLANSwitchTests.provoked(), 1)
     case .outerNotUDP, .outerMalformed, .outerChecksumWrong, .outerFragment, .networkFlagMissing,
       .innerTooShort, .endpointUnknown:

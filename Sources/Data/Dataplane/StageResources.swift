@@ -127,6 +127,12 @@ struct StageResources: ~Copyable {
 
 /// Typed accessors for a worker's counters.
 extension CounterBlock {
+  /// The frames that the worker has copied or generated.
+  @inline(__always)
+  var createdCount: UInt64 {
+    value(at: WorkerCounter.copied.rawValue) &+ value(at: WorkerCounter.generated.rawValue)
+  }
+
   @inline(__always)
   func add(_ count: Int, _ counter: WorkerCounter) {
     add(UInt64(truncatingIfNeeded: count), to: counter.rawValue)

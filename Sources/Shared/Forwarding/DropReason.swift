@@ -88,6 +88,8 @@ public enum DropReason: UInt8, CaseIterable, Sendable, BitwiseCopyable {
   case linkDown
   /// The outer packet has a CE mark but the inner one is not ECN-capable (RFC 6040, section 4.2).
   case congestionWithoutECN
+  /// The worker is overloaded, and the sender floods more than its share.
+  case floodLimited
 
   /// A human-readable explanation.
   public var sentence: String {
@@ -135,6 +137,7 @@ public enum DropReason: UInt8, CaseIterable, Sendable, BitwiseCopyable {
     case .descriptorInvalid: "invalid buffer descriptor from a memif client"
     case .linkDown: "the egress port has no client, guest or link"
     case .congestionWithoutECN: "congestion mark on a packet that is not ECN-capable"
+    case .floodLimited: "the worker is overloaded, and the sender floods more than its share"
     }
   }
 

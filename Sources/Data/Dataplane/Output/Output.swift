@@ -5,6 +5,7 @@ internal import Forwarding
 internal import Inet
 internal import Sealing
 internal import Tables
+internal import Telemetry
 
 /// The peer at which a frame entered the mesh.
 struct IngressPeer: BitwiseCopyable {
@@ -62,6 +63,7 @@ struct OutputStage: ~Copyable {
   var unresolved = UnresolvedFrames()
   /// Limits the rate of ICMP errors about frames that are too long.
   var answers = TokenBucket()
+  var floodLimiter = FloodLimiter()
 
   init(worker: Int, keys: FrameKeys, loops: FloodLoopDetector) {
     self.loops = loops
@@ -143,6 +145,8 @@ struct OutputStage: ~Copyable {
       let client = snapshot.gatewayClient(with: batch.destinationKeys[row], for: ingress)
     {
       deliver(frame, toEndpoint: client, ingress, &io, snapshot: snapshot)
+    } else if floodLimiter.isActive {
+      floodWithinLimit(frame, ingress, from: batch.sourceKeys[row], &io, snapshot: snapshot)
     } else {
       flood(frame, ingress, &io, snapshot: snapshot)
     }
@@ -259,6 +263,19 @@ struct OutputStage: ~Copyable {
     let hash: UInt64 = FloodLoopDetector.hash(of: batch.frames[row], from: source, in: memory)
     let now: UInt64 = simulatedTicks ?? cintrinsics_ticks()
     return !loops.admits(hash, from: batch.previousHop(of: row), at: now)
+  }
+
+  @inline(never)
+  private mutating func floodWithinLimit(
+    _ frame: Frame, _ ingress: Ingress, from sender: UInt64, _ io: inout StageResources,
+    snapshot: ForwardingSnapshot
+  ) {
+    guard let account = floodLimiter.admit(from: sender, at: ingress.origin.bits) else {
+      return io.drop(frame, .floodLimited)
+    }
+    let before: UInt64 = io.counters.createdCount
+    flood(frame, ingress, &io, snapshot: snapshot)
+    floodLimiter.charge(account, copies: io.counters.createdCount &- before)
   }
 
   /// Floods a frame to all other local ports and over the overlay. Local frames go to the endpoint

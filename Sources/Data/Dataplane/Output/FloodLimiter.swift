@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Keeps a worker that cannot keep up from spending its time on one sender's floods.
+///
+/// A flood costs a copy for each port and host, so a sender can overload a worker that is faster than
+/// the sender. Heartbeats would then wait behind the floods. In each period of an overload, a sender
+/// gets an allowance of copies, and beyond that one copy for every four frames. The limit ends as
+/// soon as the worker has caught up.
+///
+/// A sender is a source MAC address. Its port or peer has a larger allowance, which limits a sender
+/// that forges addresses.
+struct FloodLimiter {
+  /// About 6 ms. A worker that has not been idle for a whole period is overloaded.
+  static var periodTicks: UInt64 { 1 << 24 }
+
+  private static var framesPerCopy: UInt32 { 4 }
+  private static var senderDebtMax: UInt32 { 256 &* framesPerCopy }
+  private static var originDebtMax: UInt32 { 4 &* senderDebtMax }
+
+  /// The places of a sender and of its origin in `debts`.
+  struct Account {
+    fileprivate let sender: Int
+    fileprivate let origin: Int
+  }
+
+  private(set) var isActive: Bool = false
+  private var periodStart: UInt64 = 0
+  /// In frames, by hash: senders in the first half, and origins in the second.
+  private var debts = [256 of UInt32](repeating: 0)
+
+  /// Call after each iteration.
+  @inline(__always)
+  mutating func track(isIdle: Bool, at ticks: UInt64) {
+    if isIdle {
+      (isActive, periodStart) = (false, ticks)
+    } else if ticks &- periodStart >= Self.periodTicks {
+      (isActive, periodStart, debts) = (true, ticks, .init(repeating: 0))
+    }
+  }
+
+  /// Returns nil if the flood must be dropped.
+  mutating func admit(from sender: UInt64, at origin: UInt32) -> Account? {
+    let account = Account(sender: place(of: sender), origin: 128 &+ place(of: UInt64(origin)))
+    debts[account.sender] &-= min(debts[account.sender], 1)
+    debts[account.origin] &-= min(debts[account.origin], 1)
+    let isWithinLimits: Bool =
+      debts[account.sender] < Self.senderDebtMax && debts[account.origin] < Self.originDebtMax
+    return isWithinLimits ? account : nil
+  }
+
+  mutating func charge(_ account: Account, copies: UInt64) {
+    let cost: UInt32 = UInt32(truncatingIfNeeded: copies) &* Self.framesPerCopy
+    debts[account.sender] &+= cost
+    debts[account.origin] &+= cost
+  }
+
+  /// The hash changes with each period, so that no two senders share a place for long.
+  private func place(of key: UInt64) -> Int {
+    Int(truncatingIfNeeded: ((key ^ periodStart) &* 0x9E37_79B9_7F4A_7C15) >> 57)
+  }
+}
