@@ -3,7 +3,6 @@
 import Config
 import ControlPlaneTestSupport
 import Inet
-import Mesh
 import Sealing
 import Synchronization
 import TestSupport
@@ -12,6 +11,7 @@ import Transport
 
 @testable import ControlEvents
 @testable import ControlTypes
+@testable import Mesh
 @testable import MeshControl
 
 @Suite struct KeyRetirementTests {
@@ -42,6 +42,18 @@ import Transport
       mesh, name: PeerName(bits: number), vxlanPort: 4789, copiesDSCP: false,
       facts: UnderlayProperties(overlayMTU: 1376), channels: [], transport: session,
       random: SeededGenerator(seed: number), Dependencies(engine: engine, clock: clock))
+  }
+
+  @Test func aRetiredKeyIsNotInstalledAgain() throws {
+    let secret = try #require(SessionKey(bytes: Array(repeating: 1, count: 32)))
+    let key = FrameKey(secretbox: secret, isSenderOutbound: true, isEncrypting: true)
+    let keys = MeshForwardingState.EndToEnd(isRequired: true, sealing: key, openings: [])
+    var installer = LinkKeyInstaller(Dependencies(engine: Engine()))
+    let counts = [keys, nil, keys].map {
+      installer.track([], endToEnd: $0.map { [PeerName(bits: 1): $0] } ?? [:])
+      return installer.numbers.count
+    }
+    #expect(counts == [1, 0, 0])
   }
 
   @Test func keyIsZeroedOnlyWhenEveryWorkerHasASnapshotWithoutIt() throws {

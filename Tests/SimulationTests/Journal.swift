@@ -55,7 +55,7 @@ struct Journal {
     case .bridged, .deadline, .datagramTooLong, .forget, .redirect, .peerIsBack, .formerPeers,
       .underlayMTU,
       .overlayMTU,
-      .keyUsed,
+      .keyUsed, .sleeveTraffic,
       .keysRead, .passwords, .passwordsDropped, .identity, .congested, .silentLinksWanted,
       .onlyFamily, .addresses, .directTraffic, .relayedTraffic, .canSearchPorts:
       "\(input)"
@@ -118,7 +118,8 @@ struct Journal {
       .formerPeers,
       .underlayMTU,
       .overlayMTU, .onlyFamily,
-      .keyUsed, .keysRead, .passwords, .passwordsDropped, .identity, .congested, .refuse, .digest,
+      .keyUsed, .sleeveTraffic, .keysRead, .passwords, .passwordsDropped, .identity, .congested,
+      .refuse, .digest,
       .silentLinksWanted, .addresses, .directTraffic, .relayedTraffic, .canSearchPorts:
       mix(5 << 32)
     }

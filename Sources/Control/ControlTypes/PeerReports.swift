@@ -157,6 +157,7 @@ extension MeshSummaryReport {
         PeerPathReport(peer: routes.reference(to: name), via: routes.relay(to: name), path: $0)
       }
     }
+    if mesh.hasIdentity { renewals = mesh.counts.renewals }
     guard mesh.isEncrypted || mesh.hasIdentity else { return }
     let clear: [PeerReference] = mesh.peers.filter { mesh.protection[$0.name]?.frames == .clear }
       .map { PeerReference(name: $0.name, nickname: $0.nickname) }

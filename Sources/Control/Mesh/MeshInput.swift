@@ -41,6 +41,8 @@ public enum MeshInput: Sendable {
   case overlayMTU(Int)
   /// A link's receive key is close to its usage limit.
   case keyUsed(PeerName, OverlayKind)
+  /// Many authentic sleeve datagrams have arrived from these neighbours since the given time.
+  case sleeveTraffic(from: [PeerName], since: MeshInstant)
   /// Answers `MeshEffect.keysAwaited`: the data plane has installed all keys except those of the
   /// listed peers, which did not fit.
   case keysRead(except: Set<PeerName>)

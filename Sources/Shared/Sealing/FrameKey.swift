@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Synchronization
+
 /// An immutable traffic key for one direction of one link.
 ///
 /// Keys compare by identity. Printing and reflection never reveal their bytes.
@@ -29,6 +31,12 @@ public final class FrameKey: Sendable, Hashable {
   let secret: SecretBytes
   /// The first 4 bytes of the nonces; not used by `secretbox`.
   let salt: SecretBytes
+  private let installed = Atomic<Bool>(false)
+
+  /// Whether a data plane has ever had this key.
+  public var wasInstalled: Bool { installed.load(ordering: .relaxed) }
+
+  public func markInstalled() { installed.store(true, ordering: .relaxed) }
 
   /// Creates the sleeve secretbox key for one direction of a connection.
   public init(

@@ -47,6 +47,48 @@ import Testing
     #expect(network.report(1).counts.gossipSent + network.report(2).counts.gossipSent == 0)
   }
 
+  /// Host 3 is of a release that cannot repeat the handshake.
+  @Test(arguments: UInt64(1)...3)
+  func handshakesAreRepeatedWithoutLoss(seed: UInt64) {
+    let all: [UInt8] = [1, 2, 3]
+    var network = MachineNetwork(seed: seed)
+    for number in all {
+      network.add(number) {
+        $0.identity = ListJudge().identity(number)
+        ($0.rekeyInterval, $0.renewsSessions) = (.seconds(2), number != 3)
+      }
+      if number > 1 { network.connect(number, to: 1) }
+    }
+    network.run(for: .seconds(8))
+    network.keyDelay = .milliseconds(20 * seed)
+    let terminations = all.map { network.report($0).counts.terminations }
+    func secret(of peer: UInt8) -> SessionKey? {
+      let machine = network.hosts[1]?.machine
+      return machine?.sessionOfPeer[MachineNetwork.name(peer)].flatMap {
+        machine?.connections[$0]?.codec.sessionKey
+      }
+    }
+    let secrets = [secret(of: 2), secret(of: 3)]
+    var traffic = SealedTraffic(seed: seed)
+    traffic.run(&network, for: .seconds(60), among: all)
+    #expect(all.map { network.report($0).counts.terminations } == terminations)
+    #expect(all.map { network.report($0).counts.renewals >= 30 } == [true, true, false])
+    #expect(secret(of: 2) != secrets[0] && secret(of: 3) == secrets[1])
+    #expect(network.unopenedCount == 0)
+  }
+
+  @Test func aHandshakeLastsAnHourAtMost() {
+    var network = MachineNetwork(seed: 1)
+    for number: UInt8 in [1, 2] {
+      network.add(number) {
+        ($0.identity, $0.rekeyInterval) = (ListJudge().identity(number), .seconds(86_400))
+      }
+    }
+    network.connect(2, to: 1)
+    network.run(for: .seconds(3610))
+    #expect(network.report(1).counts.renewals == 1 && network.report(1).counts.terminations == 0)
+  }
+
   @Test func hostWithoutAKeyIsToldToJoin() {
     let network = network([ListJudge().identity(1), nil])
     #expect(network.established(1).isEmpty)

@@ -30,6 +30,13 @@ public protocol PeerJudge: Sendable {
 
   /// Called for every gossip message and route, so the lookup must be cheap.
   func standing(of name: PeerName) -> PeerStanding
+
+  /// What ends a refusal by either end; nil if the reason says so, or if nothing needs to be done.
+  func remedy(for refusal: PeerRefusal) -> String?
+}
+
+extension PeerJudge {
+  public func remedy(for refusal: PeerRefusal) -> String? { nil }
 }
 
 /// What a peer presented in a Noise handshake.
@@ -68,6 +75,9 @@ public struct PeerRefusal: Sendable, Hashable {
   public var code: UInt8
   /// A sentence that reads correctly on both hosts, of at most 300 characters.
   public var reason: String
+  /// Whether the operator has removed the peer, which is then neither reported nor dialled again.
+  /// The peer does not receive this field.
+  public var isRemoval: Bool = false
 
   public init(code: UInt8, reason: String) {
     self.code = code

@@ -114,17 +114,22 @@ extension MeshStateMachine {
   /// Reports a refusal by either end and closes the session.
   mutating func endRefused(_ session: SessionIdentifier, _ outcome: AuthenticationOutcome) {
     var outcome: AuthenticationOutcome = outcome
-    let problem: String
+    var ending = SessionCloseReason(refusal: .credential, problem: "")
     switch outcome {
     case .accepted: return
+    case .refused(let peer, _, _) where peer.key == options.identity?.key.publicKey:
+      return end(session, SessionCloseReason(refusal: .selfConnection, problem: Self.selfProblem))
     case .refused(let peer, let refusal, _):
       outcome = .refused(peer, refusal, dialed: connections[session]?.dialed)
-      problem = "this host refuses the peer: \(refusal.reason)"
-    case .refusedBy(_, let refusal): problem = "the peer refuses this host: \(refusal.reason)"
+      ending.problem = "this host refuses the peer: \(refusal.reason)"
+      ending.remedy = options.identity?.judge.remedy(for: refusal)
+      ending.isRemoval = refusal.isRemoval
+    case .refusedBy(_, let refusal):
+      ending.problem = "the peer refuses this host: \(refusal.reason)"
+      ending.remedy = options.identity?.judge.remedy(for: refusal)
     }
     ownerEffects.append(.authentication(outcome))
-    let remedy: String = "to join, the refused host needs a new token from 'weft invite'"
-    end(session, SessionCloseReason(refusal: .credential, problem: problem, remedy: remedy))
+    end(session, ending)
   }
 
   // MARK: Reports

@@ -3,7 +3,7 @@
 import Inet
 import Sealing
 
-/// The state of a Noise handshake inside a running password session.
+/// The state of a Noise handshake inside a running session.
 struct SessionUpgrade: Sendable {
   /// The first data byte of an upgrade message.
   enum Step: UInt8 {
@@ -28,24 +28,70 @@ struct SessionUpgrade: Sendable {
   var isRetryWanted: Bool = false
   /// The dialling end's choice for the generation of the new session key.
   var generation: UInt8 = 0
-  /// When the session is closed unless it has been upgraded.
+  /// When the session is closed unless it has been upgraded or renewed.
   var deadline: MeshInstant?
+  /// When a session with keys needs another handshake; nil if the peer cannot renew it.
+  var renewsAt: MeshInstant?
 }
 
-// Authenticates a password session with host keys, without interrupting traffic.
+/// Accepts only the peer that a session has already authenticated.
+private struct SamePeerJudge: PeerJudge {
+  let known: PeerCredential
+
+  func refusal(of peer: PeerCredential, on occasion: JudgingOccasion) -> PeerRefusal? {
+    peer.name == known.name && peer.key == known.key
+      ? nil : PeerRefusal(code: 0, reason: "the key of \(known.name) changed during the session")
+  }
+
+  func standing(of name: PeerName) -> PeerStanding { .unknown }
+}
+
+// Authenticates a password session with host keys, and periodically replaces the secrets of a
+// session with keys. Neither interrupts traffic.
 //
 // The prologue binds the handshake to the session key. Success therefore proves that no third party
-// holds that key, even one that knows the password, and session messages keep their encryption.
+// holds that key, even one that knows the password.
 extension MeshStateMachine {
+  /// How long the secrets of one handshake are used. The end that `isFirst` normally renews them.
+  func handshakeLifetime(isFirst: Bool) -> Duration {
+    let interval: Duration = min(options.rekeyInterval, EncryptionParameters.rekeyInterval)
+    return max(interval, MeshTiming.rekeyIntervalMin) * (isFirst ? 8 : 9) / 8
+  }
+
+  mutating func scheduleRenewal(of session: SessionIdentifier) {
+    guard let connection = connections[session], canRenew(connection) else { return }
+    let lifetime: Duration = handshakeLifetime(isFirst: connection.isOutbound)
+    connections[session]?.peering?.upgrade.renewsAt = now.advanced(by: lifetime)
+    deadlineChanged(of: session)
+  }
+
+  mutating func renew(_ session: SessionIdentifier) {
+    connections[session]?.peering?.upgrade.renewsAt = nil
+    connections[session]?.peering?.upgrade.deadline = now.advanced(by: MeshTiming.silence)
+    beginHandshake(on: session)
+  }
+
+  private func canRenew(_ connection: MeshConnection) -> Bool {
+    connection.credential != nil && options.renewsSessions
+      && connection.peering?.features.extensions.contains(HandshakeFeatureFlag.renewal) == true
+  }
+
   /// Begins or requests an upgrade if this host has an identity and the peer supports upgrades.
   mutating func offerUpgrade(on session: SessionIdentifier) {
+    if connections[session]?.credential == nil { beginHandshake(on: session) }
+  }
+
+  private mutating func beginHandshake(on session: SessionIdentifier) {
     guard hasIdentity, let connection: MeshConnection = upgradable(session) else { return }
     guard connection.isOutbound else { return send(.request, [[]], on: session) }
     let isBusy: Bool = connection.peering?.upgrade.handshake != nil
     connections[session]?.peering?.upgrade.isRetryWanted = isBusy
     guard !isBusy else { return }
-    // Far from any generation that a concurrent password change can reach.
-    let generation: UInt8 = (connection.peering?.reauthentication?.generation ?? 0) &+ 128
+    // An upgrade is far from any generation that a concurrent password change can reach.
+    let generation: UInt8 =
+      connection.credential == nil
+      ? (connection.peering?.reauthentication?.generation ?? 0) &+ 128
+      : (connection.peering?.upgrade.generation ?? 0) &+ 1
     var handshake: PeerHandshake? = makeHandshake(in: connection, attachment: [generation])
     send(.begin, handshake?.start() ?? [], on: session)
     connections[session]?.peering?.upgrade.handshake = handshake
@@ -58,7 +104,7 @@ extension MeshStateMachine {
     }
     guard let connection: MeshConnection = upgradable(session) else { return }
     switch (step, connection.isOutbound) {
-    case (.request, true): offerUpgrade(on: session)
+    case (.request, true): beginHandshake(on: session)
     case (.decline, true): abandonUpgrade(on: session)
     case (.begin, false):
       let handshake: PeerHandshake? = makeHandshake(in: connection, attachment: [])
@@ -70,7 +116,8 @@ extension MeshStateMachine {
   }
 
   private func upgradable(_ session: SessionIdentifier) -> MeshConnection? {
-    guard let connection: MeshConnection = connections[session], connection.credential == nil,
+    guard let connection: MeshConnection = connections[session],
+      connection.credential == nil || canRenew(connection),
       connection.codec.sessionKey != nil, connection.peering?.features.highestVersion != nil
     else { return nil }
     return connection
@@ -88,7 +135,8 @@ extension MeshStateMachine {
   }
 
   private mutating func proceed(with message: [UInt8], on session: SessionIdentifier) {
-    guard let judge = options.identity?.judge,
+    let known: (any PeerJudge)? = connections[session]?.credential.map(SamePeerJudge.init)
+    guard let judge = known ?? options.identity?.judge,
       var handshake: PeerHandshake = connections[session]?.peering?.upgrade.handshake
     else {
       if connections[session]?.isOutbound == false { send(.decline, [[]], on: session) }
@@ -103,7 +151,7 @@ extension MeshStateMachine {
     switch progress.result {
     case nil: return
     case .accepted(let peer, let keys, let attachment):
-      return finishUpgrade(on: session, peer, keys.exportedKey, generation: attachment.first)
+      return finishUpgrade(on: session, peer, keys, generation: attachment.first)
     case .refused(let peer, let refusal):
       let dialed: UnderlaySocketAddress? = connections[session]?.dialed
       ownerEffects.append(.authentication(.refused(peer, refusal, dialed: dialed)))
@@ -119,19 +167,25 @@ extension MeshStateMachine {
   }
 
   private mutating func finishUpgrade(
-    on session: SessionIdentifier, _ peer: PeerCredential, _ key: SessionKey, generation: UInt8?
+    on session: SessionIdentifier, _ peer: PeerCredential, _ keys: NoiseSession, generation: UInt8?
   ) {
-    connections[session]?.credential = peer
+    let isUpgrade: Bool = connections[session]?.credential == nil
+    if isUpgrade { connections[session]?.credential = peer }
     guard let connection = connections[session], let peering = connection.peering else { return }
     if let problem: String = objection(to: peering.features, connection) {
       return end(session, SessionCloseReason(refusal: .credential, problem: problem))
     }
-    connections[session]?.peering?.upgrade = SessionUpgrade()
+    let generation: UInt8 = generation ?? peering.upgrade.generation
+    connections[session]?.peering?.upgrade = SessionUpgrade(generation: generation)
     connections[session]?.peering?.reauthentication = nil
-    let now: MeshInstant = now
-    withOverlay(of: session) {
-      $0.rebase(key, generation: generation ?? peering.upgrade.generation, now: now)
+    if canRenew(connection), let bytes = try? connections[session]?.codec.replaceKeys(by: keys) {
+      if !bytes.isEmpty { effects.append(.send(session, bytes)) }
+      counts.renewals += 1
+      scheduleRenewal(of: session)
     }
+    let now: MeshInstant = now
+    withOverlay(of: session) { $0.rebase(keys.exportedKey, generation: generation, now: now) }
+    guard isUpgrade else { return }
     isForwardingStale = true
     ownerEffects.append(.authentication(.accepted(peer)))
     record(.peers, .info, "connection authenticated by key", ["peer": peer.name.description])

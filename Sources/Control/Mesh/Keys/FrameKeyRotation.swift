@@ -40,6 +40,8 @@ struct FrameKeyRotation: Sendable {
   private let remote: PeerName
   /// The last three session keys, newest first. Offers in flight may refer to an older one.
   private var bases: [BaseKey]
+  /// When to forget all but the newest session key.
+  private var forgetsAt: MeshInstant?
   private var offerCount: UInt64 = 0
   private var hasBegun = false
   /// Whether the peer has confirmed the newest key.
@@ -72,7 +74,9 @@ struct FrameKeyRotation: Sendable {
   var canSend: Bool { security.sealing != nil }
 
   /// When to call `advance`, if at all.
-  var nextDeadline: MeshInstant? { dropsAt ?? refusedAt ?? (hasRoom ? renewsAt : nil) }
+  var nextDeadline: MeshInstant? {
+    forgetsAt.earlier(dropsAt ?? refusedAt ?? (hasRoom ? renewsAt : nil))
+  }
 
   /// Whether another key may be offered.
   private var hasRoom: Bool { hasBegun && isConfirmed && security.openings.count < 2 }
@@ -99,10 +103,12 @@ struct FrameKeyRotation: Sendable {
   ) -> [Message] {
     guard terms.isRenewable else { return [] }
     bases = [BaseKey(key: key, generation: generation)] + bases.prefix(2)
+    forgetsAt = now.advanced(by: Self.confirmationMax)
     return renew(now: now)
   }
 
   mutating func advance(now: MeshInstant) -> [Message] {
+    if forgetsAt.isDue(now) { (bases, forgetsAt) = ([bases[0]], nil) }
     if dropsAt.isDue(now) {
       dropsAt = nil
       security.openings.removeLast()

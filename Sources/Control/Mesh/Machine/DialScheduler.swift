@@ -376,10 +376,7 @@ struct LostInboundPeers: Sendable {
     entries[name].map { now < $0.until } ?? false
   }
 
-  /// Returns the addresses of lost peers that have not reconnected.
-  func addresses(
-    except connected: [PeerName: SessionIdentifier], now: MeshInstant
-  ) -> [UnderlaySocketAddress] {
-    entries.filter { now < $0.value.until && connected[$0.key] == nil }.map(\.value.address)
+  func addresses(now: MeshInstant, where isWanted: (PeerName) -> Bool) -> [UnderlaySocketAddress] {
+    entries.filter { now < $0.value.until && isWanted($0.key) }.map(\.value.address)
   }
 }

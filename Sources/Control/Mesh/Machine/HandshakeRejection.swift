@@ -52,4 +52,6 @@ struct SessionCloseReason {
   var isReplaced = false
   /// Whether the peer timed out.
   var isSilence = false
+  /// See `PeerRefusal.isRemoval`.
+  var isRemoval: Bool = false
 }

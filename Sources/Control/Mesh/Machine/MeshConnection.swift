@@ -117,7 +117,7 @@ struct MeshConnection: Sendable {
       silenceDeadline, peering.heartbeatAt,
       peering.upgrade.deadline.earlier(peering.fallback?.nextDeadline) ?? silenceDeadline)
     return peering.overlay.nextDeadline.earlier(peering.reauthentication?.nextDeadline).earlier(own)
-      .earlier(reflection.queryAt) ?? own
+      .earlier(reflection.queryAt).earlier(peering.upgrade.renewsAt) ?? own
   }
 
   /// Counts received bytes towards the 8-byte header: magic, two versions and the encryption flag.

@@ -61,6 +61,8 @@ public struct MeshReport: Sendable, Equatable {
   public struct Counts: Sendable, Equatable {
     /// Connections that ended.
     public var terminations: UInt64 = 0
+    /// Handshakes that replaced the secrets of a session, a relayed session or a direct path.
+    public var renewals: UInt64 = 0
     /// Failed handshakes, by reason.
     public var refusals: [String: UInt64] = [:]
     public var gossipReceived: UInt64 = 0

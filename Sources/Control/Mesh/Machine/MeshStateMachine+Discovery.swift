@@ -52,10 +52,10 @@ extension MeshStateMachine {
     }
     view.inboundHosts = Set(inboundHosts.values)
     if options.hasDiscovery, view.room > 0 {
-      let found = (discoveredAddresses ?? []).filter { sessionOfPeer[$0.peer] == nil }.map(
-        \.address)
+      let found = (discoveredAddresses ?? [])
+        .filter { sessionOfPeer[$0.peer] == nil && !isRemoved($0.peer) }.map(\.address)
       view.discovered = Set(found).union(
-        lostInboundPeers.addresses(except: sessionOfPeer, now: now))
+        lostInboundPeers.addresses(now: now) { sessionOfPeer[$0] == nil && !isRemoved($0) })
       view.discovered.formUnion(formerPeers.filter { sessionOfPeer[$0.key] == nil }.values)
     }
     return view

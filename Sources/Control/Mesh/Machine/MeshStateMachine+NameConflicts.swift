@@ -5,6 +5,19 @@ import Inet
 // Resolves two peers with the same name and different UIDs: either a restart, or two hosts cloned
 // from one image. The existing peer is probed; if it responds, the new one is rejected.
 extension MeshStateMachine {
+  /// A certificate binds the name, so a member cannot just change `mesh.name`.
+  var duplicateNameRemedy: String {
+    hasIdentity
+      ? "on the copy of the machine, run 'weft join' with --force and a token from 'weft invite'"
+      : "change mesh.name on one of them (the default is derived from the machine-id, which cloned "
+        + "machines share)"
+  }
+
+  /// Whether peers refuse this host because a running host has the same name.
+  public func isDuplicate(now: MeshInstant) -> Bool {
+    nameConflicts.current(now: now).contains { $0.refused.address == nil }
+  }
+
   // MARK: Detection
 
   /// Puts a handshake on hold if another live peer may have the same name. Returns whether it did.
@@ -124,7 +137,9 @@ extension MeshStateMachine {
     sendNameConflict(
       NameConflictMessage(.refused, uid: uid, address: holder.address, nickname: holder.nickname),
       features.name, over: session)
-    end(session, SessionCloseReason(refusal: .namesake, problem: pair.problem))
+    end(
+      session,
+      SessionCloseReason(refusal: .namesake, problem: pair.problem(remedy: duplicateNameRemedy)))
     if let way = way(to: features.name) {
       sendNameConflict(
         NameConflictMessage(
@@ -140,7 +155,7 @@ extension MeshStateMachine {
       .peers, .warning, "two hosts have the same name",
       [
         "name": pair.name.description, "stays": pair.staying.description,
-        "refused": pair.refused.description, "hint": "change mesh.name on one of them",
+        "refused": pair.refused.description, "hint": duplicateNameRemedy,
       ])
   }
 
@@ -172,7 +187,9 @@ extension MeshStateMachine {
       }
       let pair = PeerNameConflicts.Pair(name: options.name, staying: other, refused: own)
       recordNameConflict(pair)
-      end(session, SessionCloseReason(refusal: .namesake, problem: pair.problem))
+      end(
+        session,
+        SessionCloseReason(refusal: .namesake, problem: pair.problem(remedy: duplicateNameRemedy)))
     }
   }
 

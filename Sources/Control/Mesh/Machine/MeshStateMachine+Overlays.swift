@@ -18,6 +18,16 @@ extension MeshStateMachine {
     withOverlay(of: session) { $0.receive(special, now: now) }
   }
 
+  /// Counts traffic like a heartbeat, because an overloaded host loses heartbeats as well.
+  mutating func recordSleeveTraffic(from peers: [PeerName], since time: MeshInstant) {
+    for session in peers.compactMap({ sessionOfPeer[$0] }) {
+      withOverlay(of: session) {
+        $0.recordSleeveTraffic(since: time)
+        return []
+      }
+    }
+  }
+
   /// Applies an ICMP path MTU report to all connections to that address.
   mutating func tooLong(_ destination: UnderlaySocketAddress, pathMTU: Int) {
     directPathsTooLong(to: destination.address, pathMTU: pathMTU)
@@ -130,7 +140,7 @@ extension MeshStateMachine {
 extension MeshConnection {
   /// See `MeshForwardingState.Neighbour.trustedAddress`.
   var trustedAddress: UnderlayAddress? {
-    guard let peering, peering.overlay.key == nil, codec.sessionKey != nil else { return nil }
+    guard let peering, !peering.overlay.isEncrypted, codec.sessionKey != nil else { return nil }
     return remote.address
   }
 

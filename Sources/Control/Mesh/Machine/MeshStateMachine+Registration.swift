@@ -35,10 +35,13 @@ extension MeshStateMachine {
       if let peer = connection.credential { ownerEffects.append(.authentication(.accepted(peer))) }
       add(peering, connection, session)
       offerUpgrade(on: session)
+      scheduleRenewal(of: session)
     } catch {
       end(session, SessionCloseReason(refusal: error.refusal, problem: error.problem))
     }
   }
+
+  static let selfProblem: String = "this is ourselves: remove the target"
 
   /// Why a session cannot become a connection.
   private struct RegistrationError: Error {
@@ -64,10 +67,10 @@ extension MeshStateMachine {
     }
     if features.name == options.name {
       throw features.uid == options.uid
-        ? RegistrationError(.selfConnection, "this is ourselves: remove the target")
+        ? RegistrationError(.selfConnection, Self.selfProblem)
         : RegistrationError(
           .nameCollision,
-          "the peer has this host's name, \(features.name): change mesh.name on one of the two")
+          "the peer has this host's name, \(features.name): \(duplicateNameRemedy)")
     }
     guard features.name != .unknown, features.uid != 0 else {
       throw RegistrationError(.features, "its name and UID may not be 0")

@@ -39,7 +39,8 @@ extension MeshStateMachine {
 
   /// Returns a message for each current problem, including the remedy.
   public func problems(now: MeshInstant) -> [String] {
-    nameConflicts.problems(now: now) + [prefixProblem, gossipProblem].compactMap(\.self)
+    nameConflicts.current(now: now).map { $0.problem(remedy: duplicateNameRemedy) }
+      + [prefixProblem, gossipProblem].compactMap(\.self)
   }
 
   /// A warning if any neighbour uses a different IPv6 prefix for containers.

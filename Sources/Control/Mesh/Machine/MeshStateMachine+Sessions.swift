@@ -113,6 +113,7 @@ extension MeshStateMachine {
         hasIdentity ? SessionFramer.noiseVersion : SessionFramer.weaveVersion
       features.suites = options.suites.isEmpty ? nil : options.suites.map(\.name)
       features.canReauthenticate = true
+      if options.renewsSessions { features.extensions.append(HandshakeFeatureFlag.renewal) }
     }
     var codecOptions = SessionCodec.Options(
       isOutbound: dialed != nil, passwords: options.passwords, keyPair: KeyPair(random: &random))
@@ -273,7 +274,8 @@ extension MeshStateMachine {
     let isGone = ending.isClosed && (hasWorked || !connection.hasGreeted)
     if isGone, dialScheduler.retrySoon(target, problem: problem, now: now) { return }
     dialScheduler.ended(
-      target, problem: problem, isFinal: ending.refusal.isFinal, hasWorked: hasWorked, now: now,
+      target, problem: problem, isFinal: ending.refusal.isFinal || ending.isRemoval,
+      hasWorked: hasWorked, now: now,
       random: &random)
   }
 }

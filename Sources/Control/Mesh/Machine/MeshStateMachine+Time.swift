@@ -61,9 +61,12 @@ extension MeshStateMachine {
     guard connection.silenceDeadline > now else { return endSilent(session) }
     guard let peering = connection.peering else { return }
     guard !peering.upgrade.deadline.isDue(now) else {
-      let problem: String = Self.keyRequired(of: peering.features.name)
+      let problem: String =
+        connection.credential == nil
+        ? Self.keyRequired(of: peering.features.name) : "the peer did not renew the session's keys"
       return end(session, SessionCloseReason(refusal: .credential, problem: problem))
     }
+    if peering.upgrade.renewsAt.isDue(now) { renew(session) }
     if peering.heartbeatAt <= now {
       let quiet: Duration =
         peering.isEstablished ? probeIntervals.sessionHeartbeat : MeshTiming.heartbeatPending

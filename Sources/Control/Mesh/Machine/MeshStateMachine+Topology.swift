@@ -112,7 +112,7 @@ extension MeshStateMachine {
     let words = peering.features.extensions
     var neighbour = MeshForwardingState.Neighbour(
       name: peering.features.name, connectionUID: peering.uid, local: connection.local,
-      isEncrypted: overlay.key != nil, fastdp: overlay.fastdpLink,
+      isEncrypted: overlay.isEncrypted, fastdp: overlay.fastdpLink,
       sleeve: overlay.sleeveLink, chosen: overlay.chosen,
       lacksGSO: !words.isEmpty && !words.contains(HandshakeFeatureFlag.segments),
       dropsECN: !words.isEmpty && !words.contains(HandshakeFeatureFlag.ecn),

@@ -32,6 +32,8 @@ public struct MeshStateMachine: Sendable {
     public var canUseESP = CipherSuite.aes256gcm.isAvailable
     /// The lifetime of a frame key.
     public var rekeyInterval = EncryptionParameters.rekeyInterval
+    /// Whether to offer the feature `renewal`.
+    public var renewsSessions: Bool = true
     /// Whether peers learned from the topology are dialled.
     public var hasDiscovery = true
     /// Whether the caller performs `MeshEffect.bridge`, which enables the feature `stream`.
@@ -228,6 +230,7 @@ public struct MeshStateMachine: Sendable {
     case .canSearchPorts(let can): (direct.canSearch, direct.isStale) = (can, true)
     case .overlayMTU(let mtu): overlayChanged(mtu)
     case .keyUsed(let peer, let overlay): keyUsed(peer, overlay)
+    case .sleeveTraffic(let peers, let time): recordSleeveTraffic(from: peers, since: time)
     case .keysRead(let peers): keysRead(except: peers)
     case .passwords(let passwords): passwordsChanged(passwords)
     case .passwordsDropped: passwordsDropped()

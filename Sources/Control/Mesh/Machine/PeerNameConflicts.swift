@@ -29,11 +29,9 @@ struct PeerNameConflicts: Sendable {
       self.name == name || staying.address == address || refused.address == address
     }
 
-    /// The warning for users, including the remedy.
-    var problem: String {
+    func problem(remedy: String) -> String {
       "\(staying.description) and \(refused.description) have the same name in the mesh, \(name), "
-        + "and only the first is accepted: change mesh.name on one of them (the default is "
-        + "derived from the machine-id, which cloned machines share)"
+        + "and only the first is accepted: \(remedy)"
     }
   }
 
@@ -61,9 +59,8 @@ struct PeerNameConflicts: Sendable {
     if !pairs.isEmpty { pairs.removeAll { isOver($0.pair) } }
   }
 
-  /// Returns a warning for each current conflict.
-  func problems(now: MeshInstant) -> [String] {
-    pairs.filter { $0.seenAt.duration(to: now) < Self.memory }.map(\.pair.problem)
+  func current(now: MeshInstant) -> [Pair] {
+    pairs.filter { $0.seenAt.duration(to: now) < Self.memory }.map(\.pair)
   }
 
   private mutating func forget(before now: MeshInstant) {

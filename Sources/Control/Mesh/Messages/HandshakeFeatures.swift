@@ -104,6 +104,8 @@ enum HandshakeFeatureFlag {
   static let paths: String = "paths"
   /// Followed by the UID of the dialling peer's previous connection, which has ended there.
   static let replaces: String = "replaces="
+  /// The sender repeats the Noise handshake inside the session. Both ends must set it.
+  static let renewal: String = "renewal"
   /// The sender's ports accept GSO packets.
   static let segments: String = "segments"
   /// The sender keeps a replay window for each lane. Followed by the number of its workers.

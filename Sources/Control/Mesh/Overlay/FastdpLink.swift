@@ -42,7 +42,7 @@ struct FastdpLink: Sendable {
   var counts = OverlaySelector.Counts()
 
   init(_ options: OverlaySelector.Options, index: UInt8) {
-    self.options = options
+    self.options = options.withoutKey
     self.index = index
     underlayMTU = options.underlayMTU
     overlayMTU = options.overlayMTU

@@ -91,6 +91,12 @@ struct HeartbeatMonitor: Sendable {
     return true
   }
 
+  /// Extends the timeout as a heartbeat at `time` would. Traffic alone does not bring a link up.
+  mutating func recordTraffic(at time: MeshInstant) {
+    guard hasFastHeartbeats, isHeard else { return }
+    expiry = expiry.map { max($0, time.advanced(by: Self.weftTimeout)) }
+  }
+
   /// Handles the peer's acknowledgement. Returns false if no heartbeat was sent.
   mutating func acknowledge(now: MeshInstant) -> Bool {
     guard beatAt != nil else { return false }

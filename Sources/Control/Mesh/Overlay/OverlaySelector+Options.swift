@@ -46,6 +46,13 @@ extension OverlaySelector {
       self.key = key
       self.underlayMTU = underlayMTU
     }
+
+    /// The options to keep. A later copy of the memory must not reveal the first session key.
+    var withoutKey: Options {
+      var options: Options = self
+      options.key = nil
+      return options
+    }
   }
 
   /// Counters of ignored control frames and control messages.

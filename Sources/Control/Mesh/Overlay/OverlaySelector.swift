@@ -18,6 +18,7 @@ public struct OverlaySelector: Sendable {
   private var sleeve: SleeveLink?
   private var badControls: UInt64 = 0
 
+  public let isEncrypted: Bool
   /// The active overlay; nil until one works.
   public private(set) var chosen: OverlayKind?
   /// Why the active overlay was selected.
@@ -35,7 +36,8 @@ public struct OverlaySelector: Sendable {
     remoteOverlays: [String]?
   ) throws(OverlayError) {
     guard let remoteOverlays else { throw .notAdvertised }
-    self.options = options
+    self.options = options.withoutKey
+    isEncrypted = options.key != nil
     let own = OverlayKind.allCases.filter(ownOverlays.contains)
     let common = own.filter { remoteOverlays.contains($0.rawValue) }
     if let index = common.firstIndex(of: .fastdp) {
@@ -61,8 +63,6 @@ public struct OverlaySelector: Sendable {
     guard case .open(let bridge) = stream else { return sleeve?.link }
     return sleeve?.link(through: bridge, underlayMTU: options.underlayMTU)
   }
-  /// The session key; nil if frames are not encrypted.
-  public var key: SessionKey? { options.key }
 
   /// The upper 16 bits of our SPIs; nil without encryption.
   var identifierPrefix: UInt16? { options.terms?.identifierPrefix }
@@ -87,7 +87,7 @@ public struct OverlaySelector: Sendable {
 
   /// Whether ESP, which is an IP protocol of its own, passes a firewall that drops sleeve.
   var hasOnlyESP: Bool {
-    options.key != nil && chosen == .fastdp && sleeve?.heartbeatMonitor.isWorking == false
+    isEncrypted && chosen == .fastdp && sleeve?.heartbeatMonitor.isWorking == false
   }
 
   /// Heartbeats outside the schedule, for a peer that has missed one.
@@ -105,7 +105,7 @@ public struct OverlaySelector: Sendable {
   /// The attributes shown by `weft status connections`: `name`, `mtu` and `encrypted`.
   public var attributes: [String: String] {
     var attributes = ["name": best.rawValue, "mtu": String(mtu)]
-    if options.key != nil { attributes["encrypted"] = "true" }
+    if isEncrypted { attributes["encrypted"] = "true" }
     return attributes
   }
 
@@ -136,7 +136,7 @@ public struct OverlaySelector: Sendable {
     fastdp?.probeIntervals = probeIntervals
     sleeve?.probeIntervals = probeIntervals
     // Encrypted frames may use sleeve even while VXLAN works.
-    let mayRest: Bool = probeIntervals.isLargeMesh && options.key == nil && fastdpLink != nil
+    let mayRest: Bool = probeIntervals.isLargeMesh && !isEncrypted && fastdpLink != nil
     sleeve?.isSpare = mayRest && chosen != .sleeve
   }
 
@@ -158,6 +158,11 @@ public struct OverlaySelector: Sendable {
       case .sleeve: sleeve?.receive(special, now: now)
       }
     return (effects ?? []) + choose()
+  }
+
+  /// Ignores the datagrams of a frame stream, which say nothing about UDP.
+  mutating func recordSleeveTraffic(since time: MeshInstant) {
+    if stream == .unused { sleeve?.recordTraffic(at: time) }
   }
 
   /// Handles an overlay control message. Invalid ones are counted and ignored.

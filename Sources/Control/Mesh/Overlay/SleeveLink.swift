@@ -44,7 +44,7 @@ struct SleeveLink: Sendable {
   var counts = OverlaySelector.Counts()
 
   init(_ options: OverlaySelector.Options, index: UInt8) {
-    self.options = options
+    self.options = options.withoutKey
     self.index = index
     heartbeatMonitor = HeartbeatMonitor(hasFastHeartbeats: options.hasFastHeartbeats)
     remote = options.isOutbound ? options.remoteAddress : nil
@@ -148,6 +148,8 @@ struct SleeveLink: Sendable {
       return []
     }
   }
+
+  mutating func recordTraffic(at time: MeshInstant) { heartbeatMonitor.recordTraffic(at: time) }
 
   /// Handles a control message without its index byte. Returns nil if it is invalid.
   mutating func receiveControl(_ payload: ArraySlice<UInt8>, now: MeshInstant) -> [OverlayEffect]? {

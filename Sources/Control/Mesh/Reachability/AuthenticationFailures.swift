@@ -20,6 +20,7 @@ struct AuthenticationFailures: Sendable {
     _ ending: SessionCloseReason, of connection: MeshConnection, now: MeshInstant,
     isConnected: (UnderlayAddress) -> Bool
   ) {
+    guard !ending.isRemoval else { return forget(connection.remote.address) }
     let isCertain: Bool = [.password, .notAuthentic, .credential].contains(ending.refusal)
     // The end that notices a wrong password first resets the connection.
     guard isCertain || (ending.isClosed && connection.hasGreeted && connection.passwords != nil)

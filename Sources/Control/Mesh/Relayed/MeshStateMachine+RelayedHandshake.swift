@@ -27,10 +27,8 @@ extension MeshStateMachine {
     case .proceed: proceed(with: message, from: &peer, terms)
     case .note: counts.unknownMessages += 1
     case .status:
-      let lifetime: Duration = max(options.rekeyInterval, MeshTiming.rekeyIntervalMin)
-      // The lower name normally rekeys first.
-      peer.receiveStatus(
-        message, lifetime: options.name < terms.peer ? lifetime : lifetime * 9 / 8, now: now)
+      let lifetime: Duration = handshakeLifetime(isFirst: options.name < terms.peer)
+      peer.receiveStatus(message, lifetime: lifetime, now: now)
     }
   }
 
@@ -91,6 +89,7 @@ extension MeshStateMachine {
           key: keys.exportedKey, isInitiator: attempt.isInitiator,
           attachments: (attempt.attachment, attachment), now: now)
       else { return recordFailure(with: terms.peer, "invalid answer from \(credential.name)") }
+      if peer.current != nil { counts.renewals += 1 }
       peer.add(session)
       areKeysAwaited = true
       if terms.channel == .relayed { ownerEffects.append(.authentication(.accepted(credential))) }

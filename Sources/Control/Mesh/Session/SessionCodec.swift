@@ -120,6 +120,11 @@ public struct SessionCodec: Sendable {
     try stream.seal([tag.rawValue] + payload)
   }
 
+  /// Switches to the keys of a handshake inside the session. Returns the bytes to send.
+  mutating func replaceKeys(by keys: NoiseSession) throws(SessionError) -> [UInt8] {
+    try stream.replaceKeys(by: keys)
+  }
+
   private static func features(_ body: [UInt8]) throws(SessionError) -> HandshakeFeatureMap {
     do {
       return try HandshakeFeatureMap(gob: body)

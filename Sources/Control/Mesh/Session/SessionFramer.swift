@@ -53,9 +53,14 @@ struct SessionFramer: Sendable {
   private var phase = Phase.header
   private var buffer = SessionReceiveBuffer()
   private var cipher: SessionCipher?
-  private var noise: NoiseSession?
+  /// The Noise keys, each of which takes precedence over `cipher`.
+  private var sending: NoiseCipher?
+  private var receiving: NoiseCipher?
+  private var exportedKey: SessionKey?
+  /// The keys of a handshake inside the session, until both directions use them.
+  private var next: NoiseSession?
 
-  var sessionKey: SessionKey? { noise?.exportedKey ?? cipher?.agreedKey }
+  var sessionKey: SessionKey? { exportedKey ?? cipher?.agreedKey }
 
   /// The password from which the session key is derived.
   var authentication: Password? { cipher?.agreedIndex.flatMap { passwords?.all[$0] } }
@@ -107,6 +112,20 @@ struct SessionFramer: Sendable {
     }
   }
 
+  /// Prepares to switch to new keys, and returns the bytes to send.
+  ///
+  /// An empty message is the last one under a direction's old key. The initiator sends it first,
+  /// because only the initiator knows when both ends have the new keys.
+  mutating func replaceKeys(by keys: NoiseSession) throws(SessionError) -> [UInt8] {
+    next = keys
+    return isOutbound ? try switchSending(to: keys) : []
+  }
+
+  private mutating func switchSending(to keys: NoiseSession) throws(SessionError) -> [UInt8] {
+    defer { (sending, exportedKey) = (keys.sending, keys.exportedKey) }
+    return try seal([])
+  }
+
   private mutating func fail(_ error: SessionError) {
     phase = .failed(error)
     buffer = SessionReceiveBuffer()
@@ -134,7 +153,12 @@ struct SessionFramer: Sendable {
       return true
     case .messages:
       guard let body = try takeFrame(lengthMax: messageLengthMax) else { return false }
-      if !body.isEmpty { progress.bodies.append(body) }
+      if !body.isEmpty {
+        progress.bodies.append(body)
+      } else if let keys: NoiseSession = next.take() {
+        if !isOutbound { progress.reply += try switchSending(to: keys) }
+        (receiving, cipher) = (keys.receiving, nil)
+      }
       return true
     case .failed: return false
     }
@@ -231,7 +255,8 @@ struct SessionFramer: Sendable {
     switch step.result {
     case nil: phase = .handshake(handshake)
     case .accepted(let peer, let session, let features):
-      (noise, progress.outcome) = (session, .accepted(peer))
+      (sending, receiving, exportedKey) = (session.sending, session.receiving, session.exportedKey)
+      progress.outcome = .accepted(peer)
       return features
     case .refused(let peer, let refusal):
       progress.outcome = .refused(peer, refusal, dialed: nil)
@@ -250,8 +275,8 @@ struct SessionFramer: Sendable {
     guard length <= lengthMax else { throw .tooLong(length: length) }
     guard let frame = buffer.take(SessionFramer.lengthLength + length) else { return nil }
     let body = frame.dropFirst(SessionFramer.lengthLength)
-    guard cipher != nil || noise != nil else { return Array(body) }
-    guard let text = noise?.receiving.open(body) ?? cipher?.open(body) else {
+    guard cipher != nil || receiving != nil else { return Array(body) }
+    guard let text = receiving == nil ? cipher?.open(body) : receiving?.open(body) else {
       if case .features = phase { throw .notAuthentic(isFirst: true) }
       throw .notAuthentic(isFirst: false)
     }
@@ -261,15 +286,15 @@ struct SessionFramer: Sendable {
   /// Frames a message. An oversized one throws without consuming a nonce.
   private mutating func frame(_ body: [UInt8]) throws(SessionError) -> [UInt8] {
     let length: Int =
-      noise != nil
+      sending != nil
       ? NoiseCipher.sealedLength(of: body.count)
       : body.count + (cipher == nil ? 0 : SecretBox.overhead)
     guard length <= messageLengthMax else { throw .tooLong(length: length) }
     var frame: [UInt8] = []
     frame.reserveCapacity(SessionFramer.lengthLength + length)
     for shift in [24, 16, 8, 0] { frame.append(UInt8(truncatingIfNeeded: length >> shift)) }
-    if cipher == nil {
-      frame += noise?.sending.seal(body) ?? body
+    if cipher == nil || sending != nil {
+      frame += sending?.seal(body) ?? body
     } else {
       cipher?.seal(body, appendingTo: &frame)
     }

@@ -25,6 +25,8 @@ struct LinkKeyInstaller {
   private var retired: [(place: InstalledKey, generation: UInt64?)] = []
   /// The accumulated counters of removed keys, per link.
   private var pastCounts: [MeshTableState.Link.Name: KeyUsageCounters] = [:]
+  /// The counts at the last `takeBusyNeighbours`.
+  private var openedCounts: [FrameKey: UInt64] = [:]
   /// The barrier for a pending key announcement, if any.
   private var wait: KeyInstallBarrier?
   /// When to poll the barrier next.
@@ -88,7 +90,11 @@ struct LinkKeyInstaller {
   /// Returns false if the data plane has no free slot for the key.
   private mutating func install(_ key: FrameKey, of link: MeshTableState.Link.Name?) -> Bool {
     guard places[key] == nil else { return true }
+    // A second installation would repeat the key's nonces, or forget its replay window. The link
+    // stays without that key until it is renewed.
+    guard !key.wasInstalled else { return true }
     guard let number: UInt16 = dependencies.engine.addKey(key) else { return false }
+    key.markInstalled()
     places[key] = InstalledKey(link: link, number: number)
     wait?.begin()
     return true
@@ -152,6 +158,24 @@ struct LinkKeyInstaller {
     guard key.suite != .secretbox, let place = places[key] else { return false }
     let limit: UInt64 = key.layout == .sleeve ? 1 << 44 : 1 << 48
     return dependencies.engine.counts(ofKey: place.number).newestNumber > limit
+  }
+
+  /// Returns the neighbours that have sent more sleeve datagrams since the last call than probes
+  /// can account for.
+  mutating func takeBusyNeighbours(among neighbours: [MeshForwardingState.Neighbour]) -> [PeerName]
+  {
+    let former: [FrameKey: UInt64] = openedCounts
+    openedCounts = [:]
+    return neighbours.filter { neighbour in
+      var count: UInt64 = 0
+      for key in neighbour.sleeve?.security?.openings ?? [] {
+        guard let place: InstalledKey = places[key] else { continue }
+        let opened: UInt64 = dependencies.engine.counts(ofKey: place.number).opened
+        openedCounts[key] = opened
+        count &+= opened &- (former[key] ?? opened)
+      }
+      return count >= 100
+    }.map(\.name)
   }
 
   /// The number of packets encrypted with a key; nil if the key is not installed.

@@ -34,6 +34,8 @@ package final class MeshController: Component {
   /// How each neighbour's underlay address is reached.
   private var ways: [UnderlayAddress: UnderlayPath] = [:]
   private var overlayRouted = OverlayRoutedHosts(sources: [])
+  /// When `reportSleeveTraffic` last ran.
+  private var countedAt = MeshInstant(nanoseconds: 0)
   private var copiesDSCP: Bool
   private var isInBatch: Bool = false
   private var isMeshStateDeferred: Bool = false
@@ -210,6 +212,7 @@ package final class MeshController: Component {
     case .second:
       recheck(at: now, &outbox)
       reportDirectTraffic(at: now, &outbox)
+      reportSleeveTraffic(at: now, &outbox)
       remembered?.track(machine.neighbourAddresses, connectedTargets: machine.connectedTargets)
       syncRememberedPeers(at: now, &outbox)
     case .configured(let wanted):
@@ -223,7 +226,8 @@ package final class MeshController: Component {
     case .heard(let message) where message.channel == GracefulRestartMessage.upgradeChannel:
       if message.way == .unicast { expectUpgrade(of: message.source) }
     case .underlay(let facts): track(facts, at: now, &outbox)
-    case .overlayAddresses(let addresses): overlayRouted = OverlayRoutedHosts(sources: addresses)
+    case .overlayAddresses(let prefixes):
+      overlayRouted = OverlayRoutedHosts(sources: prefixes.map(\.address))
     case .ways(let all):
       overlayRouted.record(all)
       let before = ways
@@ -301,6 +305,12 @@ package final class MeshController: Component {
       }
     }
     if keys.areMissing { syncForwarding(&outbox) }
+  }
+
+  private func reportSleeveTraffic(at now: MeshInstant, _ outbox: inout EventOutbox) {
+    let busy: [PeerName] = keys.takeBusyNeighbours(among: machine.forwarding.neighbours)
+    if !busy.isEmpty { take(.sleeveTraffic(from: busy, since: countedAt), at: now, &outbox) }
+    countedAt = now
   }
 
   private func reportDirectTraffic(at now: MeshInstant, _ outbox: inout EventOutbox) {
@@ -524,7 +534,7 @@ package final class MeshController: Component {
       .sorted()
     emitForgotten(ended, &outbox)
     let direct = machine.forwarding.directLinks.values
-    // A direct link's keys stay installed beside a session's: a reinstalled key would reuse nonces.
+    // A direct link's keys stay installed beside a session's, as no key is installed twice.
     let links: [MeshForwardingState.Neighbour] = neighbours + direct.map(\.neighbour)
     keys.track(links, endToEnd: machine.forwarding.endToEnd)
     hasUnpublishedKeys = true
@@ -637,6 +647,9 @@ extension MeshController {
       }
     return NATReport(mapping: mapping, address: nat.address.description)
   }
+
+  /// Whether peers refuse this host because a running host has the same name.
+  package func isDuplicate(at now: MeshInstant) -> Bool { machine.isDuplicate(now: now) }
 
   /// Whether there are no neighbours.
   package var isAlone: Bool { machine.forwarding.neighbours.isEmpty }

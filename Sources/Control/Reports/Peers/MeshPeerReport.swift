@@ -78,6 +78,8 @@ package struct MeshSummaryReport: Codable, Sendable, Equatable {
   package var paths: [PeerPathReport]?
   /// The bytes of frames that this host has relayed between other hosts; nil from earlier releases.
   package var relayedBytes: UInt64?
+  /// Handshakes that have replaced the secrets of a running path; nil without keys.
+  package var renewals: UInt64?
 
   package init(
     peer: PeerReference, port: UInt16, encrypted: Bool, discovery: Bool, peers: Int,
@@ -95,7 +97,7 @@ package struct MeshSummaryReport: Codable, Sendable, Equatable {
 
   private enum CodingKeys: String, CodingKey {
     case peer, port, encrypted, discovery, peers, connections, terminations, refusals, membership
-    case paths
+    case paths, renewals
     case relayedBytes = "relayed_bytes"
     case trustedSubnets = "trusted_subnets"
     case clearPeers = "clear_peers"
