@@ -458,8 +458,8 @@ let upperTests: [Target] = [
     [
       "ClusterControl", "Config", "ControlEvents", "ControlPlane", "ControlPlaneTestSupport",
       "ControlTypes", "DNS", "Forwarding", "HostControl", "HostNetwork", "IPAM", "Inet",
-      "Laboratory", "Mesh", "MeshControl", "Policy", "ReportText", "Reports", "Routing", "Sealing",
-      "Store", "Transport", logging,
+      "Laboratory", "Membership", "Mesh", "MeshControl", "Policy", "ReportText", "Reports",
+      "Routing", "Sealing", "Store", "Transport", logging,
     ]),
   tests("StoreTests", ["Inet", "Store"], resources: [.copy("Fixtures")]),
   tests(

@@ -224,6 +224,26 @@ import Testing
     #expect(cluster.meet(2, 0) == .removed)
   }
 
+  @Test func aRemovalOutlastsAReplacementOnTheOtherSideOfAPartition() throws {
+    var cluster = try TestCluster()
+    for _ in 1...3 { try cluster.join() }
+    for host in 1...3 { cluster.meet(0, host) }
+    let old = cluster.root
+    cluster.remove(2)
+    cluster.replaceRoot(at: 1, isRosterComplete: false)
+    cluster.meet(0, 1)
+    try cluster.restart(1)
+    #expect(cluster.meet(1, 2) == .removed)
+    #expect(cluster.hosts[1].roster.removedLate == [cluster.hosts[2].host])
+    cluster.remove(2, at: 1)
+    #expect(cluster.hosts[1].roster.removedLate.isEmpty && cluster.members(at: 1) == [0, 1, 3])
+
+    cluster.replaceRoot(at: 1)
+    let late = old.remove([cluster.hosts[3].host], from: cluster.hosts[3].roster)
+    cluster.hosts[1].roster.merge(late.records)
+    #expect(cluster.members(at: 1) == [0, 1, 3])
+  }
+
   @Test func eachHostCanAdmitTheNextBeyondTheLengthOfACredential() throws {
     var cluster = try TestCluster()
     for member in 0..<24 {

@@ -45,7 +45,7 @@ package indirect enum Event {
   case portClosing(PortIndex)
 
   /// All of the host's overlay addresses, including manually assigned ones.
-  case overlayAddresses([IPv4Address])
+  case overlayAddresses([IPv4Prefix])
   /// The MAC address of weft0.
   case hostMAC(MACAddress?)
 
@@ -94,6 +94,8 @@ package indirect enum Event {
   case peersFound([PeerName])
   /// Peers left the topology, and their state should be discarded.
   case peersForgotten([PeerName])
+  /// All names that were members and are not any more. Nothing may wait for these peers.
+  case peersRemoved(Set<PeerName>)
   /// The peers' daemons are down but their containers remain reachable. Followed by `peersFound` or
   /// `peersForgotten`.
   case peersRestarting([PeerName])

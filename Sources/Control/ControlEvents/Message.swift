@@ -111,6 +111,8 @@ package indirect enum FailClosedRequest {
   case policiesUnsaved(Bool)
   /// Policies again restrict these fail-closed ports in the given directions.
   case rulesKnown([PortIndex: Set<FilterDirection>])
+  /// The directions of each port that the container's labels restrict, and no policy may.
+  case restrictedByLabelsOnly([PortIndex: Set<FilterDirection>])
   /// Whether unknown policies may be in force. Answered by `ReplicatorRequest.held`.
   case policiesInDoubt(Bool)
 }

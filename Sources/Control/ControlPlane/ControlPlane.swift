@@ -308,7 +308,10 @@ package actor ControlPlane {
     second.setEventHandler { @Sendable in self.enter { $0.tick() } }
     let minute = DispatchSource.makeTimerSource(queue: queue)
     minute.schedule(deadline: .now() + 60, repeating: 60, leeway: .seconds(1))
-    minute.setEventHandler { @Sendable in self.enter { $0.pass(.minute) } }
+    minute.setEventHandler { @Sendable in
+      self.enter { $0.pass(.minute) }
+      SystemInfo.trimMemory()
+    }
     listening.sources = [hints, news, containerNews, second, minute]
     if let descriptor = monitors.ipsecDescriptor {
       let ipsecNews = DispatchSource.makeReadSource(fileDescriptor: descriptor, queue: queue)

@@ -24,6 +24,7 @@ extension Dispatcher {
     var problems: [String] =
       underlayProblems + [hostPort.report, hostPort.ipv6Problem].compactMap(\.self)
     problems += addressProblems
+    let mesh: MeshSummaryReport? = meshSummary()
     problems += members?.problems ?? []
     problems += peers?.problems(at: now) ?? []
     problems += allocationReport()?.problems ?? []
@@ -40,7 +41,7 @@ extension Dispatcher {
       },
       ports: portReports(), endpoints: endpoints.reports(underlay: interfaceName(of: .underlay)),
       macs: tables.macCountReport(), budget: MemoryBudgetReport(dependencies.engine.budget()),
-      mesh: meshSummary(), allocation: allocationReport(),
+      mesh: mesh, allocation: allocationReport(),
       names: names?.report,
       losses: ResourceLossReport(
         attachments: lossCounts.attachments, addresses: lossCounts.addresses,
@@ -90,7 +91,9 @@ extension Dispatcher {
   private func meshSummary() -> MeshSummaryReport? {
     guard let mesh = meshReport() else { return nil }
     var summary = MeshSummaryReport(mesh)
+    learnNicknames(from: mesh)
     summary.membership = members?.report(in: mesh)
+    if peers?.isDuplicate(at: dependencies.clock()) == true { summary.membership?.duplicate = true }
     // Disconnected hosts are known as members or, without keys, as owners of addresses.
     let known: [PeerReference] =
       (try? members?.hosts(in: mesh))?.filter { $0.state == .member }
@@ -103,6 +106,13 @@ extension Dispatcher {
         PeerPathReport(peer: peer, path: PathReport(kind: .unreachable, advice: advice)))
     }
     return summary
+  }
+
+  /// IPAM's store has the nicknames of unreachable hosts.
+  func learnNicknames(from mesh: MeshReport) {
+    members?.learnNicknames(
+      (allocationReport()?.shares.map(\.owner) ?? [])
+        + mesh.peers.map { PeerReference(name: $0.name, nickname: $0.nickname) })
   }
 
   func meshReport() -> MeshReport? {

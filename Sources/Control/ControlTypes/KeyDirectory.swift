@@ -24,7 +24,7 @@ package struct KeyDirectory: Sendable {
     configuredToken = mesh.tokenFile.map(PrivateFile.init)
   }
 
-  package var paths: [String] { [stateFile.path, keyFile.path] }
+  package var paths: [String] { [stateFile.writablePath, keyFile.writablePath] }
 
   private enum Contents {
     case enrolment(Enrolment)
@@ -66,6 +66,17 @@ package struct KeyDirectory: Sendable {
 
   package func save(_ enrolment: Enrolment) throws(MembershipError) {
     try write(enrolment.file, to: stateFile)
+  }
+
+  /// Returns a status message if `mesh.token_file` has a token of another cluster.
+  package func tokenProblem(for enrolment: Enrolment) -> String? {
+    guard let configuredToken, let token = try? parse(configuredToken, Token.init(text:)),
+      token.roster.cluster != enrolment.roster.cluster
+    else { return nil }
+    return "the token in \(configuredToken.path) is for cluster "
+      + "\(fingerprint(of: token.roster.cluster)), but this host is still in cluster "
+      + "\(fingerprint(of: enrolment.roster.cluster)): to change clusters, run 'weft reset --force'"
+      + " and restart weftd; to stay, delete that file and reload"
   }
 
   /// A host that has joined ignores tokens, so a new shared token does not readmit a removed host.

@@ -94,6 +94,9 @@ package struct SystemInfo: Sendable {
     unsafe pthread_sigmask(SIG_BLOCK, &signals, nil)
   }
 
+  /// Returns free heap memory to the kernel. Each thread's arena otherwise keeps its peak size.
+  package static func trimMemory() { cnetfilter_trim_memory() }
+
   /// Raises the open file limit to the hard limit and returns it. Each port needs four or more
   /// descriptors.
   @discardableResult

@@ -15,6 +15,11 @@ package struct Refusal: Error, Equatable, Sendable {
   package let cause: Cause
   package let reason: String
 
+  /// What ends a refusal; nil if the reason says so, or if another member may still admit the host.
+  package static func remedy(for cause: Cause?) -> String? {
+    cause == .cannotAdmit || cause == .nameTaken ? nil : "a new token from 'weft invite'"
+  }
+
   package init(_ cause: Cause, _ reason: String) {
     self.cause = cause
     self.reason = reason
@@ -130,8 +135,8 @@ extension Enrolment {
     if let other = roster.members(named: peer.name).first(where: { $0 != peer }) {
       throw Refusal(
         .nameTaken,
-        "the peer name \(peer.name) belongs to member \(other.nickname): run 'weft remove "
-          + "\(other.id)' if that host was reinstalled, or join with another --name")
+        "the peer name \(peer.name) belongs to member \(other.nickname): if that host still "
+          + "exists, join with another --name; otherwise run 'weft remove \(other.id)' first")
     }
   }
 }

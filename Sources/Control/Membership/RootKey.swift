@@ -100,16 +100,21 @@ extension RootKey {
 
   /// Creates the next root, which certifies all members but `hosts`. Every ticket becomes void,
   /// and void certificates are forgotten.
+  ///
+  /// Pass `isRosterComplete` only if all remaining members have the same roster. Otherwise this
+  /// key, and the former keys that could, can still remove hosts.
   package func replace(
     in roster: Roster, removing hosts: Set<HostIdentity> = [], holder: HostIdentity?,
+    isRosterComplete: Bool,
     random: inout some RandomNumberGenerator
   ) -> (root: RootKey, change: Change) {
     let next = SigningKey(seed: random.seed())
     let succession = SignedRecord(.succession(root: next.publicKey, holder: holder), by: key)
     let kept: Set<HostIdentity> = roster.members.subtracting(hosts)
-    let statements: [Statement] =
-      kept.map { .certificate($0) }
-      + roster.removed.union(hosts).map { .removal($0, tickets: []) }
+    let inForce: [PublicKey] = isRosterComplete ? [] : roster.formerRootsInForce + [key.publicKey]
+    var statements: [Statement] = kept.map { .certificate($0) }
+    statements += roster.removed.union(hosts).map { .removal($0, tickets: []) }
+    statements += inForce.map { .withdrawal(ticket: $0) }
     let lineage = RecordBundle(cluster: cluster, records: roster.successions + [succession])
     let records: [SignedRecord] = lineage.records + statements.map { SignedRecord($0, by: next) }
     return (

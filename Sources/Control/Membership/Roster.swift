@@ -7,6 +7,10 @@ internal import Sealing
 ///
 /// Under one root the set only grows and merges by union. The members depend on the set alone, not
 /// on a clock or on the order of arrival. A succession starts a new set.
+///
+/// A member that is out of reach during a succession may have heard of a removal that the new root
+/// lacks. The new root then keeps its predecessor's removals valid, by a withdrawal that names the
+/// predecessor. Such a *late removal* is in the set until the new root repeats the removal.
 package struct Roster: Sendable {
   /// Keeps the set within one gossip message. The root's records are exempt, so that a member
   /// cannot block its removal by filling the set.
@@ -16,9 +20,11 @@ package struct Roster: Sendable {
   package private(set) var root: PublicKey
   /// Oldest first.
   private(set) var successions: [SignedRecord] = []
-  /// Whether a replaced root has signed a second successor, which this roster ignores.
+  /// Whether a replaced root has signed a second successor, which this roster does not follow.
   package private(set) var hasSeenFork: Bool = false
   private var current = RecordSet()
+  /// The removals of former sets, in case the new root keeps them valid.
+  private var formerRemovals: [SignedRecord] = []
   private var proofs: [HostIdentity: Proof] = [:]
   private var membersByName: [PeerName: [HostIdentity]] = [:]
   /// The members that may not use their name, because another member has a better claim.
@@ -38,6 +44,10 @@ package struct Roster: Sendable {
     var removed: Set<HostIdentity> = []
     var certifiedNames: Set<PeerName> = []
     var removedNames: Set<PeerName> = []
+    /// The hosts that only late removals have removed.
+    var lateRemovals: [HostIdentity: [SignedRecord.ID]] = [:]
+    /// The other successors of roots whose removals are valid.
+    var forks: Set<PublicKey> = []
   }
 
   /// The last link of a member's shortest chain of signatures from the root.
@@ -58,28 +68,53 @@ package struct Roster: Sendable {
   @discardableResult
   package mutating func merge(_ records: [SignedRecord]) -> [SignedRecord] {
     var added: [SignedRecord] = []
-    let unknown: [SignedRecord] = records.filter { current.all[$0.id] == nil }
-    for record in unknown.sorted(by: { $0.statement.kind.tag < $1.statement.kind.tag }) {
-      if current.all[record.id] == nil, isAuthorised(record) {
+    var (rest, count): ([SignedRecord], Int) = (records, -1)
+    // A withdrawal or a fork can authorise records that precede it in the order of tags.
+    while added.count > count {
+      count = added.count
+      let unknown: [SignedRecord] = (rest + formerRemovals).filter { !contains($0) }
+      rest = []
+      for record in unknown.sorted(by: { $0.statement.kind.tag < $1.statement.kind.tag })
+      where !contains(record) {
+        let (isValid, isFork) = (isAuthorised(record), isFork(record))
         // Honest hosts send no forgery, so stop before the sender wastes more processor time.
-        guard record.hasValidSignature else { break }
-        insert(record)
-        added.append(record)
-      } else if case .succession = record.statement, !hasSeenFork,
-        successions.contains(where: { $0.signer == record.signer && $0.id != record.id })
-      {
-        guard record.hasValidSignature else { break }
-        hasSeenFork = true
+        if isValid || isFork && !hasSeenFork, !record.hasValidSignature {
+          if !added.isEmpty { findMembers() }
+          return added
+        }
+        if isFork { hasSeenFork = true }
+        if isValid { insert(record) }
+        if isValid { added.append(record) } else if record.mayBeLate { rest.append(record) }
       }
+    }
+    formerRemovals = formerRemovals.filter {
+      !($0.removed.map(current.removed.contains) ?? contains($0))
     }
     if !added.isEmpty { findMembers() }
     return added
   }
 
+  private func isFork(_ record: SignedRecord) -> Bool {
+    guard case .succession = record.statement else { return false }
+    return successions.contains { $0.signer == record.signer }
+  }
+
+  /// Whether a key other than the root may still remove hosts.
+  private func signsLateRemovals(_ key: PublicKey) -> Bool {
+    current.forks.contains(key)
+      || current.withdrawn.contains(key) && successions.contains { $0.signer == key }
+  }
+
+  /// The former roots whose removals are valid.
+  var formerRootsInForce: [PublicKey] { successions.map(\.signer).filter(signsLateRemovals) }
+
   private func isAuthorised(_ record: SignedRecord) -> Bool {
     switch record.statement {
-    case .succession(let next, _):
-      record.signer == root && next != root && !successions.contains { $0.signer == next }
+    case .succession where record.signer != root: !isFull && signsLateRemovals(record.signer)
+    case .succession(let next, _): next != root && !successions.contains { $0.signer == next }
+    case .removal(let host, _) where record.signer != root:
+      !isFull && signsLateRemovals(record.signer)
+        && (!current.removed.contains(host) || current.lateRemovals[host] != nil)
     case .certificate: record.signer == root || !isFull && current.tickets[record.signer] != nil
     case .admission(let id):
       !isFull && current.signingKeys.contains(record.signer) && current.all[id]?.subject != nil
@@ -89,8 +124,10 @@ package struct Roster: Sendable {
 
   private mutating func insert(_ record: SignedRecord) {
     switch record.statement {
+    case .succession(let next, _) where record.signer != root: current.forks.insert(next)
     case .succession(let next, _):
-      (root, current) = (next, RecordSet())
+      formerRemovals += current.all.values.filter(\.mayBeLate)
+      (root, current, hasSeenFork) = (next, RecordSet(), false)
       return successions.append(record)
     case .ticket(let ticket): current.tickets[ticket.key] = (ticket, record)
     case .certificate(let host):
@@ -105,7 +142,12 @@ package struct Roster: Sendable {
     case .removal(let host, let tickets):
       current.removed.insert(host)
       current.removedNames.insert(host.name)
-      current.closed.formUnion(tickets)
+      if record.signer == root {
+        current.closed.formUnion(tickets)
+        for id in current.lateRemovals.removeValue(forKey: host) ?? [] { current.all[id] = nil }
+      } else {
+        current.lateRemovals[host, default: []].append(record.id)
+      }
     }
     current.all[record.id] = record
   }
@@ -186,6 +228,8 @@ package struct Roster: Sendable {
 
   package var members: Set<HostIdentity> { Set(proofs.keys) }
   package var removed: Set<HostIdentity> { current.removed }
+  /// The hosts whose removal the current root has not repeated. Weft 0.4 accepts these hosts.
+  package var removedLate: Set<HostIdentity> { Set(current.lateRemovals.keys) }
   /// The members, the removed hosts, and the hosts whose certificates a removal has voided.
   package var hosts: Set<HostIdentity> { current.removed.union(current.issuers.keys) }
 
@@ -200,6 +244,10 @@ package struct Roster: Sendable {
   package func isRevoked(_ name: PeerName) -> Bool {
     membersByName[name] == nil
       && (current.removedNames.contains(name) || current.certifiedNames.contains(name))
+  }
+
+  package var revokedNames: Set<PeerName> {
+    current.removedNames.union(current.certifiedNames).filter { membersByName[$0] == nil }
   }
 
   /// The host on which the current root key was generated.

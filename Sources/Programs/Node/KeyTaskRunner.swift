@@ -44,7 +44,8 @@ package struct KeyTaskRunner {
       let (root, roster) = try open()
       let (next, change) = root.replace(
         in: roster, removing: hosts(in: roster),
-        holder: roster.members.first { $0.id == task.holder }, random: &random)
+        holder: roster.members.first { $0.id == task.holder },
+        isRosterComplete: task.isRosterComplete == true, random: &random)
       result.rootKey = next.text
       publish(change, in: roster)
     }

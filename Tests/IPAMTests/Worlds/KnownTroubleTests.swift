@@ -77,6 +77,18 @@ import Testing
     #expect(conflicts(world) == [])
   }
 
+  @Test(arguments: [true, false])
+  func aTakeoverDoesNotWaitForARemovedHost(isRemovedFirst: Bool) throws {
+    var world = try world(3)
+    let (lost, removed, now) = (world.hosts[1].name, world.hosts[2].name, world.now)
+    for host in 1...2 { try world.lose(host) }
+    if isRemovedFirst { try world.act(0) { $0.setRevoked([removed]) } }
+    try world.act(0) { try $0.takeOver(lost, at: now) }
+    #expect(world.hosts[0].allocator?.takeovers[lost]?.awaits.isEmpty == isRemovedFirst)
+    try world.act(0) { $0.setRevoked([removed]) }
+    #expect(world.hosts[0].allocator?.takeovers[lost]?.ranges == [])
+  }
+
   @Test func aMinorityTakesNothingOverAndStopsGivingOut() throws {
     var world = try world(3, takesOverAfter: .seconds(600))
     world.islands = [0, 0, 1]

@@ -23,6 +23,7 @@ extension ControlPlane {
     }
     guard !isStopping, let mesh = dispatcher.meshReport() else { throw .stopping }
     members.learnAddresses(from: mesh)
+    dispatcher.learnNicknames(from: mesh)
     let authored: [PeerName: [String]] = dispatcher.cluster.directory.recordsByWriter
     return try members.hosts(in: mesh).map { host in
       var host: HostReport = host
@@ -32,7 +33,8 @@ extension ControlPlane {
   }
 
   package func invitationReports() throws(ControlPlaneError) -> [InvitationReport] {
-    try membership().invitations()
+    if let mesh = dispatcher.meshReport() { dispatcher.learnNicknames(from: mesh) }
+    return try membership().invitations()
   }
 
   package func rosterReport() throws(ControlPlaneError) -> RosterReport {

@@ -28,6 +28,8 @@ public struct AddressAllocator: Sendable {
   var takeovers: [PeerName: RangeTakeover] = [:] {
     didSet { (isRingSaved, isSpaceCurrent) = (false, false) }
   }
+  /// The peers that can never connect again, whether or not their ranges have been reclaimed.
+  var revoked: Set<PeerName> = []
   /// Our ranges that other peers also claim.
   var disputes: [PeerName: OwnershipConflict] = [:] {
     didSet { isSpaceCurrent = false }

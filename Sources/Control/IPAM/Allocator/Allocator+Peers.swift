@@ -80,7 +80,8 @@ extension AddressAllocator {
     var others = ring.owners
     for (peer, known) in peers where known.nickname != nil && known.wasHere { others.insert(peer) }
     others.remove(name)
-    return others.filter { isHere($0) || (takeovers[$0] == nil && !isLongGone($0)) }
+    return others.subtracting(revoked)
+      .filter { isHere($0) || (takeovers[$0] == nil && !isLongGone($0)) }
   }
 
   /// Whether a peer has been unreachable for at least `takesOverAfter`.
@@ -96,7 +97,7 @@ extension AddressAllocator {
     var all = ring.owners
     for (peer, known) in peers where known.nickname != nil && known.wasHere { all.insert(peer) }
     all.insert(name)
-    all = all.filter { isHere($0) || takeovers[$0] == nil }
+    all = all.subtracting(revoked).filter { isHere($0) || takeovers[$0] == nil }
     return 2 * all.count { $0 == name || isHere($0) } > all.count
   }
 
@@ -121,11 +122,25 @@ extension AddressAllocator {
     guard peer != name, !isHere(peer) else { throw .connected(peer: title(of: peer)) }
     let count = takeOverRanges(peer)
     disputes[peer] = nil
+    stopAwaiting(peer)
+    settle()
+    return count
+  }
+
+  /// Sets the peers that were removed from the cluster. Nothing waits for these peers any more.
+  public mutating func setRevoked(_ names: Set<PeerName>) {
+    revoked = names.subtracting([name])
+    for peer in revoked.sorted() {
+      disputes[peer] = nil
+      stopAwaiting(peer)
+    }
+    settle()
+  }
+
+  mutating func stopAwaiting(_ peer: PeerName) {
     for other in takeovers.keys where takeovers[other]?.awaits.remove(peer) != nil {
       finishTakeover(of: other)
     }
-    settle()
-    return count
   }
 
   /// Resolves a peer name or nickname entered by a user.

@@ -77,9 +77,7 @@ extension AddressAllocator {
       peers[peer] = nil
       disputes[peer] = nil
       outbox.saves.append(.ring(.peer(peer, nickname: nil)))
-      for other in takeovers.keys where takeovers[other]?.awaits.remove(peer) != nil {
-        finishTakeover(of: other)
-      }
+      stopAwaiting(peer)
       if takeovers[peer]?.ranges.isEmpty == true { takeovers[peer] = nil }
     }
   }

@@ -11,7 +11,8 @@ enum Statement: Sendable {
   case certificate(HostIdentity)
   /// A member's countersignature of the certificate with this ID.
   case admission(SignedRecord.ID)
-  /// Stops further admissions with a ticket, and voids the certificates of a founding ticket.
+  /// Stops further admissions with a ticket, and voids the certificates of a founding ticket. With
+  /// the key of a former root, it keeps that root's removals valid.
   case withdrawal(ticket: PublicKey)
   /// Ends a membership, and voids every certificate that the tickets have signed.
   case removal(HostIdentity, tickets: [PublicKey])
@@ -63,7 +64,9 @@ enum Statement: Sendable {
 }
 
 /// A statement with its signer's key and signature. Parsing does not verify the signature.
-package struct SignedRecord: Sendable {
+///
+/// A class, because a roster has each record in several indexes.
+package final class SignedRecord: Sendable {
   /// The SHA-256 digest of the record without its signature, so signing twice adds no record.
   typealias ID = [UInt8]
 
@@ -72,12 +75,12 @@ package struct SignedRecord: Sendable {
   let id: ID
   let bytes: [UInt8]
 
-  init(_ statement: Statement, by key: SigningKey) {
+  convenience init(_ statement: Statement, by key: SigningKey) {
     let signature: [UInt8] = key.signature(of: statement.message(by: key.publicKey))
     self.init(statement, signer: key.publicKey, signature: signature)
   }
 
-  init(_ reader: inout ByteReader) throws(MembershipError) {
+  convenience init(_ reader: inout ByteReader) throws(MembershipError) {
     self.init(
       try Statement(&reader), signer: try reader.key(),
       signature: try reader.bytes(SigningKey.signatureLength))
@@ -95,6 +98,12 @@ package struct SignedRecord: Sendable {
     SigningKey.isValid(
       bytes.suffix(SigningKey.signatureLength), of: statement.message(by: signer), by: signer)
   }
+
+  /// The host that the record removes; nil for other kinds.
+  var removed: HostIdentity? { if case .removal(let host, _) = statement { host } else { nil } }
+
+  /// Whether the record can be valid under a later root than its signer.
+  var mayBeLate: Bool { if case .succession = statement { true } else { removed != nil } }
 
   /// The host that the record certifies; nil for other kinds.
   var subject: HostIdentity? { if case .certificate(let host) = statement { host } else { nil } }

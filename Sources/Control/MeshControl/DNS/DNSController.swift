@@ -29,6 +29,8 @@ package final class DNSController: Component {
   private var namedContainers = NamedContainers()
   /// True until the attachments of the previous daemon have been taken over.
   private var isRestoring: Bool = true
+  /// False until the first `Event.second`, which restores the host's addresses after a boot.
+  private var hasTicked: Bool = false
   private var resolverClients: DNSClientProfileBuilder
   /// The last profiles from `resolverClients`.
   private var clients = DNSClientProfiles()
@@ -156,7 +158,10 @@ package final class DNSController: Component {
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
     resolverClients.handle(event, &outbox)
     switch event {
-    case .second, .hostMAC: return places.track()
+    case .second:
+      hasTicked = true
+      return places.track()
+    case .hostMAC: return places.track()
     case .containersChanged: return publish()
     case .heard(let message):
       guard let channel = NameGossipChannel(message.channel) else { return }
@@ -182,8 +187,8 @@ package final class DNSController: Component {
     case .hostAddresses(let prefixes):
       resolverClients.exposed = prefixes
       track(AddressOwnerReport.host, prefixes, behind: "weft0")
-    case .overlayAddresses(let addresses):
-      overlayAddresses = addresses
+    case .overlayAddresses(let prefixes):
+      overlayAddresses = prefixes.map(\.address)
       places.track()
       listen()
     case .serviceAddressesChanged(let changes):
@@ -195,7 +200,7 @@ package final class DNSController: Component {
     case .minute:
       registry.sweep(wallClock: wallClock)
       clockSkew.age()
-      removeHostNames()
+      if hasTicked { removeHostNames() }
     case .due: registry.isComplete = registry.isComplete || exchange.isOver(at: now.time)
     default: return
     }

@@ -88,6 +88,7 @@ package final class IPAMController: Component {
         allocator.setTakeover(after: settings.takesOverAfter)
       }
     case .peersFound(let peers): allocator.peersFound(peers)
+    case .peersRemoved(let peers): allocator.setRevoked(peers)
     case .peersForgotten(let peers), .peersRestarting(let peers):
       allocator.peersForgotten(peers, at: now.time)
     case .attached(let report) where !DockerEndpoint.isSwarms(report):

@@ -37,21 +37,26 @@ extension Enrolment {
     if state(refusal: refusal) == .removed {
       return ["this host was removed from the cluster: to return, \(remedy)"]
     }
-    if let refusal { return ["the cluster refuses this host: \(refusal.reason); \(remedy)"] }
+    if let refusal {
+      let needsToken: Bool = Refusal.remedy(for: Refusal.Cause(rawValue: refusal.code)) != nil
+      return [
+        "the cluster refuses this host: \(refusal.reason)" + (needsToken ? "; \(remedy)" : "")
+      ]
+    }
     guard isMember else {
       return ["no member has admitted this host yet: see 'weft status connections'"]
     }
     return roster.problems
   }
 
-  func hostReports(in mesh: MeshReport) -> [HostReport] {
+  func hostReports(in mesh: MeshReport, called nickname: (HostIdentity) -> String) -> [HostReport] {
     let nicknames = Dictionary(mesh.peers.map { ($0.name, $0.nickname) }) { first, _ in first }
     let addresses = Dictionary(contacts.map { ($0.name, $0.address) }) { first, _ in first }
     let holder: HostIdentity? = roster.rootHolder
     var reports: [HostReport] = roster.hosts.map { one in
       let state: HostReport.State =
         roster.isMember(one) ? .member : roster.removed.contains(one) ? .removed : .void
-      var report = HostReport(id: one.id, name: one.name, nickname: one.nickname, state: state)
+      var report = HostReport(id: one.id, name: one.name, nickname: nickname(one), state: state)
       (report.isLocal, report.holdsRoot) = (one == host, one == holder)
       return report
     }
@@ -92,19 +97,25 @@ extension Roster {
     if hasSeenFork {
       problems.append(
         "a replaced root key has signed a second replacement: run 'weft join --force' on the hosts "
-          + "that 'weft hosts' shows as not in sync")
+          + "that 'weft hosts' shows as not in sync, and then 'weft root replace'")
+    }
+    for host in removedLate {
+      problems.append(
+        "\(list([host])) was removed with a root key that another host has replaced meanwhile, and "
+          + "stays out: confirm that with the new key and 'weft remove \(host.id)'")
     }
     if isFull { problems.append("no more hosts can join: run 'weft root replace' to make room") }
     return problems.sorted()
   }
 
   /// Omits the ticket with which `weft init` certified the first host.
-  func invitationReports(now: Int) -> [InvitationReport] {
+  func invitationReports(now: Int, called nickname: (HostIdentity) -> String) -> [InvitationReport]
+  {
     tickets.filter { !$0.terms.isFounding || $0.terms.isReusable }.map { ticket in
       InvitationReport(
         id: ticket.id, state: state(of: ticket, now: now).rawValue, expires: ticket.terms.expiry,
         reusable: ticket.terms.isReusable, note: ticket.terms.note,
-        hosts: users(of: ticket).map(\.nickname).sorted())
+        hosts: users(of: ticket).map(nickname).sorted())
     }.sorted { ($0.expires ?? .max, $0.id) < ($1.expires ?? .max, $1.id) }
   }
 }

@@ -16,6 +16,9 @@ package final class MembershipController: Component {
   private static let channel = GossipChannel("weft-membership")
   package static var channels: [GossipChannel] { [channel] }
 
+  /// How long a member may be unreachable before that is a problem.
+  private static let absenceMax: Duration = .seconds(600)
+
   private let dependencies: Dependencies
   private let name: PeerName
   private var options: Configuration.Mesh
@@ -29,6 +32,11 @@ package final class MembershipController: Component {
   /// Why a member last refused this host; nil once a member has accepted this host.
   private var refusal: PeerRefusal?
   private var storageProblem: String?
+  private var tokenProblem: String?
+  /// The members' current nicknames. A certificate has the nickname at the time of joining.
+  private var nicknames: [PeerName: String] = [:]
+  /// When each unreachable member was first missed. Updated every minute.
+  private var absences: [PeerName: MeshInstant] = [:]
 
   package init(
     _ options: ControlPlaneOptions, name: PeerName, random: any RandomNumberGenerator & Sendable,
@@ -40,6 +48,7 @@ package final class MembershipController: Component {
     self.random = random
     enrolment = options.enrolment
     digest = enrolment?.roster.digest ?? []
+    checkToken()
   }
 
   package var identity: MeshIdentity? {
@@ -65,7 +74,10 @@ package final class MembershipController: Component {
   // MARK: Events
 
   /// Dials the members. Call once the mesh's sockets are open.
-  package func begin(_ outbox: inout EventOutbox) { dial(isRepeating: true, &outbox) }
+  package func begin(_ outbox: inout EventOutbox) {
+    if let enrolment { outbox.emit(.peersRemoved(enrolment.roster.revokedNames)) }
+    dial(isRepeating: true, &outbox)
+  }
 
   package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
     switch event {
@@ -76,9 +88,11 @@ package final class MembershipController: Component {
     case .digestWanted(Self.channel): outbox.send(.peers(.digest(Self.channel, gossipDigest)))
     case .peersFound(let peers):
       dialer.reachable.formUnion(peers)
+      for peer in peers { absences[peer] = nil }
       dial(&outbox)
     case .peersForgotten(let peers), .peersRestarting(let peers):
       dialer.reachable.subtract(peers)
+      for peer in peers { absences[peer] = now }
       dial(&outbox)
     case .second:
       if storageProblem != nil { save() }
@@ -86,7 +100,11 @@ package final class MembershipController: Component {
       guard isWaiting || dialer.unansweredSeconds > 0 else { return }
       dialer.unansweredSeconds = isWaiting ? dialer.unansweredSeconds + 1 : 0
       dial(&outbox)
-    case .minute: dial(isRepeating: true, &outbox)
+    case .minute:
+      let absent: [PeerName] = (enrolment?.roster.members ?? []).map(\.name)
+        .filter { $0 != name && !dialer.reachable.contains($0) }
+      absences = Dictionary(absent.map { ($0, absences[$0] ?? now) }) { $1 }
+      dial(isRepeating: true, &outbox)
     default: break
     }
   }
@@ -104,8 +122,16 @@ package final class MembershipController: Component {
       }
     }
     digest = enrolment?.roster.digest ?? []
+    checkToken()
     outbox.send(.peers(.mesh(.identity(identity))))
     dial(isRepeating: true, &outbox)
+  }
+
+  private func checkToken() {
+    tokenProblem = enrolment.flatMap { KeyDirectory(options)?.tokenProblem(for: $0) }
+    if let tokenProblem {
+      dependencies.logger.warning("token ignored", metadata: ["problem": "\(tokenProblem)"])
+    }
   }
 
   private func handle(_ outcome: AuthenticationOutcome, _ outbox: inout EventOutbox) {
@@ -196,6 +222,8 @@ package final class MembershipController: Component {
     log(from: before, to: changed.roster)
     send(.records(RecordBundle(cluster: before.cluster, records: added)), to: recipients, &outbox)
     outbox.send(.peers(.mesh(.identity(identity))))
+    let revoked: Set<PeerName> = changed.roster.revokedNames
+    if revoked != before.revokedNames { outbox.emit(.peersRemoved(revoked)) }
     dial(&outbox)
   }
 
@@ -248,7 +276,8 @@ package final class MembershipController: Component {
 
   /// Applies all of the records or none.
   package func publish(_ bytes: [UInt8], _ outbox: inout EventOutbox) throws(ControlPlaneError) {
-    var roster: Roster = try enrolled().roster
+    let before: Roster = try enrolled().roster
+    var roster: Roster = before
     let records: [SignedRecord]? = try? RecordBundle(bytes: bytes).records
     let added: [SignedRecord] = roster.merge(records ?? [])
     guard records?.allSatisfy(roster.contains) == true else {
@@ -256,6 +285,14 @@ package final class MembershipController: Component {
         RequestValidationError(
           "the records are not valid in this cluster", field: "records",
           accepted: "records that the cluster's current root key has signed"))
+    }
+    guard before.removed.isSubset(of: roster.removed),
+      roster.root == before.root || before.members.isSubset(of: roster.hosts)
+    else {
+      throw .request(
+        RequestValidationError(
+          "a host has joined or was removed since the new root key was made", field: "records",
+          accepted: "a new replacement: run the command again"))
     }
     update(announcingTo: .everybody, &outbox) {
       $0.roster = roster
@@ -277,8 +314,22 @@ package final class MembershipController: Component {
     }
   }
 
+  /// Records the nicknames that peers have now, or had last.
+  package func learnNicknames(_ peers: [PeerReference]) {
+    for peer in peers where !peer.nickname.isEmpty {
+      let first: HostIdentity? = enrolment?.roster.members(named: peer.name).first
+      if let first { nicknames[peer.name] = first.nickname == peer.nickname ? nil : peer.nickname }
+    }
+  }
+
+  private func nickname(of host: HostIdentity) -> String {
+    // A name can pass to another host after a removal.
+    let hosts: [HostIdentity] = enrolment?.roster.members(named: host.name) ?? []
+    return (hosts.isEmpty || hosts == [host] ? nicknames[host.name] : nil) ?? host.nickname
+  }
+
   package func hosts(in mesh: MeshReport) throws(ControlPlaneError) -> [HostReport] {
-    try enrolled().hostReports(in: mesh).map { host in
+    try enrolled().hostReports(in: mesh, called: nickname).map { host in
       guard host.state == .member else { return host }
       var host: HostReport = host
       let summary = host.isLocal ? (digest, options.requiresKeys) : summaries[host.name]
@@ -288,7 +339,7 @@ package final class MembershipController: Component {
   }
 
   package func invitations() throws(ControlPlaneError) -> [InvitationReport] {
-    try enrolled().roster.invitationReports(now: dependencies.wallClock())
+    try enrolled().roster.invitationReports(now: dependencies.wallClock(), called: nickname)
   }
 
   package func report(in mesh: MeshReport) -> MembershipReport? {
@@ -298,6 +349,18 @@ package final class MembershipController: Component {
   }
 
   package var problems: [String] {
-    [storageProblem].compactMap(\.self) + (enrolment?.problems(refusal: refusal) ?? [])
+    [storageProblem, tokenProblem, absenceProblem].compactMap(\.self)
+      + (enrolment?.problems(refusal: refusal) ?? [])
+  }
+
+  private var absenceProblem: String? {
+    guard let enrolment, enrolment.isMember, refusal == nil else { return nil }
+    let now: MeshInstant = dependencies.clock()
+    let absent: [HostIdentity] = absences.filter { $1.duration(to: now) >= Self.absenceMax }.keys
+      .flatMap(enrolment.roster.members(named:))
+    return absent.map(nickname).sorted().abridged.map {
+      "members have been unreachable for more than 10 minutes: \($0); start Weft there and check "
+        + "the network, or run 'weft remove' for a host that is gone"
+    }
   }
 }

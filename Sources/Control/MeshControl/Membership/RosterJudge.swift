@@ -19,7 +19,9 @@ struct RosterJudge: PeerJudge {
       throw Refusal(
         .cannotAdmit, "the token of \(enrolment.host.title) does not name \(peer.name) as a member")
     } catch {
-      return PeerRefusal(code: error.cause.rawValue, reason: error.reason)
+      var refusal = PeerRefusal(code: error.cause.rawValue, reason: error.reason)
+      refusal.isRemoval = error.cause == .removed
+      return refusal
     }
   }
 
@@ -27,6 +29,12 @@ struct RosterJudge: PeerJudge {
     try enrolment.judge(
       name: peer.name, key: peer.key, credential: peer.credential, now: wallClock(),
       isReview: isReview)
+  }
+
+  func remedy(for refusal: PeerRefusal) -> String? {
+    Refusal.remedy(for: Refusal.Cause(rawValue: refusal.code)).map {
+      "to join, the refused host needs \($0)"
+    }
   }
 
   func standing(of name: PeerName) -> PeerStanding {

@@ -19,6 +19,8 @@ package struct MembershipReport: Codable, Sendable, Equatable {
   package var refusal: String?
   /// What remains to be done while this host accepts peers without a key.
   package var migration: String?
+  /// True if peers refuse this host because a running host has its name, as after cloning a disk.
+  package var duplicate: Bool?
 
   package init(cluster: String, state: State, members: Int, refusal: String?) {
     self.cluster = cluster

@@ -107,6 +107,11 @@ enum FileIO {
     return "\(path).~\(number)~"
   }
 
+  /// Returns the existing files that `unusedName` may have named.
+  static func numberedNames(after path: String) -> [String] {
+    (1...100).map { "\(path).~\($0)~" }.filter { unsafe access($0, F_OK) == 0 }
+  }
+
   /// Renames a file to an unused name, and returns that name; nil if the file does not exist.
   @discardableResult
   static func setAside(_ path: String) throws -> String? {

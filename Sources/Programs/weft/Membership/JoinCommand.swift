@@ -72,6 +72,11 @@ struct JoinCommand: ParsableCommand {
 
   private func join() throws {
     let token: KeyTask.Result = try readToken()
+    var options: LaunchOptions = options
+    if force, try resetDuplicate(), options.name == nil {
+      let bits: UInt64 = 0x02 << 40 | UInt64.random(in: 0..<1 << 40)
+      options.name = "\(PeerName(bits: bits))"
+    }
     let host = try HostSetup()
     if host.hasCertificate, !force, try isMember(host, of: token.cluster) {
       return print("This host is already a member of cluster \(token.cluster).")
@@ -93,6 +98,24 @@ struct JoinCommand: ParsableCommand {
           + (hasExpired ? "; by this host's clock, the token has expired" : ""), code: .unavailable)
     }
     print("Joined cluster \(token.cluster).")
+  }
+
+  /// Discards the state of a cloned machine, whose addresses belong to the original. Returns false
+  /// on any other host.
+  private func resetDuplicate() throws -> Bool {
+    let client = ControlClient(
+      socketPath: (InstalledHost.current.file ?? GeneratedConfigFile([])).socketPath)
+    guard let mesh = (try? client.call(API.status))?.mesh, mesh.membership?.duplicate == true,
+      mesh.peers == 1
+    else { return false }
+    guard try client.call(API.listAttachments).isEmpty else {
+      throw LaunchFailure(
+        "this host is a copy of a member, and its containers have that member's addresses: stop "
+          + "the containers that 'weft ps' lists, and run the command again")
+    }
+    _ = try client.call(API.leave, true)
+    print("This host is a copy of a member, so it gives up that member's name, key and addresses.")
+    return true
   }
 
   private func readToken() throws -> KeyTask.Result {
@@ -130,6 +153,10 @@ struct JoinCommand: ParsableCommand {
         "the token is for another cluster (\(cluster)), and this host has the state of "
           + "\(current.cluster): to change clusters, run 'weft reset' first")
     }
+    guard current.duplicate != true else {
+      throw LaunchFailure(
+        "this host is a copy of a running member: add --force to join as a new one")
+    }
     return current.state == .member && current.refusal == nil
   }
 
@@ -158,6 +185,8 @@ struct JoinCommand: ParsableCommand {
     // One member's clock may be wrong, so give the other members time to answer.
     if DaemonLauncher.wait(seconds: refusal == nil ? 0 : 1, until: isAdmitted) { return true }
     guard let refusal else { return false }
-    throw LaunchFailure("cannot join: \(refusal). Get a new token with 'weft invite'.")
+    let hasRemedy: Bool = refusal.contains("--name")
+    throw LaunchFailure(
+      "cannot join: \(refusal)." + (hasRemedy ? "" : " Get a new token with 'weft invite'."))
   }
 }

@@ -47,17 +47,34 @@ struct RemoveCommand: ParsableCommand {
       throw LaunchFailure(
         "\(holder.nickname) made the root key and could invite itself again: add --replace-root")
     }
+    let wasOpen: [String] = try openInvitations()
     try change.apply(removing: removed, among: hosts, replacesRoot: replaceRoot)
     print("Removed \(removed.nicknames).")
     let remaining: [HostReport] = try change.root
       .reportDelivery(otherwise: "they accept \(removed.nicknames)").filter { $0.state == .member }
+    if let kept = remaining.with(ids: removed.compactMap(\.id)).first {
+      throw LaunchFailure(
+        "the root key was replaced meanwhile, so \([kept].nicknames) is a member again: run the "
+          + "command with the new key")
+    }
     for host in removed where !remaining.contains(where: { $0.name == host.name }) {
       reclaimAddresses(of: host)
       guard !host.authored.isEmpty else { continue }
       print("Last written by \([host].nicknames), and still in force:")
       for record in host.authored { print("  \(TextTable.printable(record))") }
     }
-    try warn(about: remaining)
+    let open: [String] = try openInvitations()
+    let closed: [String] = wasOpen.filter { !open.contains($0) }
+    if !closed.isEmpty, !replaceRoot {
+      print(
+        "Closed the invitation \(closed.joined(separator: ", ")), whose token a removed host has. "
+          + "Further hosts need a new token from 'weft invite'.")
+    }
+    try warn(about: remaining, openInvitations: open)
+  }
+
+  private func openInvitations() throws -> [String] {
+    try daemon.call(API.listInvitations).filter { $0.state == "open" }.map(\.id)
   }
 
   /// A member takes precedence over a removed host of the same name.
@@ -95,9 +112,7 @@ struct RemoveCommand: ParsableCommand {
         ?? "The addresses of \(nickname) are not reclaimed yet: run 'weft rmpeer \(host.name)'.")
   }
 
-  private func warn(about members: [HostReport]) throws {
-    let open: [String] = try daemon.call(API.listInvitations).filter { $0.state == "open" }.map(
-      \.id)
+  private func warn(about members: [HostReport], openInvitations open: [String]) throws {
     if !open.isEmpty {
       print(
         "Invitations that are still open: \(open.joined(separator: ", ")). If a removed host has "

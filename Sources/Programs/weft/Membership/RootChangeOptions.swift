@@ -21,6 +21,10 @@ struct RootChangeOptions: ParsableArguments {
     var task: KeyTask = try root.task(replacesRoot ? .replaceRoot : .remove)
     task.ids = removed.compactMap(\.id)
     task.holder = hosts.first(where: \.isLocal)?.id
+    let unsynced: [HostReport] = hosts.filter {
+      $0.state == .member && $0.isInSync != true && !removed.contains($0)
+    }
+    task.isRosterComplete = unsynced.isEmpty
     let result: KeyTask.Result = try task.run()
     let recertified: [HostReport] = hosts.with(ids: result.recertified)
     guard recertified.count == result.recertified.count else {
@@ -29,6 +33,10 @@ struct RootChangeOptions: ParsableArguments {
     try confirm(recertified.filter { !$0.isLocal }, replacesRoot: replacesRoot)
     if replacesRoot { try install(result) } else { try root.publish(result) }
     if !recertified.isEmpty { print("Certified anew: \(recertified.nicknames).") }
+    guard replacesRoot, !unsynced.isEmpty else { return }
+    print(
+      "The old key can still remove hosts, because \(unsynced.nicknames) may know of a removal that "
+        + "this host does not. To end that, run 'weft root replace' when all members are in sync.")
   }
 
   private func confirm(_ hosts: [HostReport], replacesRoot: Bool) throws {
@@ -50,12 +58,10 @@ struct RootChangeOptions: ParsableArguments {
   /// Keeps both keys on disk until the member has accepted the replacement.
   private func install(_ result: KeyTask.Result) throws {
     let path: String = newRootKey ?? RootKeyOptions.defaultPath
-    let staged: String = FileIO.unusedName(after: "\(path).new")
+    let staged: String = FileIO.unusedName(after: RootKeyOptions.stagingPath(for: path))
     try FileIO.replace(staged, by: Array(result.rootKey.utf8), mode: 0o600)
-    do { try root.publish(result) } catch {
-      StandardError.write("weft: if the old root key no longer works, the new key is in \(staged)")
-      throw error
-    }
+    // If the command ends here, the next command finds the key.
+    try root.publish(result)
     if path != root.path { try FileIO.setAside(path) }
     try FileIO.move(staged, to: path)
     print("Wrote the new root key to \(path). The old key and all invitations are void.")

@@ -27,6 +27,7 @@ struct RootKeyOptions: ParsableArguments {
       throw LaunchFailure("this host is in no cluster: run 'weft init' first", code: .unavailable)
     }
     let roster: RosterReport? = isOffline ? nil : try daemon.call(API.roster)
+    if let roster { try finishReplacement(in: roster) }
     guard path != Self.defaultPath || FileManager.default.fileExists(atPath: path) else {
       let holder: HostReport? = (try? daemon.client.call(API.listHosts))?.first(where: \.holdsRoot)
       let elsewhere: String =
@@ -37,6 +38,26 @@ struct RootKeyOptions: ParsableArguments {
     var task = KeyTask(operation, secret: try KeyTask.readSecret(path))
     task.roster = roster
     return task
+  }
+
+  /// Numbered files with this name hold a new root key until the member has accepted that key.
+  static func stagingPath(for path: String) -> String { "\(path).new" }
+
+  /// Puts the current root key in its place, if a replacement was interrupted.
+  private func finishReplacement(in roster: RosterReport) throws {
+    for target in Set([path, Self.defaultPath]) {
+      for staged in FileIO.numberedNames(after: Self.stagingPath(for: target)) {
+        guard let secret = try? KeyTask.readSecret(staged) else { continue }
+        var task = KeyTask(.checkRoot, secret: secret)
+        task.roster = roster
+        guard try task.attempt().error == nil else { continue }
+        try FileIO.setAside(target)
+        try FileIO.move(staged, to: target)
+        StandardError.write(
+          "weft: a replacement of the root key was interrupted. The new key is now in \(target): "
+            + "renew your backup with 'weft root backup FILE'.")
+      }
+    }
   }
 
   func publish(_ result: KeyTask.Result) throws {
