@@ -16,11 +16,18 @@ actor StaticIPReservations {
   /// Addresses that are being transferred to a container.
   private var leaving: [IPv4Address] = []
 
+  /// Changes whenever a container gets a static address.
+  private(set) var generation: Int = 0
+
   init(_ service: any DockerPluginBackend) { self.service = service }
 
   /// Replaces the set of static addresses, reserving free ones and releasing obsolete reservations.
-  func hold(_ addresses: Set<IPv4Prefix>) async {
-    wanted = addresses
+  ///
+  /// `starting` has the addresses that Docker lists without a network, as it does until a
+  /// container's first start is complete. Returns false if the list is of an earlier `generation`.
+  func hold(_ addresses: Set<IPv4Prefix>, starting: Set<IPv4Address>, listedAt: Int) async -> Bool {
+    guard listedAt == generation else { return false }
+    wanted = addresses.union(wanted.filter { starting.contains($0.address) })
     let holders: [AddressOwnerReport] = await service.holders()
     let held: [IPv4Prefix] = holders.first { $0.holder == Self.holder }?.addresses ?? []
     for prefix in held where !wanted.contains(prefix) {
@@ -28,6 +35,7 @@ actor StaticIPReservations {
     }
     let taken: Set<IPv4Address> = Set(holders.flatMap(\.addresses).map(\.address))
     for prefix in addresses where !taken.contains(prefix.address) { await keep(prefix.address) }
+    return true
   }
 
   /// Whether any container has a static address.
@@ -65,5 +73,6 @@ actor StaticIPReservations {
     try await service.takeBack(prefix.address, of: Self.holder)
     try await withAllocationTimeout { [service] in try await service.claim(prefix, for: holder) }
     wanted.insert(prefix)
+    generation += 1
   }
 }

@@ -40,8 +40,9 @@ actor StoppedContainerRecovery {
     defer { isChecking = false }
     while isCheckDue {
       isCheckDue = false
+      let generation: Int = await fixed.generation
       guard let all = try? await engine.endpoints() else { continue }
-      await holdAddresses(of: all.values.flatMap(\.values))
+      await holdAddresses(of: all.values.flatMap(\.values), listedAt: generation)
       await reconnect(all.compactMapValues { $0[DockerProxyEndpointOptions.network] })
     }
   }
@@ -66,15 +67,17 @@ actor StoppedContainerRecovery {
     }
   }
 
-  private func holdAddresses(of endpoints: [DockerContainer.Endpoint]) async {
-    var wanted: Set<IPv4Prefix> = []
+  private func holdAddresses(of endpoints: [DockerContainer.Endpoint], listedAt: Int) async {
+    var (wanted, starting): (Set<IPv4Prefix>, Set<IPv4Address>) = ([], [])
     for endpoint in endpoints {
-      guard let address = IPv4Address(endpoint.IPAMConfig?.IPv4Address ?? ""),
-        let subnet = await networks.subnet(of: endpoint.NetworkID ?? "")
-      else { continue }
-      wanted.insert(IPv4Prefix(address, clamping: subnet.length))
+      guard let address = IPv4Address(endpoint.IPAMConfig?.IPv4Address ?? "") else { continue }
+      if let subnet = await networks.subnet(of: endpoint.NetworkID ?? "") {
+        wanted.insert(IPv4Prefix(address, clamping: subnet.length))
+      } else if endpoint.NetworkID?.isEmpty != false {
+        starting.insert(address)
+      }
     }
-    await fixed.hold(wanted)
+    if await !fixed.hold(wanted, starting: starting, listedAt: listedAt) { isCheckDue = true }
   }
 
   private func reconnect(_ endpoints: [String: DockerContainer.Endpoint]) async {
