@@ -50,7 +50,7 @@ final class ClusterHost {
     parts = ClusterComponents(
       options, saved: saved.cluster, names: saved.names.names,
       Dependencies(engine: Engine(), clock: clock, log: log))
-    pass(.hostMAC(MACAddress(bits: 0xFF)), .overlayAddresses([read("10.32.9.\(number)")]))
+    pass(.hostMAC(MACAddress(bits: 0xFF)), .overlayAddresses([read("10.32.9.\(number)/12")]))
     for number in finding { arrive(number) }
     pass(.configured(options))
   }

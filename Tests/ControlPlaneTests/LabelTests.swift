@@ -106,6 +106,15 @@ import Testing
     #expect(b.hostFrontends.isEmpty)
   }
 
+  @Test func anAddressInASmallerSubnetPublishesNothing() {
+    a.pass(.overlayAddresses([read("10.32.9.1/24")]))
+    a.start(2, "web", ["weft.service": "80", "weft.publish": "443:80"])
+    a.grant(100)
+    #expect(a.hostFrontends.isEmpty)
+    a.pass(.overlayAddresses([read("10.32.9.1/24"), read("10.32.0.9/12")]))
+    #expect(a.hostFrontends.count == 1)
+  }
+
   @Test func aHostCanDeclineToPublishForOthers() {
     a.start(2, "web", ["weft.service": "80", "weft.publish": "443:80@\(b.name)"])
     a.grant(100)

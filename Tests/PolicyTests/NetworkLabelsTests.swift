@@ -38,7 +38,7 @@ import Testing
 
   @Test(arguments: [
     "weft.alow", "Weft.Allow", "weft_allow", "wfet.allow", "weft.allowed", "weft.ingress",
-    "weft.allow: db", "weft.allow ",
+    "weft.allow: db", "weft.allow ", "weft.allow.tcp", "weft.ingress.from", "weft.db.allow",
   ])
   func aMisspeltKeyClosesTheContainerUnlessItIsTheImages(key: String) {
     let labels = [key: "db"]
@@ -48,7 +48,33 @@ import Testing
     #expect(ContainerDeclaration(name: "c", labels: labels, image: labels) == nil)
   }
 
-  @Test(arguments: ["", "weft", "weft.own", "weft.proxy", "weft.server", "west.service", "allow"])
+  @Test(arguments: ["weft.deny", "weft.egress.allow", "weft.policy", "weft.isolated", "weft_block"])
+  func aKeyThatSeemsToRestrictClosesTheContainer(key: String) {
+    #expect(ContainerDeclaration(name: "c", labels: [key: "x"], image: [:])?.error != nil)
+  }
+
+  @Test(arguments: ["weft.owner", "weft.servers.note", "weft."])
+  func anyOtherKeyOfWeftIsReported(key: String) {
+    let declaration = ContainerDeclaration(name: "c", labels: [key: "x"], image: [:])
+    #expect(declaration?.unknownKeysWarning?.contains("'\(key)'") == true)
+    #expect(declaration?.hasPolicy == false)
+  }
+
+  @Test func oneNetworkNamespaceHasOneValueForEachLabel() throws {
+    func member(_ labels: [String: String]) throws -> ContainerDeclaration {
+      try #require(ContainerDeclaration(name: "c", labels: labels, image: [:]))
+    }
+    let pod = try ContainerDeclaration(name: "pod")
+      .sharingNamespace(with: member(["weft.egress": "none"]))
+      .sharingNamespace(with: member(["weft.egress": "none", "weft.service": "80"]))
+    #expect(pod.parsed?.rules[.egress] == [] && pod.service == "pod")
+    let conflict = try pod.sharingNamespace(with: member(["weft.egress": "*"]))
+    #expect(conflict.error?.contains("different values") == true && conflict.hasPolicy)
+  }
+
+  @Test(arguments: [
+    "", "weft", "weft.own", "weft.proxy", "weftlab.policy", "west.service", "allow",
+  ])
   func otherKeysAreOrdinaryLabels(key: String) {
     #expect(ContainerDeclaration(name: "c", labels: [key: "x"], image: [:]) == nil)
   }

@@ -107,7 +107,8 @@ package final class ClusterStateReplicator: Component {
       }
     case .introduced(let port, let containerIdentity):
       guard localContainers.introduce(containerIdentity, at: port, &outbox) else { return }
-    case .overlayAddresses(let addresses): base.own.addresses = addresses
+    case .overlayAddresses(let prefixes):
+      (base.hostPrefixes, base.own.addresses) = (prefixes, prefixes.map(\.address))
     case .hostMAC(let mac) where keepsSource: base.own.gateway = mac
     case .configured where !localContainers.isComplete: localContainers.complete(&outbox)
     case .configured(let options): guard labelServices.configure(options) else { return }
@@ -182,7 +183,12 @@ package final class ClusterStateReplicator: Component {
       pendingWork.hasNewPeers = true
       record(peers, arePresent: true)
     case .peersRestarting(let peers): record(peers, arePresent: true)
-    case .peersForgotten(let peers): record(peers, arePresent: false)
+    case .peersForgotten(let peers):
+      record(peers, arePresent: false)
+      if !membership.removed.isDisjoint(with: peers) { sweep(at: now, &outbox) }
+    case .peersRemoved(let peers):
+      membership.removed = peers
+      sweep(at: now, &outbox)
     case .second:
       if labelServices.tick() { renew(&outbox) }
       unmatchedNames.tick(view)
@@ -358,6 +364,7 @@ package final class ClusterStateReplicator: Component {
     if hasLabels {
       base.own.labels = labelServices.update(
         labelled: Array(localContainers.labelledMembers.values), hosts: hostEntries,
+        hostPrefixes: base.hostPrefixes,
         created: documents.services, wallClock: dependencies.wallClock(), &outbox)
     }
     pendingWork.hostRecord.isWanted = base.own != documents.hostRecords[name]
@@ -506,6 +513,7 @@ extension ClusterStateReplicator {
       hasLabels
       ? labelServices.problems(in: view) + view.labelProblems + unmatchedNames.problems : []
     return (pendingWork.overflow > 0 ? [full] + labels : labels)
+      + localContainers.unknownLabelProblems
       + [kubernetesReport?.problem].compactMap(\.self)
       + (pendingWork.refusal.seconds > 0 ? [pendingWork.refusal.problem] : [])
       + documents.unreadable.sorted().prefix(8).map {

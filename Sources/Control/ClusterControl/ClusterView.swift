@@ -53,6 +53,8 @@ package struct ClusterView: Equatable {
     let availability: HostAvailability
   }
 
+  /// This host's overlay addresses.
+  var hostPrefixes: [IPv4Prefix] = []
   /// Sorted by name.
   package var policies: [NetworkPolicy] = []
   /// Policies that report violations without denying traffic, sorted by name.
@@ -108,7 +110,7 @@ package struct ClusterView: Equatable {
 
   /// Whether this host has an address in the subnet of a service.
   func isExposed(to service: BalancedService) -> Bool {
-    own.addresses.contains { service.prefix?.contains($0) == true }
+    service.prefix.map(hostPrefixes.reaches) == true
   }
 
   /// Lowercases a DNS name and strips the domain.
@@ -127,5 +129,13 @@ package struct ClusterView: Equatable {
     (other.services, other.own.health) = (services, own.health)
     (this.homes, other.homes) = (homes.map(\.summary), other.homes.map(\.summary))
     return this == other
+  }
+}
+
+extension [IPv4Prefix] {
+  /// Whether a host with these addresses is in `subnet`. An address in a smaller subnet, such as a
+  /// named network, gives no route to the rest.
+  func reaches(_ subnet: IPv4Prefix) -> Bool {
+    contains { subnet.contains($0.address) && $0.length <= subnet.length }
   }
 }

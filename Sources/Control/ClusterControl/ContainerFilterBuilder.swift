@@ -135,6 +135,17 @@ package struct ContainerFilterBuilder {
     view.workload(of: member).map { compiler.filter(of: $0).directions } ?? []
   }
 
+  /// Returns the directions that a container's labels restrict, and no policy may.
+  mutating func labelOnlyDirections(of member: ContainerRecord) -> Set<FilterDirection> {
+    let labels: [String: String] = member.declaration?.labels ?? [:]
+    let labelled: [FilterDirection] = FilterDirection.allCases.filter {
+      labels[($0 == .ingress ? NetworkLabels.Key.allow : .egress).rawValue] != nil
+    }
+    guard !policies.isEmpty else { return Set(labelled) }
+    return Set(labelled).subtracting(
+      member.labels == nil ? possibleDirections(of: member) : restrictedDirections(of: member))
+  }
+
   /// Returns the directions in which a policy could select an unidentified container.
   private func possibleDirections(of member: ContainerRecord) -> Set<FilterDirection> {
     let possible = policies.filter { member.pod?.hasPrefix("\($0.namespace)/") ?? true }

@@ -29,7 +29,7 @@ extension PortFilter {
 /// the attachment, and in the store, after the policies and labels that cause it. A marker without
 /// a store record at startup means that the store was lost or replaced. That direction is then
 /// blocked until a policy restricts it again. This is safe because policies are additive: a subset
-/// never allows more than the full set.
+/// never allows more than the full set. A label lifts the block only if no policy applied as well.
 ///
 /// While the policy set may be incomplete, every marked direction is blocked and keeps its marker.
 package final class FailClosedController: Component {
@@ -54,6 +54,8 @@ package final class FailClosedController: Component {
     var lost: Set<FilterDirection> = []
     /// The directions that policies restricted again while rules were lost.
     var ruled: Set<FilterDirection> = []
+    /// The directions that the container's labels restrict, and no known policy.
+    var labelOnly: Set<FilterDirection> = []
     /// Whether obsolete markers may remain.
     var hasSurplus: Bool = false
     /// The last error from reading or updating the markers.
@@ -124,6 +126,12 @@ package final class FailClosedController: Component {
       for (port, directions) in known where subjects[port]?.lost.isEmpty == false {
         subjects[port]?.lost.subtract(directions)
         subjects[port]?.ruled.formUnion(directions)
+        mark(port, &outbox)
+      }
+      emitHeld(&outbox)
+    case .restrictedByLabelsOnly(let all):
+      for (port, subject) in subjects where subject.labelOnly != all[port] ?? [] {
+        subjects[port]?.labelOnly = all[port] ?? []
         mark(port, &outbox)
       }
       emitHeld(&outbox)
@@ -254,6 +262,10 @@ package final class FailClosedController: Component {
   /// Otherwise a block caused by missing labels would outlast restoring the original store.
   private func mark(_ port: PortIndex, mayRemove: Bool = false, _ outbox: inout EventOutbox) {
     guard inherited == nil, var subject = subjects[port], var marks = subject.marks else { return }
+    let recovered: Set<FilterDirection> = subject.lost.intersection(subject.labelOnly)
+      .filter { marks.names.contains(marks.labelOnlyName(of: $0)) }
+    subject.lost.subtract(recovered)
+    subject.ruled.formUnion(recovered)
     let restricted: Set<FilterDirection> = filtered[port] ?? []
     let directions: Set<FilterDirection> =
       subject.lost.isEmpty ? restricted : restricted.intersection(subject.ruled)
@@ -266,6 +278,11 @@ package final class FailClosedController: Component {
     }
     do throws(HostNetworkError) {
       let host: any HostNetworking = dependencies.host
+      if subject.lost.isEmpty, !policies.isInDoubt {
+        try marks.change(
+          adding: Set(subject.labelOnly.map(marks.labelOnlyName)),
+          removing: Set(FilterDirection.allCases.map(marks.labelOnlyName)), on: host)
+      }
       try marks.change(adding: wanted, removing: mayRemove ? surplus : [], on: host)
       if let containerIdentity = subject.containerIdentity {
         // Most containers have no labels and no policy, and need no marker.

@@ -129,6 +129,14 @@ struct LocalContainers {
     containerIdentities[port] ?? ContainerIdentity()
   }
 
+  var unknownLabelProblems: [String] {
+    let problems: [String] = members.values.compactMap { member in
+      let name: String? = member.declaration?.names.last ?? member.addresses.first?.description
+      return member.declaration?.unknownKeysWarning.map { "the container \(name ?? ""): \($0)" }
+    }
+    return Array(Set(problems).sorted().prefix(8))
+  }
+
   private mutating func updateMember(at port: PortIndex) {
     let (old, new): (ContainerRecord?, ContainerRecord?) = (members[port], member(at: port))
     guard old != new else { return }

@@ -26,6 +26,8 @@ struct MeshMembership {
   private static let trust: Duration = .seconds(10)
 
   private(set) var present: Set<PeerName> = []
+  /// The hosts that were removed from the cluster, whose containers no policy matches any more.
+  var removed: Set<PeerName> = []
   private var missed: [PeerName: MeshInstant] = [:]
   private var startupGraceEnd: MeshInstant?
   private var paths: [PeerName: PeerPath]
@@ -77,7 +79,7 @@ struct MeshMembership {
   mutating func lost(of peers: [PeerName], at now: MeshInstant) -> [PeerName] {
     let absent = peers.filter { !present.contains($0) }
     missed = Dictionary(uniqueKeysWithValues: absent.map { ($0, missed[$0] ?? now) })
-    return missed.filter { $0.value.advanced(by: Self.memory) <= now }.map(\.key)
+    return missed.filter { $1.advanced(by: Self.memory) <= now || removed.contains($0) }.map(\.key)
   }
 }
 

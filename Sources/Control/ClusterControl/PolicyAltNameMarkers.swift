@@ -11,6 +11,7 @@ internal import Reports
 /// ifindex:
 ///
 ///     weft-restricted-ingress-17     policies restrict this direction
+///     weft-by-label-ingress-17       only the container's own label does
 ///     weft-unsaved-17                a policy change has not been stored
 ///     weft-labels-17-1/1-app=db      labels, in chunks; `@namespace/name` is the pod
 ///     weft-labels-17                 labels exist but are not encoded here
@@ -30,6 +31,10 @@ struct PolicyAltNameMarkers {
 
   func name(of direction: FilterDirection) -> String {
     "weft-restricted-\(direction.rawValue)-\(interface.rawValue)"
+  }
+
+  func labelOnlyName(of direction: FilterDirection) -> String {
+    "weft-by-label-\(direction.rawValue)-\(interface.rawValue)"
   }
 
   /// The marker for a policy change that has not been stored.

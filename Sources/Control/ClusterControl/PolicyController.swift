@@ -23,6 +23,7 @@ package final class PolicyController: Component {
   private var view = ClusterView()
   /// Empty while there is no policy.
   private var workloadTracker = WorkloadTracker()
+  private var lastLabelOnly: [PortIndex: Set<FilterDirection>] = [:]
   private var lastEmitted: [PortIndex: PortFilter] = [:]
   /// The rule groups of `lastEmitted`.
   private var ruleGroups: Set<RuleGroup> = []
@@ -63,6 +64,7 @@ package final class PolicyController: Component {
     let before = unknown
     unknown = [:]
     var known: [PortIndex: Set<FilterDirection>] = [:]
+    var labelOnly: [PortIndex: Set<FilterDirection>] = [:]
     (omitted, overlong) = ([], [])
     if isActive {
       workloadTracker.track(view)
@@ -79,12 +81,17 @@ package final class PolicyController: Component {
         let directions = evaluator.restrictedDirections(of: member)
         if !directions.isEmpty { known[port] = directions }
       }
+      for (port, member) in view.ports where member.declaration?.hasPolicy == true {
+        labelOnly[port] = evaluator.labelOnlyDirections(of: member)
+      }
       for port in evaluator.unidentified where filters[port] != nil {
         unknown[port] = before[port] ?? now
       }
     } else {
       (workloadTracker, ruleGroups, selections) = (WorkloadTracker(), [], [:])
     }
+    if labelOnly != lastLabelOnly { outbox.send(.restrictions(.restrictedByLabelsOnly(labelOnly))) }
+    lastLabelOnly = labelOnly
     if filters != lastEmitted { outbox.emit(.filters(filters)) }
     lastEmitted = filters
     if !known.isEmpty { outbox.send(.restrictions(.rulesKnown(known))) }

@@ -53,6 +53,16 @@ struct ContainerCreateInterceptor {
     else { return nil }
     do { _ = try NetworkLabels(request.labels) } catch { throw ProxyError(400, error.description) }
     if let rewritten = try attach(request, of: message) { return rewritten }
+    if request.sharesNamespace,
+      let key = [NetworkLabels.Key.allow, .egress].first(where: {
+        request.labels[$0.rawValue] != nil
+      })
+    {
+      throw ProxyError(
+        400,
+        "the label \(key.rawValue) cannot restrict a container that uses the network of another "
+          + "container; move the label to that container")
+    }
     guard let key = NetworkLabels.Key.allCases.first(where: { request.labels[$0.rawValue] != nil })
     else { return nil }
     let warning: String = "the label \(key.rawValue) has no effect without a Weft network"
@@ -78,6 +88,8 @@ struct ContainerCreateInterceptor {
       return RewrittenRequest(body: message.content, isJoining: false, warnings: [advice])
     }
     var warnings: [String] = isJoining && networks.contains("bridge") ? bridgeWarnings() : []
+    let declaration = ContainerDeclaration(name: "", labels: request.labels, image: [:])
+    warnings += [declaration?.unknownKeysWarning].compactMap(\.self)
     request.markOwnLabels(nonce: .random(in: .min ... .max))
     if let domain = try domain(), settings.setsResolver {
       request.put(resolver: DNSStatusReport.resolverAddress)

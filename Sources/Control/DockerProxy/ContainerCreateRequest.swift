@@ -60,6 +60,10 @@ struct ContainerCreateRequest {
     return networks == ["\(project)_default"]
   }
 
+  var sharesNamespace: Bool {
+    host[anyCase: "NetworkMode"].string?.hasPrefix("container:") == true
+  }
+
   /// The requested network names; nil if networking is disabled or shared with the host or another
   /// container.
   var networks: Set<String>? {

@@ -6,13 +6,15 @@ package enum ForeignDatabase {
     package let description: String
   }
 
-  /// Returns the text and blob values of a query with one parameter. Waits for a writer.
+  /// Returns the text and blob values of a query, row after row. Waits for a writer.
   package static func values(
-    of query: String, for key: String, at path: String
+    of query: String, for keys: [String], at path: String, waitingSeconds seconds: Int
   ) throws(Failure) -> [[UInt8]] {
     var values: [[UInt8]] = []
     do throws(SQLiteFailure) {
-      try SQLiteConnection(path: path, access: .readShared).rows(of: query, with: [.text(key)]) {
+      let connection = try SQLiteConnection(path: path, access: .readShared)
+      connection.setBusyTimeout(seconds: seconds)
+      try connection.rows(of: query, with: keys.map { .text($0) }) {
         for value in $0 {
           if case .text(let text) = value { values.append(Array(text.utf8)) }
           if case .blob(let bytes) = value { values.append(bytes) }

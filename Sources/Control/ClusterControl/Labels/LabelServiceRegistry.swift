@@ -82,7 +82,7 @@ struct LabelServiceRegistry {
 
   /// Returns this host's record. `created` are the services of `weft service create`.
   mutating func update(
-    labelled: [ContainerRecord], hosts: [ClusterView.HostEntry],
+    labelled: [ContainerRecord], hosts: [ClusterView.HostEntry], hostPrefixes: [IPv4Prefix],
     created: some Sequence<BalancedService>, wallClock: Int, _ outbox: inout EventOutbox
   ) -> HostLabelRecord {
     let (earlier, announced): ([String: Wish], [LabelService]) =
@@ -116,7 +116,7 @@ struct LabelServiceRegistry {
     collectReplicaEntries(of: hosts)
     planServices(beside: created)
     if let local = hosts.first(where: \.isLocal) {
-      trackExposure(of: local.hostRecord, beside: created, &outbox)
+      trackExposure(of: local.hostRecord, at: hostPrefixes, beside: created, &outbox)
     }
     record.services = own.sorted { $0.key < $1.key }.map(\.value)
     record.isActive = !labelled.isEmpty || !own.isEmpty
@@ -231,13 +231,13 @@ struct LabelServiceRegistry {
 
   /// `LoadBalancerController` exposes a publishing host. This gives the address back.
   private mutating func trackExposure(
-    of host: HostRecord, beside created: some Sequence<BalancedService>,
+    of host: HostRecord, at prefixes: [IPv4Prefix], beside created: some Sequence<BalancedService>,
     _ outbox: inout EventOutbox
   ) {
     var needed: Set<IPv4Prefix> = Set(
       balanced.filter { !$0.publish.isEmpty }.compactMap { $0.prefix?.subnetOfAddress })
     record.exposedSubnets += needed.subtracting(record.exposedSubnets).filter {
-      !host.addresses.contains(where: $0.contains)
+      !prefixes.reaches($0)
     }
     guard !needed.isSuperset(of: record.exposedSubnets) else { return }
     // Containers may have taken the address as their gateway.

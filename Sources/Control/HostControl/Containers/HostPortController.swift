@@ -34,7 +34,7 @@ package final class HostPortController: Component {
   /// The addresses assigned by Weft, restored whenever weft0 is recreated.
   private var exposed: [IPv4Prefix] = []
   /// The last value sent in `Event.overlayAddresses`.
-  private var reportedAddresses: [IPv4Address] = []
+  private var reportedAddresses: [IPv4Prefix] = []
   /// Nil while weft0 is missing.
   private var listener: (any ARPListener)?
 
@@ -205,7 +205,7 @@ package final class HostPortController: Component {
 
   /// Emits `Event.overlayAddresses` if the addresses of weft0 changed.
   private func emitAddresses(_ outbox: inout EventOutbox) {
-    let addresses = addresses
+    let addresses: [IPv4Prefix] = prefixes
     guard addresses != reportedAddresses else { return }
     reportedAddresses = addresses
     outbox.emit(.overlayAddresses(addresses))

@@ -26,12 +26,17 @@ package struct ContainerDeclaration: Codable, Hashable, Sendable {
   package private(set) var labels: [String: String]?
   /// Why the container is closed in both directions.
   package private(set) var error: String?
+  /// Up to eight keys that begin with `weft.` and have no effect.
+  private var unknownKeys: [String]?
   /// The service that the container is a replica of.
   package private(set) var service: String?
   /// Nil unless the container is a replica.
   package var state: ReplicaState?
 
   private init(closedBecause error: String) { self.error = error }
+
+  /// A container without labels.
+  package init(name: String) { names = [name.lowercased()].filter(NetworkLabels.isName) }
 
   /// Returns nil if there is nothing to declare.
   ///
@@ -45,12 +50,16 @@ package struct ContainerDeclaration: Codable, Hashable, Sendable {
     let inherited: Set<String> = Self.imageKeys(of: all, image: image)
     let own: [String: String] = all.filter { !inherited.contains($0.key) }
     let composed: String? = own[Self.composeServiceLabel]
-    let given: [String: String] = own.filter { NetworkLabels.Key(resembling: $0.key) != nil }
+    let given: [String: String] = own.filter { LabelKeyKind($0.key).isDeclaring }
+    let unknown: [String] = own.keys.filter { LabelKeyKind($0) == .unknown }.sorted()
+    unknownKeys = unknown.isEmpty ? nil : unknown.prefix(8).map { String($0.prefix(128)) }
     if own[Self.namesLabel] == nil {
       imageNames = all[Self.namesLabel]?.split { $0 == "," || $0.isWhitespace }.prefix(64)
         .map { $0.prefix(255).lowercased() }
     }
-    guard composed != nil || imageNames != nil || !given.isEmpty else { return nil }
+    guard composed != nil || imageNames != nil || unknownKeys != nil || !given.isEmpty else {
+      return nil
+    }
     names = [composed, name].compactMap { $0?.lowercased() }.filter(NetworkLabels.isName)
     guard !given.isEmpty else { return }
     project = own["com.docker.compose.project"].map { String($0.prefix(128)) }
@@ -76,7 +85,7 @@ package struct ContainerDeclaration: Codable, Hashable, Sendable {
     _ given: [String: String], isOneOff: Bool
   ) throws(RequestValidationError) {
     let parsed = try NetworkLabels(given)
-    if let name = parsed.serviceName { names.insert(name, at: 0) }
+    if let name = parsed.serviceName, names.first != name { names.insert(name, at: 0) }
     guard parsed.ports.isEmpty || !names.isEmpty else {
       throw RequestValidationError(
         "the container's name is no DNS name", accepted: "weft.service a name, like web=80")
@@ -88,8 +97,40 @@ package struct ContainerDeclaration: Codable, Hashable, Sendable {
   /// The keys of `labels` whose origin matters, sorted.
   package static func relevantKeys(of labels: [String: String]) -> [String] {
     labels.keys.filter {
-      NetworkLabels.Key(resembling: $0) != nil || $0 == composeServiceLabel || $0 == namesLabel
+      LabelKeyKind($0) != .ordinary || $0 == composeServiceLabel || $0 == namesLabel
     }.sorted()
+  }
+
+  /// Says which keys have no effect; nil if there are none.
+  package var unknownKeysWarning: String? {
+    unknownKeys.map { keys in
+      "Weft ignores the unknown label "
+        + keys.map { NetworkLabels.quoted($0[...]) }.joined(separator: ", ")
+        + "; its labels are weft.service, weft.publish, weft.allow, weft.egress and weft.names"
+    }
+  }
+
+  /// Adds the labels of a pod, or of a container that shares this container's network namespace.
+  ///
+  /// Two values of one key close the container, as the rules cannot tell the processes apart.
+  package func sharingNamespace(with other: ContainerDeclaration) -> ContainerDeclaration {
+    var result: ContainerDeclaration = self
+    result.unknownKeys = unknownKeys ?? other.unknownKeys
+    guard other.hasLabels, error == nil else { return result }
+    let (own, theirs): ([String: String], [String: String]) = (labels ?? [:], other.labels ?? [:])
+    do throws(RequestValidationError) {
+      if let key = theirs.keys.sorted().first(where: { own[$0] ?? theirs[$0] != theirs[$0] }) {
+        throw RequestValidationError(
+          "the label \(key) has different values in one network namespace",
+          accepted: "the same value to the pod and its containers, or label only one of them")
+      }
+      result.error = other.error
+      if other.error == nil { try result.adopt(own.merging(theirs) { $1 }, isOneOff: false) }
+    } catch {
+      result.error = error.description
+    }
+    if result.error != nil { (result.labels, result.service, result.state) = (nil, nil, nil) }
+    return result
   }
 
   /// Nil if the container is closed.

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import APICore
-import TOML
 
 /// The parsed labels with which a container declares a service and a policy.
 package struct NetworkLabels: Equatable, Sendable {
@@ -13,17 +12,6 @@ package struct NetworkLabels: Equatable, Sendable {
 
     package init(_ direction: NetworkPolicy.Direction) {
       self = direction == .ingress ? .allow : .egress
-    }
-
-    /// The key that a text is or seems to mean, as `weft.alow`, `Weft_allow` or `weft.allow: db`.
-    init?(resembling text: String) {
-      let given: String = text.drop(while: \.isWhitespace).prefix(32).lowercased()
-      guard given.prefix(4).sorted() == "weft".sorted() else { return nil }
-      let word = String(
-        given.dropFirst(4).drop { !$0.isLetter }.prefix { $0 != ":" && !$0.isWhitespace })
-      let words: [String] = Self.allCases.map { String($0.rawValue.dropFirst("weft.".count)) }
-      guard let meant = nearestWord(to: word, among: words + ["ingress"]) else { return nil }
-      self.init(rawValue: "weft.\(meant == "ingress" ? "allow" : meant)")
     }
 
     fileprivate var accepted: String {
@@ -81,12 +69,13 @@ package struct NetworkLabels: Equatable, Sendable {
   /// A direction without an entry is unrestricted.
   package private(set) var rules: [NetworkPolicy.Direction: [LabelRule]] = [:]
 
-  /// Ignores unrelated keys. Throws for a misspelt key, which would leave a container unrestricted.
+  /// Ignores unrelated keys. Throws for an invalid key, which would leave a container unrestricted.
   package init(_ labels: [String: String]) throws(RequestValidationError) {
-    for text in labels.keys.sorted() where Key(rawValue: text) == nil {
-      guard let meant = Key(resembling: text) else { continue }
+    for text in labels.keys.sorted() {
+      guard case .invalid(let meant) = LabelKeyKind(text) else { continue }
+      let names: String = meant?.rawValue ?? "weft.allow or weft.egress"
       throw RequestValidationError(
-        "the label \(Self.quoted(text[...])) is unknown", accepted: "\(meant.rawValue) instead")
+        "the label \(Self.quoted(text[...])) is unknown", accepted: "\(names) instead")
     }
     for key in Key.allCases where labels[key.rawValue]?.utf8.count ?? 0 > Self.valueLengthMax {
       throw key.error("is longer than \(Self.valueLengthMax) bytes")
@@ -154,7 +143,7 @@ package struct NetworkLabels: Equatable, Sendable {
     }
   }
 
-  private static func quoted(_ text: Substring) -> String {
+  static func quoted(_ text: Substring) -> String {
     "'\(text.unicodeScalars.prefix(128).map { $0.escaped(asASCII: true) }.joined())'"
   }
 }

@@ -42,5 +42,6 @@ extension API {
 
   package static let applyPodmanLabels = APIRequest<PodmanLabelsRequest, [String: String]>(
     .post, "/podman/labels", input: .json { try $0.check() }, output: .json,
-    summary: "Applies the [labels](labels.md) of an attached podman container, and returns them.")
+    summary: "Applies the [labels](labels.md) of an attached podman container, and returns them.",
+    waitTime: { _ in .seconds(PodmanLabelsRequest.lockSecondsMax) })
 }

@@ -5,6 +5,9 @@ import Glibc
 
 /// The body of `POST /podman/labels`. podman passes no labels to its network plugins.
 package struct PodmanLabelsRequest: StrictRequest {
+  /// How long podman itself waits for its database.
+  package static let lockSecondsMax: Int = 100
+
   package let container: String
   package let netns: String
   /// Nil to find podman's database through `storage.conf`.
@@ -23,6 +26,10 @@ package struct PodmanLabelsRequest: StrictRequest {
     let grandparent: Substring? = String(decoding: status, as: UTF8.self).split(separator: "\n")
       .first { $0.hasPrefix("PPid:") }?.split(separator: "\t").last
     database = Self.database(of: "\(getppid())") ?? grandparent.flatMap(Self.database)
+  }
+
+  package init(container: String, netns: String, database: String?) {
+    (self.container, self.netns, self.database) = (container, netns, database)
   }
 
   package init(from decoder: any Decoder) throws {

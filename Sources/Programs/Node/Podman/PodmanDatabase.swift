@@ -3,10 +3,8 @@
 internal import ControlAPI
 internal import DockerPlugin
 internal import FoundationEssentials
-internal import IPAM
 internal import Policy
 internal import Reports
-internal import Store
 
 /// Reads a container from podman's files, because `podman inspect` blocks while it starts.
 struct PodmanDatabase: Sendable {
@@ -23,6 +21,18 @@ struct PodmanDatabase: Sendable {
     /// A directory, or a keyword for the default file.
     let healthLogDestination: String?
     let CreateCommand: [String]?
+    let pod: String?
+    /// Whether this is the infra container, which owns its pod's namespaces.
+    let pause: Bool?
+    /// The container whose network namespace this container uses.
+    let netNsCtr: String?
+
+    var infraPod: String? { pause == true ? pod : nil }
+  }
+
+  private struct Pod: Decodable {
+    let name: String
+    let labels: [String: String]?
   }
 
   private struct State: Decodable {
@@ -35,9 +45,6 @@ struct PodmanDatabase: Sendable {
     let runDir: String?
   }
 
-  private static let query: String =
-    "SELECT c.JSON, s.JSON FROM ContainerConfig c JOIN ContainerState s USING (ID) WHERE c.ID = ?"
-
   let request: PodmanLabelsRequest
 
   /// A container, and the files that change with its state.
@@ -46,19 +53,24 @@ struct PodmanDatabase: Sendable {
     let observation: ReplicaTracker.Observation
     let files: [String]
     /// Whether podman has truncated the health log to rewrite it.
-    var isPartial: Bool = false
+    let isPartial: Bool
+    let isPod: Bool
+
+    /// Whether the reading can change while the container runs. A pod can gain containers.
+    var needsFollowing: Bool { isPod || declaration?.service != nil }
   }
 
   /// Returns nil if podman has no such container, as for another runtime or a build step.
-  func read() throws(ServiceError) -> Reading? {
-    for path in request.database.map({ [$0] }) ?? Self.usualPaths
+  func read(lockSecondsMax: Int) throws(ServiceError) -> Reading? {
+    for path in request.database.map({ [$0] }) ?? PodmanStorage.usualPaths
     where FileManager.default.fileExists(atPath: path) {
       do {
-        let values: [Data] = try records(in: path)
-        guard values.count == 2 else { continue }
+        let storage = try PodmanStorage(path: path, lockSecondsMax: lockSecondsMax)
+        guard let records = try storage.container(request.container) else { continue }
+        let container = try JSONCoding.decode(Configuration.self, from: records.configuration)
         return reading(
-          try JSONCoding.decode(Configuration.self, from: values[0]),
-          try JSONCoding.decode(State.self, from: values[1]), from: path)
+          container, try JSONCoding.decode(State.self, from: records.state),
+          try declaration(sharedWith: container, in: storage), from: path)
       } catch {
         throw ServiceError(.failed, "cannot read the container's labels from \(path): \(error)")
       }
@@ -66,43 +78,37 @@ struct PodmanDatabase: Sendable {
     return nil
   }
 
-  private static var usualPaths: [String] {
-    let roots: [String] = values(of: "graphroot", in: "storage") + ["/var/lib/containers/storage"]
-    // A transient store is in the temporary directory.
-    let others: [String] = ["static_dir", "tmp_dir"].flatMap { values(of: $0, in: "containers") }
-    return roots.flatMap { ["\($0)/db.sql", "\($0)/libpod/bolt_state.db"] }
-      + (others + ["/run/libpod"]).map { "\($0)/bolt_state.db" }
-  }
-
-  private static func values(of key: String, in file: String) -> [String] {
-    ["/etc", "/usr/share"].compactMap { folder in
-      let data: Data? = FileManager.default.contents(atPath: "\(folder)/containers/\(file).conf")
-      let line: Substring? = String(decoding: data ?? Data(), as: UTF8.self).split(separator: "\n")
-        .first { $0.drop(while: \.isWhitespace).hasPrefix(key) }
-      return line?.split { $0 == "\"" || $0 == "'" }.dropFirst().first.map(String.init)
+  /// Combines the labels of a container, its pod, and the other users of its network namespace.
+  private func declaration(
+    sharedWith container: Configuration, in storage: PodmanStorage
+  ) throws -> ContainerDeclaration? {
+    let pod: Pod? = try container.infraPod.flatMap(storage.podConfiguration).map {
+      try JSONCoding.decode(Pod.self, from: $0)
+    }
+    let own: ContainerDeclaration? =
+      pod.map { ContainerDeclaration(name: $0.name, labels: $0.labels ?? [:], image: [:]) }
+      ?? Self.declaration(of: container)
+    let others: [ContainerDeclaration] = try storage.dependants(of: request.container)
+      .map { try JSONCoding.decode(Configuration.self, from: $0) }
+      .filter { $0.netNsCtr == request.container }.compactMap(Self.declaration)
+    guard !others.isEmpty else { return own }
+    return others.reduce(own ?? ContainerDeclaration(name: pod?.name ?? container.name)) {
+      $0.sharingNamespace(with: $1)
     }
   }
 
-  /// Returns the container's configuration and state. podman before 4.8 creates a BoltDB file.
-  private func records(in path: String) throws -> [Data] {
-    guard !path.hasSuffix(".sql") else {
-      return try ForeignDatabase.values(of: Self.query, for: request.container, at: path).map {
-        Data($0)
-      }
-    }
-    let file = try BoltFile(Array(Data(contentsOf: URL(filePath: path))))
-    guard let bucket = try file.values(in: "ctr")[request.container] else { return [] }
-    let values: [String: ArraySlice<UInt8>] = try file.values(of: bucket)
-    return ["config", "state"].compactMap { values[$0].map { Data($0) } }
-  }
-
-  private func reading(_ container: Configuration, _ state: State, from path: String) -> Reading {
+  private static func declaration(of container: Configuration) -> ContainerDeclaration? {
     let typed: [String] = container.CreateCommand ?? []
-    let image: [String: String]? = Self.imageLabels(of: container)?.filter {
+    let image: [String: String]? = imageLabels(of: container)?.filter {
       !typed.contains("\($0)=\($1)") && !typed.contains("--label=\($0)=\($1)")
     }
-    let declaration = ContainerDeclaration(
-      name: container.name, labels: container.labels ?? [:], image: image)
+    return ContainerDeclaration(name: container.name, labels: container.labels ?? [:], image: image)
+  }
+
+  private func reading(
+    _ container: Configuration, _ state: State, _ declaration: ContainerDeclaration?,
+    from path: String
+  ) -> Reading {
     var log: String = "\(state.runDir ?? container.staticDir)/../healthcheck.log"
     if let directory = container.healthLogDestination, directory.hasPrefix("/") {
       log = "\(directory)/\(request.container)-healthcheck.log"
@@ -123,7 +129,7 @@ struct PodmanDatabase: Sendable {
       declaration: declaration,
       observation: .init(
         declaration, namespaces: [request.netns], process: state.pid ?? 0, health: health),
-      files: [path, "\(path)-wal", log], isPartial: isPartial)
+      files: [path, "\(path)-wal", log], isPartial: isPartial, isPod: container.infraPod != nil)
   }
 
   /// Returns nil if the image is in another store.

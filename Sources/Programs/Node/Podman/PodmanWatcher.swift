@@ -10,7 +10,7 @@ internal import Policy
 internal import Reports
 internal import Store
 
-/// Applies the `NetworkLabels` of podman's containers, and follows the state of replicas.
+/// Applies the `NetworkLabels` of podman's containers, and follows replicas and pods.
 ///
 /// podman has no daemon to send events, so the watcher polls the modification times of its files.
 actor PodmanWatcher {
@@ -18,7 +18,7 @@ actor PodmanWatcher {
 
   private let control: ControlPlane
   private let replicas: ReplicaTracker
-  /// The running replicas, by container ID. Persisted.
+  /// The running replicas and pods, by container ID. Persisted.
   private var followed: [String: PodmanLabelsRequest]
   /// The containers that no database has, by namespace path.
   private var unread: [String: PodmanLabelsRequest] = [:]
@@ -27,17 +27,35 @@ actor PodmanWatcher {
     (self.control, replicas, followed) = (control, ReplicaTracker(control), saved)
   }
 
-  /// Follows the replicas of the previous run.
-  func resume() { for request in followed.values { Task { await follow(request) } } }
+  /// Follows the containers of the previous run, and reads the labels of all other running
+  /// containers again, because the store may have lost those labels.
+  func resume() async {
+    for request in followed.values { Task { await follow(request) } }
+    // podman names its namespaces like this.
+    let paths: [String] = await control.attachmentReports().map(\.netns).filter {
+      $0.contains("/netns/netns-")
+    }
+    for database in paths.isEmpty ? [] : PodmanStorage.usualPaths {
+      let owners: [String: String]? = await Self.offQueue {
+        try? PodmanStorage(path: database, lockSecondsMax: PodmanLabelsRequest.lockSecondsMax)
+          .namespaceOwners()
+      }
+      for path in Set(paths) {
+        guard let container = owners?[path], followed[container] == nil else { continue }
+        _ = try? await apply(.init(container: container, netns: path, database: database))
+      }
+    }
+  }
 
   /// Throws for invalid labels, after closing the container.
   func apply(_ request: PodmanLabelsRequest) async throws(ServiceError) -> [String: String] {
-    let reading: PodmanDatabase.Reading? = try await Self.read(request)
+    let reading: PodmanDatabase.Reading? = try await Self.read(
+      request, lockSecondsMax: PodmanLabelsRequest.lockSecondsMax)
     await forgetDetached()
     // A database that podman has open lacks only build steps.
     let isVisible: Bool = request.database.map(FileManager.default.fileExists(atPath:)) == true
     unread[request.netns] = reading == nil && !isVisible ? request : nil
-    guard let reading, let declaration = reading.declaration else { return [:] }
+    guard let reading, reading.declaration != nil || reading.needsFollowing else { return [:] }
     do throws(ControlPlaneError) {
       guard try await replicas.record(reading.observation, of: request.container) else {
         throw .notAttached(request.netns)
@@ -45,12 +63,12 @@ actor PodmanWatcher {
     } catch {
       throw error.serviceError
     }
-    if let error = declaration.error { throw ServiceError(.invalidRequest, error) }
-    if declaration.service != nil, followed[request.container] != request {
+    if let error = reading.declaration?.error { throw ServiceError(.invalidRequest, error) }
+    if reading.needsFollowing, followed[request.container] != request {
       await remember(request, as: request.container)
       Task { await follow(request) }
     }
-    return declaration.labels ?? [:]
+    return reading.declaration?.labels ?? [:]
   }
 
   func problems() async -> [String] {
@@ -79,7 +97,9 @@ actor PodmanWatcher {
       let times: [Date?] = files.map {
         try? FileManager.default.attributesOfItem(atPath: $0)[.modificationDate] as? Date
       }
-      if times != seen, let reading = try? await Self.read(request), !reading.isPartial {
+      if times != seen, let reading = try? await Self.read(request, lockSecondsMax: 5),
+        !reading.isPartial
+      {
         guard followed[request.container] == request,
           (try? await replicas.record(reading.observation, of: request.container)) != nil
         else { return }
@@ -101,16 +121,20 @@ actor PodmanWatcher {
   }
 
   private static func read(
-    _ request: PodmanLabelsRequest
+    _ request: PodmanLabelsRequest, lockSecondsMax: Int
   ) async throws(ServiceError) -> PodmanDatabase.Reading? {
-    let result: Result<PodmanDatabase.Reading?, ServiceError> = await withCheckedContinuation {
-      continuation in
-      DispatchQueue.global().async {
-        continuation.resume(
-          returning: Result { () throws(ServiceError) in try PodmanDatabase(request: request).read()
-          })
+    try await offQueue {
+      Result { () throws(ServiceError) in
+        try PodmanDatabase(request: request).read(lockSecondsMax: lockSecondsMax)
       }
+    }.get()
+  }
+
+  private static func offQueue<Value: Sendable>(
+    _ body: @escaping @Sendable () -> Value
+  ) async -> Value {
+    await withCheckedContinuation { continuation in
+      DispatchQueue.global().async { continuation.resume(returning: body()) }
     }
-    return try result.get()
   }
 }
