@@ -27,9 +27,18 @@ extension SystemError: CustomStringConvertible {
     return "\(call) failed for \(subject): \(errorText(errno))\(explanation)\(advice)"
   }
 
+  /// Whether this thread has the four capabilities of the advice, by their numbers.
+  private static var hasCapabilities: Bool {
+    let needed: UInt64 = 1 << 11 | 1 << 12 | 1 << 19 | 1 << 21
+    let line: [String]? = KernelFeatureProbes.lines(of: "/proc/thread-self/status").first {
+      $0.first == "CapEff:"
+    }
+    return (line?.last.flatMap { UInt64($0, radix: 16) } ?? 0) & needed == needed
+  }
+
   private var advice: String {
     switch errno {
-    case 1, 13:
+    case 1 where !Self.hasCapabilities, 13 where !Self.hasCapabilities:
       // Opening another process's namespace requires permission to ptrace it.
       "; run as root, or with CAP_NET_ADMIN, CAP_NET_BROADCAST, CAP_SYS_ADMIN and CAP_SYS_PTRACE"
     case 24: "; raise the limit of open files (ulimit -n)"

@@ -108,7 +108,8 @@ extension NetlinkSocket {
   /// Adds or removes a local route, which accepts addresses without assigning them. The kernel
   /// removes it with the interface or the interface's last address.
   mutating func setLocalRoute(
-    to addresses: IPv4Prefix, on interface: InterfaceIndex, exists: Bool
+    to addresses: IPv4Prefix, on interface: InterfaceIndex, from source: IPv4Address? = nil,
+    exists: Bool
   ) throws(HostNetworkError) {
     var header = rtmsg()
     header.rtm_family = UInt8(AF_INET)
@@ -121,6 +122,7 @@ extension NetlinkSocket {
       type: exists ? RTM_NEWROUTE : RTM_DELROUTE, flags: exists ? NLM_F_CREATE | NLM_F_EXCL : 0,
       header: header)
     message.append(Int(RTA_DST.rawValue), addresses.network)
+    if let source { message.append(Int(RTA_PREFSRC.rawValue), source) }
     message.append(Int(RTA_OIF.rawValue), UInt32(bitPattern: interface.rawValue))
     do {
       try request(

@@ -119,6 +119,28 @@ package struct NetlinkSocket: ~Copyable, @unchecked Sendable {
     throw .tableKeepsChanging(call: call)
   }
 
+  /// Like `dump`, but also accepts a table that keeps changing, once two passes in a row have the
+  /// same keys. An interruption can skip or repeat entries, but hardly the same ones twice.
+  package mutating func dump<Value>(
+    _ message: NetlinkRequestBuilder, call: String,
+    keyed parse: (NetlinkReply) throws(HostNetworkError) -> (key: Int?, value: Value?)?
+  ) throws(HostNetworkError) -> [Value] {
+    var former: [Int]?
+    for _ in 0..<Self.attemptCount {
+      var (keys, values): ([Int], [Value]) = ([], [])
+      let isConsistent = try exchange(
+        message, flags: NLM_F_ROOT | NLM_F_MATCH, call: call, subject: "the whole table"
+      ) { (reply) throws(HostNetworkError) in
+        guard let entry = try parse(reply) else { return }
+        if let key = entry.key { keys.append(key) }
+        if let value = entry.value { values.append(value) }
+      }
+      if isConsistent || keys == former { return values }
+      former = keys
+    }
+    throw .tableKeepsChanging(call: call)
+  }
+
   /// Sends several messages as one datagram; returns the first reply and discards the others.
   mutating func exchange(batch: [UInt8], call: String) throws(HostNetworkError) -> NetlinkReply {
     // The datagram must fit the send buffer. A user namespace may not exceed net.core.wmem_max.

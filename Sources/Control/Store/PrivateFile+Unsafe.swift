@@ -39,6 +39,7 @@ package struct PrivateFile: Sendable {
   /// Creates missing directories, and returns once the contents are on disk.
   package func write(_ bytes: [UInt8]) throws(Failure) {
     do throws(SystemFailure) {
+      let path: String = writablePath
       let directory: String = StoreLocation.split(path).directory
       try StoreLocation.makeDirectories(directory)
       let temporary: String = try FileSystem.makeTemporaryFile(of: path)
@@ -57,5 +58,18 @@ package struct PrivateFile: Sendable {
     }
   }
 
-  package func remove() { FileSystem.remove(path) }
+  package func remove() { FileSystem.remove(writablePath) }
+
+  /// weft.service mounts all but its own directories read-only, and cannot know the configured
+  /// ones. systemd's root has the same files.
+  package var writablePath: String {
+    guard unsafe getenv("INVOCATION_ID") != nil else { return path }
+    var directory: String = StoreLocation.split(path).directory
+    while unsafe access(directory, W_OK) != 0 {
+      if errno == EROFS { return "/proc/1/root\(path)" }
+      guard errno == ENOENT, directory.utf8.count > 1 else { break }
+      directory = StoreLocation.split(directory).directory
+    }
+    return path
+  }
 }

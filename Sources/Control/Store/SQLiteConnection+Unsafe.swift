@@ -51,10 +51,14 @@ final class SQLiteConnection {
     self.claim = claim
     unsafe sqlite3_limit(
       database, SQLITE_LIMIT_LENGTH, access == .readShared ? 16 << 20 : Self.valueMax)
-    if access == .readShared { unsafe sqlite3_busy_timeout(database, 5000) }
     unsafe csqlite_configure(database, SQLITE_DBCONFIG_DEFENSIVE, 1)
     unsafe csqlite_configure(database, SQLITE_DBCONFIG_TRUSTED_SCHEMA, 0)
     unsafe csqlite_configure(database, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1)
+  }
+
+  /// Makes queries wait for another program's lock.
+  func setBusyTimeout(seconds: Int) {
+    unsafe sqlite3_busy_timeout(database, Int32(clamping: seconds * 1000))
   }
 
   /// Builds a `file:` URI from an absolute path, percent-encoding every byte.

@@ -13,7 +13,7 @@ package func nearestWord(to text: String, among words: [String]) -> String? {
 }
 
 /// The byte-wise edit distance, counting adjacent transpositions as one edit.
-private func editDistance(_ left: [UInt8], _ right: [UInt8]) -> Int {
+package func editDistance(_ left: [UInt8], _ right: [UInt8]) -> Int {
   var beforePrevious: [Int] = []
   var previous = Array(0...right.count)
   for (row, byte) in left.enumerated() {

@@ -86,13 +86,29 @@ struct DockerReplyExceptions {
     return commands + [.addRule(jump, chain: Self.baseChain, before: next)]
   }
 
-  /// Returns a status message if legacy iptables, which Weft does not write, lacks the exceptions.
+  /// Returns status messages about the rules of Docker that Weft does not write to.
   func blockers(in ruleset: ThirdPartyRuleset) -> [String] {
+    subnets.isEmpty ? [] : legacyBlockers(in: ruleset) + nativeBlockers(in: ruleset)
+  }
+
+  /// Docker 29's nftables backend owns its table, and no other table can overrule a drop.
+  private func nativeBlockers(in ruleset: ThirdPartyRuleset) -> [String] {
+    let own: ThirdPartyRuleset.Table? = ruleset.tables.first {
+      $0.family == table.family.name && $0.name == "docker-bridges"
+    }
+    guard own?.chains["raw-PREROUTING"]?.contains(where: isDockersDrop) == true else { return [] }
+    return [
+      "Docker's nftables backend drops the replies of published ports to its own containers; set"
+        + " \"allow-direct-routing\": true in /etc/docker/daemon.json, and restart Docker"
+    ]
+  }
+
+  private func legacyBlockers(in ruleset: ThirdPartyRuleset) -> [String] {
     let fromOverlay: ChainRule.Condition = .word(.input, [FirewallRules.interface])
     let deciding: ChainRule? = chains(in: ruleset, isLegacy: true)?[Self.baseChain]?.first {
       isDockersDrop($0) || $0.action == .accept && $0.conditions.contains(fromOverlay)
     }
-    guard deciding?.action == .refuse, !subnets.isEmpty else { return [] }
+    guard deciding?.action == .refuse else { return [] }
     return [
       "Docker drops the replies of published ports to its own containers; run: iptables-legacy -t"
         + " raw -I \(Self.baseChain) -i \(FirewallRules.interface)"

@@ -31,6 +31,17 @@ struct NftablesQuery {
     }
   }
 
+  /// Identifies an object across dumps, whatever its counters. Nil for the regular chains of a dump
+  /// of all tables, which programs like kube-proxy change all the time.
+  fileprivate func key(of object: NftablesObject) -> Int? {
+    guard table != nil || kind != .chain || object[type: 4] != nil else { return nil }
+    var hasher = Hasher()
+    hasher.combine(object.table)
+    // The name or handle; for elements, the whole list.
+    if kind != .table { hasher.combine(object[type: kind == .set ? 2 : 3]?.payload) }
+    return hasher.finalize()
+  }
+
   /// Returns nil for an object that was not requested: the kernel filters only some dumps.
   func object(in reply: NetlinkReply) throws(HostNetworkError) -> NftablesObject? {
     guard reply.type == kind.rawValue, let family = reply.payload.first.flatMap(NFTFamily.init)
@@ -87,6 +98,9 @@ extension NetlinkSocket {
     return number
   }
 
+  /// The kernel marks a dump as interrupted after a transaction in any table, so the dump is
+  /// accepted if the requested objects stay the same.
+  ///
   /// After an error the socket may still be in the dump, and cannot start another.
   mutating func dump<Value>(
     _ query: NftablesQuery, parse: (NftablesObject) -> Value?
@@ -96,12 +110,13 @@ extension NetlinkSocket {
     if let table = query.table { message.append(1, name: table.name) }
     if let set = query.set { message.append(2, name: set) }
     var (attempt, length): (UInt32, Int) = (0, 0)
-    return try dump(message, call: query.call) { (reply) throws(HostNetworkError) in
+    func entry(in reply: NetlinkReply) throws(HostNetworkError) -> (key: Int?, value: Value?)? {
       if reply.sequence != attempt { (attempt, length) = (reply.sequence, 0) }
       length += reply.payload.count
       try checkRange("the length of a dump", length, 0...query.lengthMax)
-      return try query.object(in: reply).flatMap(parse)
+      return try query.object(in: reply).map { (query.key(of: $0), parse($0)) }
     }
+    return try dump(message, call: query.call, keyed: entry)
   }
 }
 

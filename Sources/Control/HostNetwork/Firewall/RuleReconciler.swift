@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import CLinux
 internal import Inet
 internal import Nftables
 
@@ -62,7 +61,7 @@ struct RuleReconciler {
       }
       let count: UInt64 = try write(rules, &filter)
       // A large update frees many MiB of small allocations, which malloc would retain.
-      if count > 1 { cnetfilter_trim_memory() }
+      if count > 1 { SystemInfo.trimMemory() }
       // Our own transactions do not invalidate the cache.
       if count > 0, let start = generation, try filter.nftablesGeneration() == start + count {
         (generation, ownGenerations) = (start + count, start...start + count)

@@ -16,13 +16,16 @@ package struct DNSRedirect: Equatable, Sendable {
     case allServers
   }
 
-  private static let docker: NFTValue = .address(IPv4Address(bits: 0x7F00_000B))
+  static let dockerServer = IPv4Address(bits: 0x7F00_000B)
+  private static let docker: NFTValue = .address(dockerServer)
   private static let localhost: NFTValue = .address(IPv4Address(bits: 0x7F00_0001))
 
   package var scope: Scope
   let resolver: SocketAddress
   /// An overlay address of the container. If nil, queries are blocked rather than redirected.
   var source: IPv4Address?
+  /// If false, a route must give the queries to `dockerServer` their `source`.
+  var rewritesPackets: Bool = true
 
   package init(_ scope: Scope, to resolver: SocketAddress, from source: IPv4Address?) {
     (self.scope, self.resolver, self.source) = (scope, resolver, source)
@@ -46,13 +49,17 @@ package struct DNSRedirect: Equatable, Sendable {
         .match(.source, Self.docker), .match(.destination, .address(source)),
         .setDestination(Self.localhost))
     }
-    chains.append(NFTChain("dns_responses", .filter(.input, priority: 200), rules: responses))
+    if rewritesPackets {
+      chains.append(NFTChain("dns_responses", .filter(.input, priority: 200), rules: responses))
+    }
     if scope == .allServers {
       let queries: [NFTRule] = Self.dns(.destinationPort).map {
         $0.then(.match(.destination, Self.docker))
       }
       let rewrites: [NFTRule] = queries.map { $0.then(.setSource(.address(source))) }
-      chains.append(NFTChain("dns_queries", .filter(.output, priority: -300), rules: rewrites))
+      if rewritesPackets {
+        chains.append(NFTChain("dns_queries", .filter(.output, priority: -300), rules: rewrites))
+      }
       translations += queries.map { $0.then(translation) }
     }
     if scope != .responses {

@@ -9,8 +9,12 @@ final class KernelContainerNetfilter: ContainerNetfilter, Sendable {
   private static let table = NFTTable(.inet, "weft_container")
 
   private let socket: Mutex<NetlinkSocket>
+  private let routes: Mutex<NetlinkSocket>
 
-  init() throws(HostNetworkError) { socket = Mutex(try NetlinkSocket(family: .netfilter)) }
+  init() throws(HostNetworkError) {
+    socket = Mutex(try NetlinkSocket(family: .netfilter))
+    routes = Mutex(try NetlinkSocket())
+  }
 
   func generation() throws(HostNetworkError) -> UInt64? {
     try socket.withLock { (socket) throws(HostNetworkError) in try socket.nftablesGeneration() }
@@ -28,11 +32,29 @@ final class KernelContainerNetfilter: ContainerNetfilter, Sendable {
 
   func install(_ firewall: ContainerFirewall) throws(HostNetworkError) {
     do { try replaceTable(with: firewall) } catch {
-      // A kernel that refuses NAT or packet rewriting must still filter.
-      var reduced: ContainerFirewall = firewall
-      reduced.dns?.source = nil
-      if reduced != firewall { try? replaceTable(with: reduced) }
+      guard let source: IPv4Address = firewall.dns?.source else { throw error }
+      try installWithoutRewriting(firewall, source: source)
+    }
+  }
+
+  /// Since Linux 7.2, rules cannot rewrite packets in a namespace that a user namespace owns. The
+  /// route is only the fallback, because it cannot be added before the container has its address.
+  private func installWithoutRewriting(
+    _ firewall: ContainerFirewall, source: IPv4Address
+  ) throws(HostNetworkError) {
+    var firewall: ContainerFirewall = firewall
+    firewall.dns?.rewritesPackets = false
+    do { try replaceTable(with: firewall) } catch {
+      // A kernel that refuses NAT must still filter.
+      firewall.dns?.source = nil
+      try? replaceTable(with: firewall)
       throw error
+    }
+    guard firewall.dns?.scope == .allServers else { return }
+    try routes.withLock { (routes) throws(HostNetworkError) in
+      try routes.setLocalRoute(
+        to: IPv4Prefix(DNSRedirect.dockerServer, clamping: 32), on: InterfaceIndex(rawValue: 1),
+        from: source, exists: true)
     }
   }
 
