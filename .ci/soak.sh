@@ -6,8 +6,9 @@
 
 # Upgrades from the last release, and meshes with its hosts.
 mixed_parts=(
-  'clients:package:service,released,keys' clients:combinations clients:growth:mixed
+  'clients:package:service,released,keys,runtimes' clients:combinations clients:growth:mixed
   clients:{outsiders,restarts,host-network,ipv6-underlay,queries}:release clients:membership:chain
+  clients:nat:renewal:release
 )
 # The parts of CI's scripts that CI leaves out, and clients that are slow to set up.
 slow_parts=(
@@ -17,11 +18,12 @@ slow_parts=(
   'clients:labels:names,page,restarts,crash' 'clients:compose:application,restart,partition'
   'clients:membership:open,files,clocks' 'clients:ipv6-underlay:narrower,drivers'
   'clients:mistakes:udp,mtu' clients:{keyed-mesh:encrypted,restarts:lease,names:compose}
-  clients:{drops,firewalls,resolvers,prometheus,page,bench-page}
+  clients:{drops,firewalls,resolvers,prometheus,page,bench-page} clients:accidents:ruleset
+  'clients:nat:renewal:session,renewal:direct,renewal:relayed'
 )
 release_parts=(
   "${mixed_parts[@]}" "${slow_parts[@]}" sanitize fuzz hostile
-  vm:{default,nics,kernel:bullseye,firewall:bullseye} speed:launch:speed
+  vm:{default,nics,kernel:bullseye,firewall:bullseye} speed:launch:speed speed:accidents:floods
 )
 
 night_parts=(

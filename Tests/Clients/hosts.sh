@@ -236,13 +236,16 @@ make_lan() {
   done
   make_machine switch
   on switch ip link add wire up type bridge
-  for name in "$@"; do
-    make_machine "$name"
-    nsenter --target "${first[switch]}" --net \
-      ip link add "to-$name" up master wire type veth peer eth0 netns "${first[$name]}"
-    plug "$name" $((++number))
-    no_offloads "$name"
-  done
+  for name in "$@"; do add_to_lan "$name" $((++number)); done
+}
+
+# add_to_lan NAME NUMBER
+add_to_lan() {
+  make_machine "$1"
+  nsenter --target "${first[switch]}" --net \
+    ip link add "to-$1" up master wire type veth peer eth0 netns "${first[$1]}"
+  plug "$1" "$2"
+  no_offloads "$1"
 }
 
 # start MACHINE PROGRAM ARGUMENT...: a daemon, which writes to $scratch/MACHINE-PROGRAM.log.

@@ -4,7 +4,8 @@
     forge_frames.py SOURCE DESTINATION TEXT SENDER RECEIVER
 
 One packet is VXLAN and one sleeve (docs/internals/wire.md), and the datagram is a line like
-"vxlan TEXT". SENDER and RECEIVER are "PEER_NAME,SHORT_ID,CONTAINER_MAC,CONTAINER_ADDRESS".
+"vxlan TEXT" to port 80. SENDER and RECEIVER are "PEER_NAME,SHORT_ID,MAC,ADDRESS", with the addresses
+of a container.
 """
 
 import ipaddress
@@ -40,7 +41,7 @@ def main(source, destination, text, *ends):
     out.setsockopt(socket.SOL_SOCKET, socket.SO_BROADCAST, 1)
     for overlay, port in ("vxlan", 6784), ("sleeve", 6783):
         frame = octets(macs[1] + macs[0] + "0800")
-        frame += udp_packet(*addresses, 7000, f"{overlay} {text}\n".encode())
+        frame += udp_packet(*addresses, 80, f"{overlay} {text}\n".encode())
         if overlay == "vxlan":
             header = struct.pack("!II", 8 << 24, (int(numbers[1]) << 12 | int(numbers[0])) << 8)
         else:

@@ -13,8 +13,10 @@ import TestSupport
 import Testing
 
 @testable import ClusterControl
+@testable import ControlEvents
 @testable import ControlPlane
 @testable import ControlTypes
+@testable import HostControl
 
 /// Draws the features of a cluster and its changes, and applies them to the hosts and to the model.
 ///
@@ -106,7 +108,32 @@ final class CombinationScenario {
     model.containers.append(
       .init(
         number: number, host: machine.number, address: world.containers[number].address,
-        isIsolated: isIsolated, app: app))
+        isIsolated: isIsolated, app: app, allow: anyLabel(), egress: anyLabel()))
+    try declare(model.containers[model.containers.count - 1], on: machine)
+  }
+
+  private func anyLabel() -> [ReachabilityModel.LabelEntry]? {
+    guard pick([true, false, false, false]) else { return nil }
+    return (0..<pick([0, 2, 3])).map { _ in
+      .init(name: pick([nil, 0, 1, 2, 3, 4, 5]), port: pick([nil, pick(ReachabilityModel.ports)]))
+    }
+  }
+
+  /// Does what the watchers of Docker and podman do.
+  private func declare(
+    _ container: ReachabilityModel.Container, on machine: HostWorld.Machine
+  ) throws {
+    let labels = ["weft.allow": container.allow, "weft.egress": container.egress].compactMapValues {
+      $0?.map { ($0.name.map { "c\($0)" } ?? "*") + ($0.port.map { ":\($0)/udp" } ?? "") }
+    }.mapValues { $0.isEmpty ? "none" : $0.joined(separator: ",") }
+    guard !labels.isEmpty else { return }
+    let declaration = ContainerDeclaration(name: "c\(container.number)", labels: labels, image: [:])
+    world.pass(.milliseconds(100))
+    try request(on: machine) {
+      let ports = $0.containers.ports(inNamespaces: [SimulatedHost.path(of: container.number)])
+      try #require(!ports.isEmpty)
+      $0.send(.directory(.declared(ports, declaration)))
+    }
   }
 
   private func replaceContainer() throws {

@@ -10,9 +10,18 @@ struct ReachabilityModel {
     let address: IPv4Address
     let isIsolated: Bool
     var app: String
+    /// The entries of `weft.allow` and `weft.egress`; nil without the label.
+    var allow: [LabelEntry]?
+    var egress: [LabelEntry]?
 
     /// All subnets are /24.
     func isInSubnet(of other: IPv4Address) -> Bool { address.bits >> 8 == other.bits >> 8 }
+  }
+
+  /// A name means only the containers of the same subnet. Nil matches everything.
+  struct LabelEntry {
+    let name: Int?
+    let port: UInt16?
   }
 
   enum Selector {
@@ -112,6 +121,11 @@ struct ReachabilityModel {
     _ client: Container, _ server: Container, port: UInt16, isIPv6: Bool
   ) -> Bool {
     func end(_ container: Container, admits peer: Container, isIngress: Bool) -> Bool {
+      let isListed = (isIngress ? container.allow : container.egress)?.contains {
+        ($0.port == nil || $0.port == port)
+          && ($0.name == nil || $0.name == peer.number && peer.isInSubnet(of: container.address))
+      }
+      if isListed == false { return false }
       let selecting = policies.values.filter {
         $0.isIngress == isIngress && $0.subject.matches(container, isIPv6: isIPv6)
       }

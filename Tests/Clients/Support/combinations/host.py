@@ -8,9 +8,10 @@ import subprocess
 import time
 from ipaddress import ip_interface, ip_network
 
-from model import ADDRESS_RANGE, PORTS, REPLICA_PORT, SERVICE_PORT, dual_stack
+from model import ADDRESS_RANGE, DOMAIN_NAMES, PORTS, REPLICA_PORT, SERVICE_PORT, dual_stack
 
 PATIENCE = int(os.environ.get("WEFT_CHAOS_PATIENCE", 120))
+SUPPORT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 NAMESPACE_WAYS = ["namespace", "namespace with bridge", "cni"]
 DOCKER_WAYS = ["docker proxy", "docker network", "docker attach"]
 
@@ -63,6 +64,8 @@ class Host:
         self.root = f"/proc/{pid}/root"
         self.has_docker = False
         self.docker_networks = set()
+        # The subnet of the network `shop`.
+        self.named_subnet = None
         self.docker_ports = itertools.count(9000)
         self.bridge_port_count = 0
         self.daemon = None
@@ -144,6 +147,7 @@ class Host:
         if container.way in DOCKER_WAYS:
             pid = self.run(f"docker inspect -f '{{{{.State.Pid}}}}' {container.name}")
             namespace = f"/proc/{pid}/ns/net"
+        container.namespace = namespace
         container.addresses = dual_stack(wait_for(
             f"{container.name} has an address in {container.subnet}",
             lambda: self.addresses(namespace).get(container.subnet)))
@@ -151,6 +155,28 @@ class Host:
             container.bridge_addresses = {
                 4: one for one in self.addresses(namespace).values() if one.startswith("172.")}
         return self.root + namespace
+
+    def describe(self, container):
+        """Returns a container as forge_frames.py takes it."""
+        router = json.loads(self.run("weft report"))["Router"]
+        own = next(peer for peer in router["Peers"] if peer["Name"] == router["Name"])
+        links = json.loads(self.run(f"nsenter --net={container.namespace} ip -json address"))
+        mac = next(link["address"] for link in links for one in link["addr_info"]
+                   if one.get("local") == container.addresses[4])
+        return f"{own['Name']},{own['ShortID']},{mac},{container.addresses[4]}"
+
+    def resolve_domain_names(self, container):
+        """Each query may fail, because the container may not list the name."""
+        self.attempt("; ".join(
+            f"timeout 3 nsenter --net={container.namespace} --mount={container.namespace[:-3]}mnt"
+            f" /busybox nslookup -type=a {name}. || true" for name in DOMAIN_NAMES))
+
+    def create_named_network(self):
+        """Does what podman's driver does, and returns the subnet that the cluster has chosen."""
+        self.named_subnet = json.loads(self.run(
+            "curl -fsS --unix-socket /run/weft/weft.sock weft/networks -d @-",
+            json.dumps({"name": "shop", "podman": "shop"})))
+        return self.named_subnet
 
     def remove(self, container):
         if container.way in DOCKER_WAYS:
@@ -209,6 +235,8 @@ class Host:
             network = f"net-{ip_network(container.subnet)[0]}"
             if network not in self.docker_networks:
                 subnet = "" if container.subnet == ADDRESS_RANGE else f"--subnet {container.subnet}"
+                if container.subnet == self.named_subnet:
+                    subnet = "--ipam-opt name=shop"
                 self.run(f"docker network create -d weft --ipam-driver weft {subnet} {network}")
                 self.docker_networks.add(network)
             self.run(f"docker run --network {network} {arguments}")

@@ -8,10 +8,12 @@ nothing in the model, so it must never let a denied connection through or select
 import collections
 import random
 import time
+from ipaddress import ip_network
+from itertools import permutations
 
-from host import PATIENCE, Failure, wait_for
-from model import ADDRESS_RANGE, SUBNETS, Endpoint, dual_stack
-from traffic import Attempt
+from host import PATIENCE, SUPPORT, Failure, wait_for
+from model import ADDRESS_RANGE, Endpoint, dual_stack
+from traffic import SILENCE, Attempt
 
 BALANCED_PATHS = ("service", "published", "published to Docker")
 ATTEMPTS_PER_SERVICE = 4
@@ -62,7 +64,7 @@ class Judge:
     def find_gateways(self, name):
         """Records the overlay addresses that a host's kernel shows, and returns their subnets."""
         addresses = self.hosts[name].addresses()
-        subnets = addresses.keys() & {ADDRESS_RANGE, *SUBNETS}
+        subnets = {one for one in addresses if ip_network(one).subnet_of(ip_network(ADDRESS_RANGE))}
         for subnet in sorted(subnets):
             self.model.gateways[name, subnet] = Endpoint(
                 name, name, subnet, dual_stack(addresses[subnet]))
@@ -83,6 +85,9 @@ class Judge:
         for host in self.hosts.values():
             if host.daemon and not host.is_running(host.daemon):
                 raise Failure(f"weftd on {host.name} exited")
+        for container in self.model.containers.values():
+            if container.lists_domain_names() and self.hosts[container.host].daemon:
+                self.hosts[container.host].resolve_domain_names(container)
         required, others = [], []
         for probe in probes:
             for _ in range(ATTEMPTS_PER_SERVICE if probe.path in BALANCED_PATHS else 1):
@@ -132,6 +137,20 @@ class Judge:
             raise difference("after a restart, a service with healthy replicas fails", again,
                              expected)
         return {one.probe for one in wrong if one.probe.path == "service"}
+
+    def check_forged_frames(self, outside):
+        """The external machine sends frames in clear to the mesh's ports, in each host's name."""
+        for sender, receiver in permutations(self.model.containers.values(), 2):
+            if sender.host != receiver.host and sender.subnet == receiver.subnet:
+                ends = [self.hosts[one.host].describe(one) for one in (sender, receiver)]
+                family = self.model.underlay_family
+                outside.run(f"python3 -S {SUPPORT}/forge_frames.py"
+                            f" {self.model.outside.addresses[family]}"
+                            f" {self.model.underlay[receiver.host][family]} forged {' '.join(ends)}")
+                self.counts["forged frames"] += 2
+        time.sleep(SILENCE)
+        if self.traffic.forgeries:
+            raise Failure(f"forged frames were delivered: {self.traffic.forgeries}")
 
     # --- Established connections -----------------------------------------------------------------
 

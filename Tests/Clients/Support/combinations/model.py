@@ -11,6 +11,8 @@ SUBNETS = ["10.32.20.0/24", "10.32.200.0/24"]
 IPV6_PREFIX = "fd00:77::/64"
 PORTS = [(80, "tcp"), (81, "tcp"), (80, "udp")]
 SERVICE_PORT, REPLICA_PORT = 8080, 80
+# The DNS server of the external machine takes the address from the name. Only the first is its own.
+DOMAIN_NAMES = ["192-0-2-254.example.com", "192-0-2-253.example.com"]
 
 
 def dual_stack(address):
@@ -28,6 +30,7 @@ class Endpoint:
     addresses: dict = field(default_factory=dict)
     app: str = None
     way: str = None
+    namespace: str = None
     is_isolated: bool = True
     is_listening: bool = True
     # The host's bridge that the secondary interface is on, and the addresses of that interface.
@@ -39,6 +42,10 @@ class Endpoint:
     docker_port: int = None
     # The rules of `weft.allow` and `weft.egress`, by direction; each has at most one peer and port.
     label_rules: dict = field(default_factory=dict)
+
+    def lists_domain_names(self):
+        rules = self.label_rules.get("egress", [])
+        return any(peer.kind == "domain" for rule in rules for peer in rule.peers)
 
 
 class Selector(NamedTuple):
@@ -52,6 +59,8 @@ class Selector(NamedTuple):
         if self.kind == "block":
             address = endpoint.addresses[family]
             return ip_address(address) in ip_network(self.value) and address != self.excluded
+        if self.kind == "domain":
+            return (self.value, endpoint.name, family) == (DOMAIN_NAMES[0], "outside", 4)
         if self.subnet not in (None, endpoint.subnet):
             return False
         return endpoint.app is not None and {
@@ -131,6 +140,12 @@ class Model:
         self.containers, self.policies, self.services = {}, {}, {}
         # The hosts' overlay addresses, by host and subnet.
         self.gateways = {}
+        # The pairs of a host and a subnet that `weft expose` has named.
+        self.exposures = set()
+        # The host through which the external machine routes to the overlay.
+        self.entrance = None
+        # The host that was removed from the cluster, and keeps running.
+        self.removed_host = None
         # The host whose daemon is down, and whether its kernel is still on the network.
         self.failed_host, self.failed_host_is_connected = None, False
 
@@ -161,8 +176,10 @@ class Model:
             for client, server in permutations(ends, 2):
                 result.update(self.overlay(client, server, family, port))
                 result.update(self.secondary(client, server, family, port))
-            for client in ends:
-                result.update(self.external(client, family, port))
+            for end in ends:
+                result.update(self.external(end, family, port))
+                result.update(self.routed(end, family, port))
+                result.update(self.removed(end, family, port))
             if port == PORTS[0]:
                 for client, server in permutations([self.outside, *ends], 2):
                     result.update(self.docker_port(client, server, family, port))
@@ -217,6 +234,34 @@ class Model:
             has_route = family in client.routed_families
             yield (Probe("external", client.name, "outside", self.outside.addresses[family], *port),
                    self.direct(client, self.outside, family, port, has_route))
+
+    def routed(self, server, family, port):
+        if not server.app or self.entrance == self.failed_host:
+            return
+        probe = Probe("routed", "outside", server.name, server.addresses[family], *port)
+        subnets = [subnet for host, subnet in self.exposures if host == self.entrance
+                   and ip_address(server.addresses[4]) in ip_network(subnet)]
+        if not subnets:
+            # A host without an address in the subnet cannot know that it is asked as a gateway.
+            hosts = (self.entrance,) if (self.entrance, server.subnet) in self.gateways else ()
+            source = self.outside.addresses[family]
+            yield probe, Expectation(frozenset(), False, None, False, source, hosts)
+        elif server.subnet in subnets:
+            gateway = self.gateways[self.entrance, server.subnet]
+            seen = self.outside if self.keeps_source else gateway
+            direct = self.direct(seen, server, family, port, True)
+            yield probe, direct._replace(policy_test=None, source=self.outside.addresses[family],
+                                         hosts=(self.entrance,))
+        elif self.keeps_source and not self.admits(self.outside, server, family, port):
+            # The host is a gateway to a subnet that contains the server's.
+            yield probe, Expectation(frozenset(), False)
+
+    def removed(self, end, family, port):
+        for other in self.containers.values():
+            for client, server in (end, other), (other, end):
+                if other.host == self.removed_host and server.app:
+                    yield (Probe("removed", client.name, server.name, server.addresses[family],
+                                 *port), Expectation(frozenset(), False))
 
     def replicas(self, service):
         return [one for one in self.containers.values()

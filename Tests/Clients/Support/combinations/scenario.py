@@ -11,7 +11,8 @@ from typing import NamedTuple
 
 from host import DOCKER_WAYS, NAMESPACE_WAYS, PATIENCE, Failure, label_options, wait_for
 from model import (
-    ADDRESS_RANGE, IPV6_PREFIX, PORTS, SUBNETS, Endpoint, Model, Policy, Rule, Selector, Service)
+    ADDRESS_RANGE, DOMAIN_NAMES, IPV6_PREFIX, PORTS, SUBNETS, Endpoint, Model, Policy, Rule,
+    Selector, Service)
 from judge import Judge
 
 APPS = ["web", "web", "db"]
@@ -23,7 +24,9 @@ LAYOUTS = [(ADDRESS_RANGE, SUBNETS), (SUBNETS[0], SUBNETS), (ADDRESS_RANGE, 2 * 
 
 
 class Features(NamedTuple):
-    encryption: str
+    authentication: str
+    trusts_subnet: bool
+    has_named_network: bool
     underlay_family: int
     families: list
     keeps_source: bool
@@ -37,7 +40,9 @@ class Scenario:
         self.random = random.Random(seed)
         self.pick = self.random.choice
         self.features = Features(
-            encryption=self.pick(["none", "none", "password", "trusted subnet", "keys", "keys"]),
+            authentication=self.pick(["none", "password", "keys", "keys"]),
+            trusts_subnet=self.chance(0.4),
+            has_named_network=self.chance(0.4),
             underlay_family=self.pick([4, 4, 6]),
             families=self.pick([[4], [4, 6]]),
             keeps_source=self.chance(0.7),
@@ -68,12 +73,14 @@ class Scenario:
     def run(self, programs, released_programs):
         """`released_programs` is the directory of an earlier release, or None."""
         self.log(f"{self.features}, default subnet {self.default_subnet}")
-        upgrades = (released_programs and self.features.starts_on_release
-                    and self.features.encryption != "keys")
+        upgrades = released_programs and self.features.starts_on_release
         for host in self.hosts.values():
             host.programs = released_programs if upgrades else programs
         self.launch()
+        if self.features.has_named_network and not upgrades:
+            self.use_named_network()
         self.expose()
+        self.reroute()
         for _ in range(CONTAINER_COUNT):
             self.add_container()
         self.change_service()
@@ -84,8 +91,12 @@ class Scenario:
         self.judge.check()
         steps = 4 * [self.change_policy] + 2 * [self.change_service, self.restart] + [
             self.replace_container, self.reuse_address, self.change_container, self.toggle_server,
-            self.expose, self.outage]
+            self.expose, self.reroute, self.reroute, self.outage]
         self.random.shuffle(steps)
+        if self.features.authentication != "none":
+            self.judge.check_forged_frames(self.outside)
+        if self.features.authentication == "keys":
+            steps += [self.remove_host, self.restart]
         for step in steps:
             self.take(step)
         if self.judge.wrong_verdicts:
@@ -106,17 +117,17 @@ class Scenario:
         shared = f"--ipalloc-range {ADDRESS_RANGE} --ipalloc-default-subnet {self.default_subnet}"
         if 6 in features.families:
             shared += f" --ipv6-prefix {IPV6_PREFIX}"
-        if features.encryption == "keys":
+        if features.trusts_subnet and features.authentication != "none":
+            # Hosts b and c.
+            shared += " --trusted-subnets 192.0.2.2/31,2001:db8::2/127"
+        if features.authentication == "keys":
             first.launch(f"weft init {local} {shared}")
             for host in others:
                 token = first.run(f"weft invite --address {addresses[0]}")
                 host.launch(f"weft join --timeout {PATIENCE} {local}", token)
         else:
-            if features.encryption != "none":
+            if features.authentication == "password":
                 shared += " --password 7f3a9c1e5b8d2f604a7c9e1b3d5f8a20"
-            if features.encryption == "trusted subnet":
-                # Hosts b and c.
-                shared += " --trusted-subnets 192.0.2.2/31,2001:db8::2/127"
             for host in self.hosts.values():
                 host.launch(f"weft launch {local} {shared} {addresses[0]}")
         for host in self.hosts.values():
@@ -134,6 +145,34 @@ class Scenario:
         host, subnet = self.any_host(), self.pick(self.exposed_subnets)
         self.log(f"expose {host.name} in {subnet}")
         host.run(f"weft expose net:{subnet}")
+        self.model.exposures.add((host.name, subnet))
+
+    def reroute(self):
+        self.judge.forget("outside")
+        entrance = self.model.entrance = self.any_host().name
+        self.log(f"the external machine routes to the overlay through {entrance}")
+        for subnet, family in (ADDRESS_RANGE, 4), (IPV6_PREFIX, 6):
+            self.outside.run(f"ip route replace {subnet} via {self.model.underlay[entrance][family]}")
+
+    def use_named_network(self):
+        """The network takes the place of the subnet that most containers are in."""
+        subnet, = {host.create_named_network() for host in self.hosts.values()}
+        self.log(f"the named network has {subnet}")
+        self.subnets[2:] = 3 * [subnet]
+        self.exposed_subnets.append(subnet)
+
+    def remove_host(self):
+        name = self.pick(list(self.hosts)[1:])
+        self.log(f"remove host {name} from the cluster")
+        self.hosts["a"].run(f"weft remove --yes host-{name}")
+        self.model.removed_host = self.model.failed_host = name
+        self.model.failed_host_is_connected = False
+        self.forget_containers_of(name)
+
+    def forget_containers_of(self, host):
+        for container in self.model.containers.values():
+            if container.host == host:
+                self.judge.forget(container.name)
 
     def restart(self):
         host, how = self.any_host(), self.pick(["handover", "handover", "KILL", "TERM"])
@@ -152,9 +191,7 @@ class Scenario:
             self.outside.run(f"ip link set to-{host.name} nomaster")
         host.kill("KILL")
         self.model.failed_host, self.model.failed_host_is_connected = host.name, is_connected
-        for container in self.model.containers.values():
-            if container.host == host.name:
-                self.judge.forget(container.name)
+        self.forget_containers_of(host.name)
         self.judge.check()
         self.take(self.restart)
         self.take(self.change_policy)
@@ -173,7 +210,8 @@ class Scenario:
             app=self.pick(APPS), way=way, is_isolated=way in DOCKER_WAYS or self.chance(0.8))
         if way in DOCKER_WAYS:
             container.label_rules = {
-                direction: [self.any_label_rule(container) for _ in range(self.pick([0, 2, 3, 4]))]
+                direction: [self.any_label_rule(container, direction)
+                            for _ in range(self.pick([0, 2, 3, 4]))]
                 for direction in ("ingress", "egress") if self.chance(0.35)}
         address = predecessor and predecessor.addresses[4]
         self.traffic.add(container.name, self.hosts[container.host].attach(container, address))
@@ -232,10 +270,12 @@ class Scenario:
         return self.pick(2 * [self.any_selector(), Selector("block", self.pick(BLOCKS))]
                          + [Selector("block", container.subnet, container.addresses[4])])
 
-    def any_label_rule(self, container):
+    def any_label_rule(self, container, direction):
         """A name may be that of a container which starts later, or of none."""
         name = f"c{self.random.randint(1, CONTAINER_COUNT + 3)}"
         peers = 3 * [[Selector("name", name, subnet=container.subnet)]]
+        if direction == "egress":
+            peers += [[Selector("domain", domain)] for domain in DOMAIN_NAMES]
         return Rule(self.pick(peers + [[Selector("block", self.pick(BLOCKS))], []]),
                     self.random.sample(PORTS, self.pick([0, 1])))
 

@@ -46,6 +46,8 @@ class Traffic:
         self.namespaces, self.servers = {}, {}
         self.serials = itertools.count()
         self.in_flight = {}
+        # The datagrams of forge_frames.py that have arrived, with their servers.
+        self.forgeries = []
         threading.Thread(target=self.loop.run_forever, daemon=True).start()
 
     def add(self, name, namespace_path):
@@ -107,7 +109,9 @@ class Traffic:
     def _echo(self, name, server):
         try:
             request, client = server.recvfrom(64)
-            if request in self.in_flight:
+            if request.endswith(b" forged\n"):
+                self.forgeries.append((name, request))
+            elif request in self.in_flight:
                 self.in_flight[request].server = name
             if client:
                 server.sendto(request, client)
