@@ -244,6 +244,20 @@ import Testing
     #expect(cluster.members(at: 1) == [0, 1, 3])
   }
 
+  @Test func aCompleteReplacementEndsTheReportOfAFork() throws {
+    var cluster = try TestCluster()
+    try cluster.join()
+    let old = cluster.root
+    cluster.replaceRoot(at: 1, isRosterComplete: false)
+    cluster.root = old
+    cluster.replaceRoot(at: 0, isRosterComplete: false)
+    let fork = cluster.hosts[1].roster.bundle.records
+    cluster.hosts[0].roster.merge(fork)
+    #expect(cluster.hosts[0].roster.hasSeenFork)
+    cluster.replaceRoot(at: 0)
+    #expect(!cluster.hosts[0].roster.hasSeenFork)
+  }
+
   @Test func eachHostCanAdmitTheNextBeyondTheLengthOfACredential() throws {
     var cluster = try TestCluster()
     for member in 0..<24 {

@@ -75,7 +75,7 @@ struct TestCluster {
   mutating func replaceRoot(at member: Int, removing: [Int] = [], isRosterComplete: Bool = true) {
     let (next, change) = root.replace(
       in: hosts[member].roster, removing: Set(removing.map { hosts[$0].host }),
-      holder: hosts[member].host, isRosterComplete: isRosterComplete, random: &random)
+      holder: hosts[member].host, keepsLateRemovals: !isRosterComplete, random: &random)
     root = next
     hosts[member].roster.merge(change.records)
   }

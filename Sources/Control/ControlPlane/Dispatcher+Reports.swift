@@ -100,7 +100,12 @@ extension Dispatcher {
       .map { PeerReference(name: $0.name, nickname: $0.nickname) }
       ?? allocationReport()?.shares.map(\.owner) ?? []
     var listed = Set(mesh.peers.map(\.name) + mesh.paths.keys)
-    let advice: String = MeshPathStatus.adviceForSilentHost(port: summary.port)
+    let isRefused: Bool =
+      summary.membership.map { $0.state == .removed || $0.refusal != nil || $0.duplicate == true }
+      ?? false
+    let advice: String =
+      isRefused
+      ? "the cluster refuses this host" : MeshPathStatus.adviceForSilentHost(port: summary.port)
     for peer in known where listed.insert(peer.name).inserted {
       summary.paths?.append(
         PeerPathReport(peer: peer, path: PathReport(kind: .unreachable, advice: advice)))

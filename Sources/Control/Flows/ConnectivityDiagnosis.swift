@@ -147,6 +147,11 @@ package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {
   package mutating func record(_ answer: PolicyTestResult, from client: String, to server: String) {
     let ends = [(client, answer.verdict.egress), (server, answer.verdict.ingress)]
     for (name, end) in ends where !end.admits {
+      if let rule = end.rule, rule.hasPrefix("invalid labels") {
+        let advice: String = "recreate the container; `weft status` on its host names the mistake"
+        add(.problem, "policy", "refused at \(name): \(rule); \(advice)")
+        continue
+      }
       add(
         .problem, "policy",
         "refused at \(name): \(end.rule ?? ""); add a rule that admits \(client) to \(server)"

@@ -101,17 +101,17 @@ extension RootKey {
   /// Creates the next root, which certifies all members but `hosts`. Every ticket becomes void,
   /// and void certificates are forgotten.
   ///
-  /// Pass `isRosterComplete` only if all remaining members have the same roster. Otherwise this
-  /// key, and the former keys that could, can still remove hosts.
+  /// With `keepsLateRemovals`, this key and the former keys that could can still remove hosts. That
+  /// is needed unless all remaining members have the same roster.
   package func replace(
     in roster: Roster, removing hosts: Set<HostIdentity> = [], holder: HostIdentity?,
-    isRosterComplete: Bool,
+    keepsLateRemovals: Bool,
     random: inout some RandomNumberGenerator
   ) -> (root: RootKey, change: Change) {
     let next = SigningKey(seed: random.seed())
     let succession = SignedRecord(.succession(root: next.publicKey, holder: holder), by: key)
     let kept: Set<HostIdentity> = roster.members.subtracting(hosts)
-    let inForce: [PublicKey] = isRosterComplete ? [] : roster.formerRootsInForce + [key.publicKey]
+    let inForce: [PublicKey] = keepsLateRemovals ? roster.formerRootsInForce + [key.publicKey] : []
     var statements: [Statement] = kept.map { .certificate($0) }
     statements += roster.removed.union(hosts).map { .removal($0, tickets: []) }
     statements += inForce.map { .withdrawal(ticket: $0) }

@@ -76,7 +76,8 @@ package struct Roster: Sendable {
       rest = []
       for record in unknown.sorted(by: { $0.statement.kind.tag < $1.statement.kind.tag })
       where !contains(record) {
-        let (isValid, isFork) = (isAuthorised(record), isFork(record))
+        let isValid: Bool = isAuthorised(record)
+        let isFork: Bool = isFork(record) && !formerRemovals.contains { $0 === record }
         // Honest hosts send no forgery, so stop before the sender wastes more processor time.
         if isValid || isFork && !hasSeenFork, !record.hasValidSignature {
           if !added.isEmpty { findMembers() }
@@ -113,7 +114,7 @@ package struct Roster: Sendable {
     case .succession where record.signer != root: !isFull && signsLateRemovals(record.signer)
     case .succession(let next, _): next != root && !successions.contains { $0.signer == next }
     case .removal(let host, _) where record.signer != root:
-      !isFull && signsLateRemovals(record.signer)
+      !isFull && signsLateRemovals(record.signer) && current.issuers[host] != nil
         && (!current.removed.contains(host) || current.lateRemovals[host] != nil)
     case .certificate: record.signer == root || !isFull && current.tickets[record.signer] != nil
     case .admission(let id):

@@ -66,7 +66,13 @@ package struct PrivateFile: Sendable {
     guard unsafe getenv("INVOCATION_ID") != nil else { return path }
     var directory: String = StoreLocation.split(path).directory
     while unsafe access(directory, W_OK) != 0 {
-      if errno == EROFS { return "/proc/1/root\(path)" }
+      if errno == EROFS {
+        // An absolute symbolic link would lead back into this process's root.
+        guard let resolved = unsafe realpath(directory, nil) else { break }
+        defer { unsafe free(resolved) }
+        let rest: Substring = path.dropFirst(directory.count)
+        return "/proc/1/root\(unsafe String(cString: resolved))/\(rest.drop { $0 == "/" })"
+      }
       guard errno == ENOENT, directory.utf8.count > 1 else { break }
       directory = StoreLocation.split(directory).directory
     }

@@ -45,7 +45,7 @@ package struct KeyTaskRunner {
       let (next, change) = root.replace(
         in: roster, removing: hosts(in: roster),
         holder: roster.members.first { $0.id == task.holder },
-        isRosterComplete: task.isRosterComplete == true, random: &random)
+        keepsLateRemovals: task.keepsLateRemovals == true, random: &random)
       result.rootKey = next.text
       publish(change, in: roster)
     }

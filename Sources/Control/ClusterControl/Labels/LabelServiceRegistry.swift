@@ -276,7 +276,7 @@ struct LabelServiceRegistry {
       $0.hostRecord.labels?.nickname == name || "\($0.peer)" == name
     }
     guard let record = host?.hostRecord.labels else {
-      return "no host with this version of Weft has that name; see `weft status peers`"
+      return "no host has that name, or that host runs Weft before 0.4.0; see `weft status peers`"
     }
     return record.publishesForPeers || record.services.contains { $0.id == id }
       ? nil : "that host has firewall.publish_for_peers = false; choose another host"

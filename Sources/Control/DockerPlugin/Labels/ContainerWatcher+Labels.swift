@@ -54,7 +54,8 @@ extension ContainerWatcher {
     let running = unattached.values.filter { NamespaceSymlinks.lives($0.process) }
     let problems: [String?] = [
       running.map(\.name).sorted().abridged.map {
-        "Weft's labels have no effect on \($0); use a network with `driver: weft`"
+        "Weft's labels have no effect on \($0); use a network with `driver: weft`, or label the "
+          + "container whose network they share"
       },
       admitted.sorted().abridged.map {
         "containers are admitted because of a label of their image: \($0); select a label that "

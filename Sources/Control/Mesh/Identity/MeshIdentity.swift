@@ -75,7 +75,7 @@ public struct PeerRefusal: Sendable, Hashable {
   public var code: UInt8
   /// A sentence that reads correctly on both hosts, of at most 300 characters.
   public var reason: String
-  /// Whether the operator has removed the peer, which is then neither reported nor dialled again.
+  /// Whether the operator has removed the peer, which is then not reported as a problem.
   /// The peer does not receive this field.
   public var isRemoval: Bool = false
 

@@ -8,7 +8,7 @@ extension MeshStateMachine {
   /// A certificate binds the name, so a member cannot just change `mesh.name`.
   var duplicateNameRemedy: String {
     hasIdentity
-      ? "on the copy of the machine, run 'weft join' with --force and a token from 'weft invite'"
+      ? "on the copy of the machine, run 'weft join --copy' with a token from 'weft invite'"
       : "change mesh.name on one of them (the default is derived from the machine-id, which cloned "
         + "machines share)"
   }

@@ -274,7 +274,7 @@ extension MeshStateMachine {
     let isGone = ending.isClosed && (hasWorked || !connection.hasGreeted)
     if isGone, dialScheduler.retrySoon(target, problem: problem, now: now) { return }
     dialScheduler.ended(
-      target, problem: problem, isFinal: ending.refusal.isFinal || ending.isRemoval,
+      target, problem: problem, isFinal: ending.refusal.isFinal,
       hasWorked: hasWorked, now: now,
       random: &random)
   }

@@ -19,7 +19,7 @@ enum LabelKeyKind: Equatable {
     "allow": .allow, "ingress": .allow, "egress": .egress, "service": .service, "publish": .publish,
   ]
   private static let restrictingStems: [String] = [
-    "deny", "block", "restrict", "isolat", "polic", "firewall", "internal", "private",
+    "deny", "block", "restrict", "isolat", "polic", "firewall", "internal", "private", "bound",
   ]
 
   init(_ text: String) {

@@ -58,8 +58,8 @@ package struct KeyTask: Codable, Sendable {
   package var ids: [String] = []
   /// The ID of the host that will store a new root key.
   package var holder: String?
-  /// Whether all members that a new root key keeps are known to have `roster`.
-  package var isRosterComplete: Bool?
+  /// Whether the removals of a replaced root key stay valid.
+  package var keepsLateRemovals: Bool?
 
   package init(_ operation: Operation, secret: [UInt8] = []) {
     self.operation = operation

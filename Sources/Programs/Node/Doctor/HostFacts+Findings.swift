@@ -19,6 +19,11 @@ extension HostFacts {
 
   private var ciphers: [HostCheckResult] {
     guard configuration.mesh.isEncrypted else { return [] }
+    if configuration.mesh.usesLibraryCiphers, cipherProblem == nil {
+      return [
+        HostCheckResult(.configuration, .ok, "mesh.library_ciphers selects the libraries' ciphers")
+      ]
+    }
     if usesOwnAES {
       return [HostCheckResult(.configuration, .ok, "Weft's own AES-256-GCM agrees with libsodium")]
     }

@@ -10,6 +10,7 @@ internal import Reports
 struct PodmanDatabase: Sendable {
   /// The fields of podman's container configuration that Weft uses.
   private struct Configuration: Decodable {
+    let id: String
     struct Check: Decodable { let Test: [String]? }
 
     let name: String
@@ -26,8 +27,6 @@ struct PodmanDatabase: Sendable {
     let pause: Bool?
     /// The container whose network namespace this container uses.
     let netNsCtr: String?
-
-    var infraPod: String? { pause == true ? pod : nil }
   }
 
   private struct Pod: Decodable {
@@ -54,10 +53,6 @@ struct PodmanDatabase: Sendable {
     let files: [String]
     /// Whether podman has truncated the health log to rewrite it.
     let isPartial: Bool
-    let isPod: Bool
-
-    /// Whether the reading can change while the container runs. A pod can gain containers.
-    var needsFollowing: Bool { isPod || declaration?.service != nil }
   }
 
   /// Returns nil if podman has no such container, as for another runtime or a build step.
@@ -82,18 +77,28 @@ struct PodmanDatabase: Sendable {
   private func declaration(
     sharedWith container: Configuration, in storage: PodmanStorage
   ) throws -> ContainerDeclaration? {
-    let pod: Pod? = try container.infraPod.flatMap(storage.podConfiguration).map {
+    let pod: Pod? = try container.pod.flatMap(storage.podConfiguration).map {
       try JSONCoding.decode(Pod.self, from: $0)
     }
-    let own: ContainerDeclaration? =
-      pod.map { ContainerDeclaration(name: $0.name, labels: $0.labels ?? [:], image: [:]) }
-      ?? Self.declaration(of: container)
-    let others: [ContainerDeclaration] = try storage.dependants(of: request.container)
-      .map { try JSONCoding.decode(Configuration.self, from: $0) }
-      .filter { $0.netNsCtr == request.container }.compactMap(Self.declaration)
-    guard !others.isEmpty else { return own }
-    return others.reduce(own ?? ContainerDeclaration(name: pod?.name ?? container.name)) {
-      $0.sharingNamespace(with: $1)
+    let ofPod: ContainerDeclaration? = pod.flatMap {
+      ContainerDeclaration(name: $0.name, labels: $0.labels ?? [:], image: [:])
+    }
+    // In a pod that shares no network, each container has its own namespace.
+    let isInfra: Bool = container.pause == true
+    let own: ContainerDeclaration? = isInfra ? ofPod : Self.declaration(of: container)
+    var others: [ContainerDeclaration?] = isInfra ? [] : [ofPod]
+    var (queue, seen): ([String], Set<String>) = ([request.container], [request.container])
+    while let owner = queue.popLast() {
+      for record in try storage.dependants(of: owner) {
+        let user = try JSONCoding.decode(Configuration.self, from: record)
+        guard user.netNsCtr == owner, seen.insert(user.id).inserted else { continue }
+        others.append(Self.declaration(of: user))
+        queue.append(user.id)
+      }
+    }
+    let name: String = (isInfra ? pod?.name : nil) ?? container.name
+    return others.compactMap(\.self).reduce(own) {
+      ($0 ?? ContainerDeclaration(name: name)).sharingNamespace(with: $1)
     }
   }
 
@@ -129,7 +134,7 @@ struct PodmanDatabase: Sendable {
       declaration: declaration,
       observation: .init(
         declaration, namespaces: [request.netns], process: state.pid ?? 0, health: health),
-      files: [path, "\(path)-wal", log], isPartial: isPartial, isPod: container.infraPod != nil)
+      files: [path, "\(path)-wal", log], isPartial: isPartial)
   }
 
   /// Returns nil if the image is in another store.

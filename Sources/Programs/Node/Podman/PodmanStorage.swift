@@ -67,16 +67,21 @@ struct PodmanStorage {
   }
 
   /// Returns the IDs of the containers that own a network namespace, by the namespace's path.
-  func namespaceOwners() throws -> [String: String] {
+  /// With `onlyShared`, omits the containers that no other container depends on.
+  func namespaceOwners(onlyShared: Bool) throws -> [String: String] {
     var owners: [String: String] = [:]
     if let bolt {
       for (id, bucket) in try bolt.values(in: "ctr") {
-        guard let path = try bolt.values(of: bucket)["netns"] else { continue }
+        let values: [String: ArraySlice<UInt8>] = try bolt.values(of: bucket)
+        let isShared: Bool = try values["dependencies"].map(bolt.values(of:))?.isEmpty == false
+        guard let path = values["netns"], isShared || !onlyShared else { continue }
         owners[String(decoding: path, as: UTF8.self)] = id
       }
     }
+    let filter: String =
+      onlyShared ? " WHERE ID IN (SELECT DependencyID FROM ContainerDependency)" : ""
     var rest: ArraySlice<Data> =
-      bolt == nil ? try query("SELECT ID, JSON FROM ContainerState")[...] : []
+      bolt == nil ? try query("SELECT ID, JSON FROM ContainerState" + filter)[...] : []
     while let id = rest.popFirst(), let state = rest.popFirst() {
       guard let path = (try? JSONCoding.decode(JSONValue.self, from: state))?["netns"].string
       else { continue }

@@ -10,7 +10,7 @@ internal import Policy
 internal import Reports
 internal import Store
 
-/// Applies the `NetworkLabels` of podman's containers, and follows replicas and pods.
+/// Applies the `NetworkLabels` of podman's containers, and follows the state of replicas.
 ///
 /// podman has no daemon to send events, so the watcher polls the modification times of its files.
 actor PodmanWatcher {
@@ -18,8 +18,9 @@ actor PodmanWatcher {
 
   private let control: ControlPlane
   private let replicas: ReplicaTracker
-  /// The running replicas and pods, by container ID. Persisted.
+  /// The running replicas, by container ID. Persisted.
   private var followed: [String: PodmanLabelsRequest]
+  private var watched: Set<String> = []
   /// The containers that no database has, by namespace path.
   private var unread: [String: PodmanLabelsRequest] = [:]
 
@@ -31,20 +32,42 @@ actor PodmanWatcher {
   /// containers again, because the store may have lost those labels.
   func resume() async {
     for request in followed.values { Task { await follow(request) } }
+    for database in PodmanStorage.usualPaths { await applyAll(in: database, onlyShared: false) }
+  }
+
+  private func applyAll(in database: String, onlyShared: Bool) async {
     // podman names its namespaces like this.
     let paths: [String] = await control.attachmentReports().map(\.netns).filter {
       $0.contains("/netns/netns-")
     }
-    for database in paths.isEmpty ? [] : PodmanStorage.usualPaths {
-      let owners: [String: String]? = await Self.offQueue {
-        try? PodmanStorage(path: database, lockSecondsMax: PodmanLabelsRequest.lockSecondsMax)
-          .namespaceOwners()
-      }
-      for path in Set(paths) {
-        guard let container = owners?[path], followed[container] == nil else { continue }
-        _ = try? await apply(.init(container: container, netns: path, database: database))
-      }
+    guard !paths.isEmpty else { return }
+    let owners: [String: String]? = await Self.offQueue {
+      try? PodmanStorage(path: database, lockSecondsMax: PodmanLabelsRequest.lockSecondsMax)
+        .namespaceOwners(onlyShared: onlyShared)
     }
+    for path in Set(paths) {
+      guard let container = owners?[path], followed[container] == nil else { continue }
+      _ = try? await apply(.init(container: container, netns: path, database: database))
+    }
+  }
+
+  /// podman calls no plugin for a container that joins a pod or another container's namespace.
+  private func watch(_ database: String) async {
+    var seen: [Date?]?
+    while (try? await Task.sleep(for: .seconds(1))) != nil {
+      let times: [Date?] = Self.modificationTimes(of: [database, "\(database)-wal"])
+      if times != seen { await applyAll(in: database, onlyShared: true) }
+      seen = Self.areSettled(times) ? times : nil
+    }
+  }
+
+  private static func modificationTimes(of files: [String]) -> [Date?] {
+    files.map { try? FileManager.default.attributesOfItem(atPath: $0)[.modificationDate] as? Date }
+  }
+
+  /// Timestamps are coarse, so a file that has just changed may change again unnoticed.
+  private static func areSettled(_ times: [Date?]) -> Bool {
+    times.allSatisfy { abs($0?.timeIntervalSinceNow ?? 1) > 0.1 }
   }
 
   /// Throws for invalid labels, after closing the container.
@@ -55,7 +78,10 @@ actor PodmanWatcher {
     // A database that podman has open lacks only build steps.
     let isVisible: Bool = request.database.map(FileManager.default.fileExists(atPath:)) == true
     unread[request.netns] = reading == nil && !isVisible ? request : nil
-    guard let reading, reading.declaration != nil || reading.needsFollowing else { return [:] }
+    if let database = reading?.files.first, watched.insert(database).inserted {
+      Task { await watch(database) }
+    }
+    guard let reading, let declaration = reading.declaration else { return [:] }
     do throws(ControlPlaneError) {
       guard try await replicas.record(reading.observation, of: request.container) else {
         throw .notAttached(request.netns)
@@ -63,12 +89,12 @@ actor PodmanWatcher {
     } catch {
       throw error.serviceError
     }
-    if let error = reading.declaration?.error { throw ServiceError(.invalidRequest, error) }
-    if reading.needsFollowing, followed[request.container] != request {
+    if let error = declaration.error { throw ServiceError(.invalidRequest, error) }
+    if declaration.service != nil, followed[request.container] != request {
       await remember(request, as: request.container)
       Task { await follow(request) }
     }
-    return reading.declaration?.labels ?? [:]
+    return declaration.labels ?? [:]
   }
 
   func problems() async -> [String] {
@@ -94,18 +120,14 @@ actor PodmanWatcher {
     var (files, seen): ([String], [Date?]?) = ([], nil)
     while followed[request.container] == request {
       guard await control.networkStack(inNamespaces: [request.netns]) != nil else { break }
-      let times: [Date?] = files.map {
-        try? FileManager.default.attributesOfItem(atPath: $0)[.modificationDate] as? Date
-      }
+      let times: [Date?] = Self.modificationTimes(of: files)
       if times != seen, let reading = try? await Self.read(request, lockSecondsMax: 5),
         !reading.isPartial
       {
         guard followed[request.container] == request,
           (try? await replicas.record(reading.observation, of: request.container)) != nil
         else { return }
-        // Timestamps are coarse, so a file that has just changed may change again unnoticed.
-        let isSettled: Bool = times.allSatisfy { abs($0?.timeIntervalSinceNow ?? 1) > 0.1 }
-        (files, seen) = (reading.files, isSettled ? times : nil)
+        (files, seen) = (reading.files, Self.areSettled(times) ? times : nil)
       }
       try? await Task.sleep(for: Self.interval)
     }

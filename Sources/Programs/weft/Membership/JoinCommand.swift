@@ -48,6 +48,9 @@ struct JoinCommand: ParsableCommand {
   @Flag(help: "Replace this host's key. Its addresses and policies stay; see 'weft reset'.")
   var force: Bool = false
 
+  @Flag(help: "This machine is a clone of a member: discard the copied name, key and addresses.")
+  var copy: Bool = false
+
   @Flag(help: "Do not start Weft when the host boots.")
   var noRestart: Bool = false
 
@@ -73,12 +76,13 @@ struct JoinCommand: ParsableCommand {
   private func join() throws {
     let token: KeyTask.Result = try readToken()
     var options: LaunchOptions = options
-    if force, try resetDuplicate(), options.name == nil {
+    let isCopy: Bool = try resetCopy()
+    if isCopy, options.name == nil {
       let bits: UInt64 = 0x02 << 40 | UInt64.random(in: 0..<1 << 40)
       options.name = "\(PeerName(bits: bits))"
     }
     let host = try HostSetup()
-    if host.hasCertificate, !force, try isMember(host, of: token.cluster) {
+    if host.hasCertificate, !force, !isCopy, try isMember(host, of: token.cluster) {
       return print("This host is already a member of cluster \(token.cluster).")
     }
     let peers: [PeerTarget] = words.compactMap { PeerTarget($0) }
@@ -88,34 +92,48 @@ struct JoinCommand: ParsableCommand {
       defaults: token.settings.merging(host.underlay(options, towards: contacts)) { $1 })
     try checkRange(of: host, file: file, against: token)
     var isAdmitted: Bool = false
-    try host.enrol(token: token.token, with: file) { isAdmitted = try awaitAdmission(of: host) }
+    let hadCertificate: Bool = host.hasCertificate
+    try host.enrol(token: token.token, with: file) {
+      isAdmitted = try awaitAdmission(of: host, hadCertificate: hadCertificate, isCopy: isCopy)
+    }
     try host.finish(with: file, startsAtBoot: !noRestart)
     guard isAdmitted else {
-      let hasExpired: Bool = token.invitation.expiry ?? .max < Int(Date().timeIntervalSince1970)
       throw LaunchFailure(
         "no member has answered yet, and weftd keeps trying: open the members' TCP and UDP ports, "
           + "or name a reachable member with 'weft join ADDRESS'"
-          + (hasExpired ? "; by this host's clock, the token has expired" : ""), code: .unavailable)
+          + (Self.hasExpired(token) ? "; by this host's clock, the token has expired" : ""),
+        code: .unavailable)
     }
     print("Joined cluster \(token.cluster).")
+    guard host.status?.mesh?.membership?.state == .removed,
+      (try? host.service.client.call(API.listAttachments))?.isEmpty == false
+    else { return }
+    print("The removal has freed the addresses of this host's containers: restart the containers.")
   }
 
-  /// Discards the state of a cloned machine, whose addresses belong to the original. Returns false
-  /// on any other host.
-  private func resetDuplicate() throws -> Bool {
-    let client = ControlClient(
-      socketPath: (InstalledHost.current.file ?? GeneratedConfigFile([])).socketPath)
-    guard let mesh = (try? client.call(API.status))?.mesh, mesh.membership?.duplicate == true,
-      mesh.peers == 1
-    else { return false }
-    guard try client.call(API.listAttachments).isEmpty else {
+  /// Sets aside the store of a cloned machine, whose addresses belong to the original. Returns
+  /// false on any other host.
+  private func resetCopy() throws -> Bool {
+    let file: GeneratedConfigFile = InstalledHost.current.file ?? GeneratedConfigFile([])
+    let service = DaemonLauncher(socketPath: file.socketPath)
+    let membership: MembershipReport? = (try? service.client.call(API.status))?.mesh?.membership
+    guard copy || force && membership?.duplicate == true else { return false }
+    guard (try? service.client.call(API.listAttachments))?.isEmpty != false else {
       throw LaunchFailure(
-        "this host is a copy of a member, and its containers have that member's addresses: stop "
-          + "the containers that 'weft ps' lists, and run the command again")
+        "the containers of this host have the original's addresses: stop the containers that "
+          + "'weft ps' lists, and run the command again")
     }
-    _ = try client.call(API.leave, true)
-    print("This host is a copy of a member, so it gives up that member's name, key and addresses.")
+    _ = try service.stop()
+    let store: String =
+      file.texts(of: "store.path").first ?? "\(DaemonLauncher.logDirectory)/weft.db"
+    let backups: [String] = try ["", "-wal", "-shm"].compactMap { try FileIO.setAside(store + $0) }
+    print("As a copy of a member, this host gives up that member's name, key and addresses.")
+    if let backup = backups.first { print("The copied store is now \(backup).") }
     return true
+  }
+
+  private static func hasExpired(_ token: KeyTask.Result) -> Bool {
+    token.invitation.expiry ?? .max < Int(Date().timeIntervalSince1970)
   }
 
   private func readToken() throws -> KeyTask.Result {
@@ -145,8 +163,8 @@ struct JoinCommand: ParsableCommand {
   private func isMember(_ host: HostSetup, of cluster: String) throws -> Bool {
     guard let current = host.status?.mesh?.membership else {
       throw LaunchFailure(
-        "this host already has a certificate: start Weft with 'weft launch', or add --force to "
-          + "join with a new key")
+        "this host already has a certificate: start Weft with 'weft launch', add --force to join "
+          + "again after a removal, or add --copy on the clone of a member")
     }
     guard current.cluster == cluster || current.state == .joining else {
       throw LaunchFailure(
@@ -155,7 +173,8 @@ struct JoinCommand: ParsableCommand {
     }
     guard current.duplicate != true else {
       throw LaunchFailure(
-        "this host is a copy of a running member: add --force to join as a new one")
+        "a running member has this host's name and key: if this host is the copy, add --copy to "
+          + "join as a new member")
     }
     return current.state == .member && current.refusal == nil
   }
@@ -174,7 +193,8 @@ struct JoinCommand: ParsableCommand {
   }
 
   /// Returns false on timeout, and throws if the cluster refuses the token.
-  private func awaitAdmission(of host: HostSetup) throws -> Bool {
+  private func awaitAdmission(of host: HostSetup, hadCertificate: Bool, isCopy: Bool) throws -> Bool
+  {
     var refusal: String?
     func isAdmitted() -> Bool {
       let report: MembershipReport? = host.membership
@@ -185,8 +205,16 @@ struct JoinCommand: ParsableCommand {
     // One member's clock may be wrong, so give the other members time to answer.
     if DaemonLauncher.wait(seconds: refusal == nil ? 0 : 1, until: isAdmitted) { return true }
     guard let refusal else { return false }
-    let hasRemedy: Bool = refusal.contains("--name")
+    let isNameTaken: Bool = refusal.contains("--name")
+    // Another --name would make a clone take over the original's addresses.
+    guard !isNameTaken || !hadCertificate else {
+      throw LaunchFailure(
+        "cannot join: this host's name still belongs to a member. If this machine is a clone of "
+          + "that member, add --copy; to replace this host's own key, 'weft remove' it first"
+      )
+    }
     throw LaunchFailure(
-      "cannot join: \(refusal)." + (hasRemedy ? "" : " Get a new token with 'weft invite'."))
+      "cannot join: \(refusal)." + (isNameTaken ? "" : " Get a new token with 'weft invite'")
+        + (isNameTaken ? "" : isCopy ? ", and use --copy again." : "."))
   }
 }

@@ -17,14 +17,26 @@ struct RootChangeOptions: ParsableArguments {
 
   @OptionGroup var root: RootKeyOptions
 
-  func apply(removing removed: [HostReport], among hosts: [HostReport], replacesRoot: Bool) throws {
-    var task: KeyTask = try root.task(replacesRoot ? .replaceRoot : .remove)
+  /// With `trustsOldKey`, a replacement keeps the removals that only unreachable members know of.
+  func apply(
+    removing removed: [HostReport], among hosts: [HostReport], replacesRoot: Bool,
+    trustsOldKey: Bool = false
+  ) throws {
+    var task: KeyTask = try root.task(replacesRoot ? .replaceRoot : .remove, newKey: newRootKey)
     task.ids = removed.compactMap(\.id)
     task.holder = hosts.first(where: \.isLocal)?.id
     let unsynced: [HostReport] = hosts.filter {
       $0.state == .member && $0.isInSync != true && !removed.contains($0)
     }
-    task.isRosterComplete = unsynced.isEmpty
+    task.keepsLateRemovals = trustsOldKey && !unsynced.isEmpty
+    if replacesRoot, !unsynced.isEmpty {
+      StandardError.write(
+        "\(unsynced.nicknames) may know of a removal that this host does not. "
+          + (trustsOldKey
+            ? "The old key can therefore still remove hosts, until you replace the key again with "
+              + "all members in sync. If the old key is stolen, add --stolen."
+            : "The new key makes such a host a member again, so check 'weft hosts' afterwards."))
+    }
     let result: KeyTask.Result = try task.run()
     let recertified: [HostReport] = hosts.with(ids: result.recertified)
     guard recertified.count == result.recertified.count else {
@@ -33,10 +45,6 @@ struct RootChangeOptions: ParsableArguments {
     try confirm(recertified.filter { !$0.isLocal }, replacesRoot: replacesRoot)
     if replacesRoot { try install(result) } else { try root.publish(result) }
     if !recertified.isEmpty { print("Certified anew: \(recertified.nicknames).") }
-    guard replacesRoot, !unsynced.isEmpty else { return }
-    print(
-      "The old key can still remove hosts, because \(unsynced.nicknames) may know of a removal that "
-        + "this host does not. To end that, run 'weft root replace' when all members are in sync.")
   }
 
   private func confirm(_ hosts: [HostReport], replacesRoot: Bool) throws {
@@ -60,11 +68,14 @@ struct RootChangeOptions: ParsableArguments {
     let path: String = newRootKey ?? RootKeyOptions.defaultPath
     let staged: String = FileIO.unusedName(after: RootKeyOptions.stagingPath(for: path))
     try FileIO.replace(staged, by: Array(result.rootKey.utf8), mode: 0o600)
-    // If the command ends here, the next command finds the key.
+    // If the command ends here, the next command finds the key, given the same paths.
+    if newRootKey != nil {
+      StandardError.write("Until it is accepted, the new key is in \(staged).")
+    }
     try root.publish(result)
     if path != root.path { try FileIO.setAside(path) }
     try FileIO.move(staged, to: path)
-    print("Wrote the new root key to \(path). The old key and all invitations are void.")
+    print("Wrote the new root key to \(path). All invitations are void.")
     print("Renew your backup with 'weft root backup FILE'.")
   }
 }

@@ -66,8 +66,8 @@ struct RootCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
       abstract: "Replace the root key and certify all members anew.",
       discussion: """
-        Needs the current key. Traffic is not interrupted. The old key and all invitations become \
-        void.
+        Needs the current key. Traffic is not interrupted. All invitations become void, and so \
+        does the old key. While a member is out of reach, the old key's removals stay valid.
 
         EXAMPLES
           weft root replace
@@ -76,12 +76,15 @@ struct RootCommand: ParsableCommand {
         \(InviteCommand.exitCodes)
         """)
 
+    @Flag(help: "Take all power from the old key, even if members are out of reach.")
+    var stolen: Bool = false
+
     @OptionGroup var change: RootChangeOptions
 
     func run() throws {
       try KeyTask.command {
         let hosts: [HostReport] = try change.root.daemon.call(API.listHosts)
-        try change.apply(removing: [], among: hosts, replacesRoot: true)
+        try change.apply(removing: [], among: hosts, replacesRoot: true, trustsOldKey: !stolen)
         try change.root.reportDelivery(otherwise: "they trust the old root key")
       }
     }

@@ -20,14 +20,16 @@ struct RootKeyOptions: ParsableArguments {
   var path: String { rootKey ?? LaunchOptions.variable("WEFT_ROOT_KEY") ?? Self.defaultPath }
 
   /// Returns a task with the root key and, unless `isOffline`, the member's roster.
-  func task(_ operation: KeyTask.Operation, isOffline: Bool = false) throws -> KeyTask {
+  func task(
+    _ operation: KeyTask.Operation, isOffline: Bool = false, newKey: String? = nil
+  ) throws -> KeyTask {
     if !isOffline, path == Self.defaultPath, !FileManager.default.fileExists(atPath: path),
       (try? GeneratedConfigFile.read())?.usesKeys != true, !daemon.client.isServed()
     {
       throw LaunchFailure("this host is in no cluster: run 'weft init' first", code: .unavailable)
     }
     let roster: RosterReport? = isOffline ? nil : try daemon.call(API.roster)
-    if let roster { try finishReplacement(in: roster) }
+    if let roster { try finishReplacement(in: roster, newKey: newKey) }
     guard path != Self.defaultPath || FileManager.default.fileExists(atPath: path) else {
       let holder: HostReport? = (try? daemon.client.call(API.listHosts))?.first(where: \.holdsRoot)
       let elsewhere: String =
@@ -44,8 +46,8 @@ struct RootKeyOptions: ParsableArguments {
   static func stagingPath(for path: String) -> String { "\(path).new" }
 
   /// Puts the current root key in its place, if a replacement was interrupted.
-  private func finishReplacement(in roster: RosterReport) throws {
-    for target in Set([path, Self.defaultPath]) {
+  private func finishReplacement(in roster: RosterReport, newKey: String?) throws {
+    for target in Set([path, Self.defaultPath, newKey ?? path]) {
       for staged in FileIO.numberedNames(after: Self.stagingPath(for: target)) {
         guard let secret = try? KeyTask.readSecret(staged) else { continue }
         var task = KeyTask(.checkRoot, secret: secret)

@@ -84,6 +84,7 @@ class Traffic:
         for port, protocol in PORTS:
             server = self._socket(name, socket.AF_INET6, protocol)
             server.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            server.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, protocol == "udp")
             server.bind(("::", port))
             if protocol == "tcp":
                 server.listen(512)
@@ -108,13 +109,15 @@ class Traffic:
 
     def _echo(self, name, server):
         try:
-            request, client = server.recvfrom(64)
+            request, destination, _, client = server.recvmsg(64, 64)
             if request.endswith(b" forged\n"):
                 self.forgeries.append((name, request))
             elif request in self.in_flight:
                 self.in_flight[request].server = name
             if client:
-                server.sendto(request, client)
+                # A host with several addresses has to reply from the address that was asked.
+                source = [(level, kind, data[:16] + bytes(4)) for level, kind, data in destination]
+                server.sendmsg([request], source, 0, client)
             elif request:
                 server.send(request)
             else:
