@@ -15,11 +15,11 @@ import Testing
   @Test func theSelfTestFindsAFaultAtOneLength() throws {
     try #require(cciphers_portable_has_aes() && cciphers_has_aes())
     #expect(!cciphers_has_own_aes_failed())
-    let wrongSeal: cciphers_seal = unsafe {
+    let wrongSeal: cciphers_seal = {
       unsafe cciphers_aes256gcm_seal($0, $1, $2, $3, $4, $5, $6, $7)
       if $6 == 513 { unsafe $5?[512] ^= 1 }
     }
-    let laxOpen: cciphers_open = unsafe {
+    let laxOpen: cciphers_open = {
       unsafe cciphers_aes256gcm_open($0, $1, $2, $3, $4, $5, $6) || $5 == 17
     }
     let results = unsafe [

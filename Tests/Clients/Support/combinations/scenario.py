@@ -88,13 +88,13 @@ class Scenario:
             self.change_policy()
         if upgrades:
             self.upgrade_from_release(programs)
+        if self.features.authentication != "none":
+            self.judge.check_forged_frames(self.outside)
         self.judge.check()
         steps = 4 * [self.change_policy] + 2 * [self.change_service, self.restart] + [
             self.replace_container, self.reuse_address, self.change_container, self.toggle_server,
             self.expose, self.reroute, self.reroute, self.outage]
         self.random.shuffle(steps)
-        if self.features.authentication != "none":
-            self.judge.check_forged_frames(self.outside)
         if self.features.authentication == "keys":
             steps += [self.remove_host, self.restart]
         for step in steps:
@@ -137,6 +137,8 @@ class Scenario:
     def upgrade_from_release(self, programs):
         """The release may differ from the model, but its allowed connections must survive."""
         self.judge.keep_connections(self.judge.expectations())
+        # The upgrade cannot tell who asked for the hosts' addresses.
+        self.model.exposures |= self.model.gateways.keys()
         for host in self.hosts.values():
             self.log(f"upgrade {host.name} from the release")
             host.upgrade(programs, lambda: None)
