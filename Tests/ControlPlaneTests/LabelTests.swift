@@ -110,9 +110,9 @@ import Testing
     a.pass(.overlayAddresses([read("10.32.9.1/24")]))
     a.start(2, "web", ["weft.service": "80", "weft.publish": "443:80"])
     a.grant(100)
-    #expect(a.hostFrontends.isEmpty)
+    #expect(a.hostFrontends.map(\.targets.count) == [0])
     a.pass(.overlayAddresses([read("10.32.9.1/24"), read("10.32.0.9/12")]))
-    #expect(a.hostFrontends.count == 1)
+    #expect(a.hostFrontends.map(\.targets.count) == [1])
   }
 
   @Test func aHostCanDeclineToPublishForOthers() {

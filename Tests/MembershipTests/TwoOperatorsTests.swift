@@ -6,8 +6,8 @@ import Testing
 
 @testable import Membership
 
-/// Operators with copies of the root key remove hosts and replace the root on both sides of changing
-/// partitions. Removed hosts keep running.
+/// Operators with copies of the root key remove hosts and replace the root on both sides of
+/// changing partitions. Removed hosts keep running.
 @Suite struct TwoOperatorsTests {
   @Test func noRemovedHostIsAMemberAgain() throws {
     let environment = ProcessInfo.processInfo.environment

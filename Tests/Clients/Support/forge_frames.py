@@ -4,8 +4,8 @@
     forge_frames.py SOURCE DESTINATION TEXT SENDER RECEIVER
 
 One packet is VXLAN and one sleeve (docs/internals/wire.md), and the datagram is a line like
-"vxlan TEXT" to port 80. SENDER and RECEIVER are "PEER_NAME,SHORT_ID,MAC,ADDRESS", with the addresses
-of a container.
+"vxlan TEXT" to port 80. SENDER and RECEIVER are "PEER_NAME,SHORT_ID,MAC,ADDRESS", with the
+addresses of a container.
 """
 
 import ipaddress

@@ -114,7 +114,7 @@ import Testing
         (completeFile + fileWithPorts + fileWithDPDK + fileWithKeys).contains("\(key.name) = "),
         "\(key.dottedName)")
     }
-    #expect(keys.count == 100)
+    #expect(keys.count == 101)
   }
 
   @Test func otherSpellingsOfTheSameTOMLMeanTheSame() throws {
@@ -149,7 +149,7 @@ import Testing
         peers = ["host-b",
           "192.0.2.3:6784"], password_file = "/etc/weft/password", discovery = false, \
         accepted_password_files = ['/etc/weft/new', "/etc/weft/old",], rekey_seconds = 6_00, \
-        cipher = "chacha20\\u0070oly1305", relay = false, \
+        cipher = "chacha20\\u0070oly1305", library_ciphers = true, relay = false, \
         connection_limit = 0x32, trusted_subnets = ["10.0.0.0/8", "192.0.2.0/24",] }
         ipam = { range = "10.40.0.0/13", default_subnet = '10.40.1.0/24', host_count = 0b101, \
         seed = [ "2::b" ], observer = true, takeover_hours = 4_8, ipv6_prefix = "FD00:7::/96" }
@@ -279,6 +279,7 @@ let completeFile = """
   password_file = "/etc/weft/password"
   accepted_password_files = ["/etc/weft/new", "/etc/weft/old"]
   cipher = "chacha20poly1305"
+  library_ciphers = true
   rekey_seconds = 600
   discovery = false
   relay = false

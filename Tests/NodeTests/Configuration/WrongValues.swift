@@ -169,6 +169,7 @@ let wrongValuesByKey: [String: [WrongValue]] = [
     .init("\"true\"", "\"true\" is text, not a boolean; write it without quotes"),
     .init("\"no\"", "\"no\" is text, not a boolean"),
   ],
+  "mesh.library_ciphers": [.init("\"no\"", "\"no\" is text, not a boolean")],
   "mesh.relay": [.init("\"no\"", "\"no\" is text, not a boolean")],
   "mesh.connection_limit": numbers(0...4096, unit: "c"),
   "mesh.trusted_subnets": texts("10.0.0.0/8", "is not a network") + [

@@ -144,9 +144,9 @@ class Judge:
             if sender.host != receiver.host and sender.subnet == receiver.subnet:
                 ends = [self.hosts[one.host].describe(one) for one in (sender, receiver)]
                 family = self.model.underlay_family
-                outside.run(f"python3 -S {SUPPORT}/forge_frames.py"
-                            f" {self.model.outside.addresses[family]}"
-                            f" {self.model.underlay[receiver.host][family]} forged {' '.join(ends)}")
+                ends[:0] = [self.model.outside.addresses[family],
+                            self.model.underlay[receiver.host][family], "forged"]
+                outside.run(f"python3 -S {SUPPORT}/forge_frames.py {' '.join(ends)}")
                 self.counts["forged frames"] += 2
         time.sleep(SILENCE)
         if self.traffic.forgeries:

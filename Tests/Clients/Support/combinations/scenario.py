@@ -154,7 +154,8 @@ class Scenario:
         entrance = self.model.entrance = self.any_host().name
         self.log(f"the external machine routes to the overlay through {entrance}")
         for subnet, family in (ADDRESS_RANGE, 4), (IPV6_PREFIX, 6):
-            self.outside.run(f"ip route replace {subnet} via {self.model.underlay[entrance][family]}")
+            router = self.model.underlay[entrance][family]
+            self.outside.run(f"ip route replace {subnet} via {router}")
 
     def use_named_network(self):
         """The network takes the place of the subnet that most containers are in."""
