@@ -18,7 +18,8 @@ slow_parts=(
   'clients:labels:names,page,restarts,crash' 'clients:compose:application,restart,partition'
   'clients:membership:open,files,clocks' 'clients:ipv6-underlay:narrower,drivers'
   'clients:mistakes:udp,mtu' clients:{keyed-mesh:encrypted,restarts:lease,names:compose}
-  clients:{drops,firewalls,resolvers,prometheus,page,bench-page} clients:accidents:ruleset
+  clients:{drops,firewalls,resolvers,prometheus,page,bench-page}
+  'clients:accidents:ruleset,docker29'
   'clients:nat:renewal:session,renewal:direct,renewal:relayed'
 )
 release_parts=(

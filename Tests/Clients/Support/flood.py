@@ -42,7 +42,7 @@ def connect(address, seconds):
         except OSError:
             late += 1
         time.sleep(0.05)
-    print(late, count)
+    sys.stdout.write(f"{late} {count}\n")
 
 
 {"flood": flood, "connect": connect}[sys.argv[1]](*sys.argv[2:])

@@ -2,10 +2,10 @@
 
 /// Keeps a worker that cannot keep up from spending its time on one sender's floods.
 ///
-/// A flood costs a copy for each port and host, so a sender can overload a worker that is faster than
-/// the sender. Heartbeats would then wait behind the floods. In each period of an overload, a sender
-/// gets an allowance of copies, and beyond that one copy for every four frames. The limit ends as
-/// soon as the worker has caught up.
+/// A flood costs a copy for each port and host, so a sender can overload a worker that is faster
+/// than the sender. Heartbeats would then wait behind the floods. In each period of an overload, a
+/// sender gets an allowance of copies, and beyond that one copy for every four frames. The limit
+/// ends as soon as the worker has caught up.
 ///
 /// A sender is a source MAC address. Its port or peer has a larger allowance, which limits a sender
 /// that forges addresses.

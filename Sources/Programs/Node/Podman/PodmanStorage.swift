@@ -40,7 +40,8 @@ struct PodmanStorage {
     let values: [Data] =
       try bolt.map { try records(["config", "state"], of: id, in: "ctr", $0) }
       ?? query(
-        "SELECT c.JSON, s.JSON FROM ContainerConfig c JOIN ContainerState s USING (ID) WHERE ID = ?",
+        "SELECT c.JSON, s.JSON FROM ContainerConfig c JOIN ContainerState s USING (ID) "
+          + "WHERE ID = ?",
         id)
     return values.count == 2 ? (values[0], values[1]) : nil
   }
@@ -55,7 +56,8 @@ struct PodmanStorage {
   func dependants(of id: String) throws -> [Data] {
     guard let bolt else {
       return try query(
-        "SELECT JSON FROM ContainerDependency JOIN ContainerConfig USING (ID) WHERE DependencyID = ?",
+        "SELECT JSON FROM ContainerDependency JOIN ContainerConfig USING (ID) "
+          + "WHERE DependencyID = ?",
         id)
     }
     guard let own = try bolt.values(in: "ctr")[id],
