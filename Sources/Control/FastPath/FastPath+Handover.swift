@@ -7,7 +7,7 @@ import Forwarding
 package import Inet
 import Synchronization
 
-// Keeps the kernel forwarding across a daemon restart (docs/how-to/restarts.md).
+// Keeps the kernel forwarding across a daemon restart (docs/how-to/install.md).
 //
 // Each daemon has its own programs and maps; only the conntrack table is shared. The new daemon
 // fills its maps while the old filters run, then replaces the filters one by one. Ports keep their

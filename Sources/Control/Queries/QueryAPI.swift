@@ -9,8 +9,8 @@ extension API {
   package static let query = APIRequest<ClusterQuery, Data>(
     .post, "/queries", input: .json(), output: .bytes("application/json"), traits: [.cancellable],
     summary: """
-      [Sends a request to other hosts](../how-to/cluster.md#api). Returns `hosts`, each with a \
-      `response` or a `failure`.
+      [Sends a request to other hosts](../how-to/observing.md#queries-in-the-api). Returns \
+      `hosts`, each with a `response` or a `failure`.
       """, bodyLengthMax: 256 << 10)
 
   /// With `client`, the name is that client's destination, and a service precedes a container.

@@ -5,7 +5,7 @@ internal import Forwarding
 internal import Inet
 internal import HostNetwork
 
-/// The messages between the old and the new daemon during an upgrade (docs/how-to/restarts.md).
+/// The messages between the old and the new daemon during an upgrade (docs/how-to/install.md).
 ///
 /// Future versions must keep supporting them. An unknown initial message is ignored.
 enum HandoverMessage: String {

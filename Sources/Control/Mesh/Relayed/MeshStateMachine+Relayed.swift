@@ -14,7 +14,7 @@ struct RelayedPeers: Sendable {
   var deadline: MeshInstant?
 }
 
-// Noise sessions with peers that are reached through relays (docs/internals/host-keys.md).
+// Noise sessions with peers that are reached through relays (docs/internals/membership.md).
 extension MeshStateMachine {
   private var acceptsKeylessPeers: Bool { options.passwords != nil || !requiresEncryption }
 

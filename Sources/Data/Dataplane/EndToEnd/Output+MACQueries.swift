@@ -17,7 +17,7 @@ enum MACQuery {
 }
 
 /// Finds the peer of an unknown unicast destination, because a flood would let every relay read the
-/// frame (docs/internals/host-keys.md).
+/// frame (docs/internals/membership.md).
 extension OutputStage {
   /// Queues a copy of a local frame, and asks the peers for the frame's destination.
   @inline(never)
