@@ -11,7 +11,8 @@ import Testing
 
   static func provoked() throws -> (MemorySwitch, UInt64) {
     let bridge = try MemorySwitch()
-    bridge.worker.output.floodLimiter.track(isIdle: false, at: FloodLimiter.periodTicks)
+    bridge.worker.output.floodLimiter.track(
+      frameCount: FloodLimiter.backlogMin, at: FloodLimiter.periodTicks)
     var count: UInt64 = 0
     for _ in 0..<300 where try bridge.pass(frame(from: 1, to: 2), into: port(0)).isEmpty {
       count += 1
@@ -32,11 +33,12 @@ import Testing
   @Test mutating func onlyAWorkerWithoutAnIdleMomentLimitsFloods() {
     let period = FloodLimiter.periodTicks
     var states: [Bool] = []
-    for (isIdle, ticks) in [(true, 1), (false, period), (false, period + 1), (true, period + 2)] {
-      limiter.track(isIdle: isIdle, at: ticks)
+    let steps = [(0, 1), (600, period), (1, period + 1), (0, period + 2), (64, 9 * period)]
+    for (count, ticks) in steps {
+      limiter.track(frameCount: count, at: ticks)
       states.append(limiter.isActive)
     }
-    #expect(states == [false, false, true, false])
+    #expect(states == [false, false, true, false, false])
   }
 
   @Test mutating func aSenderCannotUseTheShareOfOthers() {

@@ -65,7 +65,7 @@ final class WorkerThread: @unchecked Sendable {
       if drawn > 0 {
         box.worker.io.counters.add(ended &- started, to: WorkerCounter.busyTicks.rawValue)
       }
-      box.worker.output.floodLimiter.track(isIdle: drawn == 0, at: ended)
+      box.worker.output.floodLimiter.track(frameCount: drawn, at: ended)
       started = ended
       let action: IdlePolicy.Action = box.policy.step(
         after: drawn, dataFrameCount: box.worker.dataFrameCount, isStream: box.worker.carriesStream)
@@ -77,7 +77,7 @@ final class WorkerThread: @unchecked Sendable {
         sleep(box)
         started = cintrinsics_ticks()
         box.policy.recordWakeup(at: started)
-        box.worker.output.floodLimiter.track(isIdle: true, at: started)
+        box.worker.output.floodLimiter.track(frameCount: 0, at: started)
       }
     }
     box.worker.reader.goOffline()

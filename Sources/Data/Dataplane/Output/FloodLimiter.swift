@@ -12,6 +12,8 @@
 struct FloodLimiter {
   /// About 6 ms. A worker that has not been idle for a whole period is overloaded.
   static var periodTicks: UInt64 { 1 << 24 }
+  /// A worker that has handled fewer frames since it was idle has only been off its core.
+  static var backlogMin: Int { 512 }
 
   private static var framesPerCopy: UInt32 { 4 }
   private static var senderDebtMax: UInt32 { 256 &* framesPerCopy }
@@ -25,15 +27,17 @@ struct FloodLimiter {
 
   private(set) var isActive: Bool = false
   private var periodStart: UInt64 = 0
+  private var backlog: Int = 0
   /// In frames, by hash: senders in the first half, and origins in the second.
   private var debts = [256 of UInt32](repeating: 0)
 
   /// Call after each iteration.
   @inline(__always)
-  mutating func track(isIdle: Bool, at ticks: UInt64) {
-    if isIdle {
-      (isActive, periodStart) = (false, ticks)
-    } else if ticks &- periodStart >= Self.periodTicks {
+  mutating func track(frameCount: Int, at ticks: UInt64) {
+    backlog &+= frameCount
+    if frameCount == 0 {
+      (isActive, periodStart, backlog) = (false, ticks, 0)
+    } else if ticks &- periodStart >= Self.periodTicks, backlog >= Self.backlogMin {
       (isActive, periodStart, debts) = (true, ticks, .init(repeating: 0))
     }
   }
