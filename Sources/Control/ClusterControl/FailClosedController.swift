@@ -54,7 +54,7 @@ package final class FailClosedController: Component {
     var lost: Set<FilterDirection> = []
     /// The directions that policies restricted again while rules were lost.
     var ruled: Set<FilterDirection> = []
-    /// The directions that the container's labels restrict, and no known policy.
+    /// The directions that `weft.allow` or `weft.egress` restricts, and to which no policy applies.
     var labelOnly: Set<FilterDirection> = []
     /// Whether obsolete markers may remain.
     var hasSurplus: Bool = false

@@ -23,7 +23,8 @@ package struct Roster: Sendable {
   /// Whether a replaced root has signed a second successor, which this roster does not follow.
   package private(set) var hasSeenFork: Bool = false
   private var current = RecordSet()
-  /// The removals of former sets, in case the new root keeps them valid.
+  /// Removals and successions that an earlier root key signed. `merge` tries these again, because
+  /// the current root may declare that key's removals valid.
   private var formerRemovals: [SignedRecord] = []
   private var proofs: [HostIdentity: Proof] = [:]
   private var membersByName: [PeerName: [HostIdentity]] = [:]
@@ -44,7 +45,7 @@ package struct Roster: Sendable {
     var removed: Set<HostIdentity> = []
     var certifiedNames: Set<PeerName> = []
     var removedNames: Set<PeerName> = []
-    /// The hosts that only late removals have removed.
+    /// The hosts that a former root key has removed, and the current root has not.
     var lateRemovals: [HostIdentity: [SignedRecord.ID]] = [:]
     /// The other successors of roots whose removals are valid.
     var forks: Set<PublicKey> = []

@@ -24,7 +24,8 @@ package struct DNSRedirect: Equatable, Sendable {
   let resolver: SocketAddress
   /// An overlay address of the container. If nil, queries are blocked rather than redirected.
   var source: IPv4Address?
-  /// If false, a route must give the queries to `dockerServer` their `source`.
+  /// Whether rules set the source address of queries to 127.0.0.11. If false, the caller must add a
+  /// route with `source` as its preferred source.
   var rewritesPackets: Bool = true
 
   package init(_ scope: Scope, to resolver: SocketAddress, from source: IPv4Address?) {

@@ -4,7 +4,8 @@ import TOML
 
 /// What Weft makes of the key of a container's label (docs/reference/labels.md, "Invalid labels").
 ///
-/// A change of this rule can close running containers, or open them.
+/// Keep the classification stable: weftd reads the labels of running containers again at each
+/// start, so a change would block or unblock their traffic in an upgrade.
 enum LabelKeyKind: Equatable {
   case known(NetworkLabels.Key)
   /// A misspelling of a known key, or a key that seems to restrict. The container is closed.
