@@ -121,17 +121,19 @@ let noAccessChecks: [SwiftSetting] = [
   .unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release))
 ]
 
-/// Modules by subdirectory of `Sources`. Unlisted modules are in `Control`.
+/// The modules in each folder of `Sources`.
 let folders: [String: [String]] = [
-  "Programs": [
-    "Laboratory", "Node", "Workloads", "pktbench", "weft", "weft-cni", "weft-kube", "weftd",
-  ],
+  "Programs": ["Node", "weft", "weft-cni", "weft-kube", "weftd"],
   "Data": ["Dataplane", "XDP"],
   "Shared": ["Forwarding", "Inet", "Sealing", "Tables", "Telemetry", "Watching", "Wire"],
 ]
 
+/// The modules of `pktbench`, which are not part of the product.
+let benchmarkModules: Set<String> = ["Laboratory", "Workloads", "pktbench"]
+
 func path(of module: String) -> String {
-  "Sources/\(folders.first { $0.value.contains(module) }?.key ?? "Control")/\(module)"
+  if benchmarkModules.contains(module) { return "Benchmarks/Sources/\(module)" }
+  return "Sources/\(folders.first { $0.value.contains(module) }?.key ?? "Control")/\(module)"
 }
 
 /// A C target that links the given system libraries.
@@ -357,7 +359,7 @@ let upperLayers: [Target] = [
   // Layer 6: programs.
   .target(
     name: "CLaboratory", dependencies: ["CDPDK", "CPrograms", "CXDP"],
-    path: "Sources/C/CLaboratory", linkerSettings: [.linkedLibrary("sodium")]),
+    path: "Benchmarks/Sources/CLaboratory", linkerSettings: [.linkedLibrary("sodium")]),
   program(
     "weftd", ["CCommit", "Config", "HostNetwork", "Node", "Reports", "TOML", arguments, logging]),
   program(

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // pktbench's load program with DPDK's drivers at both ports of the switch. pktbench builds it when
-// it is needed, together with Sources/C/CLaboratory/load*.c, so that Weft builds without DPDK.
+// it is needed, together with Sources/CLaboratory/load*.c, so that Weft builds without DPDK.
 //
 //     dpdk-load EAL-ARGUMENTS      with two --vdev: where frames enter the switch, and leave it
 
-#include "../Sources/C/CLaboratory/load.h"
+#include "Sources/CLaboratory/load.h"
 
 #include <rte_eal.h>
 #include <rte_errno.h>

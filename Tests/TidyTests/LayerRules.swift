@@ -59,6 +59,9 @@ enum LayerRules {
       return "imports go downwards: \(module) is layer \(place.layer), \(other) is "
         + "\(otherPlace.layer); hand the value in from above"
     }
+    if partsOfPktbench.contains(other), !partsOfPktbench.contains(module) {
+      return "\(other) is a part of pktbench, which the product does without"
+    }
     let sides = [place.side, otherPlace.side]
     if sides.contains(.control) && sides.contains(.data) {
       return "the two planes know each other only through Forwarding; put what both need there"
@@ -82,9 +85,12 @@ enum LayerRules {
     }
   }
 
+  /// The modules in `Benchmarks/Sources` that the rules of the product apply to.
+  static let partsOfPktbench: Set = ["CLaboratory", "Laboratory", "Workloads", "pktbench"]
+
   /// Returns a module's directory under `Sources`, or nil for an unknown module.
   static func directory(of module: String) -> String? {
-    guard let place = places[module] else { return nil }
+    guard let place = places[module], !partsOfPktbench.contains(module) else { return nil }
     switch place.side {
     case .control: return "Control"
     case .data: return "Data"

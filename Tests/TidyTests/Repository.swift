@@ -19,8 +19,12 @@ struct RepositoryFile: Sendable {
   /// The directory components of `path`.
   var folders: [String] { path.split(separator: "/").dropLast().map(String.init) }
 
-  /// Nil outside `Sources`.
-  var module: String? { folders.first == "Sources" && folders.count > 2 ? folders[2] : nil }
+  /// Nil unless the file is a source of the product or of `pktbench`.
+  var module: String? {
+    guard folders.count > 2 else { return nil }
+    if folders.first == "Sources" { return folders[2] }
+    return folders.first == "Benchmarks" && LayerRules.places[folders[2]] != nil ? folders[2] : nil
+  }
 
   var isTest: Bool { folders.first == "Tests" }
 

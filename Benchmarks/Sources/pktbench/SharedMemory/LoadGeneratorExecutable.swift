@@ -49,7 +49,7 @@ struct LoadGeneratorExecutable: Sendable {
     let (netns, flags): (LabNamespace, String) = (try LabNamespace("compiler"), try compilerFlags())
     let root: String = try repository()
     let shared: [String] = ["load", "load_distance", "load_frames", "load_memif"].map {
-      "\(root)/Sources/C/CLaboratory/\($0).c"
+      "\(root)/Benchmarks/Sources/CLaboratory/\($0).c"
     }
     let program: String = try run.makeDirectory() + "/dpdk-load"
     run.report("building \(source)")
