@@ -121,10 +121,20 @@ let noAccessChecks: [SwiftSetting] = [
   .unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release))
 ]
 
-/// The modules in each folder of `Sources`.
+/// The subfolders of each folder of `Sources`, without the C shims.
 let folders: [String: [String]] = [
-  "Programs": ["Node", "weft", "weft-cni", "weft-kube", "weftd"],
+  "Control/API": ["APICore", "ControlAPI", "ControlClient", "ReportText", "Reports"],
+  "Control/ContainerRuntimes": ["DockerPlugin", "DockerProxy"],
+  "Control/DNS": ["DNS", "NameServer"],
+  "Control/Forwarding": ["FastPath", "Routing"],
+  "Control/Host": ["HostControl", "HostNetwork", "Nftables", "Tuning"],
+  "Control/IPAM": ["IPAM"],
+  "Control/Mesh": ["Gob", "Membership", "Mesh", "MeshControl", "Transport"],
+  "Control/Observe": ["Flows", "LivePage", "Observing", "Queries"],
+  "Control/Policy": ["ClusterControl", "Policy", "PolicyRules"],
+  "Control/Runtime": ["Config", "ControlEvents", "ControlPlane", "ControlTypes", "Store", "TOML"],
   "Data": ["Dataplane", "XDP"],
+  "Programs": ["Node", "weft", "weft-cni", "weft-kube", "weftd"],
   "Shared": ["Forwarding", "Inet", "Sealing", "Tables", "Telemetry", "Watching", "Wire"],
 ]
 
@@ -133,7 +143,10 @@ let benchmarkModules: Set<String> = ["Laboratory", "Workloads", "pktbench"]
 
 func path(of module: String) -> String {
   if benchmarkModules.contains(module) { return "Benchmarks/Sources/\(module)" }
-  return "Sources/\(folders.first { $0.value.contains(module) }?.key ?? "Control")/\(module)"
+  guard let folder = folders.first(where: { $0.value.contains(module) })?.key else {
+    fatalError("add \(module) to `folders`")
+  }
+  return "Sources/\(folder)/\(module)"
 }
 
 /// A C target that links the given system libraries.

@@ -34,7 +34,7 @@ import Testing
       }
 
       """
-    let file = RepositoryFile("Sources/Control/ControlPlane/Names.swift", text)
+    let file = RepositoryFile("Sources/Control/Runtime/ControlPlane/Names.swift", text)
     #expect(ComponentRules.parts(in: file) == ["Names"])
     #expect(ComponentRules.types(in: file).map { $0.properties.map(\.name) } == [["a", "b", "c"]])
     let findings = ComponentRules.findings(file, allParts: ["Names", "Tables"])

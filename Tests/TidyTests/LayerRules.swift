@@ -99,9 +99,11 @@ enum LayerRules {
   }
 
   static let modulesLieWithTheirPlane: Rule = { file in
-    guard file.folders.first == "Sources" else { return [] }
+    guard file.folders.first == "Sources", !file.folders.contains("LivePage") else { return [] }
     guard let module = file.module, let directory = directory(of: module) else {
-      let advice = "put it into Sources/PLANE/MODULE, and the module into LayerRules.places"
+      let advice =
+        "put it into Sources/PLANE/MODULE or Sources/Control/FEATURE/MODULE, and the module into "
+        + "LayerRules.places"
       return [Finding(path: file.path, line: 1, advice: advice)]
     }
     guard file.folders[1] != directory else { return [] }

@@ -11,7 +11,7 @@ import Testing
     ("ControlPlane", "HostNetwork", true), ("ControlAPI", "Dataplane", false),
     ("Node", "Dataplane", true), ("Node", "ControlPlane", true), ("weftd", "Node", true),
     ("ControlPlane", "ControlAPI", false), ("ControlPlane", "Reports", true),
-    ("Wire", "Glibc", true), ("XDP", "CXDP", true),
+    ("Node", "Laboratory", false), ("Wire", "Glibc", true), ("XDP", "CXDP", true),
   ])
   func importsAreJudgedByLayerAndSide(_ module: String, _ other: String, _ isAllowed: Bool) {
     let file = RepositoryFile("Sources/Any/\(module)/A.swift", "\npackage import \(other)\n")
@@ -21,9 +21,10 @@ import Testing
   }
 
   @Test(arguments: [
-    ("C/CXDP", true), ("Shared/Wire", true), ("Data/XDP", true), ("Control/Mesh", true),
+    ("C/CXDP", true), ("Shared/Wire", true), ("Data/XDP", true), ("Control/Mesh/Gob", true),
     ("Programs/Node", true), ("Programs/weft", true), ("Shared/CXDP", false),
-    ("Data/Routing", false), ("Control/Node", false), ("Wire", false), ("Data/Gadget", false),
+    ("Data/Routing", false), ("Control/API/Node", false), ("Wire", false), ("Data/Gadget", false),
+    ("Control/Mesh", false), ("Programs/pktbench", false),
   ])
   func modulesInTheWrongFolderAreFound(_ directory: String, _ isRight: Bool) {
     let file = RepositoryFile("Sources/\(directory)/A.swift", "")

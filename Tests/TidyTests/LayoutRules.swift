@@ -13,9 +13,9 @@ enum LayoutRules {
 
   /// Reports modules whose main file lacks an introductory comment.
   static func modulesWithoutOpening(_ files: [RepositoryFile]) -> [Finding] {
-    let folders = Set(files.filter { $0.module != nil }.map { $0.folders.prefix(3) })
-    return folders.sorted { $0[2] < $1[2] }.compactMap { directory in
-      let (path, module) = (directory.joined(separator: "/") + "/", directory[2])
+    let folders = Set(files.compactMap(\.moduleFolder))
+      .map { (path: $0.joined(separator: "/") + "/", module: $0[$0.count - 1]) }
+    return folders.sorted { $0.module < $1.module }.compactMap { path, module in
       let names = ["\(path)\(module).swift", "\(path)include/\(module).h", "\(path)main.swift"]
       let opening = files.first { file in
         names.contains { $0.lowercased() == file.path.lowercased() }

@@ -19,13 +19,15 @@ struct RepositoryFile: Sendable {
   /// The directory components of `path`.
   var folders: [String] { path.split(separator: "/").dropLast().map(String.init) }
 
-  /// Nil unless the file is a source of the product or of `pktbench`.
-  var module: String? {
-    guard folders.count > 2 else { return nil }
-    if folders.first == "Sources" { return folders[2] }
-    return folders.first == "Benchmarks" && LayerRules.places[folders[2]] != nil ? folders[2] : nil
+  /// The subfolder of a plane, of a control plane feature, or of `Benchmarks/Sources`.
+  var moduleFolder: [String]? {
+    let depth: Int = folders.starts(with: ["Sources", "Control"]) ? 4 : 3
+    guard folders.count >= depth, folders[depth - 1] != "LivePage" else { return nil }
+    let isOfPktbench: Bool = folders[0] == "Benchmarks" && LayerRules.places[folders[2]] != nil
+    return folders[0] == "Sources" || isOfPktbench ? Array(folders.prefix(depth)) : nil
   }
-
+  /// Nil unless the file is a source of the product or of `pktbench`.
+  var module: String? { moduleFolder?.last }
   var isTest: Bool { folders.first == "Tests" }
 
   var isSwift: Bool { suffix == "swift" }

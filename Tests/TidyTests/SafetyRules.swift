@@ -10,7 +10,7 @@ enum SafetyRules {
 
   /// The only exception: a serial executor requires `unsafe`
   /// (docs/internals/decisions/003-where-unsafe-code-is.md).
-  static let executorFile = "Sources/Control/ControlPlane/SerialQueueExecutor+Unsafe.swift"
+  static let executorFile = "Sources/Control/Runtime/ControlPlane/SerialQueueExecutor+Unsafe.swift"
 
   static func mayBeUnsafe(_ file: RepositoryFile) -> Bool {
     guard let module = file.module else { return true }
