@@ -123,7 +123,7 @@ let noAccessChecks: [SwiftSetting] = [
 
 /// The subfolders of each folder of `Sources`, without the C shims.
 let folders: [String: [String]] = [
-  "Control/API": ["APICore", "ControlAPI", "ControlClient", "ReportText", "Reports"],
+  "Control/API": ["APIClient", "APICore", "APIServer", "ReportText", "Reports"],
   "Control/ContainerRuntimes": ["DockerPlugin", "DockerProxy"],
   "Control/DNS": ["DNS", "NameServer"],
   "Control/Forwarding": ["FastPath", "Routing"],
@@ -132,7 +132,7 @@ let folders: [String: [String]] = [
   "Control/Mesh": ["Gob", "Membership", "Mesh", "MeshControl", "Transport"],
   "Control/Observe": ["Flows", "LivePage", "Observing", "Queries"],
   "Control/Policy": ["ClusterControl", "Policy", "PolicyRules"],
-  "Control/Runtime": ["Config", "ControlEvents", "ControlPlane", "ControlTypes", "Store", "TOML"],
+  "Control/Runtime": ["Components", "Config", "ControlPlane", "Store", "TOML"],
   "Data": ["Dataplane", "XDP"],
   "Programs": ["Node", "weft", "weft-cni", "weft-kube", "weftd"],
   "Shared": ["Forwarding", "Inet", "Sealing", "Tables", "Telemetry", "Watching", "Wire"],
@@ -237,7 +237,7 @@ let lowerLayers: [Target] = [
   module("Wire", ["Inet"], settings: quick),
   module("Tables", ["CIntrinsics", "CLinux"], settings: quick),
   module("Telemetry", ["CIntrinsics"], settings: quick),
-  module("Forwarding", ["CIntrinsics", "Inet", "Tables", "Telemetry", "Wire"], settings: quick),
+  module("Forwarding", ["CIntrinsics", "Inet", "Tables", "Wire"], settings: quick),
   module("Watching", ["CWatch", "Forwarding", "Inet", "Tables"], settings: quick),
 
   // Keys and encryption, for both planes.
@@ -251,7 +251,7 @@ let lowerLayers: [Target] = [
   module("Membership", ["Inet", "Sealing"], settings: quick),
   module("Mesh", ["Gob", "Inet", "Sealing", "Wire"], settings: quick),
   module(
-    "XDP", ["CIntrinsics", "CLinux", "CPrograms", "CXDP", "Forwarding", "Inet", "Tables"],
+    "XDP", ["CIntrinsics", "CPrograms", "CXDP", "Forwarding", "Inet", "Tables"],
     settings: []),
 
   // Layer 3: routing and the data plane.
@@ -271,7 +271,7 @@ let upperLayers: [Target] = [
   // Layer 4: the control plane and the host's network.
   module(
     "HostNetwork",
-    ["APICore", "CFanotify", "CLinux", "CMnl", "Forwarding", "Inet", "Nftables", "Wire", logging]),
+    ["APICore", "CFanotify", "CLinux", "CMnl", "Forwarding", "Inet", "Nftables", "Wire"]),
   module("Transport", ["CLinux", "Inet", "Mesh", "Wire", nioCore, nioPosix, logging]),
   module("NameServer", ["CLinux", "DNS", "Inet", nioCore, nioPosix], settings: quick),
   module("APICore", ["Inet"]),
@@ -286,81 +286,71 @@ let upperLayers: [Target] = [
   module("Tuning", ["HostNetwork", "Reports"]),
   module("Store", ["CSQLite", "Inet"], settings: quick),
   module(
-    "ControlTypes",
+    "Components",
     [
-      "Config", "DNS", "Forwarding", "HostNetwork", "IPAM", "Inet", "Membership", "Mesh", "Reports",
-      "Routing",
-      "Sealing", "Store", "Watching",
-    ]),
-  module(
-    "ControlEvents",
-    [
-      "Config", "ControlTypes", "DNS", "Forwarding", "HostNetwork", "Inet", "Mesh", "Policy",
-      "Reports", "Routing", "Store", "Transport", logging,
+      "Config", "DNS", "Forwarding", "HostNetwork", "IPAM", "Inet", "Membership", "Mesh", "Policy",
+      "Reports", "Routing", "Sealing", "Store", "Transport", "Watching", logging,
     ]),
   module(
     "HostControl",
     [
-      "Config", "ControlEvents", "ControlTypes", "Forwarding", "HostNetwork", "IPAM", "Inet",
-      "Mesh", "Reports", "Routing", "Store", "Wire", logging,
+      "Components", "Config", "Forwarding", "HostNetwork", "IPAM", "Inet", "Mesh", "Reports",
+      "Routing", "Store", "Wire", logging,
     ]),
   module(
     "MeshControl",
     [
-      "Config", "ControlEvents", "ControlTypes", "DNS", "Forwarding", "HostNetwork", "IPAM", "Inet",
-      "Membership",
+      "Components", "Config", "DNS", "Forwarding", "HostNetwork", "IPAM", "Inet", "Membership",
       "Mesh", "NameServer", "Reports", "Routing", "Sealing", "Store", "Transport", "Wire", logging,
     ]),
   module(
     "ClusterControl",
     [
-      "Config", "ControlEvents", "ControlTypes", "DNS", "Forwarding", "HostNetwork", "Inet", "Mesh",
-      "Policy", "PolicyRules", "Reports", "Routing", "Store", "Transport", logging,
+      "Components", "Config", "DNS", "Forwarding", "HostNetwork", "Inet", "Mesh", "Policy",
+      "PolicyRules", "Reports", "Routing", "Store", "Transport", logging,
     ]),
   module(
     "ControlPlane",
     [
-      "ClusterControl", "Config", "ControlEvents", "ControlTypes", "DNS", "Forwarding",
-      "HostControl", "HostNetwork", "IPAM", "Inet", "Membership", "Mesh", "MeshControl",
-      "NameServer", "Policy",
-      "Reports", "Routing", "Store", "Transport", "Watching", "Wire", logging,
+      "ClusterControl", "Components", "Config", "DNS", "Forwarding", "HostControl", "HostNetwork",
+      "IPAM", "Inet", "Membership", "Mesh", "MeshControl", "NameServer", "Policy", "Reports",
+      "Routing", "Store", "Transport", "Watching", "Wire", logging,
     ]),
 
   // Layer 5: both ends of the API, and composition.
   module(
     "FastPath",
     [
-      "CPrograms", "CXDP", "ControlTypes", "Forwarding", "HostNetwork", "Inet", "Reports",
-      "Routing", "Sealing", "Tables", "Watching", "Wire",
+      "CPrograms", "CXDP", "Components", "Forwarding", "HostNetwork", "Inet", "Reports", "Routing",
+      "Sealing", "Tables", "Watching", "Wire",
     ]),
   module(
     "Observing",
     [
-      "CPage", "Config", "ControlPlane", "Flows", "Forwarding", "Inet", "Mesh", "Policy", "Reports",
-      "Tables", "Watching", logging,
+      "APICore", "CPage", "Components", "Config", "ControlPlane", "Flows", "Forwarding", "Inet",
+      "Mesh", "Policy", "Reports", "Tables", "Watching", logging,
     ]),
-  module("ControlClient", ["APICore"]),
+  module("APIClient", ["APICore"]),
   module(
-    "ControlAPI",
+    "APIServer",
     [
-      "ControlClient", "ControlPlane", "Flows", "HostNetwork", "IPAM", "Inet", "Mesh", "Policy",
-      "Queries", "ReportText", "Reports", logging, nioCore, nioHTTP1, nioPosix,
+      "APIClient", "Components", "ControlPlane", "Flows", "HostNetwork", "IPAM", "Inet", "Mesh",
+      "Policy", "Queries", "ReportText", "Reports", nioCore, nioPosix, nioHTTP1, logging,
     ]),
-  module("DockerProxy", ["CLinux", "ControlClient", "Inet", "Policy", "Reports"], settings: quick),
+  module("DockerProxy", ["CLinux", "APIClient", "Inet", "Policy", "Reports"], settings: quick),
   module(
     "DockerPlugin",
     [
-      "ControlAPI", "ControlClient", "ControlPlane", "DockerProxy", "HostNetwork", "Inet", "Policy",
-      "Reports", logging,
+      "APIClient", "APIServer", "Components", "ControlPlane", "DockerProxy", "HostNetwork", "Inet",
+      "Policy", "Reports", logging,
     ]),
   module(
     "Node",
     [
-      "CLinux", "Config", "ControlAPI", "ControlPlane", "DNS", "Dataplane", "DockerPlugin",
-      "FastPath", "Flows", "Forwarding", "HostNetwork", "Observing", "Policy", "IPAM", "Inet",
-      "Membership", "MeshControl", "Queries",
-      "Mesh", "Reports", "Routing", "Sealing", "Store", "TOML", "Telemetry", "Transport", "Tuning",
-      "XDP", logging,
+      "APIServer", "Components", "Config", "ControlPlane", "Dataplane", "DockerPlugin", "FastPath",
+      "Flows", "Forwarding", "HostNetwork", "IPAM", "Inet", "Membership", "Mesh", "MeshControl",
+      "Observing", "Policy", "Queries", "Reports", "Routing", "Sealing", "Store", "TOML",
+      "Transport", "Tuning", "XDP", logging,
     ]),
   module(
     "Workloads",
@@ -378,17 +368,17 @@ let upperLayers: [Target] = [
   program(
     "weft",
     [
-      "CLinux", "ControlClient", "DockerProxy", "Flows", "Inet", "Policy", "Queries", "ReportText",
+      "CLinux", "APIClient", "DockerProxy", "Flows", "Inet", "Policy", "Queries", "ReportText",
       "Reports", "TOML", arguments,
     ]),
-  program("weft-cni", ["ControlClient", "Inet", "Reports"], linking: standalone),
-  program("weft-kube", ["CCurl", "ControlClient", "Inet", "Policy", "Reports"]),
+  program("weft-cni", ["APIClient", "Inet", "Reports"], linking: standalone),
+  program("weft-kube", ["CCurl", "APIClient", "Inet", "Policy", "Reports"]),
   program(
     "pktbench",
     [
-      "CLaboratory", "CLinux", "CSQLite", "CXDP", "ControlClient", "Dataplane", "Forwarding",
+      "APIClient", "CLaboratory", "CLinux", "CSQLite", "CXDP", "Dataplane", "Forwarding",
       "HostNetwork", "Inet", "Laboratory", "Reports", "Routing", "Sealing", "TOML", "Tables",
-      "Telemetry", "Tuning", "Wire", "Workloads", "XDP", arguments,
+      "Tuning", "Wire", "Workloads", "XDP", arguments,
     ]),
 ]
 
@@ -407,14 +397,14 @@ let testSupport: [Target] = [
     name: "DataplaneTestSupport",
     dependencies: [
       "CLinux", "Dataplane", "Forwarding", "Inet", "Routing", "Sealing", "Tables", "Telemetry",
-      "TestSupport", "Watching", "XDP",
+      "TestSupport", "Watching",
     ],
     path: "Tests/DataplaneTestSupport", swiftSettings: common + quick),
 ]
 
 let lowerTests: [Target] = [
   tests("InetTests", ["Inet"]),
-  tests("WireTests", ["CaptureSupport", "Inet", "Wire"], settings: quick),
+  tests("WireTests", ["Inet", "Wire"], settings: quick),
   tests("TablesTests", ["Tables"]),
   tests("TelemetryTests", ["Telemetry"]),
   tests("SealingTests", ["CCiphers", "CSodium", "CaptureSupport", "Inet", "Sealing"]),
@@ -430,7 +420,7 @@ let lowerTests: [Target] = [
     "XDPTests",
     [
       "CPrograms", "CXDP", "Dataplane", "DataplaneTestSupport", "Forwarding", "Inet", "Laboratory",
-      "Wire", "XDP",
+      "Tables", "Telemetry", "XDP",
     ]),
   tests("RoutingTests", ["Forwarding", "Inet", "Routing", "Tables", "Wire"]),
   tests(
@@ -448,67 +438,65 @@ let upperTests: [Target] = [
   .target(
     name: "ControlPlaneTestSupport",
     dependencies: [
-      "Config", "ControlTypes", "Forwarding", "HostNetwork", "Inet", "Reports", "Sealing",
-      "Watching",
+      "Components", "Config", "Forwarding", "HostNetwork", "Inet", "Reports", "Sealing", "Watching",
     ],
     path: "Tests/ControlPlaneTestSupport", swiftSettings: common + unoptimised),
   tests(
     "SimulationTests",
     [
-      "CLinux", "ClusterControl", "Config", "ControlEvents", "ControlPlane",
-      "ControlPlaneTestSupport", "ControlTypes", "DNS", "Dataplane", "DataplaneTestSupport",
-      "Forwarding", "HostControl", "HostNetwork", "IPAM", "Inet", "Mesh", "MeshControl",
-      "MeshTestSupport", "Policy", "Reports", "Routing", "Sealing", "Store", "Tables", "Telemetry",
-      "Transport", logging,
+      "CLinux", "ClusterControl", "Components", "Config", "ControlPlane", "ControlPlaneTestSupport",
+      "DNS", "Dataplane", "DataplaneTestSupport", "Forwarding", "HostControl", "HostNetwork",
+      "IPAM", "Inet", "Mesh", "MeshControl", "MeshTestSupport", "Policy", "Reports", "Routing",
+      "Sealing", "Store", "Tables", "Telemetry", "Transport", logging,
     ], settings: quick),
   tests(
     "TransportTests",
     ["HostNetwork", "Inet", "Laboratory", "Mesh", "Transport", "Wire", logging, nioCore, nioPosix]),
-  tests("NameServerTests", ["CLinux", "DNS", "Inet", "Laboratory", "NameServer"]),
+  tests("NameServerTests", ["DNS", "Inet", "Laboratory", "NameServer"]),
   tests(
     "HostNetworkTests",
-    ["CLinux", "Forwarding", "HostNetwork", "Inet", "Laboratory", "Nftables", "Reports"]),
+    ["APICore", "CLinux", "Forwarding", "HostNetwork", "Inet", "Laboratory", "Nftables"]),
   tests(
     "ControlPlaneTests",
     [
-      "ClusterControl", "Config", "ControlEvents", "ControlPlane", "ControlPlaneTestSupport",
-      "ControlTypes", "DNS", "Forwarding", "HostControl", "HostNetwork", "IPAM", "Inet",
-      "Laboratory", "Membership", "Mesh", "MeshControl", "Policy", "ReportText", "Reports",
-      "Routing", "Sealing", "Store", "Transport", logging,
+      "ClusterControl", "Components", "Config", "ControlPlane", "ControlPlaneTestSupport", "DNS",
+      "Forwarding", "HostControl", "HostNetwork", "IPAM", "Inet", "Laboratory", "Membership",
+      "Mesh", "MeshControl", "Policy", "PolicyRules", "ReportText", "Reports", "Routing", "Sealing",
+      "Store", "Transport", logging,
     ]),
   tests("StoreTests", ["Inet", "Store"], resources: [.copy("Fixtures")]),
   tests(
     "PolicyTests",
     [
-      "Dataplane", "DataplaneTestSupport", "Forwarding", "Inet", "Policy", "PolicyRules", "Reports",
+      "APICore", "DataplaneTestSupport", "Forwarding", "Inet", "Policy", "PolicyRules", "Reports",
       "Routing",
     ]),
   tests(
     "FastPathTests",
     [
-      "CLinux", "CPrograms", "CXDP", "ClusterControl", "Config", "ControlEvents",
-      "ControlPlane", "ControlPlaneTestSupport", "ControlTypes", "Dataplane",
-      "DataplaneTestSupport", "FastPath", "Forwarding", "HostControl", "HostNetwork", "Inet",
-      "Laboratory", "Mesh", "MeshControl", "Reports", "Routing", "Watching", "Wire", logging,
+      "CLinux", "CPrograms", "CXDP", "ClusterControl", "Components", "Config", "ControlPlane",
+      "ControlPlaneTestSupport", "DataplaneTestSupport", "FastPath", "Forwarding", "HostControl",
+      "HostNetwork", "Inet", "Laboratory", "Mesh", "MeshControl", "Reports", "Routing", "Watching",
+      "Wire", logging,
     ]),
   tests(
     "ObservingTests",
     ["Flows", "Inet", "Observing", "Policy", "PolicyRules", "Reports", "Routing"]),
   tests("QueriesTests", ["Flows", "Inet", "Queries", "Reports"]),
-  tests("KubeTests", ["ControlClient", "Inet", "Policy", "Reports", "weft-kube"]),
+  tests("KubeTests", ["APIClient", "Inet", "Policy", "Reports", "weft-kube"]),
   tests("DockerProxyTests", ["DockerProxy", "Inet", "Reports"]),
-  tests("ControlClientTests", ["ControlClient", "Reports"]),
+  tests("APIClientTests", ["APIClient", "Reports"]),
   tests(
-    "ControlAPITests",
+    "APITests",
     [
-      "Config", "ControlAPI", "ControlClient", "ControlPlane", "Flows", "Forwarding", "Inet",
-      "Mesh", "Node", "ReportText", "Reports", "Sealing", "weft", logging, nioCore,
+      "APIClient", "APIServer", "Components", "Config", "ControlPlane", "Flows", "Forwarding",
+      "Inet", "Mesh", "Node", "ReportText", "Reports", "Sealing", "weft", nioCore, logging,
     ]),
   tests(
     "NodeTests",
     [
-      "Config", "ControlPlane", "Forwarding", "HostNetwork", "Inet", "Nftables", "Node", "Reports",
-      "Sealing", "TOML", "Tuning", logging,
+      "Components", "Config", "ControlPlane", "Forwarding", "HostNetwork", "Inet", "Nftables",
+      "Node", "Reports", "Sealing", "TOML", "Tuning", logging,
     ]),
   tests(
     "PktbenchTests",
@@ -521,7 +509,7 @@ let upperTests: [Target] = [
     swiftSettings: common + unoptimised + [.unsafeFlags(smallIndex)]),
   houseRules,
   tests(
-    "IntegrationTests", ["ControlAPI", "Inet", "Laboratory", "Mesh", "Sealing"],
+    "IntegrationTests", ["Inet", "Laboratory", "Mesh", "Sealing"],
     resources: [.copy("esp_peer.py"), .copy("vlan_host.py"), .copy("vhost_guest.py")]),
 ]
 
@@ -529,10 +517,9 @@ let upperTests: [Target] = [
 let fuzzTargets = Target.target(
   name: "FuzzTargets",
   dependencies: [
-    "CLinux", "ClusterControl", "Config", "ControlTypes", "DNS", "Dataplane",
-    "DataplaneTestSupport", "Forwarding", "Gob", "HostNetwork", "Inet", "Membership", "Mesh",
-    "Policy", "Queries", "Reports", "Routing", "Sealing", "TOML", "TestSupport", "Transport",
-    "Wire", nioCore,
+    "CLinux", "ClusterControl", "Config", "DNS", "Dataplane", "DataplaneTestSupport", "Forwarding",
+    "Gob", "HostNetwork", "Inet", "Membership", "Mesh", "Policy", "Queries", "Reports", "Routing",
+    "Sealing", "TOML", "TestSupport", "Transport", "Wire", nioCore,
   ],
   path: "Tests/Fuzz/FuzzTargets", swiftSettings: common)
 

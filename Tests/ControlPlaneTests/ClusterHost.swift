@@ -13,9 +13,8 @@ import Store
 import TestSupport
 
 @testable import ClusterControl
-@testable import ControlEvents
+@testable import Components
 @testable import ControlPlane
-@testable import ControlTypes
 @testable import MeshControl
 
 /// One host's cluster components, with their recorded output.

@@ -12,9 +12,8 @@ import TestSupport
 import Testing
 
 @testable import ClusterControl
-@testable import ControlEvents
+@testable import Components
 @testable import ControlPlane
-@testable import ControlTypes
 @testable import MeshControl
 
 /// Tests replication of policies, labels and services. Record bodies use the version 1 format.

@@ -6,8 +6,8 @@ import Inet
 import Reports
 import Testing
 
+@testable import Components
 @testable import ControlPlane
-@testable import ControlTypes
 
 @Suite struct ConfiguredPortReconcilerTests {
   private let index = PortIndex(2)

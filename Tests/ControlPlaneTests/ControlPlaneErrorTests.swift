@@ -3,8 +3,8 @@
 import Forwarding
 import Testing
 
+@testable import Components
 @testable import ControlPlane
-@testable import ControlTypes
 
 @Suite struct ControlPlaneErrorSuite {
   @Test(arguments: [

@@ -10,9 +10,8 @@ import Routing
 import Synchronization
 import Testing
 
-@testable import ControlEvents
+@testable import Components
 @testable import ControlPlane
-@testable import ControlTypes
 
 /// Tests which ports fault injection applies to, and how it is logged.
 @Suite struct ControlPlaneFaultTests {

@@ -8,8 +8,7 @@ import Reports
 import TestSupport
 import Testing
 
-@testable import ControlEvents
-@testable import ControlTypes
+@testable import Components
 @testable import MeshControl
 
 @Suite struct DNSClientProfileBuilderTests {

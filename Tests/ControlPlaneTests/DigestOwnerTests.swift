@@ -2,13 +2,13 @@
 
 import DNS
 import Inet
-@testable import Mesh
 import TestSupport
 import Testing
 
 @testable import ClusterControl
+@testable import Components
 @testable import ControlPlane
-@testable import ControlTypes
+@testable import Mesh
 @testable import MeshControl
 
 /// Tests the gossip digests of cluster state and DNS records, and what is sent on a mismatch.

@@ -7,8 +7,8 @@ import Store
 import Synchronization
 import Testing
 
-@testable import ControlEvents
 @testable import ClusterControl
+@testable import Components
 @testable import ControlPlane
 
 /// Tests tombstones, versions and logging of the replicated cluster state.

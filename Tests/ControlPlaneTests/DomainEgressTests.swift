@@ -11,7 +11,7 @@ import TestSupport
 import Testing
 
 @testable import ClusterControl
-@testable import ControlEvents
+@testable import Components
 
 @Suite struct DomainEgressTests {
   private final class Filters: DomainEgressEnforcer {

@@ -9,9 +9,8 @@ import Reports
 import TestSupport
 import Testing
 
-@testable import ControlEvents
+@testable import Components
 @testable import ControlPlane
-@testable import ControlTypes
 @testable import HostControl
 
 /// Tests how a configuration reload changes VTEP endpoints.

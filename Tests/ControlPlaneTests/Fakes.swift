@@ -11,9 +11,8 @@ import Routing
 import Synchronization
 import TestSupport
 
-@testable import ControlEvents
+@testable import Components
 @testable import ControlPlane
-@testable import ControlTypes
 
 /// A manually advanced clock.
 final class FakeClock: Sendable {

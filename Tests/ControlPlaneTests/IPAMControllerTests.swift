@@ -9,9 +9,8 @@ import Reports
 import Store
 import Testing
 
-@testable import ControlEvents
+@testable import Components
 @testable import ControlPlane
-@testable import ControlTypes
 @testable import MeshControl
 
 /// Tests address allocation on a single host.

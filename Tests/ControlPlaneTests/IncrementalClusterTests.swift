@@ -11,8 +11,7 @@ import TestSupport
 import Testing
 
 @testable import ClusterControl
-@testable import ControlEvents
-@testable import ControlTypes
+@testable import Components
 
 /// A change costs what it changes, and has the same result as a fresh start.
 @Suite struct IncrementalClusterTests {

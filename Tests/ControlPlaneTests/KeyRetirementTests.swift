@@ -9,8 +9,7 @@ import TestSupport
 import Testing
 import Transport
 
-@testable import ControlEvents
-@testable import ControlTypes
+@testable import Components
 @testable import Mesh
 @testable import MeshControl
 

@@ -12,10 +12,9 @@ import Store
 import TestSupport
 import Testing
 
-@testable import ControlEvents
 @testable import ClusterControl
+@testable import Components
 @testable import ControlPlane
-@testable import ControlTypes
 
 /// Tests the incremental updates that weft-kube sends after the initial state.
 @Suite struct KubernetesChangeTests {

@@ -14,8 +14,7 @@ import TestSupport
 import Testing
 
 @testable import ClusterControl
-@testable import ControlEvents
-@testable import ControlTypes
+@testable import Components
 
 @Suite struct LabelTests {
   private let a: ClusterHost

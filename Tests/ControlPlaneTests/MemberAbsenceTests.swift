@@ -7,8 +7,7 @@ import Membership
 import TestSupport
 import Testing
 
-@testable import ControlEvents
-@testable import ControlTypes
+@testable import Components
 @testable import MeshControl
 
 @Suite struct MemberAbsenceTests {

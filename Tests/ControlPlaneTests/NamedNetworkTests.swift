@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ControlEvents
-import ControlTypes
+import Components
 import IPAM
 import Inet
 import Logging

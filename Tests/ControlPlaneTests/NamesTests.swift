@@ -10,9 +10,8 @@ import Store
 import TestSupport
 import Testing
 
-@testable import ControlEvents
+@testable import Components
 @testable import ControlPlane
-@testable import ControlTypes
 @testable import MeshControl
 
 /// Tests the DNS records of one host's containers.

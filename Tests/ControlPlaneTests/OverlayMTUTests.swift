@@ -5,9 +5,8 @@ import ControlPlaneTestSupport
 import Reports
 import Testing
 
-@testable import ControlEvents
+@testable import Components
 @testable import ControlPlane
-@testable import ControlTypes
 @testable import HostControl
 
 @Suite struct OverlayMTUTests {

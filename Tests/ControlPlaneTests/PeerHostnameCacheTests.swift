@@ -5,7 +5,7 @@ import Inet
 import Mesh
 import Testing
 
-@testable import ControlEvents
+@testable import Components
 @testable import ControlPlane
 @testable import MeshControl
 

@@ -8,8 +8,8 @@ import Reports
 import Routing
 import Synchronization
 
+@testable import Components
 @testable import ControlPlane
-@testable import ControlTypes
 
 /// A fake engine that records underlay port requests and can be made to fail them.
 final class PortEngine: IdleEngine {

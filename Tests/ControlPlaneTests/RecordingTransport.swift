@@ -9,9 +9,8 @@ import Synchronization
 import TestSupport
 import Transport
 
-@testable import ControlEvents
+@testable import Components
 @testable import ControlPlane
-@testable import ControlTypes
 @testable import MeshControl
 
 /// A fake mesh transport that records dials and delivers nothing.

@@ -11,8 +11,7 @@ import TestSupport
 import Testing
 
 @testable import ClusterControl
-@testable import ControlEvents
-@testable import ControlTypes
+@testable import Components
 
 /// Which replicas get new connections while hosts fail, restart and join.
 @Suite struct ReplicaAvailabilityTests {

@@ -5,9 +5,8 @@ import ControlPlaneTestSupport
 import Mesh
 import Testing
 
-@testable import ControlEvents
+@testable import Components
 @testable import ControlPlane
-@testable import ControlTypes
 @testable import MeshControl
 
 /// Tests which peers are dialled after a reload and after the host gains an address.

@@ -8,8 +8,7 @@ import Routing
 import TestSupport
 import Testing
 
-@testable import ControlEvents
-@testable import ControlTypes
+@testable import Components
 @testable import HostControl
 @testable import HostNetwork
 

@@ -11,8 +11,7 @@ import TestSupport
 import Testing
 
 @testable import ClusterControl
-@testable import ControlEvents
-@testable import ControlTypes
+@testable import Components
 
 @Suite struct ServiceSubnetTests {
   private let host: ClusterHost

@@ -9,8 +9,8 @@ import Routing
 import Synchronization
 import Testing
 
+@testable import Components
 @testable import ControlPlane
-@testable import ControlTypes
 
 @Suite struct StopTests {
   @Test func whatCannotBeTakenDownIsLogged() async throws {

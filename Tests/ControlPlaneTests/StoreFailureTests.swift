@@ -7,9 +7,8 @@ import Routing
 import TestSupport
 import Testing
 
-@testable import ControlEvents
+@testable import Components
 @testable import ControlPlane
-@testable import ControlTypes
 @testable import HostControl
 
 @Suite struct StoreFailureTests {

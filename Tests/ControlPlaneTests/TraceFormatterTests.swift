@@ -6,8 +6,8 @@ import Reports
 import TestSupport
 import Testing
 
+@testable import Components
 @testable import ControlPlane
-@testable import ControlTypes
 
 struct TraceFormatterTests {
   static let names = TraceDisplayNames(

@@ -3,8 +3,8 @@
 import Config
 import Testing
 
+@testable import Components
 @testable import ControlPlane
-@testable import ControlTypes
 @testable import HostControl
 
 @Suite struct UnderlayModeSelectorTests {

@@ -13,9 +13,8 @@ import Routing
 import TestSupport
 import Testing
 
-@testable import ControlEvents
+@testable import Components
 @testable import ControlPlane
-@testable import ControlTypes
 @testable import HostControl
 
 /// Tests `UnderlayController` with real interfaces and a fake engine.

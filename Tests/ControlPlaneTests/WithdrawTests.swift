@@ -3,11 +3,11 @@
 import ControlPlaneTestSupport
 import Forwarding
 import Inet
-import Synchronization
 import Reports
+import Synchronization
 import Testing
 
-@testable import ControlEvents
+@testable import Components
 @testable import ControlPlane
 
 /// Tests removing a port while its container is still sending.

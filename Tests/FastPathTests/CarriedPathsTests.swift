@@ -9,9 +9,8 @@ import Routing
 import TestSupport
 import Testing
 
-@testable import ControlEvents
+@testable import Components
 @testable import ControlPlane
-@testable import ControlTypes
 @testable import FastPath
 
 extension LoadedPrograms {

@@ -8,8 +8,8 @@ import Reports
 import TestSupport
 import Testing
 
+@testable import Components
 @testable import ControlPlane
-@testable import ControlTypes
 @testable import FastPath
 
 extension LoadedPrograms {

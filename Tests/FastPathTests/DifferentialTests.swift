@@ -10,9 +10,8 @@ import Testing
 import Watching
 import Wire
 
-@testable import ControlEvents
+@testable import Components
 @testable import ControlPlane
-@testable import ControlTypes
 @testable import FastPath
 
 extension LoadedPrograms {

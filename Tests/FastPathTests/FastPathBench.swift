@@ -14,11 +14,10 @@ import Synchronization
 import Testing
 import Wire
 
-@testable import ControlEvents
+@testable import Components
 @testable import ControlPlane
-@testable import ControlTypes
-@testable import HostControl
 @testable import FastPath
+@testable import HostControl
 
 /// Parent suite of the tests that load tc programs. They fail without root.
 @Suite(.serialized) enum LoadedPrograms {}

@@ -8,9 +8,8 @@ import Forwarding
 import Inet
 import Testing
 
-@testable import ControlEvents
+@testable import Components
 @testable import ControlPlane
-@testable import ControlTypes
 @testable import FastPath
 
 extension LoadedPrograms {

@@ -7,8 +7,8 @@ import HostNetwork
 import TestSupport
 import Testing
 
+@testable import Components
 @testable import ControlPlane
-@testable import ControlTypes
 @testable import FastPath
 
 extension LoadedPrograms {

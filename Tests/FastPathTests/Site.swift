@@ -7,9 +7,8 @@ import Inet
 import Routing
 import TestSupport
 
-@testable import ControlEvents
+@testable import Components
 @testable import ControlPlane
-@testable import ControlTypes
 
 /// The test topology: four containers, two VXLAN endpoints and three mesh peers.
 enum Site {

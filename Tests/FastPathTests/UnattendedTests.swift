@@ -10,11 +10,10 @@ import TestSupport
 import Testing
 
 @testable import ClusterControl
-@testable import ControlEvents
+@testable import Components
 @testable import ControlPlane
-@testable import ControlTypes
-@testable import MeshControl
 @testable import FastPath
+@testable import MeshControl
 
 extension LoadedPrograms {
   /// Tests the tc programs while no daemon runs. `Tests/Clients/restarts` covers real restarts.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ControlClient
+import APIClient
 import FoundationEssentials
 import Inet
 import Policy
@@ -66,14 +66,14 @@ private final class Stage {
 
 /// A fake weftd that stores the cluster state it receives.
 private final class Daemon: ClusterStateSink {
-  var failure: ControlClientError?
+  var failure: APIClientError?
   var revision: UInt64?
   /// A summary of each accepted request.
   var requests: [String] = []
   var pods: [String: Workload] = [:]
   var services: [String: KubernetesService] = [:]
 
-  func set(_ state: KubernetesState) throws(ControlClientError) {
+  func set(_ state: KubernetesState) throws(APIClientError) {
     if let failure { throw failure }
     requests.append("all \(state.pods.count)")
     revision = state.revision
@@ -81,7 +81,7 @@ private final class Daemon: ClusterStateSink {
     services = Dictionary(uniqueKeysWithValues: state.services.map { ($0.name, $0) })
   }
 
-  func apply(_ sent: KubernetesDelta) throws(ControlClientError) {
+  func apply(_ sent: KubernetesDelta) throws(APIClientError) {
     if let failure { throw failure }
     guard let change = try? JSONCoding.decode(KubernetesDelta.self, from: JSONCoding.compact(sent))
     else { throw .broken(path: "", reason: "no change") }

@@ -1,14 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
-@testable import ControlPlane
-@testable import ControlTypes
-@testable import MeshControl
 import DNS
 import Foundation
 import Inet
-@testable import Mesh
 import TestSupport
 import Testing
+
+@testable import Components
+@testable import ControlPlane
+@testable import Mesh
+@testable import MeshControl
 
 /// DNS record gossip over the real mesh protocol.
 @Suite struct NameWorldTests {

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
-@testable import ControlEvents
-@testable import ControlPlane
-@testable import ControlTypes
-@testable import MeshControl
 import DNS
 import Inet
-@testable import Mesh
 import MeshTestSupport
 import TestSupport
+
+@testable import Components
+@testable import ControlPlane
+@testable import Mesh
+@testable import MeshControl
 
 /// A deterministic, virtual-time simulation of mesh state machines on an unreliable network.
 ///

@@ -33,14 +33,14 @@ enum LayerRules {
       (
         4, .control,
         [
-          "ControlPlane", "ControlTypes", "ControlEvents", "HostControl", "MeshControl",
+          "ControlPlane", "Components", "HostControl", "MeshControl",
           "ClusterControl", "Reports", "Transport", "HostNetwork", "NameServer", "Store", "Policy",
           "PolicyRules", "Flows", "APICore", "ReportText", "Queries",
         ]
       ),
       (
         5, .control,
-        ["ControlAPI", "ControlClient", "DockerPlugin", "DockerProxy", "FastPath", "Observing"]
+        ["APIServer", "APIClient", "DockerPlugin", "DockerProxy", "FastPath", "Observing"]
       ),
       (5, .shared, ["Node", "Laboratory", "Workloads"]),
       (6, .shared, ["weftd", "weft", "weft-cni", "weft-kube", "pktbench"]),
@@ -125,7 +125,7 @@ enum LayerRules {
 
   /// The modules of the short-lived client programs, which must stay small.
   static let partsOfClient: Set = [
-    "APICore", "ControlClient", "DockerProxy", "Flows", "Inet", "Policy", "ReportText", "Reports",
+    "APICore", "APIClient", "DockerProxy", "Flows", "Inet", "Policy", "ReportText", "Reports",
     "Queries", "TOML", "weft", "weft-cni",
   ]
   private static let librariesOfClient: Set = [

@@ -8,9 +8,9 @@ import Testing
     ("Wire", "Forwarding", true), ("Forwarding", "Wire", true), ("Dataplane", "XDP", true),
     ("ControlPlane", "Dataplane", false), ("Dataplane", "ControlPlane", false),
     ("Dataplane", "Routing", false), ("Routing", "XDP", false), ("Inet", "XDP", false),
-    ("ControlPlane", "HostNetwork", true), ("ControlAPI", "Dataplane", false),
+    ("ControlPlane", "HostNetwork", true), ("APIServer", "Dataplane", false),
     ("Node", "Dataplane", true), ("Node", "ControlPlane", true), ("weftd", "Node", true),
-    ("ControlPlane", "ControlAPI", false), ("ControlPlane", "Reports", true),
+    ("ControlPlane", "APIServer", false), ("ControlPlane", "Reports", true),
     ("Node", "Laboratory", false), ("Wire", "Glibc", true), ("XDP", "CXDP", true),
   ])
   func importsAreJudgedByLayerAndSide(_ module: String, _ other: String, _ isAllowed: Bool) {
@@ -62,9 +62,9 @@ import Testing
   }
 
   @Test(arguments: [
-    ("Reports", "ControlPlane", false), ("ControlClient", "NIOCore", false),
-    ("weft", "Foundation", false), ("Inet", "Wire", false), ("weft", "ControlClient", true),
-    ("ControlClient", "FoundationEssentials", true), ("weftd", "Foundation", true),
+    ("Reports", "ControlPlane", false), ("APIClient", "NIOCore", false),
+    ("weft", "Foundation", false), ("Inet", "Wire", false), ("weft", "APIClient", true),
+    ("APIClient", "FoundationEssentials", true), ("weftd", "Foundation", true),
   ])
   func whatMakesWeftLargeIsFound(_ module: String, _ other: String, _ isAllowed: Bool) {
     let file = RepositoryFile("Sources/Any/\(module)/A.swift", "import \(other)\n")

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APIServer
 internal import Config
-internal import ControlAPI
 internal import ControlPlane
 internal import DockerPlugin
 internal import FoundationEssentials

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APIServer
+internal import Components
 package import Config
-internal import ControlAPI
 internal import ControlPlane
 internal import Dataplane
 internal import Dispatch

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Components
 internal import ControlPlane
 internal import Forwarding
-internal import Inet
 internal import HostNetwork
+internal import Inet
 
 /// The messages between the old and the new daemon during an upgrade (docs/how-to/install.md).
 ///

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import ControlAPI
+internal import APIServer
 internal import Logging
 
 /// Answers on the API socket while the new daemon stalls in a handover.

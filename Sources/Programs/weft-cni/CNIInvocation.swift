@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APIClient
 import FoundationEssentials
-import ControlClient
 import Inet
 import Reports
 
@@ -205,7 +205,7 @@ struct CNIInvocation {
 
   var network: String { configuration.name ?? "" }
   var attachmentID: CNIAttachmentID { CNIAttachmentID(containerID: containerID, ifname: interface) }
-  var socket: String { configuration.socket ?? ControlClient.defaultSocketPath }
+  var socket: String { configuration.socket ?? APIClient.defaultSocketPath }
 
   /// Parses the attachments that `GC` must keep.
   func validAttachments() throws(PluginError) -> ValidAttachments {
@@ -304,11 +304,11 @@ struct CNIInvocation {
   }
 
   /// Returns the static addresses requested in `runtimeConfig`, `args` or `CNI_ARGS`.
-  func wantedAddresses(_ client: ControlClient) throws(PluginError) -> [IPv4Prefix] {
+  func wantedAddresses(_ client: APIClient) throws(PluginError) -> [IPv4Prefix] {
     let typed = arguments["IP"]?.split(separator: ",").map(String.init)
     let wanted = configuration.runtimeConfig?.ips ?? configuration.args?.cni?.ips ?? typed ?? []
     guard !wanted.isEmpty else { return [] }
-    let usual = try asking { () throws(ControlClientError) in try client.call(API.defaultSubnet) }
+    let usual = try asking { () throws(APIClientError) in try client.call(API.defaultSubnet) }
     let length = Int(try subnet()?.length ?? usual.length)
     let prefixes: [IPv4Prefix] = try wanted.map { (text) throws(PluginError) in
       if let prefix = IPv4Prefix(text) { return prefix }

@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ControlClient
+import APIClient
 import Inet
 import Reports
 
 /// The CNI IPAM role: allocates addresses for another plugin that creates the interface.
 struct IPAMPlugin {
   private let invocation: CNIInvocation
-  private let client: ControlClient
+  private let client: APIClient
 
   init(_ invocation: CNIInvocation) {
     self.invocation = invocation
-    client = ControlClient(socketPath: invocation.socket)
+    client = APIClient(socketPath: invocation.socket)
   }
 
   /// Runs the command and returns its output, if any.
@@ -43,7 +43,7 @@ struct IPAMPlugin {
     let holder = holder(invocation.attachmentID)
     var addresses = try invocation.wantedAddresses(client)
     let isNew = try client.addressesByHolder()[holder] == nil
-    do throws(ControlClientError) {
+    do throws(APIClientError) {
       for prefix in addresses { try client.call(API.claim, (holder, prefix)) }
       if addresses.isEmpty, let subnet {
         addresses = try client.call(API.allocateInSubnet, (holder, subnet))

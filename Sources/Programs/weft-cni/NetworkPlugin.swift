@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ControlClient
+import APIClient
 import Inet
 import Reports
 
 /// The main CNI role: creates and deletes a container's overlay interface.
 struct NetworkPlugin {
   private let invocation: CNIInvocation
-  private let client: ControlClient
+  private let client: APIClient
   private let cache: AttachmentCache
 
   init(_ invocation: CNIInvocation) {
     self.invocation = invocation
-    client = ControlClient(socketPath: invocation.socket)
+    client = APIClient(socketPath: invocation.socket)
     cache = AttachmentCache(invocation)
   }
 
@@ -60,7 +60,7 @@ struct NetworkPlugin {
       }
       (request.memif, request.bandwidth) = (memif, invocation.bandwidth)
       mayBeAttached = true
-      let report = try asking { () throws(ControlClientError) in
+      let report = try asking { () throws(APIClientError) in
         try client.call(API.attach, request)
       }
       cacheEntry.mac = report.mac
@@ -151,7 +151,7 @@ struct NetworkPlugin {
     if home.gateway == nil {
       // The gateway must be in the container's subnet for replies to be routed back.
       let own = wanted.first.map { IPv4Prefix($0.network, clamping: $0.length) } ?? subnet
-      home.gateway = try asking { () throws(ControlClientError) in
+      home.gateway = try asking { () throws(APIClientError) in
         try client.call(API.expose, ExposeHostRequest.forOwnUse(own.map { [.subnet($0)] } ?? []))
           .addresses.first?.address
       }
@@ -230,7 +230,7 @@ struct NetworkPlugin {
     of attachmentID: CNIAttachmentID, _ cacheEntry: AttachmentCache.Entry?
   ) throws(PluginError) -> AttachmentReport? {
     guard let cacheEntry else { return nil }
-    return try asking { () throws(ControlClientError) in try client.call(API.listAttachments) }
+    return try asking { () throws(APIClientError) in try client.call(API.listAttachments) }
       .first {
         $0.netns == cacheEntry.netns && $0.interface == attachmentID.ifname
           && $0.mac == cacheEntry.mac ?? $0.mac

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ControlClient
+import APIClient
 import FoundationEssentials
 import Reports
 
@@ -34,7 +34,7 @@ struct PluginError: Error, Decodable {
   }
 
   /// Maps an API failure to a CNI error.
-  init(_ error: ControlClientError) {
+  init(_ error: APIClientError) {
     switch error {
     case .notRunning(let path):
       self.init(.later, "weftd does not answer on \(path): start it, or set the key \"socket\"")
@@ -63,7 +63,7 @@ struct PluginError: Error, Decodable {
 
 /// Runs an API call, converting its error to a `PluginError`.
 func asking<Value>(
-  _ body: () throws(ControlClientError) -> Value
+  _ body: () throws(APIClientError) -> Value
 ) throws(PluginError) -> Value {
   do { return try body() } catch { throw PluginError(error) }
 }

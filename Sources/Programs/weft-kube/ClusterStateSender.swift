@@ -1,23 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ControlClient
+import APIClient
 import Policy
 import Reports
 
 /// The receiver of cluster state updates, normally weftd.
 protocol ClusterStateSink {
   /// Replaces the whole state.
-  func set(_ state: KubernetesState) throws(ControlClientError)
+  func set(_ state: KubernetesState) throws(APIClientError)
   /// Applies an incremental change.
-  func apply(_ change: KubernetesDelta) throws(ControlClientError)
+  func apply(_ change: KubernetesDelta) throws(APIClientError)
 }
 
-extension ControlClient: ClusterStateSink {
-  func set(_ state: KubernetesState) throws(ControlClientError) {
+extension APIClient: ClusterStateSink {
+  func set(_ state: KubernetesState) throws(APIClientError) {
     try call(API.setClusterState, state)
   }
 
-  func apply(_ change: KubernetesDelta) throws(ControlClientError) {
+  func apply(_ change: KubernetesDelta) throws(APIClientError) {
     try call(API.changeClusterState, (change, length: 0))
   }
 }
@@ -77,7 +77,7 @@ struct ClusterStateSender {
   private mutating func deliver(
     _ mirror: inout ClusterCache, to recipient: some ClusterStateSink,
     at now: ContinuousClock.Instant
-  ) throws(ControlClientError) -> Bool {
+  ) throws(APIClientError) -> Bool {
     if let known = revision {
       let isSignDue: Bool = mirror.isWatching && now - (lastSign ?? now) >= Self.heartbeatInterval
       guard isSignDue || mirror.hasChanged else { return false }

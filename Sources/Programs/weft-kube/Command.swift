@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ControlClient
+import APIClient
 import FoundationEssentials
 import Reports
 
@@ -99,7 +99,7 @@ enum Command {
     var readyFile: String? = settings.readyFile
     if let readyFile { try SystemCalls.remove(readyFile) }
     let cluster = persisting { () throws(KubeError) in try server.cluster() }
-    let client = ControlClient(socketPath: settings.socket)
+    let client = APIClient(socketPath: settings.socket)
     var (reconciler, sender) = (
       NodeReconciler(options, cluster, server, client), ClusterStateSender { .now }
     )
@@ -133,7 +133,7 @@ enum Command {
     if let path = settings.readyFile, SystemCalls.identity(ofFile: path) == nil {
       throw KubeError("this container has not started yet: see its log")
     }
-    let client = ControlClient(socketPath: settings.socket, timeout: .seconds(4))
+    let client = APIClient(socketPath: settings.socket, timeout: .seconds(4))
     let report: AllocationReport
     do { report = try client.call(API.allocation) } catch { throw KubeError("\(error)") }
     guard report.phase == .ready else {

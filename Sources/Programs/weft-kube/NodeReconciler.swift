@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ControlClient
+import APIClient
 import Inet
 import Reports
 
@@ -28,7 +28,7 @@ struct NodeReconciler {
   private let options: Options
   private let cluster: NodePeerMapping
   private let server: KubernetesClient
-  private let client: ControlClient
+  private let client: APIClient
   private var departures: DeletedNodeTracker
   private var condition: NodeNetworkCondition
   /// The end of the API server's `Retry-After` period.
@@ -43,7 +43,7 @@ struct NodeReconciler {
 
   init(
     _ options: Options, _ cluster: NodePeerMapping, _ server: KubernetesClient,
-    _ client: ControlClient
+    _ client: APIClient
   ) {
     self.options = options
     self.cluster = cluster
@@ -91,7 +91,7 @@ struct NodeReconciler {
   private mutating func reconcile(
     at now: ContinuousClock.Instant
   ) throws -> [AllocationReport.PeerTotal] {
-    let status = try ControlClient(socketPath: client.socketPath, timeout: .seconds(10)).call(
+    let status = try APIClient(socketPath: client.socketPath, timeout: .seconds(10)).call(
       API.status)
     if status.uptimeSeconds < uptime ?? .max {
       isExposed = false

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ControlClient
+import APIClient
 import FoundationEssentials
 import Reports
 
@@ -10,11 +10,11 @@ import Reports
 /// remove it on shutdown.
 struct NodeUninstaller {
   private let settings: Settings
-  private let client: ControlClient
+  private let client: APIClient
 
   init(_ settings: Settings) {
     self.settings = settings
-    client = ControlClient(socketPath: settings.socket)
+    client = APIClient(socketPath: settings.socket)
   }
 
   /// Throws if weftd is running.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ControlClient
+import APIClient
 import Inet
 import Reports
 
@@ -14,7 +14,7 @@ struct Settings {
 
   subscript(name: String) -> String? { environment[name] }
 
-  var socket: String { self["WEFT_SOCKET"] ?? ControlClient.defaultSocketPath }
+  var socket: String { self["WEFT_SOCKET"] ?? APIClient.defaultSocketPath }
   /// The path of the generated weftd configuration.
   var daemonFile: String { self["WEFT_CONFIG"] ?? "/etc/weft/weft.toml" }
   /// The mount point of the password Secret.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APIClient
 import ArgumentParser
-import ControlClient
 import FoundationEssentials
 import Reports
 
@@ -9,13 +9,13 @@ import Reports
 struct DaemonSocketOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
-      "weftd's socket (default: WEFT_SOCKET, or \(ControlClient.defaultSocketPath)).",
+      "weftd's socket (default: WEFT_SOCKET, or \(APIClient.defaultSocketPath)).",
       valueName: "path"))
   var socket: String?
 
   /// Runs API calls. On failure, prints the error and throws an exit code.
   func withClient<Answer>(
-    _ question: (ControlClient) throws(ControlClientError) -> Answer
+    _ question: (APIClient) throws(APIClientError) -> Answer
   ) throws -> Answer {
     do {
       return try question(client)
@@ -31,10 +31,10 @@ struct DaemonSocketOptions: ParsableArguments {
 
   func call<Output>(_ request: APIRequest<Void, Output>) throws -> Output { try call(request, ()) }
 
-  var client: ControlClient {
+  var client: APIClient {
     let environment = ProcessInfo.processInfo.environment["WEFT_SOCKET"] ?? ""
-    let usual = environment.isEmpty ? ControlClient.defaultSocketPath : environment
-    return ControlClient(socketPath: socket ?? usual)
+    let usual = environment.isEmpty ? APIClient.defaultSocketPath : environment
+    return APIClient(socketPath: socket ?? usual)
   }
 }
 
@@ -67,10 +67,10 @@ struct APIClientOptions: ParsableArguments {
 /// Prints API errors and maps them to `sysexits.h` codes.
 enum ErrorReporter {
   /// Prints the error and returns an exit code for the caller to throw.
-  static func exit(_ error: ControlClientError) -> ExitCode {
+  static func exit(_ error: APIClientError) -> ExitCode {
     var message: String = "\(error)"
     if case .notRunning(let path) = error {
-      message = ControlClientError.notRunningMessage(
+      message = APIClientError.notRunningMessage(
         path, advice: "run \(InstalledHost.current.startCommand)")
     }
     StandardError.write(TerminalSanitiser.line("weft: \(message)"))
@@ -86,7 +86,7 @@ enum ErrorReporter {
     return .failure
   }
 
-  private static func code(_ error: ControlClientError) -> ExitCode {
+  private static func code(_ error: APIClientError) -> ExitCode {
     switch error {
     case .notRunning, .timedOut: ExitCode(69)  // EX_UNAVAILABLE
     case .permissionDenied: ExitCode(77)  // EX_NOPERM

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APIClient
 import ArgumentParser
-import ControlClient
 import Inet
 import ReportText
 import Reports
@@ -216,7 +216,7 @@ struct AttachCommand: ParsableCommand {
       guard names.hasContainerNameserver else { throw ErrorReporter.exit(withoutServer: names) }
       server = names
     }
-    let report = try connection.daemon.withClient { client throws(ControlClientError) in
+    let report = try connection.daemon.withClient { client throws(APIClientError) in
       if let docker {
         try client.call(API.attachDocker, docker)
       } else {

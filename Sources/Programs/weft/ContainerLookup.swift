@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ControlClient
+import APIClient
 import Flows
 import Inet
 import ReportText
@@ -8,7 +8,7 @@ import Reports
 
 extension ContainerIndex {
   /// Leaves out what weftd cannot tell, such as other hosts' containers while DNS is disabled.
-  init(_ client: ControlClient) {
+  init(_ client: APIClient) {
     self.init(
       attachments: (try? client.call(API.listAttachments)) ?? [], dns: try? client.call(API.names))
   }
@@ -22,7 +22,7 @@ extension ContainerIndex {
 
 extension DisplayNames {
   /// The names of one host's containers, by interface.
-  static func ofInterfaces(_ daemon: ControlClient, host: String? = nil) -> DisplayNames {
+  static func ofInterfaces(_ daemon: APIClient, host: String? = nil) -> DisplayNames {
     let client = HostClient(daemon: daemon, host: host)
     var names = DisplayNames()
     for attachment in (try? client.call(API.listAttachments)) ?? [] {
@@ -32,7 +32,7 @@ extension DisplayNames {
   }
 
   /// The names of all hosts' containers, by address.
-  static func ofAddresses(_ client: ControlClient) -> DisplayNames {
+  static func ofAddresses(_ client: APIClient) -> DisplayNames {
     var names = DisplayNames()
     for container in ContainerIndex(client).containers {
       for address in container.addresses { names.byAddress[address] = container.names.first }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APIClient
 import ArgumentParser
-import ControlClient
 import ReportText
 import Reports
 
@@ -28,8 +28,8 @@ struct DNSArgsCommand: ParsableCommand {
   @OptionGroup var daemon: DaemonSocketOptions
 
   func run() throws {
-    let names = try daemon.withClient { client throws(ControlClientError) -> DNSStatusReport? in
-      do throws(ControlClientError) { return try client.call(API.names) } catch {
+    let names = try daemon.withClient { client throws(APIClientError) -> DNSStatusReport? in
+      do throws(APIClientError) { return try client.call(API.names) } catch {
         guard case .refused(404, _) = error else { throw error }
         StandardError.write("weft: \(error)")
         return nil

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APIClient
 import ArgumentParser
-import ControlClient
 import Flows
 import Inet
 import ReportText
@@ -77,7 +77,7 @@ struct DetachCommand: ParsableCommand {
 
   func run() throws {
     if let docker = try dockerRequest() {
-      let taken = try connection.daemon.withClient { client throws(ControlClientError) in
+      let taken = try connection.daemon.withClient { client throws(APIClientError) in
         try detach(docker, by: client)
       }
       return try connection.show(taken, as: { line(of: $0, typed: docker.addresses) })
@@ -88,8 +88,8 @@ struct DetachCommand: ParsableCommand {
 
   /// Detaches Docker's container of that name or, if Docker has none, any other.
   private func detach(
-    _ docker: DockerAttachRequest, by client: ControlClient
-  ) throws(ControlClientError) -> [AttachmentReport] {
+    _ docker: DockerAttachRequest, by client: APIClient
+  ) throws(APIClientError) -> [AttachmentReport] {
     do {
       return try client.call(API.detachDocker, docker)
     } catch {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APIClient
 import ArgumentParser
-import ControlClient
 import Inet
 import ReportText
 import Reports
@@ -67,7 +67,7 @@ struct HideCommand: ParsableCommand {
     }
   }
 
-  private func hideAll(by client: ControlClient) throws(ControlClientError) -> AddressOwnerReport {
+  private func hideAll(by client: APIClient) throws(APIClientError) -> AddressOwnerReport {
     let report: AddressOwnerReport = try client.call(API.hide, request)
     for kept in (try? client.call(API.listHostAttachments))?.flatMap(\.addresses) ?? [] {
       StandardError.write("weft: kept \(kept), which a service or a named network needs")
@@ -75,7 +75,7 @@ struct HideCommand: ParsableCommand {
     return report
   }
 
-  private func hide(by client: ControlClient) throws(ControlClientError) -> AddressOwnerReport {
+  private func hide(by client: APIClient) throws(APIClientError) -> AddressOwnerReport {
     guard !addresses.isEmpty else { return try hideAll(by: client) }
     let usual: IPv4Prefix? =
       addresses.contains(.defaultSubnet) ? try client.call(API.defaultSubnet) : nil

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APIClient
 import ArgumentParser
-import ControlClient
 import Flows
 import Glibc
 import Inet
@@ -148,7 +148,7 @@ struct DNSRecordArguments: ParsableArguments {
   }
 
   /// Replaces a DNS name or pod by the namespace. weftd resolves Docker's names and IDs.
-  func request(resolvedBy client: ControlClient) -> DNSRecordRequest {
+  func request(resolvedBy client: APIClient) -> DNSRecordRequest {
     var resolved: DNSRecordRequest = request
     guard let word: String = resolved.container, resolved.addresses.isEmpty,
       let found = ContainerIndex(client).attachmentOutsideDocker(called: word),

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APIClient
 import ArgumentParser
-import ControlClient
 import Policy
 import ReportText
 import Reports
@@ -115,7 +115,7 @@ struct PolicyCommand: ParsableCommand {
       let question = PolicyTestRequest(from: from, to: to, port: port)
       try ArgumentParsers.check(question.numbers)
       let (answers, advice): ([PolicyTestResult], String?) = try connection.daemon.withClient {
-        client throws(ControlClientError) in
+        client throws(APIClientError) in
         try ClusterDiagnosis.verdicts(for: question, daemon: client)
       }
       if let advice { StandardError.write(TerminalSanitiser.line("weft: \(advice)")) }

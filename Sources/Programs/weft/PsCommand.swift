@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APIClient
 import ArgumentParser
-import ControlClient
 import Flows
 import Glibc
 import Inet
@@ -90,7 +90,7 @@ struct PsCommand: ParsableCommand {
     return TextReport.text(attachments)
   }
 
-  private func candidates(of client: HostClient) throws(ControlClientError) -> [AttachmentReport] {
+  private func candidates(of client: HostClient) throws(APIClientError) -> [AttachmentReport] {
     var all: [AttachmentReport] = try client.call(API.listAttachments)
     guard !containers.isEmpty else {
       return WeaveCompatibility.isUsed && !connection.json
@@ -109,7 +109,7 @@ struct PsCommand: ParsableCommand {
 
   /// Finds attachments by name, then by ID prefix, since a name like "db" is also a valid prefix.
   private static func meant(
-    by word: String, among all: [AttachmentReport], _ client: ControlClient
+    by word: String, among all: [AttachmentReport], _ client: APIClient
   ) -> [AttachmentReport] {
     let addresses: [String] = (try? client.call(API.lookUp, word)) ?? []
     let named: [AttachmentReport] = all.filter { one in

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APIClient
 import ArgumentParser
-import ControlClient
 import Policy
 import ReportText
 import Reports
@@ -112,7 +112,7 @@ extension ServiceCommand {
     private var balanced: [BalancedServiceReport] = []
     private var kubernetes: [KubernetesServiceReport] = []
 
-    init(_ client: ControlClient) throws(ControlClientError) {
+    init(_ client: APIClient) throws(APIClientError) {
       own = try client.call(API.listServices)
       do {
         balanced = try client.call(API.listBalancedServices)
@@ -128,7 +128,7 @@ extension ServiceCommand {
       balanced.contains { $0.service.name == name } && !own.contains { $0.service.name == name }
     }
 
-    func text(_ client: ControlClient) -> String {
+    func text(_ client: APIClient) -> String {
       let further: [String] =
         (balanced.isEmpty
           ? [] : [TextReport.text(ofBalanced: balanced, names: .ofAddresses(client))])

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APIClient
 import ArgumentParser
-import ControlClient
 import Queries
 import ReportText
 import Reports
@@ -119,12 +119,12 @@ struct StatusCommand: ParsableCommand {
     guard !hosts.allHosts else { return try showAll(request) { $0.sections(render) } }
     guard WeaveCompatibility.isUsed, !connection.json, hosts.isLocal, topic != .macs else {
       let output: Output = try connection.daemon.withHost(hosts.host) {
-        client throws(ControlClientError) in
+        client throws(APIClientError) in
         try client.call(request)
       }
       return try connection.show(output, as: render)
     }
-    let text: String = try connection.daemon.withClient { client throws(ControlClientError) in
+    let text: String = try connection.daemon.withClient { client throws(APIClientError) in
       try client.text(of: request)
     }
     guard topic == nil else { return print(text, terminator: "") }

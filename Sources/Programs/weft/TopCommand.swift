@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APIClient
 import ArgumentParser
-import ControlClient
 import ReportText
 import Reports
 
@@ -43,7 +43,7 @@ struct TopCommand: ParsableCommand {
   func run() throws {
     var before = try daemon.call(API.status)
     var checkedAt = ContinuousClock.now
-    let client = ControlClient(socketPath: daemon.client.socketPath, timeout: .seconds(3))
+    let client = APIClient(socketPath: daemon.client.socketPath, timeout: .seconds(3))
     let screen = TerminalScreen(isWanted: count == nil)
     for _ in 0..<(count ?? .max) {
       guard screen.wait(milliseconds: Int32(seconds * 1000)) else { return }

@@ -13,9 +13,8 @@ import TestSupport
 import Testing
 
 @testable import ClusterControl
-@testable import ControlEvents
+@testable import Components
 @testable import ControlPlane
-@testable import ControlTypes
 @testable import HostControl
 
 /// Draws the features of a cluster and its changes, and applies them to the hosts and to the model.

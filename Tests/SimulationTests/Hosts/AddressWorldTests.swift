@@ -7,8 +7,8 @@ import Reports
 import TestSupport
 import Testing
 
+@testable import Components
 @testable import ControlPlane
-@testable import ControlTypes
 @testable import MeshControl
 
 /// Address allocation from a small range under random faults.

@@ -10,9 +10,8 @@ import Reports
 import TestSupport
 
 @testable import ClusterControl
-@testable import ControlEvents
+@testable import Components
 @testable import ControlPlane
-@testable import ControlTypes
 @testable import HostControl
 @testable import MeshControl
 

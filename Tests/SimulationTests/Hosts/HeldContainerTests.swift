@@ -8,9 +8,8 @@ import Policy
 import Testing
 
 @testable import ClusterControl
-@testable import ControlEvents
+@testable import Components
 @testable import ControlPlane
-@testable import ControlTypes
 @testable import HostControl
 
 /// An egress policy is added for a container whose ingress has failed closed after the loss of the

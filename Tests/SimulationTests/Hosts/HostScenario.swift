@@ -8,9 +8,8 @@ import Mesh
 import Sealing
 import TestSupport
 
-@testable import ControlEvents
+@testable import Components
 @testable import ControlPlane
-@testable import ControlTypes
 @testable import HostControl
 @testable import MeshControl
 

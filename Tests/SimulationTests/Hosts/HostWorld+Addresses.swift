@@ -5,9 +5,8 @@ import Inet
 import Reports
 import TestSupport
 
-@testable import ControlEvents
+@testable import Components
 @testable import ControlPlane
-@testable import ControlTypes
 @testable import HostControl
 @testable import MeshControl
 

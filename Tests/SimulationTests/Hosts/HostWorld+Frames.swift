@@ -6,9 +6,8 @@ import Inet
 import Reports
 import TestSupport
 
-@testable import ControlEvents
+@testable import Components
 @testable import ControlPlane
-@testable import ControlTypes
 @testable import HostControl
 
 /// The simulated underlay.

@@ -8,9 +8,8 @@ import Mesh
 import Routing
 import TestSupport
 
-@testable import ControlEvents
+@testable import Components
 @testable import ControlPlane
-@testable import ControlTypes
 
 /// A deterministic, virtual-time simulation of complete hosts.
 ///

@@ -6,10 +6,9 @@ import Mesh
 import Store
 import TestSupport
 
-@testable import ControlEvents
 @testable import ClusterControl
+@testable import Components
 @testable import ControlPlane
-@testable import ControlTypes
 
 /// An in-memory store with injectable disk faults.
 struct SimulatedDisk {

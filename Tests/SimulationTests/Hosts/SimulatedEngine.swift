@@ -8,8 +8,8 @@ import Inet
 import Sealing
 import Tables
 
+@testable import Components
 @testable import ControlPlane
-@testable import ControlTypes
 
 /// A data plane of real workers with in-memory ports and no threads.
 ///

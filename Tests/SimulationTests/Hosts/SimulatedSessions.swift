@@ -4,7 +4,7 @@ import Inet
 import Mesh
 import Transport
 
-@testable import ControlEvents
+@testable import Components
 @testable import ControlPlane
 
 /// One end of a TCP connection between two daemons.

@@ -4,9 +4,8 @@ import Config
 import Inet
 import Testing
 
-@testable import ControlEvents
+@testable import Components
 @testable import ControlPlane
-@testable import ControlTypes
 @testable import HostControl
 
 /// End-to-end simulations of the control planes, tables and workers of several hosts.

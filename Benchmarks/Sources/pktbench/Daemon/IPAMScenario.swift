@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ControlClient
+import APIClient
 import Foundation
 import Inet
 import Reports
@@ -104,7 +104,7 @@ enum IPAMScenario: Scenario {
     return write
   }
 
-  private static func allocation(at api: ControlClient, seconds: Double) throws -> Double {
+  private static func allocation(at api: APIClient, seconds: Double) throws -> Double {
     let times: SampleStatistics = try Stopwatch.time(seconds: seconds) {
       _ = try api.call(API.allocate, "new\($0)")
     }
@@ -117,7 +117,7 @@ enum IPAMScenario: Scenario {
   ) throws
     -> Sample
   {
-    let (api, start): (ControlClient, UInt64) = (daemon.api, Stopwatch.now)
+    let (api, start): (APIClient, UInt64) = (daemon.api, Stopwatch.now)
     let callers: [PinnedTask<[IPv4Prefix]>] = (0..<callerCount).map { caller in
       PinnedTask(in: daemon.host, core: nil) {
         var given: [IPv4Prefix] = []

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APIClient
 import CLaboratory
-import ControlClient
 import Foundation
 import HostNetwork
 import Inet

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ControlClient
+import APIClient
 import Foundation
 import HostNetwork
 import Inet
@@ -90,7 +90,7 @@ final class LabDaemon: Sendable {
     try process.wait(until: "answers", in: run) { api.isServed() }
   }
 
-  var api: ControlClient { ControlClient(socketPath: directory.path + "/weft.sock") }
+  var api: APIClient { APIClient(socketPath: directory.path + "/weft.sock") }
 
   var storePath: String { directory.path + "/weft.db" }
 

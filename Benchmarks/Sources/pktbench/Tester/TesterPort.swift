@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APIClient
 import ArgumentParser
 import CLaboratory
 import CLinux
-import ControlClient
 import Foundation
 import HostNetwork
 import Inet
@@ -102,7 +102,7 @@ struct TesterPort {
   /// Set if the port is a kernel interface.
   private(set) var interface: InterfaceIndex?
   /// Set if the port was attached to a running weftd.
-  private(set) var daemon: ControlClient?
+  private(set) var daemon: APIClient?
 
   /// Addresses for benchmarks (RFC 2544, C.2.2).
   static let defaultSender = IPv4Address(bits: 0xC612_0001)
@@ -140,9 +140,9 @@ struct TesterPort {
       }
       tester = try TrafficTester(.memif(socket: socket))
     } else {
-      let client = ControlClient(
+      let client = APIClient(
         socketPath: options.socket ?? ProcessInfo.processInfo.environment["WEFT_SOCKET"]
-          ?? ControlClient.defaultSocketPath)
+          ?? APIClient.defaultSocketPath)
       let report: AttachmentReport
       (tester, report) = try Self.attach(to: client, options, mac: wished, in: run)
       (found, daemon) = ((report.mac, report.addresses.first?.address), client)
@@ -200,7 +200,7 @@ struct TesterPort {
   /// Attaches a memif port in an anonymous namespace, so weftd removes it even if this process
   /// crashes.
   private static func attach(
-    to client: ControlClient, _ options: TesterPortOptions, mac: MACAddress?, in run: ScenarioRun
+    to client: APIClient, _ options: TesterPortOptions, mac: MACAddress?, in run: ScenarioRun
   ) throws -> (TrafficTester, AttachmentReport) {
     let netns = try LabNamespace("port")
     // Disable isolation, since replayed frames can have any address.

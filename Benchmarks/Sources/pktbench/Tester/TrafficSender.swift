@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APIClient
 import CLaboratory
-import ControlClient
 import HostNetwork
 import Inet
 import Reports

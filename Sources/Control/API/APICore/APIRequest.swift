@@ -5,7 +5,7 @@ package enum API {}
 
 /// The declaration of one request of weftd's HTTP API.
 ///
-/// `ControlClient.call` sends the request, an `APIRoute` serves it, and its row in
+/// `APIClient.call` sends the request, an `APIRoute` serves it, and its row in
 /// docs/reference/api.md is generated from `metadata`.
 package struct APIRequest<Input, Output>: Sendable {
   package let metadata: RequestMetadata

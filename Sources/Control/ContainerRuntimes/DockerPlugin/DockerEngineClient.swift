@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ControlAPI
-import ControlClient
+import APIClient
+import APIServer
 import Dispatch
 import FoundationEssentials
 import Inet

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import ControlAPI
+package import APIServer
 package import ControlPlane
 package import Inet
 package import Policy

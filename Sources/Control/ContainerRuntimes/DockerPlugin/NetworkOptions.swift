@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ControlAPI
+import APIServer
 
 /// The driver options from `docker network create -o`.
 struct NetworkOptions {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ControlAPI
+import APIServer
 import Dispatch
 import DockerProxy
 import Inet

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ControlClient
+import APIClient
 import FoundationEssentials
 import Inet
 import Policy
@@ -145,7 +145,7 @@ struct ContainerCreateInterceptor {
 
   /// Returns the DNS domain without its trailing dot; nil if weftd does not serve DNS on port 53.
   private func domain() throws(ProxyError) -> String? {
-    let client = ControlClient(socketPath: settings.daemonSocket)
+    let client = APIClient(socketPath: settings.daemonSocket)
     do {
       guard try client.call(API.dnsAddressAndPort).hasSuffix(":53") else { return nil }
       return try client.call(API.domain).split(separator: ".").joined(separator: ".")

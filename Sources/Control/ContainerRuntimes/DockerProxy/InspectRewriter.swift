@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ControlClient
+import APIClient
 import FoundationEssentials
 import Inet
 import Reports
@@ -63,6 +63,6 @@ struct InspectRewriter {
 extension InspectRewriter {
   /// Rewrites nothing while weftd is down, so that Docker stays usable.
   init(daemonSocket: String) {
-    attachments = (try? ControlClient(socketPath: daemonSocket).call(API.listAttachments)) ?? []
+    attachments = (try? APIClient(socketPath: daemonSocket).call(API.listAttachments)) ?? []
   }
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ControlClient
+import APIClient
 import FoundationEssentials
 import Inet
 import Reports
@@ -41,7 +41,7 @@ struct NetworkCreateInterceptor {
 
 extension NetworkCreateInterceptor {
   init(_ settings: ProxySettings) {
-    let client = ControlClient(socketPath: settings.daemonSocket)
+    let client = APIClient(socketPath: settings.daemonSocket)
     self.init(driver: settings.driver) { (request) throws(ProxyError) in
       do { return try client.call(API.claimNetwork, request) } catch {
         throw ProxyError(503, "\(error)")

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ControlClient
+import APIClient
 import FoundationEssentials
 import Inet
 import Policy
@@ -39,7 +39,7 @@ struct ReplicaInterceptor {
   /// if weftd does not answer.
   func drain(before head: HTTPMessageHead) {
     guard let container = Self.container(stoppedBy: head) else { return }
-    let client = ControlClient(socketPath: settings.daemonSocket, timeout: .seconds(5))
+    let client = APIClient(socketPath: settings.daemonSocket, timeout: .seconds(5))
     _ = try? client.call(API.drainDocker, container)
   }
 
@@ -92,7 +92,7 @@ struct ReplicaInterceptor {
     guard let network = try? docker.network(name), network.Driver == settings.driver,
       network.Options?["parent"] == nil
     else { return false }
-    let client = ControlClient(socketPath: settings.daemonSocket, timeout: .seconds(5))
+    let client = APIClient(socketPath: settings.daemonSocket, timeout: .seconds(5))
     return aliases.areNeeded(ipam: network.IPAM ?? .null) {
       (try? client.call(API.balancedService, $0))?.service.prefix?.address
     }

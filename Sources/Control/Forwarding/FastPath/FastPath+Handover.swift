@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import ControlTypes
+package import Components
 import Dispatch
-import HostNetwork
 import Forwarding
+import HostNetwork
 package import Inet
 import Synchronization
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CPrograms
-package import ControlTypes
+package import Components
 import Dispatch
 package import Forwarding
 import HostNetwork

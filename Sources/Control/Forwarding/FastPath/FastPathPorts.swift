@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CPrograms
-import ControlTypes
+import Components
 import Forwarding
 import HostNetwork
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import ControlTypes
+package import Components
 package import Forwarding
 import HostNetwork
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ControlTypes
+import Components
 import Forwarding
 import HostNetwork
 import Inet

@@ -11,6 +11,7 @@
 //
 // None of this runs on the control plane's queue, which only supplies `FlowDisplayNames` snapshots.
 
+package import Components
 package import ControlPlane
 import Synchronization
 import Watching

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APICore
+package import Components
 package import ControlPlane
 import Inet
 package import Policy

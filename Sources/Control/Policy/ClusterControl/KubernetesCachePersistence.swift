@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import ControlTypes
+internal import Components
 internal import Policy
 internal import Store
 

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import ControlEvents
-internal import ControlTypes
+package import Components
 internal import HostNetwork
 internal import Inet
 package import Mesh

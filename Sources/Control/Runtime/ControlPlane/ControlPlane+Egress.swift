@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import ClusterControl
-internal import ControlEvents
+internal import Components
 internal import DNS
 internal import Forwarding
 internal import HostControl

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import ClusterControl
-internal import ControlEvents
+package import Components
 internal import Dispatch
 internal import Logging
 internal import MeshControl

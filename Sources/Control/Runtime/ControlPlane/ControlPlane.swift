@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import ClusterControl
+package import Components
 internal import Config
-internal import ControlEvents
 internal import Dispatch
 internal import Forwarding
 internal import HostControl
@@ -16,7 +16,7 @@ internal import Reports
 package import Routing
 package import Store
 package import Transport
-@_exported import ControlTypes
+
 // Makes all forwarding decisions for a host.
 //
 // `ControlPlane` is an actor with its own executor. It serialises API requests, MAC learning

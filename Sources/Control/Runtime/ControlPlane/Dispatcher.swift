@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import ClusterControl
+internal import Components
 internal import Config
-internal import ControlEvents
 internal import Forwarding
 internal import HostControl
 internal import HostNetwork

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import ControlAPI
+internal import APIServer
 internal import DockerPlugin
 internal import FoundationEssentials
 internal import Policy

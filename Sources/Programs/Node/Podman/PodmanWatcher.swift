@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import ControlAPI
+internal import APIServer
+internal import Components
 internal import ControlPlane
 internal import Dispatch
 internal import DockerPlugin

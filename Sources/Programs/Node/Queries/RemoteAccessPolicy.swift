@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APIServer
 import Config
-import ControlAPI
 import Flows
 import Policy
 import Queries

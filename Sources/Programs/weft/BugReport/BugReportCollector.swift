@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ControlClient
+import APIClient
 import FoundationEssentials
 import Reports
 
@@ -35,13 +35,13 @@ struct BugReportCollector {
 
   private let config: String?
   private let file: GeneratedConfigFile
-  private let client: ControlClient
+  private let client: APIClient
   private let weft = ChildProgram(path: OCIRuntimeWrapper.program)
 
   init(config: String?, socket: String?) {
     self.config = config
     file = GeneratedConfigFile(text: FileIO.text(config ?? GeneratedConfigFile.path))
-    client = ControlClient(
+    client = APIClient(
       socketPath: socket ?? LaunchOptions.variable("WEFT_SOCKET") ?? file.socketPath,
       timeout: .seconds(10))
   }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ControlClient
+import APIClient
 import Flows
 import Inet
 import Policy
@@ -13,13 +13,13 @@ struct ClusterDiagnosis {
   private static let hostCountMax: Int = 4
 
   private let question: PolicyTestRequest
-  private let daemon: ControlClient
+  private let daemon: APIClient
   private let clients: [LocationReport]
   private let servers: [LocationReport]
   /// The other host whose underlay address is the destination.
   private let hostAtDestination: PeerReference?
 
-  init(_ question: PolicyTestRequest, daemon: ControlClient) {
+  init(_ question: PolicyTestRequest, daemon: APIClient) {
     (self.question, self.daemon) = (question, daemon)
     clients = daemon.locate(question.from)
     let address: IPv4Address? = clients.first { !$0.isNameShared }?.address.address
@@ -27,7 +27,7 @@ struct ClusterDiagnosis {
     hostAtDestination = daemon.peer(at: question.to)
   }
 
-  func run() throws(ControlClientError) -> ConnectivityDiagnosis {
+  func run() throws(APIClientError) -> ConnectivityDiagnosis {
     for (name, places) in [(question.from, clients), (question.to, servers)]
     where Set(places.filter { !$0.isNameShared }.map(\.host)).count > 1 {
       let addresses: String = places.prefix(8).map { "\($0.address.address)" }.joined(
@@ -69,8 +69,8 @@ struct ClusterDiagnosis {
 
   /// Returns the policy verdicts, including those behind a port that another host forwards.
   static func verdicts(
-    for question: PolicyTestRequest, daemon: ControlClient
-  ) throws(ControlClientError) -> (results: [PolicyTestResult], advice: String?) {
+    for question: PolicyTestRequest, daemon: APIClient
+  ) throws(APIClientError) -> (results: [PolicyTestResult], advice: String?) {
     let direct: [PolicyTestResult] = try daemon.call(API.testPolicies, question)
     guard direct.allSatisfy(\.verdict.admits),
       let owner: PeerReference = daemon.peer(at: question.to)
@@ -107,7 +107,7 @@ struct ClusterDiagnosis {
   }
 }
 
-extension ControlClient {
+extension APIClient {
   /// Returns the connected host that has an underlay address, unless hosts behind NAT share it.
   fileprivate func peer(at text: String) -> PeerReference? {
     guard let address = UnderlayAddress(text), let all = try? call(API.listConnections, ()) else {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ControlClient
+import APIClient
 import FoundationEssentials
 import Glibc
 import Inet
@@ -9,7 +9,7 @@ import Reports
 
 /// Calls the API of one host. Requests for another host pass through the local daemon.
 struct HostClient {
-  let daemon: ControlClient
+  let daemon: APIClient
   /// Nil for this host.
   var host: String?
   /// Decides whether to repeat a request that the host has left unanswered for some time.
@@ -19,7 +19,7 @@ struct HostClient {
 
   func call<Input, Output: Codable & Sendable>(
     _ request: APIRequest<Input, Output>, _ input: Input
-  ) throws(ControlClientError) -> Output {
+  ) throws(APIClientError) -> Output {
     guard let host else { return try daemon.call(request, input) }
     let start: ContinuousClock.Instant = .now
     // A host that has just reconnected counts as too old until its greeting arrives.
@@ -39,31 +39,31 @@ struct HostClient {
 
   func call<Output: Codable & Sendable>(
     _ request: APIRequest<Void, Output>
-  ) throws(ControlClientError) -> Output {
+  ) throws(APIClientError) -> Output {
     try call(request, ())
   }
 }
 
-extension ControlClient {
+extension APIClient {
   /// Sends a request to `hosts`, or to all hosts.
   func ask<Input, Output>(
     _ request: APIRequest<Input, Output>, _ input: Input, hosts: [String]? = nil
-  ) throws(ControlClientError) -> ClusterAnswer<Output> {
+  ) throws(APIClientError) -> ClusterAnswer<Output> {
     guard let query = try? ClusterQuery(request, input, hosts: hosts) else {
       throw .broken(path: socketPath, reason: "the request cannot be written")
     }
     return try ask(query)
   }
 
-  func ask<Output>(_ query: ClusterQuery) throws(ControlClientError) -> ClusterAnswer<Output> {
+  func ask<Output>(_ query: ClusterQuery) throws(APIClientError) -> ClusterAnswer<Output> {
     do {
       let body: Data = try call(API.query, query)
       return try JSONCoding.decode(ClusterAnswer<Output>.self, from: body)
-    } catch ControlClientError.refused(404, _) {
+    } catch APIClientError.refused(404, _) {
       throw .refused(
         status: 404, ErrorReport(error: "this host's weftd is too old to ask others; upgrade it"))
     } catch {
-      throw error as? ControlClientError
+      throw error as? APIClientError
         ?? .broken(path: socketPath, reason: "unexpected response format")
     }
   }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APIClient
 import ArgumentParser
-import ControlClient
 import Queries
 import Reports
 
@@ -40,7 +40,7 @@ extension DaemonSocketOptions {
 
   /// Like `withClient`, for `host` or, if nil, this host.
   func withHost<Answer>(
-    _ host: String?, _ calls: (HostClient) throws(ControlClientError) -> Answer
+    _ host: String?, _ calls: (HostClient) throws(APIClientError) -> Answer
   ) throws -> Answer {
     do { return try calls(HostClient(daemon: client, host: host)) } catch {
       throw ErrorReporter.exit(error)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ControlClient
+import APIClient
 import Glibc
 
 /// Prints shell commands that point `docker` at the proxy or restore it. Errors go to standard
@@ -44,7 +44,7 @@ enum DockerProxyShellCommands {
     if DockerProxyLauncher.isRunning { return true }
     let file: GeneratedConfigFile? = try? GeneratedConfigFile.read()
     let advice: String
-    if let file, ControlClient(socketPath: file.socketPath).isServed() {
+    if let file, APIClient(socketPath: file.socketPath).isServed() {
       if file.proxySettings == nil {
         advice =
           "\(file.hasDocker ? "remove proxy = false from" : "add the line [docker] to")"

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APIClient
 import ArgumentParser
-import ControlClient
 import DockerProxy
 import FoundationEssentials
 import Inet

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ControlClient
+import APIClient
 import FoundationEssentials
 import Glibc
 import Inet
@@ -105,7 +105,7 @@ enum OCIRuntimeWrapper {
           DockerAttachRequest(
             container: state.id, addresses: addresses, names: names(of: state.id, in: bundle),
             pid: state.pid),
-          ControlClient(socketPath: arguments.first ?? ControlClient.defaultSocketPath))
+          APIClient(socketPath: arguments.first ?? APIClient.defaultSocketPath))
         let text: String = report.addresses.map { "\($0.address)" }.joined(separator: " ")
         try Data(text.utf8).write(to: URL(filePath: "\(state.bundle)/\(addressesFile)"))
       }
@@ -135,7 +135,7 @@ enum OCIRuntimeWrapper {
   }
 
   private static func attach(
-    _ request: DockerAttachRequest, _ client: ControlClient
+    _ request: DockerAttachRequest, _ client: APIClient
   ) throws -> AttachmentReport {
     let end = ContinuousClock.now + timeout
     while !client.isServed(), ContinuousClock.now < end { usleep(100_000) }

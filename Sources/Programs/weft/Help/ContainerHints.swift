@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APIClient
 import ArgumentParser
-import ControlClient
 import Flows
 import Inet
 import Reports
@@ -46,7 +46,7 @@ enum ContainerHints {
       IPv4Address($0) == nil && IPv4Prefix($0) == nil && !$0.contains(":")
     }
     guard !words.isEmpty, !WeaveCompatibility.isUsed else { return }
-    let client: ControlClient = daemon.client
+    let client: APIClient = daemon.client
     let index = ContainerIndex(client)
     let others: [String] =
       ((try? client.call(API.listPeers)) ?? []).map(\.nickname)

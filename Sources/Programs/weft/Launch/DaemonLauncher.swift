@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ControlClient
+import APIClient
 import FoundationEssentials
 import Glibc
 import Reports
@@ -13,7 +13,7 @@ struct DaemonLauncher {
   /// The start and stop timeout, equal to systemd's default.
   private static let secondsMax: Int = 90
 
-  let client: ControlClient
+  let client: APIClient
   /// Nil unless systemd manages the daemon.
   private let systemctl: ChildProgram?
   /// Whether this is the daemon that `weft launch` manages.
@@ -21,7 +21,7 @@ struct DaemonLauncher {
 
   init(socketPath: String, isLaunched: Bool = true) {
     self.isLaunched = isLaunched
-    client = ControlClient(socketPath: socketPath)
+    client = APIClient(socketPath: socketPath)
     systemctl = isLaunched ? Self.manager(of: Self.unit) : nil
   }
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APIClient
 import ArgumentParser
-import ControlClient
 import Flows
 import Glibc
 import Inet
@@ -56,7 +56,7 @@ struct DoctorCommand: ParsableCommand {
     guard !hosts.allHosts else { return try checkCluster() }
     if let host: String = hosts.host {
       return try show(
-        daemon.withHost(host) { client throws(ControlClientError) in
+        daemon.withHost(host) { client throws(APIClientError) in
           completing(try client.call(API.checkHost), by: client)
         })
     }
@@ -66,7 +66,7 @@ struct DoctorCommand: ParsableCommand {
       }
       let file: GeneratedConfigFile? = try GeneratedConfigFile.read(
         config ?? GeneratedConfigFile.path)
-      let client = ControlClient(
+      let client = APIClient(
         socketPath: daemon.socket ?? LaunchOptions.variable("WEFT_SOCKET")
           ?? (file ?? GeneratedConfigFile([])).socketPath)
       try show(completing(ofHost(file), by: HostClient(daemon: client)))

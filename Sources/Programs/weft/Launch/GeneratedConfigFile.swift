@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ControlClient
+import APIClient
 import Reports
 
 /// The configuration file that `weft launch` writes. A checksum in the last line detects manual
@@ -59,7 +59,7 @@ struct GeneratedConfigFile: Equatable {
   var isPackageDefault: Bool { !isEdited && !text.hasPrefix(Self.heading) }
 
   /// The path of weftd's API socket.
-  var socketPath: String { texts(of: "api.socket").first ?? ControlClient.defaultSocketPath }
+  var socketPath: String { texts(of: "api.socket").first ?? APIClient.defaultSocketPath }
 
   /// The value of `mesh.peers`.
   var peers: [PeerTarget] { texts(of: "mesh.peers").compactMap { PeerTarget($0) } }

@@ -6,8 +6,8 @@
 // and `LaunchSummary` prints the outcome. `WeaveMigration` and `DoctorCommand` delegate netlink
 // work to weftd through `DaemonSubtask`.
 
+import APIClient
 import ArgumentParser
-import ControlClient
 import FoundationEssentials
 import Reports
 
@@ -136,7 +136,7 @@ struct LaunchCommand: ParsableCommand {
     }
     // Older versions omitted [docker] by default; do not treat that as a changed setting.
     let earlier = GeneratedConfigFile(all.filter { $0.section != "docker" })
-    if let old, !options.namesDocker, ControlClient(socketPath: old.socketPath).isServed(),
+    if let old, !options.namesDocker, APIClient(socketPath: old.socketPath).isServed(),
       !StagedConfiguration(file: earlier, password: password, old: old).changesSomething
     {
       return try start(old, draft: nil)
@@ -205,7 +205,7 @@ struct LaunchCommand: ParsableCommand {
     _ file: GeneratedConfigFile, draft: StagedConfiguration?, move: WeaveMigration? = nil
   ) throws {
     let service = DaemonLauncher(socketPath: file.socketPath)
-    if ControlClient(socketPath: (draft?.old ?? file).socketPath).isServed() {
+    if APIClient(socketPath: (draft?.old ?? file).socketPath).isServed() {
       guard draft == nil else {
         throw LaunchFailure(
           "weftd is already running with different settings: run 'weft stop' first, or add a peer "

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ControlClient
+import APIClient
 import DockerProxy
 import FoundationEssentials
 import Inet
@@ -32,7 +32,7 @@ struct LaunchSummary {
     print("Log: \(service.logLocation)")
     for problem in status.problems { print("Problem: \(TextTable.printable(problem))") }
     showSecurity(of: status.mesh)
-    if file.socketPath != LaunchOptions.variable("WEFT_SOCKET") ?? ControlClient.defaultSocketPath {
+    if file.socketPath != LaunchOptions.variable("WEFT_SOCKET") ?? APIClient.defaultSocketPath {
       print("For other commands, set WEFT_SOCKET=\(file.socketPath).")
     }
     if let docker = file.proxySettings?.engineSocket, FileManager.default.fileExists(atPath: docker)

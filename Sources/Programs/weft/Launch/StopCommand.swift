@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APIClient
 import ArgumentParser
-import ControlClient
 import DockerProxy
 import FoundationEssentials
 import Reports
@@ -67,7 +67,7 @@ struct StopCommand: ParsableCommand {
   /// Removes the Docker endpoints that a reset has left without interfaces, while their driver
   /// still answers.
   private func disconnectContainersIfReset(_ file: GeneratedConfigFile) {
-    let client = ControlClient(socketPath: file.socketPath, timeout: .seconds(2))
+    let client = APIClient(socketPath: file.socketPath, timeout: .seconds(2))
     guard let status = try? client.call(API.status), status.allocation?.phase == .left,
       status.docker == true
     else { return }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APIClient
 import ArgumentParser
-import ControlClient
 import FoundationEssentials
 import Inet
 import Reports
@@ -135,7 +135,7 @@ struct WeaveMigration {
   }
 
   /// Runs the steps that need a running daemon. Their failure does not trigger a rollback.
-  private func finish(_ client: ControlClient) {
+  private func finish(_ client: APIClient) {
     for prefix in migrationState.exposed {
       do { _ = try client.call(API.expose, ExposeHostRequest(addresses: [.address(prefix)])) } catch
       {

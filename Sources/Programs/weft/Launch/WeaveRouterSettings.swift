@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APIClient
 import ArgumentParser
-import ControlClient
 import FoundationEssentials
 import Reports
 
@@ -93,7 +93,7 @@ struct DockerQueries {
 
   /// Returns `.null` if Docker is not running or responds with 404.
   private func get(_ path: String) throws -> JSONValue {
-    guard let socketPath, ControlClient(socketPath: socketPath).isServed() else { return .null }
+    guard let socketPath, APIClient(socketPath: socketPath).isServed() else { return .null }
     let exchange = HTTPExchange(
       socketPath: socketPath, timeout: .seconds(10), responseLengthMax: JSONValue.fileLengthMax)
     let answer: HTTPClientResponse? = try? exchange.send("GET", path)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ControlClient
+import APIClient
 import Inet
 import Reports
 
@@ -20,7 +20,7 @@ struct NetavarkEndpoint {
   /// The IPAM owner ID of the interface's addresses.
   private let holder: String
 
-  private var client: ControlClient { network.client }
+  private var client: APIClient { network.client }
 
   /// How long to wait for weftd, for example during boot or an upgrade.
   private static let timeoutSeconds: Int = 15

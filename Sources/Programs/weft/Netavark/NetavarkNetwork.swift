@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ControlClient
+import APIClient
 import FoundationEssentials
 import Inet
 import Reports
@@ -28,7 +28,7 @@ struct NetavarkNetwork {
   let isIsolated: Bool
   let hasMulticastRoute: Bool
   let labels: [String: String]
-  let client: ControlClient
+  let client: APIClient
   /// Nil unless this is a named network.
   let claim: NetworkRequest?
 
@@ -70,10 +70,10 @@ struct NetavarkNetwork {
   }
 
   /// Returns a client for the network's weftd socket.
-  static func client(of network: JSONValue) -> ControlClient {
-    ControlClient(
+  static func client(of network: JSONValue) -> APIClient {
+    APIClient(
       socketPath: network["options"]["socket"].string ?? LaunchOptions.variable("WEFT_SOCKET")
-        ?? ControlClient.defaultSocketPath)
+        ?? APIClient.defaultSocketPath)
   }
 
   /// Extracts the `label.*` options of a network or container.

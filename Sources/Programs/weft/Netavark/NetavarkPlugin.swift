@@ -6,7 +6,7 @@
 // `NetavarkPlugin` dispatches the calls. `NetavarkNetwork` is a network definition, and
 // `NetavarkEndpoint` one container's attachment.
 
-import ControlClient
+import APIClient
 import FoundationEssentials
 import Glibc
 import Reports
@@ -38,7 +38,7 @@ enum NetavarkPlugin {
       exit(0)
     } catch {
       var text: String = "\(error)"
-      if case ControlClientError.permissionDenied(let path) = error {
+      if case APIClientError.permissionDenied(let path) = error {
         text = "no permission to open \(path): Weft networks require rootful podman"
       }
       write(.object(["error": .text(TerminalSanitiser.line(text))]))

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APIClient
 import ArgumentParser
-import ControlClient
 import Flows
 import FoundationEssentials
 import Inet
@@ -116,7 +116,7 @@ struct CaptureCommand: ParsableCommand {
   /// Starts the capture, on another host if that host has all the ports.
   private func start(
     _ request: CaptureRequest, on client: HostClient
-  ) throws(ControlClientError) -> (report: CaptureReport, host: String?) {
+  ) throws(APIClientError) -> (report: CaptureReport, host: String?) {
     do { return (try client.call(API.startCapture, request), host) } catch {
       guard case .refused = error, host == nil else { throw error }
       let places: [LocationReport] = request.ports.flatMap { client.daemon.locate($0) }.filter {
@@ -143,7 +143,7 @@ struct CaptureCommand: ParsableCommand {
     }
     let interruption = SignalBlocker()
     let started: (report: CaptureReport, host: String?) = try daemon.withHost(host) {
-      client throws(ControlClientError) in
+      client throws(APIClientError) in
       try start(request, on: client)
     }
     var report: CaptureReport = started.report
@@ -157,7 +157,7 @@ struct CaptureCommand: ParsableCommand {
     let client = HostClient(daemon: daemon.client, host: started.host) { silence in
       silence < .seconds(60) && !interruption.hasCome
     }
-    do throws(ControlClientError) {
+    do throws(APIClientError) {
       while !report.ended {
         if !isStopped, interruption.hasCome || !output.isOpen || .now >= end {
           (report, isStopped) = (try client.call(API.stopCapture, report.id), true)

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APIClient
 import ArgumentParser
-import ControlClient
 import Flows
 import FoundationEssentials
 import Glibc
@@ -144,7 +144,7 @@ struct FlowsCommand: ParsableCommand {
     var (last, text): (FlowQueryResponse, FlowFormatter) = (start, FlowFormatter(isSummary: false))
     var left: Int = count ?? .max
     while left > 0 {
-      let page: FlowQueryResponse = try daemon.withClient { client throws(ControlClientError) in
+      let page: FlowQueryResponse = try daemon.withClient { client throws(APIClientError) in
         _ = try client.call(API.startRecording)
         return try client.call(
           API.listFlows, FormParameters(parameters + [("after", String(last.next))]))

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ControlClient
+import APIClient
 import Flows
 import FoundationEssentials
 import Inet
@@ -12,7 +12,7 @@ struct ResolverCheck {
   private let servers: [IPv4Address]
 
   /// Returns nil if weftd serves no names to containers.
-  init?(_ client: ControlClient) {
+  init?(_ client: APIClient) {
     guard let dns = try? client.call(API.names), dns.hasContainerNameserver else { return nil }
     index = ContainerIndex(attachments: (try? client.call(API.listAttachments)) ?? [], dns: dns)
     servers = dns.containerNameservers + dns.addresses

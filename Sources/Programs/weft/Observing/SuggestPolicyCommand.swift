@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APIClient
 import ArgumentParser
-import ControlClient
 import Flows
 import FoundationEssentials
 import Policy
@@ -61,7 +61,7 @@ struct SuggestPolicyCommand: ParsableCommand {
       }
       for flow in found.summary { suggestion.add(flow) }
     } else if files.isEmpty {
-      let page: FlowQueryResponse = try daemon.withClient { client throws(ControlClientError) in
+      let page: FlowQueryResponse = try daemon.withClient { client throws(APIClientError) in
         _ = try client.call(API.startRecording)
         return try client.call(API.summarizeFlows, query)
       }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APIClient
 import ArgumentParser
-import ControlClient
 import Flows
 import Policy
 import Reports
@@ -44,7 +44,7 @@ struct WhyCommand: ParsableCommand {
     let question = PolicyTestRequest(from: from, to: to, port: port)
     try ArgumentParsers.check(question.numbers)
     var diagnosis: ConnectivityDiagnosis = try connection.daemon.withClient {
-      client throws(ControlClientError) in
+      client throws(APIClientError) in
       try ClusterDiagnosis(question, daemon: client).run()
     }
     if let sentence = ResolverCheck(connection.daemon.client)?.sentence(client: from, server: to) {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import ControlAPI
+package import APIServer
+import Components
 import ControlPlane
 import HostNetwork
 import Inet

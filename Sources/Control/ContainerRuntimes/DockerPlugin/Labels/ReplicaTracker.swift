@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import Components
 package import ControlPlane
 import HostNetwork
 import Inet

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import ControlTypes
+internal import Components
 package import Forwarding
 internal import HostNetwork
 package import Inet

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import ControlEvents
-internal import ControlTypes
+internal import Components
 package import Forwarding
 internal import HostNetwork
 package import Inet

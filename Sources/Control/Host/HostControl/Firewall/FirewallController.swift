@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import Components
 internal import Config
-package import ControlEvents
-package import ControlTypes
 package import Forwarding
 package import HostNetwork
 package import Inet

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import ControlEvents
-package import ControlTypes
+package import Components
 package import Forwarding
 internal import HostNetwork
 package import Inet

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import ControlEvents
-package import ControlTypes
+package import Components
 package import IPAM
 package import Inet
 internal import Logging

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import Components
 package import Config
-package import ControlEvents
-internal import ControlTypes
 internal import Forwarding
 package import Inet
 internal import Logging

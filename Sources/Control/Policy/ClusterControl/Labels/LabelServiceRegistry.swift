@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Components
 internal import Config
-internal import ControlEvents
-internal import ControlTypes
 internal import Inet
 internal import Policy
 internal import Reports

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import ClusterControl
+internal import Components
 internal import Config
 internal import Forwarding
 internal import HostControl

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import ControlEvents
+package import Components
 internal import FoundationEssentials
 internal import IPAM
 package import Inet

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import ControlEvents
+package import Components
 package import Forwarding
 internal import HostControl
 package import Inet

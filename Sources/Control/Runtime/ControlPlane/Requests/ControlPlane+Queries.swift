@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Components
 package import Config
-internal import ControlEvents
 package import Inet
 internal import Mesh
 package import MeshControl

@@ -1,0 +1,113 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import APIClient
+package import Logging
+import NIOCore
+import NIOHTTP1
+import Reports
+
+/// Serves the HTTP API on a Unix socket.
+///
+/// On shutdown the server stops accepting, lets in-flight requests finish and removes the socket
+/// file. Request and response bodies are never logged.
+package struct ControlServer: Sendable {
+  private let route: @Sendable (HTTPRequestHead) -> RequestHandler
+  private let socket: SocketFile
+  private let logger: Logger
+  private let onRunning: @Sendable () async -> Void
+
+  package var limitLog = RecentlyLimitedClients()
+  package var shutdown = ShutdownDeadline()
+  /// Applies between and within requests, so it also bounds how long a stalled client can delay
+  /// shutdown.
+  var idleTimeout = TimeAmount.seconds(10)
+
+  /// `onRunning` is called once clients can connect.
+  package init(
+    _ service: some ControlService, socketPath: String, logger: Logger,
+    onRunning: @escaping @Sendable () async -> Void = {}
+  ) {
+    route = APIRequestRouter(service).handler
+    self.socket = SocketFile(path: socketPath)
+    self.logger = logger
+    self.onRunning = onRunning
+  }
+
+  /// Creates a server that answers GET requests, and all others with status 503 and `refusal`.
+  package init(
+    _ service: some ControlService, refusingChanges refusal: String, socketPath: String,
+    logger: Logger
+  ) {
+    let routes = APIRequestRouter(service)
+    route = { request in
+      guard request.method != .GET else { return routes.handler(for: request) }
+      return RequestHandler { _ in try .json(ErrorReport(error: refusal), status: 503) }
+    }
+    self.socket = SocketFile(path: socketPath)
+    self.logger = logger
+    onRunning = {}
+  }
+
+  /// Creates a server for a different JSON API, such as Docker's plugin protocol.
+  package init(
+    socketPath: String, logger: Logger, onRunning: @escaping @Sendable () async -> Void,
+    answering answer: @escaping @Sendable (BufferedRequest) async -> JSONResponse
+  ) {
+    route = { .plain(path: $0.path, answer) }
+    self.socket = SocketFile(path: socketPath)
+    self.logger = logger
+    self.onRunning = onRunning
+  }
+
+  /// Throws if the socket path is unusable or another daemon is listening on it. Lets the daemon
+  /// fail before changing the network; `run()` checks again.
+  package func prepare() throws(ControlServerError) {
+    try socket.prepare()
+  }
+
+  /// Serves until the task is cancelled.
+  package func run() async throws {
+    try socket.prepare()
+    let hidden = try socket.makePrivateDirectory()
+    var published: SocketFile.Identity?
+    defer {
+      if let published { socket.remove(published) }
+      socket.removePrivateDirectory(hidden)
+    }
+    let server = HTTPServer(
+      shares: ConnectionLimiter(at: socket.path, limitLog, logger), shutdown: shutdown,
+      logger: logger,
+      idleTimeout: idleTimeout, route: route)
+    try await server.run(at: SocketAddress(unixDomainSocketPath: hidden)) {
+      published = try socket.publish(from: hidden)
+      logger.info("API ready", metadata: ["socket": "\(socket.path)"])
+      await onRunning()
+    }
+  }
+}
+
+/// A failure to create the API socket.
+package enum ControlServerError: Error, Equatable, Sendable, CustomStringConvertible {
+  /// Another daemon is listening on the path.
+  case anotherServer(String)
+  /// The path is relative or too long for a socket.
+  case unusablePath(String)
+  /// A non-socket file exists at the path and is left untouched.
+  case notASocket(String)
+  /// The failed file operation and the reason.
+  case fileSystem(String, String)
+
+  package var description: String {
+    switch self {
+    case .anotherServer(let path):
+      "another weftd answers on \(path): stop it, or give this one another socket"
+    case .unusablePath(let path):
+      "'\(path)' cannot be a socket: give an absolute path of at most "
+        + "\(APIClient.pathLengthMax) bytes"
+    case .notASocket(let path):
+      "there is a file at \(path) that is not a socket: remove it, or give another path"
+    case .fileSystem(let what, let reason):
+      "\(what): \(reason)"
+    }
+  }
+}

@@ -1,0 +1,101 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Config
+package import Forwarding
+package import HostNetwork
+package import Inet
+package import Mesh
+package import Reports
+package import Routing
+
+/// A notification broadcast to all components. For a single recipient, use a request in `Message`.
+package indirect enum Event {
+  // MARK: External events
+
+  /// The configuration was loaded or reloaded.
+  case configured(ControlPlaneOptions)
+  /// Replaces the fault injection rules.
+  case faults([FaultInjectionRule])
+  case second
+  case minute
+  /// A component's deadline has been reached.
+  case due
+  /// Netlink reported changes to the host's network.
+  case hostChanged([NetworkEvent])
+  /// Netlink reported changes in container namespaces.
+  case containersChanged(Set<ContainerNetlinkEvent>)
+  /// Workers have queued MAC learning events or punted frames.
+  case workersReported
+  /// The result of `Effect.enforce`.
+  case enforced(FirewallSyncResult)
+
+  // MARK: From the underlay
+
+  /// The underlay's MTU or address family changed.
+  case underlay(UnderlayProperties)
+  /// The current underlay path to each requested host.
+  case ways([UnderlayAddress: UnderlayPath])
+
+  // MARK: Ports
+
+  /// A data plane port was opened and can be forwarded to.
+  case portOpened(PortIndex, receivesFloods: Bool)
+  /// No snapshot refers to the port any more, so its owner can close it.
+  case portClosing(PortIndex)
+
+  /// All of the host's overlay addresses, including manually assigned ones.
+  case overlayAddresses([IPv4Prefix])
+  /// The MAC address of weft0.
+  case hostMAC(MACAddress?)
+
+  // MARK: From containers
+
+  /// A container was attached, or its addresses changed.
+  case attached(AttachmentReport)
+  /// A container was detached on request (`isWanted`) or disappeared.
+  case detached(AttachmentReport, isWanted: Bool)
+
+  // MARK: Isolation
+
+  /// The container at a port, or nil once it is gone. Emitted before its frames can be forwarded.
+  case occupant(PortIndex, AttachedContainer?)
+  /// Replaces the port isolation rules.
+  case isolation(IsolationRules)
+
+  // MARK: Cluster state
+
+  /// The labels and pod name of the container at a port were set.
+  case introduced(PortIndex, ContainerIdentity)
+  /// The new addresses of cluster-wide services, by name; nil for a service that was removed.
+  case serviceAddressesChanged([String: IPv4Prefix?])
+
+  // MARK: From policies
+
+  /// Replaces the policy filters of all ports.
+  case filters([PortIndex: PortFilter])
+
+  // MARK: From IPAM
+
+  /// All overlay addresses that IPAM has allocated to the host itself.
+  case hostAddresses([IPv4Prefix])
+
+  // MARK: Gossip and membership
+
+  /// A gossip message was received.
+  case heard(GossipMessage)
+  /// A peer proved its key, or one end refused the other.
+  case authentication(AuthenticationOutcome)
+  /// Asks a gossip channel's owner to send the state that the recipients lack.
+  case stateWanted(GossipChannel, by: GossipRecipients)
+  /// Asks a gossip channel's owner for its digest. It must reply with `MeshRequest.digest`.
+  case digestWanted(GossipChannel)
+  /// Peers joined the topology. Only their names may be known so far.
+  case peersFound([PeerName])
+  /// Peers left the topology, and their state should be discarded.
+  case peersForgotten([PeerName])
+  /// All names that were members and are not any more. Nothing may wait for these peers.
+  case peersRemoved(Set<PeerName>)
+  /// The peers' daemons are down but their containers remain reachable. Followed by `peersFound` or
+  /// `peersForgotten`.
+  case peersRestarting([PeerName])
+}
