@@ -125,14 +125,16 @@ let noAccessChecks: [SwiftSetting] = [
 let folders: [String: [String]] = [
   "Control/API": ["APIClient", "APICore", "APIServer", "ReportText", "Reports"],
   "Control/ContainerRuntimes": ["DockerPlugin", "DockerProxy"],
-  "Control/DNS": ["DNS", "NameServer"],
-  "Control/Forwarding": ["FastPath", "Routing"],
-  "Control/Host": ["HostControl", "HostNetwork", "Nftables", "Tuning"],
-  "Control/IPAM": ["IPAM"],
-  "Control/Mesh": ["Gob", "Membership", "Mesh", "MeshControl", "Transport"],
+  "Control/DNS": ["DNS", "DNSComponents", "NameServer"],
+  "Control/Forwarding": ["FastPath", "ForwardingComponents", "Routing"],
+  "Control/Host": ["HostComponents", "HostNetwork", "Nftables", "Tuning"],
+  "Control/IPAM": ["IPAM", "IPAMComponents"],
+  "Control/Mesh": ["Gob", "Membership", "Mesh", "MeshComponents", "Transport"],
   "Control/Observe": ["Flows", "LivePage", "Observing", "Queries"],
-  "Control/Policy": ["ClusterControl", "Policy", "PolicyRules"],
+  "Control/Policy": ["Policy", "PolicyComponents", "PolicyRules"],
+  "Control/Replication": ["Replication"],
   "Control/Runtime": ["Components", "Config", "ControlPlane", "Store", "TOML"],
+  "Control/Services": ["HealthChecks", "ServiceComponents"],
   "Data": ["Dataplane", "XDP"],
   "Programs": ["Node", "weft", "weft-cni", "weft-kube", "weftd"],
   "Shared": ["Forwarding", "Inet", "Sealing", "Tables", "Telemetry", "Watching", "Wire"],
@@ -273,6 +275,7 @@ let upperLayers: [Target] = [
     "HostNetwork",
     ["APICore", "CFanotify", "CLinux", "CMnl", "Forwarding", "Inet", "Nftables", "Wire"]),
   module("Transport", ["CLinux", "Inet", "Mesh", "Wire", nioCore, nioPosix, logging]),
+  module("HealthChecks", ["Inet", nioCore, nioPosix]),
   module("NameServer", ["CLinux", "DNS", "Inet", nioCore, nioPosix], settings: quick),
   module("APICore", ["Inet"]),
   module("Reports", ["APICore", "Inet"]),
@@ -288,33 +291,65 @@ let upperLayers: [Target] = [
   module(
     "Components",
     [
-      "Config", "DNS", "Forwarding", "HostNetwork", "IPAM", "Inet", "Membership", "Mesh", "Policy",
-      "Reports", "Routing", "Sealing", "Store", "Transport", "Watching", logging,
+      "Config", "DNS", "Forwarding", "HealthChecks", "HostNetwork", "IPAM", "Inet", "Membership",
+      "Mesh", "Policy", "Reports", "Routing", "Sealing", "Store", "Transport", "Watching", logging,
     ]),
   module(
-    "HostControl",
+    "Replication",
     [
-      "Components", "Config", "Forwarding", "HostNetwork", "IPAM", "Inet", "Mesh", "Reports",
-      "Routing", "Store", "Wire", logging,
+      "Components", "Config", "DNS", "Forwarding", "Inet", "Mesh", "Policy", "PolicyRules",
+      "Reports", "Routing", "Store", logging,
     ]),
   module(
-    "MeshControl",
+    "PolicyComponents",
     [
-      "Components", "Config", "DNS", "Forwarding", "HostNetwork", "IPAM", "Inet", "Membership",
-      "Mesh", "NameServer", "Reports", "Routing", "Sealing", "Store", "Transport", "Wire", logging,
+      "Components", "Config", "DNS", "Forwarding", "HostComponents", "HostNetwork", "IPAM", "Inet",
+      "Mesh", "Policy", "PolicyRules", "Replication", "Reports", "Routing", "Store", logging,
     ]),
   module(
-    "ClusterControl",
+    "ServiceComponents",
     [
-      "Components", "Config", "DNS", "Forwarding", "HostNetwork", "Inet", "Mesh", "Policy",
-      "PolicyRules", "Reports", "Routing", "Store", "Transport", logging,
+      "Components", "Forwarding", "HealthChecks", "HostNetwork", "Inet", "Mesh", "Policy",
+      "Replication", "Reports", "Routing", "Transport", logging,
+    ]),
+  module(
+    "DNSComponents",
+    [
+      "Components", "Config", "DNS", "HostNetwork", "Inet", "Mesh", "NameServer", "Reports",
+      "Store", logging,
+    ]),
+  module(
+    "IPAMComponents",
+    [
+      "Components", "Forwarding", "HostNetwork", "IPAM", "Inet", "Mesh", "Reports", "Routing",
+      "Store", logging,
+    ]),
+  module(
+    "MeshComponents",
+    [
+      "Components", "Config", "Forwarding", "HostNetwork", "Inet", "Membership", "Mesh", "Reports",
+      "Routing", "Sealing", "Store", "Transport", "Wire", logging,
+    ]),
+  module(
+    "ForwardingComponents",
+    [
+      "Components", "Config", "Forwarding", "HostNetwork", "Inet", "Mesh", "Reports", "Routing",
+      "Wire", logging,
+    ]),
+  module(
+    "HostComponents",
+    [
+      "Components", "Config", "Forwarding", "HostNetwork", "Inet", "Mesh", "Reports", "Routing",
+      "Store", "Wire", logging,
     ]),
   module(
     "ControlPlane",
     [
-      "ClusterControl", "Components", "Config", "DNS", "Forwarding", "HostControl", "HostNetwork",
-      "IPAM", "Inet", "Membership", "Mesh", "MeshControl", "NameServer", "Policy", "Reports",
-      "Routing", "Store", "Transport", "Watching", "Wire", logging,
+      "Components", "Config", "DNS", "DNSComponents", "Forwarding", "ForwardingComponents",
+      "HealthChecks", "HostComponents", "HostNetwork", "IPAM", "IPAMComponents", "Inet",
+      "Membership", "Mesh", "MeshComponents", "NameServer", "Policy", "PolicyComponents",
+      "Replication", "Reports", "Routing", "ServiceComponents", "Store", "Transport", "Watching",
+      "Wire", logging,
     ]),
 
   // Layer 5: both ends of the API, and composition.
@@ -348,7 +383,7 @@ let upperLayers: [Target] = [
     "Node",
     [
       "APIServer", "Components", "Config", "ControlPlane", "Dataplane", "DockerPlugin", "FastPath",
-      "Flows", "Forwarding", "HostNetwork", "IPAM", "Inet", "Membership", "Mesh", "MeshControl",
+      "Flows", "Forwarding", "HostNetwork", "IPAM", "Inet", "Membership", "Mesh", "MeshComponents",
       "Observing", "Policy", "Queries", "Reports", "Routing", "Sealing", "Store", "TOML",
       "Transport", "Tuning", "XDP", logging,
     ]),
@@ -444,14 +479,17 @@ let upperTests: [Target] = [
   tests(
     "SimulationTests",
     [
-      "CLinux", "ClusterControl", "Components", "Config", "ControlPlane", "ControlPlaneTestSupport",
-      "DNS", "Dataplane", "DataplaneTestSupport", "Forwarding", "HostControl", "HostNetwork",
-      "IPAM", "Inet", "Mesh", "MeshControl", "MeshTestSupport", "Policy", "Reports", "Routing",
-      "Sealing", "Store", "Tables", "Telemetry", "Transport", logging,
+      "CLinux", "Components", "Config", "ControlPlane", "ControlPlaneTestSupport", "DNS",
+      "DNSComponents", "Dataplane", "DataplaneTestSupport", "Forwarding", "HostNetwork", "IPAM",
+      "Inet", "Mesh", "MeshTestSupport", "Policy", "Replication", "Reports", "Routing", "Sealing",
+      "Store", "Tables", "Telemetry", "Transport", logging,
     ], settings: quick),
   tests(
     "TransportTests",
-    ["HostNetwork", "Inet", "Laboratory", "Mesh", "Transport", "Wire", logging, nioCore, nioPosix]),
+    [
+      "HealthChecks", "HostNetwork", "Inet", "Laboratory", "Mesh", "Transport", "Wire", nioCore,
+      nioPosix, logging,
+    ]),
   tests("NameServerTests", ["DNS", "Inet", "Laboratory", "NameServer"]),
   tests(
     "HostNetworkTests",
@@ -459,10 +497,11 @@ let upperTests: [Target] = [
   tests(
     "ControlPlaneTests",
     [
-      "ClusterControl", "Components", "Config", "ControlPlane", "ControlPlaneTestSupport", "DNS",
-      "Forwarding", "HostControl", "HostNetwork", "IPAM", "Inet", "Laboratory", "Membership",
-      "Mesh", "MeshControl", "Policy", "PolicyRules", "ReportText", "Reports", "Routing", "Sealing",
-      "Store", "Transport", logging,
+      "Components", "Config", "ControlPlane", "ControlPlaneTestSupport", "DNS", "DNSComponents",
+      "Forwarding", "HostComponents", "HostNetwork", "IPAM", "IPAMComponents", "Inet", "Laboratory",
+      "Membership", "Mesh", "MeshComponents", "Policy", "PolicyComponents", "PolicyRules",
+      "Replication", "ReportText", "Reports", "Routing", "Sealing", "ServiceComponents", "Store",
+      "Transport", logging,
     ]),
   tests("StoreTests", ["Inet", "Store"], resources: [.copy("Fixtures")]),
   tests(
@@ -474,10 +513,10 @@ let upperTests: [Target] = [
   tests(
     "FastPathTests",
     [
-      "CLinux", "CPrograms", "CXDP", "ClusterControl", "Components", "Config", "ControlPlane",
-      "ControlPlaneTestSupport", "DataplaneTestSupport", "FastPath", "Forwarding", "HostControl",
-      "HostNetwork", "Inet", "Laboratory", "Mesh", "MeshControl", "Reports", "Routing", "Watching",
-      "Wire", logging,
+      "CLinux", "CPrograms", "CXDP", "Components", "Config", "ControlPlane",
+      "ControlPlaneTestSupport", "DataplaneTestSupport", "FastPath", "Forwarding",
+      "ForwardingComponents", "HostNetwork", "Inet", "Laboratory", "Mesh", "MeshComponents",
+      "Reports", "Routing", "Watching", "Wire", logging,
     ]),
   tests(
     "ObservingTests",
@@ -517,9 +556,10 @@ let upperTests: [Target] = [
 let fuzzTargets = Target.target(
   name: "FuzzTargets",
   dependencies: [
-    "CLinux", "ClusterControl", "Config", "DNS", "Dataplane", "DataplaneTestSupport", "Forwarding",
-    "Gob", "HostNetwork", "Inet", "Membership", "Mesh", "Policy", "Queries", "Reports", "Routing",
-    "Sealing", "TOML", "TestSupport", "Transport", "Wire", nioCore,
+    "CLinux", "Config", "DNS", "Dataplane", "DataplaneTestSupport", "Forwarding", "Gob",
+    "HostNetwork", "Inet", "Membership", "Mesh", "Policy", "PolicyComponents", "Queries",
+    "Replication", "Reports", "Routing", "Sealing", "ServiceComponents", "TOML", "TestSupport",
+    "Transport", "Wire", nioCore,
   ],
   path: "Tests/Fuzz/FuzzTargets", swiftSettings: common)
 

@@ -4,7 +4,7 @@ import Inet
 import Testing
 
 @testable import ControlPlane
-@testable import HostControl
+@testable import HostComponents
 
 /// Tests the expiry of duplicate-address conflicts.
 @Suite struct AddressConflictsTests {

@@ -7,7 +7,7 @@ import Store
 import Testing
 
 @testable import ControlPlane
-@testable import MeshControl
+@testable import IPAMComponents
 
 @Suite struct AllocatorWriteBarrierTests {
   private let change = StoreChange.released(IPv4Address(bits: 1))

@@ -4,7 +4,7 @@ import Forwarding
 import Inet
 import Testing
 
-@testable import HostControl
+@testable import HostComponents
 @testable import HostNetwork
 
 @Suite struct AttachmentTableTests {

@@ -12,10 +12,9 @@ import Routing
 import Store
 import TestSupport
 
-@testable import ClusterControl
 @testable import Components
 @testable import ControlPlane
-@testable import MeshControl
+@testable import Replication
 
 /// One host's cluster components, with their recorded output.
 final class ClusterHost {

@@ -11,10 +11,10 @@ import Store
 import TestSupport
 import Testing
 
-@testable import ClusterControl
 @testable import Components
 @testable import ControlPlane
-@testable import MeshControl
+@testable import PolicyComponents
+@testable import Replication
 
 /// Tests replication of policies, labels and services. Record bodies use the version 1 format.
 @Suite struct ClusterTests {

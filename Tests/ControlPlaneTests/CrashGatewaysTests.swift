@@ -4,7 +4,7 @@ import Inet
 import Mesh
 import Testing
 
-@testable import MeshControl
+@testable import MeshComponents
 
 @Suite struct CrashGatewaysTests {
   private let own = PeerName(bits: 1)

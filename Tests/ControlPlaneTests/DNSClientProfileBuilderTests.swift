@@ -9,7 +9,7 @@ import TestSupport
 import Testing
 
 @testable import Components
-@testable import MeshControl
+@testable import DNSComponents
 
 @Suite struct DNSClientProfileBuilderTests {
   private struct Machine: IdleHost {}

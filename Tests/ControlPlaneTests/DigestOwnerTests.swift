@@ -5,11 +5,11 @@ import Inet
 import TestSupport
 import Testing
 
-@testable import ClusterControl
 @testable import Components
 @testable import ControlPlane
+@testable import DNSComponents
 @testable import Mesh
-@testable import MeshControl
+@testable import Replication
 
 /// Tests the gossip digests of cluster state and DNS records, and what is sent on a mismatch.
 @Suite struct DigestOwnerTests {

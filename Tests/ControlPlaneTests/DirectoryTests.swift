@@ -7,9 +7,9 @@ import Store
 import Synchronization
 import Testing
 
-@testable import ClusterControl
 @testable import Components
 @testable import ControlPlane
+@testable import Replication
 
 /// Tests tombstones, versions and logging of the replicated cluster state.
 @Suite struct DirectoryTests {

@@ -10,8 +10,8 @@ import Routing
 import TestSupport
 import Testing
 
-@testable import ClusterControl
 @testable import Components
+@testable import PolicyComponents
 
 @Suite struct DomainEgressTests {
   private final class Filters: DomainEgressEnforcer {

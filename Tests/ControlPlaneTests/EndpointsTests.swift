@@ -11,7 +11,6 @@ import Testing
 
 @testable import Components
 @testable import ControlPlane
-@testable import HostControl
 
 /// Tests how a configuration reload changes VTEP endpoints.
 @Suite struct EndpointsTests {

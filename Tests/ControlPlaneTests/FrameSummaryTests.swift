@@ -4,7 +4,6 @@ import Inet
 import TestSupport
 import Testing
 
-@testable import ClusterControl
 @testable import ControlPlane
 
 /// Tests one-line frame summaries, including those of malformed frames.

@@ -3,7 +3,7 @@
 import Inet
 import Testing
 
-@testable import ClusterControl
+@testable import Replication
 
 @Suite struct HostRecordEncoderTests {
   @Test func containersBetweenTwoChangesAreNotEncodedAgain() {

@@ -11,7 +11,7 @@ import Testing
 
 @testable import Components
 @testable import ControlPlane
-@testable import MeshControl
+@testable import IPAMComponents
 
 /// Tests address allocation on a single host.
 @Suite struct IPAMControllerTests {

@@ -10,7 +10,6 @@ import Routing
 import TestSupport
 import Testing
 
-@testable import ClusterControl
 @testable import Components
 
 /// A change costs what it changes, and has the same result as a fresh start.

@@ -5,7 +5,7 @@ import Inet
 import Testing
 
 @testable import ControlPlane
-@testable import HostControl
+@testable import HostComponents
 
 @Suite struct InterfaceDriftTests {
   private let addresses = ["10.32.0.1/24", "10.33.0.1/24"].compactMap { IPv4Prefix($0) }

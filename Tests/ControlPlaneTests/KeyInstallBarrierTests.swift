@@ -4,7 +4,7 @@ import Mesh
 import Testing
 
 @testable import ControlPlane
-@testable import MeshControl
+@testable import MeshComponents
 
 @Suite struct KeyInstallBarrierTests {
   private static func at(_ seconds: Int) -> MeshInstant {

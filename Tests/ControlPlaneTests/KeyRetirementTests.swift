@@ -11,7 +11,7 @@ import Transport
 
 @testable import Components
 @testable import Mesh
-@testable import MeshControl
+@testable import MeshComponents
 
 @Suite struct KeyRetirementTests {
   private final class Engine: IdleEngine {

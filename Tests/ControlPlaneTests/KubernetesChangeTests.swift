@@ -12,7 +12,6 @@ import Store
 import TestSupport
 import Testing
 
-@testable import ClusterControl
 @testable import Components
 @testable import ControlPlane
 

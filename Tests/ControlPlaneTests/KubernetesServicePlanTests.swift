@@ -7,8 +7,8 @@ import Routing
 import TestSupport
 import Testing
 
-@testable import ClusterControl
 @testable import ControlPlane
+@testable import ServiceComponents
 
 struct KubernetesServicePlanTests {
   private var service: KubernetesService

@@ -13,7 +13,6 @@ import Routing
 import TestSupport
 import Testing
 
-@testable import ClusterControl
 @testable import Components
 
 @Suite struct LabelTests {

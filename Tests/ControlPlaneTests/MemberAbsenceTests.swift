@@ -8,7 +8,7 @@ import TestSupport
 import Testing
 
 @testable import Components
-@testable import MeshControl
+@testable import MeshComponents
 
 @Suite struct MemberAbsenceTests {
   private struct Engine: IdleEngine {}

@@ -9,7 +9,7 @@ import Reports
 import Store
 import Testing
 
-@testable import MeshControl
+@testable import IPAMComponents
 
 /// Three hosts whose messages arrive in an order that the seed determines.
 private final class NetworkCluster {

@@ -12,7 +12,6 @@ import Testing
 
 @testable import Components
 @testable import ControlPlane
-@testable import MeshControl
 
 /// Tests the DNS records of one host's containers.
 @Suite struct NamesTests {

@@ -7,7 +7,6 @@ import Testing
 
 @testable import Components
 @testable import ControlPlane
-@testable import HostControl
 
 @Suite struct OverlayMTUTests {
   private struct Engine: IdleEngine {}

@@ -7,7 +7,7 @@ import Testing
 
 @testable import Components
 @testable import ControlPlane
-@testable import MeshControl
+@testable import MeshComponents
 
 /// Tests peers configured by hostname whose addresses change.
 @Suite struct PeerHostnameCacheTests {

@@ -11,7 +11,7 @@ import Transport
 
 @testable import Components
 @testable import ControlPlane
-@testable import MeshControl
+@testable import MeshComponents
 
 /// A fake mesh transport that records dials and delivers nothing.
 final class RecordingTransport: MeshTransport {

@@ -3,7 +3,7 @@
 import Inet
 import Testing
 
-@testable import MeshControl
+@testable import MeshComponents
 
 @Suite struct RememberedPeersTests {
   private func peers(_ numbers: some Sequence<UInt64>) -> [PeerName: UnderlaySocketAddress] {

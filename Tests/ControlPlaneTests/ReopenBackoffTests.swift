@@ -3,7 +3,7 @@
 import Testing
 
 @testable import ControlPlane
-@testable import HostControl
+@testable import HostComponents
 
 @Suite struct ReopenBackoffTests {
   /// Returns the backoff delays in seconds when every attempt fails immediately.

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Inet
-@testable import Mesh
 import TestSupport
 import Testing
 
 @testable import ControlPlane
-@testable import MeshControl
+@testable import Mesh
+@testable import MeshComponents
 
 @Suite struct RestartingNeighboursTests {
   private static let peer = PeerName(bits: 0x0200_0000_000B)

@@ -7,7 +7,6 @@ import Testing
 
 @testable import Components
 @testable import ControlPlane
-@testable import MeshControl
 
 /// Tests which peers are dialled after a reload and after the host gains an address.
 @Suite struct RetargetTests {

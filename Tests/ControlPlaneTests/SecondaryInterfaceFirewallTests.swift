@@ -9,8 +9,9 @@ import TestSupport
 import Testing
 
 @testable import Components
-@testable import HostControl
+@testable import HostComponents
 @testable import HostNetwork
+@testable import PolicyComponents
 
 @Suite struct SecondaryInterfaceFirewallTests {
   private struct Engine: IdleEngine {}

@@ -10,7 +10,6 @@ import Routing
 import TestSupport
 import Testing
 
-@testable import ClusterControl
 @testable import Components
 
 @Suite struct ServiceSubnetTests {

@@ -9,7 +9,7 @@ import Testing
 
 @testable import Components
 @testable import ControlPlane
-@testable import HostControl
+@testable import PolicyComponents
 
 @Suite struct StoreFailureTests {
   /// Without the range, containers of other subnets would be allowed as external hosts.

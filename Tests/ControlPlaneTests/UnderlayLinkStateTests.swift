@@ -6,7 +6,7 @@ import Inet
 import Testing
 
 @testable import ControlPlane
-@testable import HostControl
+@testable import HostComponents
 
 @Suite struct UnderlayLinkStateTests {
   private let inUse = UnderlayLinkState(

@@ -5,7 +5,6 @@ import Testing
 
 @testable import Components
 @testable import ControlPlane
-@testable import HostControl
 
 @Suite struct UnderlayModeSelectorTests {
   private func blocker(

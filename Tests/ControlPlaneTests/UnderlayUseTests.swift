@@ -15,7 +15,7 @@ import Testing
 
 @testable import Components
 @testable import ControlPlane
-@testable import HostControl
+@testable import HostComponents
 
 /// Tests `UnderlayController` with real interfaces and a fake engine.
 @Suite(.enabled(if: geteuid() == 0, "making network namespaces needs root"))

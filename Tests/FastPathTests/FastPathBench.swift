@@ -17,7 +17,7 @@ import Wire
 @testable import Components
 @testable import ControlPlane
 @testable import FastPath
-@testable import HostControl
+@testable import ForwardingComponents
 
 /// Parent suite of the tests that load tc programs. They fail without root.
 @Suite(.serialized) enum LoadedPrograms {}

@@ -9,11 +9,10 @@ import Routing
 import TestSupport
 import Testing
 
-@testable import ClusterControl
 @testable import Components
 @testable import ControlPlane
 @testable import FastPath
-@testable import MeshControl
+@testable import MeshComponents
 
 extension LoadedPrograms {
   /// Tests the tc programs while no daemon runs. `Tests/Clients/restarts` covers real restarts.

@@ -8,8 +8,8 @@ import Testing
 
 @testable import Components
 @testable import ControlPlane
+@testable import DNSComponents
 @testable import Mesh
-@testable import MeshControl
 
 /// DNS record gossip over the real mesh protocol.
 @Suite struct NameWorldTests {

@@ -7,8 +7,8 @@ import TestSupport
 
 @testable import Components
 @testable import ControlPlane
+@testable import DNSComponents
 @testable import Mesh
-@testable import MeshControl
 
 /// A deterministic, virtual-time simulation of mesh state machines on an unreliable network.
 ///

@@ -33,8 +33,10 @@ enum LayerRules {
       (
         4, .control,
         [
-          "ControlPlane", "Components", "HostControl", "MeshControl",
-          "ClusterControl", "Reports", "Transport", "HostNetwork", "NameServer", "Store", "Policy",
+          "ControlPlane", "Components", "HostComponents", "MeshComponents", "IPAMComponents",
+          "DNSComponents", "PolicyComponents", "ServiceComponents", "ForwardingComponents",
+          "Replication", "HealthChecks",
+          "Reports", "Transport", "HostNetwork", "NameServer", "Store", "Policy",
           "PolicyRules", "Flows", "APICore", "ReportText", "Queries",
         ]
       ),

@@ -5,6 +5,7 @@ import NIOCore
 import NIOPosix
 import Testing
 
+@testable import HealthChecks
 @testable import Transport
 
 struct HealthProbeTests {

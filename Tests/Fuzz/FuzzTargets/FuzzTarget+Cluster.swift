@@ -6,7 +6,9 @@ import Policy
 import Reports
 import Routing
 
-@testable import ClusterControl
+@testable import PolicyComponents
+@testable import Replication
+@testable import ServiceComponents
 
 extension FuzzTarget {
   /// Checks that a policy file yields a printable error or survives a JSON round trip.

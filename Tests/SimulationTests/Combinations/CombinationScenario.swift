@@ -12,10 +12,9 @@ import Sealing
 import TestSupport
 import Testing
 
-@testable import ClusterControl
 @testable import Components
 @testable import ControlPlane
-@testable import HostControl
+@testable import Replication
 
 /// Draws the features of a cluster and its changes, and applies them to the hosts and to the model.
 ///

@@ -5,7 +5,6 @@ import Policy
 import TestSupport
 import Testing
 
-@testable import ClusterControl
 @testable import ControlPlane
 
 /// Compares a `ReachabilityModel` with the frames that workers deliver and with `weft policy test`.

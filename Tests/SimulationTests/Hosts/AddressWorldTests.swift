@@ -9,7 +9,6 @@ import Testing
 
 @testable import Components
 @testable import ControlPlane
-@testable import MeshControl
 
 /// Address allocation from a small range under random faults.
 @Suite struct AddressWorldTests {

@@ -7,8 +7,6 @@ import Policy
 import Reports
 
 @testable import ControlPlane
-@testable import HostControl
-@testable import MeshControl
 
 /// Recovery checks that run after all faults have ended.
 extension FaultScenario {

@@ -9,11 +9,9 @@ import Policy
 import Reports
 import TestSupport
 
-@testable import ClusterControl
 @testable import Components
 @testable import ControlPlane
-@testable import HostControl
-@testable import MeshControl
+@testable import Replication
 
 /// Injects disk failures, clock jumps, partitions and host losses while policies, services and
 /// labels change.

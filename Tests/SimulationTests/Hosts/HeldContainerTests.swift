@@ -7,10 +7,9 @@ import Mesh
 import Policy
 import Testing
 
-@testable import ClusterControl
 @testable import Components
 @testable import ControlPlane
-@testable import HostControl
+@testable import Replication
 
 /// An egress policy is added for a container whose ingress has failed closed after the loss of the
 /// store.

@@ -10,8 +10,6 @@ import TestSupport
 
 @testable import Components
 @testable import ControlPlane
-@testable import HostControl
-@testable import MeshControl
 
 /// A seeded scenario with continuous traffic, in which containers move and hosts fail and restart.
 extension HostWorld {

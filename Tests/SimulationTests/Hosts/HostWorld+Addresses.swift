@@ -7,8 +7,6 @@ import TestSupport
 
 @testable import Components
 @testable import ControlPlane
-@testable import HostControl
-@testable import MeshControl
 
 /// Address allocation, checked for duplicates.
 extension HostWorld {

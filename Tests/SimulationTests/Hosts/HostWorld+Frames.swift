@@ -8,7 +8,6 @@ import TestSupport
 
 @testable import Components
 @testable import ControlPlane
-@testable import HostControl
 
 /// The simulated underlay.
 struct Wire {

@@ -6,7 +6,6 @@ import Policy
 import Reports
 import TestSupport
 
-@testable import ClusterControl
 @testable import ControlPlane
 
 /// A policy simple enough to evaluate without the policy compiler.

@@ -6,7 +6,6 @@ import Mesh
 import Store
 import TestSupport
 
-@testable import ClusterControl
 @testable import Components
 @testable import ControlPlane
 

@@ -6,7 +6,6 @@ import Testing
 
 @testable import Components
 @testable import ControlPlane
-@testable import HostControl
 
 /// End-to-end simulations of the control planes, tables and workers of several hosts.
 @Suite struct WholeHostTests {

@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// The mesh's TCP sessions and ICMP listener, plus health checks. The data plane handles UDP.
+// The mesh's TCP sessions and ICMP listener. The data plane handles UDP.
 //
 // `NIOMeshTransport` implements `MeshTransport` with SwiftNIO, configured by `TransportOptions` and
 // reporting `TransportCounts`. In Sessions/, `SessionTable` owns a `SessionHandler` and
 // `SendBuffer` per connection, and `AcceptRateLimiter` paces new ones. `PathMTUWatcher` emits
-// `PacketTooBigReport`s. `HealthProbe` checks service replicas, and `HealthServer` answers load
-// balancers. In Frames/, `FrameBridge` carries datagrams over TCP where UDP is blocked.
+// `PacketTooBigReport`s. In Frames/, `FrameBridge` carries datagrams over TCP where UDP is blocked.
 //
 // With the default limits, remote peers can cause at most this much buffering:
 //

@@ -2,6 +2,7 @@
 
 package import DNS
 package import Forwarding
+package import HealthChecks
 package import HostNetwork
 package import Inet
 package import Mesh
@@ -9,7 +10,7 @@ package import Policy
 internal import Reports
 package import Routing
 package import Store
-package import Transport
+internal import Transport
 
 /// An entry in the dispatcher's queue. Events, requests and effects share one queue, so they are
 /// processed in the order in which they were sent.

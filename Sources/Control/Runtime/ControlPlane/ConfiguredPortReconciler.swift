@@ -2,7 +2,7 @@
 
 internal import Components
 internal import Forwarding
-internal import HostControl
+internal import HostComponents
 internal import HostNetwork
 internal import Inet
 internal import Logging

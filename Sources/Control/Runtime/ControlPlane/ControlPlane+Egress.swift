@@ -1,15 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import ClusterControl
 internal import Components
 internal import DNS
+internal import DNSComponents
 internal import Forwarding
-internal import HostControl
+internal import ForwardingComponents
+internal import HostComponents
 internal import HostNetwork
 internal import Inet
 internal import Logging
-internal import MeshControl
 internal import NameServer
+internal import PolicyComponents
 internal import Routing
 
 /// Passes the DNS server's responses to `DomainEgressController`.

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import ClusterControl
 package import Components
 internal import Dispatch
+internal import IPAMComponents
 internal import Logging
-internal import MeshControl
+internal import Replication
 package import Store
 
 /// The store writer and its error state.

@@ -1,19 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import ClusterControl
 package import Components
 internal import Config
+internal import DNSComponents
 internal import Dispatch
 internal import Forwarding
-internal import HostControl
+internal import ForwardingComponents
+import HealthChecks
+internal import HostComponents
 package import HostNetwork
+internal import IPAMComponents
 package import Inet
 package import Logging
 package import Mesh
-internal import MeshControl
 internal import NameServer
+internal import PolicyComponents
 internal import Reports
 package import Routing
+internal import ServiceComponents
 package import Store
 package import Transport
 
@@ -21,7 +25,7 @@ package import Transport
 //
 // `ControlPlane` is an actor with its own executor. It serialises API requests, MAC learning
 // events, netlink notifications and mesh messages, and passes them through `Dispatcher` to the
-// components in `HostControl`, `MeshControl` and `ClusterControl`. `Requests/` has the API methods.
+// components of the features.
 
 /// The control plane of one host.
 package actor ControlPlane {

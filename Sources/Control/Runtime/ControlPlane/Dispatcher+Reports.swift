@@ -1,14 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import ClusterControl
 internal import Components
 internal import Config
+internal import DNSComponents
 internal import Forwarding
-internal import HostControl
+internal import ForwardingComponents
+internal import HostComponents
 internal import HostNetwork
+internal import IPAMComponents
 package import Inet
 package import Mesh
-internal import MeshControl
+internal import MeshComponents
+internal import PolicyComponents
+internal import Replication
 package import Reports
 internal import Routing
 

@@ -1,17 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import ClusterControl
 internal import Components
 internal import Config
+internal import DNSComponents
 internal import Forwarding
-internal import HostControl
+internal import ForwardingComponents
+internal import HostComponents
 internal import HostNetwork
 internal import IPAM
+internal import IPAMComponents
 internal import Inet
 internal import Logging
 internal import Mesh
-internal import MeshControl
+internal import MeshComponents
+internal import PolicyComponents
+internal import Replication
 internal import Routing
+internal import ServiceComponents
 internal import Store
 internal import Transport
 

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Dispatch
-internal import HostControl
 internal import HostNetwork
 internal import Logging
 internal import Mesh

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import ClusterControl
-internal import HostControl
+internal import DNSComponents
+internal import HostComponents
 package import IPAM
+internal import IPAMComponents
 package import Inet
 internal import Mesh
-internal import MeshControl
+internal import MeshComponents
+internal import Replication
 package import Reports
 package import Store
 

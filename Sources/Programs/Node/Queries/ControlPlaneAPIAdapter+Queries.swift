@@ -6,7 +6,7 @@ import Flows
 import FoundationEssentials
 import Inet
 import Logging
-import MeshControl
+import MeshComponents
 import Policy
 import Queries
 import Reports

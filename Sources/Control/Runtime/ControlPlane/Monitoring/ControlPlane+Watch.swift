@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import ClusterControl
 package import Components
 internal import Config
 internal import Forwarding
-internal import HostControl
+internal import ForwardingComponents
 internal import Inet
 internal import Mesh
-internal import MeshControl
+internal import MeshComponents
+internal import PolicyComponents
+internal import Replication
 package import Watching
 
 // Support for flow monitoring and packet capture.

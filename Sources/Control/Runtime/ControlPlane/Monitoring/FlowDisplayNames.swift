@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import ClusterControl
 internal import Components
 package import Forwarding
 package import Inet
 package import Policy
+internal import PolicyComponents
+internal import Replication
 package import Reports
 
 /// A snapshot of the display names for the addresses, locations and rule IDs in flow records.

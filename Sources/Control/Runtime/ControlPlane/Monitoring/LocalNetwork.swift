@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import ClusterControl
 internal import Components
 internal import Config
 internal import Forwarding
-internal import HostControl
+internal import HostComponents
 internal import HostNetwork
 package import Inet
+internal import PolicyComponents
+internal import Replication
 package import Reports
 
 /// What this host knows about a connection beyond the cluster view: routes, sockets and NAT.

@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import ClusterControl
 package import Components
 internal import Dispatch
 internal import Forwarding
-internal import HostControl
+internal import HostComponents
 internal import HostNetwork
 internal import IPAM
+internal import IPAMComponents
 package import Inet
 internal import Mesh
-internal import MeshControl
 package import Reports
+internal import ServiceComponents
 
 // Address allocation requests. A request that needs another host suspends without blocking the
 // actor.

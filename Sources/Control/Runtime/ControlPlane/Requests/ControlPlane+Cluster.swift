@@ -1,17 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import ClusterControl
 package import Components
+internal import DNSComponents
 internal import Forwarding
-internal import HostControl
+internal import HostComponents
 internal import HostNetwork
 internal import IPAM
+internal import IPAMComponents
 internal import Inet
 internal import Logging
 internal import Mesh
-internal import MeshControl
 package import Policy
+internal import PolicyComponents
+internal import Replication
 package import Reports
+internal import ServiceComponents
 internal import Store
 
 // Policy, label and cluster service requests. Changes are applied locally and persisted before

@@ -2,10 +2,11 @@
 
 internal import Components
 internal import Forwarding
-internal import HostControl
+internal import HostComponents
 internal import HostNetwork
 internal import Logging
 internal import Mesh
+internal import PolicyComponents
 
 // Docker before 28 creates a container's namespace after its last call to the network driver. It
 // then opens the container's resolv.conf, and only afterwards starts the process. Suspending that

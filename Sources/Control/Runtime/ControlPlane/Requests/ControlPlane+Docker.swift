@@ -2,10 +2,11 @@
 
 package import Components
 internal import DNS
-internal import HostControl
+internal import DNSComponents
+internal import HostComponents
 package import HostNetwork
 package import Inet
-internal import MeshControl
+internal import PolicyComponents
 package import Reports
 
 // Requests from the Docker network driver.

@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import ClusterControl
 package import Components
+internal import DNSComponents
 internal import Forwarding
-internal import HostControl
+internal import HostComponents
 package import HostNetwork
+internal import IPAMComponents
 package import Inet
-internal import MeshControl
 package import Policy
+internal import Replication
 internal import Reports
 
 // Services and policies that containers declare with `NetworkLabels`.

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import ClusterControl
 package import Components
+internal import IPAMComponents
 internal import Inet
 internal import Membership
 internal import Mesh
-internal import MeshControl
+internal import MeshComponents
+internal import Replication
 package import Reports
 
 extension ControlPlane {

@@ -2,10 +2,11 @@
 
 package import Components
 internal import DNS
-internal import HostControl
+internal import DNSComponents
+internal import HostComponents
 package import Inet
 internal import Logging
-internal import MeshControl
+internal import PolicyComponents
 package import Reports
 
 // DNS requests. Changes are persisted before returning.

@@ -3,9 +3,9 @@
 package import Components
 internal import FoundationEssentials
 internal import IPAM
+internal import IPAMComponents
 package import Inet
 internal import Mesh
-internal import MeshControl
 package import Reports
 
 // Requests for named networks.

@@ -2,10 +2,10 @@
 
 package import Components
 package import Forwarding
-internal import HostControl
+internal import ForwardingComponents
 package import Inet
 internal import Mesh
-internal import MeshControl
+internal import MeshComponents
 
 extension ControlPlane {
   /// The peer behind each remote location in the MAC table.

@@ -4,7 +4,7 @@ internal import Components
 package import Config
 package import Inet
 internal import Mesh
-package import MeshControl
+package import MeshComponents
 package import Reports
 
 /// The hosts that a cluster query can address.

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Components
-internal import MeshControl
+internal import IPAMComponents
+internal import MeshComponents
 package import Reports
 internal import Store
 

@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import ClusterControl
 package import Components
 internal import Dispatch
-internal import HostControl
+internal import HostComponents
 internal import HostNetwork
 internal import Inet
-internal import MeshControl
 package import Reports
+internal import ServiceComponents
 
 // Exported and imported services. Changes are persisted and installed in the firewall before
 // returning.

@@ -2,11 +2,12 @@
 
 internal import Components
 internal import Forwarding
-internal import HostControl
+internal import HostComponents
 internal import HostNetwork
 internal import Inet
 internal import Mesh
-internal import MeshControl
+internal import MeshComponents
+internal import PolicyComponents
 internal import Reports
 
 // Multi-step container requests. Each step publishes a snapshot before the next begins.

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import ClusterControl
 internal import Forwarding
 internal import Inet
+internal import Replication
 internal import Reports
 internal import Wire
 

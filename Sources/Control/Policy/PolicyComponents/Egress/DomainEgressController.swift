@@ -1,0 +1,312 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Components
+internal import Config
+package import DNS
+package import Forwarding
+internal import HostNetwork
+package import Inet
+package import Mesh
+internal import Policy
+package import Replication
+internal import Reports
+package import Routing
+package import Store
+
+/// The resolver and the packet filters, as far as egress by name needs them.
+package protocol DomainEgressEnforcer {
+  /// The addresses of local containers on interfaces other than Weft's.
+  var secondaryAddresses: [UnderlayAddress] { get }
+  /// Returns the netnsid of the container at a port.
+  func namespace(of port: PortIndex) -> Int32?
+  /// Returns the servers of a container's tracked connections, each with whether any is still open.
+  func servers(of port: PortIndex) -> [UnderlayAddress: Bool]
+  func setEgressPolicies(_ policies: [IPv4Address: DNSEgressPolicy])
+  /// Takes effect with the next snapshot.
+  func setResolved(_ addresses: ResolvedAddresses, at port: PortIndex)
+  /// Takes effect immediately.
+  func addResolved(_ addresses: ResolvedAddresses, at port: PortIndex)
+}
+
+/// Allows each container the addresses that it has resolved, as far as its egress rules list their
+/// names (docs/internals/decisions/050-egress-by-name.md).
+package final class DomainEgressController: Component {
+  /// Further responses in the same second share one write to the store, as do all responses of
+  /// the following seconds while that rate lasts.
+  private static let savesPerSecond: Int = 8
+  /// How long the status reports a full cache.
+  private static let problemSeconds: Int = 600
+
+  private struct Interface {
+    let member: ContainerRecord
+    let rules: DomainRules
+    var allowed: ResolvedAddresses = [:]
+    var evictedAt: Int?
+  }
+
+  private let dependencies: Dependencies
+  private let hasResolver: Bool
+  private let ranges: [IPv4Prefix]
+  private let graceSeconds: Int
+  private let allowedIndex: AllowedAddressIndex
+  private var view = ClusterView()
+  private var filters: [PortIndex: PortFilter] = [:]
+  private var interfaces: [PortIndex: Interface] = [:]
+  /// All ports of the container that has an address.
+  private var clients: [IPv4Address: [PortIndex]] = [:]
+  private var caches: [MACAddress: ResolvedNameCache]
+  private var protected: ProtectedAddresses?
+  private var isProtectedStale: Bool = true
+  private var isConfigured: Bool = false
+  private var needsRules: Bool = false
+  private var needsSweep: Bool = false
+  private var hasUnsaved: Bool = false
+  private var saveCount: Int = 0
+
+  package init(_ options: ControlPlaneOptions, saved: SavedCluster, _ dependencies: Dependencies) {
+    self.dependencies = dependencies
+    hasResolver = options.names != nil
+    ranges = options.names?.zone.ranges ?? []
+    graceSeconds = options.names?.config.egressGraceSeconds ?? 0
+    allowedIndex = AllowedAddressIndex(
+      graceSeconds: graceSeconds, wallClock: dependencies.wallClock)
+    caches = ResolvedNameCache.restore(saved.resolvedNames)
+  }
+
+  package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
+    switch event {
+    case .configured: (isConfigured, needsRules) = (true, true)
+    case .filters(let new): (filters, needsRules) = (new, true)
+    case .attached: needsRules = true
+    case .hostChanged, .containersChanged: isProtectedStale = true
+    case .second: (needsSweep, saveCount) = (true, hasUnsaved ? Self.savesPerSecond - 1 : 0)
+    default: break
+    }
+  }
+
+  package func apply(_ view: ClusterView) {
+    (self.view, needsRules, isProtectedStale) = (view, true, true)
+  }
+
+  /// Applies the events so far. Call before each snapshot.
+  package func reconcile(_ enforcer: some DomainEgressEnforcer) {
+    guard isConfigured else { return }
+    if needsRules { updateRules(enforcer) }
+    if needsSweep, !caches.isEmpty { sweep(enforcer) }
+    (needsRules, needsSweep) = (false, false)
+  }
+
+  package var isSaveDue: Bool { hasUnsaved && saveCount < Self.savesPerSecond }
+
+  /// Returns the changes that are due for the store, or all changes if `isFinal`.
+  package func takeChanges(isFinal: Bool = false) -> [StoreChange] {
+    guard isFinal ? hasUnsaved : isSaveDue else { return [] }
+    (hasUnsaved, saveCount) = (false, saveCount + 1)
+    defer { caches = caches.filter { !$1.expiries.isEmpty } }
+    return Array(caches.keys).flatMap { caches[$0]?.takeChanges(of: $0) ?? [] }
+  }
+
+  // MARK: Rules
+
+  private func updateRules(_ enforcer: some DomainEgressEnforcer) {
+    // Report-only policies restrict nothing, but flows are evaluated against their names.
+    let observed = DomainAllowlist(
+      view.reportOnlyPolicies.flatMap { $0.rules(.egress) }.flatMap(\.domainNames))
+    let isActive: Bool = !observed.isEmpty || filters.values.contains { $0.externalNames != .all }
+    guard isActive || !interfaces.isEmpty else { return }
+    let members: [PortIndex: ContainerRecord] = isActive ? view.ports : [:]
+    for (port, old) in interfaces where members[port]?.mac != old.member.mac {
+      discardCache(of: old.member.mac)
+      interfaces[port] = nil
+      if !old.allowed.isEmpty { enforcer.setResolved([:], at: port) }
+    }
+    var compiled: [RuleList: DomainRules] = [:]
+    for (port, member) in members {
+      let egress: RuleList = filters[port]?.egress ?? []
+      let rules: DomainRules = compiled[egress] ?? DomainRules(egress)
+      compiled[egress] = rules
+      let old: Interface? = interfaces[port]
+      interfaces[port] = Interface(
+        member: member, rules: rules, allowed: old?.allowed ?? [:], evictedAt: old?.evictedAt)
+      if rules != old?.rules { updateAddresses(at: port, enforcer) }
+    }
+    let previous: [IPv4Address: [PortIndex]] = clients
+    clients = [:]
+    let containers = Dictionary(grouping: members.keys, by: enforcer.namespace(of:))
+    for (namespace, ports) in containers {
+      for port in ports {
+        for address in members[port]?.addresses ?? [] {
+          clients[address] = namespace == nil ? [port] : ports
+        }
+      }
+    }
+    allowedIndex.removeClients { Set(clients[$0] ?? []) != Set(previous[$0] ?? []) }
+    enforcer.setEgressPolicies(clients.compactMapValues { policy(of: $0, observed: observed) })
+  }
+
+  /// A container's queries can use any of its interfaces, so all of them share one policy.
+  private func policy(of ports: [PortIndex], observed: DomainAllowlist) -> DNSEgressPolicy? {
+    var policy = DNSEgressPolicy()
+    let modes: [PortFilter.ExternalNames] = ports.compactMap { filters[$0]?.externalNames }
+    for one in ports.compactMap({ interfaces[$0] }) { policy.reported.formUnion(one.rules.names) }
+    if modes.contains(.listed) { policy.allowed = policy.reported }
+    policy.isPending = modes.contains(.pending)
+    policy.reported.formUnion(observed)
+    return policy == DNSEgressPolicy() ? nil : policy
+  }
+
+  private func updateAddresses(at port: PortIndex, _ enforcer: some DomainEgressEnforcer) {
+    guard let interface = interfaces[port] else { return }
+    allowedIndex.removeClients { clients[$0]?.contains(port) == true }
+    let cache: ResolvedNameCache = caches[interface.member.mac] ?? ResolvedNameCache()
+    let allowed: ResolvedAddresses = interface.rules.addresses(in: cache)
+    guard allowed != interface.allowed else { return }
+    interfaces[port]?.allowed = allowed
+    enforcer.setResolved(allowed, at: port)
+  }
+
+  // MARK: Responses
+
+  package var index: AllowedAddressIndex { allowedIndex }
+
+  /// Whether a response would allow nothing new.
+  package func isKnown(_ resolved: ResolvedName, to client: IPv4Address) -> Bool {
+    (clients[client] ?? []).compactMap { interfaces[$0] }.allSatisfy { interface in
+      !interface.rules.names.contains(resolved.name)
+        || resolved.entries.allSatisfy { caches[interface.member.mac]?.expiries[$0] != nil }
+    }
+  }
+
+  /// Whether `allow` would remove no address, and thus take effect without a snapshot.
+  package func canAllowInPlace(_ resolved: ResolvedName, for client: IPv4Address) -> Bool {
+    !isProtectedStale
+      && (clients[client] ?? []).allSatisfy { hasRoom(for: resolved.addresses.count, at: $0) }
+  }
+
+  /// Allows the addresses of a response, at the latest with the next snapshot.
+  package func allow(
+    _ resolved: ResolvedName, for client: IPv4Address, _ enforcer: some DomainEgressEnforcer
+  ) {
+    updateProtected(enforcer)
+    let entries: [ResolvedNameCache.Entry] = resolved.entries.filter {
+      protected?.contains($0.address) == false
+    }
+    let expiry: Int = allowedIndex.expiry(of: resolved)
+    for port in clients[client] ?? [] {
+      guard let mac = interfaces[port]?.member.mac else { continue }
+      makeRoom(for: entries.count { caches[mac]?.expiries[$0] == nil }, at: port, enforcer)
+      var added: ResolvedAddresses = [:]
+      for entry in entries where caches[mac]?.expiries[entry] ?? .min < expiry {
+        // The margin saves a write for each repeated query.
+        caches[mac, default: ResolvedNameCache()].set(entry, expiry: expiry + graceSeconds / 16)
+        hasUnsaved = true
+        for rule in interfaces[port]?.rules.matching(entry.name, at: entry.address) ?? []
+        where interfaces[port]?.allowed[rule.ports]?.insert(entry.address).inserted == true {
+          added[rule.ports, default: []].insert(entry.address)
+        }
+      }
+      if !added.isEmpty { enforcer.addResolved(added, at: port) }
+    }
+  }
+
+  /// Adds a response to `index`. Call after `allow`, once its changes are in effect.
+  package func confirm(_ resolved: ResolvedName, for client: IPv4Address) {
+    let macs: [MACAddress] = (clients[client] ?? []).compactMap { interfaces[$0]?.member.mac }
+    for entry in resolved.entries {
+      let expiries: [Int] = macs.compactMap { caches[$0]?.expiries[entry] }
+      guard expiries.count == macs.count, let earliest = expiries.min() else { continue }
+      allowedIndex.set(entry, expiry: earliest, for: client)
+    }
+  }
+
+  private func hasRoom(for count: Int, at port: PortIndex) -> Bool {
+    guard count > 0, let interface = interfaces[port] else { return true }
+    let cached: Int = caches[interface.member.mac]?.expiries.count ?? 0
+    let used: Int = interface.allowed.values.reduce(0) { $0 + $1.count }
+    return cached + count <= ResolvedNameCache.capacity
+      && used + count <= ResolvedAddressTable.capacity
+  }
+
+  private func makeRoom(for count: Int, at port: PortIndex, _ enforcer: some DomainEgressEnforcer) {
+    guard !hasRoom(for: count, at: port), let mac = interfaces[port]?.member.mac else { return }
+    caches[mac]?.evict(servers: enforcer.servers(of: port))
+    interfaces[port]?.evictedAt = dependencies.wallClock()
+    updateAddresses(at: port, enforcer)
+  }
+
+  // MARK: Removal
+
+  private func sweep(_ enforcer: some DomainEgressEnforcer) {
+    updateProtected(enforcer)
+    for mac in Set(caches.keys).subtracting(interfaces.values.map(\.member.mac)) {
+      discardCache(of: mac)
+    }
+    // Expiry reads conntrack and rebuilds filters, so it is batched, for one container per second.
+    let now: Int = dependencies.wallClock()
+    guard let mac = caches.min(by: { $0.value.nextExpiry < $1.value.nextExpiry })?.key,
+      caches[mac]?.nextExpiry ?? .max < now - graceSeconds / 16,
+      let port = interfaces.first(where: { $1.member.mac == mac })?.key
+    else { return }
+    caches[mac]?.expire(at: now, grace: graceSeconds, servers: enforcer.servers(of: port))
+    hasUnsaved = true
+    updateAddresses(at: port, enforcer)
+  }
+
+  private func discardCache(of mac: MACAddress) {
+    if caches[mac]?.remove(where: { _ in true }) == true { hasUnsaved = true }
+  }
+
+  /// Also revokes the addresses that the host or a container has taken since they were allowed.
+  private func updateProtected(_ enforcer: some DomainEgressEnforcer) {
+    guard isProtectedStale, let host = try? dependencies.host.underlayAddresses(of: nil) else {
+      return
+    }
+    isProtectedStale = false
+    let new = ProtectedAddresses(
+      view, ranges: ranges, local: host.map(\.address) + enforcer.secondaryAddresses)
+    guard new != protected else { return }
+    protected = new
+    for (port, interface) in interfaces
+    where caches[interface.member.mac]?.remove(where: { new.contains($0.address) }) == true {
+      hasUnsaved = true
+      updateAddresses(at: port, enforcer)
+    }
+  }
+
+  // MARK: Reports
+
+  /// The cache of each local container address.
+  package var resolvedNames: [IPv4Address: ResolvedNameCache] {
+    var result: [IPv4Address: ResolvedNameCache] = [:]
+    for member in interfaces.values.map(\.member) {
+      for address in member.addresses { result[address] = caches[member.mac] }
+    }
+    return result
+  }
+
+  package var problems: [String] {
+    func list(_ ports: some Sequence<PortIndex>) -> String? {
+      ports.compactMap { view.ports[$0]?.addresses.first }.sorted().map(\.description).abridged
+    }
+    guard hasResolver, view.kubernetes == nil else {
+      let byName = Set(filters.values.map(\.egress)).filter { !DomainRules($0).names.isEmpty }
+      guard let names = list(filters.filter { byName.contains($1.egress) }.keys) else { return [] }
+      let rules = Set(byName.joined().filter { !$0.domainNames.isEmpty }.map(\.name))
+      let reason: String =
+        view.kubernetes == nil
+        ? "this host has no resolver; set dns.domain"
+        : "pods use the cluster's DNS, whose responses Weft does not read; use an ipBlock"
+      return [
+        "the names in \(rules.sorted().abridged ?? "") allow nothing for \(names): \(reason)"
+      ]
+    }
+    let since: Int = dependencies.wallClock() - Self.problemSeconds
+    guard let names = list(interfaces.filter { $1.evictedAt ?? .min > since }.keys) else {
+      return []
+    }
+    return [
+      "egress by name is at its limit of \(ResolvedNameCache.capacity) addresses for \(names),"
+        + " so the oldest expire early; lower dns.egress_grace_seconds, or use an ipBlock"
+    ]
+  }
+}

@@ -1,0 +1,143 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Inet
+internal import Policy
+internal import PolicyRules
+import Replication
+internal import Routing
+
+/// Compiles `weft.allow` and `weft.egress` for one cluster view.
+struct LabelFilterBuilder {
+  private let view: ClusterView
+  /// Built at the first use.
+  private var addresses: [ScopedName: [IPv4Address]]?
+
+  init(_ view: ClusterView) { self.view = view }
+
+  /// Narrows the filter of the applied policies to what the container's labels allow.
+  mutating func restrict(
+    _ applied: PortFilter, of member: ContainerRecord, host: [ClosedRange<IPv4Address>]
+  ) -> PortFilter {
+    guard let declaration = member.declaration, declaration.hasPolicy else { return applied }
+    var own: PortFilter = filter(of: declaration, in: member.subnets)
+    if !own.ingress.isEmpty, !host.isEmpty {
+      own.ingress.prepend(FilterRule(PolicyCompiler.hostRule, admits: true, peers: host))
+    }
+    // Which names remain depends on the policies that will select the container.
+    if own.externalNames == .listed, member.labels == nil, !applied.egress.isEmpty {
+      own.externalNames = .pending
+    }
+    return applied.intersection(own, prefix: view.prefix)
+  }
+
+  private mutating func filter(
+    of declaration: ContainerDeclaration, in subnets: [IPv4Prefix]
+  ) -> PortFilter {
+    guard let labels = declaration.parsed else {
+      let isPending: Bool = declaration == .unknown
+      let denial = FilterRule(
+        isPending ? "labels not yet known" : "invalid labels of \(declaration.title)", admits: false
+      )
+      var closed = PortFilter(ingress: [denial], egress: [denial])
+      closed.externalNames = isPending ? .pending : .listed
+      return closed
+    }
+    var lists: [NetworkPolicy.Direction: [FilterRule]] = [:]
+    for (direction, entries) in labels.rules {
+      let origin: String = "label \(NetworkLabels.Key(direction).rawValue) of \(declaration.title)"
+      var list: [FilterRule] = entries.flatMap {
+        rules(
+          of: $0, called: "\(origin) (\($0.text))", in: subnets,
+          ownPorts: direction == .ingress ? labels.ports : nil)
+      }
+      if direction == .ingress { list += publishingRules(labels, of: declaration, in: subnets) }
+      lists[direction] = list + [FilterRule("\(direction) isolated by \(origin)", admits: false)]
+    }
+    var filter = PortFilter(ingress: lists[.ingress] ?? [], egress: lists[.egress] ?? [])
+    if labels.rules[.egress].map(Self.restrictsNames) == true { filter.externalNames = .listed }
+    return filter
+  }
+
+  /// A container needs no other external names if it has a list of them, or no external peers.
+  private static func restrictsNames(_ entries: [LabelRule]) -> Bool {
+    var (hasDomains, hasAddresses): (Bool, Bool) = (false, false)
+    for entry in entries {
+      switch entry.peer {
+      case .any where entry.transport == nil: return false
+      case .any, .ipv4, .ipv6: hasAddresses = true
+      case .domain: hasDomains = true
+      case .name: break
+      }
+    }
+    return hasDomains || !hasAddresses
+  }
+
+  /// `ownPorts` are the container's service ports for ingress, and nil for egress.
+  private mutating func rules(
+    of entry: LabelRule, called title: String, in subnets: [IPv4Prefix],
+    ownPorts: [NetworkLabels.Port]?
+  ) -> [FilterRule] {
+    let ports: [FilterRule.Ports]? = Self.ports(of: entry, through: ownPorts ?? [])
+    var rules: [FilterRule] = []
+    let name: String
+    switch entry.peer {
+    case .any: return [FilterRule(title, admits: true, ports: ports)]
+    case .ipv4(let block):
+      let peers: [ClosedRange<IPv4Address>] = [block.network...block.broadcast]
+      return [FilterRule(title, admits: true, peers: peers, ipv6Peers: [], ports: ports)]
+    case .ipv6(let block):
+      let range: ClosedRange = block.network...IPv6Address(number: block.numbers.upperBound)
+      return [FilterRule(title, admits: true, peers: [], ipv6Peers: [range], ports: ports)]
+    case .name(let text): name = view.short(text)
+    case .domain(let pattern):
+      name = view.short(pattern.description)
+      guard name == pattern.description else { break }
+      rules.append(
+        FilterRule(title, admits: true, peers: [], ipv6Peers: [], ports: ports, domainNames: [name])
+      )
+    }
+    for subnet in subnets {
+      guard let found = containers(called: ScopedName(text: name, subnet: subnet)) else { continue }
+      let service: LabelService? = view.labelServices[LabelService.id(name, in: subnet)]
+      let mapped: [NetworkLabels.Port]? =
+        ownPorts ?? (try? NetworkLabels(service?.labels ?? [:]))?.ports
+      rules.append(
+        FilterRule(
+          title, admits: true, peers: .merged(found.map { $0...$0 }),
+          ports: Self.ports(of: entry, through: mapped ?? [])))
+    }
+    return rules
+  }
+
+  /// Filters see a connection after its translation, so a service port implies its target.
+  private static func ports(
+    of entry: LabelRule, through service: [NetworkLabels.Port]
+  ) -> [FilterRule.Ports]? {
+    guard let transport = entry.transport else { return nil }
+    let targets: [ClosedRange<UInt16>] = service.filter {
+      $0.transport == transport && entry.ports.contains($0.port) && !entry.ports.contains($0.target)
+    }.map { $0.target...$0.target }
+    return ([entry.ports] + targets).map { .init(transport: transport.number, range: $0) }
+  }
+
+  /// Admits the clients of published ports: the hosts, and addresses outside the network.
+  private func publishingRules(
+    _ labels: NetworkLabels, of declaration: ContainerDeclaration, in subnets: [IPv4Prefix]
+  ) -> [FilterRule] {
+    let ports: [FilterRule.Ports] = labels.published.compactMap(labels.port(behind:)).map {
+      .init(transport: $0.transport.number, range: $0.target...$0.target)
+    }
+    guard !ports.isEmpty, declaration.service != nil else { return [] }
+    var peers: [ClosedRange<IPv4Address>] = view.homes.flatMap(\.hostRecord.addresses)
+      .filter { view.containerEntries[$0] == nil }.map { $0...$0 }
+    peers += [ClosedRange<IPv4Address>](
+      IPv4Prefix(IPv4Address(bits: 0), clamping: 0), except: subnets)
+    let title: String = "label weft.publish of \(declaration.title)"
+    return [FilterRule(title, admits: true, peers: .merged(peers), ports: ports)]
+  }
+
+  private mutating func containers(called name: ScopedName) -> [IPv4Address]? {
+    if addresses == nil { addresses = view.addressesByScopedName() }
+    return addresses?[name]
+  }
+}

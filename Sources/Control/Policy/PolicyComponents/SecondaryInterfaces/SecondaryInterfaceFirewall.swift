@@ -1,0 +1,516 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Components
+internal import Config
+package import Forwarding
+package import HostComponents
+package import HostNetwork
+package import Inet
+internal import Logging
+package import Mesh
+internal import Reports
+package import Routing
+
+/// Enforces policies and isolation on container interfaces that bypass the data plane, such as the
+/// one on Docker's bridge, with nftables in the container's network namespace and on the host.
+///
+/// Events only mark work. `reconcile` does it once they have settled, so that a table never holds
+/// an intermediate state (docs/internals/decisions/036-secondary-interfaces.md).
+package final class SecondaryInterfaceFirewall: Component {
+  /// Namespaces checked each second for changes that cause no event.
+  private static let auditsPerSecond: Int = 4
+  /// Bounds what one container can add to the tables of the others.
+  private static let addressCountMax: Int = 256
+  private static let bridgeCountMax: Int = 256
+  private static let openConnectionCountMax: Int = 64
+  /// How long Docker has to report a container's published ports.
+  private static let bindingSecondsMax: Int = 10
+
+  /// What is known of the ports that Docker publishes for a container.
+  private enum Bindings: Equatable {
+    /// `isInherited` means that the previous daemon's rules cover the container.
+    case awaited(seconds: Int, isInherited: Bool)
+    case known([RuntimePortBinding])
+  }
+
+  private struct Namespace {
+    var ports: [PortIndex] = []
+    var interfaces: [ContainerInterface] = []
+    var vlanInterfaces: [InterfaceIndex] = []
+    var internalBridges: [InterfaceIndex] = []
+    var hostEnds: [HostEnd] = []
+    /// Whether the namespace has had a secondary interface, or Docker can add one while weftd is
+    /// down.
+    var isMultihomed: Bool = false
+    var hasDriverEndpoint: Bool = false
+    var secondaryAddresses: [UnderlayAddress] = []
+    /// Nil if unknown, as after a restart.
+    var installed: ContainerFirewall?
+    var generation: UInt64?
+    var error: HostNetworkError?
+    /// Set by a failed retry. A single failure is normal while a container exits.
+    var isFailing: Bool = false
+
+    var weftInterfaces: [InterfaceIndex] { interfaces.compactMap(\.peer?.index) + vlanInterfaces }
+    var overlayAddresses: [IPv4Address] { interfaces.flatMap(\.record.addresses).map(\.address) }
+    /// Attachments may name the namespace by different paths.
+    var references: [NamespaceReference] {
+      interfaces.map { .init(path: $0.record.namespacePath, inode: $0.record.namespaceInode) }
+    }
+  }
+
+  /// A namespace into which Docker has yet to move Weft's first interface.
+  private struct StartingContainer {
+    let reference: NamespaceReference
+    var address: IPv4Address?
+    var installed = ContainerFirewall()
+  }
+
+  private let dependencies: Dependencies
+  /// By netnsid.
+  private var namespaces: [Int32: Namespace] = [:]
+  /// The interfaces from which `namespaces` was built.
+  private var grouped: [Int32: [PortIndex: ContainerInterface]] = [:]
+  private var starting: [PortIndex: StartingContainer] = [:]
+  /// The ports whose namespace Docker has yet to create.
+  private var awaitedPorts: [PortIndex] = []
+  private var startingPorts = StartingPortGuard()
+  /// Only for Docker's containers.
+  private var bindings: [PortIndex: Bindings] = [:]
+  private var hostEnds: HostEndEnforcer
+  private var containers: [HostEndFirewall.Container] = []
+  private var egress = SecondaryEgressState()
+  /// Connections that add resolved addresses, by netnsid. Each keeps its namespace alive, and so
+  /// closes after an idle second unless Docker will report the container's exit.
+  private var resolving: [Int32: (netfilter: any ContainerNetfilter, isIdle: Bool)] = [:]
+  private var hasReconciled: Bool = false
+  private var filters: [PortIndex: PortFilter] = [:]
+  private var isolation = IsolationRules()
+  private var hostAddresses: [UnderlayAddress] = []
+  /// The previous daemon's tables stay until the stored policies have been evaluated.
+  private var isConfigured: Bool = false
+  private var needsGrouping: Bool = false
+  private var needsCompiling: Bool = false
+  private var pendingScans: Set<Int32> = []
+  private var pendingAudits: [Int32] = []
+  private var retries: Set<Int32> = []
+
+  package init(_ dependencies: Dependencies) {
+    self.dependencies = dependencies
+    hostEnds = HostEndEnforcer(dependencies.host)
+  }
+
+  package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
+    trackEgress(event)
+    switch event {
+    case .configured: (isConfigured, needsGrouping) = (true, true)
+    case .attached, .detached, .occupant(_, nil): needsGrouping = true
+    case .filters(let new): (filters, needsCompiling) = (new, true)
+    case .isolation(let new): (isolation, needsCompiling) = (new, true)
+    case .hostChanged(let events):
+      if events.contains(where: \.changesAddresses) { needsCompiling = true }
+      // The host's rules match host ends by name, so they must follow a rename.
+      for case .linkChanged(let link) in events {
+        guard let id = link.peerNamespace, let ends = namespaces[id]?.hostEnds,
+          ends.contains(where: { $0.index == link.index && $0.name != link.name })
+        else { continue }
+        pendingScans.insert(id)
+      }
+    case .containersChanged(let events):
+      for event in events {
+        switch event {
+        case .changed(_, let id), .rerouted(let id): pendingScans.insert(id)
+        case .overflow: pendingScans.formUnion(namespaces.keys)
+        }
+      }
+    case .second:
+      audit()
+      hostEnds.audit()
+      expireAwaitedBindings()
+      startingPorts.tick()
+    default: break
+    }
+  }
+
+  /// Call when a VLAN attachment appears or changes, which emits no `attached` event.
+  package func vlanAttachmentChanged() { needsGrouping = true }
+
+  /// Records the ports that Docker publishes for the container at an overlay port.
+  package func setBindings(_ new: [RuntimePortBinding], at port: PortIndex) {
+    if bindings.updateValue(.known(new), forKey: port) != .known(new) { needsCompiling = true }
+  }
+
+  /// Brings all tables up to date with the events so far.
+  package func reconcile(_ attachments: AttachmentTable) {
+    guard isConfigured else { return }
+    if needsGrouping { group(attachments) }
+    if !hasReconciled { removeOrphans(among: hostEnds.inheritedNamespaces()) }
+    hasReconciled = true
+    for id in pendingScans { scan(id) }
+    if needsCompiling || !retries.isEmpty { installAll() }
+    let unprotected: [PortIndex] = awaitedPorts.filter { filters[$0] != nil }
+    startingPorts.update(unprotected) { try? hostEnds.connect() }
+    (needsGrouping, needsCompiling, pendingScans, retries) = (false, false, [], [])
+  }
+
+  /// Removes all tables, when the daemon stops and detaches its containers.
+  package func removeAll() {
+    group(AttachmentTable())
+    startingPorts.update([]) { try? hostEnds.connect() }
+    hostEnds.enforce(HostEndFirewall())
+  }
+
+  /// The containers that have a secondary interface, as of the last `reconcile`.
+  package var multihomedContainers: [HostEndFirewall.Container] { containers }
+
+  package var problems: [String] {
+    guard let error = hostEnds.error else { return containerProblems }
+    return containerProblems + [
+      "cannot enforce policies and isolation on the host's bridges and published ports: \(error);"
+        + " weftd needs nftables with the inet and bridge families"
+    ]
+  }
+
+  private var containerProblems: [String] {
+    let failing: [Namespace] = namespaces.filter(\.value.isFailing).sorted { $0.key < $1.key }
+      .map(\.value)
+    let names: [String] = failing.map { $0.overlayAddresses.first?.description ?? "(no address)" }
+    guard let error = failing.first?.error, let list = names.abridged else { return [] }
+    return [
+      "cannot enforce policies and isolation on the non-Weft interfaces of \(list): \(error);"
+        + " weftd needs nftables with conntrack, and access to the container's namespace path"
+    ]
+  }
+
+  // MARK: Discovery
+
+  private func group(_ attachments: AttachmentTable) {
+    for (id, interfaces) in attachments.byNamespace where grouped[id] != interfaces {
+      updateNamespace(id, from: attachments)
+    }
+    for id in grouped.keys where attachments.byNamespace[id] == nil {
+      updateNamespace(id, from: attachments)
+    }
+    grouped = attachments.byNamespace
+    needsCompiling = true
+    bindings = bindings.filter { attachments[$0.key] != nil }
+    for namespace in namespaces.values where namespace.isMultihomed {
+      guard namespace.ports.allSatisfy({ bindings[$0] == nil }) else { continue }
+      for port in namespace.ports where attachments[port]?.report.isDockerEndpoint == true {
+        bindings[port] = .awaited(seconds: 0, isInherited: !hasReconciled)
+      }
+    }
+    findStartingContainers(among: attachments.attachments(with: .awaited))
+  }
+
+  private func updateNamespace(_ id: Int32, from attachments: AttachmentTable) {
+    let veths: [ContainerAttachment] = attachments.byNamespace[id, default: [:]]
+      .filter { $1.record.isVeth && !$1.record.isAwaited }
+      .keys.sorted { $0.number < $1.number }.compactMap { attachments[$0] }
+    let overlay: [ContainerAttachment] = veths.filter { $0.vlan == nil }
+    let previous: Namespace? = namespaces.removeValue(forKey: id)
+    resolving[id] = nil
+    guard !overlay.isEmpty else {
+      if let previous, previous.isMultihomed, previous.installed?.isEmpty != true {
+        uninstall(from: previous.references)
+      }
+      return
+    }
+    var namespace = Namespace(ports: overlay.map(\.port), interfaces: overlay.map(\.interface))
+    namespace.vlanInterfaces = veths.filter { $0.vlan != nil }.compactMap(\.interface.peer?.index)
+    namespace.isMultihomed =
+      previous?.isMultihomed == true || overlay.contains { $0.report.isDockerEndpoint }
+    namespace.hasDriverEndpoint = overlay.contains(where: \.isDockerEndpoint)
+    namespaces[id] = namespace
+    pendingScans.insert(id)
+  }
+
+  /// Docker 28 creates the namespace before it joins a network, and starts the process afterwards.
+  private func findStartingContainers(among awaited: [ContainerAttachment]) {
+    let previous: [PortIndex: StartingContainer] = starting
+    (starting, awaitedPorts) = ([:], [])
+    for (port, record) in awaited.map({ ($0.port, $0.interface.record) })
+    where record.isVeth && record.vlan == nil {
+      guard let inode = try? dependencies.host.containerNamespace(at: record.namespacePath) else {
+        awaitedPorts.append(port)
+        continue
+      }
+      guard namespaceID(of: inode) == nil else { continue }
+      let reference = NamespaceReference(path: record.namespacePath, inode: inode)
+      starting[port] =
+        previous[port]?.reference == reference ? previous[port] : .init(reference: reference)
+      starting[port]?.address = record.addresses.first?.address
+    }
+    let filtered: [StartingContainer] = previous.values.filter { !$0.installed.isEmpty }
+    removeOrphans(among: filtered.map(\.reference))
+  }
+
+  private func namespaceID(of inode: UInt64) -> Int32? {
+    namespaces.first { $0.value.interfaces.first?.record.namespaceInode == inode }?.key
+  }
+
+  private func expireAwaitedBindings() {
+    for case (let port, .awaited(let seconds, let isInherited)) in bindings {
+      bindings[port] = .awaited(seconds: seconds + 1, isInherited: isInherited)
+      if seconds == Self.bindingSecondsMax { setBindings([], at: port) }
+    }
+  }
+
+  private func scan(_ id: Int32) {
+    guard let namespace = namespaces[id] else { return }
+    let found: SecondaryLinks
+    do {
+      found = try dependencies.host.secondaryLinks(
+        inNamespace: id, excluding: namespace.weftInterfaces)
+    } catch {
+      // Assume a secondary interface; the audit scans again.
+      found = SecondaryLinks(
+        addresses: namespace.secondaryAddresses, internalBridges: namespace.internalBridges,
+        hostEnds: namespace.hostEnds)
+    }
+    guard found.addresses != nil || namespace.isMultihomed else { return }
+    let addresses: [UnderlayAddress] = Array((found.addresses ?? []).prefix(Self.addressCountMax))
+    let bridges: [InterfaceIndex] = Array(found.internalBridges.prefix(Self.bridgeCountMax))
+    let isUnchanged: Bool =
+      addresses == namespace.secondaryAddresses && bridges == namespace.internalBridges
+      && found.hostEnds == namespace.hostEnds
+    if namespace.isMultihomed, isUnchanged { return }
+    namespaces[id]?.internalBridges = bridges
+    namespaces[id]?.hostEnds = found.hostEnds
+    namespaces[id]?.isMultihomed = true
+    namespaces[id]?.secondaryAddresses = addresses
+    needsCompiling = true
+  }
+
+  /// Schedules retries, and looks for missed addresses and for tables that were modified.
+  private func audit() {
+    retries = Set(namespaces.filter { $0.value.error != nil }.keys)
+    if pendingAudits.isEmpty { pendingAudits = Array(namespaces.filter(\.value.isMultihomed).keys) }
+    for _ in 0..<Self.auditsPerSecond {
+      guard let id = pendingAudits.popLast(), let namespace = namespaces[id] else { continue }
+      pendingScans.insert(id)
+      guard namespace.installed?.isEmpty == false,
+        let generation = try? connect(to: namespace.references).generation(),
+        generation != namespace.generation
+      else { continue }
+      namespaces[id]?.installed = nil
+      needsCompiling = true
+    }
+  }
+
+  // MARK: Installation
+
+  private func installAll() {
+    let multihomed: [Int32: Namespace] = namespaces.filter(\.value.isMultihomed)
+    guard !multihomed.isEmpty || !starting.isEmpty else {
+      containers = []
+      return hostEnds.enforce(HostEndFirewall())
+    }
+    if let prefixes = try? dependencies.host.underlayAddresses(of: nil) {
+      hostAddresses = prefixes.map(\.address)
+    }
+    var compiler = ContainerFirewallCompiler(
+      peers: multihomed.values.map {
+        .init(overlay: $0.overlayAddresses, secondary: $0.secondaryAddresses)
+      }, hostAddresses: hostAddresses, filters: filters, isolation: isolation)
+    compiler.resolved = egress.sets
+    var firewalls: [Int32: ContainerFirewall] = [:]
+    var host = HostEndFirewall()
+    host.hostAddresses = hostAddresses
+    for (id, namespace) in multihomed.sorted(by: { $0.key < $1.key }) {
+      var container = HostEndFirewall.Container()
+      var trustsHost: Bool = true
+      for state in namespace.ports.compactMap({ bindings[$0] }) {
+        switch state {
+        case .known(let known): container.bindings = known
+        case .awaited(_, isInherited: true): host.keepsPublishedPorts = true
+        // The host may be relaying for a client that no rule has checked yet.
+        case .awaited: trustsHost = false
+        }
+      }
+      container.hostEnds = namespace.hostEnds
+      container.overlayAddresses = namespace.overlayAddresses.map { UnderlayAddress($0) }
+      container.secondaryAddresses = namespace.secondaryAddresses.filter {
+        !hostAddresses.contains($0)
+      }
+      container.firewall = compiler.firewall(for: namespace.ports, trustsHost: trustsHost)
+      firewalls[id] = container.firewall
+      firewalls[id]?.dns = egress.redirect(
+        for: namespace.ports, from: namespace.overlayAddresses.first)
+      host.containers.append(container)
+      if !container.firewall.isEmpty { host.filteredNamespaces += namespace.references }
+    }
+    containers = host.containers
+    hostEnds.enforce(host)
+    install(firewalls)
+    for (port, container) in starting {
+      var firewall: ContainerFirewall = compiler.firewall(for: [port], trustsHost: false)
+      firewall.dns = egress.redirect(for: [port], from: container.address)
+      guard firewall != container.installed else { continue }
+      // A lasting error is reported once the interface has arrived.
+      try? connect(to: [container.reference]).install(firewall)
+      starting[port]?.installed = firewall
+    }
+  }
+
+  private func install(_ firewalls: [Int32: ContainerFirewall]) {
+    var connections: [any ContainerNetfilter] = []
+    defer { withExtendedLifetime(connections) {} }
+    for (id, var firewall) in firewalls {
+      guard var namespace = namespaces[id] else { continue }
+      firewall.exemptInterfaces = namespace.weftInterfaces + namespace.internalBridges
+      guard firewall != namespace.installed || namespace.error != nil else { continue }
+      if connections.count == Self.openConnectionCountMax { connections = [] }
+      do throws(HostNetworkError) {
+        let netfilter: any ContainerNetfilter = try connect(to: namespace.references)
+        connections.append(netfilter)
+        try netfilter.install(firewall)
+        namespace.generation = try netfilter.generation()
+        (namespace.installed, namespace.error) = (firewall, nil)
+      } catch {
+        // An unrestricted container needs neither nftables nor a reachable namespace.
+        let isHarmless: Bool = firewall.isEmpty && namespace.installed?.isEmpty != false
+        if isHarmless { namespace.installed = firewall }
+        namespace.error = isHarmless ? nil : error
+      }
+      if let error = namespace.error, retries.contains(id), !namespace.isFailing {
+        namespace.isFailing = true
+        warn("cannot update container firewall", namespace.references, error)
+      }
+      if namespace.error == nil { namespace.isFailing = false }
+      namespaces[id] = namespace
+    }
+  }
+
+  /// Removes the table from each of these namespaces that has no overlay interface.
+  private func removeOrphans(among references: [NamespaceReference]) {
+    for reference in references
+    where !starting.values.contains(where: { $0.reference == reference }) {
+      let owner: Int32? = namespaceID(of: reference.inode)
+      // The table needs updates even if the secondary interface has gone.
+      if let owner { namespaces[owner]?.isMultihomed = true } else { uninstall(from: [reference]) }
+    }
+  }
+
+  private func uninstall(from namespace: [NamespaceReference]) {
+    do throws(HostNetworkError) {
+      try connect(to: namespace).install(ContainerFirewall())
+    } catch .namespaceMissing, .namespaceReplaced, .notANetworkNamespace {
+      // The table went with the container.
+    } catch {
+      warn("cannot remove container firewall", namespace, error)
+    }
+  }
+
+  private func connect(
+    to namespace: [NamespaceReference]
+  ) throws(HostNetworkError) -> any ContainerNetfilter {
+    var failure: HostNetworkError = .namespaceMissing(path: "")
+    for reference in namespace {
+      do { return try dependencies.host.netfilter(in: reference) } catch { failure = error }
+    }
+    throw failure
+  }
+
+  private func warn(
+    _ message: Logger.Message, _ namespace: [NamespaceReference], _ error: HostNetworkError
+  ) {
+    let path: String = namespace.first?.path ?? ""
+    dependencies.logger.warning(message, metadata: ["netns": "\(path)", "problem": "\(error)"])
+  }
+}
+
+// MARK: - Egress by name
+
+extension SecondaryInterfaceFirewall {
+  package var secondaryAddresses: [UnderlayAddress] {
+    namespaces.values.flatMap(\.secondaryAddresses)
+  }
+
+  package var isUpToDate: Bool { !needsCompiling }
+
+  /// The ports with restricted names whose namespace Docker has yet to create.
+  package var portsAwaitingRedirect: [PortIndex] {
+    awaitedPorts.filter { filters[$0]?.externalNames ?? .all != .all }
+  }
+
+  /// Makes the next `reconcile` cover the awaited namespaces that exist by now.
+  package func findNewNamespaces(_ attachments: AttachmentTable) {
+    for path in awaitedPorts.compactMap({ attachments[$0]?.interface.record.namespacePath })
+    where (try? dependencies.host.containerNamespace(at: path)) != nil {
+      needsGrouping = true
+    }
+  }
+
+  private func trackEgress(_ event: Event) {
+    switch event {
+    case .configured(let options) where !isConfigured:
+      if let port = options.names?.config.port { egress.resolverPort = port }
+    case .filters(let new): egress.track(new)
+    case .occupant(let port, nil): egress.forget(port)
+    case .second:
+      if egress.age() { needsCompiling = true }
+      resolving = resolving.filter { !$1.isIdle || namespaces[$0]?.hasDriverEndpoint == true }
+        .mapValues { ($0.netfilter, true) }
+    default: break
+    }
+  }
+
+  /// Records that Docker forwards the DNS queries of a container to Weft's resolver.
+  package func addResolverClient(at port: PortIndex) {
+    guard egress.resolverClients.insert(port).inserted, let filter = filters[port] else { return }
+    if filter.externalNames != .all { needsCompiling = true }
+  }
+
+  /// Replaces a port's resolved addresses at the next `reconcile`.
+  package func setResolved(_ new: ResolvedAddresses, at port: PortIndex) {
+    egress.setResolved(new, at: port)
+    needsCompiling = true
+  }
+
+  /// Allows further addresses immediately or, after an error, at the next `reconcile`.
+  package func addResolved(_ new: ResolvedAddresses, at port: PortIndex) {
+    for (ports, set) in egress.sets[port] ?? [] {
+      guard let addresses = new[ports] else { continue }
+      set.insert(addresses)
+      guard let (id, namespace) = multihomedNamespace(of: port) else { continue }
+      hostEnds.add(addresses, to: set)
+      if hostEnds.lacksAddresses { needsCompiling = true }
+      do throws(HostNetworkError) {
+        let netfilter: any ContainerNetfilter =
+          if let open = resolving[id] { open.netfilter } else {
+            try connect(to: namespace.references)
+          }
+        resolving[id] = (netfilter, false)
+        try netfilter.add(addresses, to: set)
+        namespaces[id]?.generation = namespace.generation.map { $0 + 1 }
+      } catch {
+        resolving[id] = nil
+        namespaces[id]?.installed = nil
+        if namespace.error == nil { needsCompiling = true }
+      }
+    }
+  }
+
+  /// Returns the servers of a container's connections, each with whether any is still open.
+  package func servers(of port: PortIndex) -> [UnderlayAddress: Bool] {
+    guard let (_, namespace) = multihomedNamespace(of: port) else { return [:] }
+    do { return try connect(to: namespace.references).servers() } catch {
+      warn("cannot read container's connections", namespace.references, error)
+      return [:]
+    }
+  }
+
+  private func multihomedNamespace(of port: PortIndex) -> (key: Int32, value: Namespace)? {
+    namespaces.first { $1.isMultihomed && $1.ports.contains(port) }
+  }
+}
+
+extension NetworkEvent {
+  fileprivate var changesAddresses: Bool {
+    switch self {
+    case .addressChanged, .ipv6Changed(.some, _), .overflow: true
+    default: false
+    }
+  }
+}

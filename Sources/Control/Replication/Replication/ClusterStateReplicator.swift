@@ -1,0 +1,564 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Components
+internal import Config
+internal import DNS
+package import Forwarding
+package import Inet
+internal import Logging
+package import Mesh
+internal import Policy
+package import Reports
+package import Store
+
+/// Replicates policies, services and container lists between hosts by gossip.
+///
+/// The state is persisted, so it applies after a restart before any peer connects. Without policies
+/// or services the replicator is idle: it sends nothing and builds no view.
+package final class ClusterStateReplicator: Component {
+  /// A Weft extension, unknown to Weave Net peers.
+  static let channel = GossipChannel("weft-directory")
+  package static let channels: [GossipChannel] = [channel]
+
+  /// The interval for persisting `Tombstones.clock`. A restart loses up to this much.
+  private static let clockSeconds: Int = 3600
+
+  private struct UpdateSchedule {
+    /// Whether a `ReplicatorRequest.directoryDue` is queued.
+    var isDue: Bool = false
+    /// Whether the last view was non-empty.
+    var wasAwake: Bool = false
+    /// Seconds left to stay active without any policy or service.
+    var activeSecondsLeft: Int = 0
+    /// Whether a peer has connected since this host last asked hosts to announce their containers.
+    var hasNewPeers: Bool = false
+    /// Seconds left to report an exceeded size limit in the status.
+    var overflow: Int = 0
+    /// The last invalid-version error, and the seconds left to report it in the status.
+    var refusal: (problem: String, seconds: Int) = ("", 0)
+    /// The last value sent in `FailClosedRequest.policiesInDoubt`.
+    var wasInDoubt: Bool = false
+    /// The monotonic time, in seconds, at which `Tombstones.clock` was 0.
+    var clockZero: Int = 0
+    /// The last stored value of `Tombstones.clock`.
+    var storedClock: Int = 0
+    var hostRecord = Throttle()
+    /// Rate-limits view rebuilds caused by remote changes.
+    var view = Throttle()
+  }
+
+  private let dependencies: Dependencies
+  private let name: PeerName
+  private let keepsSource: Bool
+  private var documents: ReplicatedRecords
+  private var log: ClusterAuditLog
+  private var localContainers: LocalContainers
+  private var membership: MeshMembership
+  private var labelServices: LabelServiceRegistry
+  private var unmatchedNames = UnmatchedLabelNames()
+  /// The local host's contribution to the view.
+  private var base = ClusterView()
+  /// The last published view.
+  private var view = ClusterView()
+  private var records: KubernetesCachePersistence
+  private var encoder = HostRecordEncoder()
+  private var feed = KubernetesSyncState()
+  private var pendingWork = UpdateSchedule()
+
+  package init(
+    _ options: ControlPlaneOptions, saved: SavedCluster, names: [StoredDNSRecord],
+    _ dependencies: Dependencies
+  ) {
+    self.dependencies = dependencies
+    name = options.mesh?.name ?? .unknown
+    keepsSource = options.config.firewall.keepsSource
+    let suffix: String = options.names.map { ".\($0.zone.domain)".dropLast().lowercased() } ?? ""
+    localContainers = LocalContainers(
+      containerIdentities: saved.containerIdentities, names: names, suffix: suffix)
+    let stored = ReplicatedRecords(Array(saved.documents.values), clock: saved.clock)
+    documents = stored
+    labelServices = LabelServiceRegistry(options, saved: stored.hostRecords[name]?.labels)
+    let wasServing = stored.hostRecords.keys.map { ($0, !stored.downHosts.contains($0)) }
+    membership = MeshMembership(
+      wasServing: Dictionary(uniqueKeysWithValues: wasServing),
+      handedOver: dependencies.engine.kernelTable?.inheritance?.peers ?? [],
+      at: dependencies.clock())
+    log = ClusterAuditLog(dependencies.logger)
+    records = saved.records
+    pendingWork.storedClock = documents.removals.clock
+    pendingWork.clockZero = Int(dependencies.clock().seconds) - documents.removals.clock
+    (base.kubernetes, base.prefix) = (saved.kubernetes, options.ipv6Prefix)
+    base.own.health = documents.hostRecords[name]?.health ?? [:]
+    base.suffix = suffix
+  }
+
+  // MARK: Events
+
+  package var deadline: MeshInstant? {
+    [pendingWork.hostRecord.deadline, pendingWork.view.deadline].compactMap(\.self).min()
+  }
+
+  package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
+    switch event {
+    case .occupant(let port, let one):
+      guard localContainers.record(one?.identity, at: port, isGuarded: isAwake, &outbox) else {
+        return
+      }
+    case .introduced(let port, let containerIdentity):
+      guard localContainers.introduce(containerIdentity, at: port, &outbox) else { return }
+    case .overlayAddresses(let prefixes):
+      (base.hostPrefixes, base.own.addresses) = (prefixes, prefixes.map(\.address))
+    case .hostMAC(let mac) where keepsSource: base.own.gateway = mac
+    case .configured where !localContainers.isComplete: localContainers.complete(&outbox)
+    case .configured(let options): guard labelServices.configure(options) else { return }
+    default: return track(event, at: now, &outbox)
+    }
+    renew(&outbox)
+  }
+
+  package func handle(
+    _ request: ReplicatorRequest, at now: MeshInstant, _ outbox: inout EventOutbox
+  ) {
+    switch request {
+    case .named(let entries): for entry in entries { localContainers.record(entry) }
+    case .health(let health): base.own.health = health
+    case .declared(let ports, let declaration):
+      let changed: [Bool] = ports.map { localContainers.declare(declaration, at: $0, &outbox) }
+      guard changed.contains(true) else { return }
+    case .serviceAllocated(let id, let result): labelServices.finishAllocation(of: id, result)
+    case .kubernetes(let state):
+      feed.begin(at: state.revision, now: now)
+      guard changeKubernetes(&outbox, by: { $0.replace(by: state) }) else { return }
+    case .kubernetesChanged(let change, let length):
+      feed.advance(by: change, length: length, now: now)
+      guard changeKubernetes(&outbox, by: { $0.apply(change) }) else { return }
+    case .held(let held): base.held = held
+    case .policiesOutdated: base.isOutdated = true
+    case .peerPaths(let paths):
+      if membership.setPaths(paths) { pendingWork.hasNewPeers = true }
+      if isAwake { pendingWork.view.isWanted = true }
+      return runPacedUpdates(at: now, &outbox)
+    case .membersWanted:
+      guard pendingWork.activeSecondsLeft < 30 || pendingWork.hasNewPeers else { return }
+      wake(.everybody, &outbox)
+      return runPacedUpdates(at: now, &outbox)
+    case .directoryDue:
+      emitView(&outbox)
+      return runPacedUpdates(at: now, &outbox)
+    }
+    renew(&outbox)
+  }
+
+  /// Updates and persists the Kubernetes objects. Returns false if nothing changed.
+  private func changeKubernetes(
+    _ outbox: inout EventOutbox, by change: (inout KubernetesObjectCache) -> Void
+  ) -> Bool {
+    var objects: KubernetesObjectCache = base.kubernetes ?? KubernetesObjectCache()
+    change(&objects)
+    let changes: [StoreChange] = records.changes(for: objects)
+    if !changes.isEmpty { outbox.save(changes) }
+    guard objects != base.kubernetes || base.isOutdated else { return false }
+    log.record(
+      kubernetes: objects.policies, after: base.kubernetes?.policies ?? ShardedDictionary())
+    (base.kubernetes, base.isOutdated) = (objects, false)
+    return true
+  }
+
+  /// Handles remote and timer events, whose view updates may be batched.
+  private func track(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
+    switch event {
+    case .heard(let message) where message.channel == Self.channel: handle(message, &outbox)
+    case .stateWanted(Self.channel, let audience):
+      let turn = UInt8(truncatingIfNeeded: now.seconds)
+      sendGossip(
+        documents.lacked(by: audience, withHosts: isReported, turn: turn), to: audience, &outbox)
+    case .digestWanted(Self.channel):
+      let digest: GossipDigest = documents.digest(withHosts: isReported)
+      // Force a digest mismatch: possibly stale policies are trusted only after a neighbour sends
+      // its own.
+      outbox.send(
+        .peers(.digest(Self.channel, base.isOutdated ? digest.salted(than: name) : digest)))
+    case .peersFound(let peers):
+      pendingWork.hasNewPeers = true
+      record(peers, arePresent: true)
+    case .peersRestarting(let peers): record(peers, arePresent: true)
+    case .peersForgotten(let peers):
+      record(peers, arePresent: false)
+      if !membership.removed.isDisjoint(with: peers) { sweep(at: now, &outbox) }
+    case .peersRemoved(let peers):
+      membership.removed = peers
+      sweep(at: now, &outbox)
+    case .second:
+      if labelServices.tick() { renew(&outbox) }
+      unmatchedNames.tick(view)
+      if membership.endStartupGrace(at: now) && isAwake || pendingWork.activeSecondsLeft == 1 {
+        renew(&outbox)
+      }
+      pendingWork.activeSecondsLeft = max(0, pendingWork.activeSecondsLeft - 1)
+      pendingWork.overflow = max(0, pendingWork.overflow - 1)
+      pendingWork.refusal.seconds = max(0, pendingWork.refusal.seconds - 1)
+      documents.removals.clock = Int(now.seconds) - pendingWork.clockZero
+    case .minute: sweep(at: now, &outbox)
+    case .due: break
+    default: return
+    }
+    runPacedUpdates(at: now, &outbox)
+  }
+
+  /// Rebuilds the view and announces the host record, if they changed and the rate limits allow.
+  private func runPacedUpdates(at now: MeshInstant, _ outbox: inout EventOutbox) {
+    // Updates cost more in larger clusters, so the interval scales with size.
+    if pendingWork.view.take(at: now, pause: .milliseconds(10 + documents.hostRecords.count)) {
+      renew(&outbox)
+    }
+    if pendingWork.hostRecord.take(at: now, pause: .milliseconds(10 + base.ports.count)) {
+      do { try write(.host, ["\(name)": encoder.body(of: base.own)], &outbox) } catch {
+        pendingWork.overflow = 60
+      }
+    }
+  }
+
+  /// Whether to gossip a host's record. Departed hosts are excluded so that peers that have evicted
+  /// their records do not relearn them.
+  private func isReported(_ host: PeerName) -> Bool {
+    host == name || membership.present.contains(host)
+  }
+
+  private func record(_ peers: [PeerName], arePresent: Bool) {
+    membership.record(peers, arePresent: arePresent)
+    if isAwake { pendingWork.view.isWanted = true }
+  }
+
+  private func handle(_ message: GossipMessage, _ outbox: inout EventOutbox) {
+    if message.payload.isEmpty, message.way == .broadcast { return wake(message.onward, &outbox) }
+    guard let heard = ReplicatedRecord.read(withAges: message.payload) else {
+      return outbox.send(.peers(.refuse(message, problem: "not a list of records")))
+    }
+    var (news, passed): ([ReplicatedRecord], [ReplicatedRecord]) = ([], [])
+    for (one, age) in heard {
+      guard one.hasPossibleVersion else {
+        refuse(one)
+        continue
+      }
+      passed.append(one)
+      // A broadcast was just sent by its writer, so its age is 0.
+      if let kept = take(one, age: message.way == .broadcast ? 0 : age) { news.append(kept) }
+    }
+    if base.isOutdated, message.way != .broadcast, passed.contains(where: { $0.kind == .policy }) {
+      base.isOutdated = false
+      pendingWork.view.isWanted = true
+    }
+    // Peers further down the broadcast tree may lack records that we already have.
+    sendGossip(message.way == .broadcast ? passed : news, to: message.onward, &outbox)
+    guard !news.isEmpty else { return }
+    store(news, &outbox)
+    pendingWork.view.isWanted = true
+  }
+
+  /// Merges a received record. Returns the record to persist, or nil if it was not accepted.
+  private func take(_ heard: ReplicatedRecord, age: Int?) -> ReplicatedRecord? {
+    var (one, known): (ReplicatedRecord, ReplicatedRecord?) = (heard, documents.all[heard.key])
+    guard documents.isNew(one) else {
+      if let known { log.record(overruled: one, by: known) }
+      return nil
+    }
+    if one.isRemoval, one.kind != .host {
+      guard known != nil || documents.removals.wants(age: age) else { return nil }
+      one.removedAt = documents.removals.clock - (age ?? 0)
+    }
+    guard documents.put(one) else {
+      pendingWork.overflow = 60
+      if documents.leaveOut(one) { pendingWork.view.isWanted = true }
+      return nil
+    }
+    log.record(one, after: known)
+    return one
+  }
+
+  /// Reports a record with an invalid version. The sender stays connected, as it may only be
+  /// relaying.
+  private func refuse(_ document: ReplicatedRecord) {
+    let problem: String =
+      "the \(document.key) of \(document.writer) has the invalid version \(document.version), and "
+      + "is refused; run this version of Weft on all hosts, and then apply or remove it again"
+    if pendingWork.refusal.seconds == 0 {
+      dependencies.logger.warning("directory", metadata: ["problem": "\(problem)"])
+    }
+    pendingWork.refusal = (problem, 60)
+  }
+
+  /// Persists newly accepted records and evicts tombstones over the limit.
+  private func store(_ kept: [ReplicatedRecord], _ outbox: inout EventOutbox) {
+    let surplus: [String] = documents.removals.takeSurplus()
+    outbox.save(kept.map { StoreChange(.of(document: $0.key), $0.key, $0) } + drop(surplus))
+  }
+
+  /// Removes records from memory and returns the matching store deletions.
+  private func drop(_ keys: [String]) -> [StoreChange] {
+    for key in keys { documents.drop(key) }
+    return keys.map { StoreChange(.of(document: $0), $0, ReplicatedRecord?.none) }
+  }
+
+  /// Sends host records first, so that no policy denies a container that is not yet known.
+  private func sendGossip(
+    _ some: [ReplicatedRecord], to audience: GossipRecipients, _ outbox: inout EventOutbox
+  ) {
+    for part in [some.filter { $0.kind == .host }, some.filter { $0.kind != .host }]
+    where !part.isEmpty {
+      let payload: [UInt8] = ReplicatedRecord.payload(part) { documents.removals.age(of: $0.key) }
+      outbox.send(.peers(.sendGossip(Self.channel, payload, to: audience)))
+    }
+  }
+
+  private func sweep(at now: MeshInstant, _ outbox: inout EventOutbox) {
+    let others = documents.all.values.filter { $0.kind == .host && $0.writer != name }
+    let lost = Set(membership.lost(of: others.map(\.writer), at: now))
+    let gone: [String] = others.filter { lost.contains($0.writer) }.map(\.key)
+    var changes: [StoreChange] = drop(gone + documents.removals.expired)
+    let clock: Int = documents.removals.clock
+    if !documents.removals.isEmpty, clock - pendingWork.storedClock >= Self.clockSeconds {
+      pendingWork.storedClock = clock
+      changes.append(StoreChange(.clock, SavedCluster.clockName, clock))
+    }
+    if !changes.isEmpty { outbox.save(changes) }
+    if !gone.isEmpty { renew(&outbox) }
+  }
+
+  // MARK: Cluster view
+
+  /// Schedules a view rebuild before the next snapshot.
+  private func renew(_ outbox: inout EventOutbox) {
+    guard localContainers.isComplete, !pendingWork.isDue,
+      isAwake || pendingWork.wasAwake || documents.hostRecords[name] != nil
+    else { return }
+    pendingWork.isDue = true
+    outbox.send(.directory(.directoryDue))
+  }
+
+  private func emitView(_ outbox: inout EventOutbox) {
+    (pendingWork.isDue, pendingWork.view.isWanted, pendingWork.wasAwake) = (false, false, isAwake)
+    guard isInDoubt == pendingWork.wasInDoubt else {
+      // Defer the view until the reply, so that no container is briefly unrestricted.
+      (pendingWork.wasInDoubt, pendingWork.wasAwake) = (isInDoubt, true)
+      return outbox.send(.restrictions(.policiesInDoubt(isInDoubt)))
+    }
+    unmatchedNames.viewChanged()
+    guard isAwake else {
+      // Withdraw the host record, which would go stale while idle.
+      pendingWork.hostRecord.isWanted = false
+      // Cannot overflow: a tombstone is smaller than the record it replaces.
+      try? write(.host, ["\(name)": ""], &outbox)
+      view = ClusterView()
+      return outbox.send(.clusterViewChanged)
+    }
+    if let objects = base.kubernetes {
+      localContainers.recognise(base.held.keys, among: objects, &outbox)
+    }
+    base.ports = members
+    base.own.isNode = base.kubernetes == nil ? nil : true
+    base.own.nodeAddresses = base.kubernetes?.node?.addresses
+    base.own.nodeIPv6Addresses = base.prefix == nil ? nil : base.kubernetes?.node?.ipv6Addresses
+    base.own.members = localContainers.identifiedMembers
+    base.own.labels = nil
+    if hasLabels {
+      base.own.labels = labelServices.update(
+        labelled: Array(localContainers.labelledMembers.values), hosts: hostEntries,
+        hostPrefixes: base.hostPrefixes,
+        created: documents.services, wallClock: dependencies.wallClock(), &outbox)
+    }
+    pendingWork.hostRecord.isWanted = base.own != documents.hostRecords[name]
+    let before: ClusterView = view
+    view = base
+    view.policies = documents.policies.sorted { $0.key < $1.key }.map(\.value)
+    view.reportOnlyPolicies = documents.reportOnlyPolicies.sorted { $0.key < $1.key }.map(\.value)
+    view.services = documents.services
+    if base.own.labels != nil { labelServices.addServices(to: &view) }
+    view.indexContainers(hostEntries, after: before)
+    storeAvailability(&outbox)
+    outbox.send(.clusterViewChanged)
+    // This view may have ended the last service of labels.
+    if !isAwake { renew(&outbox) }
+  }
+
+  private var hostEntries: [ClusterView.HostEntry] {
+    var hosts: [ClusterView.HostEntry] = [
+      .init(hostRecord: base.own, isLocal: true, isReachable: true, peer: name)
+    ]
+    let others = documents.hostRecords.filter { $0.key != name }.sorted { $0.key < $1.key }
+    // Present hosts take precedence: a departed host's addresses may have been reassigned.
+    for isPresent in [true, false] {
+      for (peer, hostRecord) in others where membership.present.contains(peer) == isPresent {
+        hosts.append(
+          .init(
+            hostRecord: hostRecord, isLocal: false, isReachable: membership.isReachable(peer),
+            peer: peer, availability: membership.availability(of: peer)))
+      }
+    }
+    return hosts
+  }
+
+  /// Persists which hosts are down, so that the next daemon does not turn to their replicas.
+  private func storeAvailability(_ outbox: inout EventOutbox) {
+    let changed: [ReplicatedRecord] = view.homes.compactMap {
+      documents.mark($0.peer, isDown: $0.availability > .resuming)
+    }
+    if !changed.isEmpty { store(changed, &outbox) }
+  }
+
+  // MARK: Requests
+
+  /// Makes hosts announce their containers for a minute, even without a policy or service.
+  package func wake(_ audience: GossipRecipients, _ outbox: inout EventOutbox) {
+    pendingWork.activeSecondsLeft = 60
+    if audience == .everybody { pendingWork.hasNewPeers = false }
+    outbox.send(.peers(.sendGossip(Self.channel, [], to: audience)))
+    renew(&outbox)
+  }
+
+  /// Atomically writes record bodies, keyed by name. An empty body deletes the record.
+  package func write(
+    _ kind: ReplicatedRecord.Kind, _ bodies: [String: String], _ outbox: inout EventOutbox
+  ) throws(ControlPlaneError) {
+    let drafts = bodies.sorted { $0.key < $1.key }
+      .map { documents.draft(kind, $0, $1, by: name, wallClock: dependencies.wallClock()) }
+    if let stuck = drafts.first(where: { !$0.hasPossibleVersion }) {
+      throw .serviceInTheWay(
+        "the \(stuck.key) has reached the maximum version; remove it and use another name")
+    }
+    guard drafts.map(documents.growth).reduce(0, +) <= documents.room(for: kind) else {
+      throw .serviceInTheWay(
+        """
+        policies and services are limited to \(ReplicatedRecords.ruleSizeMax >> 20) MiB in \
+        total; remove \
+        some first
+        """)
+    }
+    // Apply shrinking records first, so that every step fits the size limit.
+    for draft in drafts.sorted(by: { documents.growth($0) < documents.growth($1) }) {
+      log.record(draft, after: documents.all[draft.key])
+      _ = documents.put(draft, as: kind == .host && !draft.isRemoval ? base.own : nil)
+    }
+    if kind == .policy { base.isOutdated = false }
+    store(drafts, &outbox)
+    sendGossip(drafts, to: .everybody, &outbox)
+    if kind != .host { renew(&outbox) }
+  }
+}
+
+// MARK: - Reports
+
+extension ClusterStateReplicator {
+  /// Whether any feature currently needs container information to be replicated.
+  package var isAwake: Bool {
+    pendingWork.activeSecondsLeft > 0 || base.kubernetes != nil || !documents.policies.isEmpty
+      || documents.services.count > 0 || !base.held.isEmpty || isInDoubt
+      || !documents.reportOnlyPolicies.isEmpty || hasLabels
+  }
+
+  private var hasLabels: Bool {
+    !localContainers.labelledMembers.isEmpty || !labelServices.isIdle
+      || documents.labelledHosts.contains { $0 != name }
+  }
+
+  /// Whether some hosts may not know that their containers are wanted.
+  package var needsWaking: Bool { !isAwake || pendingWork.hasNewPeers && !hasAllHostRecords }
+
+  /// Whether policies may be in force that this host does not know.
+  private var isInDoubt: Bool { base.isOutdated || documents.lacksPolicies }
+
+  /// Whether a host record has been received from every peer.
+  package var hasAllHostRecords: Bool {
+    membership.present.allSatisfy { documents.hostRecords[$0] != nil }
+  }
+
+  package var members: [PortIndex: ContainerRecord] { localContainers.members }
+
+  package var currentView: ClusterView { view }
+
+  package var kubernetesNames: KubernetesNamesByAddress { KubernetesNamesByAddress(view) }
+
+  /// The Kubernetes pod attached to a port, as `namespace/name`.
+  package func pod(at port: PortIndex) -> String? {
+    guard let objects = base.kubernetes else { return nil }
+    return localContainers.containerIdentity(at: port).pod
+      ?? base.ports[port]?.addresses.first.flatMap { objects.pod(at: $0)?.fullName }
+  }
+
+  /// The revision that the next Kubernetes delta must carry, or nil if a full state is required.
+  package var kubernetesRevision: UInt64? { feed.revision }
+
+  /// Nil outside of Kubernetes.
+  package var kubernetesReport: ClusterReport.Kubernetes? {
+    guard let objects = base.kubernetes else { return nil }
+    let silence: Duration? = feed.receivedAt?.duration(to: dependencies.clock())
+    return ClusterReport.Kubernetes(
+      pods: objects.pods.count, policies: objects.policies.count, services: objects.services.count,
+      isListed: feed.hasBegun, ageSeconds: silence.map { UInt64(clamping: $0.components.seconds) })
+  }
+
+  package func containerIdentity(at port: PortIndex) -> ContainerIdentity {
+    localContainers.containerIdentity(at: port)
+  }
+
+  /// The policies and services, like `policy default/web`, by the host that last wrote them.
+  package var recordsByWriter: [PeerName: [String]] {
+    let records = documents.all.values.filter { $0.kind != .host && !$0.isRemoval }
+    return Dictionary(grouping: records, by: \.writer).mapValues { $0.map(\.key).sorted() }
+  }
+
+  package var problems: [String] {
+    let full = "the cluster has too many policies, services or labels; remove some"
+    let labels: [String] =
+      hasLabels
+      ? labelServices.problems(in: view) + view.labelProblems + unmatchedNames.problems : []
+    return (pendingWork.overflow > 0 ? [full] + labels : labels)
+      + localContainers.unknownLabelProblems
+      + [kubernetesReport?.problem].compactMap(\.self)
+      + (pendingWork.refusal.seconds > 0 ? [pendingWork.refusal.problem] : [])
+      + documents.unreadable.sorted().prefix(8).map {
+        "the \($0) cannot be read and is ignored here; run the same Weft version on all hosts"
+      }
+  }
+}
+
+// Label requests. In each, `ports` are the ports of a single container.
+extension ClusterStateReplicator {
+  /// Returns a newly attached container's identity. Values in the request override known ones.
+  package func containerIdentity(
+    for request: AttachRequest, at ports: [PortIndex]
+  ) -> ContainerIdentity {
+    var (labels, pod) = (request.labels ?? [:], request.pod)
+    for known in ports.map({ containerIdentity(at: $0) }) {
+      labels.merge(known.labels ?? [:]) { given, _ in given }
+      pod = pod ?? known.pod
+    }
+    var identity = ContainerIdentity(labels: Labels.usable(labels), pod: pod)
+    identity.declaration = ports.compactMap { containerIdentity(at: $0).declaration }.first
+    return identity
+  }
+
+  package func labels(at ports: [PortIndex]) -> [String: String] {
+    var labels: [String: String] = [:]
+    for port in ports { labels.merge(containerIdentity(at: port).labels ?? [:]) { $1 } }
+    return labels
+  }
+
+  /// Updates a container's labels and returns the resulting set.
+  package func label(
+    _ request: LabelRequest, at ports: [PortIndex], isDockerEndpoint: Bool,
+    _ outbox: inout EventOutbox
+  ) throws(ControlPlaneError) -> [String: String] {
+    if isDockerEndpoint || ports.contains(where: { containerIdentity(at: $0).pod != nil }) {
+      throw .request(
+        RequestValidationError(
+          "that container's labels are managed by Docker or Kubernetes", field: "container",
+          accepted: "them by `docker run --label`, `weft attach --label` or `kubectl label`"))
+    }
+    var labels: [String: String] = self.labels(at: ports)
+    for key in request.remove { labels[key] = nil }
+    labels.merge(request.labels) { $1 }
+    do { try Labels.check(labels) } catch { throw .request(error) }
+    for port in ports { outbox.emit(.introduced(port, ContainerIdentity(labels: labels))) }
+    return labels
+  }
+}

@@ -1,0 +1,143 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Components
+package import Forwarding
+package import Inet
+package import Policy
+package import Reports
+internal import Routing
+
+/// The state that a host announces about itself. The field names are persisted.
+package struct HostRecord: Codable, Equatable {
+  /// The host's own overlay addresses.
+  package var addresses: [IPv4Address] = []
+  package var members: [ContainerRecord] = []
+  package var health: ReplicaHealth = [:]
+  /// True on a Kubernetes node. Distinguishes Kubernetes pods from podman pods.
+  package var isNode: Bool?
+  /// The addresses of the Kubernetes Node object.
+  package var nodeAddresses: [IPv4Address]?
+  package var nodeIPv6Addresses: [IPv6Address]?
+  /// The MAC address of the host's weft0, if `firewall.keep_source` is set.
+  package var gateway: MACAddress?
+  /// Nil unless a container of the cluster declares a service or policy with labels.
+  var labels: HostLabelRecord?
+}
+
+/// The cluster state from which policy filters and service frontends are computed. Empty while
+/// there are no policies or services.
+package struct ClusterView: Equatable {
+  package struct HostEntry: Equatable {
+    package var hostRecord: HostRecord
+    package let isLocal: Bool
+    /// Whether the host is reachable through the mesh.
+    package let isReachable: Bool
+    package var peer: PeerName = .unknown
+    var availability: HostAvailability = .serving
+
+    /// The entry without the parts that change with individual containers.
+    fileprivate var summary: HostEntry {
+      var summary: HostEntry = self
+      (summary.hostRecord.members, summary.hostRecord.health) = ([], [:])
+      return summary
+    }
+  }
+
+  /// A local or remote container, with the record of its host.
+  package struct ContainerEntry: Equatable {
+    package let member: ContainerRecord
+    /// Has neither members nor health, so that one container's change leaves the others equal.
+    package let home: HostRecord
+    package let isLocal: Bool
+    package let peer: PeerName
+    package let availability: HostAvailability
+  }
+
+  /// This host's overlay addresses.
+  var hostPrefixes: [IPv4Prefix] = []
+  /// Sorted by name.
+  package var policies: [NetworkPolicy] = []
+  /// Policies that report violations without denying traffic, sorted by name.
+  package var reportOnlyPolicies: [NetworkPolicy] = []
+  package var services = ShardedDictionary<String, BalancedService>()
+  /// The definitions of the `services` that labels declare, with the same keys.
+  package var labelServices: [String: LabelService] = [:]
+  /// Nil outside of Kubernetes.
+  package var kubernetes: KubernetesObjectCache?
+  /// This host's containers.
+  package var ports: [PortIndex: ContainerRecord] = [:]
+  /// Local ports that fail closed in the given directions because their rules are unknown.
+  package var held: [PortIndex: Set<FilterDirection>] = [:]
+  /// Whether the policies may be stale and too permissive. If so, they unblock no port in `held`.
+  package var isOutdated: Bool = false
+  package var own = HostRecord()
+  /// The IPv6 prefix of container addresses, or nil without IPv6.
+  package var prefix: ContainerIPv6Prefix?
+  /// The DNS domain suffix, such as `.weave.local`.
+  package var suffix: String = ""
+  /// The hosts last passed to `indexContainers`.
+  package private(set) var homes: [HostEntry] = []
+  package private(set) var containerEntries: ShardedDictionary<IPv4Address, ContainerEntry> =
+    ShardedDictionary()
+
+  package init() {}
+
+  /// Indexes the hosts' containers by address. On a conflict the first host wins.
+  ///
+  /// Unchanged entries share storage with `earlier`.
+  mutating func indexContainers(_ homes: [HostEntry], after earlier: ClusterView = ClusterView()) {
+    (self.homes, containerEntries) = (homes, earlier.containerEntries)
+    let (old, new) = homes.changedSlices(since: earlier.homes)
+    var changed: [ArraySlice<ContainerRecord>] = []
+    if old.map(\.summary) == new.map(\.summary) {
+      for (old, new) in zip(old, new) {
+        let (removed, added) = new.hostRecord.members.changedSlices(since: old.hostRecord.members)
+        changed += [removed, added]
+      }
+    } else {
+      changed = (old + new).map { $0.hostRecord.members[...] }
+    }
+    var open: Set<IPv4Address> = Set(changed.joined().flatMap(\.addresses))
+    for home in homes where !open.isEmpty {
+      for member in home.hostRecord.members {
+        for address in member.addresses where open.remove(address) != nil {
+          containerEntries[address] = ContainerEntry(
+            member: member, home: home.summary.hostRecord, isLocal: home.isLocal, peer: home.peer,
+            availability: home.availability)
+        }
+      }
+    }
+    for address in open { containerEntries[address] = nil }
+  }
+
+  /// Whether this host has an address in the subnet of a service.
+  package func isExposed(to service: BalancedService) -> Bool {
+    service.prefix.map(hostPrefixes.reaches) == true
+  }
+
+  /// Lowercases a DNS name and strips the domain.
+  package func short(_ name: String) -> String { Self.short(name, suffix: suffix) }
+
+  static func short(_ name: String, suffix: String) -> String {
+    let text = name.lowercased().dropLast(name.hasSuffix(".") ? 1 : 0)
+    return String(text.dropLast(text.hasSuffix(suffix) ? suffix.count : 0))
+  }
+
+  /// Whether the views differ only in what no container's filter depends on, such as services.
+  package func hasSameFilters(as other: ClusterView) -> Bool {
+    guard (kubernetes == nil) == (other.kubernetes == nil) else { return false }
+    var (this, other): (ClusterView, ClusterView) = (self, other)
+    other.kubernetes = kubernetes.flatMap { other.kubernetes?.withServices(of: $0) }
+    (other.services, other.own.health) = (services, own.health)
+    (this.homes, other.homes) = (homes.map(\.summary), other.homes.map(\.summary))
+    return this == other
+  }
+}
+
+extension [IPv4Prefix] {
+  /// Whether a host with these addresses is in `subnet`. An address in a smaller subnet, such as a
+  /// named network, gives no route to the rest.
+  func reaches(_ subnet: IPv4Prefix) -> Bool {
+    contains { subnet.contains($0.address) && $0.length <= subnet.length }
+  }
+}

@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Inet
+package import Policy
+internal import Reports
+
+/// A service that labels declare, as announced by each host with a replica. The field names are
+/// persisted.
+package struct LabelService: Codable, Equatable {
+  package let name: String
+  package var address: IPv4Prefix
+  /// When the address was allocated, in Unix seconds. The oldest address wins.
+  var allocatedAt: Int
+  /// The values of `weft.service` and `weft.publish`.
+  package var labels: [String: String] = [:]
+  /// When `labels` first appeared, in Unix seconds. The newest labels of a replica win.
+  var changedAt: Int = 0
+  var project: String?
+  /// The entries of `weft.publish` of all replicas. Nil while the service has no replica.
+  var replicaEntries: [String]?
+
+  package var subnet: IPv4Prefix { address.subnetOfAddress }
+  var id: String { Self.id(name, in: subnet) }
+
+  /// The ports that any replica publishes and the service has, beginning with those of `labels`.
+  package var published: [NetworkLabels.Port] {
+    guard let newest = try? NetworkLabels(labels) else { return [] }
+    return newest.published
+      + (replicaEntries ?? []).compactMap(NetworkLabels.Port.init).filter {
+        !newest.published.contains($0) && newest.port(behind: $0) != nil
+      }
+  }
+
+  mutating func addReplicaEntries(_ entries: [String]) {
+    replicaEntries = Array(
+      Set(entries).union(replicaEntries ?? []).sorted().prefix(NetworkLabels.entryCountMax))
+  }
+
+  /// Returns the name under which the service is listed, which no created service can have.
+  package static func id(_ name: String, in subnet: IPv4Prefix) -> String { "\(name)@\(subnet)" }
+
+  /// Resolves two announcements of one service in the same way on all hosts.
+  func merged(with other: LabelService) -> LabelService {
+    var result: LabelService = self
+    if (replicaEntries == nil) != (other.replicaEntries == nil) {
+      if replicaEntries == nil { result = other }
+    } else if labels != other.labels || changedAt != other.changedAt,
+      (other.changedAt, other.text) > (changedAt, text)
+    {
+      result = other
+    }
+    let isOlder: Bool = (allocatedAt, address.address) < (other.allocatedAt, other.address.address)
+    (result.address, result.allocatedAt) =
+      isOlder ? (address, allocatedAt) : (other.address, other.allocatedAt)
+    return result
+  }
+
+  private var text: String { labels.map { "\($0)=\($1)" }.sorted().joined(separator: " ") }
+}
+
+/// The part of a `HostRecord` that concerns `NetworkLabels`. The field names are persisted.
+struct HostLabelRecord: Codable, Equatable {
+  /// Whether the host needs the other hosts to announce their containers.
+  var isActive: Bool = false
+  /// In lower case.
+  var nickname: String
+  var publishesForPeers: Bool
+  var services: [LabelService] = []
+  /// The subnets in which the host took an address only to publish ports.
+  var exposedSubnets: [IPv4Prefix] = []
+}
+
+extension IPv4Prefix {
+  /// A network is identified by this value.
+  var subnetOfAddress: IPv4Prefix { IPv4Prefix(network, clamping: length) }
+}
+
+extension ContainerRecord {
+  package var subnets: [IPv4Prefix] { prefixes.map(\.subnetOfAddress) }
+
+  /// Returns the ID of the `LabelService` that the container is a replica of at an address.
+  package func labelService(at address: IPv4Address) -> String? {
+    guard let name = declaration?.service,
+      let prefix = prefixes.first(where: { $0.address == address })
+    else { return nil }
+    return LabelService.id(name, in: prefix.subnetOfAddress)
+  }
+}

@@ -1,0 +1,32 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Inet
+internal import Policy
+
+/// A name in a label, which means containers of one network.
+package struct ScopedName: Hashable {
+  let text: String
+  let subnet: IPv4Prefix
+
+  package init(text: String, subnet: IPv4Prefix) { (self.text, self.subnet) = (text, subnet) }
+}
+
+extension ClusterView {
+  package func addressesByScopedName() -> [ScopedName: [IPv4Address]] {
+    var index: [ScopedName: [IPv4Address]] = [:]
+    for member in containerEntries.map(\.member) {
+      // Until a container is identified, any of its DNS names may come from its image.
+      let names: Set<String> = Set(member.labels == nil ? [] : member.names)
+        .subtracting(member.declaration?.imageNames?.map(short) ?? [])
+        .union(member.declaration?.names ?? [])
+      for prefix in member.prefixes
+      where containerEntries[prefix.address]?.member.mac == member.mac {
+        for text in names {
+          index[ScopedName(text: text, subnet: prefix.subnetOfAddress), default: []].append(
+            prefix.address)
+        }
+      }
+    }
+    return index
+  }
+}

@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Components
+internal import Forwarding
+internal import Mesh
+internal import Policy
+internal import PolicyComponents
+internal import Replication
+internal import Reports
+internal import ServiceComponents
+internal import Store
+
+/// The policy and service components, in event delivery order.
+final class ClusterComponents {
+  let restrictions: FailClosedController
+  let directory: ClusterStateReplicator
+  let policies: PolicyController
+  let egress: DomainEgressController
+  let sources = SourceIPPreserver()
+  private let addresses: NodeAddressMonitor
+  let balancer = LoadBalancerController()
+  let health = NodeHealthController()
+  let checks: HealthChecker
+
+  init(
+    _ options: ControlPlaneOptions, saved: SavedCluster, names: [StoredDNSRecord],
+    _ dependencies: Dependencies
+  ) {
+    restrictions = FailClosedController(options, saved: saved, dependencies)
+    directory = ClusterStateReplicator(options, saved: saved, names: names, dependencies)
+    policies = PolicyController(options)
+    egress = DomainEgressController(options, saved: saved, dependencies)
+    addresses = NodeAddressMonitor(dependencies)
+    checks = HealthChecker(dependencies)
+  }
+
+  func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
+    restrictions.handle(event, at: now, &outbox)
+    directory.handle(event, at: now, &outbox)
+    egress.handle(event, at: now, &outbox)
+    sources.handle(event, at: now, &outbox)
+    addresses.handle(event, at: now, &outbox)
+    balancer.handle(event, at: now, &outbox)
+    health.handle(event, at: now, &outbox)
+    checks.handle(event, at: now, &outbox)
+  }
+
+  /// Passes the current cluster view to the components that derive their state from it.
+  func applyView(at now: MeshInstant, _ outbox: inout EventOutbox) {
+    let view: ClusterView = directory.currentView
+    policies.apply(view, at: now, &outbox)
+    egress.apply(view)
+    // Before the balancer: the firewall must know a backend before traffic is directed to it.
+    sources.apply(view, &outbox)
+    addresses.apply(view, &outbox)
+    let changes: [String: BalancedServiceReport?] = balancer.apply(view, &outbox)
+    health.apply(view, &outbox)
+    checks.apply(view, changes, &outbox)
+  }
+
+  /// Nil if there are no policies or services and this host is not a Kubernetes node.
+  var report: ClusterReport? {
+    let kubernetes: ClusterReport.Kubernetes? = directory.kubernetesReport
+    let policyCount: Int = policies.count + policies.labelPolicyCount
+    guard policyCount + balancer.count > 0 || kubernetes != nil else { return nil }
+    var report = ClusterReport(
+      policies: policyCount, restricted: policies.restrictedCount, services: balancer.count,
+      own: balancer.reports)
+    report.kubernetes = kubernetes
+    return report
+  }
+
+  func problems(at now: MeshInstant, hasFirewall: Bool) -> [String] {
+    restrictions.problems + directory.problems + policies.problems(at: now)
+      + balancer.problems(hasFirewall: hasFirewall) + health.problems + egress.problems
+  }
+
+  /// Evaluates a hypothetical connection against the policies.
+  func answers(
+    to question: PolicyTestRequest
+  ) throws(ControlPlaneError) -> [PolicyTestResult] {
+    do {
+      return try policies.answers(
+        to: question, frontends: balancer.frontends, resolvedNames: egress.resolvedNames)
+    } catch {
+      throw .request(error)
+    }
+  }
+}

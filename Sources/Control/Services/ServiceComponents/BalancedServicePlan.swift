@@ -1,0 +1,150 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import HostNetwork
+internal import Inet
+import Replication
+internal import Reports
+internal import Routing
+
+/// The frontends that implement one of Weft's own services on this host.
+struct BalancedServicePlan {
+  private typealias Weights = [IPv4Address: UInt16]
+
+  private(set) var frontends: [Frontend] = []
+  private(set) var hostFrontends: [ServiceFrontend] = []
+  /// The service's subnet, if the host needs an address there and has none.
+  private(set) var unexposed: IPv4Prefix?
+
+  private let view: ClusterView
+
+  /// `gateway` is the MAC address of weft0, the next hop for replicas that are not containers.
+  init(_ report: BalancedServiceReport, in view: ClusterView, gateway: MACAddress?) {
+    self.view = view
+    guard let prefix = report.service.prefix else { return }
+    let weights: Weights = serving(report.replicas)
+    addFrontends(report, at: prefix, weights, gateway: gateway)
+    addHostFrontends(report, at: prefix, weights)
+    addAddressFrontends(report, at: prefix, weights)
+  }
+
+  private func availability(of replica: BalancedServiceReport.Replica) -> HostAvailability {
+    view.containerEntries[replica.address]?.availability ?? .serving
+  }
+
+  /// Whether a replica keeps its UDP flows while its host is without a session.
+  private func isDraining(_ replica: BalancedServiceReport.Replica) -> Bool {
+    replica.state == .unreachable && availability(of: replica).isDraining
+  }
+
+  /// Returns the replicas that get new connections: those most likely to answer.
+  private func serving(_ replicas: [BalancedServiceReport.Replica]) -> Weights {
+    for state in [BalancedServiceReport.State.up, .unchecked, .unreachable] {
+      let found = replicas.filter { $0.state == state && $0.weight > 0 }
+      guard let best: HostAvailability = found.map(availability).min() else { continue }
+      let chosen = found.filter { availability(of: $0) == best }
+      return Weights(chosen.map { ($0.address, $0.weight) }) { $1 }
+    }
+    return [:]
+  }
+
+  private mutating func addFrontends(
+    _ report: BalancedServiceReport, at prefix: IPv4Prefix, _ weights: Weights, gateway: MACAddress?
+  ) {
+    // Replicas that are listed with weight 0 keep their UDP flows.
+    let listed = report.replicas.filter {
+      weights[$0.address] != nil || $0.state == .up || isDraining($0)
+    }
+    for port in report.service.ports {
+      let replicas: [Frontend.Replica] = listed.map(\.address).compactMap { address in
+        (view.containerEntries[address]?.member.mac ?? gateway).map {
+          Frontend.Replica(
+            SocketAddress(address, port: port.target), mac: $0, weight: weights[address] ?? 0)
+        }
+      }
+      let frontend = Frontend(
+        SocketAddress(prefix.address, port: port.port), isUDP: port.isUDP,
+        choice: report.service.balance.choices.engine, replicas: replicas)
+      frontends.append(frontend)
+      guard view.prefix != nil else { continue }
+      // External replicas have no address in the cluster's IPv6 prefix.
+      var other = Frontend(
+        frontend.address, isUDP: port.isUDP, choice: frontend.choice,
+        replicas: replicas.filter { prefix.contains($0.address.address) })
+      other.ipv6 = [:]
+      frontends.append(other)
+    }
+  }
+
+  /// Balances connections to the service's address in nftables where the switch cannot:
+  ///
+  /// - the host's own if a replica is external, because the kernel drops its own packets when the
+  ///   switch returns them for routing;
+  /// - routed ones with `firewall.keep_source`, because source NAT depends on the replica.
+  private mutating func addAddressFrontends(
+    _ report: BalancedServiceReport, at prefix: IPv4Prefix, _ weights: Weights
+  ) {
+    var clients: ServiceFrontend.Clients = view.own.gateway == nil ? [] : .routed
+    if weights.keys.contains(where: { view.containerEntries[$0] == nil }) { clients.insert(.host) }
+    guard !clients.isEmpty, view.isExposed(to: report.service) else { return }
+    let keepers = report.replicas.filter { $0.state == .up || isDraining($0) }
+    for port in report.service.ports {
+      var frontend = ServiceFrontend(prefix.address, port: port.port, isUDP: port.isUDP)
+      (frontend.clients, frontend.choice) = (clients, report.service.balance.choices.kernel)
+      for (address, weight) in weights {
+        frontend.targets[SocketAddress(address, port: port.target)] = weight
+      }
+      if port.isUDP {
+        frontend.keepers = Set(keepers.map { SocketAddress($0.address, port: port.target) })
+      }
+      hostFrontends.append(frontend)
+    }
+  }
+
+  private mutating func addHostFrontends(
+    _ report: BalancedServiceReport, at prefix: IPv4Prefix, _ weights: Weights
+  ) {
+    let service: BalancedService = report.service
+    let keepsSource: Bool = view.own.gateway != nil
+    let local = report.replicas.filter { view.containerEntries[$0.address]?.isLocal == true }
+    let hasOutsider = report.replicas.contains { view.containerEntries[$0.address] == nil }
+    // Let nftables pick the replica where needed: the host would not accept its own packets back
+    // from weft0 to route them to an external replica, and source NAT depends on the replica.
+    let direct =
+      service.mode == .host ? serving(local) : hasOutsider || keepsSource ? weights : nil
+    for published in service.publish {
+      guard let port = service.port(behind: published) else { continue }
+      var entrance = ServiceFrontend(nil, port: published.port, isUDP: port.isUDP)
+      entrance.choice = service.balance.choices.kernel
+      let target = direct == nil ? port.port : port.target
+      for (address, weight) in direct ?? [prefix.address: 1] where view.isExposed(to: service) {
+        entrance.targets[SocketAddress(address, port: target)] = weight
+      }
+      if port.isUDP, direct != nil, service.mode == .ingress {
+        let draining = report.replicas.filter { isDraining($0) }
+        entrance.keepers = Set(draining.map { SocketAddress($0.address, port: target) })
+      }
+      hostFrontends.append(entrance)
+    }
+    let publishes = !service.publish.isEmpty && (service.mode == .ingress || !local.isEmpty)
+    let checks = service.check != nil && !local.isEmpty
+    if publishes || checks || hasOutsider, !view.isExposed(to: service) {
+      unexposed = IPv4Prefix(prefix.network, clamping: prefix.length)
+    }
+  }
+}
+
+extension BalancedServiceReport {
+  /// The service's cost against `ServiceFrontendPlan.entryCountMax`.
+  var entryCount: Int { (service.ports.count + service.publish.count) * (1 + replicas.count) }
+}
+
+extension BalancedService.Algorithm {
+  fileprivate var choices: (engine: Frontend.Algorithm, kernel: ServiceFrontend.Algorithm) {
+    switch self {
+    case .roundRobin: (.roundRobin, .roundRobin)
+    case .random: (.random, .random)
+    case .maglev: (.connectionHash, .connectionHash)
+    case .affinity: (.clientHash, .clientHash)
+    }
+  }
+}

@@ -1,0 +1,267 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Components
+internal import Forwarding
+internal import HostNetwork
+package import Inet
+package import Mesh
+internal import Policy
+package import Replication
+package import Reports
+package import Routing
+
+/// Computes the service frontends for the data plane and the firewall from the cluster view (see
+/// `ServiceFrontendPlan`).
+package final class LoadBalancerController: Component {
+  private var catalog = ServiceCatalog()
+  private var gateway: MACAddress?
+  private var localAddresses: Set<UnderlayAddress> = []
+  private var plan = ServiceFrontendPlan()
+  private var localPods: [IPv4Address] = []
+  private var addresses: [String: IPv4Prefix] = [:]
+  /// The names of the services that publish a port.
+  private var publishing: Set<String> = []
+  /// Subnets in which a host address was already requested this minute.
+  private var asked: Set<IPv4Prefix> = []
+
+  package init() {}
+
+  package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
+    switch event {
+    case .hostMAC(let mac): gateway = mac
+    case .minute: asked = []
+    default: return
+    }
+    updatePlan(&outbox)
+  }
+
+  /// Returns the services that may have changed, with nil for those that were removed.
+  package func apply(
+    _ view: ClusterView, _ outbox: inout EventOutbox
+  ) -> [String: BalancedServiceReport?] {
+    let earlier: [String: LabelService] = catalog.view.labelServices
+    let names: Set<String> = catalog.track(view)
+    updatePlan(of: names, &outbox)
+    for id in names {
+      guard let service = view.labelServices[id] ?? earlier[id] else { continue }
+      let request: DNSControlRequest = .networkService(
+        service.name, in: service.subnet, address: view.labelServices[id]?.address.address,
+        replicas: catalog.reports[id]?.replicas.map(\.address) ?? [])
+      outbox.sendOncePublished(.names(request))
+      // The host may give its address back, and need another within the minute.
+      if !plan.unexposed.values.contains(service.subnet) { asked.remove(service.subnet) }
+    }
+    let pods: [IPv4Address] = view.localPods
+    if pods != localPods { outbox.send(.firewall(.localPods(pods))) }
+    localPods = pods
+    let changes: [String: BalancedServiceReport?] = Dictionary(
+      uniqueKeysWithValues: names.map { ($0, catalog.reports[$0]) })
+    publishing.subtract(names)
+    publishing.formUnion(changes.filter { $1?.service.publish.isEmpty == false }.keys)
+    let moved: [String: IPv4Prefix?] = changes.mapValues { $0?.service.prefix }
+      .filter { addresses[$0] != $1 }
+    for (name, prefix) in moved { addresses[name] = prefix }
+    if !moved.isEmpty { outbox.emit(.serviceAddressesChanged(moved)) }
+    return changes
+  }
+
+  package func setLocalAddresses(_ addresses: Set<UnderlayAddress>, _ outbox: inout EventOutbox) {
+    localAddresses = addresses
+    updatePlan(&outbox)
+  }
+
+  private func updatePlan(of names: Set<String> = [], _ outbox: inout EventOutbox) {
+    let before = (frontends: plan.frontends, hostFrontends: plan.hostFrontends)
+    plan.update(names, in: catalog, gateway: gateway, localAddresses: localAddresses)
+    if plan.frontends != before.frontends { outbox.send(.tables(.frontends(plan.frontends))) }
+    if plan.hostFrontends != before.hostFrontends {
+      outbox.send(.firewall(.hostFrontends(plan.hostFrontends)))
+    }
+    for subnet in plan.unexposed.values where asked.insert(subnet).inserted {
+      outbox.perform(.expose(subnet))
+    }
+  }
+}
+
+extension ClusterView {
+  /// The sorted addresses of local pods. External traffic to them is not masqueraded.
+  fileprivate var localPods: [IPv4Address] {
+    guard kubernetes != nil || !held.isEmpty else { return [] }
+    return ports.filter { port, member in
+      // A fail-closed container may be a pod whose identity was lost with its rules.
+      if held[port]?.contains(.ingress) == true { return true }
+      if kubernetes != nil, member.pod != nil { return true }
+      return member.addresses.contains { kubernetes?.hasPod(at: $0) == true }
+    }.flatMap(\.value.addresses).sorted()
+  }
+}
+
+// MARK: - Capacity
+
+extension LoadBalancerController {
+  /// Throws if adding or replacing the service would exceed `ServiceFrontendPlan.entryCountMax`.
+  func checkEntries(of service: BalancedService) throws(ControlPlaneError) {
+    let known: BalancedServiceReport? = catalog.reports[service.name]
+    var next: BalancedService = service
+    if let known { next.address = known.service.address }
+    let (wanted, had) = (catalog.preview(next).entryCount, known?.entryCount ?? 0)
+    let freed: Int = plan.omitted.contains(service.name) ? 0 : had
+    guard wanted > had, plan.entryCount - freed + wanted > ServiceFrontendPlan.entryCountMax else {
+      return
+    }
+    throw .serviceInTheWay(
+      """
+      services are limited to \(ServiceFrontendPlan.entryCountMax) ports and replicas in total, \
+      and \(service.name) would add \(wanted - freed) to \(plan.entryCount); reduce its ports or \
+      replicas, or remove another service
+      """)
+  }
+}
+
+// MARK: - Reports
+
+extension LoadBalancerController {
+  /// The non-Kubernetes services, sorted by name.
+  package var reports: [BalancedServiceReport] {
+    catalog.reports.keys.sorted().compactMap { try? service(called: $0) }
+  }
+
+  /// The number of services, including Kubernetes Services.
+  package var count: Int { catalog.reports.count + (catalog.view.kubernetes?.services.count ?? 0) }
+
+  package var frontends: [Frontend] { plan.frontends }
+
+  /// See `ServiceFrontendPlan.stepCount`.
+  var stepCount: Int { plan.stepCount }
+
+  /// Reports the services whose address is in none of their replicas' subnets.
+  private var subnetProblem: String? {
+    let misplaced: [String] = catalog.reports.compactMap { name, report in
+      guard let address = report.service.prefix?.address,
+        let subnet = report.replicas.first.flatMap({ catalog.subnet(of: $0.address) }),
+        report.replicas.allSatisfy({ catalog.subnet(of: $0.address)?.contains(address) == false })
+      else { return nil }
+      return "\(name) with --address net:\(subnet)"
+    }
+    return misplaced.sorted().abridged.map {
+      "services are outside the subnet of their replicas, whose containers need a gateway to reach "
+        + "them; remove them and create \($0)"
+    }
+  }
+
+  package func problems(hasFirewall: Bool) -> [String] {
+    let unexposed = plan.unexposed.map {
+      "the service \($0) needs a host address in \($1); add one with `weft expose`"
+    }
+    let rivals = plan.rivals.map {
+      """
+      the service \($0) has the same address or published port as another service; remove one of \
+      them
+      """
+    }
+    let closed = "services are not published on this host; set firewall.enabled = true"
+    let large: String? = plan.omitted.abridged.map {
+      """
+      services are inactive on this host because the limit of \(ServiceFrontendPlan.entryCountMax) \
+      ports and replicas is exceeded: \($0); remove some
+      """
+    }
+    return (unexposed + rivals + [large, subnetProblem].compactMap(\.self)).sorted()
+      + (hasFirewall || plan.hostFrontends.allSatisfy { $0.clients != .all } ? [] : [closed])
+  }
+}
+
+// MARK: - Requests
+
+extension LoadBalancerController {
+  package func service(called name: String) throws(ControlPlaneError) -> BalancedServiceReport {
+    guard var found = catalog.reports[name] else { throw .noService(name) }
+    found.published = catalog.view.labelServices[name]?.published.map(\.description)
+    return found
+  }
+
+  /// The subnets in which services need an address of this host.
+  package var requiredSubnets: Set<IPv4Prefix> {
+    var hidden: ClusterView = catalog.view
+    hidden.own.addresses = []
+    return Set(reports.compactMap { BalancedServicePlan($0, in: hidden, gateway: nil).unexposed })
+  }
+
+  private var publishers: [BalancedService] {
+    publishing.sorted().compactMap { catalog.reports[$0]?.service }
+  }
+
+  /// Returns the subnet for a new service without an address, or nil for the default subnet.
+  ///
+  /// Throws if the replicas are in several subnets of the allocation `range`.
+  package func subnet(
+    for service: BalancedService, defaultSubnet: IPv4Prefix, range: IPv4Prefix
+  ) throws(ControlPlaneError) -> IPv4Prefix? {
+    let subnets: [IPv4Prefix] = catalog.replicaSubnets(of: service).filter {
+      range.contains($0.address) && $0.length >= range.length && $0.length <= 30
+    }
+    guard !subnets.contains(defaultSubnet) else { return nil }
+    guard subnets.count > 1, let list = subnets.map({ "net:\($0)" }).abridged else {
+      return subnets.first
+    }
+    throw .serviceInTheWay(
+      "the replicas of \(service.name) are in several subnets; choose one with --address: \(list)")
+  }
+
+  /// Throws if the service's address or a published port is taken, or the entry limit is exceeded.
+  package func check(_ service: BalancedService) throws(ControlPlaneError) {
+    try checkEntries(of: service)
+    if let address = service.prefix?.address,
+      let other = addresses.first(where: { $1.address == address && $0 != service.name })?.key
+    {
+      throw .serviceInTheWay("the service \(other) has \(address); choose another address")
+    }
+    for other in service.publish.isEmpty ? [] : publishers where other.name != service.name {
+      for one in service.publish where other.publish.contains(where: one.collides) {
+        throw .serviceInTheWay(
+          "the service \(other.name) has port \(one.port); choose another port")
+      }
+    }
+  }
+
+  /// Throws if an export or import conflicts with the name or port of a load-balanced service.
+  package func checkRoom(for service: PortForwardRequest) throws(ControlPlaneError) {
+    for other in reports.map(\.service) where other.collides(with: service) {
+      throw .serviceInTheWay(
+        "the cluster-wide service \(other.name) already uses that name or port")
+    }
+  }
+
+  /// Throws if a container's port binding conflicts with a port published by a service.
+  package func checkRoom(for bindings: [PortBinding]) throws(ControlPlaneError) {
+    for other in publishers {
+      for one in other.publish {
+        let taken = PortBinding(
+          hostPort: one.port, port: one.port, transport: one.isUDP ? .udp : .tcp)
+        guard bindings.contains(where: taken.overlaps) else { continue }
+        throw .serviceInTheWay(
+          "the service \(other.name) has port \(one.port); choose another port")
+      }
+    }
+  }
+
+  /// Returns the updated definition of an existing service, keeping its address.
+  ///
+  /// Throws if the address differs or, unless `mayDiffer`, if anything else does.
+  package func replacement(
+    _ service: BalancedService, mayDiffer: Bool
+  ) throws(ControlPlaneError) -> BalancedService {
+    let known: BalancedService = try self.service(called: service.name).service
+    var next: BalancedService = service
+    let fits: Bool = known.prefix.map { service.address.means($0, defaultSubnet: nil) } == true
+    if fits || service.address == .defaultSubnet { next.address = known.address }
+    guard next.address == known.address, mayDiffer || next == known else {
+      throw .serviceInTheWay(
+        """
+        the service \(known.name) already exists; `weft service update` changes anything but its \
+        address
+        """)
+    }
+    return next
+  }
+}

@@ -1,0 +1,82 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Components
+package import Forwarding
+internal import HostNetwork
+internal import Inet
+package import Mesh
+package import Replication
+internal import Routing
+
+/// Preserves client addresses on forwarded ports, so that policies apply to the real client
+/// (`firewall.keep_source`).
+///
+/// Both ends must cooperate: the ingress host skips source NAT, and the backend's port sends
+/// replies back through that host. Hosts advertise support in `HostRecord.gateway`.
+package final class SourceIPPreserver: Component {
+  /// Nil unless the feature is enabled and the replicator is active.
+  private var view: ClusterView?
+  private var subnets: [PortIndex: [IPv4Prefix]] = [:]
+  /// The ports whose containers route all traffic through them.
+  private var routed: Set<PortIndex> = []
+  private var paths = GatewayReturnPaths()
+  private var servers: FirewallRules.NoSNATBackends?
+
+  package init() {}
+
+  package func handle(_ event: Event, at now: MeshInstant, _ outbox: inout EventOutbox) {
+    // The view update that follows this event recomputes the paths.
+    guard case .occupant(let port, let occupant) = event else { return }
+    subnets[port] = occupant?.identity.addresses
+    if occupant == nil { routed.remove(port) }
+  }
+
+  package func apply(_ new: ClusterView, _ outbox: inout EventOutbox) {
+    let found: FirewallRules.NoSNATBackends? = new.own.gateway == nil ? nil : servers(in: new)
+    view = found == nil ? nil : new
+    if found != servers { outbox.send(.firewall(.servers(found))) }
+    servers = found
+    updateReturnPaths(&outbox)
+  }
+
+  package func setSoleEgress(_ isOnlyWay: Bool, at port: PortIndex, _ outbox: inout EventOutbox) {
+    if isOnlyWay { routed.insert(port) } else { routed.remove(port) }
+    updateReturnPaths(&outbox)
+  }
+
+  private func updateReturnPaths(_ outbox: inout EventOutbox) {
+    let found: GatewayReturnPaths = view.map(returnPaths) ?? GatewayReturnPaths()
+    if found != paths { outbox.send(.tables(.returnPaths(found))) }
+    paths = found
+  }
+
+  /// Incrementally updates the backends that need no source NAT.
+  private func servers(in new: ClusterView) -> FirewallRules.NoSNATBackends {
+    var found: FirewallRules.NoSNATBackends = servers ?? FirewallRules.NoSNATBackends()
+    let local: Set<IPv4Address> = Set(new.ports.values.flatMap(\.addresses))
+    let moved: [IPv4Address] = new.containerEntries.changes(
+      since: view?.containerEntries ?? ShardedDictionary())
+    for address in local.symmetricDifference(found.local).union(moved) {
+      let isServer: Bool =
+        local.contains(address) || new.containerEntries[address]?.home.gateway != nil
+      guard isServer != found.all.contains(address) else { continue }
+      found.all.formSymmetricDifference([address])
+    }
+    found.local = local
+    return found
+  }
+
+  private func returnPaths(in view: ClusterView) -> GatewayReturnPaths {
+    var paths = GatewayReturnPaths()
+    for home in view.homes {
+      if let mac = home.hostRecord.gateway { paths.gateways[mac] = home.hostRecord.addresses }
+    }
+    for (port, prefixes) in subnets {
+      for one in prefixes {
+        paths.servers[one.address] =
+          routed.contains(port) ? IPv4Prefix(one.address, clamping: 0) : one
+      }
+    }
+    return paths
+  }
+}
