@@ -89,8 +89,10 @@ let optimisedForSpeed: Set<String> = [
 
 /// Modules that run at start, once for a command, or wait for the kernel.
 let notOptimised: Set<String> = [
-  "Config", "DockerPlugin", "Flows", "Laboratory", "Node",
-  "ReportText", "Reports", "TOML", "Tuning", "pktbench", "weft", "weft-cni", "weftd",
+  "Config", "ContainerRuntimeAPI", "DNSAPI", "DockerPlugin", "Flows", "ForwardingAPI", "HostAPI",
+  "IPAMAPI", "Laboratory", "MeshAPI", "Node", "ServiceAPI", "StatusAPI", "TOML", "Tuning",
+  "pktbench",
+  "weft", "weft-cni", "weftd",
 ]
 
 /// The optimisation level in a release build. Relative to `-O`, `-Osize` compiles in three quarters
@@ -123,18 +125,18 @@ let noAccessChecks: [SwiftSetting] = [
 
 /// The subfolders of each folder of `Sources`, without the C shims.
 let folders: [String: [String]] = [
-  "Control/API": ["APIClient", "APICore", "APIServer", "ReportText", "Reports"],
-  "Control/ContainerRuntimes": ["DockerPlugin", "DockerProxy"],
-  "Control/DNS": ["DNS", "DNSComponents", "NameServer"],
-  "Control/Forwarding": ["FastPath", "ForwardingComponents", "Routing"],
-  "Control/Host": ["HostComponents", "HostNetwork", "Nftables", "Tuning"],
-  "Control/IPAM": ["IPAM", "IPAMComponents"],
-  "Control/Mesh": ["Gob", "Membership", "Mesh", "MeshComponents", "Transport"],
-  "Control/Observe": ["Flows", "LivePage", "Observing", "Queries"],
+  "Control/API": ["APIClient", "APICore", "APIServer"],
+  "Control/ContainerRuntimes": ["ContainerRuntimeAPI", "DockerPlugin", "DockerProxy"],
+  "Control/DNS": ["DNS", "DNSAPI", "DNSComponents", "NameServer"],
+  "Control/Forwarding": ["FastPath", "ForwardingAPI", "ForwardingComponents", "Routing"],
+  "Control/Host": ["HostAPI", "HostComponents", "HostNetwork", "Nftables", "Tuning"],
+  "Control/IPAM": ["IPAM", "IPAMAPI", "IPAMComponents"],
+  "Control/Mesh": ["Gob", "Membership", "Mesh", "MeshAPI", "MeshComponents", "Transport"],
+  "Control/Observe": ["Flows", "LivePage", "Observing", "Queries", "StatusAPI"],
   "Control/Policy": ["Policy", "PolicyComponents", "PolicyRules"],
-  "Control/Replication": ["Replication"],
+  "Control/Replication": ["KubernetesAPI", "Replication"],
   "Control/Runtime": ["Components", "Config", "ControlPlane", "Store", "TOML"],
-  "Control/Services": ["HealthChecks", "ServiceComponents"],
+  "Control/Services": ["HealthChecks", "ServiceAPI", "ServiceComponents"],
   "Data": ["Dataplane", "XDP"],
   "Programs": ["Node", "weft", "weft-cni", "weft-kube", "weftd"],
   "Shared": ["Forwarding", "Inet", "Sealing", "Tables", "Telemetry", "Watching", "Wire"],
@@ -278,114 +280,141 @@ let upperLayers: [Target] = [
   module("HealthChecks", ["Inet", nioCore, nioPosix]),
   module("NameServer", ["CLinux", "DNS", "Inet", nioCore, nioPosix], settings: quick),
   module("APICore", ["Inet"]),
-  module("Reports", ["APICore", "Inet"]),
-  module("ReportText", ["Inet", "Policy", "Reports"]),
+  module("MeshAPI", ["APICore", "Inet"]),
+  module("IPAMAPI", ["APICore", "Inet"]),
+  module("DNSAPI", ["APICore", "Inet"]),
+  module("HostAPI", ["APICore", "DNSAPI", "ForwardingAPI", "IPAMAPI", "Inet"]),
+  module("ServiceAPI", ["APICore", "Inet"]),
+  module("ContainerRuntimeAPI", ["APICore", "HostAPI", "Inet"]),
+  module("ForwardingAPI", ["APICore", "Inet"]),
+  module(
+    "StatusAPI",
+    [
+      "APICore", "DNSAPI", "ForwardingAPI", "HostAPI", "IPAMAPI", "Inet", "MeshAPI", "ServiceAPI",
+    ]),
+  module("KubernetesAPI", ["APICore", "Inet", "Policy"]),
   module("Policy", ["APICore", "CYAML", "Inet", "TOML"]),
-  module("Flows", ["APICore", "Inet", "Policy", "Reports"]),
-  module("Queries", ["Inet", "Reports"]),
+  module("Flows", ["APICore", "DNSAPI", "HostAPI", "Inet", "MeshAPI", "Policy", "ServiceAPI"]),
+  module("Queries", ["APICore", "HostAPI", "Inet"]),
   module("PolicyRules", ["APICore", "Inet", "Policy", "Routing"]),
   module("TOML"),
-  module("Config", ["DNS", "Forwarding", "Inet", "Reports", "Sealing", "TOML", logging]),
-  module("Tuning", ["HostNetwork", "Reports"]),
+  module(
+    "Config",
+    [
+      "APICore", "DNS", "Forwarding", "ForwardingAPI", "HostAPI", "Inet", "MeshAPI", "Sealing",
+      "TOML", logging,
+    ]),
+  module("Tuning", ["HostAPI", "HostNetwork"]),
   module("Store", ["CSQLite", "Inet"], settings: quick),
   module(
     "Components",
     [
-      "Config", "DNS", "Forwarding", "HealthChecks", "HostNetwork", "IPAM", "Inet", "Membership",
-      "Mesh", "Policy", "Reports", "Routing", "Sealing", "Store", "Transport", "Watching", logging,
+      "APICore", "Config", "DNS", "Forwarding", "ForwardingAPI", "HealthChecks", "HostAPI",
+      "HostNetwork", "IPAM", "Inet", "KubernetesAPI", "Membership", "Mesh", "MeshAPI", "Policy",
+      "Routing", "Sealing", "ServiceAPI", "Store", "Watching", logging,
     ]),
   module(
     "Replication",
     [
-      "Components", "Config", "DNS", "Forwarding", "Inet", "Mesh", "Policy", "PolicyRules",
-      "Reports", "Routing", "Store", logging,
+      "APICore", "Components", "Config", "DNS", "Forwarding", "HostAPI", "Inet", "KubernetesAPI",
+      "Mesh", "Policy", "PolicyRules", "Routing", "ServiceAPI", "Store", logging,
     ]),
   module(
     "PolicyComponents",
     [
-      "Components", "Config", "DNS", "Forwarding", "HostComponents", "HostNetwork", "IPAM", "Inet",
-      "Mesh", "Policy", "PolicyRules", "Replication", "Reports", "Routing", "Store", logging,
+      "APICore", "Components", "Config", "DNS", "DNSAPI", "Forwarding", "HostAPI", "HostComponents",
+      "HostNetwork", "IPAM", "Inet", "KubernetesAPI", "Mesh", "Policy", "PolicyRules",
+      "Replication", "Routing", "ServiceAPI", "Store", logging,
     ]),
   module(
     "ServiceComponents",
     [
-      "Components", "Forwarding", "HealthChecks", "HostNetwork", "Inet", "Mesh", "Policy",
-      "Replication", "Reports", "Routing", "Transport", logging,
+      "APICore", "Components", "Forwarding", "HealthChecks", "HostNetwork", "Inet", "KubernetesAPI",
+      "Mesh", "Policy", "Replication", "Routing", "ServiceAPI", logging,
     ]),
   module(
     "DNSComponents",
     [
-      "Components", "Config", "DNS", "HostNetwork", "Inet", "Mesh", "NameServer", "Reports",
-      "Store", logging,
+      "APICore", "Components", "Config", "DNS", "DNSAPI", "HostAPI", "HostNetwork", "IPAMAPI",
+      "Inet", "Mesh", "NameServer", "Store", logging,
     ]),
   module(
     "IPAMComponents",
     [
-      "Components", "Forwarding", "HostNetwork", "IPAM", "Inet", "Mesh", "Reports", "Routing",
-      "Store", logging,
+      "APICore", "Components", "Forwarding", "HostAPI", "HostNetwork", "IPAM", "IPAMAPI", "Inet",
+      "Mesh", "Routing", "Store", logging,
     ]),
   module(
     "MeshComponents",
     [
-      "Components", "Config", "Forwarding", "HostNetwork", "Inet", "Membership", "Mesh", "Reports",
-      "Routing", "Sealing", "Store", "Transport", "Wire", logging,
+      "APICore", "Components", "Config", "Forwarding", "HostNetwork", "Inet", "Membership", "Mesh",
+      "MeshAPI", "Routing", "Sealing", "Store", "Transport", "Wire", logging,
     ]),
   module(
     "ForwardingComponents",
     [
-      "Components", "Config", "Forwarding", "HostNetwork", "Inet", "Mesh", "Reports", "Routing",
-      "Wire", logging,
+      "Components", "Config", "Forwarding", "ForwardingAPI", "HostNetwork", "Inet", "Mesh",
+      "Routing", "Wire", logging,
     ]),
   module(
     "HostComponents",
     [
-      "Components", "Config", "Forwarding", "HostNetwork", "Inet", "Mesh", "Reports", "Routing",
-      "Store", "Wire", logging,
+      "APICore", "Components", "Config", "DNSAPI", "Forwarding", "ForwardingAPI", "HostAPI",
+      "HostNetwork", "Inet", "Mesh", "MeshAPI", "Routing", "ServiceAPI", "Store", "Wire", logging,
     ]),
   module(
     "ControlPlane",
     [
-      "Components", "Config", "DNS", "DNSComponents", "Forwarding", "ForwardingComponents",
-      "HealthChecks", "HostComponents", "HostNetwork", "IPAM", "IPAMComponents", "Inet",
-      "Membership", "Mesh", "MeshComponents", "NameServer", "Policy", "PolicyComponents",
-      "Replication", "Reports", "Routing", "ServiceComponents", "Store", "Transport", "Watching",
-      "Wire", logging,
+      "APICore", "Components", "Config", "DNS", "DNSAPI", "DNSComponents", "Forwarding",
+      "ForwardingAPI", "ForwardingComponents", "HealthChecks", "HostAPI", "HostComponents",
+      "HostNetwork", "IPAM", "IPAMAPI", "IPAMComponents", "Inet", "KubernetesAPI", "Membership",
+      "Mesh", "MeshAPI", "MeshComponents", "NameServer", "Policy", "PolicyComponents",
+      "Replication", "Routing", "ServiceAPI", "ServiceComponents", "StatusAPI", "Store",
+      "Transport", "Watching", "Wire", logging,
     ]),
 
   // Layer 5: both ends of the API, and composition.
   module(
     "FastPath",
     [
-      "CPrograms", "CXDP", "Components", "Forwarding", "HostNetwork", "Inet", "Reports", "Routing",
-      "Sealing", "Tables", "Watching", "Wire",
+      "CPrograms", "CXDP", "Components", "Forwarding", "ForwardingAPI", "HostNetwork", "Inet",
+      "Routing", "Sealing", "Tables", "Watching", "Wire",
     ]),
   module(
     "Observing",
     [
-      "APICore", "CPage", "Components", "Config", "ControlPlane", "Flows", "Forwarding", "Inet",
-      "Mesh", "Policy", "Reports", "Tables", "Watching", logging,
+      "APICore", "CPage", "Components", "Config", "ControlPlane", "DNSAPI", "Flows", "Forwarding",
+      "HostAPI", "Inet", "Mesh", "MeshAPI", "Policy", "ServiceAPI", "Tables", "Watching", logging,
     ]),
   module("APIClient", ["APICore"]),
   module(
     "APIServer",
     [
-      "APIClient", "Components", "ControlPlane", "Flows", "HostNetwork", "IPAM", "Inet", "Mesh",
-      "Policy", "Queries", "ReportText", "Reports", nioCore, nioPosix, nioHTTP1, logging,
+      "APIClient", "APICore", "Components", "ControlPlane", "DNSAPI", "Flows", "ForwardingAPI",
+      "HostAPI", "HostNetwork", "IPAM", "IPAMAPI", "Inet", "KubernetesAPI", "Mesh", "MeshAPI",
+      "Policy", "Queries", "ServiceAPI", "StatusAPI", nioCore, nioPosix, nioHTTP1, logging,
     ]),
-  module("DockerProxy", ["CLinux", "APIClient", "Inet", "Policy", "Reports"], settings: quick),
+  module(
+    "DockerProxy",
+    [
+      "APIClient", "APICore", "CLinux", "ContainerRuntimeAPI", "DNSAPI", "HostAPI", "IPAMAPI",
+      "Inet", "Policy", "ServiceAPI",
+    ], settings: quick),
   module(
     "DockerPlugin",
     [
-      "APIClient", "APIServer", "Components", "ControlPlane", "DockerProxy", "HostNetwork", "Inet",
-      "Policy", "Reports", logging,
+      "APIClient", "APICore", "APIServer", "Components", "ContainerRuntimeAPI", "ControlPlane",
+      "DNSAPI", "DockerProxy", "HostAPI", "HostNetwork", "IPAMAPI", "Inet", "Policy", "ServiceAPI",
+      logging,
     ]),
   module(
     "Node",
     [
-      "APIServer", "Components", "Config", "ControlPlane", "Dataplane", "DockerPlugin", "FastPath",
-      "Flows", "Forwarding", "HostNetwork", "IPAM", "Inet", "Membership", "Mesh", "MeshComponents",
-      "Observing", "Policy", "Queries", "Reports", "Routing", "Sealing", "Store", "TOML",
-      "Transport", "Tuning", "XDP", logging,
+      "APICore", "APIServer", "Components", "Config", "ContainerRuntimeAPI", "ControlPlane",
+      "DNSAPI", "Dataplane", "DockerPlugin", "FastPath", "Flows", "Forwarding", "ForwardingAPI",
+      "HostAPI", "HostNetwork", "IPAM", "IPAMAPI", "Inet", "KubernetesAPI", "Membership", "Mesh",
+      "MeshAPI", "MeshComponents", "Observing", "Policy", "Queries", "Routing", "Sealing",
+      "ServiceAPI", "StatusAPI", "Store", "TOML", "Transport", "Tuning", "XDP", logging,
     ]),
   module(
     "Workloads",
@@ -399,21 +428,33 @@ let upperLayers: [Target] = [
     name: "CLaboratory", dependencies: ["CDPDK", "CPrograms", "CXDP"],
     path: "Benchmarks/Sources/CLaboratory", linkerSettings: [.linkedLibrary("sodium")]),
   program(
-    "weftd", ["CCommit", "Config", "HostNetwork", "Node", "Reports", "TOML", arguments, logging]),
+    "weftd", ["APICore", "CCommit", "Config", "HostNetwork", "Node", "TOML", logging, arguments]),
   program(
     "weft",
     [
-      "CLinux", "APIClient", "DockerProxy", "Flows", "Inet", "Policy", "Queries", "ReportText",
-      "Reports", "TOML", arguments,
+      "APIClient", "APICore", "CLinux", "ContainerRuntimeAPI", "DNSAPI", "DockerProxy", "Flows",
+      "ForwardingAPI", "HostAPI", "IPAMAPI", "Inet", "KubernetesAPI", "MeshAPI", "Policy",
+      "Queries", "ServiceAPI", "StatusAPI", "TOML", arguments,
     ]),
-  program("weft-cni", ["APIClient", "Inet", "Reports"], linking: standalone),
-  program("weft-kube", ["CCurl", "APIClient", "Inet", "Policy", "Reports"]),
+  program(
+    "weft-cni",
+    [
+      "APIClient", "APICore", "ContainerRuntimeAPI", "DNSAPI", "HostAPI", "IPAMAPI", "Inet",
+      "StatusAPI",
+    ], linking: standalone),
+  program(
+    "weft-kube",
+    [
+      "APIClient", "APICore", "CCurl", "HostAPI", "IPAMAPI", "Inet", "KubernetesAPI", "MeshAPI",
+      "Policy", "ServiceAPI", "StatusAPI",
+    ]),
   program(
     "pktbench",
     [
-      "APIClient", "CLaboratory", "CLinux", "CSQLite", "CXDP", "Dataplane", "Forwarding",
-      "HostNetwork", "Inet", "Laboratory", "Reports", "Routing", "Sealing", "TOML", "Tables",
-      "Tuning", "Wire", "Workloads", "XDP", arguments,
+      "APIClient", "APICore", "CLaboratory", "CLinux", "CSQLite", "CXDP", "Dataplane", "Forwarding",
+      "ForwardingAPI", "HostAPI", "HostNetwork", "IPAMAPI", "Inet", "Laboratory", "MeshAPI",
+      "Routing", "Sealing", "StatusAPI", "TOML", "Tables", "Tuning", "Wire", "Workloads", "XDP",
+      arguments,
     ]),
 ]
 
@@ -473,16 +514,16 @@ let upperTests: [Target] = [
   .target(
     name: "ControlPlaneTestSupport",
     dependencies: [
-      "Components", "Config", "Forwarding", "HostNetwork", "Inet", "Reports", "Sealing", "Watching",
+      "Components", "Config", "Forwarding", "HostNetwork", "Inet", "MeshAPI", "Sealing", "Watching",
     ],
     path: "Tests/ControlPlaneTestSupport", swiftSettings: common + unoptimised),
   tests(
     "SimulationTests",
     [
       "CLinux", "Components", "Config", "ControlPlane", "ControlPlaneTestSupport", "DNS",
-      "DNSComponents", "Dataplane", "DataplaneTestSupport", "Forwarding", "HostNetwork", "IPAM",
-      "Inet", "Mesh", "MeshTestSupport", "Policy", "Replication", "Reports", "Routing", "Sealing",
-      "Store", "Tables", "Telemetry", "Transport", logging,
+      "DNSComponents", "Dataplane", "DataplaneTestSupport", "Forwarding", "HostAPI", "HostNetwork",
+      "IPAM", "IPAMAPI", "Inet", "Mesh", "MeshTestSupport", "Policy", "Replication", "Routing",
+      "Sealing", "ServiceAPI", "Store", "Tables", "Telemetry", "Transport", logging,
     ], settings: quick),
   tests(
     "TransportTests",
@@ -497,18 +538,17 @@ let upperTests: [Target] = [
   tests(
     "ControlPlaneTests",
     [
-      "Components", "Config", "ControlPlane", "ControlPlaneTestSupport", "DNS", "DNSComponents",
-      "Forwarding", "HostComponents", "HostNetwork", "IPAM", "IPAMComponents", "Inet", "Laboratory",
-      "Membership", "Mesh", "MeshComponents", "Policy", "PolicyComponents", "PolicyRules",
-      "Replication", "ReportText", "Reports", "Routing", "Sealing", "ServiceComponents", "Store",
-      "Transport", logging,
+      "APICore", "Components", "Config", "ControlPlane", "ControlPlaneTestSupport", "DNS", "DNSAPI",
+      "DNSComponents", "Forwarding", "HostAPI", "HostComponents", "HostNetwork", "IPAM",
+      "IPAMComponents", "Inet", "KubernetesAPI", "Laboratory", "Membership", "Mesh",
+      "MeshComponents", "Policy", "PolicyComponents", "PolicyRules", "Replication", "Routing",
+      "Sealing", "ServiceAPI", "ServiceComponents", "Store", "Transport", logging,
     ]),
   tests("StoreTests", ["Inet", "Store"], resources: [.copy("Fixtures")]),
   tests(
     "PolicyTests",
     [
-      "APICore", "DataplaneTestSupport", "Forwarding", "Inet", "Policy", "PolicyRules", "Reports",
-      "Routing",
+      "APICore", "DataplaneTestSupport", "Forwarding", "Inet", "Policy", "PolicyRules", "Routing",
     ]),
   tests(
     "FastPathTests",
@@ -516,26 +556,32 @@ let upperTests: [Target] = [
       "CLinux", "CPrograms", "CXDP", "Components", "Config", "ControlPlane",
       "ControlPlaneTestSupport", "DataplaneTestSupport", "FastPath", "Forwarding",
       "ForwardingComponents", "HostNetwork", "Inet", "Laboratory", "Mesh", "MeshComponents",
-      "Reports", "Routing", "Watching", "Wire", logging,
+      "Routing", "Watching", "Wire", logging,
     ]),
   tests(
-    "ObservingTests",
-    ["Flows", "Inet", "Observing", "Policy", "PolicyRules", "Reports", "Routing"]),
-  tests("QueriesTests", ["Flows", "Inet", "Queries", "Reports"]),
-  tests("KubeTests", ["APIClient", "Inet", "Policy", "Reports", "weft-kube"]),
-  tests("DockerProxyTests", ["DockerProxy", "Inet", "Reports"]),
-  tests("APIClientTests", ["APIClient", "Reports"]),
+    "ObservingTests", ["APICore", "Flows", "Inet", "Observing", "Policy", "PolicyRules", "Routing"]),
+  tests("QueriesTests", ["APICore", "Flows", "Inet", "Queries"]),
+  tests(
+    "KubeTests",
+    ["APIClient", "APICore", "IPAMAPI", "Inet", "KubernetesAPI", "Policy", "weft-kube"]),
+  tests(
+    "DockerProxyTests",
+    ["APICore", "ContainerRuntimeAPI", "DNSAPI", "DockerProxy", "IPAMAPI", "Inet"]),
+  tests("APIClientTests", ["APIClient", "APICore", "MeshAPI"]),
   tests(
     "APITests",
     [
-      "APIClient", "APIServer", "Components", "Config", "ControlPlane", "Flows", "Forwarding",
-      "Inet", "Mesh", "Node", "ReportText", "Reports", "Sealing", "weft", nioCore, logging,
+      "APIClient", "APICore", "APIServer", "Components", "Config", "ContainerRuntimeAPI",
+      "ControlPlane", "DNSAPI", "Flows", "Forwarding", "ForwardingAPI", "HostAPI", "IPAMAPI",
+      "Inet", "Mesh", "MeshAPI", "Node", "Sealing", "ServiceAPI", "StatusAPI", "weft", nioCore,
+      logging,
     ]),
   tests(
     "NodeTests",
     [
-      "Components", "Config", "ControlPlane", "Forwarding", "HostNetwork", "Inet", "Nftables",
-      "Node", "Reports", "Sealing", "TOML", "Tuning", logging,
+      "APICore", "Components", "Config", "ContainerRuntimeAPI", "ControlPlane", "Forwarding",
+      "HostAPI", "HostNetwork", "Inet", "MeshAPI", "Nftables", "Node", "Sealing", "StatusAPI",
+      "TOML", "Tuning", logging,
     ]),
   tests(
     "PktbenchTests",
@@ -556,10 +602,10 @@ let upperTests: [Target] = [
 let fuzzTargets = Target.target(
   name: "FuzzTargets",
   dependencies: [
-    "CLinux", "Config", "DNS", "Dataplane", "DataplaneTestSupport", "Forwarding", "Gob",
-    "HostNetwork", "Inet", "Membership", "Mesh", "Policy", "PolicyComponents", "Queries",
-    "Replication", "Reports", "Routing", "Sealing", "ServiceComponents", "TOML", "TestSupport",
-    "Transport", "Wire", nioCore,
+    "APICore", "CLinux", "Config", "DNS", "Dataplane", "DataplaneTestSupport", "Forwarding", "Gob",
+    "HostNetwork", "Inet", "Membership", "Mesh", "MeshAPI", "Policy", "PolicyComponents", "Queries",
+    "Replication", "Routing", "Sealing", "ServiceComponents", "TOML", "TestSupport", "Transport",
+    "Wire", nioCore,
   ],
   path: "Tests/Fuzz/FuzzTargets", swiftSettings: common)
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Reports
+import APICore
+import MeshAPI
 import Testing
 
 @testable import APIClient

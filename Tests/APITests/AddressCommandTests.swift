@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Foundation
 import Mesh
-import ReportText
-import Reports
 import Testing
 
 /// Tests the IPAM commands of `weft` against a fake daemon.

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import Components
 import ControlPlane
 import Foundation
+import HostAPI
+import IPAMAPI
 import Inet
-import ReportText
-import Reports
 import Testing
 
 @testable import APIServer

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
+import IPAMAPI
 import Inet
-import Reports
 
 /// An allocation range of which host a owns half; b is reachable, c is not.
 extension Samples {

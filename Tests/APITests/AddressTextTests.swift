@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Foundation
+import IPAMAPI
 import Inet
-import ReportText
-import Reports
+import StatusAPI
 import Testing
 
 @testable import APIServer

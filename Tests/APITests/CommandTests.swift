@@ -1,13 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import APIServer
 import Components
 import ControlPlane
 import Foundation
 import Glibc
+import HostAPI
 import Inet
-import ReportText
-import Reports
+import MeshAPI
+import StatusAPI
 import Testing
 
 /// The built `weft` program against a fake daemon.

@@ -1,10 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
+import ForwardingAPI
 import Foundation
+import HostAPI
 import Inet
 import Logging
-import Reports
+import StatusAPI
 import Synchronization
 import Testing
 

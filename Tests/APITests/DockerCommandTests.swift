@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Foundation
-import Reports
 import Testing
 
 @testable import weft

@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import APIServer
+import DNSAPI
+import HostAPI
+import IPAMAPI
 import Inet
-import Reports
 
 /// Fake IPAM that allocates locally from the whole range.
 extension FakeControlService {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIServer
+import DNSAPI
 import Inet
-import Reports
 
 /// Fake DNS records, stored without validation.
 extension FakeControlService {

@@ -1,10 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import APIServer
+import ContainerRuntimeAPI
 import ControlPlane
+import DNSAPI
+import ForwardingAPI
+import HostAPI
+import IPAMAPI
 import Inet
 import Mesh
-import Reports
+import MeshAPI
+import ServiceAPI
+import StatusAPI
 
 /// An in-memory `ControlService` that records requests. The real service is tested with the node.
 actor FakeControlService: ControlService {

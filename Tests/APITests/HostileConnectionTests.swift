@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import Foundation
 import NIOCore
-import Reports
+import StatusAPI
 import Testing
 
 @testable import APIServer

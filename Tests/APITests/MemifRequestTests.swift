@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
+import HostAPI
 import Inet
-import ReportText
-import Reports
 import Testing
 
 @Suite struct MemifRequestTests {

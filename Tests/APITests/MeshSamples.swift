@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import ControlPlane
 import Foundation
 import Inet
 import Mesh
-import Reports
+import MeshAPI
 import Sealing
 
 /// A four-peer mesh: b is a neighbour, d is reached through b, e is unreachable. Dialling c fails.

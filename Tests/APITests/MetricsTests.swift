@@ -2,9 +2,11 @@
 
 import ControlPlane
 import Forwarding
+import ForwardingAPI
 import Foundation
 import Inet
-import Reports
+import MeshAPI
+import StatusAPI
 import TestSupport
 import Testing
 

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
+import DNSAPI
 import Foundation
 import Inet
-import Reports
 import Testing
 
 /// `weft` as podman and netavark call it, against a fake daemon.

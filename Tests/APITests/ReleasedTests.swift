@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import ControlPlane
 import Foundation
 import Mesh
-import Reports
+import MeshAPI
+import StatusAPI
 import Testing
 
 @testable import APIServer

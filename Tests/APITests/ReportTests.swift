@@ -1,10 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import ControlPlane
+import ForwardingAPI
 import Foundation
+import HostAPI
+import IPAMAPI
 import Inet
 import Mesh
-import Reports
+import MeshAPI
 import Sealing
 import Testing
 

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import APIServer
+import HostAPI
 import Inet
-import Reports
 import Testing
 
 @Suite struct RequestValidationTests {

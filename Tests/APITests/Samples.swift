@@ -3,8 +3,11 @@
 import Config
 import ControlPlane
 import Forwarding
+import ForwardingAPI
+import HostAPI
 import Inet
-import Reports
+import MeshAPI
+import StatusAPI
 import TestSupport
 
 /// Reports in which every field has a value of its own, so that a swapped key shows.

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import Foundation
-import Reports
+import StatusAPI
 import Testing
 
 @testable import APIServer

@@ -2,10 +2,10 @@
 
 import Foundation
 import Inet
-import Reports
 import Testing
 
-@testable import ReportText
+@testable import APICore
+@testable import HostAPI
 
 @Suite struct TextReportTests {
   @Test func statusLooksLikeThis() {

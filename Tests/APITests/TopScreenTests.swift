@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ReportText
-import Reports
+import StatusAPI
 import Testing
 
 @Suite struct TopScreenTests {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Reports
+import StatusAPI
 
 extension Samples {
   /// A frame that is sent, one that is dropped and one that is flooded.

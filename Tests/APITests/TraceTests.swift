@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import Foundation
 import Inet
-import ReportText
-import Reports
+import StatusAPI
 import Testing
 
 @testable import APIServer

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import ControlPlane
 import Foundation
 import Inet
 import Mesh
-import ReportText
-import Reports
+import MeshAPI
 import Testing
 
 @testable import APIServer

@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import Components
 import ControlPlane
 import Foundation
 import Inet
 import Mesh
-import ReportText
-import Reports
+import MeshAPI
+import StatusAPI
 import Testing
 
 @testable import APIServer

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
+import ForwardingAPI
 import Foundation
 import Inet
 import Mesh
-import Reports
 import Testing
 
 @testable import APIServer

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Config
-import Reports
+import MeshAPI
 
 extension Configuration.Mesh {
   /// An empty `[mesh]` section on a host with this name.

@@ -7,7 +7,6 @@ import HostNetwork
 import Inet
 import Logging
 import Mesh
-import Reports
 import Routing
 import Store
 import TestSupport

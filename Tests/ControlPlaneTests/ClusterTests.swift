@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Forwarding
 import HostNetwork
 import Inet
+import KubernetesAPI
 import Mesh
 import Policy
-import Reports
 import Routing
+import ServiceAPI
 import Store
 import TestSupport
 import Testing

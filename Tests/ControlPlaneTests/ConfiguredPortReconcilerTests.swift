@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Forwarding
+import HostAPI
 import HostNetwork
 import Inet
-import Reports
 import Testing
 
 @testable import Components

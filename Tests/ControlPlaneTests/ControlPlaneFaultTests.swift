@@ -5,7 +5,6 @@ import ControlPlaneTestSupport
 import Forwarding
 import Inet
 import Logging
-import Reports
 import Routing
 import Synchronization
 import Testing

@@ -2,9 +2,10 @@
 
 import ControlPlaneTestSupport
 import DNS
+import DNSAPI
+import HostAPI
 import HostNetwork
 import Inet
-import Reports
 import TestSupport
 import Testing
 

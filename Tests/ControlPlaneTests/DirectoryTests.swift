@@ -2,7 +2,6 @@
 
 import Inet
 import Logging
-import Reports
 import Store
 import Synchronization
 import Testing

@@ -4,8 +4,8 @@ import ControlPlaneTestSupport
 import DNS
 import Forwarding
 import Inet
+import KubernetesAPI
 import Policy
-import Reports
 import Routing
 import TestSupport
 import Testing

@@ -5,7 +5,6 @@ import ControlPlaneTestSupport
 import Forwarding
 import HostNetwork
 import Inet
-import Reports
 import TestSupport
 import Testing
 

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Config
 import ControlPlaneTestSupport
+import HostAPI
 import IPAM
 import Inet
 import Mesh
-import Reports
 import Store
 import Testing
 

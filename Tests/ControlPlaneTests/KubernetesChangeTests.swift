@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import ControlPlaneTestSupport
 import Forwarding
 import FoundationEssentials
 import Inet
+import KubernetesAPI
 import Policy
-import ReportText
-import Reports
 import Routing
 import Store
 import TestSupport

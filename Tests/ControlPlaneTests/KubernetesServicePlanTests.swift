@@ -2,7 +2,7 @@
 
 import HostNetwork
 import Inet
-import Policy
+import KubernetesAPI
 import Routing
 import TestSupport
 import Testing

@@ -8,8 +8,8 @@ import Inet
 import Mesh
 import Policy
 import PolicyRules
-import Reports
 import Routing
+import ServiceAPI
 import TestSupport
 import Testing
 

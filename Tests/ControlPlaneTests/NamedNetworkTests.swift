@@ -5,7 +5,6 @@ import IPAM
 import Inet
 import Logging
 import Mesh
-import Reports
 import Store
 import Testing
 

@@ -3,9 +3,10 @@
 import Config
 import ControlPlaneTestSupport
 import DNS
+import DNSAPI
+import HostAPI
 import Inet
 import Mesh
-import Reports
 import Store
 import TestSupport
 import Testing

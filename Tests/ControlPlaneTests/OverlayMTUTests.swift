@@ -2,7 +2,6 @@
 
 import Config
 import ControlPlaneTestSupport
-import Reports
 import Testing
 
 @testable import Components

@@ -4,7 +4,6 @@ import ControlPlaneTestSupport
 import Forwarding
 import HostNetwork
 import Inet
-import Reports
 import Routing
 import Synchronization
 

@@ -3,9 +3,8 @@
 import Forwarding
 import HostNetwork
 import Inet
+import KubernetesAPI
 import Mesh
-import Policy
-import Reports
 import Routing
 import TestSupport
 import Testing

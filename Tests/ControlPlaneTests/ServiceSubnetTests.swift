@@ -4,8 +4,6 @@ import Forwarding
 import HostNetwork
 import Inet
 import Mesh
-import Policy
-import Reports
 import Routing
 import TestSupport
 import Testing

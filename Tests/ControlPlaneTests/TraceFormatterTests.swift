@@ -2,7 +2,6 @@
 
 import Forwarding
 import Inet
-import Reports
 import TestSupport
 import Testing
 

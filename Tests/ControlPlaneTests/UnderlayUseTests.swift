@@ -4,11 +4,11 @@ import Config
 import ControlPlaneTestSupport
 import Forwarding
 import Foundation
+import HostAPI
 import HostNetwork
 import Inet
 import Laboratory
 import Logging
-import Reports
 import Routing
 import TestSupport
 import Testing

@@ -3,7 +3,6 @@
 import ControlPlaneTestSupport
 import Forwarding
 import Inet
-import Reports
 import Synchronization
 import Testing
 

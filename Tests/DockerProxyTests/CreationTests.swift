@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import ContainerRuntimeAPI
+import DNSAPI
 import Inet
-import Reports
 import Testing
 
 @testable import DockerProxy

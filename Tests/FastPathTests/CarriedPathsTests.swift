@@ -4,7 +4,6 @@ import DataplaneTestSupport
 import Forwarding
 import HostNetwork
 import Inet
-import Reports
 import Routing
 import TestSupport
 import Testing

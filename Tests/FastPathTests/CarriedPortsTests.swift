@@ -4,7 +4,6 @@ import DataplaneTestSupport
 import Forwarding
 import HostNetwork
 import Inet
-import Reports
 import TestSupport
 import Testing
 

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import FoundationEssentials
 import Inet
+import KubernetesAPI
 import Policy
-import Reports
 import Testing
 
 @testable import weft_kube

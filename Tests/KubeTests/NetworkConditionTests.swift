@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Foundation
+import IPAMAPI
 import Inet
-import Reports
 import Testing
 
 @testable import weft_kube

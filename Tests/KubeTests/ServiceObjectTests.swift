@@ -2,7 +2,7 @@
 
 import FoundationEssentials
 import Inet
-import Policy
+import KubernetesAPI
 import Testing
 
 @testable import weft_kube

@@ -3,7 +3,6 @@
 import Config
 import Foundation
 import Inet
-import Reports
 import Testing
 import Tuning
 

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Config
+import ContainerRuntimeAPI
 import FoundationEssentials
 import Inet
-import Reports
 import Testing
 
 /// Text from users in the files that Weft writes.

@@ -3,7 +3,6 @@
 import Config
 import Inet
 import Nftables
-import Reports
 import TestSupport
 import Testing
 

@@ -2,7 +2,6 @@
 
 import Config
 import Inet
-import Reports
 import Sealing
 import Testing
 

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Config
-import Reports
+import StatusAPI
 import Testing
 
 @testable import Node

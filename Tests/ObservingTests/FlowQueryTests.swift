@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Flows
 import Inet
-import Reports
 import Testing
 
 struct FlowQueryTests {

@@ -4,7 +4,6 @@ import Flows
 import Inet
 import Policy
 import PolicyRules
-import Reports
 import Routing
 import Testing
 

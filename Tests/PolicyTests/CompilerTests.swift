@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import FoundationEssentials
 import Inet
 import Policy
 import PolicyRules
-import Reports
 import Routing
 import Testing
 

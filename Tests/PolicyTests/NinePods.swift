@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Inet
 import PolicyRules
-import Reports
 import Routing
 import TestSupport
 

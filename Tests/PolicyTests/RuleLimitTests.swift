@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Inet
-import Policy
 import PolicyRules
 import Routing
 import Testing

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Inet
 import Policy
-import Reports
 
 /// A reference implementation of Kubernetes network policies that evaluates one connection at a
 /// time.

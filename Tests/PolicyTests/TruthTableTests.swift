@@ -3,7 +3,6 @@
 import Inet
 import Policy
 import PolicyRules
-import Reports
 import TestSupport
 import Testing
 

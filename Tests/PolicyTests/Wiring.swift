@@ -4,7 +4,6 @@ import DataplaneTestSupport
 import Forwarding
 import Inet
 import Policy
-import Reports
 import Routing
 import TestSupport
 import Testing

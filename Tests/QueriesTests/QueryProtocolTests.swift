@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Foundation
 import Inet
-import Reports
 import Testing
 
 @testable import Queries

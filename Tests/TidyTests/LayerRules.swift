@@ -36,8 +36,11 @@ enum LayerRules {
           "ControlPlane", "Components", "HostComponents", "MeshComponents", "IPAMComponents",
           "DNSComponents", "PolicyComponents", "ServiceComponents", "ForwardingComponents",
           "Replication", "HealthChecks",
-          "Reports", "Transport", "HostNetwork", "NameServer", "Store", "Policy",
-          "PolicyRules", "Flows", "APICore", "ReportText", "Queries",
+
+          "MeshAPI", "IPAMAPI", "DNSAPI", "HostAPI", "ServiceAPI", "ContainerRuntimeAPI",
+          "ForwardingAPI", "StatusAPI", "KubernetesAPI",
+          "Transport", "HostNetwork", "NameServer", "Store", "Policy",
+          "PolicyRules", "Flows", "APICore", "Queries",
         ]
       ),
       (
@@ -127,7 +130,10 @@ enum LayerRules {
 
   /// The modules of the short-lived client programs, which must stay small.
   static let partsOfClient: Set = [
-    "APICore", "APIClient", "DockerProxy", "Flows", "Inet", "Policy", "ReportText", "Reports",
+    "APICore", "APIClient", "DockerProxy", "Flows", "Inet", "Policy",
+    "MeshAPI", "IPAMAPI", "DNSAPI", "HostAPI", "ServiceAPI", "ContainerRuntimeAPI", "ForwardingAPI",
+    "StatusAPI", "KubernetesAPI",
+
     "Queries", "TOML", "weft", "weft-cni",
   ]
   private static let librariesOfClient: Set = [

@@ -10,7 +10,7 @@ import Testing
     ("Dataplane", "Routing", false), ("Routing", "XDP", false), ("Inet", "XDP", false),
     ("ControlPlane", "HostNetwork", true), ("APIServer", "Dataplane", false),
     ("Node", "Dataplane", true), ("Node", "ControlPlane", true), ("weftd", "Node", true),
-    ("ControlPlane", "APIServer", false), ("ControlPlane", "Reports", true),
+    ("ControlPlane", "APIServer", false), ("ControlPlane", "HostAPI", true),
     ("Node", "Laboratory", false), ("Wire", "Glibc", true), ("XDP", "CXDP", true),
   ])
   func importsAreJudgedByLayerAndSide(_ module: String, _ other: String, _ isAllowed: Bool) {
@@ -62,7 +62,7 @@ import Testing
   }
 
   @Test(arguments: [
-    ("Reports", "ControlPlane", false), ("APIClient", "NIOCore", false),
+    ("HostAPI", "ControlPlane", false), ("APIClient", "NIOCore", false),
     ("weft", "Foundation", false), ("Inet", "Wire", false), ("weft", "APIClient", true),
     ("APIClient", "FoundationEssentials", true), ("weftd", "Foundation", true),
   ])

@@ -17,8 +17,8 @@
 // - Tester/ sends, counts and reflects traffic on real machines.
 // - Replay/ runs capture files through the switch.
 
+import APICore
 import ArgumentParser
-import Reports
 import Workloads
 
 /// The root command.

@@ -7,7 +7,7 @@ internal import FoundationEssentials
 package import HostNetwork
 internal import Inet
 internal import Membership
-internal import Reports
+internal import MeshAPI
 internal import TOML
 internal import Tuning
 

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import ControlPlane
 import Flows
+import HostAPI
 import Inet
 import Mesh
 import Policy
-import Reports
+import StatusAPI
 
 // Translates the names, IDs and ID prefixes of containers in requests. Other words stay unchanged.
 extension ControlPlaneAPIAdapter {

@@ -1,13 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 package import APIServer
+import ContainerRuntimeAPI
 import ControlPlane
+import DNSAPI
 import DockerPlugin
 import Flows
+import ForwardingAPI
 import FoundationEssentials
+import HostAPI
+import IPAMAPI
+import KubernetesAPI
+import MeshAPI
 package import Observing
 import Policy
-import Reports
+import ServiceAPI
+import StatusAPI
 
 // The handlers of Weft's own API requests. `$0` is the service and `$1` the validated input.
 extension ControlPlaneAPIAdapter {

@@ -1,17 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import APIServer
 internal import Components
 internal import ControlPlane
+internal import DNSAPI
 internal import DockerPlugin
 import Flows
+internal import ForwardingAPI
+internal import HostAPI
 internal import HostNetwork
+internal import IPAMAPI
 internal import Inet
+import KubernetesAPI
 internal import Mesh
+internal import MeshAPI
 internal import Observing
 import Policy
 import Queries
-internal import Reports
+internal import ServiceAPI
+internal import StatusAPI
 internal import Store
 
 /// Adapts the control plane to the API's service protocols, converting errors to `ServiceError`.

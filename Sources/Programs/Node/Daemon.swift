@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import APIServer
 internal import Components
 package import Config
@@ -10,12 +11,12 @@ internal import DockerPlugin
 internal import FastPath
 internal import Forwarding
 internal import Glibc
+internal import HostAPI
 package import HostNetwork
 internal import Inet
 package import Logging
 internal import Mesh
 internal import Observing
-internal import Reports
 internal import Routing
 internal import Sealing
 internal import Store

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import FoundationEssentials
 internal import Membership
-internal import Reports
+internal import MeshAPI
 
 /// Executes one `KeyTask` for `weft`, in a process that exits afterwards.
 package struct KeyTaskRunner {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import FoundationEssentials
 package import Logging
-import Reports
 import Synchronization
 
 /// Formats each log event as one line: time, level, message and key=value pairs.

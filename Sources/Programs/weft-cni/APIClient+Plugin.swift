@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
+import IPAMAPI
 import Inet
-import Reports
+import StatusAPI
 
 extension APIClient {
   /// Implements `STATUS`: throws unless a container can be added now.

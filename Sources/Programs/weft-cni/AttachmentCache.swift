@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import FoundationEssentials
 import Inet
-import Reports
 
 /// Records the namespace of each attachment of a network, one file per attachment.
 ///

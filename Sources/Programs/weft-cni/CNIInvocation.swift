@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import FoundationEssentials
+import HostAPI
+import IPAMAPI
 import Inet
-import Reports
 
 /// A parsed and validated CNI call: command, environment and network configuration.
 struct CNIInvocation {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import FoundationEssentials
 import Inet
-import Reports
 
 /// The result of `ADD`, also passed along a plugin chain as `prevResult`.
 struct CNIResult: Codable {

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
+import IPAMAPI
 import Inet
-import Reports
 
 /// The CNI IPAM role: allocates addresses for another plugin that creates the interface.
 struct IPAMPlugin {

@@ -1,8 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
+import ContainerRuntimeAPI
+import DNSAPI
+import HostAPI
+import IPAMAPI
 import Inet
-import Reports
 
 /// The main CNI role: creates and deletes a container's overlay interface.
 struct NetworkPlugin {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import FoundationEssentials
-import Reports
 
 /// A CNI error result.
 struct PluginError: Error, Decodable {

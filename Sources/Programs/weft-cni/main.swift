@@ -7,9 +7,9 @@
 // `PluginError`. `DelegatedIPAMPlugin` runs an external IPAM plugin, and `AttachmentCache` maps
 // each `CNIAttachmentID` to its namespace.
 
+import APICore
 import FoundationEssentials
 import Glibc
-import Reports
 
 if CommandLine.arguments.dropFirst() == ["--version"] {
   print("weft-cni \(Version.text)")

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Inet
+import KubernetesAPI
 import Policy
-import Reports
 
 /// A watched cache of the Kubernetes objects that policies and services depend on, with change
 /// tracking.

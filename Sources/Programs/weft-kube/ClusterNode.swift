@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Inet
-import Policy
+import KubernetesAPI
 
 /// The fields of a Kubernetes Node that Weft uses.
 struct ClusterNode: Equatable {

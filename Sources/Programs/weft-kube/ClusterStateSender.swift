@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
-import Policy
-import Reports
+import APICore
+import KubernetesAPI
+import ServiceAPI
 
 /// The receiver of cluster state updates, normally weftd.
 protocol ClusterStateSink {

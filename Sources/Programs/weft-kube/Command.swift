@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import FoundationEssentials
-import Reports
+import IPAMAPI
 
 /// The weft-kube subcommands.
 enum Command {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Inet
-import Reports
 
 /// Generates a node's weftd configuration file.
 struct DaemonConfigFile {

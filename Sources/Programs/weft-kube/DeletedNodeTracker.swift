@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
+import IPAMAPI
 import Inet
-import Reports
 
 /// Decides when to reclaim the addresses of nodes that are both deleted and unreachable.
 ///

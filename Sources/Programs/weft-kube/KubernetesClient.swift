@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import FoundationEssentials
-import Reports
 
 /// A minimal blocking client for the Kubernetes API.
 struct KubernetesClient {

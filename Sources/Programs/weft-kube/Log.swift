@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Reports
+import APICore
 
 /// Logs to standard error without timestamps, which the container runtime adds.
 enum Log {

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
+import IPAMAPI
 import Inet
-import Reports
 
 /// Decides the `NetworkUnavailable` node condition, which keeps new pods off a node.
 ///

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Inet
-import Reports
 
 /// Maps Kubernetes nodes to mesh peers.
 ///

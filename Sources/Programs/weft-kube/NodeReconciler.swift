@@ -1,8 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
+import HostAPI
+import IPAMAPI
 import Inet
-import Reports
+import MeshAPI
+import StatusAPI
 
 /// Reconciles weftd's peers, address takeovers and node conditions with the node list. Runs on each
 /// change and every few seconds, because weftd may restart.

@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import FoundationEssentials
-import Reports
+import IPAMAPI
+import MeshAPI
+import StatusAPI
 
 /// Uninstalls Weft from a node where it is no longer running.
 ///

@@ -2,7 +2,6 @@
 
 import Inet
 import Policy
-import Reports
 
 /// The fields of Kubernetes `ObjectMeta` that Weft uses.
 struct ObjectMetadata: Decodable, Equatable {

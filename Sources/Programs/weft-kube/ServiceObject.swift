@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Inet
+import KubernetesAPI
 import Policy
-import Reports
 
 /// The fields of a Kubernetes Service that Weft uses.
 struct ServiceObject: WatchableResource {

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import Inet
-import Reports
+import MeshAPI
 
 /// Settings from environment variables. Empty variables count as unset.
 struct Settings {

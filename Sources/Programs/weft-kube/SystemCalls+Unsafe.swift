@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import CCurl
 import FoundationEssentials
 import Glibc
 import Inet
-import Reports
 import Synchronization
 
 /// System call wrappers for weft-kube.

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import ArgumentParser
+import DNSAPI
 import FoundationEssentials
-import Reports
 
 /// The `--socket` option, with helpers for calling weftd.
 struct DaemonSocketOptions: ParsableArguments {

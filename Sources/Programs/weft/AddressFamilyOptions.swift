@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import ArgumentParser
 import Glibc
+import IPAMAPI
 import Inet
-import Reports
 
 /// The `--ipv6` flag of commands whose output scripts read as IPv4 addresses.
 struct AddressFamilyOptions: ParsableArguments {

@@ -1,10 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import ArgumentParser
+import ContainerRuntimeAPI
+import DNSAPI
+import HostAPI
+import IPAMAPI
 import Inet
-import ReportText
-import Reports
+import StatusAPI
 
 struct AttachCommand: ParsableCommand {
   static let configuration = CommandConfiguration(

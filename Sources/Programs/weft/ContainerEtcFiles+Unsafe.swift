@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import ArgumentParser
 import Glibc
-import Reports
 
 /// Accesses files in a container's `/etc`: `/etc/netns/NAME` for a named namespace, or the root
 /// file system of a process.

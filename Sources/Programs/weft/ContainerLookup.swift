@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
+import DNSAPI
 import Flows
+import HostAPI
+import IPAMAPI
 import Inet
-import ReportText
-import Reports
 
 extension ContainerIndex {
   /// Leaves out what weftd cannot tell, such as other hosts' containers while DNS is disabled.

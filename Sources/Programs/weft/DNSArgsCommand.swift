@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import ArgumentParser
-import ReportText
-import Reports
+import DNSAPI
 
 struct DNSArgsCommand: ParsableCommand {
   static let configuration = CommandConfiguration(

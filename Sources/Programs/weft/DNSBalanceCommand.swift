@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import ArgumentParser
+import DNSAPI
 import Inet
-import Reports
 
 struct DNSBalanceCommand: ParsableCommand {
   static let configuration = CommandConfiguration(

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import ArgumentParser
+import ContainerRuntimeAPI
 import Flows
+import HostAPI
+import IPAMAPI
 import Inet
-import ReportText
-import Reports
 
 struct DetachCommand: ParsableCommand {
   static let configuration = CommandConfiguration(

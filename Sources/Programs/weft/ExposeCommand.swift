@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import ArgumentParser
-import ReportText
-import Reports
+import HostAPI
+import IPAMAPI
 
 struct ExposeCommand: ParsableCommand {
   static let configuration = CommandConfiguration(

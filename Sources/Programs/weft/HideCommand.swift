@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import ArgumentParser
+import DNSAPI
+import HostAPI
+import IPAMAPI
 import Inet
-import ReportText
-import Reports
 
 struct HideCommand: ParsableCommand {
   static let configuration = CommandConfiguration(

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import ArgumentParser
 import Inet
-import Reports
 
 /// Generates a container's `/etc/hosts`.
 enum HostsFile {

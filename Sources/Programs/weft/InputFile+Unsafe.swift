@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Glibc
-import Reports
 
 /// Reads a user-supplied file, which may be a pipe or endless.
 ///

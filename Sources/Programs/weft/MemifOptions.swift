@@ -2,7 +2,7 @@
 
 import ArgumentParser
 import FoundationEssentials
-import Reports
+import HostAPI
 
 /// The `--memif` and `--memif-socket` options.
 struct MemifOptions: ParsableArguments {

@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import ArgumentParser
+import DNSAPI
 import Flows
 import Glibc
+import HostAPI
+import IPAMAPI
 import Inet
-import Reports
 
 struct DNSAddCommand: ParsableCommand {
   static let configuration = CommandConfiguration(

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import ArgumentParser
 import FoundationEssentials
 import Inet
-import Reports
 
 /// The `--netns` and `--pid` options.
 struct NamespaceOptions: ParsableArguments {

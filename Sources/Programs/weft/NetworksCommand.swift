@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import ArgumentParser
-import ReportText
-import Reports
+import IPAMAPI
 
 struct NetworksCommand: ParsableCommand {
   static let configuration = CommandConfiguration(

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import ArgumentParser
-import Reports
+import IPAMAPI
+import MeshAPI
 
 struct ConnectCommand: ParsableCommand {
   static let configuration = CommandConfiguration(

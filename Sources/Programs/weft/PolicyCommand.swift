@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import ArgumentParser
 import Policy
-import ReportText
-import Reports
 
 struct PolicyCommand: ParsableCommand {
   static let configuration = CommandConfiguration(

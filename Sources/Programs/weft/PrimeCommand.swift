@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import ArgumentParser
-import Reports
+import IPAMAPI
 
 struct PrimeCommand: ParsableCommand {
   static let configuration = CommandConfiguration(

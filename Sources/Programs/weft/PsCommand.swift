@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import ArgumentParser
+import DNSAPI
 import Flows
 import Glibc
+import HostAPI
 import Inet
 import Queries
-import ReportText
-import Reports
 
 struct PsCommand: ParsableCommand {
   static let configuration = CommandConfiguration(

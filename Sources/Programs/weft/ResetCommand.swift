@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import ArgumentParser
-import Reports
+import IPAMAPI
+import MeshAPI
+import StatusAPI
 
 struct ResetCommand: ParsableCommand {
   static let configuration = CommandConfiguration(

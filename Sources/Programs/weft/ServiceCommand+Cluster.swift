@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import ArgumentParser
-import Policy
-import ReportText
-import Reports
+import KubernetesAPI
+import ServiceAPI
 
 // The commands for cluster-wide services.
 extension ServiceCommand {

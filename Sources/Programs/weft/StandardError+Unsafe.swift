@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Glibc
-import Reports
 
 /// Writes to standard error with write(2), because loading full Foundation would dominate start-up
 /// time.

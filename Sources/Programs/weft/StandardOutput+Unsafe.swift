@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Glibc
-import Reports
 
 /// Shadows `Swift.print` throughout `weft` to escape terminal control characters.
 func print(_ text: String, terminator: String = "\n") {

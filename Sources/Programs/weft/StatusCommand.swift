@@ -1,10 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import ArgumentParser
+import DNSAPI
+import ForwardingAPI
+import IPAMAPI
+import MeshAPI
 import Queries
-import ReportText
-import Reports
+import StatusAPI
 
 struct StatusCommand: ParsableCommand {
   /// A part of the status that is printed on its own.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Glibc
-import Reports
 
 /// Full-screen terminal output, restored on `deinit`. Falls back to plain output without a
 /// terminal.

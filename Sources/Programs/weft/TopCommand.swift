@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import ArgumentParser
-import ReportText
-import Reports
+import HostAPI
+import MeshAPI
+import StatusAPI
 
 struct TopCommand: ParsableCommand {
   static let configuration = CommandConfiguration(

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import ArgumentParser
 import Inet
-import ReportText
-import Reports
+import StatusAPI
 
 struct TraceCommand: ParsableCommand {
   static let configuration = CommandConfiguration(

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import ArgumentParser
-import Reports
 
 // The command-line client. Most commands send one request to weftd and print the response.
 //

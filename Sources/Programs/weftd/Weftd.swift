@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import ArgumentParser
 import CCommit
 import Config
@@ -7,7 +8,6 @@ import Dispatch
 import HostNetwork
 import Logging
 import Node
-import Reports
 import Synchronization
 import TOML
 

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import FoundationEssentials
 import Inet
 import Policy
-import Reports
 import Routing
 
 @testable import PolicyComponents

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Inet
-import Reports
+import MeshAPI
 
 @testable import Config
 @testable import TOML

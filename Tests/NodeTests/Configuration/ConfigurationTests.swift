@@ -6,7 +6,7 @@ import Forwarding
 import Foundation
 import Inet
 import Logging
-import Reports
+import MeshAPI
 import Sealing
 import TestSupport
 import Testing

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Forwarding
-import Reports
+import HostAPI
 import Testing
 
 @testable import Config

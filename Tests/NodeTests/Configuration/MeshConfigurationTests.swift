@@ -4,7 +4,6 @@ import ControlPlane
 import Foundation
 import HostNetwork
 import Inet
-import Reports
 import Sealing
 import Testing
 

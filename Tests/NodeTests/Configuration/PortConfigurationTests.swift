@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Components
+import HostAPI
 import Inet
-import Reports
 import Testing
 
 @testable import Config

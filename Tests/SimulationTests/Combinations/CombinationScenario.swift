@@ -7,8 +7,8 @@ import IPAM
 import Inet
 import Mesh
 import Policy
-import Reports
 import Sealing
+import ServiceAPI
 import TestSupport
 import Testing
 

@@ -3,7 +3,6 @@
 import Config
 import IPAM
 import Inet
-import Reports
 import TestSupport
 import Testing
 

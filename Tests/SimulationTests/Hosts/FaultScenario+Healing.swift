@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import IPAM
+import IPAMAPI
 import Inet
 import Mesh
-import Policy
-import Reports
 
 @testable import ControlPlane
 

@@ -3,10 +3,11 @@
 import Config
 import ControlPlaneTestSupport
 import IPAM
+import IPAMAPI
 import Inet
 import Mesh
 import Policy
-import Reports
+import ServiceAPI
 import TestSupport
 
 @testable import Components

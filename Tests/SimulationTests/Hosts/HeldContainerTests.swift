@@ -4,7 +4,6 @@ import Config
 import ControlPlaneTestSupport
 import Inet
 import Mesh
-import Policy
 import Testing
 
 @testable import Components

@@ -2,7 +2,6 @@
 
 import IPAM
 import Inet
-import Reports
 import TestSupport
 
 @testable import Components

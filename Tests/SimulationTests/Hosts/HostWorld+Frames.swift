@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Forwarding
+import HostAPI
 import HostNetwork
 import Inet
-import Reports
 import TestSupport
 
 @testable import Components

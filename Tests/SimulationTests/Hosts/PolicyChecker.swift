@@ -3,7 +3,6 @@
 import Foundation
 import Inet
 import Policy
-import Reports
 import TestSupport
 
 @testable import ControlPlane

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import ArgumentParser
 import Foundation
-import Reports
 import Workloads
 
 /// `pktbench compare`: reports statistically significant differences between two runs.

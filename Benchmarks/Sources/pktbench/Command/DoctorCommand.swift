@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import ArgumentParser
+import HostAPI
 import HostNetwork
-import Reports
 import TOML
 import Tuning
 import Workloads

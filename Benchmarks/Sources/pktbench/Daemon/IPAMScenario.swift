@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import Foundation
+import IPAMAPI
 import Inet
-import Reports
 import Workloads
 
 /// `pktbench addresses`: the daemon's IP address allocation latency.

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import CLaboratory
 import Foundation
+import HostAPI
 import HostNetwork
 import Inet
-import Reports
 import Synchronization
 import Workloads
 

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import CLaboratory
+import ForwardingAPI
 import Foundation
 import HostNetwork
 import Inet
-import Reports
+import StatusAPI
 import Workloads
 
 /// Two hosts: one with a client, the other with a stream receiver and 16 service replicas in two

@@ -2,8 +2,8 @@
 
 import ArgumentParser
 import Foundation
+import HostAPI
 import HostNetwork
-import Reports
 import Workloads
 
 /// Runs a benchmark command: checks prerequisites, handles signals, cleans up and writes results.

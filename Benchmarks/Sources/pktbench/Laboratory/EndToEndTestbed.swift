@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import ForwardingAPI
 import Foundation
 import HostNetwork
 import Inet
-import Reports
+import MeshAPI
+import StatusAPI
 import Workloads
 
 /// A TCP path configured as users would do it, with ordinary commands and default offloads.

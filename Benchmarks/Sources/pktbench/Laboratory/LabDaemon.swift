@@ -1,10 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
+import ForwardingAPI
 import Foundation
 import HostNetwork
 import Inet
-import Reports
+import MeshAPI
+import StatusAPI
 import Workloads
 
 /// A `weftd` process on one of two hosts; the second dials the first. It has a private `/run` and a

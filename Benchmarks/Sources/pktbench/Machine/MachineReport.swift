@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Foundation
-import Reports
 
 /// The benchmark machine's hardware and its load during the run.
 struct MachineReport: Codable, Equatable, Sendable {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Foundation
-import Reports
 import Workloads
 
 /// All results of a run with the machine description: the root of the JSON result file.

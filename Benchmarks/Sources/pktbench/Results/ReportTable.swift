@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Foundation
-import Reports
 
 extension BenchmarkReport {
   /// Renders the machine description, result table and notes as plain text.

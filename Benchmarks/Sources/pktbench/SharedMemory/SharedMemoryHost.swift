@@ -1,8 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
+import ForwardingAPI
 import Foundation
+import HostAPI
 import HostNetwork
-import Reports
+import MeshAPI
+import StatusAPI
 import Workloads
 
 /// A `weftd` process in its own namespace, with shared-memory ports and underlay.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Reports
+import ForwardingAPI
+import StatusAPI
 import Workloads
 
 /// A complete `weftd` with two shared-memory ports, plus a peer daemon if traffic is encrypted.

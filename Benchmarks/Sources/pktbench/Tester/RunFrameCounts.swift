@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import CLaboratory
 import Foundation
-import Reports
 import Workloads
 
 /// The frame accounting of one run between two testers.

@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import ArgumentParser
 import CLaboratory
 import CLinux
 import Foundation
+import HostAPI
 import HostNetwork
 import Inet
-import Reports
 import TOML
 import Workloads
 

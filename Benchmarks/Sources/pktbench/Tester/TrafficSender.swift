@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import CLaboratory
+import ForwardingAPI
 import HostNetwork
 import Inet
-import Reports
+import StatusAPI
 import Workloads
 
 /// The sending end of runs between two testers.

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// The types that all topics of weftd's API share. Low modules import this module instead of
-// `Reports`, which re-exports it, so that a changed report does not rebuild them.
+// What the requests of all features share. Each feature declares its own in a module named `…API`.
 //
 // `APIRequest` declares a request, with an `APIRequestCodec` and an `APIResponseCodec`.
-// `StrictRequest` is a JSON body, and `RequestValidationError` and `ErrorReport` describe failures.
-// `JSONCoding`, `JSONValue` and `FormParameters` are the encodings. `TerminalSanitiser` escapes
-// text and `TextTable` aligns it. `PortBinding` and `Bandwidth` are the parts of a request that
-// `HostNetwork` applies directly.
+// `StrictRequest` is a JSON body, whose `check()` or `validated()` throws a
+// `RequestValidationError` that names the invalid field and the accepted values. Arguments/ has the
+// values that several features take, and Text/ the helpers for output.
+//
+// In JSON, keys are snake_case, addresses are strings, counters are integers since the daemon's
+// start, and nil is an omitted key.

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import FoundationEssentials
 import NIOHTTP1
-import Reports
 
 /// Matches HTTP requests to the API's routes, and turns errors into responses.
 struct APIRequestRouter: Sendable {

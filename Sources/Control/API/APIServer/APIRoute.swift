@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import Reports
+package import APICore
 
 /// An `APIRequest` with the handler that serves it on a `Service`.
 ///

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 package import Logging
 import NIOCore
 import NIOHTTP1
-import Reports
 
 /// Serves the HTTP API on a Unix socket.
 ///

@@ -1,10 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
+package import DNSAPI
 package import Flows
+package import ForwardingAPI
+package import HostAPI
+package import IPAMAPI
 package import Inet
+package import KubernetesAPI
 package import Mesh
-package import Policy
-package import Reports
+package import MeshAPI
+package import ServiceAPI
+package import StatusAPI
 
 /// The daemon as the API's servers see it: its routes, and the operations on which the
 /// Weave-compatible API, the metrics and the Docker plugin are built.

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import FoundationEssentials
 import NIOCore
 import NIOHTTP1
-import Reports
 
 /// Serves the requests of one connection in order, one at a time.
 final class HTTPConnection: ChannelDuplexHandler {

@@ -1,6 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Reports
+import APICore
+import ForwardingAPI
+import HostAPI
+import IPAMAPI
+import ServiceAPI
+import StatusAPI
 
 /// Liveness and readiness probes. Each returns 200 with `ok`, or 503 with the reason.
 struct HealthProbes: Sendable {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 package import FoundationEssentials
-import Reports
 
 /// An HTTP request reduced to its path (without the query) and complete body.
 package struct BufferedRequest: Sendable {

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 import FoundationEssentials
 import NIOHTTP1
 package import Queries
-package import Reports
 
 /// Serves the requests of cluster queries with the API's routes.
 package struct RemoteRequestHandler: Sendable {

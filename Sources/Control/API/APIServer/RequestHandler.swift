@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import FoundationEssentials
 import NIOHTTP1
-import Reports
 
 /// How to answer one HTTP request; chosen from its head, before the body is read.
 struct RequestHandler: Sendable {

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 import Components
 import ControlPlane
 import HostNetwork
 import IPAM
-package import Reports
 
 /// An API request failure with its HTTP status.
 package struct ServiceError: Error, Equatable, Sendable {

@@ -2,8 +2,8 @@
 
 import APIServer
 import ControlPlane
+import IPAMAPI
 import Inet
-import Reports
 
 /// A Docker IPAM pool: a subnet and the range within it from which container addresses are
 /// allocated.

@@ -1,10 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import APIServer
+import ContainerRuntimeAPI
+import DNSAPI
 import FoundationEssentials
+import HostAPI
+import IPAMAPI
 import Inet
 import Policy
-import Reports
 
 // Handles containers created through the Docker API proxy. Docker calls the network driver each
 // time one starts.

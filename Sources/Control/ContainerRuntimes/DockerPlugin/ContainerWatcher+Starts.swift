@@ -2,7 +2,6 @@
 
 import ControlPlane
 import FoundationEssentials
-import Reports
 
 extension ContainerWatcher {
   /// Keeps Docker from starting a joining container before its DNS queries are redirected.

@@ -1,11 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 package import APIServer
+package import ContainerRuntimeAPI
 import ControlPlane
+package import DNSAPI
 import FoundationEssentials
+package import HostAPI
+import IPAMAPI
 import Inet
 package import Logging
-package import Reports
 
 /// Watches Docker containers: registers their DNS names, attaches them as requested by `WEAVE_CIDR`
 /// or `weft attach`, and releases the resources of removed containers.

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
+import ContainerRuntimeAPI
+import DNSAPI
 import DockerProxy
 import HostNetwork
 import Inet
-import Reports
 
 /// The fields of `docker inspect` that Weft uses.
 struct DockerContainer: Decodable, Sendable {

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
+import ContainerRuntimeAPI
+import DNSAPI
 import FoundationEssentials
 import Inet
-import Reports
 
 /// Keeps the resolver informed of Docker's default DNS servers and of whether containers outside
 /// the overlay query it.

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import APIServer
 import Dispatch
 import FoundationEssentials
 import Inet
-import Reports
 import Synchronization
 
 /// A client for the Docker Engine API.

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import APIServer
+package import ContainerRuntimeAPI
 package import ControlPlane
+package import DNSAPI
+package import HostAPI
 package import Inet
 package import Policy
-package import Reports
 
 /// The Docker-specific operations of the daemon.
 package protocol DockerPluginBackend: ControlService {

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 package import APIServer
 import FoundationEssentials
 package import Logging
-import Reports
 
 /// Dispatches Docker plugin requests to the network and IPAM drivers.
 package struct DockerPluginDispatcher: Sendable {

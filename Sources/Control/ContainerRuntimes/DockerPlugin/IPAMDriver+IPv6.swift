@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIServer
+import IPAMAPI
 import Inet
-import Reports
 
 // Docker requests IPv6 pools and addresses after the IPv4 ones. They are derived from the IPv4
 // allocation, so no state is stored.

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import APIServer
 import ControlPlane
+import HostAPI
+import IPAMAPI
 import Inet
-import Reports
 
 /// The Docker IPAM driver, which allocates addresses that are unique across the cluster.
 struct IPAMDriver: Sendable {

@@ -1,11 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import APIServer
+import ContainerRuntimeAPI
 import ControlPlane
+import DNSAPI
 import DockerProxy
+import HostAPI
+import IPAMAPI
 import Inet
 import Logging
-import Reports
 
 /// The Docker network driver, which tracks networks and creates an interface per endpoint.
 actor NetworkDriver {

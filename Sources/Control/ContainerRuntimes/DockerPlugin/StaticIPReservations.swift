@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIServer
+import IPAMAPI
 import Inet
-import Reports
 
 /// Reserves the `--ip` addresses of stopped containers. Docker releases an address at each stop, so
 /// another container could otherwise get it.

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIServer
+import ContainerRuntimeAPI
 import Dispatch
 import DockerProxy
 import Inet
 import Logging
-import Reports
 
 /// Preserves the static addresses and the proxy network that stopped containers need to start
 /// again, and starts containers that failed while weftd was down.

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIServer
+import IPAMAPI
 import Inet
-import Reports
 
 /// Garbage-collects the addresses allocated for a Swarm manager once their network is gone.
 ///

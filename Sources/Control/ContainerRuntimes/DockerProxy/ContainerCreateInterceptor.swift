@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
+import ContainerRuntimeAPI
+import DNSAPI
 import FoundationEssentials
 import Inet
 import Policy
-import Reports
 
 /// Rewrites container creation requests and connects the new container to the overlay.
 struct ContainerCreateInterceptor {

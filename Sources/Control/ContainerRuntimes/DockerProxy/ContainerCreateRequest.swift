@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
+import DNSAPI
 import FoundationEssentials
 import Inet
 import Policy
-import Reports
 
 /// A `POST /containers/create` request of any Docker API version.
 struct ContainerCreateRequest {

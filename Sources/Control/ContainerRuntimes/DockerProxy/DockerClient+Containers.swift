@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Reports
+import APICore
 
 // Finds containers that Weft's setup affects. Without a running Docker there are none.
 extension DockerClient {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import FoundationEssentials
-import Reports
 
 /// A blocking client for the Docker Engine API.
 package struct DockerClient: Sendable {

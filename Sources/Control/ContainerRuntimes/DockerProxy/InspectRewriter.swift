@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
+import ContainerRuntimeAPI
 import FoundationEssentials
+import HostAPI
 import Inet
-import Reports
 
 /// Puts overlay addresses into Docker's descriptions of containers (`docker.rewrite_inspect`).
 struct InspectRewriter {

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import FoundationEssentials
+import IPAMAPI
 import Inet
-import Reports
 
 /// Completes a request for a Weft network that names no IPAM driver. Docker does not tell drivers a
 /// network's name, so the proxy obtains the subnet for that name.

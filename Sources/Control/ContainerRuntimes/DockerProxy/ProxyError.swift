@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import FoundationEssentials
-import Reports
 
 /// An error that the proxy returns to a Docker client.
 package struct ProxyError: Error {

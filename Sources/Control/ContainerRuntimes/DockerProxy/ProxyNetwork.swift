@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Reports
+import APICore
+import ContainerRuntimeAPI
 
 /// The Docker network through which proxy-created containers join the overlay. It has no subnet:
 /// the requested addresses are in each endpoint's options (`DockerProxyEndpointOptions`).

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 import Glibc
-package import Reports
 
 /// The proxy's listener.
 ///

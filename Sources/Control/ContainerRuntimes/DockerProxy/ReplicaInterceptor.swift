@@ -1,10 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
+import ContainerRuntimeAPI
+import DNSAPI
 import FoundationEssentials
 import Inet
 import Policy
-import Reports
+import ServiceAPI
 
 /// Handles the requests that connect or stop a container that may be a replica of a service.
 struct ReplicaInterceptor {

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
+import IPAMAPI
 import Inet
 import Policy
-import Reports
 
 /// Moves a service's name from an endpoint's aliases to its driver options.
 ///

@@ -3,9 +3,10 @@
 internal import Components
 internal import Config
 internal import DNS
+internal import DNSAPI
+internal import HostAPI
 internal import HostNetwork
 internal import Inet
-internal import Reports
 internal import Store
 
 /// Builds the DNS server's per-container profiles: source addresses, networks and upstream servers.

@@ -1,13 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 package import Components
 internal import Config
 package import DNS
+package import DNSAPI
+package import HostAPI
+internal import IPAMAPI
 package import Inet
 internal import Logging
 package import Mesh
 package import NameServer
-package import Reports
 internal import Store
 
 /// Maintains the DNS records of local and remote containers and publishes them to the DNS server.

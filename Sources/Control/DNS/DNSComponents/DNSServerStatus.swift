@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import DNS
+internal import DNSAPI
 internal import HostNetwork
 internal import Inet
 internal import Logging
 internal import NameServer
-internal import Reports
 
 /// The DNS server's state and errors, accumulated from its events.
 struct DNSServerStatus {

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import DNS
+internal import HostAPI
+internal import IPAMAPI
 internal import Inet
-internal import Reports
 
 /// The local containers that can have DNS names, with their IDs and addresses.
 struct NamedContainers {

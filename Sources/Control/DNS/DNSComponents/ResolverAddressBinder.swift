@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Components
+internal import DNSAPI
 internal import HostNetwork
 internal import Inet
 internal import Logging
 internal import NameServer
-internal import Reports
 
 /// Serves the resolver address on the overlay and, for containers on Docker's bridges, on the host.
 ///

@@ -2,8 +2,8 @@
 
 internal import Components
 package import DNS
+internal import DNSAPI
 internal import Inet
-internal import Reports
 package import Store
 
 /// The DNS state loaded from the store at startup.

@@ -4,9 +4,9 @@ import CPrograms
 package import Components
 import Dispatch
 package import Forwarding
+package import ForwardingAPI
 import HostNetwork
 package import Inet
-package import Reports
 package import Routing
 import Synchronization
 

@@ -3,11 +3,11 @@
 package import Components
 internal import Config
 package import Forwarding
+package import ForwardingAPI
 internal import HostNetwork
 package import Inet
 internal import Logging
 package import Mesh
-package import Reports
 package import Routing
 
 /// Maintains the forwarding tables: MAC addresses, ports, VTEPs and peers.

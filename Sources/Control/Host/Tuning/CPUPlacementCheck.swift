@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import Reports
+package import HostAPI
 
 /// Checks that polling threads have dedicated cores on their NIC's NUMA node.
 package struct CPUPlacementCheck {

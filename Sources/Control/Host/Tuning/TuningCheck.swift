@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import HostAPI
 package import HostNetwork
-package import Reports
 
 /// Checks the host settings that slow down polling threads (docs/how-to/tuning.md), for `weft
 /// doctor` and `pktbench doctor`.

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import Components
+package import HostAPI
 internal import HostNetwork
 package import IPAM
+package import IPAMAPI
 internal import Inet
 package import Mesh
-package import Reports
 
 /// Tracks the addresses of attachments and the host, and when those of exited containers are
 /// released.

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import Components
 internal import IPAM
+internal import IPAMAPI
 internal import Inet
-internal import Reports
 
 extension AllocationReport {
   init(_ report: AllocatorStatus) {

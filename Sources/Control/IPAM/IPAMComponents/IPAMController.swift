@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 package import Components
+package import HostAPI
 package import IPAM
+package import IPAMAPI
 package import Inet
 internal import Logging
 package import Mesh
-package import Reports
 internal import Store
 
 /// Allocates cluster-unique IP addresses and tracks their owners.

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import FoundationEssentials
 package import IPAM
 internal import Inet
-internal import Reports
 package import Store
 
 // Persistence of the allocator's state. Ring rows are JSON, whose format is pinned by a test.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import Reports
+package import APICore
 
 /// The body of `POST /captures`, which starts a packet capture.
 package struct CaptureRequest: StrictRequest {

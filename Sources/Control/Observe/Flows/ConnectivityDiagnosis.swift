@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
+package import HostAPI
 package import Inet
+package import MeshAPI
 package import Policy
-package import Reports
+package import ServiceAPI
 
 /// One host's explanation of why a client cannot reach a server: the response to `POST /diagnosis`.
 package struct ConnectivityDiagnosis: Codable, Equatable, Sendable {

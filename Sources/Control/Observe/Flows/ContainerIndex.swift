@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
+package import DNSAPI
+package import HostAPI
 package import Inet
-package import Reports
 
 /// Finds containers by name, ID or ID prefix, and names by address.
 ///

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Inet
-import Reports
 
 /// Formats flows as the table of `weft flows`.
 package struct FlowFormatter {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 import Inet
-package import Reports
 
 /// The filters and limit of `GET /flows`.
 ///

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import FoundationEssentials
 import Inet
 package import Policy
-import Reports
 
 /// Generates network policies that allow exactly the observed connections.
 ///

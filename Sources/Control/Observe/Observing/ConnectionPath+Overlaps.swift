@@ -2,8 +2,8 @@
 
 import ControlPlane
 import Flows
+import HostAPI
 import Inet
-import Reports
 
 extension ConnectionPath {
   /// A route of this host to another network, such as a VPN, that shares addresses with a

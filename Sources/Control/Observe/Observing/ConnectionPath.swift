@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import ControlPlane
 import Flows
+import HostAPI
 import Inet
+import MeshAPI
 import Policy
-import Reports
 
 /// Checks the routes, hosts and sockets between one client and one server.
 struct ConnectionPath {

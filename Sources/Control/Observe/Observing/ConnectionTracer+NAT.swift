@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Components
 import ControlPlane
 import Flows
 import Inet
-import Policy
-import Reports
+import MeshAPI
 
 // Follows a connection through the address translation of this host and of Docker.
 extension ConnectionTracer {

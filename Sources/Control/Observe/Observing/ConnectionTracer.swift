@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Components
 import ControlPlane
+import DNSAPI
 import Flows
 import Inet
 import Mesh
+import MeshAPI
 import Policy
-import Reports
+import ServiceAPI
 
 /// Follows a hypothetical connection through names, services and this host's NAT to its servers.
 struct ConnectionTracer {

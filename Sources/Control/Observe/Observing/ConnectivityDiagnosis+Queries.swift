@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Components
 package import ControlPlane
 package import Flows
 import Inet
 package import Policy
-import Reports
 
 extension ConnectivityDiagnosis {
   /// Diagnoses a connection, and starts flow recording so that a later diagnosis can see traffic.

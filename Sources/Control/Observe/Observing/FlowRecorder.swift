@@ -5,7 +5,6 @@ import ControlPlane
 package import Flows
 import Inet
 package import Logging
-import Reports
 import Tables
 import Watching
 

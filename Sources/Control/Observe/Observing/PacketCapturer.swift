@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Components
 import Config
 import ControlPlane
 package import Flows
 import Forwarding
 package import Logging
-import Reports
 import Tables
 import Watching
 

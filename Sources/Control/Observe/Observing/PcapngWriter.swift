@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Reports
+import APICore
 
 /// Writes one section of pcapng (draft-ietf-opsawg-pcapng), little-endian, with times in
 /// nanoseconds since 1970.

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Dispatch
 import FoundationEssentials
 import Glibc
-import Reports
 
 /// A rotating flow log with one JSON record per line. It is reopened for each write, so external
 /// tools may move it.

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 import FoundationEssentials
 package import Inet
-package import Reports
 
 /// The body of `POST /queries`: an API request and the hosts that are to answer it.
 package struct ClusterQuery: StrictRequest {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 package import FoundationEssentials
 package import Inet
-package import Reports
 
 /// Why a host is missing from the result of a query.
 package struct HostFailure: Error, Codable, Equatable, Sendable {

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 package import FoundationEssentials
+package import HostAPI
 package import Inet
-package import Reports
 
 extension API {
   /// The output is a `ClusterAnswer` of the inner request's output.

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import Components
+internal import DNSAPI
 internal import Forwarding
 package import Inet
 package import Policy
 package import PolicyRules
 package import Replication
-internal import Reports
 internal import Routing
 
 /// Builds container filters for one cluster view from the compiled policies and built-in rules.

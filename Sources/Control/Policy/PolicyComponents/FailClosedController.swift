@@ -2,12 +2,12 @@
 
 package import Components
 internal import Forwarding
+internal import HostAPI
 internal import HostNetwork
 internal import Inet
 internal import Logging
 package import Mesh
 package import Replication
-internal import Reports
 internal import Routing
 internal import Store
 

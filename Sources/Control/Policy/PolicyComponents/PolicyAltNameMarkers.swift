@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import Components
 internal import HostNetwork
-internal import Reports
 
 /// Per-container policy state kept in the kernel, so that it survives the loss of the store.
 ///

@@ -1,15 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 package import Components
 internal import Config
 internal import Forwarding
 package import Inet
+internal import KubernetesAPI
 package import Mesh
 package import Policy
 package import PolicyRules
 package import Replication
-package import Reports
 package import Routing
+internal import ServiceAPI
 
 /// Compiles the network policies of the cluster view into a filter for each local container.
 package final class PolicyController: Component {

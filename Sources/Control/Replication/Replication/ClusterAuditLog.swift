@@ -4,7 +4,7 @@ internal import Components
 internal import Inet
 internal import Logging
 internal import Policy
-internal import Reports
+internal import ServiceAPI
 
 /// Logs each policy or service change with its author and definition.
 struct ClusterAuditLog {

@@ -1,14 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 package import Components
 internal import Config
 internal import DNS
 package import Forwarding
+package import HostAPI
 package import Inet
+internal import KubernetesAPI
 internal import Logging
 package import Mesh
-internal import Policy
-package import Reports
+package import Policy
+package import ServiceAPI
 package import Store
 
 /// Replicates policies, services and container lists between hosts by gossip.

@@ -4,8 +4,8 @@ package import Components
 package import Forwarding
 package import Inet
 package import Policy
-package import Reports
 internal import Routing
+package import ServiceAPI
 
 /// The state that a host announces about itself. The field names are persisted.
 package struct HostRecord: Codable, Equatable {

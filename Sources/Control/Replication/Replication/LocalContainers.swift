@@ -5,7 +5,6 @@ internal import DNS
 internal import Forwarding
 internal import Inet
 internal import Policy
-internal import Reports
 internal import Routing
 internal import Store
 

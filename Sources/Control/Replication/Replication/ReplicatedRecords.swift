@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import Components
 internal import FoundationEssentials
 internal import Inet
 internal import Mesh
 internal import Policy
-internal import Reports
+internal import ServiceAPI
 package import Store
 
 /// A versioned entry of the replicated cluster state. The field names are persisted.

@@ -3,8 +3,6 @@
 package import Components
 internal import Forwarding
 internal import Mesh
-internal import Policy
-internal import Reports
 package import Store
 
 /// The cluster state loaded from the store at startup.

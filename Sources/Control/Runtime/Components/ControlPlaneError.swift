@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 package import DNS
 package import Forwarding
 package import HostNetwork
 package import IPAM
-package import Reports
 
 /// A failed control plane request. The description tells the user how to fix it.
 package enum ControlPlaneError: Error, Equatable, CustomStringConvertible {

@@ -4,7 +4,7 @@ internal import Config
 internal import DNS
 internal import Inet
 package import Membership
-package import Reports
+package import MeshAPI
 
 extension Enrolment {
   /// The token's hostnames and anonymous addresses, which are dialled like `mesh.peers`.

@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 package import Config
 package import Forwarding
+import ForwardingAPI
+package import HostAPI
 package import HostNetwork
 package import Inet
 package import Logging
 package import Mesh
-package import Reports
 
 /// The injected services that components share: host networking, data plane, logger and clocks.
 package struct Dependencies: Sendable {

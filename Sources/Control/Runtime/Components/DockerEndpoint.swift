@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
+package import HostAPI
 internal import HostNetwork
-package import Reports
 
 /// A Docker network endpoint and the names of its veth pair.
 ///

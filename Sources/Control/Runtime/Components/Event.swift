@@ -2,10 +2,10 @@
 
 package import Config
 package import Forwarding
+package import HostAPI
 package import HostNetwork
 package import Inet
 package import Mesh
-package import Reports
 package import Routing
 
 /// A notification broadcast to all components. For a single recipient, use a request in `Message`.

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Forwarding
+package import ForwardingAPI
 package import Inet
-package import Reports
 package import Routing
 
 /// The BPF maps that let the kernel forward frames without the workers. They mirror the forwarding

@@ -3,7 +3,7 @@
 package import Config
 package import Inet
 package import Membership
-internal import Reports
+internal import MeshAPI
 internal import Store
 
 /// The files in `mesh.keys_directory`. They are outside the store, so that membership and removals

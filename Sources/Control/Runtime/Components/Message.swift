@@ -5,12 +5,11 @@ package import Forwarding
 package import HealthChecks
 package import HostNetwork
 package import Inet
+package import KubernetesAPI
 package import Mesh
 package import Policy
-internal import Reports
 package import Routing
 package import Store
-internal import Transport
 
 /// An entry in the dispatcher's queue. Events, requests and effects share one queue, so they are
 /// processed in the order in which they were sent.

@@ -4,8 +4,8 @@ package import HostNetwork
 package import Inet
 package import Mesh
 package import Policy
-package import Reports
 package import Routing
+package import ServiceAPI
 
 // Values exchanged by components in different modules.
 

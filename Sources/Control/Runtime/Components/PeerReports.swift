@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 package import Inet
 package import Mesh
-package import Reports
+package import MeshAPI
 package import Sealing
 
 // Conversions from `MeshReport` to API reports.

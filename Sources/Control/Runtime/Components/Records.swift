@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import FoundationEssentials
-internal import Reports
 package import Store
 
 /// The kinds of records in the store. The raw values are persisted.

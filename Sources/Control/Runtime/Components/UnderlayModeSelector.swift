@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Config
+package import HostAPI
 package import HostNetwork
 package import Inet
-package import Reports
 
 /// Decides whether the underlay interface gets a BPF program or is used through UDP sockets.
 package enum UnderlayModeSelector {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import HostAPI
 import Inet
-package import Reports
 import Sealing
 package import TOML
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HostAPI
 import Inet
-import Reports
 import TOML
 
 /// The syntax and limits of a key's value.

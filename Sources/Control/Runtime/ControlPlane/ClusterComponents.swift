@@ -6,7 +6,7 @@ internal import Mesh
 internal import Policy
 internal import PolicyComponents
 internal import Replication
-internal import Reports
+internal import ServiceAPI
 internal import ServiceComponents
 internal import Store
 

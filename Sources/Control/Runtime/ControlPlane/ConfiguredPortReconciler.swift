@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import Components
 internal import Forwarding
+internal import HostAPI
 internal import HostComponents
 internal import HostNetwork
 internal import Inet
 internal import Logging
-internal import Reports
 
 /// Reconciles the configuration's `[[port]]` sections with the current attachments.
 ///

@@ -2,6 +2,7 @@
 
 package import Components
 internal import Config
+internal import DNSAPI
 internal import DNSComponents
 internal import Dispatch
 internal import Forwarding
@@ -9,13 +10,14 @@ internal import ForwardingComponents
 import HealthChecks
 internal import HostComponents
 package import HostNetwork
+internal import IPAMAPI
 internal import IPAMComponents
 package import Inet
 package import Logging
 package import Mesh
+internal import MeshAPI
 internal import NameServer
 internal import PolicyComponents
-internal import Reports
 package import Routing
 internal import ServiceComponents
 package import Store

@@ -1,20 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import Components
 internal import Config
+internal import DNSAPI
 internal import DNSComponents
 internal import Forwarding
+package import ForwardingAPI
 internal import ForwardingComponents
+package import HostAPI
 internal import HostComponents
 internal import HostNetwork
+internal import IPAMAPI
 internal import IPAMComponents
 package import Inet
 package import Mesh
+package import MeshAPI
 internal import MeshComponents
 internal import PolicyComponents
 internal import Replication
-package import Reports
 internal import Routing
+package import StatusAPI
 
 // Assembles status reports from the components.
 extension Dispatcher {

@@ -1,14 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import DNSComponents
+package import HostAPI
 internal import HostComponents
 package import IPAM
+internal import IPAMAPI
 internal import IPAMComponents
 package import Inet
 internal import Mesh
 internal import MeshComponents
 internal import Replication
-package import Reports
 package import Store
 
 extension ControlPlane {

@@ -3,8 +3,8 @@
 internal import HostNetwork
 internal import Inet
 import Replication
-internal import Reports
 internal import Routing
+internal import ServiceAPI
 
 /// The frontends that implement one of Weft's own services on this host.
 struct BalancedServicePlan {

@@ -6,8 +6,7 @@ internal import Inet
 internal import Logging
 package import Mesh
 package import Replication
-package import Reports
-internal import Transport
+package import ServiceAPI
 
 /// Health-checks service replicas that are local containers or external addresses.
 package final class HealthChecker: Component {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 package import Components
 internal import Forwarding
 internal import HostNetwork
@@ -7,8 +8,8 @@ package import Inet
 package import Mesh
 internal import Policy
 package import Replication
-package import Reports
 package import Routing
+package import ServiceAPI
 
 /// Computes the service frontends for the data plane and the firewall from the cluster view (see
 /// `ServiceFrontendPlan`).

@@ -4,7 +4,7 @@ internal import Components
 internal import Inet
 internal import Policy
 import Replication
-internal import Reports
+internal import ServiceAPI
 
 /// Incrementally matches services with their replicas.
 struct ServiceCatalog {

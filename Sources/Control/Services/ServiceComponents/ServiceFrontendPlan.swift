@@ -3,7 +3,6 @@
 internal import HostNetwork
 internal import Inet
 internal import Replication
-internal import Reports
 internal import Routing
 
 /// The frontends that one host needs for all services, updated one service at a time.

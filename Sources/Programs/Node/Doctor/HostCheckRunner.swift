@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Dispatch
-import Reports
+import HostAPI
 
 /// Runs the blocking checks of `weft doctor` inside the daemon. Concurrent callers share one run.
 actor HostCheckRunner {

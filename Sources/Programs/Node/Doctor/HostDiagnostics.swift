@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import Components
 internal import Config
 internal import ControlPlane
@@ -7,9 +8,9 @@ internal import FastPath
 internal import Forwarding
 internal import FoundationEssentials
 internal import Glibc
+internal import HostAPI
 internal import HostNetwork
 internal import Inet
-internal import Reports
 internal import TOML
 internal import Tuning
 internal import XDP

@@ -2,9 +2,9 @@
 
 internal import Config
 internal import ControlPlane
+internal import HostAPI
 internal import HostNetwork
 internal import Inet
-internal import Reports
 
 extension HostFacts {
   /// The start of 2025 in Unix time. An earlier clock was never set.

@@ -6,7 +6,7 @@ internal import ControlPlane
 internal import Forwarding
 internal import HostNetwork
 internal import Inet
-internal import Reports
+internal import MeshAPI
 internal import Sealing
 internal import XDP
 

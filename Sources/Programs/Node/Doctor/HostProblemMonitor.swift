@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import HostAPI
 internal import Logging
-internal import Reports
 
 /// Tracks the host problems found at start-up until they are fixed.
 actor HostProblemMonitor {

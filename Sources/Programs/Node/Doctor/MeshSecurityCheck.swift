@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import Config
 internal import FoundationEssentials
+internal import HostAPI
 internal import HostNetwork
 internal import Inet
-internal import Reports
+internal import MeshAPI
 internal import Sealing
 
 /// Warns of a weak password and of an open mesh on a public address.

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import APIServer
+internal import ContainerRuntimeAPI
 internal import DockerPlugin
 internal import FoundationEssentials
 internal import Policy
-internal import Reports
 
 /// Reads a container from podman's files, because `podman inspect` blocks while it starts.
 struct PodmanDatabase: Sendable {

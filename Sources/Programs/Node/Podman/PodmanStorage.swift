@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import FoundationEssentials
 internal import IPAM
-internal import Reports
 internal import Store
 
 /// The JSON records in one database file of podman: SQLite or, before podman 4.8, BoltDB.

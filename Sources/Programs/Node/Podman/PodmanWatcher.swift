@@ -1,14 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import APIServer
 internal import Components
+internal import ContainerRuntimeAPI
 internal import ControlPlane
 internal import Dispatch
 internal import DockerPlugin
 internal import FoundationEssentials
+internal import HostAPI
 internal import HostNetwork
 internal import Policy
-internal import Reports
 internal import Store
 
 /// Applies the `NetworkLabels` of podman's containers, and follows the state of replicas.

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import APIServer
 import ControlPlane
 import Flows
@@ -9,7 +10,7 @@ import Logging
 import MeshComponents
 import Policy
 import Queries
-import Reports
+import ServiceAPI
 
 extension ControlPlaneAPIAdapter {
   static let queryRoutes: [APIRoute<Self>] = [

@@ -1,11 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import APIServer
 import Config
+import DNSAPI
 import Flows
+import ForwardingAPI
+import HostAPI
+import IPAMAPI
+import MeshAPI
 import Policy
 import Queries
-import Reports
+import StatusAPI
 
 /// Decides which API requests other hosts may send through the mesh.
 struct RemoteAccessPolicy {

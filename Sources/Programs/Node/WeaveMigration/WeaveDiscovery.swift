@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import FoundationEssentials
+internal import HostAPI
 internal import HostNetwork
 internal import IPAM
 internal import Inet
-internal import Reports
 internal import Tuning
 
 // Read-only discovery of the state left by a stopped Weave Net.

@@ -1,15 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import Components
 internal import Config
 internal import ControlPlane
 internal import Dispatch
 internal import FastPath
 internal import FoundationEssentials
+internal import HostAPI
 internal import HostNetwork
 internal import IPAM
 internal import Inet
-internal import Reports
 internal import Store
 
 /// Converts a Weave Net host to the state of a stopped weftd, or back.

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import FoundationEssentials
-import Reports
+import StatusAPI
 
 /// Gathers the files of a bug report. A part that fails leaves its error in the file.
 ///

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import ArgumentParser
 import FoundationEssentials
 import Glibc
-import Reports
 
 struct BugReportCommand: ParsableCommand {
   static let configuration = CommandConfiguration(

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Reports
+import APICore
 
 /// Removes secrets from the text of a bug report.
 ///

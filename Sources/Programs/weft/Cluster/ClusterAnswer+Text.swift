@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
+import ForwardingAPI
+import HostAPI
 import Inet
+import MeshAPI
 import Queries
-import ReportText
-import Reports
+import StatusAPI
 
 extension HostAnswer {
   var failureText: String? { failure.map { "\(title): \($0.message)" } }

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import Flows
 import Inet
+import MeshAPI
 import Policy
 import Queries
-import Reports
 
 /// Asks the hosts of both ends of a connection for their diagnoses.
 struct ClusterDiagnosis {

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Flows
 import Glibc
 import Inet
 import Queries
-import Reports
 
 /// Polls several hosts for new flow records.
 struct ClusterFlowFollower {

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import FoundationEssentials
 import Glibc
 import Inet
 import Queries
-import Reports
 
 /// Calls the API of one host. Requests for another host pass through the local daemon.
 struct HostClient {

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import ArgumentParser
 import Queries
-import Reports
 
 /// The options `--all-hosts` and `--host`.
 struct HostSelection: ParsableArguments {

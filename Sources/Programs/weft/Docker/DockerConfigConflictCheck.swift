@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
+import ContainerRuntimeAPI
 import FoundationEssentials
-import Reports
 
 /// Finds conflicts that would stop Docker from starting after `weft env --install`.
 struct DockerConfigConflictCheck {

@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import ArgumentParser
+import DNSAPI
 import DockerProxy
 import FoundationEssentials
+import HostAPI
 import Inet
-import Reports
+import StatusAPI
 
 struct EnvCommand: ParsableCommand {
   static let configuration = CommandConfiguration(

@@ -1,10 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
+import ContainerRuntimeAPI
+import DNSAPI
 import FoundationEssentials
 import Glibc
+import HostAPI
 import Inet
-import Reports
 
 /// Attaches a container with `WEAVE_CIDR` before its first process runs.
 ///

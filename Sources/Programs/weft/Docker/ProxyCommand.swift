@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import ArgumentParser
 import DockerProxy
-import Reports
 
 struct ProxyCommand: ParsableCommand {
   static let configuration = CommandConfiguration(

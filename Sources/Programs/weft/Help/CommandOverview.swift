@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import ArgumentParser
-import Reports
 
 /// `weft --help`. ArgumentParser would print the commands last.
 enum CommandOverview {

@@ -1,10 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import ArgumentParser
+import DNSAPI
 import Flows
 import Inet
-import Reports
+import MeshAPI
+import ServiceAPI
 import TOML
 
 /// Explains the container arguments of a command that name no container, or several.

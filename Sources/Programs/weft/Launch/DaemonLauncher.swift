@@ -3,7 +3,6 @@
 import APIClient
 import FoundationEssentials
 import Glibc
-import Reports
 
 /// Starts and stops weftd, through systemd if available and otherwise directly.
 struct DaemonLauncher {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import FoundationEssentials
 import Glibc
-import Reports
 
 /// A one-off task that `weft` delegates to `weftd --errand` because it needs netlink.
 struct DaemonSubtask {

@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import ArgumentParser
 import Flows
 import Glibc
+import HostAPI
 import Inet
+import MeshAPI
 import Queries
-import Reports
+import StatusAPI
 
 struct DoctorCommand: ParsableCommand {
   static let configuration = CommandConfiguration(

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
-import Reports
+import APICore
+import MeshAPI
 
 /// The configuration file that `weft launch` writes. A checksum in the last line detects manual
 /// edits.

@@ -2,7 +2,7 @@
 
 import FoundationEssentials
 import Glibc
-import Reports
+import MeshAPI
 
 /// What the files of this host say about its cluster, whether or not weftd is running.
 struct InstalledHost {

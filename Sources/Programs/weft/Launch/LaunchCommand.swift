@@ -9,7 +9,7 @@
 import APIClient
 import ArgumentParser
 import FoundationEssentials
-import Reports
+import MeshAPI
 
 struct LaunchCommand: ParsableCommand {
   static let configuration = CommandConfiguration(

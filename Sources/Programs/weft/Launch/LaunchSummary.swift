@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import DockerProxy
 import FoundationEssentials
+import HostAPI
 import Inet
-import ReportText
-import Reports
+import MeshAPI
+import StatusAPI
 
 /// Prints the daemon's state and the next steps after a launch.
 struct LaunchSummary {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Reports
+import HostAPI
+import MeshAPI
 
 extension NATReport {
   /// The line of `weft doctor`. No kind of NAT needs attention unless a path is relayed.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ArgumentParser
-import Reports
+import MeshAPI
 import TOML
 
 /// `weave launch` flags and environment variables that do not apply to Weft.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import IPAMAPI
 import Inet
-import Reports
 
 /// Warns if the default allocation range overlaps a host route.
 ///

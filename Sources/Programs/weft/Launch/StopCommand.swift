@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import ArgumentParser
 import DockerProxy
 import FoundationEssentials
-import Reports
+import IPAMAPI
+import StatusAPI
 
 struct StopCommand: ParsableCommand {
   static let configuration = CommandConfiguration(

@@ -1,10 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import ArgumentParser
+import DNSAPI
 import FoundationEssentials
+import HostAPI
 import Inet
-import Reports
+import MeshAPI
 
 /// Migrates this host from a stopped Weave Net to Weft, and rolls it back.
 struct WeaveMigration {

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import ArgumentParser
 import FoundationEssentials
-import Reports
+import HostAPI
+import MeshAPI
 
 /// The settings of the Weave router's container, which Docker keeps after `weave stop`.
 struct WeaveRouterSettings {

@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import ArgumentParser
 import FoundationEssentials
-import Reports
+import IPAMAPI
+import MeshAPI
+import StatusAPI
 
 /// Configures this host for keys: the steps that `weft init` and `weft join` share.
 struct HostSetup {

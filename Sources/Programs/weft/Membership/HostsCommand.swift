@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import ArgumentParser
-import ReportText
-import Reports
+import MeshAPI
 
 struct HostsCommand: ParsableCommand {
   static let configuration = CommandConfiguration(

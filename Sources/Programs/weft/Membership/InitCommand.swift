@@ -3,7 +3,7 @@
 import ArgumentParser
 import FoundationEssentials
 import Inet
-import Reports
+import MeshAPI
 
 struct InitCommand: ParsableCommand {
   static let configuration = CommandConfiguration(

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import ArgumentParser
 import FoundationEssentials
 import Inet
-import ReportText
-import Reports
+import MeshAPI
+import StatusAPI
 
 struct InviteCommand: ParsableCommand {
   static let configuration = CommandConfiguration(

@@ -1,10 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import ArgumentParser
 import FoundationEssentials
+import HostAPI
+import IPAMAPI
 import Inet
-import Reports
+import MeshAPI
+import StatusAPI
 
 struct JoinCommand: ParsableCommand {
   static let configuration = CommandConfiguration(

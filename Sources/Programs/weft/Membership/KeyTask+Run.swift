@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import CLinux
 import FoundationEssentials
-import Reports
+import MeshAPI
 
 extension KeyTask {
   /// Runs a command that handles secrets, with core dumps disabled, and reports its failure.

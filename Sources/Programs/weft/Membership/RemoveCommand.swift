@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import ArgumentParser
+import IPAMAPI
 import Inet
-import Reports
+import MeshAPI
+import StatusAPI
 
 struct RemoveCommand: ParsableCommand {
   static let configuration = CommandConfiguration(

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import ArgumentParser
 import FoundationEssentials
-import Reports
+import MeshAPI
 
 struct RequireKeysCommand: ParsableCommand {
   static let configuration = CommandConfiguration(

@@ -2,7 +2,7 @@
 
 import ArgumentParser
 import FoundationEssentials
-import Reports
+import MeshAPI
 
 /// The options and steps that removals and root replacements share.
 struct RootChangeOptions: ParsableArguments {

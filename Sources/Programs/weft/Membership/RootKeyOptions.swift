@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import ArgumentParser
 import FoundationEssentials
-import Reports
+import MeshAPI
 
 /// The options of commands that sign with the root key and publish the result through a member.
 struct RootKeyOptions: ParsableArguments {

@@ -1,8 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
+import ContainerRuntimeAPI
+import DNSAPI
+import HostAPI
+import IPAMAPI
 import Inet
-import Reports
+import StatusAPI
 
 /// A Podman container's attachment to one network. Stateless, because teardown supplies the same
 /// namespace and interface.

@@ -7,9 +7,9 @@
 // `NetavarkEndpoint` one container's attachment.
 
 import APIClient
+import APICore
 import FoundationEssentials
 import Glibc
-import Reports
 
 /// The netavark plugin commands, which exchange JSON over standard input and output.
 enum NetavarkPlugin {

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import ArgumentParser
 import Flows
 import FoundationEssentials
 import Inet
 import Queries
-import Reports
 
 struct CaptureCommand: ParsableCommand {
   static let configuration = CommandConfiguration(

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Flows
 import Glibc
-import Reports
 
 /// Compiles capture filters with libpcap, which is loaded on demand
 /// (docs/internals/decisions/033-flows-and-captures.md).

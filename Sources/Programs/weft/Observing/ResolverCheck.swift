@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
+import DNSAPI
 import Flows
 import FoundationEssentials
+import HostAPI
 import Inet
-import Reports
 
 /// Finds local containers whose resolv.conf does not lead to Weft's DNS server.
 struct ResolverCheck {

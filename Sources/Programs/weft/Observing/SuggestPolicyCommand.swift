@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import APIClient
+import APICore
 import ArgumentParser
 import Flows
 import FoundationEssentials
 import Policy
-import Reports
 
 struct SuggestPolicyCommand: ParsableCommand {
   /// In bytes.

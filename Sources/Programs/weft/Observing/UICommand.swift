@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import ArgumentParser
 import Flows
-import Reports
 
 struct UICommand: ParsableCommand {
   static let configuration = CommandConfiguration(

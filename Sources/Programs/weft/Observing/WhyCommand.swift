@@ -4,7 +4,6 @@ import APIClient
 import ArgumentParser
 import Flows
 import Policy
-import Reports
 
 struct WhyCommand: ParsableCommand {
   static let configuration = CommandConfiguration(

@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
+import DNSAPI
+import IPAMAPI
 import Inet
 import Mesh
-import Reports
+import MeshAPI
 
 extension MetricsRenderer {
   /// The connection states that Weave Net exports, in the same order.

@@ -1,12 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Components
 import ControlPlane
+import DNSAPI
 import Flows
+import ForwardingAPI
 import FoundationEssentials
+import HostAPI
+import KubernetesAPI
 import Mesh
-import Policy
-import Reports
+import MeshAPI
+import ServiceAPI
+import StatusAPI
 
 /// Renders the Prometheus metrics for `GET /metrics`. Metrics prefixed `weave_` have the same
 /// meaning as in Weave Net.

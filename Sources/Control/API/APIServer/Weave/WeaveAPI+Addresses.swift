@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Components
 import ControlPlane
+import HostAPI
+import IPAMAPI
 import Inet
-import ReportText
-import Reports
 
 extension WeaveAPI {
   static let addressRoutes: [APIRoute<Self>] = [

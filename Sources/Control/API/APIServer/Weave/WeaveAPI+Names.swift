@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Components
 import ControlPlane
+import DNSAPI
 import Inet
-import ReportText
-import Reports
 
 extension WeaveAPI {
   static let nameRoutes: [APIRoute<Self>] = [

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Components
 import ControlPlane
 import FoundationEssentials
 import Mesh
-import ReportText
-import Reports
+import MeshAPI
+import StatusAPI
 
 /// Serves Weave Net's HTTP API. Programs parse its texts and errors, so both match Weave's.
 struct WeaveAPI: Sendable {

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
+import DNSAPI
+import IPAMAPI
 import Inet
 import Mesh
-import ReportText
-import Reports
 
 extension WeaveCompatibleRenderer {
   /// Renders the output of `weave status`.

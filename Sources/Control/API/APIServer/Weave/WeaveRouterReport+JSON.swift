@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
+import DNSAPI
 import FoundationEssentials
+import IPAMAPI
 import Inet
 import Mesh
-import Reports
 
 extension WeaveRouterReport {
   /// The complete response to `GET /report`.

@@ -1,10 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
+import DNSAPI
+import ForwardingAPI
 import FoundationEssentials
+import HostAPI
+import IPAMAPI
 import Inet
 import Mesh
-import ReportText
-import Reports
+import StatusAPI
 
 /// Mesh and data plane state in the form of Weave Net's router report. Source of both the JSON and
 /// the text output.

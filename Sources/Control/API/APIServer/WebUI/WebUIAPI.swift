@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 package import FoundationEssentials
-package import Reports
 
 extension API {
   package static let pageSnapshot = APIRequest<Void, Data>(

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import FoundationEssentials
 package import Inet
 package import Logging
@@ -7,7 +8,6 @@ import NIOCore
 import NIOHTTP1
 import Policy
 import Queries
-import Reports
 
 /// The web UI's listen address and access token.
 package struct WebUIAccess: Sendable {

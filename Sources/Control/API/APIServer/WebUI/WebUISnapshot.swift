@@ -1,8 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import Flows
+import ForwardingAPI
 import FoundationEssentials
-import Reports
+import HostAPI
+import MeshAPI
+import StatusAPI
 
 /// One host's part of the web UI. The page of another version may read it, so only add fields.
 struct WebUISnapshot: Encodable {

@@ -5,7 +5,8 @@ import ControlPlane
 import Flows
 import Inet
 import Mesh
-import Reports
+import MeshAPI
+import ServiceAPI
 
 /// What the web UI shows of the cluster without asking other hosts. Not a stable API.
 struct WebUIState: Encodable {

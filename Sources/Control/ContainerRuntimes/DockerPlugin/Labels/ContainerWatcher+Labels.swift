@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 package import APIServer
 import Components
 import ControlPlane
+import DNSAPI
 import HostNetwork
 import Inet
 import Policy
-import Reports
+import ServiceAPI
 
 // Applies the `NetworkLabels` of Docker's containers.
 extension ContainerWatcher {

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 import APIServer
 import ControlPlane
 import Policy
-import Reports
 
 /// Finds the `ContainerDeclaration` of Docker's containers, also while they start.
 ///

@@ -2,12 +2,13 @@
 
 package import Components
 internal import Config
+internal import DNSAPI
 package import Forwarding
+package import HostAPI
 internal import HostNetwork
 package import Inet
 internal import Logging
 package import Mesh
-package import Reports
 
 /// Manages the containers attached to the switch and their ports (indices 2 and up).
 ///

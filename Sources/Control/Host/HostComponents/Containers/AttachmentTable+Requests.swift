@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 package import Components
 package import Forwarding
+package import HostAPI
 internal import HostNetwork
 package import Inet
-package import Reports
 
 /// Resolves attach and detach requests, and checks them for conflicts.
 extension AttachmentTable {

@@ -2,11 +2,11 @@
 
 internal import Components
 package import Forwarding
+package import HostAPI
 package import HostNetwork
 package import Inet
 internal import Logging
 internal import Mesh
-package import Reports
 
 /// A container's interface and the state of its data plane port.
 package struct ContainerAttachment {

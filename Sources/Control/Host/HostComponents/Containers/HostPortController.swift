@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 package import Components
 internal import Config
 internal import Forwarding
+package import HostAPI
 package import HostNetwork
 package import Inet
 internal import Logging
 package import Mesh
-package import Reports
 
 /// Manages weft0, the host's own overlay interface, and its port.
 ///

@@ -2,9 +2,9 @@
 
 internal import Components
 package import Forwarding
+internal import HostAPI
 internal import HostNetwork
 package import Inet
-internal import Reports
 internal import Wire
 
 /// Creates container interfaces, opening each data plane port before traffic can flow.

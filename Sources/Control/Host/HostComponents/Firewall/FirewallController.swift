@@ -1,14 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 package import Components
 internal import Config
+internal import DNSAPI
 package import Forwarding
 package import HostNetwork
 package import Inet
 internal import Logging
 package import Mesh
-package import Reports
 internal import Routing
+package import ServiceAPI
 package import Store
 
 /// The firewall settings that persist across restarts.

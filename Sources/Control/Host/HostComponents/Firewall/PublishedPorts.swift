@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 internal import Components
 internal import Forwarding
 internal import HostNetwork
 internal import Inet
-package import Reports
 internal import Routing
+internal import ServiceAPI
 internal import Store
 
 /// The host ports forwarded to local containers. They are removed with the attachment.

@@ -3,10 +3,10 @@
 package import Components
 internal import Config
 package import Forwarding
+package import HostAPI
 package import HostNetwork
 internal import Inet
 package import Mesh
-package import Reports
 
 /// Manages the underlay: its interface, the kernel UDP sockets and the path to each remote host.
 ///

@@ -3,11 +3,12 @@
 internal import Components
 internal import Config
 package import Forwarding
+package import ForwardingAPI
+internal import HostAPI
 internal import HostNetwork
 internal import Inet
 internal import Logging
 internal import Mesh
-package import Reports
 
 /// The underlay interface and its data plane port, which is opened if a BPF program can be
 /// attached.

@@ -4,7 +4,7 @@ internal import Components
 internal import Config
 internal import HostNetwork
 internal import Inet
-internal import Reports
+internal import MeshAPI
 
 /// The underlay-related settings from the configuration.
 struct UnderlaySettings {

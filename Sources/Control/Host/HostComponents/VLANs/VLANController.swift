@@ -5,7 +5,6 @@ package import Forwarding
 internal import HostNetwork
 package import Inet
 package import Mesh
-internal import Reports
 internal import Routing
 
 /// Manages the uplinks of the VLANs that have local containers.

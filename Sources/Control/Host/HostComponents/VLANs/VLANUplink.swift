@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import Components
 internal import Forwarding
+internal import HostAPI
 internal import HostNetwork
 internal import Inet
 internal import Logging
-internal import Reports
 
 /// One VLAN's members and its data plane port on the parent interface, which may come and go.
 struct VLANUplink {

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import Components
+internal import IPAMAPI
 internal import Inet
-internal import Reports
 package import Store
 
 // Field names in this file are part of the wire and storage formats.

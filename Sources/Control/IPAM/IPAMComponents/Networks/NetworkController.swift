@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 package import Components
 internal import FoundationEssentials
 package import IPAM
+package import IPAMAPI
 package import Inet
 package import Logging
 package import Mesh
-package import Reports
 internal import Store
 
 /// Agrees with the other hosts on a subnet for each named network; see docs/internals/gossip.md.

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Components
+internal import IPAMAPI
 internal import Inet
-internal import Reports
 
 /// The named networks that follow from all hosts' claims. The older network wins a conflict.
 struct NetworkTable {

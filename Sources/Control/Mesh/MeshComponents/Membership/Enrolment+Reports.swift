@@ -3,7 +3,7 @@
 internal import Inet
 internal import Membership
 internal import Mesh
-internal import Reports
+internal import MeshAPI
 
 extension Enrolment {
   func report(refusal: PeerRefusal?) -> MembershipReport {

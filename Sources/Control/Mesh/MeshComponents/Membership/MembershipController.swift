@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 package import Components
 internal import Config
 package import Inet
 internal import Logging
 internal import Membership
 package import Mesh
-package import Reports
+package import MeshAPI
 
 /// Replicates and stores the roster, admits newcomers, and gives the mesh its identity.
 ///

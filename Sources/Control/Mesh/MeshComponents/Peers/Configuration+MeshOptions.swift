@@ -4,7 +4,7 @@ internal import Components
 internal import Config
 internal import Inet
 internal import Mesh
-internal import Reports
+internal import MeshAPI
 internal import Sealing
 
 extension Configuration.Mesh {

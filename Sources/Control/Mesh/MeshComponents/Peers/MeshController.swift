@@ -6,7 +6,7 @@ internal import Forwarding
 package import Inet
 internal import Logging
 package import Mesh
-package import Reports
+package import MeshAPI
 internal import Sealing
 package import Store
 package import Transport

@@ -3,7 +3,7 @@
 internal import Inet
 internal import Logging
 internal import Mesh
-internal import Reports
+internal import MeshAPI
 
 /// The peers to dial, and the resolution of their hostnames.
 ///

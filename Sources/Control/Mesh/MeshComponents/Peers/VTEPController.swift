@@ -6,7 +6,7 @@ internal import HostNetwork
 internal import Inet
 internal import Logging
 package import Mesh
-package import Reports
+package import MeshAPI
 internal import Routing
 internal import Wire
 

@@ -9,7 +9,6 @@ package import Inet
 package import Mesh
 internal import Policy
 package import Replication
-internal import Reports
 package import Routing
 package import Store
 

@@ -2,7 +2,7 @@
 
 internal import Inet
 import Replication
-internal import Reports
+internal import ServiceAPI
 
 /// The addresses that a DNS response never allows, because whoever controls a name could otherwise
 /// direct a container to its neighbours, its host or a cloud's metadata service.

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import DNSAPI
 internal import Forwarding
 internal import HostNetwork
 internal import Inet
-internal import Reports
 internal import Routing
 
 /// The parts of container firewalls that egress by name adds: address sets and DNS redirects.

@@ -8,7 +8,6 @@ package import HostNetwork
 package import Inet
 internal import Logging
 package import Mesh
-internal import Reports
 package import Routing
 
 /// Enforces policies and isolation on container interfaces that bypass the data plane, such as the

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Components
+internal import KubernetesAPI
 internal import Policy
 internal import Store
 

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Inet
-package import Policy
+package import KubernetesAPI
+import Policy
 
 /// Maps cluster addresses to pod and Service names, as `namespace/name`.
 package struct KubernetesNamesByAddress: Sendable {

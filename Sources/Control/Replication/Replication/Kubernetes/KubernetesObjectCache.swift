@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Inet
+package import KubernetesAPI
 package import Policy
 
 /// The node's cache of Kubernetes objects: a `KubernetesState` indexed for incremental updates.

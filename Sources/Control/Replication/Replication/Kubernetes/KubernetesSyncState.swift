@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import KubernetesAPI
 internal import Mesh
-internal import Policy
 
 /// The progress of synchronisation with weft-kube since startup.
 struct KubernetesSyncState {

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 package import Inet
 package import Policy
 internal import PolicyRules
-internal import Reports
+internal import ServiceAPI
 
 extension ClusterView {
   /// Whether labels restrict a local container.

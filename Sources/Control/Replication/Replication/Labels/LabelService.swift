@@ -2,7 +2,6 @@
 
 package import Inet
 package import Policy
-internal import Reports
 
 /// A service that labels declare, as announced by each host with a replica. The field names are
 /// persisted.

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import Components
 internal import Config
 internal import Inet
 internal import Policy
-internal import Reports
+internal import ServiceAPI
 
 /// Derives services from the labels of containers.
 ///

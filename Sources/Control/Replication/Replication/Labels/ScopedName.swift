@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Inet
-internal import Policy
+import Policy
 
 /// A name in a label, which means containers of one network.
 package struct ScopedName: Hashable {

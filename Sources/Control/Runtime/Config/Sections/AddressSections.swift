@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 package import DNS
 package import Inet
-import Reports
 import TOML
 
 package final class IPAMSchema: SectionSchema {

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import APICore
 package import Forwarding
+package import HostAPI
 package import Inet
-package import Reports
 import TOML
 
 package final class UnderlaySchema: SectionSchema {

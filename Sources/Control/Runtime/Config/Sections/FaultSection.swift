@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Forwarding
-package import Reports
+package import ForwardingAPI
 import TOML
 
 package final class FaultSchema: SectionSchema {

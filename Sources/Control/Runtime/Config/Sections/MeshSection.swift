@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Inet
-package import Reports
+package import MeshAPI
 package import Sealing
 import TOML
 

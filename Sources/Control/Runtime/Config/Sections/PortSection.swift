@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
+package import HostAPI
 package import Inet
-package import Reports
 import TOML
 
 package final class PortSchema: SectionSchema {

@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 internal import Components
 package import Forwarding
+internal import ForwardingAPI
 package import Inet
+internal import KubernetesAPI
 package import Policy
 internal import PolicyComponents
 internal import Replication
-package import Reports
+internal import ServiceAPI
 
 /// A snapshot of the display names for the addresses, locations and rule IDs in flow records.
 package struct FlowDisplayNames: Sendable {

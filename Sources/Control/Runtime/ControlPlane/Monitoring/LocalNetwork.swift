@@ -1,14 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 internal import Components
 internal import Config
 internal import Forwarding
+package import HostAPI
 internal import HostComponents
 internal import HostNetwork
 package import Inet
 internal import PolicyComponents
 internal import Replication
-package import Reports
 
 /// What this host knows about a connection beyond the cluster view: routes, sockets and NAT.
 ///

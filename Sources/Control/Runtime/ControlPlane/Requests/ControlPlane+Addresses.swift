@@ -1,15 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 package import Components
+internal import DNSAPI
 internal import Dispatch
 internal import Forwarding
+package import HostAPI
 internal import HostComponents
 internal import HostNetwork
 internal import IPAM
+package import IPAMAPI
 internal import IPAMComponents
 package import Inet
 internal import Mesh
-package import Reports
 internal import ServiceComponents
 
 // Address allocation requests. A request that needs another host suspends without blocking the

@@ -1,19 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 package import Components
 internal import DNSComponents
 internal import Forwarding
+internal import HostAPI
 internal import HostComponents
 internal import HostNetwork
 internal import IPAM
+internal import IPAMAPI
 internal import IPAMComponents
 internal import Inet
+package import KubernetesAPI
 internal import Logging
 internal import Mesh
 package import Policy
 internal import PolicyComponents
 internal import Replication
-package import Reports
+package import ServiceAPI
 internal import ServiceComponents
 internal import Store
 

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 package import Components
+package import HostAPI
 internal import HostNetwork
 internal import Inet
 internal import Logging
-package import Reports
 
 extension ControlPlane {
   /// How often an attach is retried after an ARP probe finds a requested address in use.

@@ -3,11 +3,11 @@
 package import Components
 internal import DNS
 internal import DNSComponents
+package import HostAPI
 internal import HostComponents
 package import HostNetwork
 package import Inet
 internal import PolicyComponents
-package import Reports
 
 // Requests from the Docker network driver.
 extension ControlPlane {

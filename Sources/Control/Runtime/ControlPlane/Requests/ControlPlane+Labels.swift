@@ -3,13 +3,15 @@
 package import Components
 internal import DNSComponents
 internal import Forwarding
+internal import HostAPI
 internal import HostComponents
 package import HostNetwork
+internal import IPAMAPI
 internal import IPAMComponents
 package import Inet
 package import Policy
 internal import Replication
-internal import Reports
+internal import ServiceAPI
 
 // Services and policies that containers declare with `NetworkLabels`.
 extension ControlPlane {

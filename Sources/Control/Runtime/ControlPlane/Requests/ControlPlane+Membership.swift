@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Components
+internal import IPAMAPI
 internal import IPAMComponents
 internal import Inet
 internal import Membership
 internal import Mesh
+package import MeshAPI
 internal import MeshComponents
 internal import Replication
-package import Reports
 
 extension ControlPlane {
   private func membership() throws(ControlPlaneError) -> MembershipController {

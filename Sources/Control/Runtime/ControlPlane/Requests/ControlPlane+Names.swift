@@ -2,12 +2,13 @@
 
 package import Components
 internal import DNS
+package import DNSAPI
 internal import DNSComponents
+internal import HostAPI
 internal import HostComponents
 package import Inet
 internal import Logging
 internal import PolicyComponents
-package import Reports
 
 // DNS requests. Changes are persisted before returning.
 extension ControlPlane {

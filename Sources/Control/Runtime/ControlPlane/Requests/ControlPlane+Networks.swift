@@ -3,10 +3,10 @@
 package import Components
 internal import FoundationEssentials
 internal import IPAM
+package import IPAMAPI
 internal import IPAMComponents
 package import Inet
 internal import Mesh
-package import Reports
 
 // Requests for named networks.
 extension ControlPlane {

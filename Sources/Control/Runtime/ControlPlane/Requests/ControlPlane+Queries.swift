@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 internal import Components
 package import Config
+internal import IPAMAPI
 package import Inet
 internal import Mesh
+internal import MeshAPI
 package import MeshComponents
-package import Reports
 
 /// The hosts that a cluster query can address.
 package struct ClusterHosts: Sendable {

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import APICore
 package import Components
 internal import IPAMComponents
 internal import MeshComponents
-package import Reports
 internal import Store
 
 extension ControlPlane {

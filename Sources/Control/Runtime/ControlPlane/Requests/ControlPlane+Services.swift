@@ -1,11 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 package import Components
+internal import DNSAPI
 internal import Dispatch
+internal import HostAPI
 internal import HostComponents
 internal import HostNetwork
+internal import IPAMAPI
 internal import Inet
-package import Reports
+package import ServiceAPI
 internal import ServiceComponents
 
 // Exported and imported services. Changes are persisted and installed in the firewall before

@@ -1,14 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import Components
 internal import Forwarding
+internal import HostAPI
 internal import HostComponents
 internal import HostNetwork
+internal import IPAMAPI
 internal import Inet
 internal import Mesh
 internal import MeshComponents
 internal import PolicyComponents
-internal import Reports
 
 // Multi-step container requests. Each step publishes a snapshot before the next begins.
 extension Dispatcher {

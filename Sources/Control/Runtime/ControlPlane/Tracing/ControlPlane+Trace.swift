@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 package import Components
 internal import Forwarding
 internal import Inet
 internal import Logging
-package import Reports
+package import StatusAPI
 
 extension ControlPlane {
   /// Traces frames until the requested count or the timeout is reached.

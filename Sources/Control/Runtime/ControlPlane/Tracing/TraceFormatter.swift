@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import Forwarding
+internal import ForwardingAPI
 internal import Inet
 internal import Replication
-internal import Reports
+internal import StatusAPI
 internal import Wire
 
 /// A snapshot of the display names for the indices in trace records.

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import APICore
 internal import Forwarding
-internal import Reports
+internal import StatusAPI
 
 /// Collects and timestamps the records of a running trace.
 struct TraceRecording {

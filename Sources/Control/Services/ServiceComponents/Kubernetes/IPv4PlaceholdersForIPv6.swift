@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Inet
-internal import Policy
+internal import KubernetesAPI
 
 /// Maps IPv6 addresses outside the cluster prefix to placeholders in 240.0.0.0/4, so that the IPv4
 /// planning code serves both families.

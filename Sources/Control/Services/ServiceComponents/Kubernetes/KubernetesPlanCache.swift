@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Inet
-internal import Policy
+internal import KubernetesAPI
 import Replication
 
 /// Caches the load-balancing plan of each Kubernetes Service until its inputs change.

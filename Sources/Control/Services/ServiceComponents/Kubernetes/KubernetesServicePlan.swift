@@ -2,6 +2,7 @@
 
 internal import HostNetwork
 internal import Inet
+internal import KubernetesAPI
 internal import Policy
 internal import Routing
 

@@ -3,7 +3,7 @@
 package import Components
 internal import HostNetwork
 internal import Inet
-internal import Mesh
+package import Mesh
 package import Replication
 
 /// Tracks the interface addresses of a Kubernetes node, which Service plans depend on.

@@ -4,11 +4,9 @@ package import Components
 import HealthChecks
 internal import HostNetwork
 internal import Inet
+internal import KubernetesAPI
 package import Mesh
-internal import Policy
 package import Replication
-internal import Reports
-internal import Transport
 
 /// Answers the health checks of external load balancers on a node without kube-proxy.
 ///

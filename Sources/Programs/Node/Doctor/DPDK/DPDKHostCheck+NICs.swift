@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Reports
+internal import HostAPI
 internal import Tuning
 
 extension DPDKHostCheck {

@@ -2,7 +2,7 @@
 
 internal import Config
 internal import Forwarding
-internal import Reports
+internal import HostAPI
 internal import Tuning
 
 extension DPDKHostCheck {

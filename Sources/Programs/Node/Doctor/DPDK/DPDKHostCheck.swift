@@ -2,9 +2,9 @@
 
 package import Config
 internal import Dataplane
+internal import HostAPI
 package import HostNetwork
 internal import Inet
-internal import Reports
 internal import Tuning
 
 /// Checks the host's prerequisites for the configured DPDK devices, for `weft doctor` and `weftd

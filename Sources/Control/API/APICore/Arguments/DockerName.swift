@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Helpers for Docker container names and IDs.
+package enum DockerName {
+  /// The length of a short ID, as shown by `docker ps`.
+  package static let shortLength: Int = 12
+  /// The directory, next to the API socket, of symlinks that give containers a stable namespace
+  /// path across restarts.
+  package static let linkDirectory: String = "containers"
+
+  /// Whether `text` is exactly `length` lowercase hexadecimal digits.
+  package static func isIdentifier(_ text: some StringProtocol, length: Int = 64) -> Bool {
+    text.utf8.count == length && text.utf8.allSatisfy { 48...57 ~= $0 || 97...102 ~= $0 }
+  }
+
+  /// Whether `text` is a valid container name or ID prefix.
+  package static func isName(_ text: String) -> Bool {
+    1...255 ~= text.utf8.count && !text.hasPrefix(".")
+      && text.utf8.allSatisfy { 48...57 ~= $0 || 97...122 ~= $0 | 0x20 || "-_.".utf8.contains($0) }
+  }
+
+  /// Extracts the short container ID from a path in `linkDirectory`; nil for other paths.
+  package static func container(linkedBy path: String) -> String? {
+    let parts = path.split(separator: "/").suffix(2)
+    guard let last = parts.last, parts.first == linkDirectory[...],
+      isIdentifier(last, length: shortLength)
+    else { return nil }
+    return String(last)
+  }
+}

@@ -1,0 +1,164 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import APICore
+package import Inet
+
+/// The body of `POST /names` and `DELETE /names`, which add and remove DNS records.
+package struct DNSRecordRequest: StrictRequest {
+  /// The name, with or without the domain. Nil means the namespace's name when adding, and any name
+  /// when removing.
+  package var hostname: String?
+  /// A container ID or namespace name. Nil means an external host when adding, and any container
+  /// when removing.
+  package var container: String?
+  /// Empty means all of the container's addresses.
+  package var addresses: [IPv4Address]
+
+  package init(hostname: String? = nil, container: String? = nil, addresses: [IPv4Address] = []) {
+    self.hostname = hostname
+    self.container = container
+    self.addresses = addresses
+  }
+
+  /// The per-request limit on names and on addresses.
+  package static let countMax = 64
+
+  package static let fields = [
+    (name: "hostname", accepted: "a name like c1, or c1.weave.local"),
+    (name: "container", accepted: "an identifier, or the name of a network namespace"),
+    (name: "addresses", accepted: "up to \(countMax) addresses like 10.32.0.1"),
+  ]
+
+  private enum CodingKeys: String, CodingKey {
+    case hostname, container, addresses
+  }
+
+  package init(from decoder: any Decoder) throws {
+    try Self.rejectUnknownFields(decoder)
+    let container = try decoder.container(keyedBy: CodingKeys.self)
+    hostname = try container.decodeIfPresent(String.self, forKey: .hostname)
+    self.container = try container.decodeIfPresent(String.self, forKey: .container)
+    addresses = try container.decodeIfPresent([IPv4Address].self, forKey: .addresses) ?? []
+  }
+
+  package func check() throws(RequestValidationError) {
+    guard hostname != nil || container != nil || !addresses.isEmpty else {
+      throw RequestValidationError(
+        "the request is empty", accepted: "a hostname, a container or addresses")
+    }
+    guard addresses.count <= Self.countMax else {
+      throw RequestValidationError(
+        "\(addresses.count) addresses are given", field: "addresses",
+        accepted: Self.accepted("addresses"))
+    }
+    if let address = addresses.first(where: { !$0.isUnicast }) {
+      throw RequestValidationError(
+        "\(address) is not a unicast address", field: "addresses",
+        accepted: Self.accepted("addresses"))
+    }
+  }
+}
+
+/// The DNS load-balancing mode of a name with several addresses.
+package enum DNSBalancingMode: String, Codable, Sendable, CaseIterable {
+  /// Returns all addresses in random order.
+  case random = "random"
+  /// Returns all addresses, rotated for each query.
+  case roundRobin = "round-robin"
+  /// Returns one address, chosen by weight.
+  case weighted = "weighted"
+  /// Returns the addresses on the queried host, or all if it has none.
+  case localFirst = "local-first"
+}
+
+/// The body of `POST /balancing`, which sets a name's DNS load balancing cluster-wide.
+package struct DNSBalanceRequest: StrictRequest {
+  /// The name, with or without the domain.
+  package var hostname: String
+  /// Nil keeps the current mode.
+  package var balancing: DNSBalancingMode?
+  /// Relative weights for the `weighted` mode; the default is 1.
+  package var weights: [IPv4Address: UInt16]
+
+  package init(
+    hostname: String, balancing: DNSBalancingMode? = nil, weights: [IPv4Address: UInt16] = [:]
+  ) {
+    self.hostname = hostname
+    self.balancing = balancing
+    self.weights = weights
+  }
+
+  package static let fields = [
+    (name: "hostname", accepted: "a name like c1, or c1.weave.local"),
+    (
+      name: "balancing",
+      accepted: DNSBalancingMode.allCases.map(\.rawValue).joined(separator: ", ")
+    ),
+    (
+      name: "weights",
+      accepted: "numbers from 0 to 65535 by address, like {\"10.32.0.1\": 3}, for up to"
+        + " \(DNSRecordRequest.countMax) addresses"
+    ),
+  ]
+
+  private enum CodingKeys: String, CodingKey {
+    case hostname, balancing, weights
+  }
+
+  /// Encodes `weights` as a JSON object keyed by address.
+  package func encode(to encoder: any Encoder) throws {
+    var container = encoder.container(keyedBy: CodingKeys.self)
+    try container.encode(hostname, forKey: .hostname)
+    try container.encodeIfPresent(balancing, forKey: .balancing)
+    let weights = Dictionary(uniqueKeysWithValues: weights.map { ("\($0.key)", $0.value) })
+    try container.encode(weights, forKey: .weights)
+  }
+
+  package init(from decoder: any Decoder) throws {
+    try Self.rejectUnknownFields(decoder)
+    let container = try decoder.container(keyedBy: CodingKeys.self)
+    hostname = try container.decode(String.self, forKey: .hostname)
+    if let word = try container.decodeIfPresent(String.self, forKey: .balancing) {
+      guard let balancing = DNSBalancingMode(rawValue: word) else {
+        throw RequestValidationError(
+          "unknown balancing mode '\(word.prefix(64))'", field: "balancing",
+          accepted: Self.accepted("balancing"))
+      }
+      self.balancing = balancing
+    }
+    weights = [:]
+    let typed = try container.decodeIfPresent([String: Int64].self, forKey: .weights) ?? [:]
+    for (text, number) in typed {
+      guard let address = IPv4Address(text), let weight = UInt16(exactly: number) else {
+        throw RequestValidationError(
+          "'\(text.prefix(64))' with \(number) is not a valid weight for an address",
+          field: "weights",
+          accepted: Self.accepted("weights"))
+      }
+      weights[address] = weight
+    }
+  }
+
+  package func check() throws(RequestValidationError) {
+    guard !hostname.isEmpty else {
+      throw RequestValidationError(
+        "the name is empty", field: "hostname", accepted: Self.accepted("hostname"))
+    }
+    guard balancing != nil || !weights.isEmpty else {
+      throw RequestValidationError(
+        "nothing is to be changed", accepted: "a balancing mode or weights")
+    }
+    guard weights.count <= DNSRecordRequest.countMax else {
+      throw RequestValidationError(
+        "\(weights.count) weights are given", field: "weights",
+        accepted: Self.accepted("weights"))
+    }
+  }
+}
+
+/// The number of DNS records that a request removed.
+package struct NameRemovalReport: Codable, Sendable, Equatable {
+  package var removed: Int
+
+  package init(removed: Int) { self.removed = removed }
+}

@@ -1,0 +1,13 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import APICore
+import FoundationEssentials
+
+// The reports and text of the data plane: learned MAC addresses, ports, workers with their frame
+// accounting, the memory budget, conntrack and the kernel fast path.
+
+extension API {
+  package static let listMACs = APIRequest<Void, [MACReport]>(
+    .get, "/status/macs", input: .empty, output: .json, traits: [.readOnly],
+    summary: "Lists the learned MAC addresses, as `weft status macs --json` does.")
+}

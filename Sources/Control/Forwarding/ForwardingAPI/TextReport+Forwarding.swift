@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import APICore
+import Inet
+
+extension TextReport {
+  /// `weft status macs`: one line per learned address.
+  package static func text(_ macs: [MACReport], names: DisplayNames = DisplayNames()) -> String {
+    var table = TextTable(columns: [("MAC", .left), ("LOCATION", .left), ("AGE", .right)])
+    for entry in macs {
+      table.append([
+        entry.mac.description, names.naming(entry.location), duration(entry.ageSeconds),
+      ])
+    }
+    return lines(table.lines())
+  }
+
+  /// The conntrack lines of `weft status`.
+  package static func filter(_ report: ConntrackReport?) -> [(String, String)] {
+    guard let report else { return [] }
+    let refusals = report.ranking.prefix(5).map { "\($0.value) frames refused by \($0.key)" }
+    return [("Filter", "\(report.entries) of \(report.limit) entries for connections")]
+      + (refusals + [report.problem].compactMap(\.self)).map { ("", $0) }
+  }
+
+  /// The kernel fast path lines of `weft status`.
+  package static func fastPath(_ report: FastPathReport?, isEncrypted: Bool) -> [(String, String)] {
+    guard let report else { return [] }
+    let shown = report.hosts.prefix(4).map(\.description).joined(separator: " ")
+    let more = report.hosts.count > 4 ? " and \(report.hosts.count - 4) more" : ""
+    let scope: String =
+      report.hosts.isEmpty
+      ? "used only within this host" + (isEncrypted ? "; weftd encrypts traffic to others" : "")
+      : "used within this host and to \(shown)\(more)"
+    return [
+      ("Fast path", "\(report.carried) frames forwarded in the kernel, bypassing weftd"),
+      ("", report.reason.isEmpty ? scope : report.reason),
+    ]
+      + (report.lost == 0 ? [] : [("", "\(report.lost) lost because the workers were overloaded")])
+  }
+
+  package static func workers(_ workers: [WorkerReport]) -> TextTable {
+    var table = TextTable(columns: [
+      ("INDEX", .right), ("CORE", .right), ("IDLE", .left), ("STATE", .left), ("LOAD", .right),
+      ("BREATHS", .right), ("IDLE BREATHS", .right), ("FREE FRAMES", .right),
+    ])
+    for worker in workers {
+      table.append([
+        "\(worker.index)", "\(worker.core)", worker.idle.rawValue, worker.state.rawValue,
+        "\(worker.loadPercent) %", "\(worker.breaths)", "\(worker.idleBreaths)",
+        "\(worker.framesFree) of \(worker.framesTotal)",
+      ])
+    }
+    return table
+  }
+
+  package static func ports(
+    _ ports: [PortReport], names: DisplayNames = DisplayNames()
+  ) -> TextTable {
+    var table = TextTable(columns: [
+      ("INDEX", .right), ("INTERFACE", .left), ("KIND", .left), ("QUEUES", .right),
+      ("RECEIVED", .right), ("BYTES", .right), ("SENT", .right), ("BYTES", .right),
+      ("KERNEL DROPS", .right), ("MODE", .left),
+    ])
+    for port in ports {
+      let because = port.reason.isEmpty ? "" : " (\(port.reason))"
+      table.append([
+        "\(port.index)", names.naming(port.interface), port.kind.rawValue, "\(port.queues)",
+        "\(port.receivedFrames)", bytes(port.receivedBytes), "\(port.sentFrames)",
+        bytes(port.sentBytes), "\(port.kernelDrops.total)",
+        "\(port.mode.rawValue), \(port.zeroCopy ? "zero-copy" : "copy")\(because)",
+      ])
+      if let faults = port.faults {
+        let row = Array(repeating: "", count: table.columnCount - 1)
+        table.append(row + ["FAULTS ON PURPOSE: \(faults)"])
+      }
+    }
+    return table
+  }
+
+  /// Lists only drop reasons with a non-zero count.
+  package static func drops(_ drops: [DropReport]) -> TextTable {
+    var table = TextTable(columns: [
+      ("FRAMES", .right), ("REASON", .left), ("MEANING", .left),
+    ])
+    for drop in drops where drop.frames > 0 {
+      table.append(["\(drop.frames)", drop.reason, drop.sentence])
+    }
+    return table
+  }
+}

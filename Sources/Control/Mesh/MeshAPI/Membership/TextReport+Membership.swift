@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import APICore
+internal import Inet
+
+extension TextReport {
+  /// `weft hosts`.
+  package static func text(hosts: [HostReport]) -> String {
+    let headings: [String] = ["HOST", "ID", "PEER NAME", "STATE", "ADDRESS", "FRAMES", "REMARK"]
+    var table = TextTable(columns: headings.map { ($0, .left) })
+    for host in hosts {
+      let remarks: [String?] = [
+        host.isLocal ? "this host" : nil, host.holdsRoot ? "made the root key" : nil,
+        host.state == .member && !host.isReachable ? "unreachable" : nil,
+        host.isInSync == false ? "not in sync" : nil,
+        host.requiresKeys == false ? "accepts hosts without a key" : nil,
+      ]
+      table.append([
+        host.nickname, host.id ?? "-", "\(host.name)",
+        host.state.rawValue.replacing("_", with: " "),
+        host.address ?? "-", host.protection?.replacing("_", with: "-") ?? "-",
+        remarks.compactMap(\.self).joined(separator: ", "),
+      ])
+    }
+    return lines(table.lines())
+  }
+
+  /// `weft invite list`. `now` is Unix time in seconds.
+  package static func text(invitations: [InvitationReport], now: Int) -> String {
+    let headings: [String] = ["ID", "STATE", "FOR", "EXPIRES", "USED BY", "NOTE"]
+    var table = TextTable(columns: headings.map { ($0, .left) })
+    for one in invitations {
+      let expiry: String =
+        one.expires.map { "in \(duration(UInt64(clamping: $0 - now)))" } ?? "never"
+      let users: String =
+        one.hosts.count > 4 ? "\(one.hosts.count) hosts" : one.hosts.joined(separator: ", ")
+      table.append([
+        one.id, one.state, one.reusable ? "many hosts" : "one host",
+        one.state == "open" ? expiry : "-", users.isEmpty ? "-" : users, one.note,
+      ])
+    }
+    return lines(table.lines())
+  }
+
+  /// Says whether a mesh encrypts its frames, with the exceptions.
+  package static func encryption(of mesh: MeshSummaryReport) -> String {
+    guard mesh.encrypted else {
+      return mesh.membership == nil ? "not encrypted" : "not encrypted to hosts without a key"
+    }
+    guard let subnets = mesh.trustedSubnets else { return "encrypted" }
+    return "encrypted, but in clear within the trusted subnets \(subnets.joined(separator: ", "))"
+  }
+
+  /// The lines of `weft status` about members and unencrypted peers.
+  static func membership(_ mesh: MeshSummaryReport) -> [(String, String)] {
+    var rows: [(String, String)] = []
+    if let peers = mesh.clearPeers {
+      let more: String = peers.count > 8 ? " and \(peers.count - 8) more" : ""
+      let names: String = peers.prefix(8).map(\.nickname).joined(separator: ", ")
+      rows.append(("In clear", "frames to \(names)\(more)"))
+    }
+    guard let report = mesh.membership else { return rows }
+    let state: String = report.state == .member ? "" : "; this host is \(report.state.rawValue)"
+    rows.append(("Members", "\(report.members) in cluster \(report.cluster)\(state)"))
+    return rows + (report.migration.map { [("To do", $0)] } ?? [])
+  }
+}

@@ -1,0 +1,128 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import APICore
+import DNSAPI
+import ForwardingAPI
+import HostAPI
+import IPAMAPI
+import Inet
+import MeshAPI
+import ServiceAPI
+
+extension TextReport {
+  /// `weft status`: problems and hosts, the daemon in labelled lines, then its tables.
+  package static func text(_ status: StatusReport, names: DisplayNames = DisplayNames()) -> String {
+    let sections = [
+      overview(status), section("Workers", workers(status.workers)),
+      section("Ports", ports(status.ports, names: names)),
+      section("Endpoints", endpoints(status.endpoints)),
+      section("Drops", drops(status.drops)),
+    ]
+    return lines(Array(sections.filter { !$0.isEmpty }.joined(separator: [""])))
+  }
+
+  private static func section(_ title: String, _ table: TextTable) -> [String] {
+    let lines = table.lines(indent: "  ")
+    return lines.count > 1 ? [title] + lines : []
+  }
+
+  private static func overview(_ status: StatusReport) -> [String] {
+    var table = TextTable([.right, .left], separator: " ")
+    let isEncrypted: Bool = status.mesh?.encrypted == true && status.mesh?.trustedSubnets == nil
+    let parts =
+      daemon(status) + underlay(status) + mesh(status.mesh)
+      + allocation(status.allocation, besides: status.problems) + names(status.names)
+      + fastPath(status.fastPath, isEncrypted: isEncrypted)
+      + cluster(status.cluster) + filter(status.filter) + totals(status)
+    for (label, value) in parts {
+      table.append([label.isEmpty ? "" : "\(label):", value])
+    }
+    return table.lines()
+  }
+
+  private static func daemon(_ status: StatusReport) -> [(String, String)] {
+    let head: [(String, String)] = status.problems.map { ("Problem", $0) } + hosts(status)
+    let facts: [(String, String)] = [
+      ("Version", status.version), ("Host", status.hostName),
+      ("Uptime", duration(status.uptimeSeconds)),
+    ]
+    let gateway: [(String, String)] = (status.gateways ?? []).map {
+      ("Gateway", "other machines can route into \($0) through this host")
+    }
+    return (head.isEmpty ? [] : head + [("", "")]) + facts + gateway + [("", "")]
+  }
+
+  private static func underlay(_ status: StatusReport) -> [(String, String)] {
+    let underlay = status.underlay
+    let overlay = "overlay \(status.overlayMTU) B"
+    let ofVTEPs: String = status.endpoints.isEmpty ? "" : ", and \(underlay.vxlanPort) for VTEPs"
+    let ports: String = status.mesh.map { "\($0.port &+ 1)\(ofVTEPs)" } ?? "\(underlay.vxlanPort)"
+    let vxlan = [("VXLAN", "UDP port \(ports)"), ("", "")]
+    guard let interface = underlay.interface else {
+      return [("Underlay", "any interface"), ("Mode", mode(of: underlay)), ("MTU", overlay)] + vxlan
+    }
+    return [
+      ("Underlay", "\(interface), \(underlay.state.rawValue)"), ("Mode", mode(of: underlay)),
+      ("MTU", "\(underlay.mtu) B, \(overlay)"),
+      (
+        "Addresses",
+        list(underlay.addresses.map(UnderlayPrefix.init) + (underlay.ipv6Addresses ?? []))
+      ),
+    ] + vxlan
+  }
+
+  private static func mode(of underlay: UnderlayReport) -> String {
+    func because(_ reason: String) -> String { reason.isEmpty ? "" : " (\(reason))" }
+    if underlay.method == .socket { return "sockets" + because(underlay.methodReason) }
+    guard let mode = underlay.mode else { return "-" }
+    if mode == .memif { return "memif" + because(underlay.reason) }
+    return "\(mode.rawValue), \(underlay.zeroCopy ? "zero-copy" : "copy")"
+      + because(underlay.reason)
+  }
+
+  private static func totals(_ status: StatusReport) -> [(String, String)] {
+    let frames = status.frames
+    let macs = status.macs
+    let losses = status.losses
+    let between = frames.handedOver == 0 ? "" : ", \(frames.handedOver) handed between workers"
+    return [
+      (
+        "Frames",
+        "\(frames.received) received, \(frames.generated) generated, \(frames.copied) copied"
+      ),
+      (
+        "",
+        "\(frames.sent) sent, \(frames.punted) punted, \(frames.dropped) dropped, "
+          + "\(frames.merged) merged, \(frames.held) held\(between)"
+      ),
+      ("Balanced", frames.balanced ? "yes" : "no"),
+      (
+        "MACs",
+        "\(macs.count) of \(macs.limit), \(macs.learned) learned, \(macs.moved) moved, "
+          + "\(macs.aged) aged, \(macs.refused) refused"
+      ),
+      (
+        "Lost",
+        "\(losses.attachments) attachments, \(losses.addresses) addresses, "
+          + "underlay \(losses.underlay) times"
+      ),
+    ] + budget(status.budget)
+  }
+
+  private static func budget(_ budget: MemoryBudgetReport) -> [(String, String)] {
+    let (kernel, frames) = (budget.kernel, budget.frames)
+    return [
+      (
+        "Budget",
+        "about \(bytes(kernel.bytes)) of kernel memory for \(kernel.queues) queues, "
+          + "\(bytes(kernel.bytesPerQueue)) each; \(kernel.portsLeft) more ports fit in "
+          + bytes(kernel.limit)
+      ),
+      (
+        "",
+        "\(frames.perWorker) chunks a worker: \(frames.fillRings) on fill rings at rest, "
+          + "\(frames.batch) in a batch, \(frames.left) for bursts and what is sent"
+      ),
+    ]
+  }
+}

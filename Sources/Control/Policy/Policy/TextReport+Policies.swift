@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import APICore
+import Inet
+
+extension TextReport {
+  /// `weft policy ls`: one line for each policy.
+  package static func text(ofPolicies reports: [PolicyReport]) -> String {
+    let titles = ["NAME", "SOURCE", "SELECTS", "CONTAINERS", "INGRESS", "EGRESS"]
+    var table = TextTable(columns: titles.map { ($0, .left) })
+    for report in reports {
+      let policy = report.policy
+      let rules = NetworkPolicy.Direction.allCases.map { direction -> String in
+        guard policy.isolates(direction) else { return "-" }
+        let count = policy.rules(direction).count
+        return count == 0 ? "closed" : count == 1 ? "1 rule" : "\(count) rules"
+      }
+      let selector = policy.spec.podSelector?.description ?? "all"
+      table.append(
+        [policy.fullName, report.source.rawValue, selector, "\(report.subjects)"] + rules)
+    }
+    return lines(table.lines())
+  }
+
+  /// `weft policy test`: one line for each connection.
+  package static func text(
+    ofAnswers answers: [PolicyTestResult], names: DisplayNames = DisplayNames()
+  ) -> String {
+    let titles = ["FROM", "TO", "RESULT", "AT THE CLIENT", "AT THE SERVER"]
+    var table = TextTable(columns: titles.map { ($0, .left) })
+    for one in answers {
+      let rules = [one.verdict.egress, one.verdict.ingress].map { $0.rule ?? "no policy" }
+      let result = one.verdict.admits ? "admitted" : "refused"
+      let from: String = one.fromIPv6?.description ?? "\(one.from)"
+      let isUnresolved: Bool = one.to.address.bits == 0 && one.toIPv6 == nil
+      let host: String? = isUnresolved ? one.toDomain : one.toIPv6.map { "[\($0)]" }
+      let to: String = host.map { "\($0):\(one.to.port)" } ?? "\(one.to)"
+      let domain: String? = isUnresolved ? nil : one.toDomain
+      let client: String? = one.fromPod ?? names.byAddress[one.from]
+      let server: String? = one.toPod ?? domain ?? names.byAddress[one.to.address]
+      let ends = [(from, client), (to, server)].map { address, name in
+        name.map { "\(address) (\($0))" } ?? address
+      }
+      table.append(ends + [result] + rules)
+    }
+    return lines(table.lines())
+  }
+}

@@ -1,0 +1,198 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import APICore
+package import Inet
+
+/// A cluster-wide virtual IP that load-balances across replicas. This is the body of `POST
+/// /cluster/services` and also the gossip and storage format.
+package struct BalancedService: StrictRequest {
+  /// How a replica is selected for a new connection.
+  package enum Algorithm: String, Codable, CaseIterable, Sendable {
+    case roundRobin = "round-robin"
+    case random
+    /// Consistent hashing on the client's address and port.
+    case maglev
+    /// Hashing on the client's address only.
+    case affinity
+  }
+
+  /// Which hosts open the published ports.
+  package enum Mode: String, Codable, CaseIterable, Sendable {
+    /// Every host, forwarding to any replica.
+    case ingress
+    /// Only hosts with replicas, forwarding to their local ones.
+    case host
+  }
+
+  /// The service's DNS name.
+  package var name: String
+  /// The virtual IP or, before creation, the subnet to allocate it from.
+  package var address: AddressArgument = .defaultSubnet
+  /// Maps service ports to replica ports.
+  package var ports: [PortMapping] = []
+  /// If several selectors match a replica, the last one sets its weight.
+  package var replicas: [ReplicaSelector] = []
+  package var balance: Algorithm = .roundRobin
+  /// Maps host ports to service ports.
+  package var publish: [PortMapping] = []
+  package var mode: Mode = .ingress
+  /// Nil: every replica counts as healthy.
+  package var check: HealthCheck?
+  /// The health check interval in seconds.
+  package var interval: UInt16 = 2
+  /// The number of consecutive failed health checks after which a replica is excluded.
+  package var failures: UInt16 = 2
+
+  /// The maximum length of each list field.
+  private static let countMax: Int = 64
+
+  package static let fields: [(name: String, accepted: String)] = [
+    ("name", PortForwardRequest.accepted("name")),
+    ("address", "one in the subnet of its replicas like 10.32.9.1/12, or net:10.40.0.0/24"),
+    ("ports", "1 to \(countMax) different ports like 80, 80:8080 or 53/udp"),
+    ("replicas", "up to \(countMax) like web, app=web,tier=a or 10.32.0.7, with a weight web@3"),
+    ("balance", "round-robin, random, maglev or affinity"),
+    (
+      "publish",
+      "up to \(countMax) distinct host ports, each mapped to a service port, like 8080:80"
+    ),
+    ("mode", "ingress or host"),
+    ("check", "tcp or http/PATH, and with a port like tcp:81 if the service has no TCP port"),
+    ("interval", "1 to 3600 seconds"),
+    ("failures", "1 to 100"),
+  ]
+
+  package init(name: String) { self.name = name }
+
+  package init(from decoder: any Decoder) throws {
+    try Self.rejectUnknownFields(decoder)
+    let values = try decoder.container(keyedBy: CodingKeys.self)
+    name = try values.decode(String.self, forKey: .name)
+    address = try values.decodeIfPresent(AddressArgument.self, forKey: .address) ?? address
+    ports = try values.decode([PortMapping].self, forKey: .ports)
+    replicas = try values.decodeIfPresent([ReplicaSelector].self, forKey: .replicas) ?? []
+    balance = try values.decodeIfPresent(Algorithm.self, forKey: .balance) ?? balance
+    publish = try values.decodeIfPresent([PortMapping].self, forKey: .publish) ?? []
+    mode = try values.decodeIfPresent(Mode.self, forKey: .mode) ?? mode
+    check = try values.decodeIfPresent(HealthCheck.self, forKey: .check)
+    interval = try values.decodeNumber(UInt16.self, forKey: .interval, of: Self.self) ?? interval
+    failures = try values.decodeNumber(UInt16.self, forKey: .failures, of: Self.self) ?? failures
+  }
+
+  /// The virtual IP; nil until it is allocated.
+  package var prefix: IPv4Prefix? { if case .address(let prefix) = address { prefix } else { nil } }
+
+  /// The replica port used for health checks.
+  package var checkedPort: UInt16? { check?.port ?? ports.first { !$0.isUDP }?.target }
+
+  /// Returns the service port that a published port maps to.
+  package func port(behind published: PortMapping) -> PortMapping? {
+    ports.first { $0.port == published.target && $0.isUDP == published.isUDP }
+  }
+
+  package func validate() throws(RequestValidationError) {
+    func demand(_ holds: Bool, _ field: String, _ mistake: String) throws(RequestValidationError) {
+      if !holds {
+        throw RequestValidationError(mistake, field: field, accepted: Self.accepted(field))
+      }
+    }
+    try PortForwardRequest.check(name: name)
+    _ = try AddressListValidator.sorted([address])
+    try demand(prefix?.length ?? 0 <= 30, "address", "\(address) has no room for replicas")
+    try demand(!ports.isEmpty, "ports", "the service has no port")
+    try demand(replicas.count <= Self.countMax, "replicas", "too many replicas are named")
+    for (field, list) in [("ports", ports), ("publish", publish)] {
+      try demand(list.count <= Self.countMax, field, "\(list.count) ports are given")
+      for one in list {
+        try demand(list.count(where: one.collides) == 1, field, "port \(one.port) is given twice")
+      }
+    }
+    for one in publish {
+      try demand(
+        port(behind: one) != nil, "publish", "\(one.rawValue) does not map to a service port")
+    }
+    try demand(check == nil || checkedPort != nil, "check", "the check has no port")
+    try demand(
+      1...3600 ~= interval, "interval", "a check interval of \(interval) seconds is out of range")
+    try demand(
+      1...100 ~= failures, "failures", "a failure threshold of \(failures) is out of range")
+  }
+}
+
+/// A port translation, written `PORT[:TARGET][/udp]` on the command line and in JSON.
+package struct PortMapping: RawRepresentable, Codable, Equatable, Sendable {
+  /// The port that clients connect to.
+  package let port: UInt16
+  /// The port that traffic is forwarded to.
+  package let target: UInt16
+  package let isUDP: Bool
+
+  package var rawValue: String { "\(port):\(target)/\(isUDP ? "udp" : "tcp")" }
+
+  package init?(rawValue text: String) {
+    isUDP = text.hasSuffix("/udp")
+    let parts = text.dropLast(isUDP || text.hasSuffix("/tcp") ? 4 : 0)
+      .split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
+    guard let first = UInt16(parts[0]), let last = UInt16(parts[parts.count - 1]), first > 0,
+      last > 0
+    else { return nil }
+    (port, target) = (first, last)
+  }
+
+  /// Whether both use the same listening port and protocol.
+  package func collides(with other: Self) -> Bool { port == other.port && isUDP == other.isUDP }
+}
+
+/// Selects replicas by name, labels or address, with an optional `@WEIGHT` suffix.
+package struct ReplicaSelector: RawRepresentable, Codable, Equatable, Sendable {
+  package enum Criterion: Sendable {
+    /// A lowercase DNS name, with or without the domain.
+    case name(String)
+    /// All labels must match.
+    case labels([String: String])
+    /// An address outside the service's subnet need not belong to a container.
+    case address(IPv4Address)
+  }
+
+  package let rawValue: String
+  package let mark: Criterion
+  /// The relative weight of each matching replica; 0 stops new connections.
+  package let weight: UInt16
+
+  package init?(rawValue text: String) {
+    let parts = text.split(separator: "@", maxSplits: 1, omittingEmptySubsequences: false)
+    guard let share = parts.count == 2 ? UInt16(parts[1]) : 1 else { return nil }
+    (rawValue, weight) = (text, share)
+    let word = String(parts[0])
+    if let address = IPv4Address(word), address.isUnicast {
+      mark = .address(address)
+    } else if DockerName.isName(word), word.contains(where: \.isLetter) {
+      mark = .name(word.lowercased())
+    } else if let labels = try? Labels.read(word.split(separator: ",")), !labels.isEmpty {
+      mark = .labels(labels)
+    } else {
+      return nil
+    }
+  }
+}
+
+/// A replica health check, written `tcp[:PORT]` or `http[:PORT][/PATH]`.
+package struct HealthCheck: RawRepresentable, Codable, Equatable, Sendable {
+  package let rawValue: String
+  /// Nil for the service's first TCP target port.
+  package let port: UInt16?
+  /// The HTTP request path; nil for a TCP connect check.
+  package let path: String?
+
+  package init?(rawValue text: String) {
+    let rest = String(text.drop { $0 != "/" })
+    let parts = text.prefix { $0 != "/" }
+      .split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
+    let number = parts.count == 2 ? UInt16(parts[1]) ?? 0 : nil
+    guard parts[0] == "http" || parts[0] == "tcp" && rest.isEmpty, number != 0,
+      text.utf8.count <= 1024, text.utf8.allSatisfy({ 0x21...0x7E ~= $0 })
+    else { return nil }
+    (rawValue, port) = (text, number)
+    path = parts[0] == "tcp" ? nil : rest.isEmpty ? "/" : rest
+  }
+}

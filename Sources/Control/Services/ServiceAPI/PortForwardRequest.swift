@@ -1,0 +1,133 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import APICore
+package import Inet
+
+/// The body of `POST /services`, which forwards a host port into or out of the overlay. Also the
+/// storage format.
+package struct PortForwardRequest: StrictRequest {
+  package enum Direction: String, Codable, Sendable {
+    /// External clients reach an overlay target through any address of this host.
+    case export
+    /// Containers reach an external target through this host's overlay addresses.
+    case `import`
+  }
+
+  package enum Transport: String, Codable, Sendable {
+    case tcp
+    case udp
+  }
+
+  /// For an import, also its DNS name.
+  package var name: String
+  package var direction: Direction
+  package var transport: Transport
+  /// The port on this host that clients connect to.
+  package var port: UInt16
+  package var target: PortForwardDestination
+
+  /// The maximum number of exports and imports per host.
+  package static let countMax: Int = 1024
+
+  package init(
+    name: String, direction: Direction, transport: Transport, port: UInt16,
+    target: PortForwardDestination
+  ) {
+    self.name = name
+    self.direction = direction
+    self.transport = transport
+    self.port = port
+    self.target = target
+  }
+
+  package static let fields: [(name: String, accepted: String)] = [
+    (name: "name", accepted: "1 to 63 lowercase letters, digits and hyphens"),
+    (name: "direction", accepted: "export or import"),
+    (name: "transport", accepted: "tcp or udp"),
+    (name: "port", accepted: "a port from 1 to 65535"),
+    (name: "target", accepted: PortForwardDestination.accepted),
+  ]
+
+  package init(from decoder: any Decoder) throws {
+    try Self.rejectUnknownFields(decoder)
+    let container = try decoder.container(keyedBy: CodingKeys.self)
+    name = try container.decode(String.self, forKey: .name)
+    direction = try container.decode(Direction.self, forKey: .direction)
+    transport = try container.decodeIfPresent(Transport.self, forKey: .transport) ?? .tcp
+    target = try container.decode(PortForwardDestination.self, forKey: .target)
+    port = try container.decodeNumber(UInt16.self, forKey: .port, of: Self.self) ?? target.port
+  }
+
+  /// Throws unless the name is a lowercase DNS label.
+  static func check(name: String) throws(RequestValidationError) {
+    let isLabel = name.utf8.allSatisfy { 48...57 ~= $0 || 97...122 ~= $0 || $0 == 45 }
+    guard isLabel, 1...63 ~= name.utf8.count else {
+      throw RequestValidationError(
+        "invalid service name", field: "name", accepted: Self.accepted("name"))
+    }
+  }
+
+  package func check() throws(RequestValidationError) {
+    try Self.check(name: name)
+    guard port > 0 else {
+      throw RequestValidationError(
+        "port 0 is invalid", field: "port", accepted: Self.accepted("port"))
+    }
+  }
+}
+
+/// The body of `PUT /services/NAME`, which sends new connections to another target.
+package struct PortForwardRetargetRequest: StrictRequest {
+  package var target: PortForwardDestination
+
+  package static let fields: [(name: String, accepted: String)] = [
+    (name: "target", accepted: PortForwardDestination.accepted)
+  ]
+
+  package init(target: PortForwardDestination) { self.target = target }
+
+  package init(from decoder: any Decoder) throws {
+    try Self.rejectUnknownFields(decoder)
+    target = try decoder.container(keyedBy: CodingKeys.self)
+      .decode(PortForwardDestination.self, forKey: .target)
+  }
+}
+
+/// The destination of an export or import, written `HOST:PORT`.
+package struct PortForwardDestination: RawRepresentable, Codable, Hashable, Sendable {
+  /// A DNS name or IPv4 address.
+  package var host: String
+  package let port: UInt16
+
+  /// Describes the syntax in error messages.
+  package static let accepted: String =
+    "a name or non-loopback IPv4 address with a port, like db:5432 or 192.0.2.3:80"
+
+  package var rawValue: String { "\(host):\(port)" }
+
+  package init?(rawValue text: String) {
+    let parts = text.split(separator: ":", omittingEmptySubsequences: false)
+    guard parts.count == 2, let port = UInt16(parts[1]), port > 0 else { return nil }
+    host = String(parts[0])
+    self.port = port
+    let hasLetter = host.utf8.contains { 97...122 ~= $0 | 0x20 }
+    let isName = host.utf8.allSatisfy {
+      48...57 ~= $0 || 97...122 ~= $0 | 0x20 || "-_.".utf8.contains($0)
+    }
+    guard IPv4Address(host)?.isUnicast ?? (isName && hasLetter && host.utf8.count <= 253) else {
+      return nil
+    }
+  }
+}
+
+/// An export or import with its resolved target.
+package struct PortForwardReport: Codable, Equatable, Sendable {
+  package var service: PortForwardRequest
+  /// The target's addresses. If empty, connections are refused.
+  package var addresses: [IPv4Address]
+
+  package init(_ service: PortForwardRequest, addresses: [IPv4Address]) {
+    self.service = service
+    self.addresses = addresses
+  }
+}
